@@ -86,9 +86,9 @@ impl Release {
     fn restore_keys_and_compare_responses(self, lab: &Lab) {
         let keys = || lab.etcdctl(&["get", "--prefix", "/app/"]);
 
-        lab.etcdops(&["apply", fixture(&self.file("keys.plan.json")).to_str().unwrap(), "--yes"]).good();
+        lab.etcdops(&["apply", fixture(&self.file("keys.plan.json")).to_str().unwrap(), "--yes"]).expect_success();
         assert_eq!(keys(), "/app/a\none\n/app/b\ntwo\n");
-        lab.etcdops(&["restore-keys", "--undo", text(&self.file("restored.txt")).trim(), "--yes"]).good();
+        lab.etcdops(&["restore-keys", "--undo", text(&self.file("restored.txt")).trim(), "--yes"]).expect_success();
         assert_eq!(keys(), "/app/b\ntwo\n");
 
         holds(&fixture(&self.file("cluster.txt")), |asked| {
@@ -104,7 +104,7 @@ impl Release {
         }
         let started = || lab.exec("etcd-3", "systemctl show -P ActiveEnterTimestampMonotonic etcd");
         let before = started();
-        lab.etcdops(&["resume", &self.run(), "--yes"]).good();
+        lab.etcdops(&["resume", &self.run(), "--yes"]).expect_success();
         assert_eq!(HOSTS.map(|host| lab.exec(host, "cat /etc/notice")), ["maintenance\n"; 3]);
         assert_ne!(started(), before, "the last step restarts etcd-3");
         assert_eq!(left(lab), "");
@@ -114,7 +114,7 @@ impl Release {
         let before = member();
         fs::remove_dir_all(lab.bastion().home().join(".local/state/etcdops/runs")).unwrap();
         let plan = fixture(&self.file("replace.plan.json")).display().to_string();
-        lab.etcdops(&["apply", &plan, "--yes"]).good();
+        lab.etcdops(&["apply", &plan, "--yes"]).expect_success();
         assert_ne!(member(), before, "etcd-3 has a new member ID");
         assert_eq!(lab.etcdctl(&["--endpoints", "etcd-3:2379", "get", "kept", "--print-value-only"]), "yes\n");
     }
@@ -273,14 +273,14 @@ fn on_hosts_an_unfinished_run_is_carried_on_or_given_up() {
     for host in HOSTS {
         lab.exec(host, "touch /run/read");
     }
-    lab.etcdops(&["resume", &run, "--yes"]).good();
+    lab.etcdops(&["resume", &run, "--yes"]).expect_success();
     assert_eq!(notices(), ["upgrade, for 45m\n"; 3]);
     assert_eq!(left(&lab), "");
 
     FIRST.put_run(&lab, "upgrade, for 45m");
     let home = lab.bastion().home().join(".local/state/etcdops/runs");
     fs::remove_dir_all(home).unwrap();
-    lab.etcdops(&["runs", "abandon", &run, "--from", "etcd-3", "--yes"]).good();
+    lab.etcdops(&["runs", "abandon", &run, "--from", "etcd-3", "--yes"]).expect_success();
     assert_eq!(left(&lab), "/run/frozen\n", "what it held stays");
 }
 
@@ -297,10 +297,10 @@ fn on_hosts_a_kept_plan_is_applied_or_refused_and_scripts_get_the_same_answers()
     let started = "systemctl show -P ActiveEnterTimestampMonotonic etcd";
     let before = lab.exec("etcd-3", started);
     fs::remove_dir_all(lab.bastion().home().join(".local/state/etcdops/runs")).unwrap();
-    lab.etcdops(&["apply", &plan, "--yes"]).good();
+    lab.etcdops(&["apply", &plan, "--yes"]).expect_success();
     assert_ne!(lab.exec("etcd-3", started), before, "it was restarted");
     // As it was then: the first restart moves the leadership away.
-    lab.etcdops(&["move-leader", "etcd-1", "--yes"]).good();
+    lab.etcdops(&["move-leader", "etcd-1", "--yes"]).expect_success();
 
     holds(&fixture("cluster.txt"), |asked| {
         let program = program().display().to_string();

@@ -70,7 +70,7 @@ fn watching(cli: &Cli, endpoint: &str) -> Terminal {
     command.args(["-c", &format!("stty echo; {script}"), "sh"]).arg(binary_path());
     command.args(["health", "--endpoints", endpoint, "--watch=100ms", "--timeout", "60s"]);
     command.env_clear().envs(cli.environment()).env("TERM", "xterm").current_dir(cli.work());
-    Terminal::of(command)
+    Terminal::spawn(command)
 }
 
 #[test]
@@ -78,10 +78,10 @@ fn q_and_signals_quit_and_restore_the_terminal() {
     let cli = Cli::new();
     for key in ["q", "\u{3}", "\u{1c}"] {
         let mut terminal = watching(&cli, "http://127.0.0.1:1");
-        terminal.sees("unknown");
-        terminal.types("zzz");
-        terminal.types(key);
-        let shown = terminal.ends(12);
+        terminal.wait_for_text("unknown");
+        terminal.send("zzz");
+        terminal.send(key);
+        let shown = terminal.wait_for_exit(12);
         assert!(shown.contains("restored") && !shown.contains("zzz"), "{key:?}: {shown}");
     }
 }
@@ -90,8 +90,8 @@ fn q_and_signals_quit_and_restore_the_terminal() {
 fn a_late_check_is_shown_long_before_its_timeout() {
     let (cli, silent) = (Cli::new(), std::net::TcpListener::bind("127.0.0.1:0").unwrap());
     let mut terminal = watching(&cli, &format!("http://{}", silent.local_addr().unwrap()));
-    let before = terminal.sees("Checking ");
+    let before = terminal.wait_for_text("Checking ");
     assert!(!before.contains("unknown"), "{before}");
-    terminal.types("q");
-    terminal.ends(12);
+    terminal.send("q");
+    terminal.wait_for_exit(12);
 }

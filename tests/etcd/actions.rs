@@ -8,7 +8,7 @@ use std::process::Stdio;
 use serde_json::Value;
 
 use crate::etcd::questions::World;
-use crate::support::etcd::{Port, USUAL, binary_dir};
+use crate::support::etcd::{DEFAULT_VERSION, Port, binary_dir};
 use crate::support::wait_until;
 
 const BOOK: &str = "\
@@ -101,7 +101,7 @@ fn what_manual_prints_can_be_typed(world: &World) {
     let commands: Vec<&str> = backup.lines().map(str::trim).filter(typed).collect();
     assert_eq!(commands.len(), 4, "{backup}");
     let mut shell = std::process::Command::new("bash");
-    let path = format!("{}:/usr/bin:/bin", binary_dir(USUAL).display());
+    let path = format!("{}:/usr/bin:/bin", binary_dir(DEFAULT_VERSION).display());
     // The output contains this variable instead of the world's folder.
     let root = world.0.work().parent().unwrap().to_owned();
     let ended = shell.args(["-uec", &commands.join("\n")]).env("PATH", path).env("ROOT", &root).output().unwrap();

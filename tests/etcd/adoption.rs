@@ -32,7 +32,7 @@ impl World {
         let cli = Cli::new();
         let work = cli.work().display().to_string();
         cli.write("never.yaml", &NEVER.replace("WORK", &work));
-        let etcd = etcd::binary_dir(etcd::USUAL);
+        let etcd = etcd::binary_dir(etcd::DEFAULT_VERSION);
         let _ = cli.run(["playground", "up", "--etcd", etcd.to_str().unwrap()]).code(0);
         let _ = cli.run(["run", "./never.yaml", "--yes"]).code(1);
         let listed = cli.run(["runs", "list", "-o", "json"]).code(0).stdout;

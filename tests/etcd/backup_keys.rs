@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use crate::etcd::backups_boot::{cli_with, serving};
 use crate::support::cli::Cli;
-use crate::support::etcd::{Etcds, USUAL};
+use crate::support::etcd::{DEFAULT_VERSION, Etcds};
 use crate::support::terminal::Terminal;
 
 pub fn add(cli: &Cli, etcds: &Etcds, name: &str) {
@@ -17,13 +17,13 @@ pub fn add(cli: &Cli, etcds: &Etcds, name: &str) {
 pub fn on_terminal(cli: &Cli, command: &str) -> String {
     let mut program = cli.command();
     program.args(command.split(' ')).env("TERM", "dumb");
-    Terminal::with_columns(program, 80).rest().split_whitespace().collect::<Vec<_>>().join(" ")
+    Terminal::with_columns(program, 80).read_to_end().split_whitespace().collect::<Vec<_>>().join(" ")
 }
 
 #[test]
 fn keys_are_listed_compared_and_printed_as_they_are() {
-    let etcds = serving(USUAL, &[]);
-    let cli = cli_with(USUAL);
+    let etcds = serving(DEFAULT_VERSION, &[]);
+    let cli = cli_with(DEFAULT_VERSION);
     for (key, value) in [
         ("/registry/namespaces/shop", "1"),
         ("/registry/pods/shop/web", "one"),
@@ -57,8 +57,8 @@ fn keys_are_listed_compared_and_printed_as_they_are() {
 
 #[test]
 fn the_prefixes_that_fill_the_database_come_first() {
-    let etcds = serving(USUAL, &[]);
-    let cli = cli_with(USUAL);
+    let etcds = serving(DEFAULT_VERSION, &[]);
+    let cli = cli_with(DEFAULT_VERSION);
     let large = "x".repeat(5000);
     for number in 0..5 {
         etcds.control(0, &["put", &format!("/registry/events/{number}"), &large]);
@@ -82,8 +82,8 @@ fn the_prefixes_that_fill_the_database_come_first() {
 
 #[test]
 fn kubernetes_objects_are_found_by_name_and_described() {
-    let etcds = serving(USUAL, &[]);
-    let cli = cli_with(USUAL);
+    let etcds = serving(DEFAULT_VERSION, &[]);
+    let cli = cli_with(DEFAULT_VERSION);
     add(&cli, &etcds, "old");
     let metadata = json!({"name": "pg", "namespace": "shop", "uid": "u-1", "labels": {"a": "\u{1b}[2J"}});
     let widget =

@@ -7,14 +7,14 @@ use etcdops::base::files::replace;
 use serde_json::Value;
 
 use crate::support::cli::{Cli, binary_path};
-use crate::support::etcd::{Etcds, USUAL, binary_dir};
+use crate::support::etcd::{DEFAULT_VERSION, Etcds, binary_dir};
 use crate::support::wait_until;
 
 const INVENTORY: &str =
     "clusters:\n  c:\n    endpoints: [http://127.0.0.1:1]\n    backups: {store: library, keep: {last: 1}}\n";
 
 fn saved() -> (Etcds, PathBuf) {
-    let etcds = Etcds::start(USUAL, 1, false, &[]);
+    let etcds = Etcds::start(DEFAULT_VERSION, 1, false, &[]);
     wait_until("etcd serves", || etcds.etcdctl(0, &["put", "first", "1"]).status.success());
     etcds.control(0, &["put", "second", "2"]);
     let path = etcds.path("by-hand.db");
@@ -28,7 +28,7 @@ fn what_others_made_is_taken_in_proved_by_boot_and_copied_and_a_changed_byte_is_
     let mut cli = Cli::new();
     cli.write("etcdops.yaml", INVENTORY);
     let system = std::env::var("PATH").unwrap_or_default();
-    cli.set("PATH", &format!("{}:{system}", binary_dir(USUAL).display()));
+    cli.set("PATH", &format!("{}:{system}", binary_dir(DEFAULT_VERSION).display()));
     let file = path.to_string_lossy().into_owned();
     let added = cli.run(["backups", "add", &file]);
     assert_eq!(added.code, 0, "{added:?}");
@@ -50,7 +50,10 @@ fn what_others_made_is_taken_in_proved_by_boot_and_copied_and_a_changed_byte_is_
     assert!(shown.contains("revision        3") && shown.contains("member          e1"), "{shown}");
 
     let booted = cli.run(["backups", "verify", "by-hand", "--boot"]);
-    assert!(booted.code == 0 && booted.stderr.contains(&format!("etcd {USUAL} starts from it")), "{booted:?}");
+    assert!(
+        booted.code == 0 && booted.stderr.contains(&format!("etcd {DEFAULT_VERSION} starts from it")),
+        "{booted:?}"
+    );
     let left: Vec<String> = fs::read_dir(cli.work().join("library/c"))
         .unwrap()
         .map(|entry| entry.unwrap().file_name().to_string_lossy().into_owned())

@@ -10,7 +10,7 @@ use std::process::Stdio;
 use rustix::process::{Pid, Signal, kill_process, test_kill_process};
 
 use crate::support::cli::Cli;
-use crate::support::etcd::{Etcds, USUAL, binary_dir};
+use crate::support::etcd::{DEFAULT_VERSION, Etcds, binary_dir};
 use crate::support::wait_until;
 
 const INVENTORY: &str = "clusters:\n  c:\n    endpoints: [http://127.0.0.1:1]\n    backups: {store: library}\n";
@@ -34,7 +34,7 @@ pub fn cli_with(version: &str) -> Cli {
 
 /// A program of this name that comes before the real one, which is `$REAL`.
 fn pretend(cli: &Cli, name: &str, script: &str) {
-    let real = binary_dir(USUAL).join(name);
+    let real = binary_dir(DEFAULT_VERSION).join(name);
     let path = cli.write(&format!("bin/{name}"), &format!("#!/bin/sh\nREAL={}\n{script}\n", real.display()));
     fs::set_permissions(path, fs::Permissions::from_mode(0o755)).unwrap();
 }
@@ -61,8 +61,8 @@ pub fn put_v2(etcds: &Etcds) {
 /// Nothing here is the backup's fault: its manifest stays as it is, byte for byte, and it stays the newest verified one.
 #[test]
 fn what_is_in_the_way_of_a_boot_is_not_held_against_the_backup() {
-    let etcds = serving(USUAL, &[]);
-    let cli = cli_with(USUAL);
+    let etcds = serving(DEFAULT_VERSION, &[]);
+    let cli = cli_with(DEFAULT_VERSION);
     let file = snapshot_of(&etcds, "b.db");
     let _ = cli.run(["backups", "add", &file.to_string_lossy()]).code(0);
     let before = manifest(&cli, "b");
@@ -91,17 +91,18 @@ fn what_is_in_the_way_of_a_boot_is_not_held_against_the_backup() {
     let _ = cli
         .run(["backups", "verify", "b", "--boot"])
         .code(0)
-        .stderr_contains(&[&format!("etcd {USUAL} starts from it")]);
+        .stderr_contains(&[&format!("etcd {DEFAULT_VERSION} starts from it")]);
 }
 
 /// Another etcd on the PATH proves nothing for the version that the cluster has.
 #[test]
 fn the_programs_that_the_inventory_names_boot_the_backup() {
-    let etcds = serving(USUAL, &[]);
-    let mut cli = cli_with(USUAL);
+    let etcds = serving(DEFAULT_VERSION, &[]);
+    let mut cli = cli_with(DEFAULT_VERSION);
     cli.set("PATH", "/usr/bin:/bin");
     let inventory = fs::read_to_string(cli.work().join("etcdops.yaml")).unwrap();
-    let named = inventory.replacen("  c:\n", &format!("  c:\n    tools: {}\n", binary_dir(USUAL).display()), 1);
+    let named =
+        inventory.replacen("  c:\n", &format!("  c:\n    tools: {}\n", binary_dir(DEFAULT_VERSION).display()), 1);
     assert_ne!(named, inventory);
     cli.write("etcdops.yaml", &named);
     let file = snapshot_of(&etcds, "b.db");
@@ -109,14 +110,14 @@ fn the_programs_that_the_inventory_names_boot_the_backup() {
     let _ = cli
         .run(["backups", "verify", "b", "--boot"])
         .code(0)
-        .stderr_contains(&[&format!("etcd {USUAL} starts from it")]);
+        .stderr_contains(&[&format!("etcd {DEFAULT_VERSION} starts from it")]);
 }
 
 /// Neither the etcd that runs on the backup's secrets nor its folder outlives the command.
 #[test]
 fn a_boot_that_is_cut_off_leaves_nothing() {
-    let etcds = serving(USUAL, &[]);
-    let cli = cli_with(USUAL);
+    let etcds = serving(DEFAULT_VERSION, &[]);
+    let cli = cli_with(DEFAULT_VERSION);
     let file = snapshot_of(&etcds, "b.db");
     let _ = cli.run(["backups", "add", &file.to_string_lossy()]).code(0);
     let started = cli.work().join("started");
@@ -149,8 +150,8 @@ fn a_boot_that_is_cut_off_leaves_nothing() {
 /// etcd's own answer, and its content: another store of the same size, revision and number of keys has a different hash.
 #[test]
 fn what_etcd_says_of_the_data_is_held_against_the_backup() {
-    let etcds = serving(USUAL, &[]);
-    let cli = cli_with(USUAL);
+    let etcds = serving(DEFAULT_VERSION, &[]);
+    let cli = cli_with(DEFAULT_VERSION);
     for name in ["corrupt", "other"] {
         let file = snapshot_of(&etcds, &format!("{name}.db"));
         let _ = cli.run(["backups", "add", &file.to_string_lossy()]).code(0);
@@ -164,7 +165,7 @@ fn what_etcd_says_of_the_data_is_held_against_the_backup() {
     let _ = cli.run(["backups", "show", "corrupt"]).stdout_contains(&["DAMAGED"]);
     fs::remove_file(cli.work().join("bin/etcd")).unwrap();
 
-    let stranger = Etcds::start(USUAL, 1, false, &[]);
+    let stranger = Etcds::start(DEFAULT_VERSION, 1, false, &[]);
     wait_until("etcd serves", || stranger.etcdctl(0, &["put", "first", "2"]).status.success());
     let file = snapshot_of(&stranger, "stranger.db");
     // `snapshot restore FILE …`: of another file.
@@ -221,7 +222,7 @@ fn every_version_serves_the_hash_that_is_in_the_file() {
     let secured = etcds.path("secured.db");
     let saved = ["--user", "root:secret", "snapshot", "save", &secured.to_string_lossy()];
     etcds.control(0, &saved);
-    for version in ["3.5.16", USUAL, "3.6.16", "3.7.3"] {
+    for version in ["3.5.16", DEFAULT_VERSION, "3.6.16", "3.7.3"] {
         let cli = cli_with(version);
         for file in [&file, &secured] {
             let _ = cli.run(["backups", "add", &file.to_string_lossy()]).code(0);
@@ -235,7 +236,9 @@ fn every_version_serves_the_hash_that_is_in_the_file() {
 /// A data directory is started as it is, alone; with v2 data by the last version that reads it.
 #[test]
 fn a_cold_copy_is_booted_too() {
-    for (wrote, v2) in [("3.4.23", true), ("3.4.23", false), (USUAL, true), (USUAL, false), ("3.7.3", false)] {
+    for (wrote, v2) in
+        [("3.4.23", true), ("3.4.23", false), (DEFAULT_VERSION, true), (DEFAULT_VERSION, false), ("3.7.3", false)]
+    {
         let flags: &[&str] = if v2 { &["--enable-v2"] } else { &[] };
         let mut etcds = serving(wrote, flags);
         if v2 {
@@ -245,10 +248,10 @@ fn a_cold_copy_is_booted_too() {
         etcds.control(0, &["del", "first"]);
         etcds.kill(0);
         let data = etcds.nodes[0].dir.join("data").to_string_lossy().into_owned();
-        for version in [USUAL, "3.7.3"] {
+        for version in [DEFAULT_VERSION, "3.7.3"] {
             let cli = cli_with(version);
             let _ = cli.run(["backups", "add", &data, "--name", "cold"]).code(0);
-            let older = wrote == "3.7.3" && version == USUAL;
+            let older = wrote == "3.7.3" && version == DEFAULT_VERSION;
             let message = match (v2, older) {
                 (true, _) if version == "3.7.3" => "boot test skipped: etcd 3.7.3 here reads no v2 data".to_owned(),
                 (_, true) => format!("boot test skipped: etcd {version} here is older than the backup's data"),
@@ -317,7 +320,7 @@ fn an_older_etcd_boots_a_snapshot_too() {
         let message = format!("etcd {version} starts from it");
         let _ = cli.run(["backups", "verify", "--boot"]).code(0).stderr_contains(&[&message]);
     }
-    let etcds = serving(USUAL, &[]);
+    let etcds = serving(DEFAULT_VERSION, &[]);
     // Only then the snapshot contains its version.
     wait_until("the cluster version is decided", || {
         let path = snapshot_of(&etcds, "decided.db");

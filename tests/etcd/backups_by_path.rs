@@ -11,12 +11,12 @@ use crate::etcd::backups_packed::{gzip, tar, zip};
 use crate::etcd::history::{json, undo};
 use crate::etcd::restore_keys::{cli_for, value};
 use crate::support::cli::Cli;
-use crate::support::etcd::{Etcds, USUAL, binary_dir};
+use crate::support::etcd::{DEFAULT_VERSION, Etcds, binary_dir};
 use crate::support::keys::key;
 
 /// A cluster in which `/app/b` was deleted after `old.db` and before `new.db`.
 fn saved() -> Etcds {
-    let etcds = serving(USUAL, &[]);
+    let etcds = serving(DEFAULT_VERSION, &[]);
     let save = |name: &str| etcds.control(0, &["snapshot", "save", &etcds.path(name).to_string_lossy()]);
     for name in ["/app/a", "/app/b"] {
         etcds.control(0, &["put", name, "kept"]);
@@ -54,7 +54,7 @@ fn every_form_is_read_without_an_inventory() {
     let (work, bytes) = (cli.work(), fs::read(&snapshot).unwrap());
     fs::create_dir(work.join("tmp")).unwrap();
     cli.set("TMPDIR", &work.join("tmp").to_string_lossy());
-    cli.set("PATH", &format!("{}:/usr/bin:/bin", binary_dir(USUAL).display()));
+    cli.set("PATH", &format!("{}:/usr/bin:/bin", binary_dir(DEFAULT_VERSION).display()));
     cli.set("ETCDOPS_AGE_IDENTITY", "key");
     fs::copy(&snapshot, work.join("new.db")).unwrap();
     fs::copy(etcds.path("old.db"), work.join("old.db")).unwrap();
@@ -76,7 +76,7 @@ fn every_form_is_read_without_an_inventory() {
         assert_eq!(json(&cli, &["history", "--backup", path])["changes"][0]["key"], "/app/b", "{path}");
     }
     let booted = json(&cli, &["backups", "verify", "--boot", "a b.gz"]);
-    assert!(booted["backups"][0]["verified"]["boot"].to_string().contains(USUAL), "{booted}");
+    assert!(booted["backups"][0]["verified"]["boot"].to_string().contains(DEFAULT_VERSION), "{booted}");
     assert_eq!(sizes(files_below(&cli)), before);
 
     let _ = cli.run(["backups", "keys", "./none.db"]).code(2).stderr_contains(&["./none.db not found"]);
@@ -102,7 +102,7 @@ fn an_invalid_inventory_is_reported_and_does_not_stop_the_reading() {
 #[test]
 fn a_file_is_salvaged_and_rehearsed_without_a_cluster() {
     let etcds = saved();
-    let cli = cli_with(USUAL);
+    let cli = cli_with(DEFAULT_VERSION);
     fs::copy(etcds.path("new.db"), cli.work().join("new.db")).unwrap();
     let rehearsal = json(&cli, &["rehearse", "new.db"]);
     assert!(rehearsal["failure"].is_null() && rehearsal["took_ms"].as_u64() > Some(0), "{rehearsal}");

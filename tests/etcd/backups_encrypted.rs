@@ -7,7 +7,7 @@ use etcdops::base::files::write_private;
 use serde_json::Value;
 
 use crate::support::cli::Cli;
-use crate::support::etcd::{Etcds, USUAL, binary_dir};
+use crate::support::etcd::{DEFAULT_VERSION, Etcds, binary_dir};
 use crate::support::keys::key;
 use crate::support::wait_until;
 
@@ -21,11 +21,11 @@ struct World {
 
 impl World {
     fn new() -> Self {
-        let etcds = Etcds::start(USUAL, 1, false, &[]);
+        let etcds = Etcds::start(DEFAULT_VERSION, 1, false, &[]);
         wait_until("etcd serves", || etcds.etcdctl(0, &["put", "secret", SECRET]).status.success());
         let mut cli = Cli::new();
         let system = std::env::var("PATH").unwrap_or_default();
-        cli.set("PATH", &format!("{}:{system}", binary_dir(USUAL).display()));
+        cli.set("PATH", &format!("{}:{system}", binary_dir(DEFAULT_VERSION).display()));
         Self { etcds, cli }
     }
 
@@ -94,7 +94,7 @@ fn an_encrypted_backup_is_read_with_its_key_and_checked_without() {
     let _ = cli
         .run(["backups", "verify", name, "--boot", "--identity", "key"])
         .code(0)
-        .stderr_contains(&[&format!("Verified {name}"), &format!("etcd {USUAL} starts from it")]);
+        .stderr_contains(&[&format!("Verified {name}"), &format!("etcd {DEFAULT_VERSION} starts from it")]);
     // The copy is encrypted, too, and can be added again: with its manifest as it is, without it only with the key.
     let _ = cli.run(["backups", "copy", name, "library/elsewhere"]).code(0);
     let copy = format!("library/elsewhere/{name}/snapshot.db.zst.age");

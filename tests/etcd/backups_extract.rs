@@ -9,7 +9,7 @@ use serde_json::Value;
 use crate::etcd::backups_boot::{cli_with, manifest, put_v2, serving};
 use crate::etcd::backups_forms::run_etcdctl_backup;
 use crate::support::cli::Cli;
-use crate::support::etcd::{Etcds, USUAL};
+use crate::support::etcd::{DEFAULT_VERSION, Etcds};
 use crate::support::wait_until;
 
 /// The whole data directory of the first member, which does not run.
@@ -51,14 +51,14 @@ fn mode(path: &Path) -> u32 {
 /// A snapshot makes etcd write its database; what comes after it stays in the log for as long as the interval is.
 #[test]
 fn a_database_is_taken_out_with_what_only_the_log_has() {
-    let mut etcds = serving(USUAL, &["--backend-batch-interval=1h"]);
+    let mut etcds = serving(DEFAULT_VERSION, &["--backend-batch-interval=1h"]);
     let saved = etcds.path("saved.db").to_string_lossy().into_owned();
     etcds.control(0, &["snapshot", "save", &saved]);
     for key in ["late", "later"] {
         etcds.control(0, &["put", key, "1"]);
     }
     etcds.kill(0);
-    let cli = cli_with(USUAL);
+    let cli = cli_with(DEFAULT_VERSION);
     add(&cli, &etcds, "cold");
     let added = json(&cli, "cold");
     let only_in_log = added["log_end"]["index"].as_u64().unwrap() - added["applied_index"].as_u64().unwrap();
@@ -83,7 +83,7 @@ fn a_database_is_taken_out_with_what_only_the_log_has() {
     let _ = cli
         .run(["backups", "verify", "cold-db", "--boot"])
         .code(0)
-        .stderr_contains(&[&format!("etcd {USUAL} starts from it")]);
+        .stderr_contains(&[&format!("etcd {DEFAULT_VERSION} starts from it")]);
 
     // etcd reads its log and writes all of it into its database.
     etcds.start_again(0);
@@ -133,7 +133,7 @@ fn refused_and_nothing_is_left(cli: &Cli) {
 /// What a user with few permissions has asked for is in the log, whether etcd has done it or not.
 #[test]
 fn without_a_matching_etcd_a_log_that_leaves_doubt_is_not_applied() {
-    let mut etcds = serving(USUAL, &["--backend-batch-interval=1h"]);
+    let mut etcds = serving(DEFAULT_VERSION, &["--backend-batch-interval=1h"]);
     for words in [
         &["user", "add", "root:secret"][..],
         &["user", "grant-role", "root", "root"],
@@ -168,7 +168,7 @@ fn of_a_mixed_copy_the_v3_part_is_taken_and_of_a_v2_copy_nothing() {
     let saved = mixed.path("saved.db").to_string_lossy().into_owned();
     mixed.control(0, &["snapshot", "save", &saved]);
     mixed.kill(0);
-    let cli = cli_with(USUAL);
+    let cli = cli_with(DEFAULT_VERSION);
     add(&cli, &mixed, "mixed");
     tells(
         &extract(&cli, &["mixed"], 0),

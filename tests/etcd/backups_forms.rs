@@ -11,7 +11,7 @@ use crate::etcd::backups_packed::{gzip, tar, zip};
 use crate::etcd::history::json;
 use crate::etcd::restore_keys::{cli_for, value};
 use crate::support::cli::Cli;
-use crate::support::etcd::{Etcds, USUAL, binary_dir};
+use crate::support::etcd::{DEFAULT_VERSION, Etcds, binary_dir};
 
 const SEGMENT: &str = "member/wal/0000000000000000-0000000000000000.wal";
 
@@ -150,7 +150,7 @@ fn every_form_is_recognized_in_every_archive() {
 #[test]
 fn every_form_is_restored() {
     let (etcds, samples) = make_samples("3.4.23");
-    let target = serving(USUAL, &[]);
+    let target = serving(DEFAULT_VERSION, &[]);
     for sample in samples {
         let archive = &pack_in_every_way(&sample.path, &etcds.path("packed"))[2];
         let rehearsal = json(&cli_with("3.4.23"), &["rehearse", archive]);

@@ -5,12 +5,12 @@ use std::fs;
 use serde_json::Value;
 
 use crate::support::cli::{Cli, binary_path};
-use crate::support::etcd::{Etcds, USUAL};
+use crate::support::etcd::{DEFAULT_VERSION, Etcds};
 use crate::support::terminal::Terminal;
 use crate::support::wait_until;
 
 fn serving() -> Etcds {
-    let etcds = Etcds::start(USUAL, 1, false, &[]);
+    let etcds = Etcds::start(DEFAULT_VERSION, 1, false, &[]);
     wait_until("etcd serves", || etcds.etcdctl(0, &["put", "first", "1"]).status.success());
     etcds
 }
@@ -100,10 +100,10 @@ fn declined(cli: &Cli) {
         .envs(cli.environment())
         .env("TERM", "xterm")
         .current_dir(cli.work());
-    let mut terminal = Terminal::of(command);
-    terminal.sees("Permanently delete 2 backups?");
-    terminal.types("n\r");
-    terminal.ends(4);
+    let mut terminal = Terminal::spawn(command);
+    terminal.wait_for_text("Permanently delete 2 backups?");
+    terminal.send("n\r");
+    terminal.wait_for_exit(4);
 }
 
 /// No rule ever removes the last one of a cluster, a cold copy, or what others made: a name does.

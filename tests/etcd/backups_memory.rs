@@ -7,7 +7,7 @@ use etcd_client::Client;
 use serde_json::Value;
 
 use crate::support::cli::{Cli, binary_path};
-use crate::support::etcd::{Etcds, USUAL};
+use crate::support::etcd::{DEFAULT_VERSION, Etcds};
 use crate::support::keys::key;
 use crate::support::wait_until;
 
@@ -47,7 +47,7 @@ pub fn forget_reader(manifest: &Path) {
 
 #[test]
 fn a_large_backup_is_read_in_a_small_part_of_its_size() {
-    let etcds = Etcds::start(USUAL, 1, false, &["--quota-backend-bytes=140000000"]);
+    let etcds = Etcds::start(DEFAULT_VERSION, 1, false, &["--quota-backend-bytes=140000000"]);
     wait_until("etcd serves", || etcds.etcdctl(0, &["put", "first", "1"]).status.success());
     let save = |name: &str| {
         let path = etcds.path(name);

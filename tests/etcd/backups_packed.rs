@@ -8,14 +8,14 @@ use etcdops::base::files::write_private;
 use serde_json::Value;
 
 use crate::support::cli::Cli;
-use crate::support::etcd::{Etcds, USUAL};
+use crate::support::etcd::{DEFAULT_VERSION, Etcds};
 use crate::support::wait_until;
 
 const INVENTORY: &str = "clusters:\n  c:\n    endpoints: [http://127.0.0.1:1]\n    backups: {store: library}\n";
 
 /// A snapshot, and the data directory of the member, which has stopped.
 fn saved() -> (Etcds, PathBuf, PathBuf) {
-    let mut etcds = Etcds::start(USUAL, 1, false, &[]);
+    let mut etcds = Etcds::start(DEFAULT_VERSION, 1, false, &[]);
     wait_until("etcd serves", || etcds.etcdctl(0, &["put", "first", "1"]).status.success());
     let path = etcds.path("s.db");
     etcds.control(0, &["snapshot", "save", &path.to_string_lossy()]);

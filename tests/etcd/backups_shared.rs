@@ -10,7 +10,7 @@ use etcdops::base::{directory, files};
 
 use crate::etcd::backups_boot::{cli_with, serving};
 use crate::support::cli::Cli;
-use crate::support::etcd::{Etcds, USUAL};
+use crate::support::etcd::{DEFAULT_VERSION, Etcds};
 use crate::support::s3::entries;
 
 /// Cluster `prod` keeps one backup in `store`. Cluster `other` has two backups in `private`.
@@ -21,7 +21,7 @@ struct Stores {
 
 impl Stores {
     fn new(has_group: bool) -> Self {
-        let (etcds, mut cli) = (serving(USUAL, &[]), cli_with(USUAL));
+        let (etcds, mut cli) = (serving(DEFAULT_VERSION, &[]), cli_with(DEFAULT_VERSION));
         let group = if has_group { format!(", group: {}", rustix::process::getegid().as_raw()) } else { String::new() };
         let entry = |name: &str, backups: &str| {
             format!("  {name}: {{endpoints: ['{}'], backups: {{{backups}}}}}\n", etcds.url(0))

@@ -3,7 +3,7 @@
 use serde_json::Value;
 
 use crate::support::cli::Cli;
-use crate::support::etcd::{Etcds, USUAL};
+use crate::support::etcd::{DEFAULT_VERSION, Etcds};
 use crate::support::proxy::Proxy;
 use crate::support::wait_until;
 
@@ -17,14 +17,14 @@ fn serves(etcds: &Etcds, keys: usize) {
 
 /// Three members, each behind a proxy; the proxies' snapshots are those of a store with one key.
 async fn behind_proxies() -> (Etcds, Etcds, Vec<Proxy>) {
-    let old = Etcds::start(USUAL, 1, false, &[]);
+    let old = Etcds::start(DEFAULT_VERSION, 1, false, &[]);
     serves(&old, 1);
-    let mut etcds = Etcds::start(USUAL, 0, false, &[]);
+    let mut etcds = Etcds::start(DEFAULT_VERSION, 0, false, &[]);
     let mut proxies = Vec::new();
     for name in ["e1", "e2", "e3"] {
         let index = etcds.prepare(name);
         let proxy = Proxy::serve(old.url(0)).await;
-        proxy.stands_before(etcds.url(index));
+        proxy.set_target(etcds.url(index));
         etcds.nodes[index].advertised = Some(proxy.url());
         proxies.push(proxy);
     }
@@ -64,7 +64,7 @@ async fn a_snapshot_that_lacks_what_was_acknowledged_is_refused_and_another_memb
         let status = &told[0]["Status"];
         status["leader"] == status["header"]["member_id"]
     };
-    proxies[(0..3).find(leads).unwrap()].comes_clean();
+    proxies[(0..3).find(leads).unwrap()].stop_diverting();
     let (code, message) = backup();
     assert_eq!(code, 0, "{message}");
     let now: Vec<usize> = proxies.iter().map(Proxy::snapshots).collect();

@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use serde_json::Value;
 
 use crate::support::cli::Cli;
-use crate::support::etcd::{Etcds, USUAL};
+use crate::support::etcd::{DEFAULT_VERSION, Etcds};
 use crate::support::wait_until;
 
 /// Hands on what comes and goes; of the streams through all gates the first one that has brought a megabyte falls silent, and stays open.
@@ -51,7 +51,7 @@ fn through(mut from: TcpStream, mut to: TcpStream, number: usize, silenced: &Ato
 /// A stream that stalls in the middle is noticed, and the backup is taken from another member. Nothing of it is left.
 #[test]
 fn a_stream_that_stalls_is_given_up_and_another_member_asked() {
-    let mut etcds = Etcds::start(USUAL, 3, false, &[]);
+    let mut etcds = Etcds::start(DEFAULT_VERSION, 3, false, &[]);
     let serves = |etcds: &Etcds, number: usize| {
         wait_until("etcd serves", || etcds.etcdctl(number, &["put", "first", "1"]).status.success());
     };

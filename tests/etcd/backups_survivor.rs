@@ -4,7 +4,7 @@ use serde_json::Value;
 
 use crate::etcd::backups_boot::manifest;
 use crate::support::cli::Cli;
-use crate::support::etcd::{Etcds, USUAL};
+use crate::support::etcd::{DEFAULT_VERSION, Etcds};
 use crate::support::wait_until;
 
 fn list_backups(cli: &Cli) -> Vec<Value> {
@@ -14,7 +14,7 @@ fn list_backups(cli: &Cli) -> Vec<Value> {
 
 #[test]
 fn the_survivor_is_saved_and_displaces_no_good_backup() {
-    for version in ["3.3.25", USUAL] {
+    for version in ["3.3.25", DEFAULT_VERSION] {
         let (cli, mut etcds) = (Cli::new(), Etcds::start(version, 3, false, &[]));
         let keys = "timeout: 3s, ssh: {local: true, become: none}, backups: {store: library, keep: {last: 1}}";
         cli.write("etcdops.yaml", &format!("clusters:\n  c: {{endpoints: {:?}, {keys}}}\n", etcds.urls()));

@@ -21,7 +21,7 @@ use tokio::runtime::Runtime;
 
 use crate::etcd::backups_boot::serving;
 use crate::etcd::salvage::{Keys, keys};
-use crate::support::etcd::{Etcds, USUAL, binary_dir};
+use crate::support::etcd::{DEFAULT_VERSION, Etcds, binary_dir};
 use crate::support::wait_until;
 
 const BUMP: u64 = 1_000_000_000;
@@ -202,7 +202,7 @@ fn compare(version: &str) {
 
 #[test]
 fn every_version_serves_the_same_as_after_a_restore_with_its_own_tool() {
-    let installed = fs::read_dir(binary_dir(USUAL).parent().unwrap()).unwrap();
+    let installed = fs::read_dir(binary_dir(DEFAULT_VERSION).parent().unwrap()).unwrap();
     let names = installed.map(|entry| entry.unwrap().file_name().into_string().unwrap());
     let versions: Vec<String> = names.filter(|name| name.parse::<Version>().is_ok()).collect();
     assert!(versions.len() >= 5, "{versions:?}");

@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use crate::support::cli::{Cli, binary_path};
-use crate::support::etcd::{Etcds, USUAL};
+use crate::support::etcd::{DEFAULT_VERSION, Etcds};
 use crate::support::terminal::Terminal;
 
 const PROMPT: &str = "READY> ";
@@ -73,24 +73,24 @@ impl Shell {
         };
         let mut command = std::process::Command::new(name);
         command.args(arguments).env_clear().envs(cli.environment()).current_dir(cli.work());
-        let mut shell = Self(Terminal::of(command));
+        let mut shell = Self(Terminal::spawn(command));
         shell.line(prompt);
         shell.line(load);
         shell
     }
 
     fn line(&mut self, text: &str) {
-        self.0.types(&format!("{text}\r"));
-        self.0.sees(PROMPT);
+        self.0.send(&format!("{text}\r"));
+        self.0.wait_for_text(PROMPT);
     }
 
     /// Types the beginning of a command, presses TAB, and returns the words of the result.
     fn complete(&mut self, typed: &str) -> String {
         // The answer is known by its brackets; the typed text has none.
-        self.0.types(&format!("{typed}\t"));
-        self.0.types("\x01printf '<%s>' \x05 ; echo '|''E'\r");
-        let shown = self.0.sees("|E");
-        self.0.sees(PROMPT);
+        self.0.send(&format!("{typed}\t"));
+        self.0.send("\x01printf '<%s>' \x05 ; echo '|''E'\r");
+        let shown = self.0.wait_for_text("|E");
+        self.0.wait_for_text(PROMPT);
         let words = shown.lines().last().unwrap_or_default();
         let start = words.rfind("<etcdops").unwrap_or_else(|| panic!("no words after `{typed}`:\n{shown}"));
         words[start..].replace("><", " ").trim_matches(['<', '>']).to_owned()
@@ -222,7 +222,7 @@ fn members_that_are_known_are_not_asked_for() {
 #[test]
 fn members_are_asked_for_where_nothing_is_known() {
     let cli = world();
-    let etcd = Etcds::start(USUAL, 1, false, &[]);
+    let etcd = Etcds::start(DEFAULT_VERSION, 1, false, &[]);
     cli.write("etcdops.yaml", &format!("clusters: {{here: {{endpoints: ['{}']}}}}\n", etcd.url(0)));
     let deadline = Instant::now() + Duration::from_secs(30);
     let name = loop {

@@ -10,7 +10,7 @@ use etcdops::host::settings::writer::WantedSettings;
 use etcdops::host::settings::{ConfigState, Setting, SettingFrom, file_keys, renamed};
 use etcdops::op::host::check_flags;
 
-use crate::support::etcd::{USUAL, binary_dir};
+use crate::support::etcd::{DEFAULT_VERSION, binary_dir};
 
 /// Flags that no `--help` lists.
 const HIDDEN: [&str; 1] = ["--next-cluster-version-compatible"];
@@ -35,7 +35,7 @@ impl Etcd {
             let version = directory.file_name()?.to_str()?.parse().ok()?;
             Some(Self { version, path: directory.join("etcd").display().to_string() })
         };
-        let directories = binary_dir(USUAL).parent().unwrap().read_dir().unwrap();
+        let directories = binary_dir(DEFAULT_VERSION).parent().unwrap().read_dir().unwrap();
         let mut all: Vec<Self> = directories.filter_map(|entry| read(&entry.unwrap().path())).collect();
         all.sort_by_key(|etcd| etcd.version);
         let series: BTreeSet<u16> = all.iter().map(|etcd| etcd.version.minor).collect();

@@ -32,7 +32,7 @@ use etcdops::transport::Transport;
 use etcdops::transport::etcd::Credentials;
 
 use crate::support::cli::Cli;
-use crate::support::etcd::{Etcds, Port, USUAL};
+use crate::support::etcd::{DEFAULT_VERSION, Etcds, Port};
 
 pub fn configured(endpoints: Vec<String>, tls: TlsFiles) -> ClusterConfig {
     ClusterConfig { endpoints, tls, ..etcdops::cluster::inventory::ClusterEntry::empty("test").config }
@@ -92,7 +92,7 @@ fn cause(state: &MemberState) -> (CauseKind, &str) {
 
 #[tokio::test]
 async fn three_healthy_members_with_tls_are_seen_whole() {
-    let etcds = Etcds::start(USUAL, 3, true, &[]);
+    let etcds = Etcds::start(DEFAULT_VERSION, 3, true, &[]);
     let cluster = cluster_of(&etcds);
     until(&cluster, "healthy", all_healthy).await;
     // One endpoint is enough to find the others.
@@ -105,7 +105,7 @@ async fn three_healthy_members_with_tls_are_seen_whole() {
     assert_eq!(health.problems(), [], "nothing to say");
     assert_eq!(health.quorum.tolerates, 1);
     for state in &evidence.observed.members {
-        assert_eq!(state.version, Some(USUAL.parse().unwrap()));
+        assert_eq!(state.version, Some(DEFAULT_VERSION.parse().unwrap()));
         assert!(state.certificate_not_after.is_some());
         assert_eq!(state.db_quota, None, "3.5 does not report it");
         assert_eq!(state.alarms, Some(Vec::new()));
@@ -146,7 +146,7 @@ fn etcds_put_old(etcds: &Etcds) {
 
 #[tokio::test]
 async fn a_frozen_member_costs_the_bound_and_is_a_row() {
-    let etcds = Etcds::start(USUAL, 3, false, &[]);
+    let etcds = Etcds::start(DEFAULT_VERSION, 3, false, &[]);
     let cluster = cluster_of(&etcds);
     until(&cluster, "healthy", all_healthy).await;
     etcds.freeze(1);
@@ -163,7 +163,7 @@ async fn a_frozen_member_costs_the_bound_and_is_a_row() {
 
 #[tokio::test]
 async fn an_unstarted_member_and_a_learner_are_rows() {
-    let mut etcds = Etcds::start(USUAL, 1, false, &[]);
+    let mut etcds = Etcds::start(DEFAULT_VERSION, 1, false, &[]);
     let mut cluster = cluster_of(&etcds);
     until(&cluster, "healthy", all_healthy).await;
     let index = etcds.prepare("e2");
@@ -183,7 +183,7 @@ async fn an_unstarted_member_and_a_learner_are_rows() {
 
 #[tokio::test]
 async fn a_full_database_is_an_alarm_of_its_member() {
-    let etcds = Etcds::start(USUAL, 1, false, &["--quota-backend-bytes=200000"]);
+    let etcds = Etcds::start(DEFAULT_VERSION, 1, false, &["--quota-backend-bytes=200000"]);
     let cluster = cluster_of(&etcds);
     until(&cluster, "healthy", all_healthy).await;
     let value = "x".repeat(50_000);
@@ -201,7 +201,7 @@ async fn a_full_database_is_an_alarm_of_its_member() {
 
 #[tokio::test]
 async fn a_snapshot_is_whole_private_and_checked() {
-    let etcds = Etcds::start(USUAL, 1, true, &[]);
+    let etcds = Etcds::start(DEFAULT_VERSION, 1, true, &[]);
     let cluster = cluster_of(&etcds);
     until(&cluster, "healthy", all_healthy).await;
     etcds.control(0, &["put", "a", "b"]);
@@ -228,7 +228,7 @@ async fn a_snapshot_is_whole_private_and_checked() {
 
 #[tokio::test]
 async fn the_commands_print_documents_and_their_exit_codes() {
-    let mut etcds = Etcds::start(USUAL, 3, true, &[]);
+    let mut etcds = Etcds::start(DEFAULT_VERSION, 3, true, &[]);
     let cluster = cluster_of(&etcds);
     until(&cluster, "healthy", all_healthy).await;
     let cli = Cli::new();

@@ -10,7 +10,7 @@ use crate::etcd::backups_boot::serving;
 use crate::etcd::history::{Random, State, json, state_at, undo};
 use crate::etcd::restore_keys::{cli_for, suggested, value};
 use crate::support::cli::{Cli, binary_path};
-use crate::support::etcd::{Etcds, USUAL};
+use crate::support::etcd::{DEFAULT_VERSION, Etcds};
 
 /// A client that also applies its intended writes to a model.
 struct Writer {
@@ -132,7 +132,7 @@ fn check_accident(etcds: &Etcds, cli: &Cli, seed: u64) {
         undone = cli.run(suggested(&undone.code(3), "only the other keys"));
     }
     let undone = undone.code(0);
-    assert_eq!(state_at(USUAL, &etcds.url(0), 0), writer.intended, "seed {seed}: {history:#}");
+    assert_eq!(state_at(DEFAULT_VERSION, &etcds.url(0), 0), writer.intended, "seed {seed}: {history:#}");
     let message = format!("{}{}", undone.stdout, undone.stderr);
     let skipped = message.split_once("written since:").unwrap().1.split_once('.').unwrap().0;
     let skipped: BTreeSet<&str> = skipped.split(',').map(str::trim).collect();
@@ -143,7 +143,7 @@ fn check_accident(etcds: &Etcds, cli: &Cli, seed: u64) {
 
 #[test]
 fn the_first_command_gives_the_state_without_the_accident() {
-    let etcds = serving(USUAL, &[]);
+    let etcds = serving(DEFAULT_VERSION, &[]);
     let cli = cli_for(&etcds);
     for seed in 0..20 {
         check_accident(&etcds, &cli, seed);
@@ -152,7 +152,7 @@ fn the_first_command_gives_the_state_without_the_accident() {
 
 #[test]
 fn later_writes_are_overwritten_only_on_request() {
-    let etcds = serving(USUAL, &[]);
+    let etcds = serving(DEFAULT_VERSION, &[]);
     let cli = cli_for(&etcds);
     let values = || ["a", "b", "c", "d"].map(|name| value(&etcds, &format!("/acct/{name}")));
     for name in ["a", "b", "c", "d"] {
@@ -186,7 +186,7 @@ fn later_writes_are_overwritten_only_on_request() {
 
 #[test]
 fn the_plan_counts_joined_transactions_and_one_can_be_selected() {
-    let etcds = serving(USUAL, &[]);
+    let etcds = serving(DEFAULT_VERSION, &[]);
     let cli = cli_for(&etcds);
     let mut writer = Writer::new(&etcds, 0);
     let keys = ["/acct/a", "/acct/b", "/acct/c"];
@@ -204,7 +204,7 @@ fn the_plan_counts_joined_transactions_and_one_can_be_selected() {
 
 #[test]
 fn half_of_a_rename_is_reverted_only_on_request() {
-    let etcds = serving(USUAL, &[]);
+    let etcds = serving(DEFAULT_VERSION, &[]);
     let cli = cli_for(&etcds);
     let mut writer = Writer::new(&etcds, 0);
     for (dir, choice, expected) in [("a", "only the other keys", "later"), ("b", "discard the later writes", "moved")] {
@@ -232,7 +232,7 @@ fn paste(cli: &Cli, output: &str) -> String {
 
 #[test]
 fn every_printed_command_works_for_any_key() {
-    let etcds = serving(USUAL, &[]);
+    let etcds = serving(DEFAULT_VERSION, &[]);
     let cli = cli_for(&etcds);
     let mut writer = Writer::new(&etcds, 0);
     let keys =
@@ -245,7 +245,7 @@ fn every_printed_command_works_for_any_key() {
         writer.send(&[(key.to_owned(), None)]);
         let history = cli.run(["history", "--", shown.trim_end_matches('\n')]).code(0);
         let line = paste(&cli, &history.stdout);
-        assert_eq!(state_at(USUAL, &etcds.url(0), 0), writer.intended, "{line}");
+        assert_eq!(state_at(DEFAULT_VERSION, &etcds.url(0), 0), writer.intended, "{line}");
         writer.delete(key);
     }
     let _ = cli.run(["history", "nothing"]).code(0).stdout_contains(&["nothing did not exist"]);
@@ -255,7 +255,7 @@ fn every_printed_command_works_for_any_key() {
 fn a_key_argument_is_literal_if_that_matches_and_printed_commands_are_exact() {
     const LITERAL: &str = r"/u/a\x09b";
     const TAB: &str = "/u/a\tb";
-    let etcds = serving(USUAL, &[]);
+    let etcds = serving(DEFAULT_VERSION, &[]);
     let cli = cli_for(&etcds);
     let mut writer = Writer::new(&etcds, 0);
     // The third key has the text in which the first one is displayed.
@@ -277,10 +277,10 @@ fn a_key_argument_is_literal_if_that_matches_and_printed_commands_are_exact() {
             let later = json(&cli, &["history"])["backup"].as_str().unwrap().to_owned();
             assert_eq!(query(&["backups", "diff", &later, &backup, "--prefix"])["added"], serde_json::json!([meant]));
             let line = paste(&cli, &cli.run([&["history"], selector, flags].concat()).code(0).stdout);
-            assert_eq!(state_at(USUAL, &etcds.url(0), 0), writer.intended, "{line}");
+            assert_eq!(state_at(DEFAULT_VERSION, &etcds.url(0), 0), writer.intended, "{line}");
             writer.send(&[(meant.to_owned(), None)]);
             let _ = cli.run([&["restore-keys", "--from", &backup, "--yes"], selector, flags].concat()).code(0);
-            assert_eq!(state_at(USUAL, &etcds.url(0), 0), writer.intended, "{selector:?} {flags:?}");
+            assert_eq!(state_at(DEFAULT_VERSION, &etcds.url(0), 0), writer.intended, "{selector:?} {flags:?}");
         }
     }
     let _ = cli.run(["backups", "get", LITERAL, "--from", &backup]).code(0).stderr_contains(&["--escaped"]);

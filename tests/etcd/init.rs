@@ -6,13 +6,13 @@ use std::path::PathBuf;
 
 use crate::support::certificates::CertificateAuthority;
 use crate::support::cli::{Cli, binary_path};
-use crate::support::etcd::{Etcds, USUAL};
+use crate::support::etcd::{DEFAULT_VERSION, Etcds};
 use crate::support::terminal::{Terminal, keys};
 use crate::support::wait_until;
 
 /// A cluster, and a machine with its certificates in `~/pki` and an `ssh` that always fails.
 fn cluster(members: usize) -> (Etcds, Cli) {
-    let etcds = Etcds::start(USUAL, members, true, &[]);
+    let etcds = Etcds::start(DEFAULT_VERSION, members, true, &[]);
     wait_until("etcd is healthy", || etcds.etcdctl(0, &["endpoint", "health", "--cluster"]).status.success());
     let mut cli = Cli::new();
     symlink(etcds.root.path(), cli.dir("home").join("pki")).unwrap();
@@ -56,16 +56,16 @@ fn init_asks_for_everything_that_is_missing() {
         ("white space", "Cluster name [main]: ", "prod"),
         ("", "(Enter: none): ", ""),
     ] {
-        let shown = init.sees(question);
+        let shown = init.wait_for_text(question);
         assert!(shown.contains(explanation), "no `{explanation}` before `{question}`: {shown}");
-        init.types(&keys(response));
+        init.send(&keys(response));
         // The answered question is drawn once more.
-        init.sees("\n");
+        init.wait_for_text("\n");
     }
-    let shown = init.sees("[y/N] ");
+    let shown = init.wait_for_text("[y/N] ");
     assert_eq!(shown.matches("warning:").count(), 1, "{shown}");
-    init.types("y\r");
-    init.sees("code=");
+    init.send("y\r");
+    init.wait_for_text("code=");
 
     let text = fs::read_to_string(inventory(&cli)).unwrap();
     assert_eq!(text.matches("cannot connect over SSH").count(), 1, "{text}");
@@ -80,10 +80,10 @@ fn init_names_the_missing_flags_if_it_cannot_ask() {
     let address = etcds.url(0).replace("https://", "");
     let _ =
         cli.run(["init", &address]).code(3).stderr_contains(&[&etcds.url(0), "--cacert FILE --cert FILE --key FILE"]);
-    let shown = terminal(&cli, &format!("init {address} --yes --cacert ~/pki/ca.pem")).ends(3);
+    let shown = terminal(&cli, &format!("init {address} --yes --cacert ~/pki/ca.pem")).wait_for_exit(3);
     // The hint repeats `--cacert`, so it is wrapped.
     let shown = shown.split_whitespace().filter(|word| *word != "\\").collect::<Vec<_>>().join(" ");
     assert!(shown.contains("requires a client certificate") && shown.contains("ca.pem --cert FILE"), "{shown}");
-    terminal(&cli, "init --yes").ends(2);
+    terminal(&cli, "init --yes").wait_for_exit(2);
     assert!(!inventory(&cli).exists());
 }

@@ -17,7 +17,7 @@ struct World(Cli);
 impl World {
     fn new() -> Self {
         let world = Self(Cli::new());
-        let etcd = etcd::binary_dir(etcd::USUAL);
+        let etcd = etcd::binary_dir(etcd::DEFAULT_VERSION);
         let up = ["playground", "up", "--spare", "1", "--etcd", etcd.to_str().unwrap()];
         let _ = world.0.run(up).code(0);
         world
@@ -45,12 +45,12 @@ impl World {
         let line = format!("{} {words}; echo \"code=$?.\"", crate::support::cli::binary_path().display());
         command.args(["--norc", "-c", &line]).env_clear().envs(self.0.environment()).current_dir(self.0.work());
         let mut terminal = Terminal::with_columns(command, 200);
-        terminal.sees(PROCEED);
-        terminal.types("y\r");
-        let result = terminal.sees("[Y/n] ");
+        terminal.wait_for_text(PROCEED);
+        terminal.send("y\r");
+        let result = terminal.wait_for_text("[Y/n] ");
         assert!(result.contains("playground is healthy") && !result.contains("Next steps"), "{result}");
-        terminal.types(&format!("{response}\r"));
-        terminal.ends(0)
+        terminal.send(&format!("{response}\r"));
+        terminal.wait_for_exit(0)
     }
 
     fn client_url(&self, host: &str) -> String {

@@ -14,7 +14,7 @@ use crate::etcd::backups_boot::serving;
 use crate::etcd::backups_memory::{forget_reader, most};
 use crate::etcd::restore_keys::cli_for;
 use crate::support::cli::Cli;
-use crate::support::etcd::USUAL;
+use crate::support::etcd::DEFAULT_VERSION;
 
 /// The bound that the manual names.
 const BOUND: u64 = 200 << 20;
@@ -86,7 +86,7 @@ fn keep(cli: &Cli, name: &str, content: BackupContent) {
 
 /// The most memory of each command on a backup of this size.
 fn measured(keys: Size) -> Vec<(String, u64)> {
-    let etcds = serving(USUAL, &[]);
+    let etcds = serving(DEFAULT_VERSION, &[]);
     let cli = Cli::new();
     let url = etcds.url(0);
     let inventory = format!("clusters:\n  c:\n    endpoints: [{url}]\n    backups: {{store: library}}\n");
@@ -141,7 +141,7 @@ fn six_times_the_keys_take_hardly_more_memory() {
 #[test]
 fn the_history_of_eight_gigabytes_is_read_in_200_megabytes() {
     let size = Size { count: 7_000_000, value: 900, digits: 10 };
-    let etcds = serving(USUAL, &[]);
+    let etcds = serving(DEFAULT_VERSION, &[]);
     let cli = cli_for(&etcds);
     let dir = cli.work().join("library/c/large");
     std::fs::create_dir_all(&dir).unwrap();

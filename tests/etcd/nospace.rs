@@ -8,7 +8,7 @@ use rustix::process::{Pid, Signal, kill_process, test_kill_process};
 use serde_json::Value;
 
 use crate::support::cli::Cli;
-use crate::support::etcd::{USUAL, binary_dir};
+use crate::support::etcd::{DEFAULT_VERSION, binary_dir};
 use crate::support::wait_until;
 
 const MEMBERS: [&str; 3] = ["etcd-1", "etcd-2", "etcd-3"];
@@ -22,7 +22,7 @@ struct World(Cli);
 impl World {
     fn new() -> Self {
         let world = Self(Cli::new());
-        let etcd = binary_dir(USUAL);
+        let etcd = binary_dir(DEFAULT_VERSION);
         let _ = world.0.run(["playground", "up", "--etcd", etcd.to_str().unwrap()]).code(0);
         world
     }
@@ -48,7 +48,7 @@ impl World {
     fn puts(&self, value: &str) -> bool {
         let text = fs::read_to_string(self.env("etcd-1")).unwrap();
         let url = text.lines().find_map(|line| line.strip_prefix("ETCD_ADVERTISE_CLIENT_URLS="));
-        let mut command = Command::new(binary_dir(USUAL).join("etcdctl"));
+        let mut command = Command::new(binary_dir(DEFAULT_VERSION).join("etcdctl"));
         command.env_clear().env("ETCDCTL_API", "3");
         command.args(["--endpoints", url.unwrap(), "put", "big", value]);
         command.output().unwrap().status.success()

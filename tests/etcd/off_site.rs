@@ -11,7 +11,7 @@ use serde_json::Value;
 
 use crate::etcd::backups_memory::most;
 use crate::support::cli::Cli;
-use crate::support::etcd::{Etcds, USUAL};
+use crate::support::etcd::{DEFAULT_VERSION, Etcds};
 use crate::support::keys::key;
 use crate::support::s3::{BUCKET, KEY, SECRET, Storage, credentials, entries};
 use crate::support::wait_until;
@@ -28,7 +28,7 @@ struct World {
 impl World {
     /// One etcd with a key; its backups have copies. `more`: further keys of the place.
     fn new(more: &str) -> Self {
-        let etcds = Etcds::start(USUAL, 1, false, &[]);
+        let etcds = Etcds::start(DEFAULT_VERSION, 1, false, &[]);
         wait_until("etcd serves", || etcds.etcdctl(0, &["put", "secret", VALUE]).status.success());
         let (storage, cli) = (Storage::start(), Cli::new());
         credentials(&cli, SECRET);

@@ -8,16 +8,16 @@ mod all;
 use std::fs;
 use std::path::Path;
 
-use crate::support::etcd::{Etcds, USUAL};
+use crate::support::etcd::{DEFAULT_VERSION, Etcds};
 use crate::support::wait_until;
 
 /// The number of changed files for each parser.
 const ROUNDS: usize = 400;
 
 /// Random numbers that are the same in each run.
-struct Dice(u64);
+struct SeededRng(u64);
 
-impl Dice {
+impl SeededRng {
     fn below(&mut self, end: usize) -> usize {
         self.0 = self.0.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
         usize::try_from(self.0 >> 33).unwrap() % end.max(1)
@@ -60,7 +60,7 @@ const ENVIRONMENT: &str = "ETCD_NAME='a b'\n# x\nETCD_DATA_DIR=\"/var/lib/etcd\"
 
 /// A snapshot and the beginning of a log, made by etcd.
 fn made_by_etcd() -> [Vec<u8>; 2] {
-    let mut etcds = Etcds::start(USUAL, 1, false, &[]);
+    let mut etcds = Etcds::start(DEFAULT_VERSION, 1, false, &[]);
     wait_until("etcd serves", || etcds.etcdctl(0, &["put", "first", "1"]).status.success());
     let saved = etcds.path("s.db");
     etcds.control(0, &["snapshot", "save", &saved.to_string_lossy()]);
@@ -88,7 +88,7 @@ fn changed_files_are_refused_without_a_panic() {
         ("answer", RESPONSE.into()),
         ("kubernetes", CONFIG_MAP.into()),
     ];
-    let mut dice = Dice(7);
+    let mut rng = SeededRng(7);
     for ((name, parse), (seed_of, seed)) in all::ALL.iter().zip(&seeds) {
         assert_eq!(name, seed_of);
         println!("{name}");
@@ -97,7 +97,7 @@ fn changed_files_are_refused_without_a_panic() {
         fs::write(dir.join("first"), seed).unwrap();
         parse(seed);
         for _ in 0..ROUNDS {
-            parse(&dice.changed(seed));
+            parse(&rng.changed(seed));
         }
     }
 }

@@ -20,8 +20,8 @@ use std::time::{Duration, Instant};
 
 use serde_json::Value;
 
-use crate::support::cli::{Cli, Ran};
-use crate::support::etcd::{USUAL, binary_dir};
+use crate::support::cli::{Cli, CliOutput};
+use crate::support::etcd::{DEFAULT_VERSION, binary_dir};
 
 /// A world with a playground that is taken down at the end, also of a test that fails.
 struct Play {
@@ -33,11 +33,11 @@ impl Play {
         Self { cli: Cli::new() }
     }
 
-    fn run(&self, words: &[&str]) -> Ran {
+    fn run(&self, words: &[&str]) -> CliOutput {
         self.cli.run(words)
     }
 
-    fn up(&self, version: &str) -> Ran {
+    fn up(&self, version: &str) -> CliOutput {
         let etcd = binary_dir(version);
         self.run(&["playground", "up", "--etcd", etcd.to_str().unwrap()])
     }
@@ -48,7 +48,7 @@ impl Play {
     }
 
     /// Runs a command line whose words have no spaces.
-    fn line(&self, line: &str) -> Ran {
+    fn line(&self, line: &str) -> CliOutput {
         self.cli.run(line.split(' '))
     }
 
@@ -60,7 +60,7 @@ impl Play {
 
     /// The keys and values of one member, as etcdctl prints them.
     fn read_keys(&self, number: usize) -> String {
-        let mut etcdctl = self.cli.command_at(&binary_dir(USUAL).join("etcdctl"));
+        let mut etcdctl = self.cli.command_at(&binary_dir(DEFAULT_VERSION).join("etcdctl"));
         let output =
             etcdctl.env_clear().args(["--endpoints", &self.endpoint(number), "get", "--prefix", "/"]).output().unwrap();
         assert!(output.status.success(), "{output:?}");

@@ -42,7 +42,7 @@ impl World {
         cli.set("TERM", "xterm");
         cli.write("never.yaml", NEVER);
         let world = Self(cli);
-        let etcd = etcd::binary_dir(etcd::USUAL);
+        let etcd = etcd::binary_dir(etcd::DEFAULT_VERSION);
         let _ = world.0.run(["playground", "up", "--etcd", etcd.to_str().unwrap()]).code(0);
         world
     }
@@ -83,31 +83,31 @@ fn only_a_clear_yes_begins_a_run() {
     let question = PROCEED;
 
     let mut unclear = world.terminal("restart etcd-1");
-    let plan = unclear.sees(question);
+    let plan = unclear.wait_for_text(question);
     assert!(plan.contains("  1. Restart") && plan.contains("  Downtime   none"), "{plan}");
     assert!(!plan.contains("Members"), "the short plan: {plan}");
-    unclear.types("p\r");
-    unclear.sees("Members");
-    let plan = unclear.sees(question);
+    unclear.send("p\r");
+    unclear.wait_for_text("Members");
+    let plan = unclear.wait_for_text(question);
     assert!(plan.contains("etcd-1: restart etcd"), "{plan}");
-    unclear.types("perhaps\r");
-    unclear.sees("Type y or n.");
-    unclear.sees(question);
-    unclear.types("\r");
-    unclear.sees("declined; nothing was changed");
-    unclear.ends(4);
+    unclear.send("perhaps\r");
+    unclear.wait_for_text("Type y or n.");
+    unclear.wait_for_text(question);
+    unclear.send("\r");
+    unclear.wait_for_text("declined; nothing was changed");
+    unclear.wait_for_exit(4);
 
     let mut interrupted = world.terminal("restart etcd-1");
-    interrupted.sees(question);
-    interrupted.types("\x03");
-    interrupted.sees("declined; nothing was changed");
-    interrupted.ends(4);
+    interrupted.wait_for_text(question);
+    interrupted.send("\x03");
+    interrupted.wait_for_text("declined; nothing was changed");
+    interrupted.wait_for_exit(4);
 
     // A pipe cannot answer; without a terminal there is no question.
     let mut piped = world.terminal("restart etcd-1 < <(yes)");
-    piped.sees(question);
-    piped.types("n\r");
-    piped.ends(4);
+    piped.wait_for_text(question);
+    piped.send("n\r");
+    piped.wait_for_exit(4);
     let _ = world.0.run(["restart", "etcd-1"]).code(3).stderr_contains(&["not a terminal", "--yes"]);
     assert_eq!(world.runs(), [Value::Null; 0], "nothing was agreed to");
 
@@ -115,16 +115,16 @@ fn only_a_clear_yes_begins_a_run() {
         [("-u NO_COLOR", true, true), ("NO_COLOR=1", false, true), ("-u NO_COLOR TERM=dumb", false, false)]
     {
         let mut agreed = world.terminal_with(settings, "restart etcd-1");
-        let mut told = agreed.sees("p: full plan] ");
-        agreed.types("y\r");
-        told.push_str(&agreed.ends(0));
+        let mut told = agreed.wait_for_text("p: full plan] ");
+        agreed.send("y\r");
+        told.push_str(&agreed.wait_for_exit(0));
         let words = anstream::adapter::strip_str(&told).to_string();
         assert!(words.contains("✓ Restarted etcd on etcd-1"), "{told}");
         assert_eq!(words.contains("Verifying the cluster"), drawn, "{settings}: {told}");
         assert_eq!(world.runs()[0]["state"], "done");
         assert_eq!(colours(&told), coloured, "{settings}: {told:?}");
         assert_eq!(told.contains('\x1b'), drawn, "{settings}: {told:?}");
-        let told = world.terminal_with(settings, "health").ends(0);
+        let told = world.terminal_with(settings, "health").wait_for_exit(0);
         assert_eq!(colours(&told), coloured, "{settings}: {told:?}");
         // The preview is drawn only if a host responds later than etcd.
         assert!(drawn || !told.contains('\x1b'), "{settings}: {told:?}");
@@ -137,28 +137,28 @@ fn a_member_is_chosen_with_the_arrow_keys_or_by_typing_and_a_menu_can_be_left() 
     for (settings, columns) in [("", 80), ("NO_COLOR=1", 200), ("TERM=dumb", 80)] {
         for (typed, member) in [("\r", "etcd-1"), ("\x1b[B\r", "etcd-2"), ("3\r", "etcd-3"), ("cd-2\r", "etcd-2")] {
             let mut menu = world.terminal_of(columns, settings, "replace-member --no-backup");
-            menu.sees(MENU);
-            menu.types(typed);
-            let shown = menu.sees("p: full plan] ");
+            menu.wait_for_text(MENU);
+            menu.send(typed);
+            let shown = menu.wait_for_text("p: full plan] ");
             let plan = format!("Replace {member} with");
             assert!(shown.contains(&plan), "{settings} {typed:?}: {shown}");
-            menu.types("n\r");
-            menu.ends(4);
+            menu.send("n\r");
+            menu.wait_for_exit(4);
         }
         for key in [ESC, "\x03"] {
             let mut left = world.terminal_of(columns, settings, "replace-member");
-            left.sees(MENU);
-            left.types(key);
-            let mut shown = left.sees("declined; nothing was changed");
-            shown.push_str(&left.ends(4));
+            left.wait_for_text(MENU);
+            left.send(key);
+            let mut shown = left.wait_for_text("declined; nothing was changed");
+            shown.push_str(&left.wait_for_exit(4));
             let cursor = (shown.rfind("\x1b[?25h"), shown.rfind("\x1b[?25l"));
             assert!(cursor.0 >= cursor.1, "the cursor is back: {shown:?}");
         }
     }
     // A plan is for scripts too: nothing is asked.
-    let bare = world.terminal("replace-member --plan").ends(2);
+    let bare = world.terminal("replace-member --plan").wait_for_exit(2);
     assert!(bare.contains("Members: etcd-1, etcd-2, etcd-3"), "{bare}");
-    let bare = world.terminal("restart --plan").ends(2);
+    let bare = world.terminal("restart --plan").wait_for_exit(2);
     assert!(bare.contains("etcdops restart etcd-1"), "{bare}");
     assert_eq!(world.runs(), [Value::Null; 0]);
 }
@@ -167,25 +167,25 @@ fn a_member_is_chosen_with_the_arrow_keys_or_by_typing_and_a_menu_can_be_left() 
 fn a_command_without_its_host_asks_for_one() {
     let world = World::new();
     let mut menu = world.terminal("restart");
-    let shown = menu.sees(MENU);
+    let shown = menu.wait_for_text(MENU);
     assert!(shown.contains("Host to restart"), "{shown}");
-    menu.types("cd-2\r");
-    let shown = menu.sees("p: full plan] ");
+    menu.send("cd-2\r");
+    let shown = menu.wait_for_text("p: full plan] ");
     assert!(shown.contains("Restart etcd on etcd-2"), "{shown}");
-    menu.types("n\r");
-    menu.ends(4);
-    let home = world.terminal("").ends(0);
+    menu.send("n\r");
+    menu.wait_for_exit(4);
+    let home = world.terminal("").wait_for_exit(0);
     assert!(home.contains("3 of 3 members up") && home.contains("etcdops backup"), "{home}");
     let quiet = world.0.run(["stop", "etcd-3", "--yes", "-q"]).code(0);
     assert!(!quiet.stderr.contains("stop etcd"), "no plan: {}", quiet.stderr);
     a_digit_selects_the_member_whose_name_ends_with_it(&world);
     let mut home = world.terminal("");
-    home.sees("etcdops start etcd-3");
-    home.sees(MENU);
-    home.types("start\r");
-    home.sees("p: full plan] ");
-    home.types("y\r");
-    home.ends(0);
+    home.wait_for_text("etcdops start etcd-3");
+    home.wait_for_text(MENU);
+    home.send("start\r");
+    home.wait_for_text("p: full plan] ");
+    home.send("y\r");
+    home.wait_for_exit(0);
     let _ = world.0.run(["health"]).code(0);
 }
 
@@ -193,18 +193,18 @@ fn a_command_without_its_host_asks_for_one() {
 fn a_digit_selects_the_member_whose_name_ends_with_it(world: &World) {
     for digit in ["1", "2", "3"] {
         let mut menu = world.terminal("replace-member --no-backup");
-        menu.sees(MENU);
-        let first = menu.sees("etcd-3  not listening");
+        menu.wait_for_text(MENU);
+        let first = menu.wait_for_text("etcd-3  not listening");
         assert_eq!(first.trim(), ">", "a row starts with its name");
-        menu.types(&format!("{digit}\r"));
-        menu.sees(&format!("{digit}|"));
-        menu.sees(&format!(" etcd-{digit}\r\n"));
+        menu.send(&format!("{digit}\r"));
+        menu.wait_for_text(&format!("{digit}|"));
+        menu.wait_for_text(&format!(" etcd-{digit}\r\n"));
         if digit == "3" {
-            assert!(menu.sees("p: full plan] ").contains("Replace etcd-3 with"));
-            menu.types("n\r");
+            assert!(menu.wait_for_text("p: full plan] ").contains("Replace etcd-3 with"));
+            menu.send("n\r");
         }
         // The quorum does not allow replacing a healthy member.
-        menu.ends(if digit == "3" { 4 } else { 3 });
+        menu.wait_for_exit(if digit == "3" { 4 } else { 3 });
     }
 }
 
@@ -212,12 +212,12 @@ fn a_digit_selects_the_member_whose_name_ends_with_it(world: &World) {
 fn the_time_for_typing_a_password_is_not_taken_from_the_members() {
     let world = World::new();
     let mut asked = world.terminal("members -K --timeout 3s");
-    asked.sees("Password of sudo on the hosts of playground");
+    asked.wait_for_text("Password of sudo on the hosts of playground");
     // Longer than the limit.
     std::thread::sleep(Duration::from_millis(3100));
-    asked.types("abracadabra\r");
-    asked.sees("etcd-1");
-    asked.ends(0);
+    asked.send("abracadabra\r");
+    asked.wait_for_text("etcd-1");
+    asked.wait_for_exit(0);
 }
 
 /// Subcommands, names and values, one after another; the whole command is shown, to be typed the next time.
@@ -225,38 +225,38 @@ fn the_time_for_typing_a_password_is_not_taken_from_the_members() {
 fn a_command_asks_for_everything_that_it_was_not_given() {
     let world = World::new();
     let mut menu = world.terminal("runbooks");
-    menu.sees(MENU);
-    menu.types("show\r");
-    let shown = menu.sees("Runbook name or file");
+    menu.wait_for_text(MENU);
+    menu.send("show\r");
+    let shown = menu.wait_for_text("Runbook name or file");
     assert!(shown.contains("$ etcdops runbooks show"), "{shown}");
-    menu.sees(MENU);
-    menu.types("move-lea\r");
-    menu.sees("$ etcdops runbooks show move-leader");
-    menu.ends(0);
+    menu.wait_for_text(MENU);
+    menu.send("move-lea\r");
+    menu.wait_for_text("$ etcdops runbooks show move-leader");
+    menu.wait_for_exit(0);
 
     let mut typed = world.terminal("update-member etcd-1");
-    typed.sees("--peer-url <URL>: ");
-    typed.types("http://127.0.0.1:1\r");
-    typed.sees("$ etcdops update-member etcd-1 --peer-url http://127.0.0.1:1");
-    typed.sees("p: full plan] ");
-    typed.types("n\r");
-    typed.ends(4);
+    typed.wait_for_text("--peer-url <URL>: ");
+    typed.send("http://127.0.0.1:1\r");
+    typed.wait_for_text("$ etcdops update-member etcd-1 --peer-url http://127.0.0.1:1");
+    typed.wait_for_text("p: full plan] ");
+    typed.send("n\r");
+    typed.wait_for_exit(4);
 
     let mut size = world.terminal("converge");
-    size.sees("How many members should playground have?");
-    size.sees(MENU);
-    size.types("3\r");
-    let shown = size.sees("playground has 3 members; nothing to do");
+    size.wait_for_text("How many members should playground have?");
+    size.wait_for_text(MENU);
+    size.send("3\r");
+    let shown = size.wait_for_text("playground has 3 members; nothing to do");
     assert!(shown.contains("current size; can lose 1"), "{shown}");
-    size.ends(0);
+    size.wait_for_exit(0);
     what_cannot_be_reached_differs_all_the_same(&world);
 
     let mut left = world.terminal("runbooks show");
-    left.sees(MENU);
-    left.types(ESC);
-    left.sees("declined; nothing was changed");
-    left.ends(4);
-    let _ = world.terminal("upgrade --plan").ends(2);
+    left.wait_for_text(MENU);
+    left.send(ESC);
+    left.wait_for_text("declined; nothing was changed");
+    left.wait_for_exit(4);
+    let _ = world.terminal("upgrade --plan").wait_for_exit(2);
     let _ = world.0.run(["runbooks", "show"]).code(2).stderr_contains(&["<RUNBOOK>"]);
 }
 
@@ -283,7 +283,7 @@ fn what_cannot_be_reached_differs_all_the_same(world: &World) {
 fn what_is_under_way_has_its_line_and_leaves_only_what_was_done() {
     let world = World::new();
     for columns in [80, 200] {
-        let shown = world.terminal_of(columns, "", "restart etcd-1 --yes").ends(0);
+        let shown = world.terminal_of(columns, "", "restart etcd-1 --yes").wait_for_exit(0);
         assert!(shown.contains("Restarting etcd on etcd-1"), "{shown}");
         let lines = screen(&shown, usize::from(columns));
         let done = lines.iter().filter(|line| line.contains('✓')).count();
@@ -316,12 +316,12 @@ fn a_question_without_an_answer_ends_and_restores_the_terminal() {
     let one = "--nocapture --exact etcd::questions::a_question_without_an_answer_ends_and_restores_the_terminal";
     let line = format!("{} {one}; echo \"code=$?.\"; stty -a", tests.display());
     command.args(["--norc", "-c", &line]).env("TERM", "xterm").env("ETCDOPS_TEST_ASKS", "1");
-    let mut terminal = Terminal::of(command);
-    terminal.sees("[y/N] ");
-    terminal.sees("TimedOut");
-    terminal.types("x");
-    terminal.sees("code=0.");
-    let modes = terminal.rest();
+    let mut terminal = Terminal::spawn(command);
+    terminal.wait_for_text("[y/N] ");
+    terminal.wait_for_text("TimedOut");
+    terminal.send("x");
+    terminal.wait_for_text("code=0.");
+    let modes = terminal.read_to_end();
     assert!(modes.contains("isig icanon"), "{modes}");
 }
 
@@ -389,14 +389,14 @@ fn a_failed_run_is_listed_shown_and_given_up_by_typing_the_cluster() {
     // It has failed and holds nothing: the cure is not blocked.
     let _ = world.0.run(["start", "etcd-3", "--yes", "--cluster", "playground"]).code(0);
     let mut asked = world.terminal(&format!("runs abandon {id}"));
-    asked.sees("Type playground: ");
-    asked.types("yes\r");
-    asked.sees("Type `playground` to proceed");
+    asked.wait_for_text("Type playground: ");
+    asked.send("yes\r");
+    asked.wait_for_text("Type `playground` to proceed");
     // Input before the question appears again does not count.
-    asked.sees("Type playground: ");
-    asked.types("playground\r");
-    asked.sees("Abandoned run");
-    asked.ends(0);
+    asked.wait_for_text("Type playground: ");
+    asked.send("playground\r");
+    asked.wait_for_text("Abandoned run");
+    asked.wait_for_exit(0);
     let state = world.runs().into_iter().find(|run| run["id"] == id).map(|run| run["state"].clone());
     assert_eq!(state, Some("abandoned".into()));
     let _ = world.0.run(["resume", id, "--yes"]).code(3).stderr_contains(&["abandoned"]);

@@ -17,8 +17,8 @@ use expectrl::{Expect, Session};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 
-use crate::support::cli::{Cli, Ran, binary_path};
-use crate::support::etcd::{Etcds, USUAL, binary_dir, etcdctl};
+use crate::support::cli::{Cli, CliOutput, binary_path};
+use crate::support::etcd::{DEFAULT_VERSION, Etcds, binary_dir, etcdctl};
 use crate::support::keys::key;
 use crate::support::s3::{SECRET, Storage, credentials};
 use crate::support::terminal::{ESC, MENU, keys};
@@ -32,7 +32,7 @@ struct Play(Cli);
 
 impl Play {
     fn up() -> Self {
-        Self::with_version(USUAL)
+        Self::with_version(DEFAULT_VERSION)
     }
 
     fn with_version(version: &str) -> Self {
@@ -46,7 +46,7 @@ impl Play {
         play
     }
 
-    fn run(&self, words: &[&str]) -> Ran {
+    fn run(&self, words: &[&str]) -> CliOutput {
         self.0.run(words)
     }
 
@@ -58,7 +58,7 @@ impl Play {
     fn control(&self, words: &[&str]) -> String {
         let health = self.json(&["health"]);
         let endpoint = health["members"][0]["endpoint"].as_str().unwrap();
-        etcdctl(&binary_dir(USUAL), endpoint, words)
+        etcdctl(&binary_dir(DEFAULT_VERSION), endpoint, words)
     }
 
     fn dir(&self, host: &str) -> PathBuf {
@@ -191,7 +191,7 @@ fn what_is_stopped_is_started_when_the_operator_says_so_and_nothing_else_is_done
 
 /// A snapshot of a cluster that is another one.
 fn foreign(play: &Play, name: &str) -> String {
-    let etcds = Etcds::start(USUAL, 1, false, &[]);
+    let etcds = Etcds::start(DEFAULT_VERSION, 1, false, &[]);
     wait_until("etcd serves", || etcds.etcdctl(0, &["put", "first", "1"]).status.success());
     let path = play.0.work().join(name);
     etcds.control(0, &["snapshot", "save", &path.to_string_lossy()]);

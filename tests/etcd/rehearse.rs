@@ -13,7 +13,7 @@ use serde_json::Value;
 
 use crate::etcd::backups_boot::{cli_with, serving};
 use crate::support::cli::Cli;
-use crate::support::etcd::{Etcds, USUAL, binary_dir};
+use crate::support::etcd::{DEFAULT_VERSION, Etcds, binary_dir};
 use crate::support::keys::key;
 use crate::support::wait_until;
 
@@ -21,8 +21,8 @@ const SOON: Duration = Duration::from_secs(60);
 
 /// A cluster of one with a few keys, and a backup of it.
 fn backed_up() -> (Etcds, Cli) {
-    let etcds = serving(USUAL, &[]);
-    let cli = cli_with(USUAL);
+    let etcds = serving(DEFAULT_VERSION, &[]);
+    let cli = cli_with(DEFAULT_VERSION);
     let inventory = format!("clusters:\n  c:\n    endpoints: [{}]\n    backups: {{store: library}}\n", etcds.url(0));
     cli.write("etcdops.yaml", &inventory);
     let _ = cli.run(["backup", "--yes"]).code(0);
@@ -94,7 +94,7 @@ fn a_rehearsal_shows_the_times_and_leaves_nothing() {
 /// etcd's programs, one of which does something else than to show its version.
 fn tools(cli: &Cli, odd: &str, instead: &str) -> String {
     for name in ["etcd", "etcdutl"] {
-        let real = binary_dir(USUAL).join(name).display().to_string();
+        let real = binary_dir(DEFAULT_VERSION).join(name).display().to_string();
         let otherwise = if name == odd { instead } else { "exec \"$REAL\" \"$@\"" };
         let script =
             format!("#!/bin/sh\nREAL={real}\ncase $1 in --version | version) exec $REAL \"$@\" ;; esac\n{otherwise}\n");
@@ -142,7 +142,7 @@ fn its_cluster_answers_only_with_its_own_certificate() {
     let options = Options {
         members: Some(1),
         spare: None,
-        etcd: Some(binary_dir(USUAL)),
+        etcd: Some(binary_dir(DEFAULT_VERSION)),
         is_rehearsal: true,
         timeout: SOON,
         last_members: Vec::new(),
@@ -161,7 +161,7 @@ fn its_cluster_answers_only_with_its_own_certificate() {
 
 #[expect(clippy::disallowed_methods, reason = "tests start programs themselves")]
 fn ask(url: &str, pki: &Path, with: &[&str]) -> bool {
-    let mut command = std::process::Command::new(binary_dir(USUAL).join("etcdctl"));
+    let mut command = std::process::Command::new(binary_dir(DEFAULT_VERSION).join("etcdctl"));
     let words = ["--endpoints", url, "--dial-timeout=1s", "--command-timeout=1s", "--cacert", "ca.crt"];
     command.current_dir(pki).args(words).args(with).args(["get", "x"]);
     command.output().unwrap().status.success()

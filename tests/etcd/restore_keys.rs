@@ -8,8 +8,8 @@ use etcdops::transport::Transport;
 
 use crate::etcd::backups_boot::{cli_with, serving};
 use crate::etcd::health::{cluster_of, transport};
-use crate::support::cli::{Cli, Ran};
-use crate::support::etcd::{Etcds, USUAL};
+use crate::support::cli::{Cli, CliOutput};
+use crate::support::etcd::{DEFAULT_VERSION, Etcds};
 use crate::support::keys::key;
 use crate::support::terminal::Terminal;
 use crate::support::wait_until;
@@ -94,7 +94,7 @@ Keys
 
 #[test]
 fn extra_keys_go_only_if_asked_for_and_keys_of_a_lease_are_left_out() {
-    let (etcds, cli) = backed_up(USUAL, SHOP);
+    let (etcds, cli) = backed_up(DEFAULT_VERSION, SHOP);
     let granted = String::from_utf8(etcds.etcdctl(0, &["lease", "grant", "600"]).stdout).unwrap();
     let lease = format!("--lease={}", granted.split_whitespace().nth(1).unwrap());
     etcds.control(0, &["put", &lease, "/app/lock", "held"]);
@@ -233,7 +233,7 @@ fn requests_are_split_to_fit_a_low_limit_of_transaction_operations() {
 
 #[test]
 fn a_key_that_has_changed_since_the_comparison_is_left_as_it_is() {
-    let (etcds, cli) = backed_up(USUAL, SHOP);
+    let (etcds, cli) = backed_up(DEFAULT_VERSION, SHOP);
     etcds.control(0, &["del", "/app/a"]);
     etcds.control(0, &["put", "/app/b", "2"]);
     let words = ["restore-keys", "--prefix", "/app/", "--from", "before", "--plan-out", "plan"];
@@ -247,7 +247,7 @@ fn a_key_that_has_changed_since_the_comparison_is_left_as_it_is() {
 /// The archive of a data directory, and an encrypted snapshot; and an operator who says no first.
 #[test]
 fn cold_copies_and_encrypted_backups_are_read_as_well() {
-    let (mut etcds, cli) = backed_up(USUAL, SHOP);
+    let (mut etcds, cli) = backed_up(DEFAULT_VERSION, SHOP);
     let to = key(&cli.work().join("key"));
     let plain = std::fs::read_to_string(cli.work().join("etcdops.yaml")).unwrap();
     let encrypting = format!("library, encrypt: {{to: [{to}], identity: key}}}}");
@@ -262,11 +262,11 @@ fn cold_copies_and_encrypted_backups_are_read_as_well() {
     let words = ["restore-keys", "/app/a", "--from", "cold"];
     let mut asked = cli.command();
     asked.args(words);
-    let mut terminal = Terminal::of(asked);
-    let shown = terminal.sees(crate::support::terminal::PROCEED);
+    let mut terminal = Terminal::spawn(asked);
+    let shown = terminal.wait_for_text(crate::support::terminal::PROCEED);
     assert!(shown.contains("+ /app/a"), "{shown}");
-    terminal.types("n\r");
-    let shown = terminal.rest();
+    terminal.send("n\r");
+    let shown = terminal.read_to_end();
     assert!(shown.contains("declined; nothing was changed"), "{shown}");
     assert_eq!(value(&etcds, "/app/a"), "");
     let _ = cli.run(words.iter().chain(&["--yes"])).code(0);
@@ -277,7 +277,7 @@ fn cold_copies_and_encrypted_backups_are_read_as_well() {
 }
 
 /// The arguments of the command that the output suggests after `label`, with `--yes`.
-pub fn suggested(ran: &Ran, label: &str) -> Vec<String> {
+pub fn suggested(ran: &CliOutput, label: &str) -> Vec<String> {
     let output = format!("{}{}", ran.stdout, ran.stderr);
     let rest = output.rsplit_once(label).and_then(|(_, rest)| rest.split_once("etcdops "));
     let line = rest.and_then(|(_, rest)| rest.lines().next()).unwrap_or_else(|| panic!("no `{label}` in {output}"));

@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use crate::etcd::restore_keys::{backed_up, backup, cli_for, value};
 use crate::support::cli::Cli;
-use crate::support::etcd::{Etcds, USUAL};
+use crate::support::etcd::{DEFAULT_VERSION, Etcds};
 use crate::support::s3::entries;
 
 /// More than fits into a few transactions.
@@ -50,7 +50,7 @@ async fn kill_while_restoring(etcds: &Etcds, cli: &Cli, source: [&str; 2]) {
 
 #[test]
 fn a_killed_run_continues_and_overwrites_nothing_that_has_changed_since() {
-    let (etcds, cli) = backed_up(USUAL, &[]);
+    let (etcds, cli) = backed_up(DEFAULT_VERSION, &[]);
     write_many(&etcds);
     backup(&etcds, &cli, "many");
     etcds.control(0, &["del", "--prefix", "/many/"]);
@@ -65,7 +65,7 @@ fn a_killed_run_continues_and_overwrites_nothing_that_has_changed_since() {
 
 #[test]
 fn a_killed_run_restores_its_revision_after_etcd_has_compacted_it() {
-    let (etcds, cli) = backed_up(USUAL, &[]);
+    let (etcds, cli) = backed_up(DEFAULT_VERSION, &[]);
     write_many(&etcds);
     etcds.control(0, &["put", "/many/199/99", "at the revision"]);
     let revision = count_and_revision(&etcds).1.to_string();
@@ -80,7 +80,7 @@ fn a_killed_run_restores_its_revision_after_etcd_has_compacted_it() {
 
 #[test]
 fn a_killed_run_keeps_its_source_and_its_key_list() {
-    let (etcds, cli) = backed_up(USUAL, &[]);
+    let (etcds, cli) = backed_up(DEFAULT_VERSION, &[]);
     write_many(&etcds);
     backup(&etcds, &cli, "many");
     etcds.control(0, &["del", "--prefix", "/many/"]);
@@ -99,7 +99,7 @@ fn a_killed_run_keeps_its_source_and_its_key_list() {
 
 #[test]
 fn an_account_without_the_journal_can_release_the_source() {
-    let (etcds, cli) = backed_up(USUAL, &[]);
+    let (etcds, cli) = backed_up(DEFAULT_VERSION, &[]);
     write_many(&etcds);
     backup(&etcds, &cli, "many");
     etcds.control(0, &["del", "--prefix", "/many/"]);

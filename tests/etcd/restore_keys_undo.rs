@@ -5,7 +5,7 @@ use std::process::Stdio;
 use serde_json::json;
 
 use crate::etcd::restore_keys::{backed_up, suggested, value};
-use crate::support::etcd::USUAL;
+use crate::support::etcd::DEFAULT_VERSION;
 use crate::support::keys::key;
 use crate::support::wait_until;
 
@@ -56,7 +56,7 @@ fn a_killed_run_resumes_reports_deleted_objects_and_is_undone() {
         ("/registry/persistentvolumeclaims/shop/data", object("PersistentVolumeClaim", "data", Some("set"))),
     ];
     let [namespace, widget, set, claim] = objects.each_ref().map(|(key, _)| *key);
-    let (etcds, cli) = backed_up(USUAL, &objects.each_ref().map(|(key, value)| (*key, value.as_str())));
+    let (etcds, cli) = backed_up(DEFAULT_VERSION, &objects.each_ref().map(|(key, value)| (*key, value.as_str())));
     etcds.control(0, &["del", "--prefix", "/registry/"]);
 
     let words = ["restore-keys", "--namespace", "shop", "--from", "before", "--yes"];
@@ -81,8 +81,10 @@ fn a_killed_run_resumes_reports_deleted_objects_and_is_undone() {
 #[test]
 fn nothing_is_written_if_the_namespace_changed_after_the_plan() {
     let (namespace, pod) = ("/registry/namespaces/shop", "/registry/pods/shop/web");
-    let (etcds, cli) =
-        backed_up(USUAL, &[(namespace, &object("Namespace", "shop", None)), (pod, &object("Pod", "web", None))]);
+    let (etcds, cli) = backed_up(
+        DEFAULT_VERSION,
+        &[(namespace, &object("Namespace", "shop", None)), (pod, &object("Pod", "web", None))],
+    );
     etcds.control(0, &["del", "--prefix", "/registry/"]);
     let _ = cli.run(["restore-keys", "--namespace", "shop", "--from", "before", "--plan-out", "plan"]).code(0);
     etcds.control(0, &["put", namespace, &object("Namespace", "other", None)]);

@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use crate::support::cli::{Cli, Ran};
+use crate::support::cli::{Cli, CliOutput};
 use crate::support::etcd::Etcds;
 use crate::support::wait_until;
 
@@ -30,7 +30,7 @@ fn with_users(version: &str, members: usize) -> Etcds {
 }
 
 /// Runs a command with a client certificate that has this common name.
-fn run_as(etcds: &Etcds, common_name: &str, command: &str) -> Ran {
+fn run_as(etcds: &Etcds, common_name: &str, command: &str) -> CliOutput {
     etcds.ca.as_ref().unwrap().issue_as(etcds.root.path(), "user", &[], common_name);
     let mut cli = Cli::new();
     if command.contains("--user") {

@@ -114,12 +114,12 @@ fn resume_shows_what_remains_and_what_is_in_doubt_and_asks() {
     let before = std::fs::read(&record).unwrap();
 
     let mut asked = slow.0.terminal(&format!("resume {run}"));
-    let shown = asked.sees(crate::support::terminal::PROCEED);
+    let shown = asked.wait_for_text(crate::support::terminal::PROCEED);
     for words in ["2 of 2 steps remain", "Outcome unknown, will be checked first: etcd-1: run: echo", "run: touch"] {
         assert!(shown.contains(words), "{words}: {shown}");
     }
-    asked.types("n\r");
-    asked.ends(4);
+    asked.send("n\r");
+    asked.wait_for_exit(4);
     let _ = slow.0.0.run(["resume", &run]).code(3).stderr_contains(&["not a terminal", "--yes"]);
     assert_eq!(std::fs::read(&record).unwrap(), before, "nothing was agreed to");
 
@@ -240,9 +240,9 @@ fn a_run_of_another_session_is_followed_to_its_end_and_reported() {
     let slow = Slow::new();
     let mut child = slow.begun();
     let mut follower = slow.0.terminal("runs show --follow");
-    follower.sees("running");
+    follower.wait_for_text("running");
     slow.let_go();
-    let shown = follower.ends(0);
+    let shown = follower.wait_for_exit(0);
     assert!(shown.contains("run: touch") && shown.contains("done"), "{shown}");
     assert_eq!(child.wait().unwrap().code(), Some(0));
 
@@ -252,8 +252,8 @@ fn a_run_of_another_session_is_followed_to_its_end_and_reported() {
     let text = cli.run(["runs", "report", "--as", "markdown"]).code(0).stdout;
     assert!(text.starts_with("# ") && text.contains("## Plan"), "{text}");
     let run = slow.0.runs()[0]["id"].as_str().unwrap().to_owned();
-    slow.0.terminal("runs report").ends(0);
+    slow.0.terminal("runs report").wait_for_exit(0);
     assert!(slow.file(&format!("{run}.html")).exists());
-    let again = slow.0.terminal("runs report").ends(3);
+    let again = slow.0.terminal("runs report").wait_for_exit(3);
     assert!(again.contains("already exists"), "{again}");
 }

@@ -6,11 +6,11 @@ use std::path::PathBuf;
 use serde_json::Value;
 
 use crate::etcd::questions::World;
-use crate::support::cli::Ran;
+use crate::support::cli::CliOutput;
 
 /// stderr holds each of these, however it is wrapped.
 #[track_caller]
-fn says(ran: &Ran, parts: &[&str]) {
+fn says(ran: &CliOutput, parts: &[&str]) {
     let text = ran.stderr.split_whitespace().collect::<Vec<_>>().join(" ");
     for part in parts {
         assert!(text.contains(part), "no `{part}` in: {text}");

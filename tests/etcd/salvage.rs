@@ -358,7 +358,7 @@ fn three_damaged_copies_without_a_backup_come_back_as_one_cluster() {
     assert!(format!("{}{}", ended.stdout, ended.stderr).contains("etcd is left stopped"), "{ended:#?}");
     assert!(!ended.stderr.contains("may hold up to"), "the salvage has replayed the WAL: {ended:#?}");
     // Losses of all three copies are reported.
-    let list: Value = serde_json::from_str(&lab.etcdops(&["backups", "list", "-o", "json"]).good()).unwrap();
+    let list: Value = serde_json::from_str(&lab.etcdops(&["backups", "list", "-o", "json"]).expect_success()).unwrap();
     let missing = list["backups"][0]["salvaged"]["missing"].as_u64().unwrap();
     assert!(missing < 20, "{list:#}");
     let after = count(&lab);

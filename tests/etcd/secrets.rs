@@ -5,8 +5,8 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
 use crate::etcd::questions::World;
-use crate::support::cli::{Cli, Ran};
-use crate::support::etcd::{Etcds, USUAL};
+use crate::support::cli::{Cli, CliOutput};
+use crate::support::etcd::{DEFAULT_VERSION, Etcds};
 use crate::support::fakes::Fake;
 use crate::support::{dns, wait_until};
 
@@ -49,7 +49,7 @@ fn holding(dir: &Path, texts: &[&str], but: &Path) -> Vec<PathBuf> {
 
 /// stderr holds each of these, however it is wrapped.
 #[track_caller]
-fn says(ran: &Ran, parts: &[&str]) {
+fn says(ran: &CliOutput, parts: &[&str]) {
     let text = ran.stderr.split_whitespace().collect::<Vec<_>>().join(" ");
     for part in parts {
         assert!(text.contains(part), "no `{part}` in: {text}");
@@ -104,9 +104,9 @@ fn a_secret_is_asked_for_and_never_taken_from_a_command_line() {
     assert!(!cli.work().join("got").exists(), "nothing was begun");
     cli.write("open", "");
     let mut terminal = world.terminal("run ./book.yaml --yes");
-    terminal.sees("The secret from asked:token");
-    terminal.types(&format!("{TYPED}\r"));
-    terminal.ends(0);
+    terminal.wait_for_text("The secret from asked:token");
+    terminal.send(&format!("{TYPED}\r"));
+    terminal.wait_for_exit(0);
     assert_eq!(fs::read_to_string(cli.work().join("got")).unwrap(), TYPED);
     let root = cli.work().parent().unwrap().to_owned();
     assert_eq!(holding(&root, &[TYPED], &cli.work()), Vec::<PathBuf>::new());
@@ -159,9 +159,9 @@ fn tls_flags(etcds: &Etcds) -> Vec<String> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn init_keeps_tls_if_a_member_also_advertises_plain_http() {
-    let mut etcds = Etcds::start(USUAL, 1, true, &[]);
+    let mut etcds = Etcds::start(DEFAULT_VERSION, 1, true, &[]);
     wait_until("etcd is healthy", || etcds.etcdctl(0, &["endpoint", "health"]).status.success());
-    let (wire, heard) = Fake::listening().await;
+    let (wire, heard) = Fake::recording().await;
     // init leaves out loopback URLs. On Linux 0.0.0.0 leads to loopback, too.
     let plain = format!("http://0.0.0.0:{}", wire.address.port());
     etcds.kill(0);
@@ -186,9 +186,9 @@ async fn init_keeps_tls_if_a_member_also_advertises_plain_http() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn discovery_does_not_fall_back_to_plain_http_if_tls_files_are_given() {
-    let etcds = Etcds::start(USUAL, 1, true, &[]);
+    let etcds = Etcds::start(DEFAULT_VERSION, 1, true, &[]);
     wait_until("etcd is healthy", || etcds.etcdctl(0, &["endpoint", "health"]).status.success());
-    let (wire, heard) = Fake::listening().await;
+    let (wire, heard) = Fake::recording().await;
     let record = |name: &str, port| (name.to_owned(), vec![(0, 0, port, "localhost.".to_owned())]);
     let records = [
         record("_etcd-client._tcp.plain.test", wire.address.port()),

@@ -13,7 +13,7 @@ use proptest::prelude::*;
 use serde_json::Value;
 
 use crate::support::cli::Cli;
-use crate::support::etcd::{Etcds, USUAL, binary_dir};
+use crate::support::etcd::{DEFAULT_VERSION, Etcds, binary_dir};
 
 const VERSIONS: [&str; 7] = ["3.3.25", "3.4.23", "3.5.16", "3.5.30", "3.5.35", "3.6.16", "3.7.3"];
 
@@ -118,7 +118,7 @@ fn hash_revision_keys_and_size_are_what_etcds_own_tools_say() {
 
 #[test]
 fn every_flipped_bit_and_every_cut_is_seen() {
-    let (_etcds, path) = saved(USUAL);
+    let (_etcds, path) = saved(DEFAULT_VERSION);
     let whole = fs::read(&path).unwrap();
     let broken = path.with_extension("broken");
     let known = read(&path).unwrap().blake3;
@@ -146,7 +146,7 @@ fn every_flipped_bit_and_every_cut_is_seen() {
 /// In pages in use, in free ones and in the trailer, whichever digest the manifest has; the one that it lacked is written into it.
 #[test]
 fn a_backup_with_a_flipped_bit_is_found_by_either_digest() {
-    let (_etcds, path) = saved(USUAL);
+    let (_etcds, path) = saved(DEFAULT_VERSION);
     let cli = Cli::new();
     cli.write("etcdops.yaml", "clusters:\n  c:\n    endpoints: [http://127.0.0.1:1]\n    backups: {store: library}\n");
     let _ = cli.run(["backups", "add", &path.to_string_lossy(), "--name", "b"]).code(0);
@@ -217,7 +217,7 @@ fn told_of(body: &[u8], kind: u8, change: impl Fn(&mut [u8])) -> (u64, Damage) {
 fn damage_names_its_page() {
     const BRANCH: u8 = 1;
     const LEAF: u8 = 2;
-    let (_etcds, path) = saved(USUAL);
+    let (_etcds, path) = saved(DEFAULT_VERSION);
     let whole = fs::read(&path).unwrap();
     let body = &whole[..whole.len() - 32];
     content_of(body).expect("it is whole");
@@ -260,7 +260,7 @@ impl ReadAt for Counted<'_> {
 fn small() -> &'static [u8] {
     static SMALL: std::sync::OnceLock<Vec<u8>> = std::sync::OnceLock::new();
     SMALL.get_or_init(|| {
-        let etcds = Etcds::start(USUAL, 1, false, &[]);
+        let etcds = Etcds::start(DEFAULT_VERSION, 1, false, &[]);
         crate::support::wait_until("etcd serves", || etcds.etcdctl(0, &["put", "first", "1"]).status.success());
         let path = etcds.path("small.db");
         etcds.control(0, &["snapshot", "save", &path.to_string_lossy()]);

@@ -11,7 +11,7 @@ use etcdops::op::host::HostResponse;
 use etcdops::op::{self, NoProgress};
 use etcdops::transport::host::Hosts;
 
-use crate::support::etcd::{Etcds, USUAL};
+use crate::support::etcd::{DEFAULT_VERSION, Etcds};
 
 const VERSIONS: [&str; 5] = ["3.3.25", "3.4.23", "3.5.35", "3.6.16", "3.7.3"];
 
@@ -136,7 +136,7 @@ async fn the_copies_of_killed_members_are_read_on_every_version() {
 /// The result of a power cut: pages that were never written, and a log that ends too early.
 #[tokio::test]
 async fn a_damaged_page_and_a_cut_log_are_found_before_etcd_finds_them() {
-    let mut cluster = Etcds::start(USUAL, 1, false, &[]);
+    let mut cluster = Etcds::start(DEFAULT_VERSION, 1, false, &[]);
     wait_for_quorum(&cluster);
     for number in 0..200 {
         cluster.control(0, &["put", &format!("/registry/{number}"), &"v".repeat(900)]);

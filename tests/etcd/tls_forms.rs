@@ -4,7 +4,7 @@ use std::fs;
 use std::path::Path;
 
 use crate::support::cli::Cli;
-use crate::support::etcd::{Etcds, USUAL, binary_dir};
+use crate::support::etcd::{DEFAULT_VERSION, Etcds, binary_dir};
 use crate::support::wait_until;
 
 /// What both tools do with a case.
@@ -114,7 +114,7 @@ impl Bench {
         ];
         serve(&cli, "plain");
         let flags: Vec<&str> = own.iter().map(String::as_str).chain(flags.iter().copied()).collect();
-        let bench = Self { etcds: Etcds::start(USUAL, 1, true, &flags), cli };
+        let bench = Self { etcds: Etcds::start(DEFAULT_VERSION, 1, true, &flags), cli };
         wait_until("etcd serves", || bench.etcdctl(&bench.flags("127.0.0.1:PORT", "ca", ("plain", "plain")), "5s"));
         bench
     }
@@ -126,7 +126,7 @@ impl Bench {
     }
 
     fn etcdctl(&self, flags: &[String], timeout: &str) -> bool {
-        let mut command = self.cli.command_at(&binary_dir(USUAL).join("etcdctl"));
+        let mut command = self.cli.command_at(&binary_dir(DEFAULT_VERSION).join("etcdctl"));
         command.args(flags).args(["--command-timeout", timeout, "member", "list"]);
         command.output().unwrap().status.success()
     }

@@ -14,14 +14,14 @@ fn dead_hosts_rejoin_and_their_writes_are_in_a_backup() {
     cluster.dead_hosts_rejoin_the_serving_history(false);
     let lab = &cluster.testbed.lab;
     let listed: serde_json::Value =
-        serde_json::from_str(&lab.etcdops(&["backups", "list", "-o", "json"]).good()).unwrap();
-    let planned = lab.etcdops(&["clean", "--all-hosts", "--plan"]).good();
+        serde_json::from_str(&lab.etcdops(&["backups", "list", "-o", "json"]).expect_success()).unwrap();
+    let planned = lab.etcdops(&["clean", "--all-hosts", "--plan"]).expect_success();
     assert!(planned.contains("old-history-etcd-1 has all of its data"), "{planned}");
 
     let names = listed["backups"].as_array().unwrap().iter().map(|backup| backup["name"].as_str().unwrap());
     for saved in names.filter(|name| name.contains("old-history")) {
-        assert!(lab.etcdops(&["backups", "keys", saved]).good().contains("write-17-key"));
-        lab.etcdops(&["backups", "remove", saved, "--yes"]).good();
+        assert!(lab.etcdops(&["backups", "keys", saved]).expect_success().contains("write-17-key"));
+        lab.etcdops(&["backups", "remove", saved, "--yes"]).expect_success();
     }
     let cleaned = lab.etcdops(&["clean", "--all-hosts", "--yes"]);
     assert!(cleaned.stdout.contains("only copy"), "{cleaned:#?}");

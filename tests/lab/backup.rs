@@ -9,11 +9,12 @@ use serde_json::Value;
 
 use crate::support::etcd::binary_dir;
 use crate::support::lab::{Finished, Lab};
-use crate::support::runs::{begun, killed, run_id};
+use crate::support::runs::{kill_run, run_id, spawn_until_step};
 use crate::support::wait_until;
 
 fn backups(lab: &Lab) -> Vec<Value> {
-    let listed: Value = serde_json::from_str(&lab.etcdops(&["backups", "list", "-o", "json"]).good()).unwrap();
+    let listed: Value =
+        serde_json::from_str(&lab.etcdops(&["backups", "list", "-o", "json"]).expect_success()).unwrap();
     assert_eq!(listed["schema"], "etcdops/backups/v1");
     listed["backups"].as_array().unwrap().clone()
 }
@@ -43,11 +44,11 @@ fn a_live_backup_is_whole_private_and_no_older_than_what_was_acknowledged() {
     assert_eq!((mode(&file), mode(file.parent().unwrap())), (0o600, 0o700));
     let etcdutl = binary_dir("3.6.16").join("etcdutl").display().to_string();
     let mut status = lab.bastion().command(&etcdutl, &["snapshot", "status", "-w", "json", &file.to_string_lossy()]);
-    let status: Value = serde_json::from_str(&Finished::from(status.output().unwrap()).good()).unwrap();
+    let status: Value = serde_json::from_str(&Finished::from(status.output().unwrap()).expect_success()).unwrap();
     assert_eq!(format!("{:x}", status["hash"].as_u64().unwrap()), first["hash"].as_str().unwrap());
     assert_eq!((&status["revision"], &status["totalKey"]), (&first["revision"], &first["keys"]));
     // From a follower, if there is one.
-    let health: Value = serde_json::from_str(&lab.etcdops(&["health", "-o", "json"]).good()).unwrap();
+    let health: Value = serde_json::from_str(&lab.etcdops(&["health", "-o", "json"]).expect_success()).unwrap();
     assert_ne!(first["member_id"].as_str().unwrap(), health["leader"].as_str().unwrap(), "{first:#}");
 
     a_full_disk_leaves_nothing_behind(&lab);
@@ -95,7 +96,7 @@ fn damage_is_seen(lab: &Lab, name: &str, file: &std::path::Path) {
     let ended = lab.etcdops(&["backups", "verify", name]);
     assert_eq!(ended.code, Some(1), "{}", ended.stderr);
     assert!(ended.stderr.contains(name), "{}", ended.stderr);
-    let listed = lab.etcdops(&["backups", "list"]).good();
+    let listed = lab.etcdops(&["backups", "list"]).expect_success();
     assert!(listed.contains("DAMAGED"), "{listed}");
     for backup in backups(lab) {
         assert_eq!(backup["damage"].is_null(), backup["name"] != name, "{backup:#}");
@@ -132,7 +133,7 @@ fn timers_take_verified_backups_and_rehearse_and_a_failed_one_is_seen_in_unit_an
     assert!(show("TimersCalendar").contains("00/6:00:00"), "{}", show("TimersCalendar"));
 
     lab.exec(here, "systemctl start etcdops-backup-lab.service");
-    let list = etcdops("backups list -o json").good();
+    let list = etcdops("backups list -o json").expect_success();
     let list: Value = serde_json::from_str(&list).unwrap();
     let found = list["backups"].as_array().unwrap();
     assert!(found.len() == 1 && found[0]["verified"]["at"].is_string(), "{list:#}");
@@ -140,7 +141,7 @@ fn timers_take_verified_backups_and_rehearse_and_a_failed_one_is_seen_in_unit_an
     // The data has a login, which the rehearsal does not need.
     done(&etcdops("rehearse --install-timer 7d --yes"));
     lab.exec(here, "systemctl start etcdops-rehearse-lab.service");
-    let health: Value = serde_json::from_str(&etcdops("health -o json").good()).unwrap();
+    let health: Value = serde_json::from_str(&etcdops("health -o json").expect_success()).unwrap();
     assert!(!health["rehearsed"].is_null(), "{health:#}");
     done(&etcdops("rehearse --remove-timer --yes"));
     assert_ne!(lab.try_exec(here, "ls /etc/systemd/system/etcdops-rehearse-*").code, Some(0));
@@ -187,7 +188,7 @@ fn a_cold_copy_comes_from_a_stopped_member_which_serves_again_afterwards() {
     let names = String::from_utf8_lossy(&names.stdout).into_owned();
     assert!(names.contains("./member/snap/db") && names.contains("./member/wal/"), "{names}");
     done(&lab.etcdops(&["backups", "verify"]));
-    assert!(!lab.etcdops(&["health", "-o", "json"]).good().contains("backup-missing"));
+    assert!(!lab.etcdops(&["health", "-o", "json"]).expect_success().contains("backup-missing"));
 
     // Stopped permanently: the timer of an unfinished run does not start it.
     lab.exec(
@@ -221,10 +222,10 @@ fn a_host_whose_bastion_died_starts_etcd_again_by_itself() {
     let book = lab.dir().join("offline.yaml");
     File::create(&book).and_then(|mut file| file.write_all(text.replace(taking, &held_up).as_bytes())).unwrap();
     let arguments = ["run", book.to_str().unwrap(), "--set", "host=etcd-3", "--yes"];
-    let child = begun(lab.bastion(), &arguments, "host_work/stopped/held_up");
+    let child = spawn_until_step(lab.bastion(), &arguments, "host_work/stopped/held_up");
     let state = |what: &str| lab.try_exec("etcd-3", &format!("systemctl is-active {what}")).stdout;
     assert_eq!(state("etcd"), "inactive\n");
-    killed(child);
+    kill_run(child);
     assert_eq!(state("'etcdops-start-again*.timer'"), "active\n");
     super::leases::keep_reloading(&lab, "etcd-3");
     wait_until("the host has started etcd", || state("etcd") == "active\n");
@@ -239,7 +240,7 @@ fn a_host_whose_bastion_died_starts_etcd_again_by_itself() {
     // Given up instead: etcd does not stay stopped, nor wait for its timer.
     lab.exec("etcd-3", "rm /run/go-on");
     File::create(&book).and_then(|mut file| file.write_all(built_in.replace(taking, &held_up).as_bytes())).unwrap();
-    killed(begun(lab.bastion(), &arguments, "host_work/stopped/held_up"));
+    kill_run(spawn_until_step(lab.bastion(), &arguments, "host_work/stopped/held_up"));
     let gone = lab.etcdops(&["runs", "abandon", &run_id(lab.bastion()), "--yes"]);
     done(&gone);
     assert_eq!(state("etcd"), "active\n", "{gone:#?}");
@@ -254,13 +255,13 @@ fn a_slow_copy_postpones_the_timer_that_starts_etcd() {
         include_str!("../../runbooks/backup-offline.yaml").replace("start_again_after: 3m", "start_again_after: 30s");
     let book = lab.dir().join("offline.yaml");
     File::create(&book).and_then(|mut file| file.write_all(text.as_bytes())).unwrap();
-    let run = begun(
+    let run = spawn_until_step(
         lab.bastion(),
         &["run", book.to_str().unwrap(), "--set", "host=etcd-3", "--yes"],
         "host_work/stopped/take",
     );
     wait_until("the copy has begun", || lab.try_exec("etcd-3", "pgrep -f '^sleep 45'").code == Some(0));
-    killed(run);
+    kill_run(run);
     super::leases::keep_reloading(&lab, "etcd-3");
     wait_until("the host has started etcd", || lab.try_exec("etcd-3", "systemctl is-active etcd").code == Some(0));
     assert_ne!(lab.exec("etcd-3", "find /var/lib/etcdops -name '*.tar'"), "", "the copy was completed first");

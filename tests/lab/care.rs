@@ -27,7 +27,7 @@ fn a_full_database_gets_room_as_hinted_without_ssh() {
 
     let done = through_etcd_alone(&lab, &["defrag", "--compact", "--yes"]);
     assert_eq!(done.code, Some(0), "{done:#?}");
-    let observed = through_etcd_alone(&lab, &["health", "--try-write", "-o", "json"]).good();
+    let observed = through_etcd_alone(&lab, &["health", "--try-write", "-o", "json"]).expect_success();
     let observed: serde_json::Value = serde_json::from_str(&observed).unwrap();
     assert_eq!(observed["writes"]["accepted"], true, "{observed:#}");
     for member in observed["members"].as_array().unwrap() {

@@ -35,7 +35,7 @@ fn causes_are_found_in_the_whole_last_start_and_in_the_logs_of_peers() {
     let replaced = lab.etcdops(&["replace-member", "etcd-3", "--accept", "peers", "--yes"]);
     fails_with(&replaced, &["rejects etcd-3", "does not match any of DNSNames"]);
     lab.exec("etcd-3", &route("10.77.0.13"));
-    lab.etcdops(&["resume", "--yes"]).good();
+    lab.etcdops(&["resume", "--yes"]).expect_success();
 
     // Configuration management restores the first settings on an empty disk, so etcd takes the removed ID.
     lab.exec("etcd-3", "systemctl stop etcd; rm -r /var/lib/etcd/default/*; cp /root/settings /etc/default/etcd");

@@ -6,7 +6,7 @@ use etcdops::cluster::certificate::decode_pem;
 use serde_json::Value;
 
 use crate::support::lab::Lab;
-use crate::support::runs::{begun, killed, run_id, run_with_answers, stilled};
+use crate::support::runs::{kill_run, run_id, run_with_answers, spawn_until_step, while_paused};
 use crate::support::wait_until;
 use crate::support::writer::Writer;
 
@@ -60,9 +60,9 @@ fn renewed(version: &str) {
     run_with_answers(lab.bastion(), &renew.join(" "), &[("p: full plan", "")], 4);
     assert_eq!(own(&lab), before);
     let renew = [&renew[..], &["--yes"]].concat();
-    let run = begun(lab.bastion(), &renew, "each[etcd-2]/renew");
-    stilled(&run, || lab.kill("etcd-2"));
-    killed(run);
+    let run = spawn_until_step(lab.bastion(), &renew, "each[etcd-2]/renew");
+    while_paused(&run, || lab.kill("etcd-2"));
+    kill_run(run);
     lab.start("etcd-2");
     let resumed = lab.etcdops(&["resume", &run_id(lab.bastion()), "--yes"]);
     assert_eq!(resumed.code, Some(0), "{resumed:#?}");
@@ -89,7 +89,7 @@ fn a_command_that_breaks_the_certificates_changes_nothing_in_the_end() {
     let message = message.split_whitespace().collect::<Vec<_>>().join(" ");
     assert!(message.contains("the old certificates were restored"), "{message}");
     assert_eq!(own(), before);
-    lab.etcdops(&["health"]).good();
+    lab.etcdops(&["health"]).expect_success();
     client_under_an_intermediate(&lab);
 }
 
@@ -113,16 +113,17 @@ fn client_under_an_intermediate(lab: &Lab) {
     let [cert, key, ca_key] = ["me.crt", "me.key", "int.key"].map(|name| pki.join(name).display().to_string());
     let before = decode_pem(&std::fs::read_to_string(&cert).unwrap());
     let client = ["--cert", &cert, "--key", &key];
-    lab.etcdops(&[&client[..], &["certs", "renew", "--client", "--ca-key", &ca_key, "--yes"]].concat()).good();
+    lab.etcdops(&[&client[..], &["certs", "renew", "--client", "--ca-key", &ca_key, "--yes"]].concat())
+        .expect_success();
     let after = decode_pem(&std::fs::read_to_string(&cert).unwrap());
     assert!(after[0] != before[0] && after[1..] == before[1..]);
-    lab.etcdops(&[&client[..], &["health"]].concat()).good();
+    lab.etcdops(&[&client[..], &["health"]].concat()).expect_success();
 }
 
 #[test]
 fn the_authority_is_replaced_while_clients_write() {
     another_ca("3.6.16", |lab, words| {
-        lab.etcdops(words).good();
+        lab.etcdops(words).expect_success();
     });
 }
 
@@ -133,9 +134,9 @@ fn the_authority_is_replaced_also_after_kills_and_lost_hosts() {
 
 /// A host loses its power in the middle, and etcdops is killed.
 fn interrupted(lab: &Lab, words: &[&str]) {
-    let run = begun(lab.bastion(), words, "/restart");
-    stilled(&run, || lab.kill("etcd-2"));
-    killed(run);
+    let run = spawn_until_step(lab.bastion(), words, "/restart");
+    while_paused(&run, || lab.kill("etcd-2"));
+    kill_run(run);
     lab.start("etcd-2");
     let resumed = lab.etcdops(&["resume", &run_id(lab.bastion()), "--yes"]);
     assert_eq!(resumed.code, Some(0), "{words:?}: {resumed:#?}");
@@ -183,7 +184,7 @@ fn another_ca(version: &str, carry_out: fn(&Lab, &[&str])) {
     assert_eq!(own(&lab), before);
     carry_out(&lab, &replace);
     assert!(own(&lab).iter().all(|(issuer, _)| issuer == "new authority"), "{:?}", own(&lab));
-    lab.etcdops(&["certs", "renew", "--client", "--ca-key", &key, "--yes"]).good();
+    lab.etcdops(&["certs", "renew", "--client", "--ca-key", &key, "--yes"]).expect_success();
     run_with_answers(lab.bastion(), "certs retire-ca", &[("p: full plan", "")], 4);
     carry_out(&lab, &["certs", "retire-ca", "--yes"]);
     // On the other version, the test cuts the power of hosts.
@@ -258,8 +259,8 @@ fn a_wait_ends_if_no_server_certificate_is_valid() {
     let health = lab.etcdops(&["health"]);
     assert!(health.stdout.contains("etcdops certs renew etcd-1"), "{health:#?}");
     let key = pki.join("ca.key").display().to_string();
-    lab.etcdops(&["certs", "renew", "etcd-1", "--ca-key", &key, "--yes"]).good();
-    lab.etcdops(&["resume", "--yes"]).good();
+    lab.etcdops(&["certs", "renew", "etcd-1", "--ca-key", &key, "--yes"]).expect_success();
+    lab.etcdops(&["resume", "--yes"]).expect_success();
     assert_eq!(lab.etcdctl(&["get", "kept", "--print-value-only"]).trim(), "yes");
 }
 
@@ -297,9 +298,10 @@ fn an_expired_ca_is_critical_and_can_be_renewed() {
     // etcd still accepts the client.
     expire();
     assert_critical(10);
-    lab.etcdops(&["backup", "--yes"]).good();
+    lab.etcdops(&["backup", "--yes"]).expect_success();
     in_pki("cat renewed.crt >>ca.crt");
-    lab.etcdops(&["certs", "replace-ca", "--ca", &ca, "--ca-key", &key, "--accept", "certificates", "--yes"]).good();
+    lab.etcdops(&["certs", "replace-ca", "--ca", &ca, "--ca-key", &key, "--accept", "certificates", "--yes"])
+        .expect_success();
     assert_repaired();
 
     // etcd has loaded the expired CA, and rejects every client.
@@ -309,6 +311,6 @@ fn an_expired_ca_is_critical_and_can_be_renewed() {
     in_pki("cat renewed.crt >ca.crt");
     lab.put(&pki.join("ca.crt"), "etcd-1", ON_HOST, "644");
     lab.exec("etcd-1", "systemctl restart etcd");
-    lab.etcdops(&["certs", "renew", "--ca-key", &key, "--yes"]).good();
+    lab.etcdops(&["certs", "renew", "--ca-key", &key, "--yes"]).expect_success();
     assert_repaired();
 }

@@ -3,7 +3,7 @@
 use std::fs;
 
 use crate::support::lab::{Finished, Lab};
-use crate::support::membership::{change, healthy_with, tell};
+use crate::support::membership::{assert_healthy_with, change, print_workload_summary};
 use crate::support::wait_until;
 use crate::support::writer::Writer;
 
@@ -53,14 +53,14 @@ fn recoveries(lab: &Lab) {
     lab.etcdctl(&["put", "later", "yes"]);
     let backup = lab.newest_backup();
     ends(lab, &["recover", "--from-backup", &backup, "--yes"], 0);
-    healthy_with(lab, &HOSTS);
+    assert_healthy_with(lab, &HOSTS);
     assert_eq!(lab.etcdctl(&["get", "--print-value-only", "kept"]), "yes\n");
     assert_eq!(lab.etcdctl(&["get", "--print-value-only", "later"]), "");
     lose(lab, "etcd-2");
     lose(lab, "etcd-3");
     wait_until("the quorum is lost", || lab.etcdops(&["recover", "--force-new-cluster", "--plan"]).code == Some(0));
     ends(lab, &["recover", "--force-new-cluster", "etcd-1", "--yes"], 0);
-    healthy_with(lab, &HOSTS);
+    assert_healthy_with(lab, &HOSTS);
     assert_eq!(lab.etcdctl(&["get", "--print-value-only", "kept"]), "yes\n");
     assert!(!process(lab, "etcd-1").to_ascii_lowercase().contains("force"));
 }
@@ -74,13 +74,13 @@ fn members_in_containers_of_podman_are_cared_for_like_others() {
     lose(&lab, "etcd-3");
     change(&lab, &["replace-member", "etcd-3"]);
     change(&lab, &["add-member", "etcd-4"]);
-    healthy_with(&lab, &["etcd-1", "etcd-2", "etcd-3", "etcd-4"]);
+    assert_healthy_with(&lab, &["etcd-1", "etcd-2", "etcd-3", "etcd-4"]);
     change(&lab, &["remove-member", "etcd-4"]);
     assert_eq!(process(&lab, "etcd-4"), "");
     assert_ne!(lab.try_exec("etcd-4", "systemctl start etcd").code, Some(0), "it is fenced");
     ends(&lab, &["backup", "--offline", "etcd-2", "--yes"], 0);
-    healthy_with(&lab, &HOSTS);
-    tell("members in containers", writer.end(&lab));
+    assert_healthy_with(&lab, &HOSTS);
+    print_workload_summary("members in containers", writer.end(&lab));
     recoveries(&lab);
 }
 
@@ -146,5 +146,5 @@ fn the_fence_of_a_container_without_a_unit_survives_a_reboot_until_a_restore_lif
 fn podman_runs_etcd_without_tls() {
     let lab = Lab::up(&["--engine", "podman", "--members", "1"]);
     lab.etcdctl(&["put", "key", "value"]);
-    lab.etcdops(&["config", "check"]).good();
+    lab.etcdops(&["config", "check"]).expect_success();
 }

@@ -6,7 +6,7 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt;
 
 use crate::support::lab::{Finished, Lab, NameServer};
-use crate::support::runs::{begun, killed, killed_at, run_id, run_with_answers, stilled};
+use crate::support::runs::{kill_at_record, kill_run, run_id, run_with_answers, spawn_until_step, while_paused};
 
 const HOSTS: [&str; 3] = ["etcd-1", "etcd-2", "etcd-3"];
 
@@ -32,10 +32,10 @@ fn settled(lab: &Lab) {
 fn a_cluster_is_created_where_a_package_has_started_etcd_and_never_over_data() {
     let lab = installed("3.5");
     run_with_answers(lab.bastion(), "create-cluster", &[("p: full plan", "")], 4);
-    killed_at(lab.bastion(), &["create-cluster", "--yes"], 12);
+    kill_at_record(lab.bastion(), &["create-cluster", "--yes"], 12);
     let resumed = lab.etcdops(&["resume", &run_id(lab.bastion()), "--yes"]);
     assert_eq!(resumed.code, Some(0), "{resumed:#?}");
-    lab.etcdops(&["health"]).good();
+    lab.etcdops(&["health"]).expect_success();
     lab.etcdctl(&["put", "kept", "yes"]);
     settled(&lab);
     let refused = lab.etcdops(&["create-cluster", "--yes"]);
@@ -69,15 +69,15 @@ fn certificates_are_made_with_the_cluster() {
     assert!(!lab.bastion().home().join("pki").exists());
 
     let words = ["--config", &config, "create-cluster", "--tls", "--yes"];
-    let run = begun(lab.bastion(), &words, "/certificates");
-    stilled(&run, || lab.kill("etcd-2"));
-    killed(run);
+    let run = spawn_until_step(lab.bastion(), &words, "/certificates");
+    while_paused(&run, || lab.kill("etcd-2"));
+    kill_run(run);
     lab.start("etcd-2");
     let resumed = with(&["resume", &run_id(lab.bastion()), "--yes"]);
     assert_eq!(resumed.code, Some(0), "{resumed:#?}");
-    let health = with(&["health"]).good();
+    let health = with(&["health"]).expect_success();
     assert!(!health.contains("advertises"), "{health}");
-    let members = with(&["members"]).good();
+    let members = with(&["members"]).expect_success();
     assert!(members.contains("https://etcd-3:2379") && !members.contains("http:"), "{members}");
     settled(&lab);
     for host in HOSTS {
@@ -85,7 +85,7 @@ fn certificates_are_made_with_the_cluster() {
             lab.exec(host, "stat -c '%U %a' /etc/etcd/pki/server.key; grep -rl 'PRIVATE KEY' /var/lib/etcdops; true");
         assert_eq!(key, "etcd 600\n", "{host}");
     }
-    let listed = with(&["certs"]).good();
+    let listed = with(&["certs"]).expect_success();
     assert!(listed.contains("etcd lab"), "{listed}");
 }
 
@@ -103,16 +103,16 @@ fn a_cluster_is_created_without_an_inventory() {
         lab.exec(host, "printf 'ETCD_DATA_DIR=/var/lib/etcd/default\\n' >/etc/default/etcd; systemctl start etcd");
     }
 
-    create(&["--yes"]).shows(2, &["etcdops create-cluster HOST..."]);
-    create(&["etcd-1", "etcd-1", "--yes"]).shows(2, &["given twice"]);
-    create(&["etcd-1", "etcd-2", "--plan"]).shows(0, &["peer_url: https://etcd-2:2380"]);
+    create(&["--yes"]).assert_output(2, &["etcdops create-cluster HOST..."]);
+    create(&["etcd-1", "etcd-1", "--yes"]).assert_output(2, &["given twice"]);
+    create(&["etcd-1", "etcd-2", "--plan"]).assert_output(0, &["peer_url: https://etcd-2:2380"]);
     assert!(!inventory.exists());
 
-    create(&["etcd-1", "etcd-2", "--yes"]).good();
-    lab.etcdops_without_inventory(&["health"]).shows(0, &["2 of 2 members up"]);
+    create(&["etcd-1", "etcd-2", "--yes"]).expect_success();
+    lab.etcdops_without_inventory(&["health"]).assert_output(0, &["2 of 2 members up"]);
 
     fs::remove_file(&inventory).unwrap();
-    create(&["etcd-1", "etcd-2", "--yes"]).shows(3, &["etcdops init etcd-1"]);
+    create(&["etcd-1", "etcd-2", "--yes"]).assert_output(3, &["etcdops init etcd-1"]);
     assert!(!inventory.exists());
 }
 
@@ -129,7 +129,7 @@ fn members_find_each_other_through_dns() {
         lab.bastion().command("env", &[&words, more, &["--yes"]].concat()).output().unwrap().into()
     };
     let srv = ["--discovery-srv", "example.org", "--discovery-srv-name", "tools"];
-    create(&srv).shows(
+    create(&srv).assert_output(
         3,
         &[
             "does not name etcd-3:2380",
@@ -146,7 +146,7 @@ fn members_find_each_other_through_dns() {
     let created = create(&srv);
     assert_eq!(created.code, Some(0), "{created:#?}");
     assert!(!created.stdout.contains("etcdops --discovery-srv"), "no client records exist: {created:#?}");
-    lab.etcdops(&["health"]).good();
+    lab.etcdops(&["health"]).expect_success();
     settled(&lab);
     lab.exec("etcd-1", "grep -x 'ETCD_DISCOVERY_SRV=.*example.org.*' /etc/default/etcd && ! grep '^ETCD_INITIAL_CLUSTER=' /etc/default/etcd");
 }

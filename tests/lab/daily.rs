@@ -2,8 +2,8 @@
 //! etcdops is killed. `resume` must bring it to its end.
 
 use crate::support::lab::Lab;
-use crate::support::membership::{healthy_with, tell};
-use crate::support::runs::{begun, killed, killed_at, run_id, run_with_answers, stilled};
+use crate::support::membership::{assert_healthy_with, print_workload_summary};
+use crate::support::runs::{kill_at_record, kill_run, run_id, run_with_answers, spawn_until_step, while_paused};
 use crate::support::wait_until;
 use crate::support::writer::Writer;
 
@@ -13,9 +13,9 @@ const FIVE: [&str; 5] = ["etcd-1", "etcd-2", "etcd-3", "etcd-4", "etcd-5"];
 /// `step`: where the run is when `lost` loses its power.
 fn interrupted(lab: &Lab, words: &[&str], step: &str, lost: &str) {
     run_with_answers(lab.bastion(), &words.join(" "), &[("[y/N", "n")], 4);
-    let run = begun(lab.bastion(), &[words, &["--yes"]].concat(), step);
-    stilled(&run, || lab.kill(lost));
-    killed(run);
+    let run = spawn_until_step(lab.bastion(), &[words, &["--yes"]].concat(), step);
+    while_paused(&run, || lab.kill(lost));
+    kill_run(run);
     lab.start(lost);
     resumed(lab, words);
 }
@@ -27,7 +27,7 @@ fn resumed(lab: &Lab, words: &[&str]) {
 }
 
 fn leader(lab: &Lab) -> String {
-    let members = lab.etcdops(&["members", "-o", "json"]).good();
+    let members = lab.etcdops(&["members", "-o", "json"]).expect_success();
     let members: serde_json::Value = serde_json::from_str(&members).unwrap();
     let all = members["members"].as_array().unwrap();
     let leads = all.iter().find(|member| member["role"] == "leader");
@@ -41,13 +41,13 @@ fn day(version: &str) {
     let first = leader(&lab);
     run_with_answers(lab.bastion(), "move-leader", &[("[y/N", "n")], 4);
     assert_eq!(leader(&lab), first);
-    killed_at(lab.bastion(), &["move-leader", "--yes"], 2);
+    kill_at_record(lab.bastion(), &["move-leader", "--yes"], 2);
     resumed(&lab, &["move-leader"]);
     let second = leader(&lab);
     assert_ne!(second, first);
     let lost = THREE.into_iter().find(|host| *host != second).unwrap();
     lab.kill(lost);
-    lab.etcdops(&["move-leader", "--yes"]).good();
+    lab.etcdops(&["move-leader", "--yes"]).expect_success();
     let third = leader(&lab);
     assert!(third != second && third != lost, "{third} leads");
     lab.start(lost);
@@ -58,7 +58,7 @@ fn day(version: &str) {
     let differs = |size: &str| lab.etcdops(&["converge", "--members", size, "--plan"]).code;
     assert_eq!((differs("3"), differs("5")), (Some(0), Some(7)));
     interrupted(&lab, &["converge", "--members", "5", "--no-backup"], "/sync", "etcd-2");
-    healthy_with(&lab, &FIVE);
+    assert_healthy_with(&lab, &FIVE);
     assert_eq!((differs("3"), differs("5")), (Some(7), Some(0)));
 
     interrupted(&lab, &["reboot", "etcd-4", "etcd-5"], "/reboot", "etcd-3");
@@ -67,7 +67,7 @@ fn day(version: &str) {
     // The leader stays, wherever it is now.
     assert_eq!(differs("3"), Some(0));
     assert_eq!(lab.etcdops(&["health"]).code, Some(0));
-    tell(&format!("a day of etcd {version}"), writer.end(&lab));
+    print_workload_summary(&format!("a day of etcd {version}"), writer.end(&lab));
 }
 
 #[test]
@@ -104,15 +104,15 @@ fn a_cluster_becomes_what_the_inventory_declares() {
     let writer = Writer::start(&lab, "3.6.16", &THREE);
     let drift = || lab.etcdops(&["converge", "--plan"]).code;
     assert_eq!(drift(), Some(7));
-    lab.etcdops(&["converge", "--no-backup", "--yes"]).good();
-    healthy_with(&lab, &FIVE);
-    assert!(!lab.etcdops(&["members"]).good().contains("3.6.16"));
+    lab.etcdops(&["converge", "--no-backup", "--yes"]).expect_success();
+    assert_healthy_with(&lab, &FIVE);
+    assert!(!lab.etcdops(&["members"]).expect_success().contains("3.6.16"));
     assert_eq!(drift(), Some(0));
     // A learner does not count: it leaves, and no voter does.
     lab.etcdctl(&["member", "add", "etcd-6", "--learner", "--peer-urls=http://etcd-6:2380"]);
     assert_eq!(drift(), Some(7));
-    lab.etcdops(&["converge", "--no-backup", "--yes"]).good();
-    healthy_with(&lab, &FIVE);
+    lab.etcdops(&["converge", "--no-backup", "--yes"]).expect_success();
+    assert_healthy_with(&lab, &FIVE);
     assert_eq!(drift(), Some(0));
     writer.end(&lab);
 }

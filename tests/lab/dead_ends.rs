@@ -2,16 +2,16 @@
 
 use super::kubelet::ends;
 use crate::support::lab::Lab;
-use crate::support::membership::healthy_with;
-use crate::support::runs::{begun, journal, stilled};
+use crate::support::membership::assert_healthy_with;
+use crate::support::runs::{journal, spawn_until_step, while_paused};
 use crate::support::wait_until;
 
 const HOSTS: [&str; 3] = ["etcd-1", "etcd-2", "etcd-3"];
 
 /// Powers a host off when a step begins. Returns the record of the run's end.
 fn kill_during(lab: &Lab, command: &[&str], step: &str, host: &str) -> String {
-    let mut run = begun(lab.bastion(), command, step);
-    stilled(&run, || lab.kill(host));
+    let mut run = spawn_until_step(lab.bastion(), command, step);
+    while_paused(&run, || lab.kill(host));
     let killed = std::time::Instant::now();
     assert!(!run.wait().unwrap().success());
     let records = std::fs::read_to_string(journal(lab.bastion()).unwrap()).unwrap();
@@ -28,7 +28,7 @@ fn a_dead_host_ends_a_join_and_is_named() {
     assert!(end.contains("etcd-4 is down or unreachable"), "{end}");
     lab.start("etcd-4");
     ends(&lab, &["resume", "--yes"], 0);
-    healthy_with(&lab, &["etcd-1", "etcd-2", "etcd-3", "etcd-4"]);
+    assert_healthy_with(&lab, &["etcd-1", "etcd-2", "etcd-3", "etcd-4"]);
 }
 
 #[test]
@@ -42,7 +42,7 @@ fn a_lost_quorum_ends_a_join_and_names_the_dead_member() {
     let recover = ["recover", "--force-new-cluster", "etcd-1", "--yes"];
     let end = kill_during(&lab, &recover, "[etcd-3]/join/joined/add", "etcd-2");
     assert!(end.contains("no quorum because etcd-2 is down") && !end.contains("remove-member etcd-3"), "{end}");
-    let kept = lab.etcdctl_at(&["etcd-1"], &["get", "key", "--consistency=s", "--print-value-only"]).good();
+    let kept = lab.etcdctl_at(&["etcd-1"], &["get", "key", "--consistency=s", "--print-value-only"]).expect_success();
     assert_eq!(kept.trim(), "kept");
 }
 
@@ -63,5 +63,5 @@ fn a_unit_that_fails_or_loops_after_its_start_ends_the_wait() {
     lab.heal("etcd-3");
     lab.exec("etcd-3", &format!("systemctl stop etcd; rm {hook}; systemctl daemon-reload"));
     ends(&lab, &["start", "etcd-3", "--yes"], 0);
-    healthy_with(&lab, &HOSTS);
+    assert_healthy_with(&lab, &HOSTS);
 }

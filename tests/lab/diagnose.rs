@@ -87,7 +87,7 @@ fn has_incident(report: &Value, what: &str, reason: &str) -> bool {
 /// etcd's log has the name of the key by now. The archive has neither the name nor the value.
 fn assert_clean_archive(lab: &Lab) {
     lab.exec(FAULTY, "journalctl -u etcd | grep -q secret-name");
-    lab.etcdops(&["diagnose", "--for", "1s", "--save", "support.tar.gz", "--timeout", "30s"]).good();
+    lab.etcdops(&["diagnose", "--for", "1s", "--save", "support.tar.gz", "--timeout", "30s"]).expect_success();
     let unpacked = lab.bastion().command("tar", &["-xzOf", "support.tar.gz"]).output().unwrap();
     let content = String::from_utf8(unpacked.stdout).unwrap();
     assert!(content.contains("etcd_disk_wal_fsync_duration_seconds_sum") && content.contains("\"elected\""));

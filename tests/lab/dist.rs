@@ -30,7 +30,7 @@ fn check_package(debian: &str) {
         lab.put(&module.path(), STATION, &format!("/usr/lib/x86_64-linux-gnu/{}", module.file_name().display()), "644");
     }
     station.add_account("root");
-    station.run("root", "etcdops init etcd-1 --yes --cluster prod").good();
+    station.run("root", "etcdops init etcd-1 --yes --cluster prod").expect_success();
     for (line, module) in HOSTS_LINES {
         lab.exec(STATION, &format!("sed -i 's/^hosts:.*/hosts: {line}/' /etc/nsswitch.conf"));
         // The lab's own names are in /etc/hosts, so only another name reaches the modules.
@@ -41,9 +41,9 @@ fn check_package(debian: &str) {
             lab.exec(STATION, &format!("grep 'calling init: .*libnss_{module}' /root/loaded"));
         }
         lab.etcdctl(&["put", "key", line]);
-        station.run("root", "etcdops health --timeout 30s; etcdops backup --yes").good();
+        station.run("root", "etcdops health --timeout 30s; etcdops backup --yes").expect_success();
         lab.etcdctl(&["put", "key", "later"]);
-        station.run("root", "etcdops recover --from-backup --yes").good();
+        station.run("root", "etcdops recover --from-backup --yes").expect_success();
         assert_eq!(lab.etcdctl(&["get", "key", "--print-value-only"]).trim(), line);
     }
     check_timer_with_a_directory_group(&lab, &station);
@@ -55,10 +55,10 @@ fn check_timer_with_a_directory_group(lab: &Lab, station: &Workstation<'_>) {
         sed -i 's/^group:.*/group: files extrausers/' /etc/nsswitch.conf
         echo '    backups: {store: /var/backups/etcdops, group: directory}' >>.config/etcdops/etcdops.yaml
         systemctl enable --now etcdops-backup@prod.timer";
-    station.run("root", prepare).good();
+    station.run("root", prepare).expect_success();
     lab.etcdctl(&["put", "key", "saved by the timer"]);
     station.fire_backup_timer("prod");
-    assert!(station.run("root", "etcdops backups get key").good().contains("saved by the timer"));
+    assert!(station.run("root", "etcdops backups get key").expect_success().contains("saved by the timer"));
     assert_eq!(lab.exec(STATION, "stat -c %g /var/backups/etcdops/prod"), "4711\n");
 }
 
@@ -90,7 +90,7 @@ fn each_binary_recovers_hosts_of_both_architectures() {
         let binary = find_released(&format!("etcdops-{VERSION}-{machine}-linux"));
         let run = |arguments: &[&str]| {
             let words = [&["300"], runner, &[binary.to_str().unwrap(), "--timeout", "30s"], arguments].concat();
-            Finished::from(lab.bastion().command("timeout", &words).output().unwrap()).good()
+            Finished::from(lab.bastion().command("timeout", &words).output().unwrap()).expect_success()
         };
         lab.put(Path::new("/usr/bin/qemu-aarch64-static"), "etcd-1", "/usr/bin/qemu", "755");
         lab.shadow_tool("etcd-1", "uname", "#!/bin/sh\n/usr/bin/uname \"$@\" | sed s/x86_64/aarch64/");
@@ -118,8 +118,8 @@ fn each_binary_recovers_hosts_of_both_architectures() {
 fn the_binaries_need_glibc_2_17() {
     for machine in ["x86_64", "aarch64"] {
         let binary = find_released(&format!("etcdops-{VERSION}-{machine}-linux"));
-        let listed =
-            Finished::from(std::process::Command::new("readelf").arg("-V").arg(binary).output().unwrap()).good();
+        let listed = Finished::from(std::process::Command::new("readelf").arg("-V").arg(binary).output().unwrap())
+            .expect_success();
         let minor = |rest: &str| rest.split(|c: char| !c.is_ascii_digit()).next()?.parse::<u32>().ok();
         assert_eq!(listed.split("GLIBC_2.").filter_map(minor).max(), Some(17), "{machine}");
     }

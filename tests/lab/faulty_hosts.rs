@@ -9,7 +9,7 @@ use super::gameday::catalog::{self, MEMBER};
 use super::gameday::faults::Trial;
 use crate::lab::kubelet::ends;
 use crate::support::lab::Lab;
-use crate::support::runs::{begun, killed, stilled};
+use crate::support::runs::{kill_run, spawn_until_step, while_paused};
 use crate::support::wait_until;
 
 fn assert_fenced(lab: &Lab, host: &str) {
@@ -111,8 +111,8 @@ fn a_recovery_in_which_a_host_dies_is_taken_over() {
     let (lab, keys) = with_keys(&["--spare", "1"]);
     catalog::cause(&lab, &[Sound, Wiped, WalDamaged]);
     wait_for_lost_quorum(&lab);
-    let mut run = begun(lab.bastion(), &FULL, "next_ready");
-    stilled(&run, || lab.kill("etcd-2"));
+    let mut run = spawn_until_step(lab.bastion(), &FULL, "next_ready");
+    while_paused(&run, || lab.kill("etcd-2"));
     assert_ne!(run.wait().unwrap().code(), Some(0));
     ends(&lab, &[&FULL[..], &["--dead", "etcd-2"]].concat(), 0);
     assert_eq!(lab.keys_of_voters(&["etcd-1", "etcd-3", "etcd-4"]), keys);
@@ -123,7 +123,7 @@ fn a_recovery_in_which_a_host_dies_is_taken_over() {
 fn a_recovery_that_was_killed_in_its_forced_start_is_taken_over() {
     let (lab, keys) = with_keys(&[]);
     catalog::cause(&lab, &[Stopped, Wiped, WalDamaged]);
-    killed(begun(lab.bastion(), &FULL, "forced/start"));
+    kill_run(spawn_until_step(lab.bastion(), &FULL, "forced/start"));
     ends(&lab, &FULL, 0);
     lab.exec("etcd-1", "systemctl restart etcd");
     wait_until("all members are healthy", || lab.etcdctl_at(&THREE, &["endpoint", "health"]).code == Some(0));
@@ -151,7 +151,7 @@ fn a_full_database_is_defragmented() {
         let (flags, voters) =
             if faults[2] == ReadOnlyDisk { (&["--without", "etcd-3"][..], &THREE[..2]) } else { (&[][..], &THREE[..]) };
         ends(&lab, &[&FULL[..], flags].concat(), 0);
-        lab.etcdctl_at(voters, &["put", "key-0", "value"]).good();
+        lab.etcdctl_at(voters, &["put", "key-0", "value"]).expect_success();
         assert_eq!(lab.keys_of_voters(voters), keys);
     }
 }

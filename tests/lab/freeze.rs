@@ -5,7 +5,7 @@
 use std::fs;
 
 use crate::support::lab::Lab;
-use crate::support::membership::{healthy_with, put_away};
+use crate::support::membership::{assert_healthy_with, assert_retired};
 use crate::support::wait_until;
 
 /// Comes round every second: writes etcd's configuration as it knows it and starts etcd. A run takes two seconds. It is thawed only after it
@@ -81,7 +81,7 @@ fn an_agent_is_waited_for_frozen_and_thawed_only_after_success() {
         format!("still frozen by run {run_id}, for longer than the 2 s that it meant to; etcdops resume {run_id}");
     wait_until("the host says that it is frozen for too long", || lab.exec("etcd-3", log).contains(&wanted));
     assert_eq!(is_off(), "off\nours\n", "never thawed by itself");
-    let runs = lab.etcdops(&["--config", &config, "runs", "list"]).good();
+    let runs = lab.etcdops(&["--config", &config, "runs", "list"]).expect_success();
     let health = lab.etcdops(&["--config", &config, "health"]);
     assert!(health.stdout.contains("Configuration management is frozen on etcd-3."), "{health:#?}");
     assert!(runs.contains(&run_id), "{runs}");
@@ -121,6 +121,6 @@ fn a_removed_member_stays_down_when_the_agent_comes_round_again() {
         let again = story();
         again.rsplit_once("on\n").is_some_and(|(_, again)| again.matches("begins\n").count() >= 2)
     });
-    put_away(&lab, "etcd-3");
-    healthy_with(&lab, &["etcd-1", "etcd-2"]);
+    assert_retired(&lab, "etcd-3");
+    assert_healthy_with(&lab, &["etcd-1", "etcd-2"]);
 }

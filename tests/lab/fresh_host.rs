@@ -30,12 +30,12 @@ fn peer_auto_tls_and_client_certificates_reach_a_spare_in_a_recovery() {
 
     // An etcd with client data is never stopped.
     lab.exec("etcd-3", "etcdctl put foreign data");
-    lab.etcdops(&["add-member", "etcd-3", "--yes"]).shows(3, &[]);
+    lab.etcdops(&["add-member", "etcd-3", "--yes"]).assert_output(3, &[]);
     lab.exec("etcd-3", "test ! -e /etc/etcd && etcdctl get foreign | grep data");
     reinstall(&lab, "etcd-3", PackageState::Running);
 
     lab.kill("etcd-2");
-    lab.etcdops(&["recover", "--full", "--dead", "etcd-2", "--yes"]).good();
+    lab.etcdops(&["recover", "--full", "--dead", "etcd-2", "--yes"]).expect_success();
     assert!(lab.keys_of_voters(&["etcd-1", "etcd-3"]).contains("kept"));
     let settings = lab.exec("etcd-3", "cat /etc/default/etcd");
     assert!(settings.contains("ETCD_PEER_AUTO_TLS=") && !settings.contains("ETCD_PEER_CERT_FILE"), "{settings}");

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use crate::lab::kubelet::ends;
 use crate::support::lab::Lab;
-use crate::support::runs::{begun, killed, run_id, run_with_answers};
+use crate::support::runs::{kill_run, run_id, run_with_answers, spawn_until_step};
 use crate::support::terminal::{MENU, PROCEED, TYPE_NAME};
 use crate::support::wait_until;
 
@@ -21,7 +21,7 @@ pub(super) fn with_keys(options: &[&str]) -> (Lab, BTreeSet<String>) {
     for key in &keys {
         lab.etcdctl(&["put", key, &"value ".repeat(200)]);
     }
-    lab.etcdops(&["health", "--timeout", "30s"]).good();
+    lab.etcdops(&["health", "--timeout", "30s"]).expect_success();
     (lab, keys)
 }
 
@@ -60,7 +60,7 @@ fn a_survivor_with_a_full_disk_keeps_its_data() {
     lab.kill("etcd-3");
     // The lab's disks are tmpfs, where the holes in the database take space as soon as a restarted etcd maps them.
     lab.exec("etcd-1", &format!("cd {DATA}/member/snap && fallocate --length $(stat -c %s db) db"));
-    lab.fill_but("etcd-1", 8000);
+    lab.fill_except("etcd-1", 8000);
     wait_for_lost_quorum(&lab);
     let output = ends(&lab, &[&FULL[..], &["--dead", "etcd-2", "--dead", "etcd-3"]].concat(), 0);
     assert!(output.contains("Free disk space on etcd-1, then run: etcdops recover --full"), "{output}");
@@ -85,7 +85,7 @@ fn a_voter_that_an_installer_registered_by_address_joins() {
 #[test]
 fn a_corrupt_survivor_is_found_where_the_reader_cannot_run() {
     let (lab, keys) = with_keys(&["--condition", "noexec-var"]);
-    lab.etcdops(&["backup", "--yes"]).good();
+    lab.etcdops(&["backup", "--yes"]).expect_success();
     for host in THREE {
         lab.exec(host, "systemctl stop etcd");
     }
@@ -119,7 +119,7 @@ fn an_interrupted_full_recovery_is_resumed() {
     lab.freeze("etcd-1");
     lab.exec("etcd-2", "systemctl stop etcd");
     lab.exec("etcd-3", &format!("systemctl stop etcd; rm -r {DATA}/member"));
-    killed(begun(lab.bastion(), &FULL, "joined/add"));
+    kill_run(spawn_until_step(lab.bastion(), &FULL, "joined/add"));
     let run = run_id(lab.bastion());
     assert!(
         flat(&ends(&lab, &["recover", "--full", "--plan"], 0)).contains(&format!("replaces the unfinished run {run}"))

@@ -18,7 +18,7 @@ fn invocations(lab: &Lab) -> [String; 3] {
 fn a_stop_that_depends_on_a_cut_link_is_refused_and_is_reverted_if_forced() {
     let lab = Lab::up(&["--members", "3"]);
     lab.etcdctl(&["put", "before", "1"]);
-    lab.etcdops(&["move-leader", "etcd-1", "--yes"]).good();
+    lab.etcdops(&["move-leader", "etcd-1", "--yes"]).expect_success();
     lab.cut("etcd-3", &["--from", "etcd-2"]);
     let before = invocations(&lab);
     for command in [&["stop", "etcd-1", "--yes"][..], &["restart", "etcd-1", "etcd-2", "etcd-3", "--yes"]] {

@@ -30,22 +30,22 @@ impl Guide {
 fn follow_setup(station: &Workstation<'_>) {
     let mut guide = Guide::parse(include_str!("../../docs/guide/setup.md"));
     // `lab::dist` and `lab::packages` test the two builds.
-    station.run("root", &guide.take("make dist").replace("make dist", "")).good();
+    station.run("root", &guide.take("make dist").replace("make dist", "")).expect_success();
     guide.take("cargo install");
     let init = guide.take("etcdops init").lines().find(|line| line.contains("control-01")).unwrap();
-    station.run("operator-a", &init.replace("control-01", "etcd-1 --yes --cluster prod")).good();
+    station.run("operator-a", &init.replace("control-01", "etcd-1 --yes --cluster prod")).expect_success();
     // These two are alternatives to what `init` has written.
     guide.take("clusters:");
     guide.take("hosts:");
-    station.run("operator-a", guide.take("config check")).good();
-    station.run("operator-a", &format!("{}complete -p etcdops", guide.take("completions"))).good();
+    station.run("operator-a", guide.take("config check")).expect_success();
+    station.run("operator-a", &format!("{}complete -p etcdops", guide.take("completions"))).expect_success();
     assert_eq!(guide.0.next(), None);
 }
 
 /// Returns the monitor's commands.
 fn follow_team(station: &Workstation<'_>) -> &'static str {
     let mut guide = Guide::parse(include_str!("../../docs/guide/team.md"));
-    let as_root = |block: &str, account: &str| station.run("root", &block.replace("ACCOUNT", account)).good();
+    let as_root = |block: &str, account: &str| station.run("root", &block.replace("ACCOUNT", account)).expect_success();
     let group = guide.take("groupadd");
     for account in ACCOUNTS {
         as_root(group, account);
@@ -53,15 +53,17 @@ fn follow_team(station: &Workstation<'_>) -> &'static str {
     as_root(guide.take("/etc/etcdops"), "operator-a");
     let check = guide.take("config check");
     for account in ACCOUNTS {
-        station.run(account, check).good();
+        station.run(account, check).expect_success();
     }
-    station.run("root", guide.take("/var/backups/etcdops")).good();
-    station.run("root", &format!("sed 's/^/    /' >>{INVENTORY} <<END\n{}END", guide.take("backups:"))).good();
-    station.run("operator-a", guide.take("backups add")).good();
+    station.run("root", guide.take("/var/backups/etcdops")).expect_success();
+    station
+        .run("root", &format!("sed 's/^/    /' >>{INVENTORY} <<END\n{}END", guide.take("backups:")))
+        .expect_success();
+    station.run("operator-a", guide.take("backups add")).expect_success();
     as_root(guide.take("etcdops-backup@prod.timer"), "timer");
     as_root(guide.take("/var/lib/node_exporter"), "monitor");
     let monitor = guide.take("-o nagios");
-    station.run("root", &format!("sed 's/^/    /' >>{INVENTORY} <<END\n{}END", guide.take("ignore"))).good();
+    station.run("root", &format!("sed 's/^/    /' >>{INVENTORY} <<END\n{}END", guide.take("ignore"))).expect_success();
     assert_eq!(guide.0.next(), None);
     monitor
 }
@@ -79,7 +81,7 @@ fn following_the_guides_leaves_a_quiet_monitor() {
     lab.etcdctl(&["put", "/guide/first", "v"]);
     follow_setup(&station);
     let monitor = follow_team(&station);
-    let assert_quiet = || assert!(station.run("monitor", monitor).good().starts_with("ETCD OK"));
+    let assert_quiet = || assert!(station.run("monitor", monitor).expect_success().starts_with("ETCD OK"));
     assert_quiet();
     assert!(
         lab.exec("etcd-4", "cat /var/lib/node_exporter/etcd.prom").contains("etcdops_backup_newest_timestamp_seconds{")
@@ -89,21 +91,22 @@ fn following_the_guides_leaves_a_quiet_monitor() {
     lab.etcdctl(&["put", "/guide/second", "v"]);
     station.fire_backup_timer("prod");
     lab.etcdctl(&["put", "/guide/third", "v"]);
-    station.run("operator-a", "etcdops recover --from-backup --yes").good();
+    station.run("operator-a", "etcdops recover --from-backup --yes").expect_success();
     assert_eq!(lab.etcdctl(&["get", "--prefix", "--keys-only", "/guide/"]), "/guide/first\n\n/guide/second\n\n");
     assert_quiet();
 
     let writer = Writer::start(&lab, VERSION, &["etcd-1", "etcd-2"]);
-    station.run("operator-b", "etcdops debug-log on etcd-3 --for 20s --yes").good();
+    station.run("operator-b", "etcdops debug-log on etcd-3 --for 20s --yes").expect_success();
     wait_until("the timer has ended", || lab.exec("etcd-3", "find /run/etcdops -name 'debug-log*'").is_empty());
     assert_quiet();
-    station.run("operator-b", "etcdops backup --offline etcd-3 --yes").good();
+    station.run("operator-b", "etcdops backup --offline etcd-3 --yes").expect_success();
     assert_quiet();
 
     let before = lab.exec("etcd-4", &format!("cat {INVENTORY}"));
-    let removed = station.run("operator-b", "etcdops remove-member etcd-3 --yes --write-inventory 2>&1").good();
+    let removed =
+        station.run("operator-b", "etcdops remove-member etcd-3 --yes --write-inventory 2>&1").expect_success();
     assert!(removed.contains(&format!("sudoedit {INVENTORY}")), "{removed}");
     assert_eq!(lab.exec("etcd-4", &format!("cat {INVENTORY}")), before);
-    assert_eq!(lab.etcdctl_at(&["etcd-1"], &["member", "list"]).good().lines().count(), 2);
+    assert_eq!(lab.etcdctl_at(&["etcd-1"], &["member", "list"]).expect_success().lines().count(), 2);
     writer.end(&lab);
 }

@@ -95,7 +95,7 @@ fn started_by_hand(lab: &Lab) {
     let cure = hint(&problems(lab), "member-cannot-start", "is on a read-only file system");
     assert!(cure.contains(&format!("mount -o remount,rw {DATA}")), "{cure}");
     lab.exec("etcd-3", &format!("umount {DATA}"));
-    lab.etcdops(&["start", "etcd-3", "--yes"]).good();
+    lab.etcdops(&["start", "etcd-3", "--yes"]).expect_success();
 }
 
 fn deleted_files(lab: &Lab) {

@@ -2,7 +2,7 @@
 
 use super::kubelet::ends;
 use crate::support::lab::Lab;
-use crate::support::membership::healthy_with;
+use crate::support::membership::assert_healthy_with;
 use crate::support::wait_until;
 
 const HOSTS: [&str; 3] = ["etcd-1", "etcd-2", "etcd-3"];
@@ -36,7 +36,7 @@ fn a_memory_limit_is_named() {
     assert!(await_health(&lab, "--memory 8m").contains("Raise the memory limit"));
     edit("s/--memory 8m/--memory 1g/");
     ends(&lab, &["start", "etcd-3", "--yes"], 0);
-    healthy_with(&lab, &HOSTS);
+    assert_healthy_with(&lab, &HOSTS);
 }
 
 #[test]
@@ -53,7 +53,7 @@ fn a_path_that_drops_large_packets_is_named_and_not_relied_on() {
         let before = lab.exec("etcd-2", "pidof etcd");
         ends(&lab, &["restart", "etcd-2", "--yes"], 3);
         assert_eq!(lab.exec("etcd-2", "pidof etcd"), before);
-        lab.etcdctl_at(&["etcd-1"], &["put", "key", &"v".repeat(6000)]).good();
+        lab.etcdctl_at(&["etcd-1"], &["put", "key", &"v".repeat(6000)]).expect_success();
         let output = await_health(&lab, "degraded");
         assert!(output.contains("MTU") && !output.contains("cause is unknown"), "{output}");
         lab.exec("etcd-3", "nft delete table ip mtu");

@@ -75,12 +75,12 @@ fn hints_repair_clusters_of_one_two_and_three_with_the_smallest_inventory() {
 
     // The only member loses its data.
     for host in ["etcd-3", "etcd-2"] {
-        lab.etcdops(&["remove-member", host, "--no-backup", "--yes"]).good();
+        lab.etcdops(&["remove-member", host, "--no-backup", "--yes"]).expect_success();
     }
     let inventory = lab.dir().join("etcdops.yaml");
     let text = std::fs::read_to_string(&inventory).unwrap();
     std::fs::write(&inventory, text.replace(", \"http://etcd-2:2379\"", "")).unwrap();
-    lab.etcdops(&["backup", "--yes"]).good();
+    lab.etcdops(&["backup", "--yes"]).expect_success();
     lab.exec("etcd-1", &format!("systemctl stop etcd; rm -r {DATA}/*"));
     lab.follow_hints();
     assert_cluster(&lab, &["etcd-1"], &["a", "b"]);

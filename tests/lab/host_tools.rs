@@ -78,7 +78,7 @@ fn a_host_that_accepts_the_connection_is_not_offered_as_dead() {
     let station = lab.workstation("etcd-4");
     station.add_account("root");
     lab.put(binary_path(), "etcd-4", "/usr/bin/etcdops", "755");
-    station.run("root", "etcdops init etcd-1 --yes; etcdops backup --yes").good();
+    station.run("root", "etcdops init etcd-1 --yes; etcdops backup --yes").expect_success();
     lab.put(&cache().join("extras/sudo-rs"), "etcd-2", "/usr/local/bin/sudo", "4755");
     for host in ["etcd-2", "etcd-3"] {
         lab.exec(host, "systemctl stop etcd");

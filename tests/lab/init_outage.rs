@@ -17,7 +17,7 @@ fn init(lab: &Lab, host: &str, code: i32, parts: &[&str]) -> String {
     let _missing = fs::remove_dir_all(lab.bastion().home().join(".local/state/etcdops"));
 
     let ssh_config = lab.dir().join("ssh/config").display().to_string();
-    lab.etcdops_without_inventory(&["init", host, "--ssh-config", &ssh_config, "--yes"]).shows(code, parts);
+    lab.etcdops_without_inventory(&["init", host, "--ssh-config", &ssh_config, "--yes"]).assert_output(code, parts);
     fs::read_to_string(directory.join("etcdops.yaml")).unwrap_or_default()
 }
 
@@ -30,7 +30,7 @@ fn assert_lists_all_members(inventory: &str) {
 fn init_and_recover_are_enough_with_every_etcd_stopped() {
     let lab = Lab::up(&["--members", "2", "--spare", "1", "--etcd", "3.5", "--tls", "--client-cert-auth"]);
     // The `initial-cluster` of the first two members lacks the third.
-    lab.etcdops(&["add-member", "etcd-3", "--yes"]).good();
+    lab.etcdops(&["add-member", "etcd-3", "--yes"]).expect_success();
     lab.etcdctl(&["put", "kept", "yes"]);
     for host in HOSTS {
         lab.shadow_tool(host, "puppet", "#!/bin/sh");
@@ -56,7 +56,7 @@ fn init_and_recover_are_enough_with_every_etcd_stopped() {
     assert_lists_all_members(&inventory);
     assert_eq!(inventory.matches("api: ssh").count(), 1, "{inventory}");
 
-    lab.etcdops_without_inventory(&["recover", "--full", "--yes"]).good();
+    lab.etcdops_without_inventory(&["recover", "--full", "--yes"]).expect_success();
     lab.heal("etcd-2");
     assert!(lab.keys_of_voters(&HOSTS).contains("kept"));
 }
@@ -66,7 +66,7 @@ fn init_falls_back_to_the_settings_if_all_data_is_lost() {
     let lab = Lab::up(&["--members", "3", "--spare", "1", "--etcd", "3.4"]);
     lab.etcdctl(&["put", "kept", "yes"]);
     let backup = lab.bastion().home().join("saved.db").display().to_string();
-    lab.etcdctl_at(&["etcd-1"], &["snapshot", "save", &backup]).good();
+    lab.etcdctl_at(&["etcd-1"], &["snapshot", "save", &backup]).expect_success();
     for host in HOSTS {
         lab.exec(host, &format!("systemctl stop etcd; {WIPE}"));
     }
@@ -74,6 +74,6 @@ fn init_falls_back_to_the_settings_if_all_data_is_lost() {
     assert_eq!(init(&lab, "etcd-4", 3, &["name another member"]), "");
     init(&lab, "etcd-1", 11, &["initial-cluster on etcd-1", "may be outdated"]);
 
-    lab.etcdops_without_inventory(&["recover", "--from-backup", &backup, "--yes"]).good();
+    lab.etcdops_without_inventory(&["recover", "--from-backup", &backup, "--yes"]).expect_success();
     assert!(lab.keys_of_voters(&HOSTS).contains("kept"));
 }

@@ -15,7 +15,7 @@ fn run(lab: &Lab, user: &str, words: &[&str]) -> Finished {
 
 /// The inventory that `init` writes for a new user.
 fn initialized(lab: &Lab, user: &str) -> String {
-    let shown = run(lab, user, &["init", "etcd-1", "--yes"]).good();
+    let shown = run(lab, user, &["init", "etcd-1", "--yes"]).expect_success();
     assert!(shown.contains("3 of 3 members up"), "{shown}");
     fs::read_to_string(lab.other_bastion(user).home().join(".config/etcdops/etcdops.yaml")).unwrap()
 }
@@ -56,7 +56,7 @@ fn init_finds_credentials_and_a_route_to_each_member() {
     let etcdctl = format!("cd /etc/kubernetes/ssl; /opt/kube/bin/etcdctl {tls}");
     lab.exec("etcd-1", &format!("{etcdctl} put kept yes"));
     lab.exec("etcd-3", "systemctl stop etcd; rm -r /var/lib/etcd/member");
-    run(&lab, "loopback", &["replace-member", "etcd-10.77.0.13", "--yes"]).good();
+    run(&lab, "loopback", &["replace-member", "etcd-10.77.0.13", "--yes"]).expect_success();
     assert_eq!(lab.exec("etcd-3", &format!("{etcdctl} get kept --print-value-only")).trim(), "yes");
     let urls = lab.exec("etcd-3", &format!("grep -c 'client-urls=https://127.0.0.1:2379 ' {UNIT}"));
     assert_eq!(urls.trim(), "2", "the new member must stay on the loopback interface");

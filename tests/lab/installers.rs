@@ -25,10 +25,10 @@ fn init_finds_the_ssh_aliases_of_addresses_or_names_the_line_to_add() {
     };
     let inventory =
         |user: &str| fs::read_to_string(lab.other_bastion(user).home().join(".config/etcdops/etcdops.yaml")).unwrap();
-    run("aliases", &["init", "etcd-1", "--yes"]).good();
+    run("aliases", &["init", "etcd-1", "--yes"]).expect_success();
     let written = inventory("aliases");
     assert!((1..=3).all(|number| written.contains(&format!("etcd{number}: {{ssh: etcd-{number},"))), "{written}");
-    run("aliases", &["config", "check"]).good();
+    run("aliases", &["config", "check"]).expect_success();
 
     let (config, partial) = (lab.dir().join("ssh/config"), lab.dir().join("ssh/partial"));
     write_public(&partial, fs::read_to_string(config).unwrap().replace("Host etcd-3\n", "Host *.none\n").as_bytes())
@@ -53,7 +53,7 @@ fn a_new_ca_reaches_the_installers_other_certificates() {
         ),
     );
     lab.exec("etcd-2", "systemctl restart etcd");
-    let listed = lab.etcdops(&["certs"]).good();
+    let listed = lab.etcdops(&["certs"]).expect_success();
     assert!(
         ["node-cp.pem", "admin-etcd-3.pem", "/opt/admin-etcd-2.pem"].iter().all(|name| listed.contains(name)),
         "{listed}"
@@ -64,13 +64,13 @@ fn a_new_ca_reaches_the_installers_other_certificates() {
         "openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=new -days 3650 -keyout {key} -out {ca} && cat {ca} >>{}",
         pki.join("ca.crt").display()
     );
-    Finished::from(lab.bastion().command("sh", &["-c", &script]).output().unwrap()).good();
+    Finished::from(lab.bastion().command("sh", &["-c", &script]).output().unwrap()).expect_success();
     let replace = ["certs", "replace-ca", "--ca", &ca, "--ca-key", &key, "--valid-for", "60d", "--yes"];
     let shown = said(&lab.etcdops(&replace), 0);
     for words in ["new CA (expiry 20", "The expiry becomes earlier", "give it the new CA and its key"] {
         assert!(shown.contains(words), "{words}: {shown}");
     }
-    lab.etcdops(&["certs", "renew", "--client", "--ca-key", &key, "--yes"]).good();
+    lab.etcdops(&["certs", "renew", "--client", "--ca-key", &key, "--yes"]).expect_success();
 
     let bundle = || lab.exec("etcd-1", &format!("grep -c BEGIN {SSL}/ca.pem"));
     let shown = said(&lab.etcdops(&["certs", "retire-ca", "--yes"]), 3);

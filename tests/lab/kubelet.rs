@@ -1,8 +1,10 @@
 //! etcd in static pods of a real kubelet, with kubeadm's certificates and manifests.
 
 use crate::support::lab::{Finished, Lab};
-use crate::support::membership::{change, endpoint, healthy_with, members, serves, tell};
-use crate::support::runs::{begun, killed_at, run_id, stilled};
+use crate::support::membership::{
+    assert_healthy_with, change, endpoint, members, print_workload_summary, wait_until_serving,
+};
+use crate::support::runs::{kill_at_record, run_id, spawn_until_step, while_paused};
 use crate::support::writer::Writer;
 use crate::support::{soak, wait_until};
 
@@ -92,7 +94,7 @@ fn every_everyday_command_works_on_a_control_plane_while_a_client_writes() {
     change(&lab, &["replace-member", "etcd-3"]);
     a_new_host_is_prepared(&lab);
     change(&lab, &["add-member", "etcd-4"]);
-    healthy_with(&lab, &["etcd-1", "etcd-2", "etcd-3", "etcd-4"]);
+    assert_healthy_with(&lab, &["etcd-1", "etcd-2", "etcd-3", "etcd-4"]);
     change(&lab, &["remove-member", "etcd-3"]);
     assert_eq!(lab.exec("etcd-3", "pgrep -x etcd; true"), "");
     change(&lab, &["replace-member", "etcd-4", "--host", "etcd-3"]);
@@ -101,9 +103,9 @@ fn every_everyday_command_works_on_a_control_plane_while_a_client_writes() {
     change(&lab, &["update-member", "etcd-1", "--peer-url", url]);
     assert!(members(&lab).iter().any(|(name, _, urls)| name == "etcd-1" && urls.contains(url)));
     assert!(flags(&lab, "etcd-1").contains(&format!("--listen-peer-urls={url}\n")));
-    healthy_with(&lab, &HOSTS);
+    assert_healthy_with(&lab, &HOSTS);
     nothing_is_left(&lab, &HOSTS);
-    tell("every everyday command on a control plane", writer.end(&lab));
+    print_workload_summary("every everyday command on a control plane", writer.end(&lab));
 }
 
 /// A key comes back from a backup; certificates are renewed with the key that kubeadm left beside the authority, without a restart.
@@ -154,20 +156,20 @@ fn a_replacement_on_a_control_plane_survives_kills_and_a_power_cut() {
     let replace = ["replace-member", "etcd-3", "--no-backup", "--yes"];
     for &at in sample(&[9, 15, 22, 26], &[15, 26]) {
         taken_out(&lab, "etcd-3");
-        killed_at(lab.bastion(), &replace, at);
+        kill_at_record(lab.bastion(), &replace, at);
         ends(&lab, &["resume", &run_id(lab.bastion()), "--yes"], 0);
-        healthy_with(&lab, &HOSTS);
+        assert_healthy_with(&lab, &HOSTS);
     }
     taken_out(&lab, "etcd-3");
-    let mut run = begun(lab.bastion(), &replace, "join/joined/start");
-    stilled(&run, || lab.kill("etcd-3"));
+    let mut run = spawn_until_step(lab.bastion(), &replace, "join/joined/start");
+    while_paused(&run, || lab.kill("etcd-3"));
     assert!(matches!(run.wait().unwrap().code(), Some(1 | 6)));
     lab.etcdctl(&["--endpoints", &endpoint(&lab, "etcd-1"), "put", "still", "served"]);
     lab.start("etcd-3");
     ends(&lab, &["resume", &run_id(lab.bastion()), "--yes"], 0);
-    healthy_with(&lab, &HOSTS);
+    assert_healthy_with(&lab, &HOSTS);
     nothing_is_left(&lab, &HOSTS);
-    tell("replacements on a control plane", writer.end(&lab));
+    print_workload_summary("replacements on a control plane", writer.end(&lab));
 }
 
 #[test]
@@ -180,9 +182,9 @@ fn both_recoveries_of_a_control_plane_survive_kills_and_a_power_cut() {
     let restore = ["recover", "--from-backup", &backup, "--bump-revision", "--accept", "backup", "--yes"];
     // `clients::kubeadm` always kills a restore of three nodes.
     for &at in sample(&[20, 35], &[]) {
-        killed_at(lab.bastion(), &restore, at);
+        kill_at_record(lab.bastion(), &restore, at);
         ends(&lab, &["resume", &run_id(lab.bastion()), "--yes"], 0);
-        healthy_with(&lab, &HOSTS);
+        assert_healthy_with(&lab, &HOSTS);
         assert_eq!((keys(&lab, "before"), keys(&lab, "after")), (10, 0), "killed at {at}");
         nothing_is_left(&lab, &HOSTS);
     }
@@ -196,20 +198,20 @@ fn both_recoveries_of_a_control_plane_survive_kills_and_a_power_cut() {
     };
     for &at in sample(&[14, 29, 44], &[29]) {
         lose_two();
-        killed_at(lab.bastion(), &survivor, at);
+        kill_at_record(lab.bastion(), &survivor, at);
         ends(&lab, &["resume", &run_id(lab.bastion()), "--yes"], 0);
-        healthy_with(&lab, &HOSTS);
+        assert_healthy_with(&lab, &HOSTS);
         assert_eq!(keys(&lab, "before"), 10, "killed at {at}");
         nothing_is_left(&lab, &HOSTS);
     }
     // The survivor loses its power while it is alone.
     lose_two();
-    let mut run = begun(lab.bastion(), &survivor, "frozen/clients/alone/unforced/restart");
-    stilled(&run, || lab.kill("etcd-1"));
+    let mut run = spawn_until_step(lab.bastion(), &survivor, "frozen/clients/alone/unforced/restart");
+    while_paused(&run, || lab.kill("etcd-1"));
     assert!(matches!(run.wait().unwrap().code(), Some(1 | 6)));
     lab.start("etcd-1");
     ends(&lab, &["resume", &run_id(lab.bastion()), "--yes"], 0);
-    healthy_with(&lab, &HOSTS);
+    assert_healthy_with(&lab, &HOSTS);
     assert_eq!(keys(&lab, "before"), 10);
     nothing_is_left(&lab, &HOSTS);
 }
@@ -244,9 +246,9 @@ fn a_member_that_kubelet_kills_for_want_of_a_quorum_comes_back_with_the_others()
     });
     ends(&lab, &["start", "etcd-2", "etcd-3", "--yes"], 0);
     wait_until("all are healthy", || lab.etcdops(&["health"]).code == Some(0));
-    healthy_with(&lab, &HOSTS);
+    assert_healthy_with(&lab, &HOSTS);
     assert_eq!(keys(&lab, "entry"), 10);
-    serves(&lab);
+    wait_until_serving(&lab);
 }
 
 /// A restore by hand often leaves a node like this, with outdated data at the usual path.

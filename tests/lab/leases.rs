@@ -36,7 +36,7 @@ fn hide(lab: &Lab, host: &str, programs: &[&str]) {
 
 /// The override is gone then, and etcd runs as it was started.
 fn on_until_the_timer_waits_for_etcd_2(lab: &Lab) {
-    lab.etcdops(&ON).good();
+    lab.etcdops(&ON).expect_success();
     lab.exec("etcd-2", "systemctl stop etcd");
     wait_until("the timer has come and waits", || lab.try_exec("etcd-1", "pgrep -f '^sleep 10$'").code == Some(0));
     assert_eq!(given(lab, "etcd-1"), "debug");
@@ -47,7 +47,7 @@ fn a_host_sets_the_level_back_while_etcd_runs() {
     let lab = Lab::up(&["--members", "3", "--etcd", "3.4", "--tls", "--client-cert-auth"]);
     let began = start(&lab, "etcd-1");
     let status = |words: &str| {
-        let shown = lab.etcdops(&["debug-log", "status"]).good();
+        let shown = lab.etcdops(&["debug-log", "status"]).expect_success();
         let of_host = |line: &str| line.split_whitespace().take(2).eq(["etcd-1", words]);
         assert!(shown.lines().any(of_host), "{words}: {shown}");
     };
@@ -55,7 +55,7 @@ fn a_host_sets_the_level_back_while_etcd_runs() {
     // With curl, and with openssl alone.
     for hidden in [&[] as &[&str], &["curl"]] {
         hide(&lab, "etcd-1", hidden);
-        lab.etcdops(&ON).good();
+        lab.etcdops(&ON).expect_success();
         assert_eq!(last_set(&lab, "etcd-1"), "DEBUG");
         assert_ne!(left(&lab, "etcd-1"), "", "the timer is armed");
         status("debug");
@@ -74,7 +74,7 @@ fn a_host_sets_the_level_back_while_etcd_runs() {
         assert!(message.contains(words), "{message}");
     }
     assert_eq!(last_set(&lab, "etcd-1"), "INFO");
-    lab.etcdops(&["health"]).good();
+    lab.etcdops(&["health"]).expect_success();
 }
 
 #[test]
@@ -83,7 +83,7 @@ fn a_host_restarts_its_member_without_debug_logging_once_no_run_is_active() {
     // With curl, and with etcdctl alone; the second time another run is active when the time is up.
     for (hidden, marked) in [(&[] as &[&str], false), (&["curl"], true)] {
         hide(&lab, "etcd-1", hidden);
-        lab.etcdops(&ON).good();
+        lab.etcdops(&ON).expect_success();
         assert_eq!(given(&lab, "etcd-1"), "debug");
         let began = start(&lab, "etcd-1");
         if marked {
@@ -131,11 +131,11 @@ fn a_timer_keeps_its_deadline_across_reloads_and_leaves_nothing() {
         let lab = Lab::up(&["--debian", debian, "--etcd", etcd]);
         lab.exec("etcd-1", "ln -sf /usr/share/zoneinfo/America/Lima /etc/localtime");
         keep_reloading(&lab, "etcd-1");
-        lab.etcdops(&ON).good();
+        lab.etcdops(&ON).expect_success();
         assert!(lab.etcdops(&["health", "-o", "json"]).stdout.contains("override-active"), "{etcd}");
         wait_until("the timer has reverted the level", || left(&lab, "etcd-1").is_empty());
         assert!(given(&lab, "etcd-1").is_empty() && last_set(&lab, "etcd-1") != "DEBUG");
         assert_eq!(lab.exec("etcd-1", "find /run/systemd/system -name '*etcdops*'"), "");
-        lab.etcdops(&["health", "-o", "nagios"]).good();
+        lab.etcdops(&["health", "-o", "nagios"]).expect_success();
     }
 }

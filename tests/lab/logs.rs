@@ -40,7 +40,7 @@ fn debug_log(lab: &Lab, what: &str, host: &str) -> Finished {
 
 /// Host and text of each record of `logs -o json`, in its order, which must be the order of time.
 fn records(lab: &Lab, arguments: &[&str]) -> Vec<(String, String)> {
-    let told = lab.etcdops(&[&["logs", "-o", "json"], arguments].concat()).good();
+    let told = lab.etcdops(&[&["logs", "-o", "json"], arguments].concat()).expect_success();
     let records: Vec<Value> = told.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
     let times: Vec<jiff::Timestamp> = records.iter().filter_map(|record| record["at"].as_str()?.parse().ok()).collect();
     assert!(times.is_sorted(), "by time:\n{told}");
@@ -74,13 +74,13 @@ fn logs_are_read_and_followed_in_files_and_in_the_journal() {
     }
 
     // The proof of the level is in that file, and what an earlier process logged there proves nothing.
-    debug_log(&lab, "on", "etcd-2").good();
+    debug_log(&lab, "on", "etcd-2").expect_success();
     assert_eq!(times_set(&lab, "DEBUG"), 1);
     lab.exec("etcd-2", "systemctl restart etcd");
     all_well(&lab);
-    debug_log(&lab, "on", "etcd-2").good();
+    debug_log(&lab, "on", "etcd-2").expect_success();
     assert_eq!(times_set(&lab, "DEBUG"), 2, "the new process was told as well");
-    debug_log(&lab, "off", "etcd-2").good();
+    debug_log(&lab, "off", "etcd-2").expect_success();
     assert_eq!(times_set(&lab, "INFO"), 1);
 
     followed(&lab);

@@ -6,8 +6,9 @@ use crate::support::lab::Lab;
 fn a_client_with_a_certificate_is_warned_even_if_no_data_is_left() {
     let lab = Lab::up(&["--members", "1", "--tls", "--client-cert-auth"]);
     lab.etcdctl(&["put", "kept", "yes"]);
-    lab.etcdops(&["backup", "--yes"]).good();
-    let warns = |method| lab.etcdops(&["recover", method, "--plan"]).good().contains("Authentication is disabled");
+    lab.etcdops(&["backup", "--yes"]).expect_success();
+    let warns =
+        |method| lab.etcdops(&["recover", method, "--plan"]).expect_success().contains("Authentication is disabled");
     assert!(!warns("--from-backup"));
 
     for command in [
@@ -20,7 +21,7 @@ fn a_client_with_a_certificate_is_warned_even_if_no_data_is_left() {
     ] {
         lab.etcdctl(&command.split(' ').collect::<Vec<_>>());
     }
-    lab.etcdops(&["health"]).good();
+    lab.etcdops(&["health"]).expect_success();
     assert!(warns("--from-backup"));
     lab.exec("etcd-1", "systemctl stop etcd && rm -r /var/lib/etcd/*");
     assert!(warns("--full"));

@@ -42,8 +42,8 @@ fn a_user_without_the_root_role_is_refused_before_any_change() {
     let password = std::fs::read_to_string(&password_file).unwrap();
     lab.etcdctl(&["user", "add", &format!("client:{}", password.trim())]);
     lab.etcdctl(&["put", "key", "kept"]);
-    lab.etcdops(&["move-leader", "etcd-1", "--yes"]).good();
-    lab.etcdops(&["backup", "--yes"]).good();
+    lab.etcdops(&["move-leader", "etcd-1", "--yes"]).expect_success();
+    lab.etcdops(&["backup", "--yes"]).expect_success();
     let pid = lab.exec("etcd-1", "pidof etcd");
     let expect = |command: &str, code: i32, text: &str| {
         let ended = lab.etcdops(&command.split(' ').collect::<Vec<_>>());
@@ -122,6 +122,6 @@ fn access_is_regained_without_losing_an_acknowledged_write() {
     assert_eq!(acknowledged(&lab).difference(&stored).next(), None, "an acknowledged write is lost");
     assert!(lab.etcdctl(&["lease", "list"]).contains("found 1 lease"));
     lab.etcdctl(&["get", "app/1", "--rev=1"]);
-    lab.etcdops(&["health", "--timeout", "30s"]).good();
+    lab.etcdops(&["health", "--timeout", "30s"]).expect_success();
     assert!(!is_reported());
 }

@@ -5,8 +5,11 @@ use std::fs;
 use serde_json::Value;
 
 use crate::support::lab::Lab;
-use crate::support::membership::{change, endpoint, healthy_with, members, put_away, serves, started_patiently, tell};
-use crate::support::runs::{begun, killed, killed_at, run_id, run_with_answers, stilled};
+use crate::support::membership::{
+    assert_healthy_with, assert_retired, assert_start_timeout_restored, change, endpoint, members,
+    print_workload_summary, wait_until_serving,
+};
+use crate::support::runs::{kill_at_record, kill_run, run_id, run_with_answers, spawn_until_step, while_paused};
 use crate::support::wait_until;
 use crate::support::writer::Writer;
 
@@ -14,7 +17,7 @@ use crate::support::writer::Writer;
 fn shown(lab: &Lab) -> String {
     let shown = lab.etcdops(&["runs", "show", &run_id(lab.bastion())]);
     let hints = shown.stderr.clone();
-    let text = shown.good() + &hints;
+    let text = shown.expect_success() + &hints;
     text.split_whitespace().collect::<Vec<_>>().join(" ")
 }
 
@@ -63,13 +66,13 @@ fn all_changes(version: &str, options: &[&str]) {
 
     // Dead, and its host with it: another host takes its place.
     lab.kill("etcd-3");
-    serves(&lab);
+    wait_until_serving(&lab);
     let done = lab.etcdops(&["replace-member", "etcd-3", "--host", "etcd-4", "--write-inventory", "--yes"]);
     assert_eq!(done.code, Some(0), "{}{}", done.stdout, done.stderr);
-    let backups = lab.etcdops(&["backups", "list", "-o", "json"]).good();
+    let backups = lab.etcdops(&["backups", "list", "-o", "json"]).expect_success();
     let backups: Value = serde_json::from_str(&backups).unwrap();
     assert_eq!(backups["backups"].as_array().map(Vec::len), Some(1), "a backup was taken first: {backups}");
-    healthy_with(&lab, &["etcd-1", "etcd-2", "etcd-4"]);
+    assert_healthy_with(&lab, &["etcd-1", "etcd-2", "etcd-4"]);
     removed_first(&done.stdout, "etcd-3", "etcd-4");
     what_others_must_do_is_told(&lab, &done.stdout);
     let text = fs::read_to_string(&inventory).unwrap();
@@ -80,18 +83,18 @@ fn all_changes(version: &str, options: &[&str]) {
     // The old host comes back: what it holds is put away, and etcd there cannot start.
     lab.start("etcd-3");
     change(&lab, &["remove-member", "etcd-3"]);
-    put_away(&lab, "etcd-3");
+    assert_retired(&lab, "etcd-3");
     let again = change(&lab, &["remove-member", "etcd-3"]);
     assert!(again.stdout.contains("nothing to remove"), "{}", again.stdout);
 
     // Grown, and shrunk by a living member.
     change(&lab, &["add-member", "etcd-3"]);
-    healthy_with(&lab, &["etcd-1", "etcd-2", "etcd-3", "etcd-4"]);
-    started_patiently(&lab, "etcd-3");
+    assert_healthy_with(&lab, &["etcd-1", "etcd-2", "etcd-3", "etcd-4"]);
+    assert_start_timeout_restored(&lab, "etcd-3");
     let again = change(&lab, &["add-member", "etcd-3"]);
     assert!(again.stdout.contains("nothing to add"), "{}", again.stdout);
     change(&lab, &["remove-member", "etcd-4"]);
-    healthy_with(&lab, &["etcd-1", "etcd-2", "etcd-3"]);
+    assert_healthy_with(&lab, &["etcd-1", "etcd-2", "etcd-3"]);
 
     // A disk that was lost: replaced on its own host.
     lab.kill("etcd-2");
@@ -100,9 +103,9 @@ fn all_changes(version: &str, options: &[&str]) {
         "etcd-2",
         "systemctl stop etcd; mkdir /var/lib/etcd/lost; mv /var/lib/etcd/default/member /var/lib/etcd/lost/",
     );
-    serves(&lab);
+    wait_until_serving(&lab);
     change(&lab, &["replace-member", "etcd-2"]);
-    healthy_with(&lab, &["etcd-1", "etcd-2", "etcd-3"]);
+    assert_healthy_with(&lab, &["etcd-1", "etcd-2", "etcd-3"]);
 
     if learners {
         promoted(&lab);
@@ -110,18 +113,18 @@ fn all_changes(version: &str, options: &[&str]) {
     let url = format!("{}://etcd-1:2390", scheme(&lab));
     change(&lab, &["update-member", "etcd-1", "--peer-url", &url]);
     assert!(members(&lab).iter().any(|(name, _, urls)| name == "etcd-1" && urls.contains(&url)));
-    lab.etcdops(&["health"]).good();
+    lab.etcdops(&["health"]).expect_success();
     let again = change(&lab, &["update-member", "etcd-1", "--peer-url", &url]);
     assert!(again.stdout.contains("nothing to do"), "{}", again.stdout);
-    tell(&format!("every change on etcd {version}"), writer.end(&lab));
+    print_workload_summary(&format!("every change on etcd {version}"), writer.end(&lab));
 }
 
 /// A learner that was left behind by a killed run is made a voter, and taken out again.
 fn promoted(lab: &Lab) {
     let add = ["add-member", "etcd-4", "--no-backup", "--yes"];
-    killed(begun(lab.bastion(), &add, "new/join/joined/sync"));
+    kill_run(spawn_until_step(lab.bastion(), &add, "new/join/joined/sync"));
     let run = run_id(lab.bastion());
-    lab.etcdops(&["runs", "abandon", &run, "--yes"]).good();
+    lab.etcdops(&["runs", "abandon", &run, "--yes"]).expect_success();
     assert!(members(lab).iter().any(|(_, votes, _)| !votes), "{:?}", members(lab));
     // It has only just been started: until it answers, a plan is refused.
     wait_until("the learner answers", || lab.etcdops(&["promote-member", "etcd-4", "--plan"]).code == Some(0));
@@ -129,9 +132,9 @@ fn promoted(lab: &Lab) {
     run_with_answers(lab.bastion(), "promote-member etcd-4", &[(question, "n")], 4);
     assert!(members(lab).iter().any(|(_, votes, _)| !votes), "declined, and promoted");
     let promote = ["promote-member", "etcd-4", "--yes"];
-    lab.etcdops(&promote).good();
-    healthy_with(lab, &["etcd-1", "etcd-2", "etcd-3", "etcd-4"]);
-    assert!(lab.etcdops(&promote).good().contains("already a voter"));
+    lab.etcdops(&promote).expect_success();
+    assert_healthy_with(lab, &["etcd-1", "etcd-2", "etcd-3", "etcd-4"]);
+    assert!(lab.etcdops(&promote).expect_success().contains("already a voter"));
     change(lab, &["remove-member", "etcd-4"]);
 }
 
@@ -173,15 +176,15 @@ fn five_members_bear_the_loss_of_two() {
     for host in ["etcd-4", "etcd-5"] {
         lab.kill(host);
     }
-    serves(&lab);
+    wait_until_serving(&lab);
     let done = change(&lab, &["replace-member", "etcd-5", "--host", "etcd-6"]);
     removed_first(&done.stdout, "etcd-5", "etcd-6");
     lab.start("etcd-4");
     wait_until("five are healthy", || lab.etcdops(&["health"]).code == Some(0));
-    healthy_with(&lab, &["etcd-1", "etcd-2", "etcd-3", "etcd-4", "etcd-6"]);
+    assert_healthy_with(&lab, &["etcd-1", "etcd-2", "etcd-3", "etcd-4", "etcd-6"]);
     change(&lab, &["remove-member", "etcd-1"]);
-    healthy_with(&lab, &["etcd-2", "etcd-3", "etcd-4", "etcd-6"]);
-    tell("five members", writer.end(&lab));
+    assert_healthy_with(&lab, &["etcd-2", "etcd-3", "etcd-4", "etcd-6"]);
+    print_workload_summary("five members", writer.end(&lab));
 }
 
 #[test]
@@ -195,15 +198,15 @@ fn a_replacement_that_is_killed_is_resumed_to_the_same_end() {
     for &at in chosen {
         lab.exec(old, "systemctl stop etcd");
         let replace = ["replace-member", old, "--host", new, "--no-backup", "--yes"];
-        killed_at(lab.bastion(), &replace, at);
+        kill_at_record(lab.bastion(), &replace, at);
         let resumed = lab.etcdops(&["resume", &run_id(lab.bastion()), "--yes"]);
         assert_eq!(resumed.code, Some(0), "killed at {at}: {}{}", resumed.stdout, resumed.stderr);
         let mut wanted = vec!["etcd-1", "etcd-2", new];
         wanted.sort_unstable();
-        healthy_with(&lab, &wanted);
+        assert_healthy_with(&lab, &wanted);
         (old, new) = (new, old);
     }
-    tell("a replacement killed and resumed", writer.end(&lab));
+    print_workload_summary("a replacement killed and resumed", writer.end(&lab));
 }
 
 #[test]
@@ -211,23 +214,23 @@ fn a_power_cut_in_the_middle_stops_the_run_before_it_makes_things_worse() {
     let lab = Lab::up(&["--members", "3", "--spare", "1", "--etcd", "3.5.35"]);
     let writer = Writer::start(&lab, "3.5.35", &["etcd-1", "etcd-2", "etcd-3", "etcd-4"]);
     lab.kill("etcd-3");
-    serves(&lab);
+    wait_until_serving(&lab);
     let replace = ["replace-member", "etcd-3", "--host", "etcd-4", "--no-backup", "--yes"];
-    let mut child = begun(lab.bastion(), &replace, "join/joined/write");
-    stilled(&child, || lab.kill("etcd-4"));
+    let mut child = spawn_until_step(lab.bastion(), &replace, "join/joined/write");
+    while_paused(&child, || lab.kill("etcd-4"));
     let code = child.wait().unwrap().code();
     assert!(matches!(code, Some(1 | 6)), "{code:?}");
     lab.etcdctl(&["--endpoints", &endpoint(&lab, "etcd-1"), "put", "still", "served"]);
     lab.start("etcd-4");
-    lab.etcdops(&["resume", &run_id(lab.bastion()), "--yes"]).good();
-    healthy_with(&lab, &["etcd-1", "etcd-2", "etcd-4"]);
+    lab.etcdops(&["resume", &run_id(lab.bastion()), "--yes"]).expect_success();
+    assert_healthy_with(&lab, &["etcd-1", "etcd-2", "etcd-4"]);
 
     // Another member falls while one is being replaced: nothing is changed beyond that moment.
     lab.start("etcd-3");
     change(&lab, &["remove-member", "etcd-3"]);
     let replace = ["replace-member", "etcd-4", "--host", "etcd-3", "--no-backup", "--yes"];
-    let mut child = begun(lab.bastion(), &replace, "join/joined/start");
-    stilled(&child, || lab.kill("etcd-2"));
+    let mut child = spawn_until_step(lab.bastion(), &replace, "join/joined/start");
+    while_paused(&child, || lab.kill("etcd-2"));
     let code = child.wait().unwrap().code();
     assert!(matches!(code, Some(1 | 6)), "{code:?}");
     let listed = lab.etcdctl(&["--endpoints", &endpoint(&lab, "etcd-1"), "member", "list"]);
@@ -246,9 +249,9 @@ fn a_power_cut_in_the_middle_stops_the_run_before_it_makes_things_worse() {
         let health = lab.etcdops(&["health", "-o", "json"]).stdout;
         serde_json::from_str::<Value>(&health).is_ok_and(|health| health["quorum"]["healthy"].as_u64() >= Some(3))
     });
-    lab.etcdops(&["resume", &run_id(lab.bastion()), "--yes"]).good();
-    healthy_with(&lab, &["etcd-1", "etcd-2", "etcd-3"]);
-    tell("power cuts in the middle", writer.end(&lab));
+    lab.etcdops(&["resume", &run_id(lab.bastion()), "--yes"]).expect_success();
+    assert_healthy_with(&lab, &["etcd-1", "etcd-2", "etcd-3"]);
+    print_workload_summary("power cuts in the middle", writer.end(&lab));
 }
 
 /// A change that a test makes to a host.
@@ -289,8 +292,8 @@ fn what_goes_wrong_on_the_new_host_is_told_and_resumed() {
     for (what, befalls, is_put_right, words) in misfortunes {
         lab.exec(old, "systemctl stop etcd");
         let replace = ["replace-member", old, "--host", new, "--no-backup", "--yes"];
-        let mut child = begun(lab.bastion(), &replace, "join/joined/add");
-        stilled(&child, || befalls(&lab, new));
+        let mut child = spawn_until_step(lab.bastion(), &replace, "join/joined/add");
+        while_paused(&child, || befalls(&lab, new));
         let code = child.wait().unwrap().code();
         assert!(matches!(code, Some(1 | 6)), "{what}: {code:?}");
         tells(&lab, words);
@@ -299,7 +302,7 @@ fn what_goes_wrong_on_the_new_host_is_told_and_resumed() {
         assert_eq!(resumed.code, Some(0), "{what}: {}{}", resumed.stdout, resumed.stderr);
         let mut wanted = vec!["etcd-1", "etcd-2", new];
         wanted.sort_unstable();
-        healthy_with(&lab, &wanted);
+        assert_healthy_with(&lab, &wanted);
         (old, new) = (new, old);
     }
 }

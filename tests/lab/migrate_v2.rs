@@ -6,7 +6,7 @@ use serde_json::Value;
 
 use super::upgrade::programs;
 use crate::support::lab::Lab;
-use crate::support::runs::{begun, killed, run_id, run_with_answers, stilled};
+use crate::support::runs::{kill_run, run_id, run_with_answers, spawn_until_step, while_paused};
 use crate::support::wait_until;
 use crate::support::writer::Writer;
 
@@ -225,7 +225,7 @@ fn a_v2_write_fails_the_run_and_a_killed_run_resumes() {
         (&["migrate-v2", "--drop", "--yes"], "PUT", r#"auth/roles/late --json '{"role":"late"}'"#, "wrote role late"),
     ];
     for (arguments, method, path, reason) in cases {
-        killed(begun(lab.bastion(), &[arguments, &["--host", "etcd-2"]].concat(), "fetch"));
+        kill_run(spawn_until_step(lab.bastion(), &[arguments, &["--host", "etcd-2"]].concat(), "fetch"));
         v2(&lab, method, path);
         let output = expect(&lab, "resume --yes", 1, &[reason, "etcdops runs abandon"]);
         assert!(!output.contains("etcdops resume"), "{output}");
@@ -234,16 +234,16 @@ fn a_v2_write_fails_the_run_and_a_killed_run_resumes() {
     }
 
     // The write arrives after its key was copied.
-    let mut run = begun(lab.bastion(), &["migrate-v2", "--yes"], "copy");
+    let mut run = spawn_until_step(lab.bastion(), &["migrate-v2", "--yes"], "copy");
     wait_until("the first key is copied", || v3_value(&lab, "/a/1") == "old");
-    stilled(&run, || drop(v2(&lab, "PUT", "keys/a/1 -d value=new")));
+    while_paused(&run, || drop(v2(&lab, "PUT", "keys/a/1 -d value=new")));
     assert_eq!((run.wait().unwrap().code(), v3_value(&lab, "/a/1").as_str()), (Some(1), ""));
     abandon();
 
     lab.etcdctl(&["del", "--prefix", "/a/"]);
-    let run = begun(lab.bastion(), &["migrate-v2", "--yes"], "copy");
+    let run = spawn_until_step(lab.bastion(), &["migrate-v2", "--yes"], "copy");
     wait_until("the first key is copied", || v3_value(&lab, "/a/1") == "new");
-    killed(run);
+    kill_run(run);
     expect(&lab, "resume --yes", 0, &["4,000 keys verified"]);
     assert_eq!(count_v3_keys(&lab, "/a/"), 4000);
 }
@@ -251,7 +251,7 @@ fn a_v2_write_fails_the_run_and_a_killed_run_resumes() {
 #[test]
 fn a_v2_write_after_the_plan_stops_an_upgrade_before_3_6() {
     let lab = Lab::up(&["--members", "1", "--etcd", "3.5.35", "--v2"]);
-    killed(begun(lab.bastion(), &upgrade().split(' ').collect::<Vec<_>>(), "programs"));
+    kill_run(spawn_until_step(lab.bastion(), &upgrade().split(' ').collect::<Vec<_>>(), "programs"));
     v2(&lab, "PUT", "keys/_late -d value=x");
     let output = expect(&lab, "resume --yes", 1, &["v2 data (/_late)"]);
     expect(&lab, "members", 0, &["3.5.35"]);

@@ -4,7 +4,7 @@ use std::path::Path;
 use std::time::Instant;
 
 use crate::support::lab::{Finished, Lab};
-use crate::support::membership::{names, serves};
+use crate::support::membership::{names, wait_until_serving};
 use crate::support::terminal::{MENU, Terminal, keys, screen};
 
 const ETCDOPS: &str = env!("CARGO_BIN_EXE_etcdops");
@@ -28,10 +28,10 @@ impl Newcomer<'_> {
         let mut terminal = Terminal::with_columns(self.command(line), 100);
         let mut shown = String::new();
         for (question, response) in responses {
-            shown.push_str(&terminal.sees(question));
-            terminal.types(&keys(response));
+            shown.push_str(&terminal.wait_for_text(question));
+            terminal.send(&keys(response));
         }
-        shown.push_str(&terminal.ends(code));
+        shown.push_str(&terminal.wait_for_exit(code));
         self.questions += responses.len();
         // Progress lines are redrawn, and count once.
         self.lines += screen(&shown, 100).len();
@@ -75,7 +75,7 @@ fn five_minutes_from_nothing_to_a_replaced_member() {
     let text = std::fs::read_to_string(&file).unwrap();
     assert!(text.contains("  etcd:\n") && text.contains("etcd-4: {peer_url:"), "{text}");
     lab.kill("etcd-3");
-    serves(&lab);
+    wait_until_serving(&lab);
     newcomer.types("health", &[], 10);
     let responses = [(MENU, "3"), (MENU, "4"), ("p: full plan] ", "y")];
     let shown = newcomer.types("replace-member --write-inventory", &responses, 0);

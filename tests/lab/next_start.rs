@@ -64,12 +64,12 @@ fn an_upgrade_to_3_6_waits_for_a_raft_snapshot_and_a_downgrade_is_allowed() {
     assert!(told.contains(warning), "{told}");
     // As `etcdops upgrade` does it.
     lab.exec("etcd-1", "sed -i '/ETCD_ENABLE_V2/d' /etc/default/etcd; echo ETCD_SNAPSHOT_COUNT=10 >>/etc/default/etcd");
-    lab.etcdops(&["restart", "etcd-1", "--yes", "--timeout", "30s"]).good();
+    lab.etcdops(&["restart", "etcd-1", "--yes", "--timeout", "30s"]).expect_success();
     lab.exec("etcd-1", "for i in $(seq 20); do ETCDCTL_API=3 etcdctl put k$i v; done");
     let told = health();
     assert!(!told.contains("v2 API requests"), "{told}");
     lab.use_version("etcd-1", "3.6");
-    lab.etcdops(&["restart", "etcd-1", "--yes", "--timeout", "30s"]).good();
+    lab.etcdops(&["restart", "etcd-1", "--yes", "--timeout", "30s"]).expect_success();
 
     // Back again: refused until the cluster is downgraded.
     lab.use_version("etcd-1", "3.5.35");

@@ -13,11 +13,11 @@ fn flat(text: &str) -> String {
 fn a_slow_host_is_waited_for_or_named() {
     let lab = Lab::up(&["--members", "3"]);
     lab.etcdctl(&["put", "kept", "value"]);
-    let sound = lab.etcdops(&["health", "--timeout", "30s"]).good();
+    let sound = lab.etcdops(&["health", "--timeout", "30s"]).expect_success();
     assert_eq!(sound.lines().next(), Some("lab is healthy: 3 of 3 members up, can lose 1"), "{sound}");
 
     lab.exec("etcd-3", "echo ETCD_FORCE_NEW_CLUSTER=true >>/etc/default/etcd; echo 'sleep 2.5' >/etc/ssh/sshrc");
-    let slow = flat(&lab.etcdops(&["health", "--timeout", "30s"]).good());
+    let slow = flat(&lab.etcdops(&["health", "--timeout", "30s"]).expect_success());
     assert!(slow.starts_with("lab is healthy but at risk: 3 of 3 members up, can lose 0"), "{slow}");
     assert!(slow.contains("FORCE_NEW_CLUSTER") && !slow.contains("not checked"), "{slow}");
 
@@ -25,7 +25,7 @@ fn a_slow_host_is_waited_for_or_named() {
     let line = lab.etcdops(&["health", "-o", "nagios", "--timeout", "5s"]);
     assert_eq!(line.code, Some(1), "{line:#?}");
     assert!(line.stdout.contains("not checked: ") && line.stdout.contains("etcd-3 (SSH timed out"), "{line:#?}");
-    let metrics = lab.etcdops(&["health", "-o", "prometheus", "--timeout", "3s"]).good();
+    let metrics = lab.etcdops(&["health", "-o", "prometheus", "--timeout", "3s"]).expect_success();
     let incomplete = metrics.lines().find(|line| line.starts_with("etcdops_cluster_checks_incomplete{"));
     assert!(incomplete.is_some_and(|line| !line.ends_with(" 0")), "{metrics}");
     lab.exec("etcd-3", "rm /etc/ssh/sshrc; sed -i /FORCE_NEW_CLUSTER/d /etc/default/etcd");

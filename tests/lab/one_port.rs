@@ -30,36 +30,38 @@ fn members_behind_the_gateway_are_not_down() {
     let lab = start_gateway(&["--etcd", "3.5.35"]);
     let etcdops = |command: &str| run(&lab, &format!("--endpoints {GATEWAY} {command}"));
     let etcdctl = |command: &str| lab.exec("etcd-1", &format!("etcdctl --endpoints http://etcd-1:2379 {command}"));
-    let shown = etcdops("health").shows(0, &["is healthy: 3 of 3 members up (2 unreachable from here)", "but running"]);
+    let shown =
+        etcdops("health").assert_output(0, &["is healthy: 3 of 3 members up (2 unreachable from here)", "but running"]);
     assert!(!shown.contains("replace-member") && !shown.contains("Start etcd"), "{shown}");
-    etcdops("health -o nagios").shows(0, &["ETCD OK"]);
+    etcdops("health -o nagios").assert_output(0, &["ETCD OK"]);
 
     etcdctl("put /app/a one");
-    let backup = etcdops("backup --no-ssh --yes --quiet").good();
+    let backup = etcdops("backup --no-ssh --yes --quiet").expect_success();
     // `apply` opens a new connection, which may lead to another member than that of the plan.
     for _ in MEMBERS {
         etcdctl("del /app/a");
-        etcdops(&format!("restore-keys --from {} --prefix /app --plan-out plan", backup.trim())).good();
-        assert!(!etcdops("apply plan --yes").shows(0, &["is healthy"]).contains("no quorum"));
+        etcdops(&format!("restore-keys --from {} --prefix /app --plan-out plan", backup.trim())).expect_success();
+        assert!(!etcdops("apply plan --yes").assert_output(0, &["is healthy"]).contains("no quorum"));
         assert_eq!(etcdctl("get /app/a --print-value-only"), "one\n");
     }
     for command in ["defrag --min-gain 0", "defrag --compact", "defrag etcd-2 --compact", "defrag etcd-1 etcd-2"] {
-        etcdops(&format!("{command} --yes")).shows(3, &["unreachable from this machine", "nothing was changed"]);
+        etcdops(&format!("{command} --yes"))
+            .assert_output(3, &["unreachable from this machine", "nothing was changed"]);
     }
     assert_eq!(etcdctl("get /app/a --rev 2 --print-value-only"), "one\n");
     for host in MEMBERS {
         assert!(!lab.exec(host, "journalctl -u etcd").contains("starting defragment"));
     }
 
-    run(&lab, &format!("--config new.yaml init {GATEWAY} --yes")).shows(0, &["3 of 3 members up"]);
+    run(&lab, &format!("--config new.yaml init {GATEWAY} --yes")).assert_output(0, &["3 of 3 members up"]);
     let inventory = std::fs::read_to_string(lab.bastion().home().join("new.yaml")).unwrap();
     assert!(inventory.matches(GATEWAY).count() == 1 && !inventory.contains("client_url"), "{inventory}");
-    let checked = run(&lab, "--config new.yaml config check --no-ssh").shows(0, &["a load balancer"]);
+    let checked = run(&lab, "--config new.yaml config check --no-ssh").assert_output(0, &["a load balancer"]);
     assert!(!checked.contains("spare") && !checked.contains("etcd-4 etcd"), "{checked}");
 
     lab.exec("etcd-3", "systemctl stop etcd");
     wait_until("the peers notice", || etcdops("health").stdout.contains("etcd-3 is down or partitioned"));
-    etcdops("health").shows(10, &["2 of 3 members up (1 unreachable from here)"]);
+    etcdops("health").assert_output(10, &["2 of 3 members up (1 unreachable from here)"]);
 }
 
 #[test]
@@ -69,7 +71,7 @@ fn metrics_are_attributed_by_member_id() {
     lab.exec("etcd-2", &format!("head -c 1000000 /dev/zero | {etcdctl} put large"));
     lab.exec("etcd-2", &format!("systemd-run sh -c 'while sleep 0.2; do {etcdctl} get large >/dev/null; done'"));
     for _ in 0..6 {
-        let report = run(&lab, &format!("--endpoints {GATEWAY} diagnose --for 3s -o json")).good();
+        let report = run(&lab, &format!("--endpoints {GATEWAY} diagnose --for 3s -o json")).expect_success();
         let report: Value = serde_json::from_str(&report).unwrap();
         let members = report["members"].as_array().unwrap().iter();
         let measured: Vec<_> =
@@ -86,10 +88,10 @@ fn the_server_name_replaces_the_name_of_the_gateway() {
     let flags = format!(
         "--endpoints https://etcd-4:23790 --cacert {pki}/ca.crt --cert {pki}/client.crt --key {pki}/client.key"
     );
-    run(&lab, &format!("{flags} health")).shows(12, &["not valid for etcd-4", "--tls-server-name"]);
-    run(&lab, &format!("{flags} health --tls-server-name other.test")).shows(12, &["not valid for other.test"]);
+    run(&lab, &format!("{flags} health")).assert_output(12, &["not valid for etcd-4", "--tls-server-name"]);
+    run(&lab, &format!("{flags} health --tls-server-name other.test")).assert_output(12, &["not valid for other.test"]);
     // The state of the other members comes from the metrics, so HTTP must use the name too.
     for name in ["localhost", "127.0.0.1"] {
-        run(&lab, &format!("{flags} health --tls-server-name {name}")).shows(0, &["3 of 3 members up"]);
+        run(&lab, &format!("{flags} health --tls-server-name {name}")).assert_output(0, &["3 of 3 members up"]);
     }
 }

@@ -70,7 +70,7 @@ fn the_timer_finds_its_cluster(lab: &Lab) {
         ""
     );
     let start = "! systemctl start etcdops-backup.service && journalctl --sync && journalctl -o cat -t etcdops";
-    lab.try_exec("etcd-1", start).shows(0, &["3 of 3 clusters: a-b, eu+us, tools-k8s"]);
+    lab.try_exec("etcd-1", start).assert_output(0, &["3 of 3 clusters: a-b, eu+us, tools-k8s"]);
 }
 
 /// `cargo install --git` looks at every package outside hidden folders, and refuses to choose between two with programs.

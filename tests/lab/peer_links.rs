@@ -42,7 +42,7 @@ fn pids(lab: &Lab) -> [String; 3] {
 fn a_removal_that_depends_on_a_one_way_link_is_refused() {
     let lab = Lab::up(&["--members", "3"]);
     lab.etcdctl(&["put", "key", "kept"]);
-    lab.etcdops(&["move-leader", "etcd-1", "--yes"]).good();
+    lab.etcdops(&["move-leader", "etcd-1", "--yes"]).expect_success();
     let before = pids(&lab);
     lab.cut("etcd-3", &["--from", "etcd-2", "--port", "2380", "--reject"]);
 
@@ -56,7 +56,7 @@ fn a_removal_that_depends_on_a_one_way_link_is_refused() {
     assert_eq!(document["quorum"]["tolerates"], 0, "{document:#}");
 
     // Removing one end of the link is a repair.
-    lab.etcdops(&["remove-member", "etcd-3", "--yes"]).good();
+    lab.etcdops(&["remove-member", "etcd-3", "--yes"]).expect_success();
     let etcdctl = "etcdctl --endpoints http://etcd-2:2379";
     lab.exec("etcd-2", &format!("{etcdctl} put other written"));
     assert_eq!(lab.exec("etcd-2", &format!("{etcdctl} get key --print-value-only")).trim(), "kept");
@@ -66,7 +66,7 @@ fn a_removal_that_depends_on_a_one_way_link_is_refused() {
 fn a_rolling_restart_continues_after_it_has_restored_quorum() {
     let lab = Lab::up(&["--members", "3"]);
     lab.etcdctl(&["put", "key", "kept"]);
-    lab.etcdops(&["move-leader", "etcd-3", "--yes"]).good();
+    lab.etcdops(&["move-leader", "etcd-3", "--yes"]).expect_success();
     // Members with this setting cannot connect to their peers, so the last one never becomes ready.
     for (host, option) in [("etcd-1", ""), ("etcd-2", ""), ("etcd-3", "--no-block")] {
         lab.exec(host, "echo HTTP_PROXY=http://127.0.0.1:1 >>/etc/default/etcd; systemctl stop etcd");
@@ -76,7 +76,7 @@ fn a_rolling_restart_continues_after_it_has_restored_quorum() {
     }
     wait_until("quorum is lost", || lab.try_etcdctl(&["get", "key"]).code != Some(0));
     let before = pids(&lab);
-    lab.etcdops(&["restart", "etcd-1", "etcd-2", "etcd-3", "--yes"]).good();
+    lab.etcdops(&["restart", "etcd-1", "etcd-2", "etcd-3", "--yes"]).expect_success();
     assert!(pids(&lab).iter().zip(&before).all(|(now, before)| now != before));
     assert_eq!(lab.etcdctl(&["get", "key", "--print-value-only"]).trim(), "kept");
 }

@@ -4,7 +4,7 @@ use serde_json::Value;
 
 use super::kubelet::ends;
 use crate::support::lab::Lab;
-use crate::support::membership::{healthy_with, members};
+use crate::support::membership::{assert_healthy_with, members};
 use crate::support::runs::run_id;
 use crate::support::writer::Writer;
 
@@ -64,13 +64,13 @@ fn twenty_rolling_restarts_under_load_keep_every_promise() {
 fn a_restore_and_a_reboot_that_start_other_data_fail() {
     let lab = Lab::up(&["--members", "1", "--inventory", "smallest"]);
     lab.etcdctl(&["put", "key", "old"]);
-    lab.etcdops(&["backup", "--yes"]).good();
+    lab.etcdops(&["backup", "--yes"]).expect_success();
     lab.etcdctl(&["put", "key", "new"]);
     before_each_start(&lab, "etcd-1", "cd /var/lib/etcd && rm -r default && cp -a default.etcdops-*.old default");
     let output = ends(&lab, &["recover", "--from-backup", "--yes"], 1);
     assert!(output.contains("promised the recovered data"), "{output}");
     assert_eq!(lab.etcdctl(&["get", "key", "--print-value-only"]), "new\n");
-    lab.etcdops(&["runs", "abandon", &run_id(lab.bastion()), "--yes"]).good();
+    lab.etcdops(&["runs", "abandon", &run_id(lab.bastion()), "--yes"]).expect_success();
 
     before_each_start(&lab, "etcd-1", "rm -r /var/lib/etcd/default/member");
     assert_breaks(&lab, &["reboot", "etcd-1"], "data");
@@ -85,7 +85,7 @@ fn a_start_and_a_survivor_recovery_that_serve_older_data_fail() {
         let lab = Lab::up(&["--members", members, "--inventory", "smallest"]);
         if command == survivor {
             // A leader that stops hands over its role, which adds a Raft entry.
-            lab.etcdops(&["move-leader", "etcd-2", "--yes"]).good();
+            lab.etcdops(&["move-leader", "etcd-2", "--yes"]).expect_success();
         }
         lab.etcdctl(&["put", "key", "old"]);
         lab.exec("etcd-1", "cp -a /var/lib/etcd/default /root/old");
@@ -119,7 +119,7 @@ fn a_new_member_whose_quota_stops_all_writes_is_stopped() {
 
     lab.exec("etcd-4", ": >/root/hook; sed -i /=200000/d /etc/default/etcd");
     ends(&lab, &["resume", "--yes", "--write-inventory"], 0);
-    healthy_with(&lab, &["etcd-1", "etcd-2", "etcd-4"]);
+    assert_healthy_with(&lab, &["etcd-1", "etcd-2", "etcd-4"]);
     writer.end(&lab);
 }
 
@@ -129,7 +129,7 @@ fn a_member_that_cannot_dial_a_peer_stops_a_rolling_restart() {
     for version in ["3.3.25", "3.7.3"] {
         let lab = Lab::up(&["--members", "3", "--etcd", version]);
         assert_restart_is_verified(&lab);
-        lab.etcdops(&["move-leader", "etcd-1", "--yes"]).good();
+        lab.etcdops(&["move-leader", "etcd-1", "--yes"]).expect_success();
         // The rule matches only new connections of etcd's user, so a probe by root succeeds.
         let rule = "meta skuid etcd ip daddr 10.77.0.13 tcp dport 2380 tcp flags syn drop";
         let table = format!("nft 'table ip own {{ chain output {{ type filter hook output priority 0; {rule}; }}; }}'");

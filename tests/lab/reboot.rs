@@ -5,7 +5,7 @@ use std::fs;
 use etcdops::base::files::write_private;
 
 use crate::support::lab::Lab;
-use crate::support::runs::{begun, journal, killed, run_id};
+use crate::support::runs::{journal, kill_run, run_id, spawn_until_step};
 use crate::support::wait_until;
 use crate::support::writer::Writer;
 
@@ -25,7 +25,7 @@ fn a_host_that_does_not_come_back_stops_the_reboots_and_resume_continues() {
         "ln -s /lib/systemd/system/poweroff.target /etc/systemd/system/reboot.target && systemctl daemon-reload",
     );
     let mut writer = Writer::start(&lab, "3.5.35", &HOSTS);
-    lab.etcdops(&["runbooks", "new", "rolling-reboot", "--from", "reboot"]).good();
+    lab.etcdops(&["runbooks", "new", "rolling-reboot", "--from", "reboot"]).expect_success();
     let own = lab.bastion().home().join(".config/etcdops/runbooks/rolling-reboot.yaml");
     let text = fs::read_to_string(&own).unwrap();
     let step = text.lines().find(|line| line.contains("host.reboot")).expect("the step that reboots");
@@ -75,7 +75,7 @@ fn a_slow_shutdown_is_requested_once(lab: &Lab) {
         r#"printf '%s\n' '#!/bin/sh' '/bin/systemctl "$@" || exit' '[ "$1" != reboot ] || sleep 3' >/usr/local/bin/systemctl
            chmod +x /usr/local/bin/systemctl"#,
     );
-    lab.etcdops(&["reboot", "etcd-1", "--yes"]).good();
+    lab.etcdops(&["reboot", "etcd-1", "--yes"]).expect_success();
     assert_eq!(calls(lab, "each[etcd-1]/reboot"), 1);
 }
 
@@ -87,10 +87,10 @@ fn a_resumed_restart_waits_for_systemd(lab: &Lab) {
          printf '[Service]\\nExecStop=/bin/sleep 6\\n' >/etc/systemd/system/etcd.service.d/slow-stop.conf
          systemctl daemon-reload",
     );
-    let run = begun(lab.bastion(), &["debug-log", "on", "etcd-3", "--yes"], "/restart");
+    let run = spawn_until_step(lab.bastion(), &["debug-log", "on", "etcd-3", "--yes"], "/restart");
     wait_until("etcd is stopping", || lab.exec("etcd-3", "systemctl show -P ActiveState etcd") == "deactivating\n");
-    killed(run);
-    lab.etcdops(&["resume", "--yes"]).good();
+    kill_run(run);
+    lab.etcdops(&["resume", "--yes"]).expect_success();
     assert_eq!(calls(lab, "each[etcd-3]/rolling/restart"), 1);
     let environment = lab.exec("etcd-3", "tr '\\0' '\\n' </proc/$(systemctl show -P MainPID etcd)/environ");
     assert!(environment.contains("ETCD_LOG_LEVEL=debug"), "{environment}");
@@ -102,7 +102,7 @@ fn assert_reboot_refused(lab: &Lab, code: &str, cause: &str) {
     let state = || lab.exec("etcd-1", "cat /proc/sys/kernel/random/boot_id; systemctl show -P MainPID etcd");
     let before = state();
     assert_eq!(lab.problem_codes(), [code]);
-    let checked = lab.etcdops(&["config", "check", "-o", "json", "--timeout", "30s"]).good();
+    let checked = lab.etcdops(&["config", "check", "-o", "json", "--timeout", "30s"]).expect_success();
     assert!(checked.contains(cause), "{checked}");
     let refused = lab.etcdops(&["reboot", "etcd-1", "--yes", "--timeout", "30s"]);
     assert!(refused.code == Some(3) && refused.stderr.contains("next_boot"), "{refused:#?}");
@@ -114,7 +114,8 @@ fn a_reboot_is_refused_until_the_member_would_come_back_with_its_data() {
     const DATA: &str = "/var/lib/etcd/default";
     let lab = Lab::up(&["--members", "1", "--no-start"]);
     let on_host = |script: &str| lab.exec("etcd-1", script);
-    let run = |words: &[&str]| lab.etcdops(&[words, &["etcd-1", "--yes", "--timeout", "60s"]].concat()).good();
+    let run =
+        |words: &[&str]| lab.etcdops(&[words, &["etcd-1", "--yes", "--timeout", "60s"]].concat()).expect_success();
     let fstab = |line: &str| on_host(&format!("echo '{line}' >/etc/fstab"));
     let refused = |cause| assert_reboot_refused(&lab, "data-not-persistent", cause);
     on_host(&format!("install -d -o etcd /srv/disk; mount --bind /srv/disk {DATA}; systemctl enable --now etcd"));

@@ -10,7 +10,7 @@ use std::fs;
 use serde_json::Value;
 
 use crate::support::lab::{Finished, Lab};
-use crate::support::runs::{begun, killed, killed_at, run_id, run_with_answers, stilled};
+use crate::support::runs::{kill_at_record, kill_run, run_id, run_with_answers, spawn_until_step, while_paused};
 use crate::support::terminal::TYPE_NAME;
 use crate::support::{soak, wait_until};
 
@@ -22,7 +22,7 @@ fn backed_up(lab: &Lab) {
     for number in 0..20 {
         lab.etcdctl(&["put", &format!("key{number}"), &format!("value{number}")]);
     }
-    lab.etcdops(&["backup", "--yes"]).good();
+    lab.etcdops(&["backup", "--yes"]).expect_success();
     lab.etcdctl(&["put", "after", "the backup"]);
 }
 
@@ -67,7 +67,7 @@ fn untouched(lab: &Lab, ended: &Finished, words: &str) {
 
 /// The library's only backup file.
 fn backup_file(lab: &Lab) -> std::path::PathBuf {
-    let listed = lab.etcdops(&["backups", "list", "-o", "json"]).good();
+    let listed = lab.etcdops(&["backups", "list", "-o", "json"]).expect_success();
     let listed: Value = serde_json::from_str(&listed).unwrap();
     listed["backups"][0]["path"].as_str().unwrap().into()
 }
@@ -81,7 +81,7 @@ fn name_of(file: &std::path::Path) -> String {
 fn plan_of(lab: &Lab, arguments: &[&str]) -> Value {
     let path = lab.bastion().home().join("plan.json");
     let shown = path.display().to_string();
-    lab.etcdops(&[arguments, &["--plan", "--plan-out", &shown]].concat()).good();
+    lab.etcdops(&[arguments, &["--plan", "--plan-out", &shown]].concat()).expect_success();
     let text = fs::read_to_string(&path).unwrap();
     let plan: Value = serde_json::from_str(&text).unwrap();
     let run = plan["run"].as_str().unwrap();
@@ -124,12 +124,12 @@ fn a_cluster_comes_back_from_its_backup_whatever_happened_to_it() {
     // The finding is kept until the backup is verified again.
     fs::write(&file, &whole).unwrap();
     untouched(&lab, &lab.etcdops(&["recover", "--from-backup", &name_of(&file), "--yes"]), "is damaged: its BLAKE3 is");
-    lab.etcdops(&["backups", "verify", &name_of(&file)]).good();
+    lab.etcdops(&["backups", "verify", &name_of(&file)]).expect_success();
     fs::write(&file, &whole[..whole.len() - 4096]).unwrap();
     let ended = lab.etcdops(&["recover", "--from-backup", "--yes"]);
     untouched(&lab, &ended, "is damaged: it has");
     fs::write(&file, &whole).unwrap();
-    lab.etcdops(&["backups", "verify", &name_of(&file)]).good();
+    lab.etcdops(&["backups", "verify", &name_of(&file)]).expect_success();
 
     nothing_is_touched(&lab);
     tools::come_back_with_one_tool(&lab);
@@ -147,7 +147,7 @@ fn a_cluster_comes_back_from_its_backup_whatever_happened_to_it() {
     let points: &[usize] = if soak() { &[5, 14, 23, 31, 38, 45, 52, 60] } else { &[31] };
     for at in points {
         let before = run_id(lab.bastion());
-        killed_at(lab.bastion(), &again, *at);
+        kill_at_record(lab.bastion(), &again, *at);
         let run = run_id(lab.bastion());
         assert_ne!(run, before, "it has begun");
         let resumed = lab.etcdops(&["resume", &run, "--yes"]);
@@ -218,8 +218,8 @@ fn a_full_disk_a_power_cut_and_an_agent_that_starts_etcd_lose_nothing() {
     };
 
     // The disk is full before anything was stopped: the cluster serves on, and nothing is in the way of the next try.
-    killed(begun(lab.bastion(), &again, "prepared/upload"));
-    lab.fill_but("etcd-2", 20_000);
+    kill_run(spawn_until_step(lab.bastion(), &again, "prepared/upload"));
+    lab.fill_except("etcd-2", 20_000);
     let run = run_id(lab.bastion());
     let ended = lab.etcdops(&["resume", &run, "--yes"]);
     let message = format!("{}{}", ended.stdout, ended.stderr);
@@ -227,7 +227,7 @@ fn a_full_disk_a_power_cut_and_an_agent_that_starts_etcd_lose_nothing() {
     assert!(message.contains("o space left") || message.contains("full"), "{message}");
     assert_eq!(lab.etcdctl(&["get", "--print-value-only", "after"]), "the backup\n");
     lab.unfill("etcd-2");
-    lab.etcdops(&["resume", &run, "--yes"]).good();
+    lab.etcdops(&["resume", &run, "--yes"]).expect_success();
     is_back(&lab);
     kept(&run);
 
@@ -241,13 +241,13 @@ fn a_full_disk_a_power_cut_and_an_agent_that_starts_etcd_lose_nothing() {
         ),
     );
     lab.etcdctl(&["put", "after", "the backup"]);
-    let mut child = begun(lab.bastion(), &again, "frozen/clients/new/swap");
-    stilled(&child, || lab.kill("etcd-3"));
+    let mut child = spawn_until_step(lab.bastion(), &again, "frozen/clients/new/swap");
+    while_paused(&child, || lab.kill("etcd-3"));
     let code = child.wait().unwrap().code();
     assert!(matches!(code, Some(1 | 6)), "{code:?}");
     lab.start("etcd-3");
     let run = run_id(lab.bastion());
-    lab.etcdops(&["resume", &run, "--yes"]).good();
+    lab.etcdops(&["resume", &run, "--yes"]).expect_success();
     is_back(&lab);
     kept(&run);
 
@@ -326,7 +326,7 @@ fn a_cluster_comes_back_on_fewer_and_on_other_hosts() {
     lab.start("etcd-3");
     wait_until("etcd-3 runs again", || lab.try_exec("etcd-3", "pidof etcd").code == Some(0));
     healthy(3);
-    lab.etcdops(&["stop", "etcd-3", "--yes"]).good();
+    lab.etcdops(&["stop", "etcd-3", "--yes"]).expect_success();
     let done = lab.etcdops(&["add-member", "etcd-3", "--yes"]);
     assert_eq!(done.code, Some(0), "{}{}", done.stdout, done.stderr);
     let message = lab.etcdops(&["health"]);

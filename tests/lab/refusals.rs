@@ -6,7 +6,7 @@ use etcdops::base::files::write_private;
 use etcdops::engine::plan::types::Plan;
 
 use crate::support::lab::Lab;
-use crate::support::membership::{healthy_with, serves};
+use crate::support::membership::{assert_healthy_with, wait_until_serving};
 use crate::support::runs::{journal, run_with_answers};
 use crate::support::terminal::{ESC, MENU, PROCEED};
 use crate::support::wait_until;
@@ -28,7 +28,7 @@ fn doors_are_their_runbooks(lab: &Lab) {
     let plan = |name: &str, arguments: &[&str]| {
         let file = lab.bastion().home().join(name);
         let path = file.display().to_string();
-        lab.etcdops(&[arguments, &["--plan-out", &path]].concat()).good();
+        lab.etcdops(&[arguments, &["--plan-out", &path]].concat()).expect_success();
         serde_json::from_str::<Plan>(&fs::read_to_string(&file).unwrap()).unwrap()
     };
     let doors: [(&[&str], &[&str]); 5] = [
@@ -106,9 +106,9 @@ fn agreed_to_while_one_is_dead(lab: &Lab) {
     let before = id();
     let responses = [(MENU, ""), (PROCEED, "y")];
     run_with_answers(lab.bastion(), "replace-member", &responses, 0);
-    healthy_with(lab, &["etcd-1", "etcd-2", "etcd-3"]);
+    assert_healthy_with(lab, &["etcd-1", "etcd-2", "etcd-3"]);
     assert_ne!(id(), before, "the dead one was replaced");
-    let list = lab.etcdops(&["backups", "list", "-o", "json"]).good();
+    let list = lab.etcdops(&["backups", "list", "-o", "json"]).expect_success();
     let list: serde_json::Value = serde_json::from_str(&list).unwrap();
     assert!(list["backups"][0]["verified"]["at"].is_string(), "{list:#}");
     let record = fs::read_to_string(journal(lab.bastion()).unwrap()).unwrap();
@@ -200,11 +200,11 @@ fn what_would_hurt_is_refused_and_changes_nothing() {
     assert_eq!(standing(&lab), before);
 
     lab.exec("etcd-3", "systemctl stop etcd");
-    serves(&lab);
+    wait_until_serving(&lab);
     declined_while_one_is_dead(&lab);
     agreed_to_while_one_is_dead(&lab);
     lab.exec("etcd-3", "systemctl stop etcd");
-    serves(&lab);
+    wait_until_serving(&lab);
     lab.kill("etcd-3");
     refused(&lab, &["add-member", "etcd-4"], "etcd refuses to add a member while 2 of 3 voters are healthy");
     elsewhere(&lab);

@@ -8,7 +8,9 @@ use rustix::process::Signal;
 use serde_json::Value;
 
 use crate::support::lab::{Finished, Lab};
-use crate::support::runs::{journal, killed_at, points, records, run_id, signal, signalled_at, spawned};
+use crate::support::runs::{
+    journal, kill_at_record, kill_points, records, run_id, signal, signal_at_record, spawn_run,
+};
 use crate::support::{soak, wait_until};
 
 const HOSTS: [&str; 3] = ["etcd-1", "etcd-2", "etcd-3"];
@@ -31,11 +33,11 @@ fn markers(lab: &Lab) -> String {
 fn killed_at_any_record_debug_log_is_resumed_to_the_same_end() {
     let lab = Lab::up(&["--members", "3", "--etcd", "3.5", "--tls", "--client-cert-auth"]);
     lab.etcdctl(&["put", "kept", "yes"]);
-    for at in points(60, &[9, 31]) {
+    for at in kill_points(60, &[9, 31]) {
         for (words, level) in [(["debug-log", "on"], "debug"), (["debug-log", "off"], "")] {
             wait_until("all are well", || lab.etcdops(&["health"]).code == Some(0));
             let arguments = [words.as_slice(), &["--yes", "--timeout", "30s"]].concat();
-            let code = signalled_at(lab.bastion(), &arguments, at, Signal::KILL);
+            let code = signal_at_record(lab.bastion(), &arguments, at, Signal::KILL);
             // All points are more than the shorter one of the two has.
             let has_fewer = soak() && records(lab.bastion()) < at;
             assert!(code.is_none() || has_fewer, "{words:?} was over before it was killed at {at}");
@@ -47,7 +49,7 @@ fn killed_at_any_record_debug_log_is_resumed_to_the_same_end() {
         }
     }
     assert_eq!(lab.etcdctl(&["get", "--print-value-only", "kept"]), "yes\n");
-    lab.etcdops(&["health"]).good();
+    lab.etcdops(&["health"]).expect_success();
 }
 
 #[test]
@@ -55,7 +57,7 @@ fn one_operator_at_a_time_and_another_bastion_can_continue() {
     let lab = Lab::up(&["--members", "3", "--etcd", "3.5"]);
     let other = lab.other_bastion("other");
     let restart = ["restart", "etcd-1", "etcd-2", "etcd-3", "--yes"];
-    killed_at(lab.bastion(), &restart, 6);
+    kill_at_record(lab.bastion(), &restart, 6);
     let run = run_id(lab.bastion());
 
     let refused = other.etcdops(&["restart", "etcd-1", "--yes"]);
@@ -72,7 +74,7 @@ fn one_operator_at_a_time_and_another_bastion_can_continue() {
     assert!(none.code == Some(2) && none.stderr.contains("no unfinished run has locked"), "{none:#?}");
     // The first bastion learns of its end.
     wait_until("the list has the run as done", || {
-        let runs = lab.etcdops(&["runs", "list", "-o", "json"]).good();
+        let runs = lab.etcdops(&["runs", "list", "-o", "json"]).expect_success();
         let runs: Value = serde_json::from_str(&runs).unwrap();
         assert_eq!(runs["runs"][0]["id"], run.as_str());
         runs["runs"][0]["state"] == "done"
@@ -84,7 +86,7 @@ fn one_operator_at_a_time_and_another_bastion_can_continue() {
 
     // Killed after a change: its resume comes before every other cure, as typed on this machine.
     wait_until("all are well", || lab.etcdops(&["health"]).code == Some(0));
-    killed_at(lab.bastion(), &restart, 10);
+    kill_at_record(lab.bastion(), &restart, 10);
     let resume = format!("etcdops resume {}", run_id(lab.bastion()));
     let health = lab.etcdops(&["health"]).stdout;
     let first = health.lines().find_map(|line| line.find("etcdops ").map(|at| &line[at..]));
@@ -93,20 +95,20 @@ fn one_operator_at_a_time_and_another_bastion_can_continue() {
     let words = blocked.stderr.split_whitespace().collect::<Vec<_>>().join(" ");
     assert!(blocked.code == Some(3) && words.contains(&format!("hint: {resume} ")), "{words}");
     assert!(words.contains("That run is unfinished"), "{words}");
-    lab.etcdops(&["resume", "--yes"]).good();
+    lab.etcdops(&["resume", "--yes"]).expect_success();
 
-    let children: Vec<Child> = [lab.bastion(), &other].map(|bastion| spawned(bastion, &restart)).into();
+    let children: Vec<Child> = [lab.bastion(), &other].map(|bastion| spawn_run(bastion, &restart)).into();
     let mut codes: Vec<Option<i32>> = children.into_iter().map(|mut child| child.wait().unwrap().code()).collect();
     codes.sort_unstable();
     assert_eq!(codes, [Some(0), Some(3)], "exactly one of two goes on");
-    lab.etcdops(&["health"]).good();
+    lab.etcdops(&["health"]).expect_success();
 }
 
 #[test]
 fn interrupted_a_run_stops_in_order() {
     let lab = Lab::up(&["--members", "3", "--etcd", "3.4"]);
     let restart = ["restart", "etcd-1", "etcd-2", "etcd-3", "--yes"];
-    let mut child = spawned(lab.bastion(), &restart);
+    let mut child = spawn_run(lab.bastion(), &restart);
     wait_until("a change has begun", || {
         journal(lab.bastion())
             .and_then(|path| fs::read_to_string(path).ok())
@@ -116,9 +118,9 @@ fn interrupted_a_run_stops_in_order() {
     assert_eq!(child.wait().unwrap().code(), Some(5), "once: after this call");
     // If that call moved the leader, others may not know the new one yet.
     wait_until("all members are well", || lab.etcdops(&["health"]).code == Some(0));
-    lab.etcdops(&["resume", "--yes"]).good();
+    lab.etcdops(&["resume", "--yes"]).expect_success();
 
-    let mut child = spawned(lab.bastion(), &restart);
+    let mut child = spawn_run(lab.bastion(), &restart);
     wait_until("a change has begun", || {
         journal(lab.bastion())
             .and_then(|path| fs::read_to_string(path).ok())
@@ -130,9 +132,9 @@ fn interrupted_a_run_stops_in_order() {
         child.try_wait().unwrap().is_some()
     });
     assert_eq!(child.wait().unwrap().code(), Some(6), "twice: now, in doubt");
-    lab.etcdops(&["resume", "--yes"]).good();
+    lab.etcdops(&["resume", "--yes"]).expect_success();
 
-    let mut child = spawned(lab.bastion(), &restart);
+    let mut child = spawn_run(lab.bastion(), &restart);
     wait_until("a change has begun", || {
         journal(lab.bastion())
             .and_then(|path| fs::read_to_string(path).ok())
@@ -140,8 +142,8 @@ fn interrupted_a_run_stops_in_order() {
     });
     signal(&child, Signal::HUP);
     assert_eq!(child.wait().unwrap().code(), Some(5), "a terminal that goes away: after this call");
-    lab.etcdops(&["resume", "--yes"]).good();
-    lab.etcdops(&["health"]).good();
+    lab.etcdops(&["resume", "--yes"]).expect_success();
+    lab.etcdops(&["health"]).expect_success();
     assert_eq!(markers(&lab), "");
 }
 
@@ -203,9 +205,9 @@ fn a_password_that_a_host_says_is_neither_shown_nor_recorded() {
         assert_eq!(ran.code, Some(1), "{}{}", ran.stdout, ran.stderr);
         let message = ran.stdout + &ran.stderr;
         assert!(message.contains("it is ****.") && !message.contains(password), "{message}");
-        lab.etcdops(&["runs", "abandon", &run_id(lab.bastion()), "--yes"]).good();
+        lab.etcdops(&["runs", "abandon", &run_id(lab.bastion()), "--yes"]).expect_success();
     }
-    lab.etcdops(&["restart", "etcd-1", "--yes"]).good();
+    lab.etcdops(&["restart", "etcd-1", "--yes"]).expect_success();
 
     let records = journal(lab.bastion()).expect("a record");
     let recorded = Finished::from(

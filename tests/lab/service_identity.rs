@@ -59,28 +59,29 @@ fn init_probes_with_the_defaults_and_writes_what_differs() {
         assert!(entry.contains(line), "{entry}");
     }
     assert!(!entry.contains("api:"), "{entry}");
-    lab.etcdops(&["--config", "fleet.yaml", "--cluster", "new", "config", "check"]).good();
+    lab.etcdops(&["--config", "fleet.yaml", "--cluster", "new", "config", "check"]).expect_success();
 
     // The login that later commands will use is the one that is tested.
     fs::write(&file, "defaults: {ssh: {user: nobody}}\nclusters:\n  other: {endpoints: ['http://etcd-1:1']}\n")
         .unwrap();
-    lab.etcdops(&["--config", "fleet.yaml", "init", "etcd-1", "--ssh-config", &ssh_config]).shows(3, &["nobody"]);
+    lab.etcdops(&["--config", "fleet.yaml", "init", "etcd-1", "--ssh-config", &ssh_config])
+        .assert_output(3, &["nobody"]);
 }
 
 #[test]
 fn a_leftover_unit_is_never_used_and_a_deliberate_move_is_possible() {
     let lab = Lab::up(&["--layout", "template", "--condition", "stopped-unit"]);
-    lab.etcdctl_on("etcd-1", &["put", "kept", "yes"]).good();
+    lab.etcdctl_on("etcd-1", &["put", "kept", "yes"]).expect_success();
     let before = HOSTS.map(|host| lab.exec(host, PACKAGE));
     let written = lab.bastion().home().join("written.yaml").display().to_string();
     let newcomer = lab.other_bastion("newcomer");
-    newcomer.etcdops(&["--config", &written, "init", "etcd-1", "--yes"]).good();
+    newcomer.etcdops(&["--config", &written, "init", "etcd-1", "--yes"]).expect_success();
     assert!(fs::read_to_string(&written).unwrap().contains(LINE));
 
     assert_ends(&lab.etcdops(&["logs", "--timeout", "30s"]), 3, &["runs in the unit `etcd@main`", LINE]);
     assert_ends(&lab.etcdops(&["debug-log", "on", "--yes"]), 3, &[LINE]);
     assert_ends(&lab.etcdops(&["debug-log", "status", "-o", "json", "--timeout", "30s"]), 3, &["etcd@main"]);
-    lab.etcdops(&["backup", "--yes"]).good();
+    lab.etcdops(&["backup", "--yes"]).expect_success();
 
     // This machine has never seen the member run, so only the other hosts show its unit.
     lab.exec("etcd-3", "systemctl stop etcd@main");
@@ -111,10 +112,10 @@ fn a_leftover_unit_is_never_used_and_a_deliberate_move_is_possible() {
     fs::write(&moved, text.replace("{ssh: etcd-3}", "{ssh: etcd-3, service: {unit: kv}}")).unwrap();
     let start = ["--config", &moved, "start", "10.77.0.13", "--yes"];
     assert_ends(&lab.etcdops(&start), 3, &["last ran in", "--accept service_moved"]);
-    lab.etcdops(&[&start[..], &["--accept", "service_moved"]].concat()).good();
+    lab.etcdops(&[&start[..], &["--accept", "service_moved"]].concat()).expect_success();
     wait_for_key(&lab, "etcd-3");
     lab.exec("etcd-3", "systemctl stop kv");
-    lab.etcdops(&start).good();
+    lab.etcdops(&start).expect_success();
     assert_eq!(lab.exec("etcd-3", "systemctl is-active kv etcd@main etcd; true"), "active\ninactive\ninactive\n");
     for host in HOSTS {
         wait_for_key(&lab, host);

@@ -4,7 +4,7 @@ use serde_json::Value;
 
 use super::kubelet::ends;
 use crate::support::lab::Lab;
-use crate::support::membership::{healthy_with, tell};
+use crate::support::membership::{assert_healthy_with, print_workload_summary};
 use crate::support::runs::run_id;
 use crate::support::wait_until;
 use crate::support::writer::Writer;
@@ -97,8 +97,8 @@ fn a_full_database_gets_a_larger_quota_and_a_bad_setting_is_rolled_back() {
     assert_eq!(on_all(&lab, "cat /etc/default/etcd /etc/etcd.yaml; true"), files);
     let untouched = on_all(&lab, "pgrep -x etcd").into_iter().zip(processes).filter(|(now, before)| now == before);
     assert_eq!(untouched.count(), 2, "the run stops at the first member");
-    healthy_with(&lab, &HOSTS);
-    tell("a change of settings", writer.end(&lab));
+    assert_healthy_with(&lab, &HOSTS);
+    print_workload_summary("a change of settings", writer.end(&lab));
 }
 
 /// Sets a quota of 2 MiB in a place that etcdops does not edit.
@@ -133,7 +133,7 @@ fn a_new_member_gets_the_limits_of_the_cluster_while_a_client_writes() {
     // This value exceeds the default request limit, and the host's former quota.
     lab.exec("etcd-4", "head -c 1900000 /dev/zero | tr '\\0' x | etcdctl --endpoints etcd-4:2379 put big/new");
     lab.exec("etcd-4", "grep -qzx ETCD_AUTO_COMPACTION_RETENTION=1h /proc/$(pgrep -x etcd)/environ");
-    healthy_with(&lab, &["etcd-1", "etcd-2", "etcd-4"]);
+    assert_healthy_with(&lab, &["etcd-1", "etcd-2", "etcd-4"]);
     assert!(!ends(&lab, &["health", "-o", "json"], 0).contains("settings-differ"));
-    tell("a replacement with other settings", writer.end(&lab));
+    print_workload_summary("a replacement with other settings", writer.end(&lab));
 }

@@ -33,18 +33,18 @@ fn health_backup_and_restore_stay_within_their_budgets() {
     let before = read_data(&lab);
 
     let health = lab.etcdops_over_slow_link(&["health", "--timeout", "30s"]);
-    health.finished.good();
+    health.finished.expect_success();
     assert!(health.sent + health.received < 400_000, "{} + {}", health.sent, health.received);
     assert_eq!(health.trace.matches(" host etcd-1 ").count(), 1, "{}", health.trace);
 
     let backup = lab.etcdops_over_slow_link(&["backup", "--yes"]);
-    backup.finished.good();
+    backup.finished.expect_success();
     assert!(backup.received < DATA / 2, "{}", backup.received);
     assert!(!backup.trace.contains(" ssh "), "{}", backup.trace);
 
     wipe(&lab);
     let restore = lab.etcdops_over_slow_link(&["recover", "--from-backup", "--yes"]);
-    restore.finished.good();
+    restore.finished.expect_success();
     assert!(restore.sent < 3 * DATA / 5, "{}", restore.sent);
     // Other requests poll, so their number depends on the machine.
     assert!(restore.trace.matches("host etcd-1 read the data directory").count() <= 7, "{}", restore.trace);
@@ -57,7 +57,7 @@ fn each_host_uses_the_tool_that_it_has_and_resume_sends_only_what_is_missing() {
     // This version cannot compress a snapshot.
     let lab = create_lab(&["--etcd", "3.4"]);
     let before = read_data(&lab);
-    lab.etcdops_over_slow_link(&["backup", "--yes"]).finished.good();
+    lab.etcdops_over_slow_link(&["backup", "--yes"]).finished.expect_success();
     wipe(&lab);
     lab.shadow_tool("etcd-1", "zstd", "#!/bin/sh\nhead -c 1000000 | /usr/bin/zstd \"$@\"");
     lab.exec("etcd-2", "rm /usr/bin/zstd");
@@ -73,7 +73,7 @@ fn each_host_uses_the_tool_that_it_has_and_resume_sends_only_what_is_missing() {
 
     lab.exec("etcd-1", "rm /usr/local/sbin/zstd");
     let resumed = lab.etcdops_over_slow_link(&["resume", "--yes"]);
-    resumed.finished.good();
+    resumed.finished.expect_success();
     assert!(resumed.sent < DATA / 3, "{}", resumed.sent);
     assert!(!resumed.trace.contains("etcd-2 upload") && !resumed.trace.contains("etcd-3 upload"), "{}", resumed.trace);
     assert!(read_data(&lab) == before);
@@ -84,13 +84,13 @@ fn offline_backups_and_old_data_do_not_transfer_the_zeros_of_the_wal() {
     let lab = Lab::up(&["--spare", "1"]);
     lab.etcdctl(&["put", "key-1", "value"]);
     let offline = lab.etcdops_over_slow_link(&["backup", "--offline", "etcd-3", "--yes"]);
-    offline.finished.good();
+    offline.finished.expect_success();
     assert!(offline.received < 3 * MB, "{}", offline.received);
-    lab.etcdops(&["backups", "verify", &lab.newest_backup()]).good();
+    lab.etcdops(&["backups", "verify", &lab.newest_backup()]).expect_success();
 
-    lab.etcdops(&["backup", "--yes"]).good();
+    lab.etcdops(&["backup", "--yes"]).expect_success();
     let restore = lab.etcdops_over_slow_link(&["recover", "--from-backup", "--old-data-to", "etcd-4:/srv", "--yes"]);
-    restore.finished.good();
+    restore.finished.expect_success();
     assert!(restore.sent + restore.received < 15 * MB, "{} + {}", restore.sent, restore.received);
     let databases = "find /srv -name '*.tar' -exec tar -xOf {} ./member/snap/db ';' | grep -ao key-1 | wc -l";
     assert!(lab.exec("etcd-4", databases).trim().parse::<u32>().unwrap() >= 3);

@@ -26,11 +26,11 @@ fn a_long_timeout_waits_for_a_slow_connection() {
         while_cut_off(&lab, "etcd-2", Duration::from_secs(14), || lab.etcdops(&arguments))
     };
 
-    run("health").shows(0, &["for etcd-2 to respond", "3 of 3"]);
-    run("health --no-ssh").shows(0, &["3 of 3"]);
+    run("health").assert_output(0, &["for etcd-2 to respond", "3 of 3"]);
+    run("health --no-ssh").assert_output(0, &["3 of 3"]);
 
     let before = lab.exec("etcd-2", "systemctl show -P InvocationID etcd");
-    run("restart etcd-2 --yes").shows(0, &["for etcd-2 to respond"]);
+    run("restart etcd-2 --yes").assert_output(0, &["for etcd-2 to respond"]);
     assert_ne!(lab.exec("etcd-2", "systemctl show -P InvocationID etcd"), before);
 }
 
@@ -45,5 +45,5 @@ fn only_a_member_that_its_peers_have_lost_may_be_declared_dead() {
 
     // etcd keeps reporting these peer connections for minutes. The test's own limit is shorter than the timeout.
     lab.cut("etcd-2", &[]);
-    lab.etcdops(&["health", "--timeout", "1h"]).shows(10, &["--dead etcd-2"]);
+    lab.etcdops(&["health", "--timeout", "1h"]).assert_output(10, &["--dead etcd-2"]);
 }

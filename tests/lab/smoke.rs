@@ -11,7 +11,7 @@ fn hosts_are_real_and_nothing_of_them_is_left_behind() {
     assert_eq!(lab.etcdctl(&["member", "list"]).lines().count(), 3);
     lab.etcdctl(&["endpoint", "health"]);
     for host in ["etcd-1", "etcd-2", "etcd-3", "etcd-4"] {
-        assert_eq!(lab.ssh(host, "id -un; sudo id -un; hostname").good(), format!("ops\nroot\n{host}\n"));
+        assert_eq!(lab.ssh(host, "id -un; sudo id -un; hostname").expect_success(), format!("ops\nroot\n{host}\n"));
     }
     assert_eq!(lab.exec("etcd-3", "systemctl is-active etcd"), "active\n");
     assert_eq!(lab.try_exec("etcd-4", "systemctl is-active etcd").stdout, "inactive\n");

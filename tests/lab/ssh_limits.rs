@@ -39,7 +39,7 @@ fn limits_of_ssh_are_adapted_to_or_named_and_never_taken_for_a_dead_host() {
     }
 
     lab.exec("etcd-3", "systemctl stop etcd; rm -r /var/lib/etcd/*");
-    lab.etcdops(&["replace-member", "etcd-3", "--yes"]).good();
+    lab.etcdops(&["replace-member", "etcd-3", "--yes"]).expect_success();
     a_slow_jump_host_hides_no_member(&lab);
 
     let invocation = || lab.exec("etcd-1", "systemctl show -P InvocationID etcd");
@@ -66,7 +66,7 @@ fn a_slow_jump_host_hides_no_member(lab: &Lab) {
     write_private(&path, format!("Host etcd-2 etcd-3\n  ProxyCommand {proxy}\n\n{direct}").as_bytes()).unwrap();
 
     // A plan uses the shortest time limits, and refuses this restart unless the other members respond.
-    lab.etcdops(&["restart", "etcd-1", "--plan", "--timeout", "30s"]).good();
+    lab.etcdops(&["restart", "etcd-1", "--plan", "--timeout", "30s"]).expect_success();
     lab.exec("etcd-3", "systemctl stop etcd");
     let health = lab.etcdops(&["health", "--timeout", "30s", "-o", "json"]);
     let health: Value = serde_json::from_str(&health.stdout).unwrap();
@@ -75,5 +75,5 @@ fn a_slow_jump_host_hides_no_member(lab: &Lab) {
     assert!(problems.iter().any(|problem| problem["code"] == "member-stopped"), "{health:#}");
 
     write_private(&path, direct.as_bytes()).unwrap();
-    lab.etcdops(&["start", "etcd-3", "--yes"]).good();
+    lab.etcdops(&["start", "etcd-3", "--yes"]).expect_success();
 }

@@ -10,9 +10,9 @@ use std::path::Path;
 
 use serde_json::{Value, json};
 
-use crate::support::etcd::USUAL;
+use crate::support::etcd::DEFAULT_VERSION;
 use crate::support::lab::{Finished, StatefulSet};
-use crate::support::runs::{begun, killed, run_id, stilled};
+use crate::support::runs::{kill_run, run_id, spawn_until_step, while_paused};
 use crate::support::wait_until;
 use crate::support::writer::Writer;
 
@@ -43,41 +43,43 @@ fn wait_for_problem(set: &StatefulSet, code: &str, text: &str) -> Value {
 fn commands_work_with_tls_and_a_password_from_secrets() {
     let set = StatefulSet::up("https");
     for command in ["put /app/a one", "user add root:pod-root-password", "user grant-role root root", "auth enable"] {
-        set.etcdctl(command).good();
+        set.etcdctl(command).expect_success();
     }
-    let as_root = |command: &str| set.etcdctl(&format!("--user root:pod-root-password {command}")).good();
+    let as_root = |command: &str| set.etcdctl(&format!("--user root:pod-root-password {command}")).expect_success();
     set.kubectl("set env statefulset/db --from=secret/db-root --prefix=ETCD_ROOT_");
-    set.etcdops(INIT).shows(0, &["context: lab", "secret:db-tls/tls.key", "secret:db-root/password", "3 of 3"]);
-    run_shell(&set, "kubectl config use-context elsewhere").good();
+    set.etcdops(INIT).assert_output(0, &["context: lab", "secret:db-tls/tls.key", "secret:db-root/password", "3 of 3"]);
+    run_shell(&set, "kubectl config use-context elsewhere").expect_success();
 
-    set.etcdops("members").shows(0, &["https://db-2.db:24792"]);
-    set.etcdops("logs db-1 --grep serve").shows(0, &["db-1", "ready to serve client requests"]);
-    set.etcdops("alarms").shows(0, &["No active alarms"]);
-    set.etcdops("top").shows(0, &["/app/"]);
-    set.etcdops("certs --all").shows(0, &["==> db <==", "db-0"]);
-    set.etcdops("certs --all --within 400d").shows(10, &["1 of 1 cluster: db"]);
-    set.etcdops("config check").shows(0, &["db-2 etcd ok"]);
-    assert!(!set.etcdops("diagnose --for 3s").shows(0, &["db-2"]).contains("not checked: metrics"));
-    let backup = set.etcdops("backup --yes --quiet").good();
+    set.etcdops("members").assert_output(0, &["https://db-2.db:24792"]);
+    set.etcdops("logs db-1 --grep serve").assert_output(0, &["db-1", "ready to serve client requests"]);
+    set.etcdops("alarms").assert_output(0, &["No active alarms"]);
+    set.etcdops("top").assert_output(0, &["/app/"]);
+    set.etcdops("certs --all").assert_output(0, &["==> db <==", "db-0"]);
+    set.etcdops("certs --all --within 400d").assert_output(10, &["1 of 1 cluster: db"]);
+    set.etcdops("config check").assert_output(0, &["db-2 etcd ok"]);
+    assert!(!set.etcdops("diagnose --for 3s").assert_output(0, &["db-2"]).contains("not checked: metrics"));
+    let backup = set.etcdops("backup --yes --quiet").expect_success();
     as_root("del /app/a");
-    set.etcdops("history").shows(0, &["deleted key /app/a"]);
-    set.etcdops(&format!("restore-keys --from {} --prefix /app --yes", backup.trim())).shows(0, &["db is healthy"]);
+    set.etcdops("history").assert_output(0, &["deleted key /app/a"]);
+    set.etcdops(&format!("restore-keys --from {} --prefix /app --yes", backup.trim()))
+        .assert_output(0, &["db is healthy"]);
     assert_eq!(as_root("get /app/a --print-value-only"), "one\n");
     let leader = set.json("members")["leader"].clone();
-    set.etcdops("move-leader --yes").good();
+    set.etcdops("move-leader --yes").expect_success();
     assert_ne!(set.json("members")["leader"], leader);
 
     let pods = || set.kubectl("get pods -o 'jsonpath={..containerID}'");
     let before = pods();
     for command in ["recover", "replace-member db-1"] {
-        set.etcdops(&format!("{command} --yes")).shows(3, &[&format!("{command} --manual"), "nothing was changed"]);
+        set.etcdops(&format!("{command} --yes"))
+            .assert_output(3, &[&format!("{command} --manual"), "nothing was changed"]);
     }
-    set.etcdops("replace-member db-1 --manual").shows(3, &["not known to be in a claim", MANUAL]);
+    set.etcdops("replace-member db-1 --manual").assert_output(3, &["not known to be in a claim", MANUAL]);
     for command in ["remove-member db-1", "backup --offline db-1", "run stop --set hosts=db-1"] {
-        set.etcdops(&format!("{command} --yes")).shows(3, &[MANUAL, "nothing was changed"]);
+        set.etcdops(&format!("{command} --yes")).assert_output(3, &[MANUAL, "nothing was changed"]);
     }
     assert_eq!((pods(), as_root("member list").lines().count()), (before, 3));
-    run_shell(&set, "grep -rlE 'pod-root-password|PRIVATE KEY' .").shows(1, &[]);
+    run_shell(&set, "grep -rlE 'pod-root-password|PRIVATE KEY' .").assert_output(1, &[]);
     wait_until("no process is left", || set.list_children().is_empty());
 }
 
@@ -87,38 +89,38 @@ fn a_defragmentation_survives_a_deleted_pod_and_excludes_other_operators() {
     let (first, second) = (set.lab.bastion(), set.lab.other_bastion("second"));
     set.log_in(&second);
     let as_second = |command: &str| second.etcdops(&StatefulSet::arguments(command));
-    set.etcdops(INIT).good();
-    as_second(INIT).good();
-    let writer = Writer::start(&set.lab, USUAL, &StatefulSet::PORTS);
+    set.etcdops(INIT).expect_success();
+    as_second(INIT).expect_success();
+    let writer = Writer::start(&set.lab, DEFAULT_VERSION, &StatefulSet::PORTS);
     fs::write(first.home().join("value"), "x".repeat(1 << 20)).unwrap();
     for _ in 0..20 {
-        set.etcdctl("put large <value").good();
+        set.etcdctl("put large <value").expect_success();
     }
 
-    let mut run = begun(first, &StatefulSet::arguments("defrag --compact --yes"), "defragment");
-    stilled(&run, || {
+    let mut run = spawn_until_step(first, &StatefulSet::arguments("defrag --compact --yes"), "defragment");
+    while_paused(&run, || {
         let is_forward = |line: &&String| line.starts_with("kubectl") && line.contains("port-forward");
         assert_eq!(set.list_children().iter().filter(is_forward).count(), 3);
-        as_second("move-leader --yes").shows(3, &["is locked by run", &run_id(first)]);
+        as_second("move-leader --yes").assert_output(3, &["is locked by run", &run_id(first)]);
         set.kubectl("delete pod db-1");
     });
     if !run.wait().unwrap().success() {
         // The run stops if the pod is not back within the time of its safety check.
         set.wait_for_members();
-        set.etcdops("resume --yes").good();
+        set.etcdops("resume --yes").expect_success();
     }
     for member in set.json("health")["members"].as_array().unwrap() {
         assert!(member["db_size"].as_u64().unwrap() < 10 << 20, "{member}");
     }
     assert_eq!(read_holder(&set), "");
 
-    killed(begun(first, &StatefulSet::arguments(DEFRAG), "back"));
+    kill_run(spawn_until_step(first, &StatefulSet::arguments(DEFRAG), "back"));
     wait_until("no process outlives a killed etcdops", || set.list_children().is_empty());
     let run = run_id(first);
     assert!(read_holder(&set).contains(&run));
     assert!(as_second("health").stdout.contains(&run));
-    as_second(DEFRAG).shows(3, &[&run]);
-    as_second(&format!("resume {run} --from db-0 --yes")).shows(0, &["db is healthy"]);
+    as_second(DEFRAG).assert_output(3, &[&run]);
+    as_second(&format!("resume {run} --from db-0 --yes")).assert_output(0, &["db is healthy"]);
     assert_eq!(read_holder(&set), "");
     writer.end(&set.lab);
 }
@@ -126,8 +128,8 @@ fn a_defragmentation_survives_a_deleted_pod_and_excludes_other_operators() {
 #[test]
 fn broken_pods_are_explained_and_a_dead_member_is_removed() {
     let set = StatefulSet::up("http");
-    set.etcdctl("put kept yes").good();
-    set.etcdops(INIT).good();
+    set.etcdctl("put kept yes").expect_success();
+    set.etcdops(INIT).expect_success();
 
     // The process keeps its forwards, and must open a new one for the new pod.
     let output = set.lab.bastion().home().join("watch");
@@ -140,22 +142,22 @@ fn broken_pods_are_explained_and_a_dead_member_is_removed() {
     wait_until("the pod is pending", || shown().contains("the pod is pending (Unschedulable"));
     set.kubectl("uncordon etcd-1");
     wait_until("the member is back", || shown().rsplit("pending").next().unwrap().contains("3 of 3"));
-    killed(watch);
+    kill_run(watch);
 
     set.lab.exec("etcd-1", "mv /srv/db/db-2 /srv/lost");
     set.kubectl("delete pod db-2");
     let problem = wait_for_problem(&set, "member-data-lost", "has already been bootstrapped").to_string();
     assert!(problem.contains("replace-member db-2 --manual"), "{problem}");
-    set.etcdops("health").shows(10, &["2 of 3"]);
-    set.etcdops("logs db-2 --grep bootstrapped").shows(0, &["has already been bootstrapped"]);
-    set.etcdops("defrag db-2 --yes").shows(3, &["nothing was changed"]);
+    set.etcdops("health").assert_output(10, &["2 of 3"]);
+    set.etcdops("logs db-2 --grep bootstrapped").assert_output(0, &["has already been bootstrapped"]);
+    set.etcdops("defrag db-2 --yes").assert_output(3, &["nothing was changed"]);
 
-    set.etcdops("remove-member db-2 --yes").shows(0, &["2 of 2", "replace-member db-2 --manual"]);
+    set.etcdops("remove-member db-2 --yes").assert_output(0, &["2 of 2", "replace-member db-2 --manual"]);
     set.kubectl("scale statefulset db --replicas=2");
     set.kubectl("wait --for=delete pod/db-2 --timeout=2m");
-    assert_eq!(set.etcdctl("member list").good().lines().count(), 2);
-    assert_eq!(set.etcdctl("get kept --print-value-only").good(), "yes\n");
-    assert!(!set.etcdops("health").shows(0, &["2 of 2"]).contains("db-2"));
+    assert_eq!(set.etcdctl("member list").expect_success().lines().count(), 2);
+    assert_eq!(set.etcdctl("get kept --print-value-only").expect_success(), "yes\n");
+    assert!(!set.etcdops("health").assert_output(0, &["2 of 2"]).contains("db-2"));
 
     set.kubectl("cordon etcd-1");
     set.kubectl("delete pod db-1");
@@ -172,11 +174,11 @@ fn broken_pods_are_explained_and_a_dead_member_is_removed() {
 fn errors_of_kubectl_name_their_cause() {
     let set = StatefulSet::up("http");
     let home = set.lab.bastion().home();
-    set.etcdops(&format!("{INIT} --context typo")).shows(3, &["context \"typo\" does not exist"]);
-    set.etcdops(&format!("{INIT} --cacert secret:db-tls/typo")).shows(2, &["keys: ca.crt, tls.crt, tls.key"]);
+    set.etcdops(&format!("{INIT} --context typo")).assert_output(3, &["context \"typo\" does not exist"]);
+    set.etcdops(&format!("{INIT} --cacert secret:db-tls/typo")).assert_output(2, &["keys: ca.crt, tls.crt, tls.key"]);
     assert!(!home.join("db.yaml").exists());
-    set.etcdops(INIT).good();
-    let backup = set.etcdops("backup --yes --quiet").good();
+    set.etcdops(INIT).expect_success();
+    let backup = set.etcdops("backup --yes --quiet").expect_success();
 
     let deny = |resource: &str, verb: &str| {
         let mut rules: Vec<Value> =
@@ -188,26 +190,26 @@ fn errors_of_kubectl_name_their_cause() {
     };
     deny("leases", "create");
     let leader = set.json("members")["leader"].clone();
-    let refusal = set.etcdops("move-leader --yes").shows(3, &["cannot get resource \"leases\"", MANUAL]);
+    let refusal = set.etcdops("move-leader --yes").assert_output(3, &["cannot get resource \"leases\"", MANUAL]);
     assert!(!refusal.contains("unlock"), "{refusal}");
     assert_eq!(set.json("members")["leader"], leader);
     deny("pods/portforward", "create");
-    set.etcdops("health").shows(3, &["pods/portforward", MANUAL]);
+    set.etcdops("health").assert_output(3, &["pods/portforward", MANUAL]);
 
-    run_shell(&set, "kubectl config set-credentials operator --token=expired").good();
-    set.etcdops("health").shows(3, &["log in to Kubernetes again"]);
+    run_shell(&set, "kubectl config set-credentials operator --token=expired").expect_success();
+    set.etcdops("health").assert_output(3, &["log in to Kubernetes again"]);
     assert!(set.json("health --all")["clusters"][0]["newest_backup"].is_string());
     let without_kubectl =
         |command| run_shell(&set, &format!("PATH=/none {} --config db.yaml {command}", env!("CARGO_BIN_EXE_etcdops")));
-    without_kubectl("health").shows(3, &["kubectl not found", "install kubectl"]);
-    without_kubectl("backups list").shows(0, &[backup.trim()]);
-    without_kubectl("backups verify").good();
+    without_kubectl("health").assert_output(3, &["kubectl not found", "install kubectl"]);
+    without_kubectl("backups list").assert_output(0, &[backup.trim()]);
+    without_kubectl("backups verify").expect_success();
 }
 
 #[test]
 fn a_lease_of_release_0_5_locks_the_cluster_until_its_run_is_abandoned() {
     let set = StatefulSet::up("http");
-    set.etcdops(INIT).good();
+    set.etcdops(INIT).expect_success();
     let fixture = Path::new(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/released/0.5.0/lease.json"));
     if let Ok(released) = std::env::var("ETCDOPS_RELEASED") {
         record_lease(&set, &released, fixture);
@@ -218,8 +220,8 @@ fn a_lease_of_release_0_5_locks_the_cluster_until_its_run_is_abandoned() {
     let holder = read_holder(&set);
     let run = holder.trim_end_matches(')').rsplit(' ').next().unwrap();
 
-    set.etcdops(DEFRAG).shows(3, &[run]);
-    set.etcdops(&format!("runs abandon {run} --from db-0 --yes")).good();
+    set.etcdops(DEFRAG).assert_output(3, &[run]);
+    set.etcdops(&format!("runs abandon {run} --from db-0 --yes")).expect_success();
     assert_eq!(read_holder(&set), "");
 }
 
@@ -233,7 +235,7 @@ fn record_lease(set: &StatefulSet, released: &str, fixture: &Path) {
     let run = set.lab.bastion().command("unshare", &["--uts", "--mount", "sh", "-ec", &script]).spawn().unwrap();
     let read = || set.kubectl("get lease etcdops-db --ignore-not-found -o json");
     wait_until("the Lease has a journal", || read().len() > 2500);
-    killed(run);
+    kill_run(run);
 
     let mut lease: Value = serde_json::from_str(&read()).unwrap();
     lease["metadata"].as_object_mut().unwrap().retain(|key, _| key == "name" || key == "annotations");

@@ -21,9 +21,9 @@ fn a_cluster_is_resized_repaired_and_recovered() {
 
 fn shrink_and_grow(context: &StepContext) {
     let name = context.layout.members[2].name.as_str();
-    context.etcdops(&["remove-member", name, "--yes"]).good();
-    assert_eq!(context.lab.etcdctl_on("etcd-1", &["member", "list"]).good().lines().count(), 2);
+    context.etcdops(&["remove-member", name, "--yes"]).expect_success();
+    assert_eq!(context.lab.etcdctl_on("etcd-1", &["member", "list"]).expect_success().lines().count(), 2);
 
-    context.etcdops(&["add-member", name, "--yes"]).good();
+    context.etcdops(&["add-member", name, "--yes"]).expect_success();
     context.verify().unwrap();
 }

@@ -70,9 +70,9 @@ fn a_cluster_found_through_dns_loses_its_leader_its_quorum_and_dns() {
 
     let ssh_config = lab.dir().join("ssh/config").display().to_string();
     let discovery = ["--discovery-srv", "lab.example.org", "--discovery-srv-name", "c1"];
-    etcdops(&[&["init", "--ssh-config", &ssh_config, "--yes"], &discovery[..]].concat()).good();
+    etcdops(&[&["init", "--ssh-config", &ssh_config, "--yes"], &discovery[..]].concat()).expect_success();
     lab.etcdctl(&["put", "before", "yes"]);
-    etcdops(&["backup", "--yes"]).good();
+    etcdops(&["backup", "--yes"]).expect_success();
 
     // The cluster keeps serving without its leader.
     let writer = Writer::start(&lab, VERSION, &HOSTS);
@@ -80,7 +80,7 @@ fn a_cluster_found_through_dns_loses_its_leader_its_quorum_and_dns() {
     lab.kill(first);
     let others: Vec<&str> = HOSTS.into_iter().filter(|host| *host != first).collect();
     let second = find_leader(&lab, &others);
-    etcdops(&["health"]).shows(10, &[first]);
+    etcdops(&["health"]).assert_output(10, &[first]);
     writer.end(&lab);
 
     lab.kill(second);
@@ -88,17 +88,17 @@ fn a_cluster_found_through_dns_loses_its_leader_its_quorum_and_dns() {
 
     // Without DNS, the diagnosis is the same, and local commands do not notice.
     drop(name_server);
-    etcdops(&["health"]).shows(11, &[FALLBACK]);
+    etcdops(&["health"]).assert_output(11, &[FALLBACK]);
     let listed = etcdops(&["backups", "list"]);
     assert!(!listed.stderr.contains("warning:") && listed.code == Some(0), "{listed:#?}");
 
     lab.start(first);
     wait_for_health(10);
     let running: Vec<&str> = HOSTS.into_iter().filter(|host| *host != second).collect();
-    lab.etcdctl_at(&running, &["put", "after", "yes"]).good();
+    lab.etcdctl_at(&running, &["put", "after", "yes"]).expect_success();
     lab.start(second);
     wait_for_health(0);
-    assert_eq!(lab.etcdctl_at(&[second], &["get", "after", "--print-value-only"]).good(), "yes\n");
+    assert_eq!(lab.etcdctl_at(&[second], &["get", "after", "--print-value-only"]).expect_success(), "yes\n");
 
     recover_without_dns(&lab);
     connect_without_stored_endpoints(&lab);
@@ -111,17 +111,17 @@ fn recover_without_dns(lab: &Lab) {
     }
 
     let recovered = lab.etcdops_without_inventory(&["recover", "--full", "--yes"]);
-    recovered.shows(0, &[FALLBACK, "On etcd-2, discovery-srv (ETCD_DISCOVERY_SRV) is commented out"]);
+    recovered.assert_output(0, &[FALLBACK, "On etcd-2, discovery-srv (ETCD_DISCOVERY_SRV) is commented out"]);
     let kept = lab.keys_of_voters(&HOSTS);
     assert!(keys.iter().all(|key| key == "leased" || kept.contains(key)), "{kept:?}");
 }
 
 fn connect_without_stored_endpoints(lab: &Lab) {
     fs::remove_dir_all(lab.bastion().home().join(".local/state/etcdops/clusters/srv")).unwrap();
-    lab.etcdops_without_inventory(&["backups", "verify"]).good();
+    lab.etcdops_without_inventory(&["backups", "verify"]).expect_success();
 
-    let error = lab.etcdops_without_inventory(&["health"]).shows(12, &["--cluster c1 --endpoints"]);
+    let error = lab.etcdops_without_inventory(&["health"]).assert_output(12, &["--cluster c1 --endpoints"]);
     let (_, flags) = error.split_once("use: ").unwrap();
     let words: Vec<&str> = ["config", "check"].into_iter().chain(flags.split(' ')).collect();
-    lab.etcdops_without_inventory(&words).good();
+    lab.etcdops_without_inventory(&words).expect_success();
 }

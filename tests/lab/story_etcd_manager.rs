@@ -7,7 +7,7 @@ use std::fs;
 use super::fresh_host::{PackageState, reinstall};
 use super::upgrade::programs;
 use crate::support::lab::Lab;
-use crate::support::membership::serves;
+use crate::support::membership::wait_until_serving;
 use crate::support::runs::run_id;
 use crate::support::writer::Writer;
 
@@ -21,8 +21,8 @@ fn a_cluster_is_created_resized_repaired_restored_and_upgraded() {
     create_one_member(&lab);
 
     let writer = Writer::start(&lab, VERSION, &["etcd-1"]);
-    lab.etcdops(&["converge", "--members", "3", "--yes"]).good();
-    lab.etcdops(&["resume", &run_id(lab.bastion()), "--write-inventory"]).good();
+    lab.etcdops(&["converge", "--members", "3", "--yes"]).expect_success();
+    lab.etcdops(&["resume", &run_id(lab.bastion()), "--write-inventory"]).expect_success();
     replace_a_reinstalled_member(&lab);
     renew_with_the_created_ca(&lab);
     writer.end(&lab);
@@ -31,8 +31,8 @@ fn a_cluster_is_created_resized_repaired_restored_and_upgraded() {
     restore_onto_a_spare(&lab);
 
     let upgrade = ["converge", "--members", "3", "--to", "3.6", "--binaries", &programs(), "--yes", "--timeout", "30s"];
-    lab.etcdops(&upgrade).good();
-    let status = lab.etcdctl_at(&RESTORED, &["endpoint", "status"]).good();
+    lab.etcdops(&upgrade).expect_success();
+    let status = lab.etcdctl_at(&RESTORED, &["endpoint", "status"]).expect_success();
     assert_eq!(status.matches(", 3.6.").count(), 3, "{status}");
     assert!(lab.keys_of_voters(&RESTORED).contains("hello"));
 }
@@ -58,15 +58,15 @@ fn create_one_member(lab: &Lab) {
     // The guide asks only for the peer URL of a new host.
     edit_inventory(lab, ", client_url: \"https://etcd-3:2379\"", "");
 
-    lab.etcdops(&["create-cluster", "etcd-1", "--tls", "--yes"]).good();
+    lab.etcdops(&["create-cluster", "etcd-1", "--tls", "--yes"]).expect_success();
     lab.etcdctl(&["put", "hello", "world"]);
 }
 
 fn replace_a_reinstalled_member(lab: &Lab) {
     reinstall(lab, "etcd-3", PackageState::Running);
-    serves(lab);
+    wait_until_serving(lab);
     refuse_to_overwrite_a_certificate(lab);
-    lab.etcdops(&["replace-member", "etcd-3", "--yes"]).good();
+    lab.etcdops(&["replace-member", "etcd-3", "--yes"]).expect_success();
 
     let key =
         lab.exec("etcd-3", "stat -c '%U %a' /etc/etcd/pki/server.key; grep -rl 'PRIVATE KEY' /var/lib/etcdops; true");
@@ -81,9 +81,9 @@ fn refuse_to_overwrite_a_certificate(lab: &Lab) {
     let hash_files = || lab.exec("etcd-3", "sha256sum /etc/etcd/pki/*");
     let before = hash_files();
 
-    lab.etcdops(&["replace-member", "etcd-3", "--yes"]).shows(3, &["server.crt", "overwrites no certificate"]);
+    lab.etcdops(&["replace-member", "etcd-3", "--yes"]).assert_output(3, &["server.crt", "overwrites no certificate"]);
     assert_eq!(hash_files(), before);
-    assert_eq!(lab.etcdctl_at(&["etcd-1"], &["member", "list"]).good().lines().count(), 3);
+    assert_eq!(lab.etcdctl_at(&["etcd-1"], &["member", "list"]).expect_success().lines().count(), 3);
 
     lab.exec("etcd-3", "rm -r /etc/etcd");
 }
@@ -91,13 +91,13 @@ fn refuse_to_overwrite_a_certificate(lab: &Lab) {
 fn renew_with_the_created_ca(lab: &Lab) {
     let read_certificate = || lab.exec("etcd-2", "cat /etc/etcd/pki/server.crt");
     let before = read_certificate();
-    lab.etcdops(&["certs", "renew", "etcd-2", "--yes"]).good();
+    lab.etcdops(&["certs", "renew", "etcd-2", "--yes"]).expect_success();
     assert_ne!(read_certificate(), before);
 }
 
 /// All members lose their data, and etcd-2 is gone.
 fn restore_onto_a_spare(lab: &Lab) {
-    lab.etcdops(&["backup"]).good();
+    lab.etcdops(&["backup"]).expect_success();
     let (backup, keys) = (lab.newest_backup(), lab.keys_of_voters(&FIRST));
     lab.etcdctl(&["put", "after-backup", "lost"]);
     for host in FIRST {
@@ -109,13 +109,13 @@ fn restore_onto_a_spare(lab: &Lab) {
     run_on_bastion(lab, &format!("mv {pki}/ca.key {pki}/elsewhere.key"));
     let restore = ["recover", "--from-backup", &backup, "--dead", "etcd-2", "--host-map", "etcd-2=etcd-4", "--yes"];
     let needed = ["tls.ca_key", "/etc/etcd/pki/server.crt: a server and client certificate for etcd-4", "server.key"];
-    lab.etcdops(&restore).shows(3, &needed);
+    lab.etcdops(&restore).assert_output(3, &needed);
     lab.exec("etcd-4", "test ! -e /etc/etcd && test ! -s /etc/default/etcd && systemctl is-active etcd");
 
     edit_inventory(lab, "tls: {", "tls: {ca_key: pki/elsewhere.key, ");
-    lab.etcdops(&[&restore[..], &["--write-inventory"]].concat()).good();
+    lab.etcdops(&[&restore[..], &["--write-inventory"]].concat()).expect_success();
     let restored = lab.keys_of_voters(&RESTORED);
     // The workload's lease may have expired.
     assert!(keys.iter().all(|key| restored.contains(key) || key == "leased") && !restored.contains("after-backup"));
-    assert_eq!(lab.etcdctl_at(&["etcd-4"], &["get", "--print-value-only", "hello"]).good(), "world\n");
+    assert_eq!(lab.etcdctl_at(&["etcd-4"], &["get", "--print-value-only", "hello"]).expect_success(), "world\n");
 }

@@ -2,7 +2,7 @@
 //! backups that were made without etcdops are restored.
 
 use crate::support::lab::Lab;
-use crate::support::membership::{endpoint, healthy_with};
+use crate::support::membership::{assert_healthy_with, endpoint};
 use crate::support::writer::Writer;
 use crate::support::{cache, wait_until};
 
@@ -29,7 +29,7 @@ fn put_object(lab: &Lab, name: &str) {
 #[track_caller]
 fn assert_objects(lab: &Lab, expected: &[&str]) {
     for host in MEMBERS {
-        let keys = lab.etcdctl_at(&[host], &["get", "--prefix", "--keys-only", "/registry/"]).good();
+        let keys = lab.etcdctl_at(&[host], &["get", "--prefix", "--keys-only", "/registry/"]).expect_success();
         let names: Vec<&str> = keys.lines().filter_map(|key| key.strip_prefix("/registry/")).collect();
         assert_eq!(names, expected, "{host}");
     }
@@ -41,18 +41,18 @@ fn replace_a_failed_member(lab: &Lab) {
     put_object(lab, "first");
 
     let command = ["replace-member", "etcd-1", "--host", "etcd-4", "--dead", "etcd-1", "--yes"];
-    lab.etcdops(&command).shows(0, &[&endpoint(lab, "etcd-4")]);
-    healthy_with(lab, &MEMBERS);
+    lab.etcdops(&command).assert_output(0, &[&endpoint(lab, "etcd-4")]);
+    assert_healthy_with(lab, &MEMBERS);
     writer.end(lab);
 }
 
 fn restore_a_snapshot(lab: &Lab) {
     let snapshot = lab.bastion().home().join("snapshotdb").display().to_string();
-    lab.etcdctl_at(&["etcd-2"], &["snapshot", "save", &snapshot]).good();
-    lab.etcdops(&["backups", "verify", &snapshot]).good();
+    lab.etcdctl_at(&["etcd-2"], &["snapshot", "save", &snapshot]).expect_success();
+    lab.etcdops(&["backups", "verify", &snapshot]).expect_success();
     put_object(lab, "lost");
 
-    lab.etcdops(&["recover", "--from-backup", &snapshot, "--accept", "backup", "--yes"]).good();
+    lab.etcdops(&["recover", "--from-backup", &snapshot, "--accept", "backup", "--yes"]).expect_success();
     assert_objects(lab, &["first"]);
 }
 
@@ -66,16 +66,16 @@ fn restore_the_database_of_a_stopped_member(lab: &Lab) {
         lab.exec(host, "rm -r /var/lib/etcd/default");
     }
 
-    lab.etcdops(&["recover", "--from-backup", "./db", "--accept", "backup", "--yes"]).good();
+    lab.etcdops(&["recover", "--from-backup", "./db", "--accept", "backup", "--yes"]).expect_success();
     assert_objects(lab, &["first", "second"]);
 }
 
 fn upgrade_by_one_minor_version(lab: &Lab) {
     let binaries = cache().join("etcd").display().to_string();
-    lab.etcdops(&["upgrade", "--to", "3.6", "--binaries", &binaries, "--yes"]).good();
+    lab.etcdops(&["upgrade", "--to", "3.6", "--binaries", &binaries, "--yes"]).expect_success();
 
-    let status = lab.etcdctl_at(&MEMBERS, &["endpoint", "status"]).good();
+    let status = lab.etcdctl_at(&MEMBERS, &["endpoint", "status"]).expect_success();
     assert_eq!(status.lines().filter(|line| line.contains(", 3.6.")).count(), 3, "{status}");
-    lab.etcdops(&["health", "--try-write"]).good();
+    lab.etcdops(&["health", "--try-write"]).expect_success();
     assert_objects(lab, &["first", "second"]);
 }

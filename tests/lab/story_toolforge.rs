@@ -67,7 +67,7 @@ fn read_puppet_locks(context: &StepContext) -> Vec<String> {
 
 fn start_with_puppet(context: &StepContext) {
     context.on_all(PUPPET).unwrap();
-    context.etcdops(&["init", "etcd-1", "--yes"]).shows(0, &["puppet agent --disable"]);
+    context.etcdops(&["init", "etcd-1", "--yes"]).assert_output(0, &["puppet agent --disable"]);
 
     let path = context.lab.bastion().home().join(".config/etcdops/etcdops.yaml");
     let freeze = "    freeze: {on: puppet agent --disable etcdops, off: puppet agent --enable}\n    endpoints:";
@@ -76,7 +76,7 @@ fn start_with_puppet(context: &StepContext) {
 
 fn check_health_over_a_slow_connection(context: &StepContext) {
     let check = || context.etcdops(&["health", "--timeout", "30s"]);
-    let report = while_cut_off(&context.lab, "etcd-2", Duration::from_secs(9), check).shows(0, &["3 of 3"]);
+    let report = while_cut_off(&context.lab, "etcd-2", Duration::from_secs(9), check).assert_output(0, &["3 of 3"]);
 
     // etcd 3.3 cannot list alarms without a write.
     let report = report.replace("Alarms were not checked", "");
@@ -84,26 +84,26 @@ fn check_health_over_a_slow_connection(context: &StepContext) {
 }
 
 fn stop_and_start_a_member(context: &StepContext) {
-    context.etcdops(&["stop", "etcd-3", "--yes"]).good();
+    context.etcdops(&["stop", "etcd-3", "--yes"]).expect_success();
     assert_eq!(read_puppet_locks(context), ["", "", "etcdops\n"]);
     assert_eq!(context.lab.try_exec("etcd-3", "systemctl is-active etcd").code, Some(3));
 
-    context.etcdops(&["start", "etcd-3", "--yes"]).good();
+    context.etcdops(&["start", "etcd-3", "--yes"]).expect_success();
     assert_eq!(read_puppet_locks(context), ["", "", ""]);
 }
 
 fn remove_and_add_a_member(context: &StepContext) {
-    context.etcdops(&["remove-member", "etcd-3", "--yes"]).good();
-    assert_eq!(context.lab.etcdctl_on("etcd-1", &["member", "list"]).good().lines().count(), 2);
+    context.etcdops(&["remove-member", "etcd-3", "--yes"]).expect_success();
+    assert_eq!(context.lab.etcdctl_on("etcd-1", &["member", "list"]).expect_success().lines().count(), 2);
 
-    context.etcdops(&["add-member", "etcd-3", "--yes"]).good();
+    context.etcdops(&["add-member", "etcd-3", "--yes"]).expect_success();
     context.verify().unwrap();
     assert_eq!(read_puppet_locks(context), ["", "", ""]);
 }
 
 /// The offline backup is newer than the snapshot, and an operator has disabled Puppet on its host.
 fn restore_the_backup_of_a_stopped_member(context: &mut StepContext) {
-    context.etcdops(&["backup", "--yes"]).good();
+    context.etcdops(&["backup", "--yes"]).expect_success();
     for _ in 0..7 {
         context.add_key().unwrap();
     }
@@ -111,10 +111,10 @@ fn restore_the_backup_of_a_stopped_member(context: &mut StepContext) {
 
     context.lab.exec("etcd-3", "puppet agent --disable 'broken manifest'");
     let backup = context.etcdops(&["backup", "--offline", "etcd-3", "--yes"]);
-    backup.shows(0, &["Freeze configuration management on etcd-3, then left as it was found"]);
+    backup.assert_output(0, &["Freeze configuration management on etcd-3, then left as it was found"]);
     context.put("/chain/after-the-backup").unwrap();
 
-    context.etcdops(&["recover", "--from-backup", "--yes"]).good();
+    context.etcdops(&["recover", "--from-backup", "--yes"]).expect_success();
     context.verify().unwrap();
     assert_eq!(read_puppet_locks(context), ["", "", "broken manifest\n"]);
 }
@@ -126,17 +126,17 @@ fn restore_a_backup_made_with_etcdctl(context: &StepContext) {
     };
     let data_dir = &context.layout.members[0].data_dir;
 
-    v2("etcd-1", "set /flannel/config kept").good();
+    v2("etcd-1", "set /flannel/config kept").expect_success();
     lab.exec("etcd-1", "puppet agent --disable backup && systemctl stop etcd");
     lab.exec("etcd-1", &format!("ETCDCTL_API=2 etcdctl backup --data-dir {data_dir} --backup-dir /srv/backup"));
     lab.exec("etcd-1", "systemctl start etcd && puppet agent --enable");
     wait_until("etcd-1 accepts a write", || v2("etcd-1", "set /flannel/late lost").code == Some(0));
 
     lab.fetch("etcd-1", "/srv/backup");
-    context.etcdops(&["recover", "--from-backup", "./backup", "--accept", "backup", "--yes"]).good();
+    context.etcdops(&["recover", "--from-backup", "./backup", "--accept", "backup", "--yes"]).expect_success();
 
     for host in HOSTS {
-        assert_eq!(v2(host, "ls /flannel").good(), "/flannel/config\n");
+        assert_eq!(v2(host, "ls /flannel").expect_success(), "/flannel/config\n");
     }
-    context.etcdops(&["health"]).shows(0, &["3 of 3"]);
+    context.etcdops(&["health"]).assert_output(0, &["3 of 3"]);
 }

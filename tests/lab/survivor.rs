@@ -5,7 +5,7 @@
 use serde_json::Value;
 
 use crate::support::lab::{Finished, Lab};
-use crate::support::runs::{begun, killed_at, run_id};
+use crate::support::runs::{kill_at_record, run_id, spawn_until_step};
 use crate::support::wait_until;
 
 const DATA: &str = "/var/lib/etcd/default";
@@ -179,7 +179,7 @@ fn the_newer_of_two_survivors_is_taken_and_old_members_stay_out(lab: &Lab) {
     lab.kill("etcd-5");
 
     // etcd-4 is switched on while the others already grow: it is none of theirs any more.
-    let mut run = begun(lab.bastion(), &from("", &gone), "frozen/grow[etcd-1]/join/joined/start");
+    let mut run = spawn_until_step(lab.bastion(), &from("", &gone), "frozen/grow[etcd-1]/join/joined/start");
     lab.start("etcd-4");
     let ended = run.wait().unwrap();
     let shown = lab.etcdops(&["runs", "show", &run_id(lab.bastion())]);
@@ -253,9 +253,9 @@ fn one_of_three_becomes_three(lab: &Lab, members: [&str; 3]) {
 }
 
 /// All data but the copy on etcd-1 is lost. The run is killed at each of these records, is resumed, and reaches three members.
-fn a_killed_recovery_is_resumed_to_the_same_end(lab: &Lab, points: &[usize]) {
+fn a_killed_recovery_is_resumed_to_the_same_end(lab: &Lab, kill_points: &[usize]) {
     put(lab, "killed", 10);
-    for (round, at) in points.iter().enumerate() {
+    for (round, at) in kill_points.iter().enumerate() {
         for host in ["etcd-2", "etcd-3"] {
             lab.exec(host, &format!("systemctl stop etcd && mv {DATA} {DATA}.lost{round}"));
         }
@@ -264,7 +264,7 @@ fn a_killed_recovery_is_resumed_to_the_same_end(lab: &Lab, points: &[usize]) {
             let plan = lab.etcdops(&["recover", "--force-new-cluster", "--plan"]);
             plan.code == Some(0)
         });
-        killed_at(lab.bastion(), &["recover", "--force-new-cluster", "--yes"], *at);
+        kill_at_record(lab.bastion(), &["recover", "--force-new-cluster", "--yes"], *at);
         let resumed = lab.etcdops(&["resume", &run_id(lab.bastion()), "--yes"]);
         assert_eq!(resumed.code, Some(0), "killed at {at}\n{}{}", resumed.stdout, resumed.stderr);
         healthy(lab, &THREE);

@@ -44,7 +44,7 @@ impl Team {
         let lab = Lab::up(&[&["--members", "3", "--etcd", VERSION], options].concat());
         let [a, b, monitor] = lab.accounts(["operator-a", "operator-b", "monitor"]);
         lab.etcdctl(&["put", "first", "v"]);
-        a.etcdops("backup --yes").good();
+        a.etcdops("backup --yes").expect_success();
         let team = Self { lab, a, b, monitor };
         team.all_report(&[]);
         team
@@ -78,8 +78,8 @@ impl Team {
         assert_eq!(newest["state"], "crashed", "{newest}");
         assert!(newest["by"].as_str().unwrap().starts_with("operator-a@"), "{newest}");
         let run = newest["id"].as_str().unwrap();
-        assert!(self.b.etcdops(&format!("runs show {run}")).good().contains(run));
-        self.b.etcdops("resume --yes").good();
+        assert!(self.b.etcdops(&format!("runs show {run}")).expect_success().contains(run));
+        self.b.etcdops("resume --yes").expect_success();
     }
 
     fn lose_all_but_etcd_3(&self) {
@@ -89,7 +89,7 @@ impl Team {
     }
 
     fn keys(&self, host: &str) -> String {
-        let found = self.lab.etcdctl_at(&[host], &["get", "--prefix", "--keys-only", ""]).good();
+        let found = self.lab.etcdctl_at(&[host], &["get", "--prefix", "--keys-only", ""]).expect_success();
         unwrapped(&found)
     }
 }
@@ -99,15 +99,15 @@ fn maintenance_by_one_account_is_seen_by_all() {
     let team = Team::new(&["--spare", "1"]);
     let Team { lab, a, b, .. } = &team;
     let writer = Writer::start(lab, VERSION, &["etcd-1", "etcd-2"]);
-    a.etcdops("debug-log on etcd-2 --yes").good();
+    a.etcdops("debug-log on etcd-2 --yes").expect_success();
     team.all_report(&["warning override-active"]);
-    b.etcdops("debug-log off --yes").good();
+    b.etcdops("debug-log off --yes").expect_success();
 
     a.killed_at(("call-ended", "/restart"), "restart etcd-1 etcd-2 etcd-3");
     let (asked, shown) = (b.etcdops("restart etcd-3"), b.etcdops("move-leader --plan"));
     assert!(asked.code == Some(3) && asked.stderr.contains("operator-a@"), "{asked:#?}");
     assert!(shown.code == Some(3) || shown.stderr.contains("cannot run now"), "{shown:#?}");
-    b.etcdops("resume --yes").good();
+    b.etcdops("resume --yes").expect_success();
     team.all_report(&[]);
 
     for (step, arguments) in [("/restart", "restart etcd-3 etcd-2"), ("/remove", "replace-member etcd-3")] {
@@ -116,7 +116,7 @@ fn maintenance_by_one_account_is_seen_by_all() {
     }
     a.killed_at(("call-started", "take"), "backup");
     team.all_report(&[]);
-    a.etcdops("replace-member etcd-3 --host etcd-4 --yes").good();
+    a.etcdops("replace-member etcd-3 --host etcd-4 --yes").expect_success();
     team.agree(|found| found.iter().all(|problem| problem == "warning stray-endpoint"));
     writer.end(lab);
 }
@@ -131,7 +131,7 @@ fn a_recovery_by_one_account_is_no_accident_for_the_others() {
         if is_killed {
             team.b_finishes("/stop", "recover --from-backup");
         } else {
-            a.etcdops("recover --from-backup --yes").good();
+            a.etcdops("recover --from-backup --yes").expect_success();
             // The timer has not run `health` since.
             let backup = b.etcdops("backup --yes");
             assert!(
@@ -142,13 +142,13 @@ fn a_recovery_by_one_account_is_no_accident_for_the_others() {
         team.all_report(&[]);
         assert_eq!(team.keys("etcd-2"), "first");
     }
-    let message = unwrapped(&monitor.etcdops("health").good());
+    let message = unwrapped(&monitor.etcdops("health").expect_success());
     assert!(message.contains("note: operator-b@") && message.contains("restored backup"), "{message}");
 
     team.lose_all_but_etcd_3();
     team.b_finishes("/stop", "recover --force-new-cluster etcd-3 --dead etcd-1 --dead etcd-2");
     team.all_report(&["warning dead-host-unfenced"; 2]);
-    a.etcdops("remove-member etcd-1 --dead etcd-1 --yes").good();
+    a.etcdops("remove-member etcd-1 --dead etcd-1 --yes").expect_success();
     team.agree(|found| found.iter().filter(|problem| problem.ends_with("dead-host-unfenced")).count() == 1);
     assert_eq!(team.keys("etcd-3"), "first");
 }
@@ -158,8 +158,8 @@ fn a_split_with_one_cluster_id_is_critical_for_all_and_one_command_ends_it() {
     let team = Team::new(&[]);
     let Team { lab, a, b, monitor } = &team;
     team.lose_all_but_etcd_3();
-    a.etcdops("recover --force-new-cluster etcd-3 --dead etcd-1 --dead etcd-2 --yes").good();
-    lab.etcdctl_at(&["etcd-3"], &["put", "recovered", "v"]).good();
+    a.etcdops("recover --force-new-cluster etcd-3 --dead etcd-1 --dead etcd-2 --yes").expect_success();
+    lab.etcdctl_at(&["etcd-3"], &["put", "recovered", "v"]).expect_success();
     for host in ["etcd-1", "etcd-2"] {
         lab.cut("etcd-3", &["--from", host]);
         lab.start(host);
@@ -180,15 +180,15 @@ fn a_split_with_one_cluster_id_is_critical_for_all_and_one_command_ends_it() {
     }
 
     b.killed_at(("call-started", "/fence"), "stop --fence etcd-1 etcd-2");
-    a.etcdops("resume --yes").good();
+    a.etcdops("resume --yes").expect_success();
     for host in ["etcd-1", "etcd-2"] {
         lab.try_exec(host, "systemctl start etcd");
         assert_ne!(lab.try_exec(host, "pgrep -x etcd").code, Some(0), "{host}");
     }
     team.agree(|found| found.iter().all(|problem| problem == "warning stray-endpoint"));
     assert_eq!(team.keys("etcd-3"), "first recovered");
-    b.etcdops("health --accept-state").good();
-    let plan = unwrapped(&a.etcdops("recover --from-backup --plan").good());
+    b.etcdops("health --accept-state").expect_success();
+    let plan = unwrapped(&a.etcdops("recover --from-backup --plan").expect_success());
     assert!(plan.contains("Skips the newer backup") && plan.contains("(suspect)"), "{plan}");
 }
 
@@ -204,18 +204,18 @@ fn different_data_is_found_without_a_flag_and_saved_before_it_is_replaced() {
     );
     wait_until("etcd-1 serves", || lab.etcdctl_at(&["etcd-1"], &["get", "key"]).stdout.contains("AAAA-only"));
     // B has not checked the cluster since.
-    let plan = unwrapped(&b.etcdops("replace-member etcd-1 --plan").good());
+    let plan = unwrapped(&b.etcdops("replace-member etcd-1 --plan").expect_success());
     assert!(plan.contains("keys that only etcd-1 has"), "{plan}");
-    let plan = unwrapped(&b.etcdops("replace-member etcd-1 --no-backup --plan").good());
+    let plan = unwrapped(&b.etcdops("replace-member etcd-1 --no-backup --plan").expect_success());
     assert!(plan.contains("keys that only etcd-1 has") && !plan.contains("Back up"), "{plan}");
     team.all_report(&["critical data-differs"]);
-    b.etcdops("replace-member etcd-1 --yes").good();
+    b.etcdops("replace-member etcd-1 --yes").expect_success();
     team.all_report(&[]);
     let backups = json(a, "backups list");
     let mut names = backups["backups"].as_array().unwrap().iter().map(|backup| backup["name"].as_str().unwrap());
     let minority = names.find(|name| name.ends_with("minority-etcd-1")).unwrap_or_else(|| panic!("{backups}"));
-    assert!(a.etcdops(&format!("backups get key --from {minority}")).good().contains("AAAA-only"));
-    assert!(lab.etcdctl_at(&["etcd-1"], &["get", "key"]).good().contains("AAAA-most"));
+    assert!(a.etcdops(&format!("backups get key --from {minority}")).expect_success().contains("AAAA-only"));
+    assert!(lab.etcdctl_at(&["etcd-1"], &["get", "key"]).expect_success().contains("AAAA-most"));
 }
 
 #[test]
@@ -224,15 +224,17 @@ fn accounts_share_one_backup_store_and_an_accepted_state() {
     let Team { lab, a, b, monitor } = &team;
     std::thread::scope(|scope| {
         for account in [a, b, monitor] {
-            scope.spawn(|| account.sh("for round in 1 2 3 4; do etcdops backup --yes -q || exit; done").good());
+            scope.spawn(|| {
+                account.sh("for round in 1 2 3 4; do etcdops backup --yes -q || exit; done").expect_success()
+            });
         }
     });
-    a.etcdops("backup --yes").good();
+    a.etcdops("backup --yes").expect_success();
     let listed = json(b, "backups list");
     assert_eq!(json(monitor, "backups list")["backups"], listed["backups"]);
     assert_eq!(listed["backups"].as_array().unwrap().len(), 2, "{listed}");
-    b.etcdops("backups verify").good();
-    let modes = b.sh("find ../store/*/ -printf '%y %m %g\\n' | sort -u").good();
+    b.etcdops("backups verify").expect_success();
+    let modes = b.sh("find ../store/*/ -printf '%y %m %g\\n' | sort -u").expect_success();
     assert_eq!(modes, "d 2770 etcdops\nf 660 etcdops\n");
 
     for number in 0..12 {
@@ -241,7 +243,7 @@ fn accounts_share_one_backup_store_and_an_accepted_state() {
     team.all_report(&[]);
     lab.etcdctl(&["del", "--prefix", ""]);
     team.all_report(&["critical keys-lost"]);
-    a.etcdops("health --accept-state").good();
+    a.etcdops("health --accept-state").expect_success();
     team.all_report(&[]);
 }
 
@@ -254,7 +256,7 @@ fn a_private_store_is_shared_by_following_the_hints() {
     let configure = |group: &str| {
         let line = format!("    backups: {{store: \"{}\"{group}}}", store.display());
         for account in [&a, &b] {
-            account.sh(&format!("sed -i '$d' etcdops.yaml; echo '{line}' >>etcdops.yaml")).good();
+            account.sh(&format!("sed -i '$d' etcdops.yaml; echo '{line}' >>etcdops.yaml")).expect_success();
         }
     };
     let hint_of_refusal = || {
@@ -263,41 +265,41 @@ fn a_private_store_is_shared_by_following_the_hints() {
         unwrapped(refused.stderr.split_once("hint:").unwrap().1)
     };
     configure("");
-    let private = a.etcdops("backup --yes -q").good();
+    let private = a.etcdops("backup --yes -q").expect_success();
     assert!(hint_of_refusal().contains("backups.group"));
     configure(", group: operator-a");
     assert!(hint_of_refusal().contains("usermod -aG operator-a"));
     configure(", group: unknown");
     assert!(hint_of_refusal().contains("groupadd unknown"));
 
-    configure(&format!(", group: {}", b.sh("getent group etcdops | cut -d: -f3").good().trim()));
-    lab.as_root_beside(&a, hint_of_refusal().strip_prefix("run as root: ").unwrap()).good();
-    let shared = a.etcdops("backup --yes -q").good();
-    let of_timer = lab.as_root_beside(&a, "etcdops backup --yes -q").good();
+    configure(&format!(", group: {}", b.sh("getent group etcdops | cut -d: -f3").expect_success().trim()));
+    lab.run_as_root_with(&a, hint_of_refusal().strip_prefix("run as root: ").unwrap()).expect_success();
+    let shared = a.etcdops("backup --yes -q").expect_success();
+    let of_timer = lab.run_as_root_with(&a, "etcdops backup --yes -q").expect_success();
     for name in [private, shared, of_timer] {
-        assert!(b.etcdops(&format!("backups get first --from {}", name.trim())).good().contains("secret"));
-        b.etcdops(&format!("backups verify {}", name.trim())).good();
+        assert!(b.etcdops(&format!("backups get first --from {}", name.trim())).expect_success().contains("secret"));
+        b.etcdops(&format!("backups verify {}", name.trim())).expect_success();
     }
-    b.etcdops("backup --yes").good();
+    b.etcdops("backup --yes").expect_success();
 }
 
 #[test]
 fn the_guide_shares_the_inventory_of_init_and_root_stays_its_owner() {
     let lab = Lab::up(&["--members", "3", "--etcd", VERSION, "--tls", "--client-cert-auth"]);
     let [a, b] = lab.accounts(["operator-a", "operator-b"]);
-    a.sh("mv etcdops.yaml unused; etcdops init etcd-1 --yes && mv unused etcdops.yaml").good();
+    a.sh("mv etcdops.yaml unused; etcdops init etcd-1 --yes && mv unused etcdops.yaml").expect_success();
     // The bastion shares /etc with the machine that runs the tests.
     let directory = lab.dir().join("team/etc").display().to_string();
     let guide = include_str!("../../docs/guide/team.md").split_once("## Share the inventory").unwrap().1;
     let commands = guide.split("```sh\n").nth(2).unwrap().split_once("```").unwrap().0;
     let commands = commands.replace("/etc/etcdops", &directory).replace("ACCOUNT", "operator-a");
-    lab.as_root_beside(&a, &format!("set -e\n{commands}")).good();
+    lab.run_as_root_with(&a, &format!("set -e\n{commands}")).expect_success();
 
-    let read = || b.sh(&format!("cat {directory}/etcdops.yaml")).good();
+    let read = || b.sh(&format!("cat {directory}/etcdops.yaml")).expect_success();
     let before = read();
     let remove = format!("etcdops --config {directory}/etcdops.yaml remove-member etcd-3");
-    let shown = b.sh(&format!("while echo y; do sleep 1; done | script -qec '{remove}' /dev/null")).good();
+    let shown = b.sh(&format!("while echo y; do sleep 1; done | script -qec '{remove}' /dev/null")).expect_success();
     assert!(shown.contains("sudoedit"), "{shown}");
-    assert_eq!(lab.etcdctl_at(&["etcd-1"], &["member", "list"]).good().lines().count(), 2);
+    assert_eq!(lab.etcdctl_at(&["etcd-1"], &["member", "list"]).expect_success().lines().count(), 2);
     assert_eq!(read(), before);
 }

@@ -30,7 +30,11 @@ fn assert_fails_early(ended: &Finished, reason: &str) {
 #[track_caller]
 fn assert_key_is_on_all_members(lab: &Lab) {
     for host in HOSTS {
-        assert_eq!(lab.etcdctl_on(host, &["get", "kept", "--print-value-only"]).good().trim(), "yes", "{host}");
+        assert_eq!(
+            lab.etcdctl_on(host, &["get", "kept", "--print-value-only"]).expect_success().trim(),
+            "yes",
+            "{host}"
+        );
     }
 }
 
@@ -42,9 +46,9 @@ fn add_drop_in(lab: &Lab, name: &str, lines: &str) {
 #[test]
 fn an_instance_in_a_restart_loop_is_replaced_after_its_directories_were_removed() {
     let lab = Lab::up(&["--layout", "two-instances"]);
-    lab.etcdctl_on("etcd-1", &["put", "kept", "yes"]).good();
+    lab.etcdctl_on("etcd-1", &["put", "kept", "yes"]).expect_success();
     let name_unit = r#"echo '    service: {unit: etcd@main}' >>"$ETCDOPS_CONFIG""#;
-    Finished::from(lab.bastion().command("sh", &["-c", name_unit]).output().unwrap()).good();
+    Finished::from(lab.bastion().command("sh", &["-c", name_unit]).output().unwrap()).expect_success();
     let shared = "cat /etc/systemd/system/etcd@.service /etc/etcd/events.env; systemctl show -P MainPID etcd@events";
     let before = lab.exec("etcd-3", shared);
     add_drop_in(
@@ -75,19 +79,19 @@ fn an_instance_in_a_restart_loop_is_replaced_after_its_directories_were_removed(
     add_drop_in(&lab, "fault", "[Service] ReadOnlyPaths=/gone");
     assert_fails_early(&resume(), "226/NAMESPACE");
     add_drop_in(&lab, "fault", "[Service]");
-    resume().good();
+    resume().expect_success();
     assert_key_is_on_all_members(&lab);
 }
 
 #[test]
 fn both_recoveries_work_with_the_default_data_directory() {
     let lab = Lab::up(&["--layout", "moved"]);
-    lab.etcdctl_on("etcd-1", &["put", "kept", "yes"]).good();
-    lab.etcdops(&["backup", "--yes"]).good();
+    lab.etcdctl_on("etcd-1", &["put", "kept", "yes"]).expect_success();
+    lab.etcdops(&["backup", "--yes"]).expect_success();
     for host in HOSTS {
         lab.exec(host, "systemctl stop etcd; rm -r /var/lib/etcd /srv/big");
     }
-    lab.etcdops(&["recover", "--from-backup", "--yes"]).good();
+    lab.etcdops(&["recover", "--from-backup", "--yes"]).expect_success();
     assert_key_is_on_all_members(&lab);
     for host in ["etcd-1", "etcd-3"] {
         assert_eq!(lab.exec(host, "stat -c '%U %a' /var/lib/etcd"), "etcd 700\n");
@@ -96,7 +100,7 @@ fn both_recoveries_work_with_the_default_data_directory() {
     wait_until("the leader is forgotten", || {
         lab.etcdops(&["recover", "--force-new-cluster", "--plan"]).code == Some(0)
     });
-    lab.etcdops(&["recover", "--force-new-cluster", "--yes"]).good();
+    lab.etcdops(&["recover", "--force-new-cluster", "--yes"]).expect_success();
     assert_key_is_on_all_members(&lab);
     assert_eq!(lab.exec("etcd-3", "stat -c '%U %a' /var/lib/etcd /var/lib/etcd/etcd-3.etcd"), "etcd 700\netcd 700\n");
 }
@@ -105,20 +109,20 @@ fn both_recoveries_work_with_the_default_data_directory() {
 fn tools_off_the_path_are_used_and_uploads_run_despite_noexec() {
     let options = ["--layout", "kubeasz", "--etcd", "3.5.30", "--condition", "noexec-var", "--condition", "no-curl"];
     let lab = Lab::up(&[&options[..], &["--disk-mb", "1000"]].concat());
-    lab.etcdctl_on("etcd-1", &["put", "kept", "yes"]).good();
-    lab.etcdops(&["debug-log", "on", THIRD, "--for", "15s", "--yes"]).good();
+    lab.etcdctl_on("etcd-1", &["put", "kept", "yes"]).expect_success();
+    lab.etcdops(&["debug-log", "on", THIRD, "--for", "15s", "--yes"]).expect_success();
     let is_reverted = || lab.try_exec("etcd-3", "test -e /run/etcdops/etcd/debug-log.lease").code == Some(1);
     wait_until("the host has turned debug logging off", is_reverted);
     wait_until("the cluster is healthy", || lab.etcdops(&["health"]).code == Some(0));
 
-    lab.etcdops(&["backup", "--yes"]).good();
+    lab.etcdops(&["backup", "--yes"]).expect_success();
     for host in HOSTS {
         lab.exec(host, "systemctl stop etcd; rm -r /var/lib/etcd");
     }
     assert_ends(&lab.etcdops(&["recover", "--from-backup", "--yes", "-v"]), 0, "restored with etcdutl");
     assert_key_is_on_all_members(&lab);
 
-    lab.etcdops(&["upgrade", "--to", "3.5.35", "--binaries", &super::upgrade::programs(), "--yes"]).good();
+    lab.etcdops(&["upgrade", "--to", "3.5.35", "--binaries", &super::upgrade::programs(), "--yes"]).expect_success();
     let installed = lab.exec("etcd-2", "/opt/kube/bin/etcdutl version; ls -d /root/etcdops-exec.* 2>/dev/null; true");
     assert!(installed.contains("3.5.35") && !installed.contains("etcdops-exec"), "{installed}");
     assert_key_is_on_all_members(&lab);

@@ -3,7 +3,7 @@
 use std::time::Instant;
 
 use crate::support::lab::{Finished, Lab};
-use crate::support::runs::{begun, killed, run_id, run_with_answers};
+use crate::support::runs::{kill_run, run_id, run_with_answers, spawn_until_step};
 use crate::support::wait_until;
 use crate::support::writer::Writer;
 
@@ -17,7 +17,7 @@ pub(super) fn programs() -> String {
 }
 
 fn versions(lab: &Lab) -> Vec<String> {
-    let observed = lab.etcdops(&["members", "-o", "json"]).good();
+    let observed = lab.etcdops(&["members", "-o", "json"]).expect_success();
     let observed: serde_json::Value = serde_json::from_str(&observed).unwrap();
     let members = observed["members"].as_array().unwrap();
     let version = |member: &serde_json::Value| member["version"].as_str().unwrap_or("none").to_owned();
@@ -47,7 +47,7 @@ const OLDEST: [&str; 9] =
 fn from_3_5_to_3_6_no_acknowledged_write_is_lost() {
     let lab = Lab::up(&["--members", "3", "--etcd", "3.5.35", "--tls", "--inventory", "smallest"]);
     let writer = Writer::start(&lab, "3.5.35", &HOSTS);
-    lab.etcdops(&["upgrade", "--to", "3.6", "--binaries", &programs(), "--yes", "--timeout", "30s"]).good();
+    lab.etcdops(&["upgrade", "--to", "3.6", "--binaries", &programs(), "--yes", "--timeout", "30s"]).expect_success();
     assert_eq!(versions(&lab), ["3.6.16"; 3]);
     is_healthy(&lab);
     writer.end(&lab);
@@ -89,12 +89,12 @@ fn confirmed<'a>(arguments: &[&'a str]) -> Vec<&'a str> {
 }
 
 fn plan_of(lab: &Lab, arguments: &[&str]) -> String {
-    lab.etcdops(&[arguments, &["--plan", "-v"]].concat()).good()
+    lab.etcdops(&[arguments, &["--plan", "-v"]].concat()).expect_success()
 }
 
 /// The hosts in the order in which a plan changes their version.
 fn order_of(lab: &Lab, arguments: &[&str]) -> Vec<String> {
-    let plan = lab.etcdops(&[arguments, &["--plan", "-o", "json"]].concat()).good();
+    let plan = lab.etcdops(&[arguments, &["--plan", "-o", "json"]].concat()).expect_success();
     let plan: etcdops::engine::plan::types::Plan = serde_json::from_str(&plan).unwrap();
     let keys = plan.steps.iter().filter_map(|step| step.path.split("each[").nth(1)?.split(']').next());
     let mut hosts: Vec<String> = keys.map(str::to_owned).collect();
@@ -103,11 +103,11 @@ fn order_of(lab: &Lab, arguments: &[&str]) -> Vec<String> {
 }
 
 fn resume(lab: &Lab) {
-    lab.etcdops(&["resume", &run_id(lab.bastion()), "--yes", "--timeout", "30s"]).good();
+    lab.etcdops(&["resume", &run_id(lab.bastion()), "--yes", "--timeout", "30s"]).expect_success();
 }
 
 fn abandon(lab: &Lab) {
-    lab.etcdops(&["runs", "abandon", &run_id(lab.bastion()), "--yes"]).good();
+    lab.etcdops(&["runs", "abandon", &run_id(lab.bastion()), "--yes"]).expect_success();
 }
 
 fn add_setting(lab: &Lab, line: &str) {
@@ -147,7 +147,7 @@ fn assert_certificates_are_required(lab: &Lab) {
                 format!("/opt/etcd/3.5.35/etcdctl --endpoints https://{host}:2379 --cacert /etc/etcd/pki/ca.crt");
             lab.try_exec(host, &format!("{client} {options} get key"))
         };
-        get("--cert /etc/etcd/pki/server.crt --key /etc/etcd/pki/server.key").good();
+        get("--cert /etc/etcd/pki/server.crt --key /etc/etcd/pki/server.key").expect_success();
         assert_ne!(get("--command-timeout 1s").code, Some(0), "{host} serves a client without a certificate");
     }
 }
@@ -155,7 +155,7 @@ fn assert_certificates_are_required(lab: &Lab) {
 /// Two minor versions in one plan, with a backup first.
 fn client_certificates_stay_required(lab: &Lab) {
     assert_certificates_are_required(lab);
-    lab.etcdops(&["upgrade", "--to", "3.5.16", "--command", LINKS, "--yes", "--timeout", "30s"]).good();
+    lab.etcdops(&["upgrade", "--to", "3.5.16", "--command", LINKS, "--yes", "--timeout", "30s"]).expect_success();
     assert_eq!(versions(lab), ["3.5.16"; 3]);
     assert_certificates_are_required(lab);
     for running in running_settings(lab) {
@@ -223,7 +223,7 @@ fn a_package_is_upgraded_one_host_at_a_time(lab: &Lab) {
     for host in HOSTS {
         lab.exec(host, REPOSITORY);
     }
-    lab.etcdops(&confirmed(&change("upgrade", "3.5", ["--package", "etcd-server"]))).good();
+    lab.etcdops(&confirmed(&change("upgrade", "3.5", ["--package", "etcd-server"]))).expect_success();
     assert_eq!(versions(lab), ["3.5.35"; 3]);
     assert_eq!(lab.exec("etcd-2", "dpkg-query -W -f '${Version}' etcd-server"), "3.5.35-1");
 }
@@ -234,7 +234,8 @@ fn an_upgrade_continues_when_a_lost_host_is_back(lab: &Lab) {
     let upgrade = change("upgrade", "3.6", ["--binaries", &directory]);
     let order = order_of(lab, &upgrade);
     let first = order[0].as_str();
-    let mut run = begun(lab.bastion(), &confirmed(&upgrade), &format!("work/to[3.6.16]/each[{first}]/upgrade"));
+    let mut run =
+        spawn_until_step(lab.bastion(), &confirmed(&upgrade), &format!("work/to[3.6.16]/each[{first}]/upgrade"));
     lab.kill(first);
     let code = run.wait().unwrap().code();
     assert!(matches!(code, Some(1 | 6)), "{code:?}");
@@ -257,20 +258,20 @@ fn a_failed_start_restores_binaries_and_settings(lab: &Lab) {
     assert_eq!(versions(lab), ["3.6.16"; 3]);
     assert!(running_settings(lab).iter().any(|running| running.contains("--max-learners=2")));
     abandon(lab);
-    lab.etcdops(&["upgrade", "--to", "3.6.16", "--yes", "--timeout", "30s"]).good();
+    lab.etcdops(&["upgrade", "--to", "3.6.16", "--yes", "--timeout", "30s"]).expect_success();
 }
 
 /// Otherwise the members never agree on the newer version again.
 fn an_upgrade_cancels_a_stopped_downgrade(lab: &Lab) {
     let downgrade = change("downgrade", "3.5.35", ["--command", LINKS]);
     let order = order_of(lab, &downgrade);
-    killed(begun(lab.bastion(), &confirmed(&downgrade), &format!("each[{}]/away", order[1])));
+    kill_run(spawn_until_step(lab.bastion(), &confirmed(&downgrade), &format!("each[{}]/away", order[1])));
     abandon(lab);
     let mixed = versions(lab);
     assert!(mixed.iter().any(|version| version == "3.5.35"), "{mixed:?}");
     let health = said(&lab.etcdops(&["health"]));
     assert!(health.contains("etcdops upgrade --to 3.6.16"), "{health}");
-    lab.etcdops(&confirmed(&change("upgrade", "3.6.16", ["--command", LINKS]))).good();
+    lab.etcdops(&confirmed(&change("upgrade", "3.6.16", ["--command", LINKS]))).expect_success();
     assert_eq!(versions(lab), ["3.6.16"; 3]);
     let health = said(&lab.etcdops(&["health"]));
     assert!(!health.contains("downgrade"), "{health}");
@@ -282,7 +283,7 @@ fn an_upgrade_renames_settings_and_survives_a_kill(lab: &Lab) {
     let (plan, order) = (plan_of(lab, &upgrade), order_of(lab, &upgrade));
     assert!(plan.contains("-ETCD_EXPERIMENTAL_INITIAL_CORRUPT_CHECK"), "{plan}");
     assert!(plan.contains("+ETCD_FEATURE_GATES=InitialCorruptCheck=true"), "{plan}");
-    killed(begun(lab.bastion(), &confirmed(&upgrade), "/upgrade"));
+    kill_run(spawn_until_step(lab.bastion(), &confirmed(&upgrade), "/upgrade"));
     lab.kill(&order[0]);
     lab.start(&order[0]);
     resume(lab);
@@ -297,7 +298,7 @@ fn an_upgrade_renames_settings_and_survives_a_kill(lab: &Lab) {
 fn a_downgrade_removes_newer_settings(lab: &Lab) {
     add_setting(lab, "ETCD_FEATURE_GATES=InitialCorruptCheck=true,FastLeaseKeepAlive=true");
     let directory = programs();
-    lab.etcdops(&confirmed(&change("downgrade", "3.5", ["--binaries", &directory]))).good();
+    lab.etcdops(&confirmed(&change("downgrade", "3.5", ["--binaries", &directory]))).expect_success();
     assert_eq!(versions(lab), ["3.5.35"; 3]);
     for running in running_settings(lab) {
         assert!(!running.contains("max-learners") && running.contains("INITIAL_CORRUPT_CHECK=true"), "{running}");
@@ -311,7 +312,7 @@ fn a_downgrade_removes_newer_settings(lab: &Lab) {
 fn a_small_disk_stays_usable(lab: &Lab) {
     let dir = programs();
     let upgrade = ["upgrade", "--to", "3.6.16", "--binaries", &dir, "--no-backup", "--yes"];
-    lab.fill_but("etcd-2", 40_000);
+    lab.fill_except("etcd-2", 40_000);
     let refused = lab.etcdops(&upgrade);
     assert!(refused.code == Some(3) && said(&refused).contains("etcd-2 has only"), "{refused:#?}");
     let full = lab.etcdops(&[&upgrade[..], &["--accept", "disk"]].concat());
@@ -319,8 +320,8 @@ fn a_small_disk_stays_usable(lab: &Lab) {
     let parts = HOSTS.map(|host| lab.exec(host, "find /var/lib/etcdops -name '*.etcdops-part'"));
     assert_eq!(parts, [""; 3]);
     let run = run_id(lab.bastion());
-    lab.etcdops(&["runs", "abandon", &run, "--yes"]).good();
-    lab.etcdops(&["clean", "--all-hosts", "--yes"]).good();
+    lab.etcdops(&["runs", "abandon", &run, "--yes"]).expect_success();
+    lab.etcdops(&["clean", "--all-hosts", "--yes"]).expect_success();
     let large = HOSTS.map(|host| lab.exec(host, "find /var/lib/etcdops -size +1M"));
     assert_eq!(large, [""; 3]);
     lab.unfill("etcd-2");

@@ -46,9 +46,10 @@ fn v2_data_comes_back_from_a_cold_copy_after_the_loss_of_everything() {
         lab.etcdctl(&["put", "new", "two"]);
         let live = lab.etcdops(&["backup", "--yes"]);
         assert!(live.code == Some(0) && live.stdout.contains("lacks the cluster's v2 data"), "{live:#?}");
-        lab.etcdops(&["backup", "--offline", "etcd-2", "--yes"]).good();
+        lab.etcdops(&["backup", "--offline", "etcd-2", "--yes"]).expect_success();
         old_api("etcd-1", "set /app/late three");
-        let listed: Value = serde_json::from_str(&lab.etcdops(&["backups", "list", "-o", "json"]).good()).unwrap();
+        let listed: Value =
+            serde_json::from_str(&lab.etcdops(&["backups", "list", "-o", "json"]).expect_success()).unwrap();
         let cold = &listed["backups"][0];
         // From 3.5 on the data directory itself brings it back.
         let form = if options.contains(&"3.5.35") { "data-dir" } else { "v2-backup" };
@@ -81,7 +82,7 @@ fn v2_data_comes_back_from_a_cold_copy_after_the_loss_of_everything() {
         assert!(members.lines().count() == 3 && !members.contains("localhost"), "{members}");
 
         // The newest backup now lacks the v2 data.
-        lab.etcdops(&["backup", "--yes"]).good();
+        lab.etcdops(&["backup", "--yes"]).expect_success();
         let asked = lab.etcdops(&["recover", "--from-backup", "--yes"]);
         assert!(asked.code == Some(2) && asked.stderr.contains("cannot choose a backup"), "{asked:?}");
     }

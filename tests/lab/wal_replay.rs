@@ -121,7 +121,7 @@ fn refused_requests_stay_refused_and_revisions_leases_and_users_are_kept() {
     lab.etcdctl(&["lease", "revoke", &grant()]);
     lab.etcdctl(&["put", "key-leased", "value", "--lease", &grant()]);
     lab.etcdctl(&["user", "add", "late:secret"]);
-    lab.send_traffic("etcd-1", Past { writes: 100, has_refusals: true, ..Past::NONE }).good();
+    lab.send_traffic("etcd-1", Past { writes: 100, has_refusals: true, ..Past::NONE }).expect_success();
     run(&lab, "health --timeout 30s", 0);
     let expected = describe_store(&lab);
 

@@ -36,10 +36,10 @@ fn invocation(lab: &Lab, host: &str) -> String {
 pub fn with_password(lab: &Lab, arguments: &[&str], password: &str) -> String {
     let mut command = lab.bastion().etcdops_command(arguments);
     command.stdin(Stdio::inherit());
-    let mut terminal = Terminal::of(command);
-    terminal.sees("Password of sudo on the hosts of lab");
-    terminal.types(&format!("{password}\r"));
-    terminal.rest()
+    let mut terminal = Terminal::spawn(command);
+    terminal.wait_for_text("Password of sudo on the hosts of lab");
+    terminal.send(&format!("{password}\r"));
+    terminal.read_to_end()
 }
 
 /// Everything that etcdops has written below the operator's home.
@@ -82,7 +82,7 @@ fn sudo_asks_for_its_password_and_ipv6_is_a_way_like_any_other() {
     // The same hosts by their IPv6 addresses, API and ssh.
     let bastion = |arguments: &[&str]| {
         let output = lab.bastion().command("ip", arguments).output().unwrap();
-        Finished::from(output).good()
+        Finished::from(output).expect_success()
     };
     bastion(&["-6", "addr", "add", "fd77::1/64", "dev", "br0", "nodad"]);
     let mut inventory = own(&lab);
@@ -99,7 +99,7 @@ fn sudo_asks_for_its_password_and_ipv6_is_a_way_like_any_other() {
     let text = fs::read_to_string(&config).unwrap();
     write_private(&config, format!("{ssh}{text}").as_bytes()).unwrap();
     let six = written(&lab, "six.yaml", &inventory);
-    let health = lab.etcdops(&["--config", &six, "health", "-o", "json"]).good();
+    let health = lab.etcdops(&["--config", &six, "health", "-o", "json"]).expect_success();
     let health: serde_json::Value = serde_json::from_str(&health).unwrap();
     assert_eq!(health["quorum"]["healthy"], 3, "{health:#}");
     assert_eq!(health["members"][0]["endpoint"], "http://[fd77::11]:2379");
@@ -133,7 +133,7 @@ cat /dev/zero >filling 2>/dev/null; true
 #[test]
 fn etcd_is_reached_through_ssh_and_a_full_disk_stops_a_run_in_order() {
     let lab = Lab::up(&["--members", "3", "--etcd", "3.6", "--tls", "--client-cert-auth"]);
-    lab.etcdops(&["config", "check"]).good();
+    lab.etcdops(&["config", "check"]).expect_success();
     let wrong = own(&lab).replace("unit: etcd", "unit: etcdd");
     let wrong = lab.etcdops(&["--config", &written(&lab, "wrong.yaml", &wrong), "config", "check"]);
     assert_ne!(wrong.code, Some(0), "{wrong:#?}");
@@ -144,7 +144,7 @@ fn etcd_is_reached_through_ssh_and_a_full_disk_stops_a_run_in_order() {
     fs::create_dir_all(&state).unwrap();
     let state = state.display().to_string();
     let mount = ["-t", "tmpfs", "-o", "size=512k,mode=0700", "none", &state];
-    Finished::from(lab.bastion().command("mount", &mount).output().unwrap()).good();
+    Finished::from(lab.bastion().command("mount", &mount).output().unwrap()).expect_success();
     let book = written(&lab, "cold.yaml", COLD);
     let mut filler = lab.bastion().command("sh", &["-c", FILL]).spawn().unwrap();
     let stopped = lab.etcdops(&["run", &book, "--yes"]);
@@ -157,13 +157,13 @@ fn etcd_is_reached_through_ssh_and_a_full_disk_stops_a_run_in_order() {
     );
     assert_eq!(lab.exec("etcd-1", "systemctl is-active etcd"), "active\n");
     assert_eq!(lab.try_exec("etcd-1", "test -e /var/tmp/second").code, Some(1), "nothing more was changed");
-    Finished::from(lab.bastion().command("rm", &[&format!("{state}/filling")]).output().unwrap()).good();
+    Finished::from(lab.bastion().command("rm", &[&format!("{state}/filling")]).output().unwrap()).expect_success();
     let resumed = lab.etcdops(&["resume", "--yes"]);
     assert!(resumed.stdout.contains("was undone on etcd-1: stop etcd"), "{}", resumed.stdout);
-    resumed.good();
+    resumed.expect_success();
     let states = lab.exec("etcd-1", "cat /var/tmp/second; systemctl is-active etcd");
     assert_eq!(states, "inactive\nactive\n", "stopped for the second step, and started again");
-    Finished::from(lab.bastion().command("umount", &[&state]).output().unwrap()).good();
+    Finished::from(lab.bastion().command("umount", &[&state]).output().unwrap()).expect_success();
 
     for host in HOSTS.map(|(host, _)| host) {
         for port in ["2379", "2380"] {
@@ -174,11 +174,11 @@ fn etcd_is_reached_through_ssh_and_a_full_disk_stops_a_run_in_order() {
     for way in ["ssh", "auto"] {
         let inventory = own(&lab).replacen("    data_dir:", &format!("    api: {way}\n    data_dir:"), 1);
         let config = written(&lab, &format!("{way}.yaml"), &inventory);
-        lab.etcdops(&["--config", &config, "health"]).good();
+        lab.etcdops(&["--config", &config, "health"]).expect_success();
     }
     let config = lab.bastion().home().join("ssh.yaml").display().to_string();
     let before = invocation(&lab, "etcd-2");
-    lab.etcdops(&["--config", &config, "restart", "etcd-2", "--yes"]).good();
+    lab.etcdops(&["--config", &config, "restart", "etcd-2", "--yes"]).expect_success();
     assert_ne!(invocation(&lab, "etcd-2"), before);
     a_way_that_has_ended_is_opened_again(&lab, &config);
 }
@@ -195,7 +195,7 @@ fn a_way_that_has_ended_is_opened_again(lab: &Lab, config: &str) {
     assert_eq!(healthy.next(), Some(true));
     // Written so that it does not name itself.
     let all = format!("{}/ssh/[c]onfig", lab.dir().display());
-    Finished::from(lab.bastion().command("pkill", &["-f", &all]).output().unwrap()).good();
+    Finished::from(lab.bastion().command("pkill", &["-f", &all]).output().unwrap()).expect_success();
     // Earlier results are in the pipe.
     let mut later = healthy.by_ref().skip(5).take(50);
     assert!(later.any(|healthy| healthy), "etcd is cut off for good");
@@ -208,7 +208,7 @@ fn a_hostile_text_stays_a_text(lab: &Lab) {
     let trap = "/tmp/gotcha";
     let (book, set) = (written(lab, "say.yaml", hostile::SAY), format!("text={}", hostile::text(trap)));
     let message = lab.etcdops(&["run", &book, "--set", &set, "--yes", "-o", "json"]);
-    hostile::assert_printed_verbatim(&message.good(), trap);
+    hostile::assert_printed_verbatim(&message.expect_success(), trap);
     assert_eq!(lab.try_exec("etcd-1", "test -e /tmp/gotcha").code, Some(1));
 }
 

@@ -23,31 +23,33 @@ fn the_main_commands_work_and_the_others_are_refused() {
 
     lab.etcdctl(&["put", "key", "saved"]);
     run("etcdops init etcd-1 --yes; etcdops health; etcdops backup --yes -q >name; etcdops backups verify --boot")
-        .good();
+        .expect_success();
     for command in ["recover --from-backup", "restore-keys key --from $(cat name)"] {
         lab.etcdctl(&["put", "key", "later"]);
-        run(&format!("etcdops {command} --yes")).good();
+        run(&format!("etcdops {command} --yes")).expect_success();
         assert_eq!(lab.etcdctl(&["get", "key", "--print-value-only"]), "saved\n");
     }
-    run("etcdops replace-member etcd-3 --yes; etcdops backup --offline etcd-2 --yes").good();
-    run("etcdops backups verify $(find ~/.local -name snapshot.db | head -n 1)").good();
+    run("etcdops replace-member etcd-3 --yes; etcdops backup --offline etcd-2 --yes").expect_success();
+    run("etcdops backups verify $(find ~/.local -name snapshot.db | head -n 1)").expect_success();
 
     // The parent of the run never waits for it, so the process ID stays in use after the kill.
-    run(&format!("cat >wait.yaml <<END\n{WAITS}\nEND")).good();
-    run("etcdops run ./wait.yaml --plan; sh -c 'etcdops run ./wait.yaml --yes & echo $! >pid; exec sleep 600' >log 2>&1 &").good();
+    run(&format!("cat >wait.yaml <<END\n{WAITS}\nEND")).expect_success();
+    run("etcdops run ./wait.yaml --plan; sh -c 'etcdops run ./wait.yaml --yes & echo $! >pid; exec sleep 600' >log 2>&1 &").expect_success();
     wait_until("the run has begun", || lab.try_exec("etcd-1", "test -e /run/began").code == Some(0));
     let state = || {
-        serde_json::from_str::<serde_json::Value>(&run("etcdops runs list -o json").good()).unwrap()["runs"][0]["state"]
+        serde_json::from_str::<serde_json::Value>(&run("etcdops runs list -o json").expect_success()).unwrap()["runs"]
+            [0]["state"]
             .clone()
     };
     assert_eq!(state(), "running");
-    run("ls -d /tmp/etcdops-$(cat pid)-*/; kill -KILL $(cat pid)").good();
+    run("ls -d /tmp/etcdops-$(cat pid)-*/; kill -KILL $(cat pid)").expect_success();
     wait_until("the run counts as crashed", || state() == "crashed");
     lab.exec("etcd-1", "touch /run/go");
-    run("etcdops resume --yes").good();
+    run("etcdops resume --yes").expect_success();
 
     let started = lab.exec("etcd-2", "systemctl show -P InvocationID etcd");
-    run(r#"echo "    backups: {encrypt: {to: ['$(ssh-keygen -yf .ssh/id)']}}" >>.config/etcdops/etcdops.yaml"#).good();
+    run(r#"echo "    backups: {encrypt: {to: ['$(ssh-keygen -yf .ssh/id)']}}" >>.config/etcdops/etcdops.yaml"#)
+        .expect_success();
     for command in
         ["playground up", "rehearse --yes", "backup --install-timer 6h --yes", "backup --offline etcd-2 --yes"]
     {

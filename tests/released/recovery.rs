@@ -32,7 +32,7 @@ fn lab_with_state(release: Release) -> Lab {
 
 pub(super) fn use_backup_store(release: Release) {
     let lab = lab_with_state(release);
-    lab.etcdops(&["backups", "verify", "--all"]).good();
+    lab.etcdops(&["backups", "verify", "--all"]).expect_success();
     release.restore_keys_and_compare_responses(&lab);
 }
 
@@ -40,7 +40,7 @@ pub(super) fn use_backup_store(release: Release) {
 fn assert_restores(lab: &Lab, command: &[&str]) {
     let members = || lab.etcdctl(&["member", "list"]);
     let before = members();
-    lab.etcdops(command).good();
+    lab.etcdops(command).expect_success();
     assert_ne!(members(), before);
     for host in HOSTS {
         let keys = lab.etcdctl(&["--endpoints", &format!("{host}:2379"), "get", "--prefix", ""]);
@@ -70,7 +70,7 @@ pub(super) fn resume_recovery(release: Release) {
         lab.put(&journal, host, &format!("/var/lib/etcdops/{run}/journal"), "600");
     }
     // Of this finished run, only the summaries on the hosts are left.
-    let listed = lab.etcdops(&["runs", "list", "-o", "json"]).good();
+    let listed = lab.etcdops(&["runs", "list", "-o", "json"]).expect_success();
     assert!(listed.contains(&release.run()), "{listed}");
 
     let directory = home.join(STATE).join("runs").join(run);

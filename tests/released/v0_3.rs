@@ -63,7 +63,7 @@ fn on_hosts_key_lists_undo_records_and_remembered_services_are_used() {
     fs::write(&wrong, inventory.replace("unit: etcd", "unit: other")).unwrap();
     let plan = || lab.etcdops(&["--config", wrong.to_str().unwrap(), "recover", "--start", "--plan"]);
     fs::remove_file(state.join("clusters/lab.services")).unwrap();
-    plan().good();
+    plan().expect_success();
     fs::write(state.join("clusters/lab.services"), services).unwrap();
     let refused = plan();
     assert!(refused.code == Some(3) && refused.stderr.contains("unit: etcd"), "{refused:#?}");
@@ -96,12 +96,12 @@ fn on_hosts_a_cluster_is_repaired_despite_copies_of_all_built_in_runbooks() {
     let lab = lab_with_keys();
     let directory = lab.bastion().home().join(".config/etcdops/runbooks");
     unpack(&RELEASE.file("runbooks.tar.gz"), &directory);
-    lab.etcdops(&["backup", "--yes"]).good();
+    lab.etcdops(&["backup", "--yes"]).expect_success();
     fs::write(directory.join("backup.yaml"), "title: Nightly backup\nsteps: [{id: take, do: {backup.take: {}}}]")
         .unwrap();
     let warnings = |words: &[&str]| {
         let plan: Value =
-            serde_json::from_str(&lab.etcdops(&[words, &["--plan", "-o", "json"]].concat()).good()).unwrap();
+            serde_json::from_str(&lab.etcdops(&[words, &["--plan", "-o", "json"]].concat()).expect_success()).unwrap();
         plan["summary"]["warnings"].to_string()
     };
     let named = warnings(&["replace-member", "etcd-3"]);
@@ -113,6 +113,6 @@ fn on_hosts_a_cluster_is_repaired_despite_copies_of_all_built_in_runbooks() {
     }
     assert!(warnings(&["recover", "--from-backup"]).contains("recover-from-backup.yaml"));
     assert!(warnings(&["recover", "--from-survivor", "etcd-1"]).contains("recover-from-survivor.yaml"));
-    lab.etcdops(&["recover", "--full", "--yes"]).good();
+    lab.etcdops(&["recover", "--full", "--yes"]).expect_success();
     assert_eq!(lab.etcdctl(&["--endpoints", "etcd-3:2379", "get", "kept", "--print-value-only"]), "yes\n");
 }

@@ -22,5 +22,5 @@ fn make_try_uses_the_tools_on_the_path_or_names_their_packages() {
     let refused = run();
     assert!(refused.code == Some(1) && refused.stderr.ends_with("dnf install etcd\n"), "{refused:#?}");
     link("etcd", "true");
-    run().good();
+    run().expect_success();
 }

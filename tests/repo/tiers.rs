@@ -14,7 +14,7 @@ use crate::support::lab::Finished;
 const TIERS: [&str; 5] = ["test", "ci", "slow", "soak", "dist"];
 
 fn stdout(command: &mut Command) -> String {
-    Finished::from(command.current_dir(top()).output().unwrap()).good()
+    Finished::from(command.current_dir(top()).output().unwrap()).expect_success()
 }
 
 fn filterset(tiers: &[&str]) -> String {

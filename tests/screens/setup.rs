@@ -177,9 +177,9 @@ fn a_picker_leaves_only_the_question_and_the_answer() {
     let mut command = Command::new(binary_path());
     command.arg("config").env_clear().envs(cli.environment()).current_dir(cli.work());
     let mut terminal = Terminal::with_columns(command, 80);
-    let mut shown = terminal.sees(MENU) + MENU;
-    terminal.types("sho\r");
-    shown.push_str(&terminal.sees("$ etcdops config show"));
+    let mut shown = terminal.wait_for_text(MENU) + MENU;
+    terminal.send("sho\r");
+    shown.push_str(&terminal.wait_for_text("$ etcdops config show"));
     let lines: Vec<String> = screen(&shown, 80).into_iter().filter(|line| !line.is_empty()).collect();
     assert_eq!(lines.len(), 1, "{lines:#?}");
     assert!(lines[0].starts_with("? ") && lines[0].ends_with(" show"), "{lines:#?}");

@@ -1,11 +1,11 @@
-//! Certificates for tests: a CA, servers with and without names, clients, keys in two formats, any dates.
+//! A CA for tests, which issues server and client certificates with any names and expiry dates.
 
 use std::io::Write;
 use std::path::{Path, PathBuf};
 
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DistinguishedName, DnType, IsCa, KeyPair, SanType};
 
-/// Signs certificates into a directory.
+/// Writes the certificates that it issues into a directory.
 pub struct CertificateAuthority {
     issuer: CertifiedIssuer<'static, KeyPair>,
     dir: PathBuf,
@@ -14,12 +14,13 @@ pub struct CertificateAuthority {
 }
 
 impl CertificateAuthority {
-    /// The CA's certificate is `ca.pem`; a client certificate for `root` is next to it.
+    /// Writes the CA's certificate to `ca.pem`, and a client certificate for `root` next to it.
     pub fn new(dir: &Path, name: &str) -> Self {
         let mut params = CertificateParams::default();
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-        params.distinguished_name = named(name);
+        params.distinguished_name = distinguished_name(name);
         let issuer = CertifiedIssuer::self_signed(params, KeyPair::generate().unwrap()).unwrap();
+
         let certificate = dir.join("ca.pem");
         write(&certificate, &issuer.pem());
         let ca = Self { issuer, dir: dir.to_owned(), certificate };
@@ -32,20 +33,20 @@ impl CertificateAuthority {
         (self.dir.join("client.pem"), self.dir.join("client.key"))
     }
 
-    /// `FILE.pem` and `FILE.key` for these DNS names and addresses.
+    /// Writes `FILE.pem` and `FILE.key` for these DNS names and IP addresses.
     pub fn issue(&self, dir: &Path, file: &str, names: &[&str]) {
         self.issue_as(dir, file, names, names.first().copied().unwrap_or("nobody"));
     }
 
-    /// With this common name.
+    /// Like [`Self::issue`], with a given common name.
     pub fn issue_as(&self, dir: &Path, file: &str, names: &[&str], common_name: &str) {
         self.issue_until(dir, file, names, common_name, (2040, 1, 1));
     }
 
-    /// Valid until this day.
+    /// Like [`Self::issue_as`], with an expiry date as year, month and day.
     pub fn issue_until(&self, dir: &Path, file: &str, names: &[&str], common_name: &str, until: (i32, u8, u8)) {
         let mut params = CertificateParams::default();
-        params.distinguished_name = named(common_name);
+        params.distinguished_name = distinguished_name(common_name);
         params.not_before = rcgen::date_time_ymd(2020, 1, 1);
         params.not_after = rcgen::date_time_ymd(until.0, until.1, until.2);
         for name in names {
@@ -54,6 +55,7 @@ impl CertificateAuthority {
                 Err(_) => SanType::DnsName((*name).try_into().unwrap()),
             });
         }
+
         let key = KeyPair::generate().unwrap();
         let certificate = params.signed_by(&key, &self.issuer).unwrap();
         write(&dir.join(format!("{file}.pem")), &certificate.pem());
@@ -61,7 +63,7 @@ impl CertificateAuthority {
     }
 }
 
-fn named(name: &str) -> DistinguishedName {
+fn distinguished_name(name: &str) -> DistinguishedName {
     let mut distinguished = DistinguishedName::new();
     distinguished.push(DnType::CommonName, name);
     distinguished

@@ -1,4 +1,4 @@
-//! etcdops run as a command, shut off from the machine: cleared environment, private home, fixed width, no colours.
+//! Runs the etcdops binary in a sandbox, with a cleared environment, a private home, a fixed width and no colors.
 
 use std::fs::File;
 use std::net::{Ipv4Addr, TcpListener};
@@ -11,12 +11,12 @@ use tempfile::TempDir;
 
 use super::etcd::lock_file;
 
-/// A playground takes its ports from a block of this size in which nothing listens.
-const BLOCK: u16 = 40;
+/// A playground takes its ports from an unused block of this size.
+const PORT_BLOCK_SIZE: u16 = 40;
 
 const NOBODY: u32 = 65_534;
 
-/// A private world for commands; gone when dropped.
+/// A sandbox for commands, which is deleted on drop.
 pub struct Cli {
     root: TempDir,
     environment: Vec<(String, String)>,
@@ -30,7 +30,7 @@ pub struct Cli {
 
 /// The outcome of a command.
 #[derive(Debug)]
-pub struct Ran {
+pub struct CliOutput {
     pub code: i32,
     pub stdout: String,
     pub stderr: String,
@@ -52,11 +52,13 @@ impl Cli {
         }
     }
 
-    /// A world whose commands do not run as root. Its binary is `./etcdops`, because that user may be unable to read the build directory.
+    /// A sandbox whose commands do not run as root. Its binary is `./etcdops`, because that user may be unable to read
+    /// the build directory.
     pub fn unprivileged() -> Self {
         let mut cli = Self::new();
         cli.binary = cli.work().join("etcdops");
-        // A copy by this process could leave the file open for writing in a child of another test, and it would not start.
+        // A copy by this process could leave the file open for writing in a child of another test, and it would not
+        // start.
         assert!(cli.command_at(Path::new("cp")).arg(binary_path()).arg(&cli.binary).status().unwrap().success());
 
         if rustix::process::geteuid().is_root() {
@@ -68,7 +70,7 @@ impl Cli {
         cli
     }
 
-    /// A directory of this world: `work` is the directory in which commands run.
+    /// A directory of the sandbox. Commands run in `work`.
     pub fn dir(&self, name: &str) -> PathBuf {
         self.root.path().join(name)
     }
@@ -77,7 +79,7 @@ impl Cli {
         self.dir("work")
     }
 
-    /// One more variable for every command.
+    /// Sets an environment variable for all later commands.
     pub fn set(&mut self, name: &str, value: &str) {
         self.environment.push((name.to_owned(), value.to_owned()));
     }
@@ -90,13 +92,13 @@ impl Cli {
         path
     }
 
-    /// The program with this world's environment, ready for arguments.
+    /// A command that runs etcdops in the sandbox.
     pub fn command(&self) -> Command {
         self.command_at(&self.binary)
     }
 
-    /// Another program in the same environment.
-    #[expect(clippy::disallowed_methods, reason = "tests start the program themselves")]
+    /// A command that runs another binary in the sandbox.
+    #[expect(clippy::disallowed_methods, reason = "tests start etcdops themselves")]
     pub fn command_at(&self, path: &Path) -> Command {
         let mut command = Command::new(path);
         command.env_clear().envs(self.environment()).current_dir(self.work()).stdin(Stdio::null());
@@ -106,18 +108,18 @@ impl Cli {
         command
     }
 
-    /// Everything that a command sees of its environment.
+    /// The complete environment of a command.
     pub fn environment(&self) -> Vec<(String, String)> {
-        let place = |name: &str| self.dir(name).to_string_lossy().into_owned();
+        let dir = |name: &str| self.dir(name).to_string_lossy().into_owned();
         let mut all = vec![
             ("PATH".to_owned(), "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin".to_owned()),
-            ("HOME".to_owned(), place("home")),
-            ("TMPDIR".to_owned(), place("tmp")),
-            ("XDG_CONFIG_HOME".to_owned(), place("config")),
-            ("XDG_DATA_HOME".to_owned(), place("data")),
-            ("XDG_CACHE_HOME".to_owned(), place("cache")),
-            ("XDG_STATE_HOME".to_owned(), place("state")),
-            ("XDG_RUNTIME_DIR".to_owned(), place("runtime")),
+            ("HOME".to_owned(), dir("home")),
+            ("TMPDIR".to_owned(), dir("tmp")),
+            ("XDG_CONFIG_HOME".to_owned(), dir("config")),
+            ("XDG_DATA_HOME".to_owned(), dir("data")),
+            ("XDG_CACHE_HOME".to_owned(), dir("cache")),
+            ("XDG_STATE_HOME".to_owned(), dir("state")),
+            ("XDG_RUNTIME_DIR".to_owned(), dir("runtime")),
             ("COLUMNS".to_owned(), "100".to_owned()),
             ("NO_COLOR".to_owned(), "1".to_owned()),
             ("LANG".to_owned(), "C.UTF-8".to_owned()),
@@ -126,11 +128,12 @@ impl Cli {
         all
     }
 
-    /// Runs the program with these arguments.
-    #[must_use = "say what is expected of it"]
-    pub fn run<S: AsRef<std::ffi::OsStr>>(&self, arguments: impl IntoIterator<Item = S>) -> Ran {
+    /// Runs etcdops with these arguments.
+    #[must_use = "assert the exit code or the output"]
+    pub fn run<S: AsRef<std::ffi::OsStr>>(&self, arguments: impl IntoIterator<Item = S>) -> CliOutput {
         let mut program = self.command();
         program.args(arguments);
+
         let starts_playground = program.get_args().take(2).eq(["playground", "up"]);
         let _lock = starts_playground.then(|| self.prepare_playground());
         let output = program.output().unwrap();
@@ -138,7 +141,8 @@ impl Cli {
         self.capture(&output)
     }
 
-    /// Returns the lock to hold during `playground up`. Two playgrounds that start at the same moment can choose the same block of ports.
+    /// Returns the lock to hold during `playground up`. Two playgrounds that start at the same moment can choose the
+    /// same block of ports.
     fn prepare_playground(&self) -> File {
         self.cleanup.get_or_init(|| {
             let mut shell = self.command_at(Path::new("/bin/sh"));
@@ -147,24 +151,37 @@ impl Cli {
             shell.args(["-c", script]).arg(&self.binary);
             shell.process_group(0).stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap()
         });
+
         let lock = lock_file("playground");
         lock.lock().unwrap();
         lock
     }
 
-    /// Listens on the last port in the block of this world's playground. While all its members are stopped, that of another test could
-    /// otherwise take their ports.
+    /// Listens on the last port in the block of this sandbox's playground. Otherwise another test's playground could
+    /// take the ports while all members are stopped.
     fn reserve_ports(&self) -> Option<()> {
         let state = std::fs::read(self.dir("data").join("etcdops/playground/playground.json")).ok()?;
         let state: serde_json::Value = serde_json::from_slice(&state).ok()?;
-        let own = u16::try_from(state["hosts"][0]["client_port"].as_u64()?).ok()?;
-        self.reserved.set(TcpListener::bind((Ipv4Addr::LOCALHOST, own - own % BLOCK + BLOCK - 1)).ok()?).ok()
+        let client_port = u16::try_from(state["hosts"][0]["client_port"].as_u64()?).ok()?;
+        self.reserved
+            .set(
+                TcpListener::bind((
+                    Ipv4Addr::LOCALHOST,
+                    client_port - client_port % PORT_BLOCK_SIZE + PORT_BLOCK_SIZE - 1,
+                ))
+                .ok()?,
+            )
+            .ok()
     }
 
-    fn capture(&self, output: &Output) -> Ran {
+    fn capture(&self, output: &Output) -> CliOutput {
         let text =
             |bytes: &[u8]| String::from_utf8_lossy(bytes).replace(self.root.path().to_string_lossy().as_ref(), "$ROOT");
-        Ran { code: output.status.code().unwrap_or(-1), stdout: text(&output.stdout), stderr: text(&output.stderr) }
+        CliOutput {
+            code: output.status.code().unwrap_or(-1),
+            stdout: text(&output.stdout),
+            stderr: text(&output.stderr),
+        }
     }
 }
 
@@ -177,29 +194,29 @@ impl Drop for Cli {
     }
 }
 
-impl Ran {
-    /// The exit code; everything is shown when it is another one.
+impl CliOutput {
+    /// Asserts the exit code.
     #[track_caller]
     pub fn code(self, expected: i32) -> Self {
         assert_eq!(self.code, expected, "\nstdout:\n{}\nstderr:\n{}", self.stdout, self.stderr);
         self
     }
 
-    /// Exactly this on stdout. The private directory is written as `$ROOT`.
+    /// Asserts the exact stdout. The sandbox's directory appears as `$ROOT`.
     #[track_caller]
     pub fn stdout(self, expected: &str) -> Self {
         assert_eq!(self.stdout, expected, "\nstderr:\n{}", self.stderr);
         self
     }
 
-    /// Exactly this on stderr.
+    /// Asserts the exact stderr.
     #[track_caller]
     pub fn stderr(self, expected: &str) -> Self {
         assert_eq!(self.stderr, expected, "\nstdout:\n{}", self.stdout);
         self
     }
 
-    /// stderr holds each of these, wherever its lines are wrapped.
+    /// Asserts that stderr contains each part, regardless of line wrapping.
     #[track_caller]
     pub fn stderr_contains(self, parts: &[&str]) -> Self {
         let unwrapped = self.stderr.split_whitespace().collect::<Vec<_>>().join(" ");
@@ -209,7 +226,7 @@ impl Ran {
         self
     }
 
-    /// stdout holds each of these.
+    /// Asserts that stdout contains each part.
     #[track_caller]
     pub fn stdout_contains(self, parts: &[&str]) -> Self {
         for part in parts {
@@ -219,7 +236,7 @@ impl Ran {
     }
 }
 
-/// The program that this test run has built.
+/// The etcdops binary under test.
 pub fn binary_path() -> &'static Path {
     Path::new(env!("CARGO_BIN_EXE_etcdops"))
 }

@@ -1,4 +1,4 @@
-//! Real etcd processes on loopback: started, frozen, killed, with or without TLS. Gone when dropped.
+//! Real etcd processes on loopback, with or without TLS. They are killed on drop.
 
 use std::fs::{File, TryLockError};
 use std::net::{Ipv4Addr, TcpListener};
@@ -12,17 +12,17 @@ use tempfile::TempDir;
 use super::certificates::CertificateAuthority;
 
 /// The version that most tests use.
-pub const USUAL: &str = "3.5.35";
+pub const DEFAULT_VERSION: &str = "3.5.35";
 
-/// The directory with etcd's binaries of one version, as `tests/setup` puts them.
+/// The directory in which `tests/setup` installs the binaries of this version.
 pub fn binary_dir(version: &str) -> PathBuf {
     let cache = super::cache();
     let dir = cache.join("etcd").join(version);
-    assert!(dir.join("etcd").exists(), "no etcd {version} in {}: `tests/setup test` fetches it", dir.display());
+    assert!(dir.join("etcd").exists(), "etcd {version} not found in {}: run `tests/setup test`", dir.display());
     dir
 }
 
-/// The output of this directory's etcdctl through one endpoint.
+/// Runs the etcdctl in `dir` against one endpoint, and returns its stdout. It must succeed.
 #[track_caller]
 #[expect(clippy::disallowed_methods, reason = "tests start programs themselves")]
 pub fn etcdctl(dir: &Path, endpoint: &str, argv: &[&str]) -> String {
@@ -43,34 +43,35 @@ pub fn lock_file(name: &str) -> File {
     File::create(dir.join(name)).unwrap()
 }
 
-/// A port that no other test uses, held by a lock during its lifetime.
+/// A port that is locked against other tests until it is dropped.
 pub struct Port {
     pub number: u16,
-    _held: File,
+    _lock: File,
 }
 
 impl Port {
-    /// Below what the playground takes, whose stopped members leave theirs free, and what the kernel gives to outgoing connections.
+    /// Picks a port below the range of the playground, whose stopped members leave their ports free, and below the
+    /// kernel's ephemeral ports.
     pub fn take() -> Self {
         static NEXT: AtomicU16 = AtomicU16::new(0);
         let offset = u16::try_from(std::process::id() % 10_000).unwrap();
         for _ in 0..10_000 {
             let number = 10_000 + (offset + NEXT.fetch_add(1, Ordering::Relaxed)) % 10_000;
-            let held = lock_file(&number.to_string());
-            match held.try_lock() {
+            let lock = lock_file(&number.to_string());
+            match lock.try_lock() {
                 Ok(()) => {}
                 Err(TryLockError::WouldBlock) => continue,
                 Err(TryLockError::Error(error)) => panic!("cannot lock a port: {error}"),
             }
             if TcpListener::bind((Ipv4Addr::LOCALHOST, number)).is_ok() {
-                return Self { number, _held: held };
+                return Self { number, _lock: lock };
             }
         }
         panic!("no free port");
     }
 }
 
-/// One member's process and what it is started with.
+/// One member's process, ports and directory.
 pub struct Node {
     pub name: String,
     pub client: Port,
@@ -81,7 +82,7 @@ pub struct Node {
     child: Option<Child>,
 }
 
-/// Some members.
+/// A cluster of etcd processes.
 pub struct Etcds {
     pub root: TempDir,
     pub version: String,
@@ -91,7 +92,7 @@ pub struct Etcds {
 }
 
 impl Etcds {
-    /// `count` members of `version` with these additional flags, started; nothing is waited for.
+    /// Starts `count` members of `version` with these additional flags. Does not wait until they serve.
     pub fn start(version: &str, count: usize, secure: bool, flags: &[&str]) -> Self {
         let root = tempfile::Builder::new().prefix("etcdops-etcd-").tempdir().unwrap();
         let ca = secure.then(|| CertificateAuthority::new(root.path(), "etcdops test authority"));
@@ -102,9 +103,11 @@ impl Etcds {
             ca,
             root,
         };
+
         for index in 0..count {
             cluster.prepare(&format!("e{}", index + 1));
         }
+
         let members = cluster.initial_cluster();
         for index in 0..count {
             cluster.launch(index, &members, "new");
@@ -112,7 +115,7 @@ impl Etcds {
         cluster
     }
 
-    /// A further node, not started.
+    /// Adds a node without starting it, and returns its index.
     pub fn prepare(&mut self, name: &str) -> usize {
         let dir = self.root.path().join(name);
         std::fs::create_dir(&dir).unwrap();
@@ -152,12 +155,13 @@ impl Etcds {
         (0..self.nodes.len()).map(|index| self.url(index)).collect()
     }
 
-    /// Starts a node; one with data takes no notice of `members` and `state`.
+    /// Starts a node. If it has data, etcd ignores `members` and `state`.
     #[expect(clippy::disallowed_methods, reason = "tests start etcd themselves")]
     pub fn launch(&mut self, index: usize, members: &str, state: &str) {
         let url = self.url(index);
         let peer_url = self.peer_url(index);
         let node = &self.nodes[index];
+
         let mut command = Command::new(binary_dir(&self.version).join("etcd"));
         // Hashing passwords at the usual cost would take longer than the tests that log in.
         command.env_clear().env("ETCD_BCRYPT_COST", "4").stdin(Stdio::null());
@@ -175,6 +179,7 @@ impl Etcds {
         ] {
             command.arg(format!("--{flag}={value}"));
         }
+
         if let Some(issuer) = &self.ca {
             let file = |name: &str| node.dir.join(name).to_string_lossy().into_owned();
             let ca = issuer.certificate.to_string_lossy().into_owned();
@@ -186,6 +191,7 @@ impl Etcds {
             command.args(["--client-cert-auth", "--peer-client-cert-auth"]);
         }
         command.args(&self.flags);
+
         let log = File::options().create(true).append(true).open(node.dir.join("log")).unwrap();
         command.stdout(log.try_clone().unwrap()).stderr(log);
         self.nodes[index].child = Some(command.spawn().unwrap());
@@ -202,7 +208,7 @@ impl Etcds {
         kill_process(Pid::from_child(child), signal).unwrap();
     }
 
-    /// SIGSTOP: ports accept, nothing responds.
+    /// Sends SIGSTOP. The ports still accept connections, but nothing responds.
     pub fn freeze(&self, index: usize) {
         self.signal(index, Signal::STOP);
     }
@@ -211,7 +217,7 @@ impl Etcds {
         self.signal(index, Signal::CONT);
     }
 
-    /// SIGKILL, and gone when this returns.
+    /// Sends SIGKILL, and waits for the exit.
     pub fn kill(&mut self, index: usize) {
         if let Some(mut child) = self.nodes[index].child.take() {
             child.kill().unwrap();
@@ -223,7 +229,7 @@ impl Etcds {
         std::fs::read_to_string(self.nodes[index].dir.join("log")).unwrap_or_default()
     }
 
-    /// etcdctl with this cluster's certificates, against one node.
+    /// Runs etcdctl against one node, with this cluster's certificates.
     #[expect(clippy::disallowed_methods, reason = "tests use etcdctl as users do")]
     pub fn etcdctl(&self, index: usize, arguments: &[&str]) -> std::process::Output {
         let mut command = Command::new(binary_dir(&self.version).join("etcdctl"));
@@ -237,7 +243,7 @@ impl Etcds {
         command.args(arguments).output().unwrap()
     }
 
-    /// etcdctl that must succeed; what it printed.
+    /// Runs etcdctl, and returns its stdout. It must succeed.
     #[track_caller]
     pub fn control(&self, index: usize, arguments: &[&str]) -> String {
         let output = self.etcdctl(index, arguments);
@@ -245,7 +251,7 @@ impl Etcds {
         String::from_utf8_lossy(&output.stdout).into_owned()
     }
 
-    /// A file of this cluster's directory.
+    /// The path of a file in this cluster's directory.
     pub fn path(&self, name: &str) -> PathBuf {
         self.root.path().join(name)
     }

@@ -1,4 +1,4 @@
-//! Servers on loopback that are not etcd: they end when dropped.
+//! Servers on loopback that are not etcd. They stop on drop.
 
 use std::net::SocketAddr;
 use std::path::Path;
@@ -10,14 +10,14 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinHandle;
 
-/// A server that does one thing with every connection.
+/// A server that handles every connection in the same way.
 pub struct Fake {
     pub address: SocketAddr,
     task: JoinHandle<()>,
 }
 
 impl Fake {
-    async fn serve<F>(each: impl Fn(TcpStream) -> F + Send + 'static) -> Self
+    async fn serve<F>(handle: impl Fn(TcpStream) -> F + Send + 'static) -> Self
     where
         F: Future<Output = ()> + Send + 'static,
     {
@@ -25,13 +25,13 @@ impl Fake {
         let address = listener.local_addr().unwrap();
         let task = tokio::spawn(async move {
             while let Ok((socket, _)) = listener.accept().await {
-                tokio::spawn(each(socket));
+                tokio::spawn(handle(socket));
             }
         });
         Self { address, task }
     }
 
-    /// Accepts and never says anything.
+    /// Accepts connections, and never responds.
     pub async fn black_hole() -> Self {
         Self::serve(|socket| async move {
             let _held = socket;
@@ -40,8 +40,8 @@ impl Fake {
         .await
     }
 
-    /// Answers everything with these bytes and closes.
-    pub async fn saying(bytes: &'static [u8]) -> Self {
+    /// Responds to any request with these bytes, and closes the connection.
+    pub async fn responding_with(bytes: &'static [u8]) -> Self {
         Self::serve(move |mut socket| async move {
             let mut ignored = [0; 4096];
             let _ = socket.read(&mut ignored).await;
@@ -51,39 +51,41 @@ impl Fake {
         .await
     }
 
-    /// Keeps what is sent to it, and never says anything.
-    pub async fn listening() -> (Self, Arc<Mutex<Vec<u8>>>) {
-        let heard = Arc::new(Mutex::new(Vec::new()));
-        let kept = Arc::clone(&heard);
+    /// Records what it receives, and never responds.
+    pub async fn recording() -> (Self, Arc<Mutex<Vec<u8>>>) {
+        let received = Arc::new(Mutex::new(Vec::new()));
+        let buffer = Arc::clone(&received);
         let fake = Self::serve(move |mut socket| {
-            let kept = Arc::clone(&kept);
+            let buffer = Arc::clone(&buffer);
             async move {
                 let mut bytes = [0; 4096];
                 while let Ok(count @ 1..) = socket.read(&mut bytes).await {
-                    kept.lock().unwrap().extend_from_slice(&bytes[..count]);
+                    buffer.lock().unwrap().extend_from_slice(&bytes[..count]);
                 }
             }
         })
         .await;
-        (fake, heard)
+        (fake, received)
     }
 
-    /// A web server.
-    pub async fn web() -> Self {
-        Self::saying(b"HTTP/1.1 404 Not Found\r\ncontent-length: 2\r\nconnection: close\r\n\r\nno").await
+    /// An HTTP server that responds with 404.
+    pub async fn http() -> Self {
+        Self::responding_with(b"HTTP/1.1 404 Not Found\r\ncontent-length: 2\r\nconnection: close\r\n\r\nno").await
     }
 
-    /// Agrees on TLS with this certificate (`FILE.pem`, `FILE.key`) and says nothing more.
-    pub async fn secure(dir: &Path, file: &str) -> Self {
+    /// Completes a TLS handshake with `FILE.pem` and `FILE.key`, and then never responds.
+    pub async fn tls(dir: &Path, file: &str) -> Self {
         etcdops::transport::tls::install_provider();
         let chain = CertificateDer::pem_file_iter(dir.join(format!("{file}.pem")))
             .unwrap()
             .collect::<Result<Vec<_>, _>>()
             .unwrap();
         let key = PrivateKeyDer::from_pem_file(dir.join(format!("{file}.key"))).unwrap();
+
         let mut config = rustls::ServerConfig::builder().with_no_client_auth().with_single_cert(chain, key).unwrap();
         config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
         let acceptor = tokio_rustls::TlsAcceptor::from(Arc::new(config));
+
         Self::serve(move |socket| {
             let acceptor = acceptor.clone();
             async move {

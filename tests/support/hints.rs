@@ -2,10 +2,10 @@
 
 use serde_json::Value;
 
-/// Problems that a sound cluster has because of its size or version, or because a host is gone for good.
+/// Problems that a healthy cluster has because of its size or version, or because a host is permanently lost.
 const PERMANENT: [&str; 3] = ["even-voter-count", "alarms-unknown", "dead-host-unfenced"];
 
-/// The most hints that a fault may need.
+/// The maximum number of hints that it may take to repair one fault.
 pub const ROUNDS: usize = 3;
 
 /// The first problem, and its commands.
@@ -29,7 +29,7 @@ fn text(value: &Value) -> String {
     value.as_str().unwrap().to_owned()
 }
 
-/// Whether the command only shows something to a person.
+/// Whether the command only displays information.
 fn is_diagnostic(argv: &[String]) -> bool {
     let words: Vec<&str> = argv.iter().skip(1).map(String::as_str).collect();
     match words.as_slice() {
@@ -42,10 +42,11 @@ fn is_diagnostic(argv: &[String]) -> bool {
 }
 
 impl Advice {
-    /// `None` if the document of `health` has no problem that can be solved.
+    /// Returns `None` if the JSON output of `health` has no problem that can be solved.
     pub fn first(health: &Value) -> Option<Self> {
         let mut problems = health["problems"].as_array().unwrap().iter();
         let problem = problems.find(|problem| PERMANENT.iter().all(|code| problem["code"] != *code))?;
+
         let hint = text(&problem["hint"]);
         let commands = problem["commands"].as_array().unwrap().iter().filter(|command| command["runnable"] == true);
         let steps = commands.map(|command| {
@@ -54,6 +55,7 @@ impl Advice {
             Step { is_unconditional: leading.any(|line| line == argv.join(" ")), argv }
         });
         let steps = steps.filter(|step| !is_diagnostic(&step.argv)).collect();
+
         Some(Self { code: text(&problem["code"]), text: text(&problem["text"]), hint, steps })
     }
 }
@@ -64,7 +66,7 @@ impl Step {
         self.argv[1..] == ["recover"]
     }
 
-    /// The option to take in the document of `recover`: the recommended one, or else the first that a person can choose.
+    /// Chooses an option from the JSON output of `recover`: the recommended one, or else the first that is not refused.
     pub fn choose(&self, menu: &Value) -> Option<Self> {
         let mut possible = menu["choices"].as_array().unwrap().iter().filter(|choice| choice["refused"].is_null());
         let recommended = possible.clone().find(|choice| choice["way"] == menu["recommended"]);

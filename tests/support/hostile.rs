@@ -1,8 +1,8 @@
-//! A text that a shell would take for more than a text, and a runbook that says it.
+//! A string with shell metacharacters, and a runbook that prints it.
 
 use serde_json::Value;
 
-/// Says its parameter, once as a word of argv and once from a script.
+/// Prints its parameter twice, from an argv and from a script.
 pub const SAY: &str = "\
 title: Say something
 parameters: {text: {type: text}}
@@ -11,19 +11,19 @@ steps:
   - {id: again, hosts: etcd-1, do: {host.run: {script: 'printf \"<%s>\" ${{ text | quote }}', risk: look}}}
 ";
 
-/// Creates the file `trap` if it is not quoted.
+/// A string that creates the file `trap` if a shell gets it unquoted.
 pub fn text(trap: &str) -> String {
     format!("it's \"a\"\n$(touch {trap})`touch {trap}`;touch {trap}\\ *")
 }
 
-/// Both ways of `SAY` have printed the text with this trap, according to the run's events.
+/// Asserts that the run's events show both steps of [`SAY`] printing the string unchanged.
 #[track_caller]
 pub fn assert_printed_verbatim(events: &str, trap: &str) {
     let events = events.lines().map(|line| serde_json::from_str::<Value>(line).unwrap());
-    let message: Vec<Value> = events
+    let printed: Vec<Value> = events
         .filter(|event| event["event"] == "call-ended")
         .map(|event| event["end"]["done"]["output"]["stdout"].clone())
         .collect();
-    let typed = format!("<{}>", text(trap));
-    assert_eq!(message, [typed.clone(), typed]);
+    let expected = format!("<{}>", text(trap));
+    assert_eq!(printed, [expected.clone(), expected]);
 }

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use etcdops::base::files::write_private;
 
-/// Writes a private key into this file; the public key.
+/// Writes a new private key to `path`, and returns the public key.
 #[expect(deprecated, reason = "the usual keys are X25519")]
 pub fn key(path: &Path) -> String {
     use age::secrecy::ExposeSecret;

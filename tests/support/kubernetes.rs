@@ -1,6 +1,7 @@
 //! A real kube-apiserver and controller manager on loopback, with kubectl. `tests/setup pods` installs them.
 //!
-//! There are no nodes, so pods stay Pending. Controllers, the garbage collector, allocators and the watch cache are real.
+//! There are no nodes, so pods stay Pending. Controllers, the garbage collector, allocators and the watch cache are
+//! real.
 
 #![expect(clippy::disallowed_methods, reason = "tests start Kubernetes themselves")]
 
@@ -87,7 +88,8 @@ impl Kubernetes {
         Self::start_with(flags, keys)
     }
 
-    /// Like [`Self::start`], for any etcd on loopback, such as a playground. `etcd_flags` must include `--etcd-servers`.
+    /// Like [`Self::start`], for any etcd on loopback, such as a playground. `etcd_flags` must include
+    /// `--etcd-servers`.
     pub fn start_with(etcd_flags: Vec<String>, keys: &[&str]) -> Self {
         let directory = tempfile::Builder::new().prefix("etcdops-kubernetes-").tempdir().unwrap();
         let mut kubernetes = Self { controllers: None, api_server: None, etcd_flags, port: Port::take(), directory };
@@ -108,6 +110,7 @@ impl Kubernetes {
         self.write("accounts.key", &signer.serialize_pem());
         self.write("accounts.pub", &signer.public_key_pem());
         self.write("tokens.csv", &format!("{TOKEN},admin,admin,system:masters\n"));
+
         let server = format!("https://127.0.0.1:{}", self.port.number);
         let config = json!({
             "apiVersion": "v1", "kind": "Config", "current-context": "test",
@@ -120,8 +123,8 @@ impl Kubernetes {
 
     /// Restarts the API server, and waits until it is ready.
     ///
-    /// The first of `keys` encrypts Secrets, and all of them decrypt. A name always stands for the same key. Without keys, Secrets are
-    /// stored in plain text.
+    /// The first of `keys` encrypts Secrets, and all of them decrypt. A name always stands for the same key. Without
+    /// keys, Secrets are stored in plain text.
     pub fn restart_api_server(&mut self, keys: &[&str]) {
         self.api_server = None;
         let mut flags = self.etcd_flags.clone();
@@ -143,10 +146,12 @@ impl Kubernetes {
             ]
             .map(str::to_owned),
         );
+
         if !keys.is_empty() {
             self.write("encryption.json", &encryption(keys).to_string());
             flags.push("--encryption-provider-config=encryption.json".to_owned());
         }
+
         let mut process = Process::start(self.directory.path(), API_SERVER, &flags);
         wait_until("the API server is ready", || {
             process.assert_running();
@@ -169,9 +174,11 @@ impl Kubernetes {
             "--flex-volume-plugin-dir=volume-plugins",
         ];
         let mut process = Process::start(self.directory.path(), CONTROLLERS, &flags.map(str::to_owned));
+
         let owner = json!({"apiVersion": "v1", "kind": "ConfigMap", "name": "missing", "uid": "missing"});
         let metadata = json!({"name": "orphan", "namespace": "kube-system", "ownerReferences": [owner]});
         self.apply(&json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata}).to_string());
+
         wait_until("the garbage collector deletes an orphan", || {
             process.assert_running();
             self.kubectl(&["get", "-n", "kube-system", "configmap", "orphan", "--ignore-not-found"]).is_empty()
@@ -187,7 +194,7 @@ impl Kubernetes {
     /// Runs kubectl as an administrator, and returns its output. It must succeed.
     #[track_caller]
     pub fn kubectl(&self, arguments: &[&str]) -> String {
-        self.try_kubectl(arguments).good()
+        self.try_kubectl(arguments).expect_success()
     }
 
     /// Runs kubectl, which may fail.

@@ -1,7 +1,8 @@
-//! The lab from Rust: `Lab::up(&["--members", "3", "--tls"])` boots real hosts; dropping it takes them down.
+//! Controls the lab from Rust. `Lab::up(&["--members", "3", "--tls"])` boots real hosts, and dropping the value shuts
+//! them down.
 //!
-//! The options are those of `tests/lab/lab up`. Hosts are etcd-1, etcd-2, …, spares last.
-//! A test that dies takes its lab with it.
+//! The options are those of `tests/lab/lab up`. The hosts are etcd-1, etcd-2 and so on, with the spares last. The lab
+//! also shuts down if the test process dies.
 
 #![expect(clippy::disallowed_methods, reason = "tests start processes of their own")]
 
@@ -24,21 +25,21 @@ use std::{env, fs};
 
 pub use account::Account;
 pub use bastion::Bastion;
-use bastion::{door, run_as_root};
+use bastion::{entry_script, run_as_root};
 pub use name_server::NameServer;
 pub use statefulset::StatefulSet;
 pub use testbed::RealHosts;
 pub use workstation::Workstation;
 
-const PROGRAM: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/lab/lab");
+const LAB_SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/lab/lab");
 const ETCDOPS: &str = env!("CARGO_BIN_EXE_etcdops");
-/// No command of a test takes longer than this, in seconds; `timeout` ends it.
-const COMMAND_BOUND: &str = "300";
+/// The timeout of every command, in seconds.
+const COMMAND_TIMEOUT: &str = "300";
 
-/// A command's end, its output as text.
+/// The exit code and output of a finished command.
 #[derive(Clone, Debug)]
 pub struct Finished {
-    /// The exit code; `None` after a signal.
+    /// `None` if a signal killed the process.
     pub code: Option<i32>,
     pub stdout: String,
     pub stderr: String,
@@ -47,7 +48,7 @@ pub struct Finished {
 impl Finished {
     /// Asserts the exit code, and that the output has all these parts, however it is wrapped. Returns the output.
     #[track_caller]
-    pub fn shows(&self, code: i32, parts: &[&str]) -> String {
+    pub fn assert_output(&self, code: i32, parts: &[&str]) -> String {
         let words: Vec<&str> = self.stdout.split_whitespace().chain(self.stderr.split_whitespace()).collect();
         let text = words.join(" ");
         let is_expected = self.code == Some(code) && parts.iter().all(|part| text.contains(part));
@@ -55,9 +56,9 @@ impl Finished {
         text
     }
 
-    /// Standard output of a command that must have succeeded.
+    /// Asserts that the command succeeded, and returns its stdout.
     #[track_caller]
-    pub fn good(self) -> String {
+    pub fn expect_success(self) -> String {
         assert_eq!(self.code, Some(0), "{self:#?}");
         self.stdout
     }
@@ -89,18 +90,20 @@ impl Lab {
         static COUNT: AtomicU32 = AtomicU32::new(0);
         let owner = std::process::id().to_string();
         let name = format!("test-{owner}-{}", COUNT.fetch_add(1, Ordering::Relaxed));
-        let made = Finished::from(
+
+        let output = Finished::from(
             run_as_root(&[])
-                .arg(PROGRAM)
+                .arg(LAB_SCRIPT)
                 .args(["up", "--name", &name, "--owner-pid", &owner])
                 .args(options)
                 .output()
-                .expect("the lab's program starts"),
+                .expect("the lab script starts"),
         );
-        assert!(made.code == Some(0), "failed to start the lab:\n{}", made.stderr);
+        assert!(output.code == Some(0), "failed to start the lab:\n{}", output.stderr);
+
         let dir = env::var("ETCDOPS_LABS").unwrap_or_else(|_| "/run/etcdops-labs".to_owned());
         let dir = Path::new(&dir).join(&name);
-        let homes = tempfile::tempdir().expect("a temporary folder");
+        let homes = tempfile::tempdir().expect("a temporary directory");
         let bastion = Bastion::new(&dir, homes.path().join("bastion"));
         Self { name, dir, bastion, homes }
     }
@@ -110,17 +113,18 @@ impl Lab {
         &self.dir
     }
 
-    /// The machine that the operator sits at.
+    /// The operator's machine.
     pub fn bastion(&self) -> &Bastion {
         &self.bastion
     }
 
-    /// One more bastion: the same network and inventory, a home directory (and so a record of runs) of its own.
+    /// Creates another bastion with the same network and inventory. It has its own home directory, and thus its own
+    /// runs.
     pub fn other_bastion(&self, name: &str) -> Bastion {
         Bastion::new(&self.dir, self.homes.path().join(name))
     }
 
-    /// Runs etcdops on the bastion to its end, without a terminal.
+    /// Runs etcdops on the bastion without a terminal, and waits for it to exit.
     pub fn etcdops(&self, arguments: &[&str]) -> Finished {
         self.bastion.etcdops(arguments)
     }
@@ -128,7 +132,7 @@ impl Lab {
     /// The name of the last backup in the backup store.
     #[track_caller]
     pub fn newest_backup(&self) -> String {
-        let listed = self.etcdops(&["backups", "list", "-o", "json"]).good();
+        let listed = self.etcdops(&["backups", "list", "-o", "json"]).expect_success();
         let listed: serde_json::Value = serde_json::from_str(&listed).expect("JSON");
         listed["backups"][0]["name"].as_str().expect("a backup").to_owned()
     }
@@ -136,50 +140,50 @@ impl Lab {
     /// Runs etcdctl on the bastion with the lab's endpoints, certificates and user; it must succeed.
     #[track_caller]
     pub fn etcdctl(&self, arguments: &[&str]) -> String {
-        self.try_etcdctl(arguments).good()
+        self.try_etcdctl(arguments).expect_success()
     }
 
-    /// As `etcdctl`, and may fail.
+    /// Like `etcdctl`, but may fail.
     pub fn try_etcdctl(&self, arguments: &[&str]) -> Finished {
-        self.through("etcdctl", arguments)
+        self.run_via("etcdctl", arguments)
     }
 
     /// Runs etcdctl against one member, from that host's own network. Only a lab with a layout supports this.
     pub fn etcdctl_on(&self, host: &str, arguments: &[&str]) -> Finished {
-        self.through(&format!("etcdctl-{host}"), arguments)
+        self.run_via(&format!("etcdctl-{host}"), arguments)
     }
 
-    /// Runs a shell line on the host as root, past ssh; it must succeed.
+    /// Runs a shell script on the host as root, bypassing ssh. It must succeed.
     #[track_caller]
     pub fn exec(&self, host: &str, script: &str) -> String {
-        self.try_exec(host, script).good()
+        self.try_exec(host, script).expect_success()
     }
 
-    /// As `exec`, and may fail.
+    /// Like `exec`, but may fail.
     pub fn try_exec(&self, host: &str, script: &str) -> Finished {
-        self.through(host, &["sh", "-c", script])
+        self.run_via(host, &["sh", "-c", script])
     }
 
-    /// Runs a shell line on the host through ssh, as the operator.
+    /// Runs a shell script on the host through ssh, as the operator.
     pub fn ssh(&self, host: &str, script: &str) -> Finished {
         let config = self.dir.join("ssh/config");
-        self.through("bastion", &["ssh", "-F", &config.to_string_lossy(), host, script])
+        self.run_via("bastion", &["ssh", "-F", &config.to_string_lossy(), host, script])
     }
 
-    /// Copies a file of this machine to the host, as root's, with this mode.
+    /// Copies a local file to the host, with root as its owner.
     #[track_caller]
     pub fn put(&self, local: &Path, host: &str, path: &str, mode: &str) {
         let file = fs::File::open(local).expect("the file to copy");
-        let ended = Finished::from(
+        let output = Finished::from(
             run_as_root(&[])
-                .arg(door(&self.dir, host))
+                .arg(entry_script(&self.dir, host))
                 .args(["sh", "-c"])
                 .arg(format!("mkdir -p $(dirname {path}) && cat >{path} && chmod {mode} {path}"))
                 .stdin(file)
                 .output()
-                .expect("the lab's program starts"),
+                .expect("the lab script starts"),
         );
-        ended.good();
+        output.expect_success();
     }
 
     /// Copies a file or directory from the host into the home directory of the bastion.
@@ -188,11 +192,11 @@ impl Lab {
         let file = fs::File::create(self.bastion.home().join("fetched.tar")).expect("a writable home");
 
         let mut pack = run_as_root(&[]);
-        pack.arg(door(&self.dir, host)).args(["tar", "-C", parent, "-c", name]).stdout(file);
-        Finished::from(pack.output().expect("the lab's program starts")).good();
+        pack.arg(entry_script(&self.dir, host)).args(["tar", "-C", parent, "-c", name]).stdout(file);
+        Finished::from(pack.output().expect("the lab script starts")).expect_success();
 
         let mut unpack = self.bastion.command("tar", &["--no-same-owner", "-xf", "fetched.tar"]);
-        Finished::from(unpack.output().expect("tar starts")).good();
+        Finished::from(unpack.output().expect("tar starts")).expect_success();
     }
 
     /// Puts a script ahead of a tool on root's PATH.
@@ -200,71 +204,73 @@ impl Lab {
         self.exec(host, &format!("install /dev/stdin /usr/local/sbin/{tool} <<'END'\n{script}\nEND"));
     }
 
-    /// Power cut.
+    /// Cuts the host's power.
     #[track_caller]
     pub fn kill(&self, host: &str) {
-        self.lab("kill", &[host]).good();
+        self.lab("kill", &[host]).expect_success();
     }
 
-    /// Switches the host on again; returns when its sshd lets people in.
+    /// Powers the host on, and waits until sshd accepts logins.
     #[track_caller]
     pub fn start(&self, host: &str) {
-        self.lab("start", &[host]).good();
+        self.lab("start", &[host]).expect_success();
     }
 
-    /// Pulls the host's cable, or with options sets a firewall: `--from HOST|bastion`, `--port N`, `--one-way`, `--reject`.
+    /// Disconnects the host. Options restrict this to firewall rules: `--from HOST|bastion`, `--port N`, `--one-way`,
+    /// `--reject`.
     #[track_caller]
     pub fn cut(&self, host: &str, options: &[&str]) {
-        self.lab("cut", &[&[host], options].concat()).good();
+        self.lab("cut", &[&[host], options].concat()).expect_success();
     }
 
     /// Undoes every cut of the host.
     #[track_caller]
     pub fn heal(&self, host: &str) {
-        self.lab("heal", &[host]).good();
+        self.lab("heal", &[host]).expect_success();
     }
 
-    /// SIGSTOP to the host's etcd.
+    /// Sends SIGSTOP to the host's etcd.
     #[track_caller]
     pub fn freeze(&self, host: &str) {
-        self.lab("freeze", &[host]).good();
+        self.lab("freeze", &[host]).expect_success();
     }
 
-    /// SIGCONT to the host's etcd.
+    /// Sends SIGCONT to the host's etcd.
     #[track_caller]
     pub fn thaw(&self, host: &str) {
-        self.lab("thaw", &[host]).good();
+        self.lab("thaw", &[host]).expect_success();
     }
 
-    /// Fills the disk of the data directory; the lab must have been made with a small `--disk-mb`.
+    /// Fills the disk of the data directory. The lab needs a small `--disk-mb`.
     #[track_caller]
     pub fn fill(&self, host: &str) {
-        self.lab("fill", &[host]).good();
+        self.lab("fill", &[host]).expect_success();
     }
 
-    /// The same, with so much left.
+    /// Like `fill`, but leaves this much space free.
     #[track_caller]
-    pub fn fill_but(&self, host: &str, kilobytes: u32) {
-        self.lab("fill", &[host, "--leave-kb", &kilobytes.to_string()]).good();
+    pub fn fill_except(&self, host: &str, kilobytes: u32) {
+        self.lab("fill", &[host, "--leave-kb", &kilobytes.to_string()]).expect_success();
     }
 
-    /// Takes the filling away.
+    /// Frees the space that `fill` has used.
     #[track_caller]
     pub fn unfill(&self, host: &str) {
-        self.lab("unfill", &[host]).good();
+        self.lab("unfill", &[host]).expect_success();
     }
 
     /// Changes the host's etcd binaries to another version; the service is not restarted.
     #[track_caller]
     pub fn use_version(&self, host: &str, version: &str) {
-        self.lab("use", &[host, version]).good();
+        self.lab("use", &[host, version]).expect_success();
     }
 
-    /// Past the lab's own program, which takes longer to start than most commands take.
-    fn through(&self, name: &str, arguments: &[&str]) -> Finished {
+    /// Runs a command through an entry script. This bypasses the lab script, whose startup takes longer than most
+    /// commands.
+    fn run_via(&self, name: &str, arguments: &[&str]) -> Finished {
         run_as_root(&[])
-            .args(["timeout", "--kill-after=5", COMMAND_BOUND])
-            .arg(door(&self.dir, name))
+            .args(["timeout", "--kill-after=5", COMMAND_TIMEOUT])
+            .arg(entry_script(&self.dir, name))
             .args(arguments)
             .output()
             .expect("`timeout` starts")
@@ -273,29 +279,29 @@ impl Lab {
 
     fn lab(&self, command: &str, arguments: &[&str]) -> Finished {
         run_as_root(&[])
-            .args(["timeout", "--kill-after=5", COMMAND_BOUND, PROGRAM])
+            .args(["timeout", "--kill-after=5", COMMAND_TIMEOUT, LAB_SCRIPT])
             .args([command, "--name", &self.name])
             .args(arguments)
             .output()
-            .expect("the lab's program starts")
+            .expect("the lab script starts")
             .into()
     }
 }
 
 impl Drop for Lab {
     fn drop(&mut self) {
-        let ended = Finished::from(
+        let output = Finished::from(
             run_as_root(&[])
-                .arg(PROGRAM)
+                .arg(LAB_SCRIPT)
                 .args(["down", "--name", &self.name])
                 .output()
-                .expect("the lab's program starts"),
+                .expect("the lab script starts"),
         );
         assert!(
-            ended.code == Some(0) || std::thread::panicking(),
+            output.code == Some(0) || std::thread::panicking(),
             "failed to remove lab {}: {}",
             self.name,
-            ended.stderr
+            output.stderr
         );
     }
 }

@@ -1,4 +1,4 @@
-//! Shared parts of the membership tests: the member list, runs that are stopped at a step, a cluster that serves.
+//! Helpers for the membership tests in the lab.
 
 use std::time::Duration;
 
@@ -7,9 +7,9 @@ use serde_json::Value;
 use super::lab::{Finished, Lab};
 use super::wait_until;
 
-/// The members as etcd lists them: name (or `?`), whether it votes, its peer URLs.
+/// For each member, its name (or `?`), whether it is a voter, and its peer URLs.
 pub fn members(lab: &Lab) -> Vec<(String, bool, String)> {
-    let document = lab.etcdops(&["members", "-o", "json"]).good();
+    let document = lab.etcdops(&["members", "-o", "json"]).expect_success();
     let document: Value = serde_json::from_str(&document).unwrap();
     let listed = document["members"].as_array().unwrap().iter();
     let mut found: Vec<(String, bool, String)> = listed
@@ -28,16 +28,16 @@ pub fn names(lab: &Lab) -> Vec<String> {
     members(lab).into_iter().map(|(name, ..)| name).collect()
 }
 
-/// Healthy, with exactly these members, all of them voters.
+/// Asserts that the cluster is healthy and has exactly these members, all of them voters.
 #[track_caller]
-pub fn healthy_with(lab: &Lab, wanted: &[&str]) {
+pub fn assert_healthy_with(lab: &Lab, wanted: &[&str]) {
     let health = lab.etcdops(&["health"]);
     assert_eq!(health.code, Some(0), "{}{}", health.stdout, health.stderr);
     assert_eq!(names(lab), wanted);
     assert!(members(lab).iter().all(|(_, votes, _)| *votes), "{:?}", members(lab));
 }
 
-/// Carries a membership command out to its end, without a backup.
+/// Runs a membership command without a backup. It must succeed.
 #[track_caller]
 pub fn change(lab: &Lab, arguments: &[&str]) -> Finished {
     let done = lab.etcdops(&[arguments, &["--no-backup", "--yes"]].concat());
@@ -45,34 +45,37 @@ pub fn change(lab: &Lab, arguments: &[&str]) -> Finished {
     done
 }
 
-fn fenced(lab: &Lab, host: &str) -> bool {
+fn is_fenced(lab: &Lab, host: &str) -> bool {
     lab.try_exec(host, "test -e /etc/systemd/system/etcd.service.d/zz-etcdops-fence.conf").code == Some(0)
 }
 
-/// etcd there is fenced and disabled, its data renamed, and no start brings it back.
-pub fn put_away(lab: &Lab, host: &str) {
-    assert!(fenced(lab, host), "a removed member's host is fenced");
+/// Asserts that etcd on the host is fenced and disabled, that its data is renamed, and that it cannot start.
+pub fn assert_retired(lab: &Lab, host: &str) {
+    assert!(is_fenced(lab, host), "the host of a removed member must be fenced");
     let enabled = lab.try_exec(host, "systemctl is-enabled etcd").stdout;
     assert_eq!(enabled.trim(), "disabled");
+
     let renamed =
         "ls -d /var/lib/etcd/default.etcdops-*.old /var/lib/etcd/default/default.etcdops-*.old 2>/dev/null; true";
-    assert!(lab.exec(host, renamed).contains(".old"), "its data is kept under another name");
+    assert!(lab.exec(host, renamed).contains(".old"), "the data must be kept under another name");
     assert!(!lab.exec(host, "ls /var/lib/etcd/default 2>/dev/null; true").contains("member"));
+
     let start = lab.try_exec(host, "systemctl start etcd");
     assert_ne!(start.code, Some(0), "{start:#?}");
     assert_eq!(lab.exec(host, "pgrep -x etcd; true"), "");
 }
 
-/// A big database takes longer than systemd would wait: its limit is lifted for the start, and holds again afterwards.
-pub fn started_patiently(lab: &Lab, host: &str) {
-    assert!(!fenced(lab, host));
-    let own =
+/// Asserts that systemd's start timeout is back at its default. A run lifts it, because a large database takes longer
+/// to sync.
+pub fn assert_start_timeout_restored(lab: &Lab, host: &str) {
+    assert!(!is_fenced(lab, host));
+    let script =
         "systemctl show -p TimeoutStartUSec --value etcd; ls /run/systemd/system/etcd.service.d 2>/dev/null; true";
-    assert_eq!(lab.exec(host, own).trim(), "1min 30s");
+    assert_eq!(lab.exec(host, script).trim(), "1min 30s");
 }
 
-/// Waits until the others have a leader again: right after a power cut a plan is refused, and that is not what is tried here.
-pub fn serves(lab: &Lab) {
+/// Waits until the remaining members have a leader. Right after a power cut, a plan would be refused.
+pub fn wait_until_serving(lab: &Lab) {
     wait_until("the others serve", || {
         lab.try_etcdctl(&["--endpoints", &endpoint(lab, "etcd-1"), "get", "x"]).code == Some(0)
     });
@@ -83,7 +86,7 @@ pub fn endpoint(lab: &Lab, host: &str) -> String {
     format!("{scheme}://{host}:2379")
 }
 
-pub fn tell(what: &str, (count, gap): (usize, Duration)) {
+pub fn print_workload_summary(what: &str, (count, gap): (usize, Duration)) {
     let gap = gap.as_secs_f64();
     println!("{what}: {count} acknowledged writes, none lost, longest gap {gap:.1} s");
 }

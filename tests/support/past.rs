@@ -1,6 +1,6 @@
 //! What makes a test cluster resemble one in production: its settings, and the traffic of its other clients.
 
-use super::dice::Dice;
+use super::rng::SeededRng;
 
 /// More writes than etcdops reads from the end of a database.
 pub const MANY_WRITES: u64 = 1100;
@@ -39,14 +39,14 @@ impl Past {
     };
 
     /// Draws each property independently.
-    pub fn draw(dice: &mut Dice) -> Self {
+    pub fn draw(rng: &mut SeededRng) -> Self {
         Self {
-            has_auth: dice.pick(&[false, true]),
-            has_raft_snapshots: dice.pick(&[false, true]),
-            writes: dice.pick(&[10, 10, MANY_WRITES, 2 * MANY_WRITES]),
-            compacts: dice.pick(&[false, true]),
-            has_leases: dice.pick(&[false, true]),
-            has_refusals: dice.pick(&[false, true]),
+            has_auth: rng.pick(&[false, true]),
+            has_raft_snapshots: rng.pick(&[false, true]),
+            writes: rng.pick(&[10, 10, MANY_WRITES, 2 * MANY_WRITES]),
+            compacts: rng.pick(&[false, true]),
+            has_leases: rng.pick(&[false, true]),
+            has_refusals: rng.pick(&[false, true]),
         }
     }
 

@@ -16,7 +16,7 @@ use super::lab::Bastion;
 use super::wait_until;
 
 const NAMES: [&str; 3] = ["pg1", "pg2", "pg3"];
-/// In seconds. A cycle of Patroni takes one.
+/// In seconds. One cycle of Patroni takes one second.
 const TTL: usize = 12;
 
 /// The directory of the newest PostgreSQL server.
@@ -45,7 +45,7 @@ pub struct Patroni<'a> {
 }
 
 impl<'a> Patroni<'a> {
-    /// Starts `pg1` as the primary, `pg2` as its synchronous standby, and `pg3` as an asynchronous replica. `urls`:
+    /// Starts `pg1` as the primary, `pg2` as its synchronous standby, and `pg3` as an asynchronous replica. `urls` are
     /// etcd's client URLs.
     pub fn start(urls: &[String], bastion: Option<&'a Bastion>) -> Self {
         Self::start_with_api("etcd3", urls, bastion)

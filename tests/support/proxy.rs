@@ -17,14 +17,14 @@ use tower::ServiceExt;
 
 const SNAPSHOT: &str = "/etcdserverpb.Maintenance/Snapshot";
 
-/// Gone when dropped.
+/// Stops on drop.
 pub struct Proxy {
     address: SocketAddr,
     task: JoinHandle<()>,
-    behind: Arc<Behind>,
+    backends: Arc<Backends>,
 }
 
-struct Behind {
+struct Backends {
     member: Mutex<Option<Channel>>,
     other: Channel,
     stale: AtomicBool,
@@ -36,54 +36,56 @@ fn channel(url: String) -> Channel {
 }
 
 impl Proxy {
-    /// `stale`: the URL of another member that answers its snapshot requests. Its own target is set later.
+    /// `stale` is the URL of the member that gets the snapshot requests. [`Self::set_target`] sets the member for all
+    /// other requests.
     pub async fn serve(stale: String) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
-        let behind = Arc::new(Behind {
+        let backends = Arc::new(Backends {
             member: Mutex::default(),
             other: channel(stale),
             stale: AtomicBool::new(true),
             snapshots: AtomicUsize::new(0),
         });
-        let own = Arc::clone(&behind);
+
+        let shared = Arc::clone(&backends);
         let task = tokio::spawn(async move {
             while let Ok((socket, _)) = listener.accept().await {
-                let behind = Arc::clone(&own);
-                let service = service_fn(move |request| Arc::clone(&behind).respond(request));
+                let backends = Arc::clone(&shared);
+                let service = service_fn(move |request| Arc::clone(&backends).respond(request));
                 let server = http2::Builder::new(TokioExecutor::new());
                 tokio::spawn(server.serve_connection(TokioIo::new(socket), service));
             }
         });
-        Self { address, task, behind }
+        Self { address, task, backends }
     }
 
     pub fn url(&self) -> String {
         format!("http://{}", self.address)
     }
 
-    pub fn stands_before(&self, member: String) {
-        *self.behind.member.lock().unwrap() = Some(channel(member));
+    pub fn set_target(&self, member: String) {
+        *self.backends.member.lock().unwrap() = Some(channel(member));
     }
 
-    /// Its snapshots are the member's own from now on.
-    pub fn comes_clean(&self) {
-        self.behind.stale.store(false, Ordering::Relaxed);
+    /// From now on, snapshot requests also go to the target.
+    pub fn stop_diverting(&self) {
+        self.backends.stale.store(false, Ordering::Relaxed);
     }
 
     /// The number of snapshot requests.
     pub fn snapshots(&self) -> usize {
-        self.behind.snapshots.load(Ordering::Relaxed)
+        self.backends.snapshots.load(Ordering::Relaxed)
     }
 }
 
-impl Behind {
+impl Backends {
     async fn respond(self: Arc<Self>, request: Request<Incoming>) -> Result<Response<Body>, Error> {
-        let snapshot = request.uri().path() == SNAPSHOT;
-        self.snapshots.fetch_add(usize::from(snapshot), Ordering::Relaxed);
-        let member = self.member.lock().unwrap().clone().expect("whom it stands before was said");
-        let asked = if snapshot && self.stale.load(Ordering::Relaxed) { self.other.clone() } else { member };
-        asked.oneshot(request.map(Body::new)).await
+        let is_snapshot = request.uri().path() == SNAPSHOT;
+        self.snapshots.fetch_add(usize::from(is_snapshot), Ordering::Relaxed);
+        let member = self.member.lock().unwrap().clone().expect("the target is set");
+        let target = if is_snapshot && self.stale.load(Ordering::Relaxed) { self.other.clone() } else { member };
+        target.oneshot(request.map(Body::new)).await
     }
 }
 

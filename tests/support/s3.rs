@@ -1,4 +1,4 @@
-//! A real server of S3-compatible storage on loopback, with its buckets in a directory. Gone when dropped.
+//! A real S3-compatible server on loopback, with its buckets in a directory. It stops on drop.
 
 use std::io::{self, BufRead, BufReader, Read, Write};
 use std::net::{Ipv4Addr, Shutdown, TcpListener, TcpStream};
@@ -13,7 +13,7 @@ use super::cli::Cli;
 use super::etcd::Port;
 use super::wait_until;
 
-/// As `tests/lab/fetch-s3` puts it.
+/// The path at which `tests/lab/fetch-s3` installs the server.
 const PROGRAM: &str = "s3/1.8.0/versitygw";
 pub const KEY: &str = "operator";
 pub const SECRET: &str = "the-secret-of-the-bucket";
@@ -26,7 +26,7 @@ pub struct Storage {
 }
 
 impl Storage {
-    /// With one empty bucket.
+    /// Starts the server with one empty bucket.
     pub fn start() -> Self {
         let dir = tempfile::Builder::new().prefix("etcdops-s3-").tempdir().unwrap();
         std::fs::create_dir(dir.path().join(BUCKET)).unwrap();
@@ -39,7 +39,8 @@ impl Storage {
     pub fn up(&mut self) {
         let cache = super::cache();
         let program = cache.join(PROGRAM);
-        assert!(program.exists(), "no {}: `tests/setup test` builds it", program.display());
+        assert!(program.exists(), "{} not found: run `tests/setup test`", program.display());
+
         let server = Command::new(program)
             .env_clear()
             .envs([("ROOT_ACCESS_KEY", KEY), ("ROOT_SECRET_KEY", SECRET)])
@@ -60,7 +61,7 @@ impl Storage {
         }
     }
 
-    /// SIGSTOP to the server.
+    /// Sends SIGSTOP to the server.
     pub fn freeze(&self) {
         self.signal(Signal::STOP);
     }
@@ -74,7 +75,7 @@ impl Storage {
         kill_process(Pid::from_child(server), signal).unwrap();
     }
 
-    /// Whether parts of an unfinished upload are there.
+    /// Whether an unfinished multipart upload has parts.
     pub fn has_parts(&self) -> bool {
         let bucket = self.dir.path().join(BUCKET).join(".sgwtmp/multipart");
         let uploads = entries(&bucket).into_iter().flat_map(|name| {
@@ -88,7 +89,7 @@ impl Storage {
         format!("127.0.0.1:{}", self.port.number)
     }
 
-    /// For `backups.copies`, with more keys.
+    /// An entry for `backups.copies`. `more` adds keys to it.
     pub fn place(&self, more: &str) -> String {
         format!("{{to: s3://{BUCKET}/etcd, endpoint: http://{}{more}}}", self.address())
     }
@@ -99,8 +100,8 @@ impl Storage {
     }
 }
 
-/// A relay on loopback in front of a [`Storage`]. It records the request line and the headers of every request, in lowercase.
-/// Access to objects in a directory named `forbidden` is denied.
+/// A relay on loopback in front of a [`Storage`]. It records the request line and the headers of every request, in
+/// lowercase. Access to objects in a directory named `forbidden` is denied.
 pub struct Recorder {
     pub address: String,
     requests: Arc<Mutex<Vec<String>>>,
@@ -131,6 +132,7 @@ fn relay(client: &TcpStream, mut server: &TcpStream, requests: &Mutex<Vec<String
     let mut responses = server.try_clone()?;
     let mut back = client.try_clone()?;
     std::thread::spawn(move || io::copy(&mut responses, &mut back).and_then(|_| back.shutdown(Shutdown::Both)));
+
     let mut client = BufReader::new(client);
     loop {
         let mut head = String::new();
@@ -139,6 +141,7 @@ fn relay(client: &TcpStream, mut server: &TcpStream, requests: &Mutex<Vec<String
                 return server.shutdown(Shutdown::Both);
             }
         }
+
         let lowercase = head.to_lowercase();
         let length = lowercase.lines().find_map(|line| line.strip_prefix("content-length: ")?.parse().ok());
         requests.lock().unwrap().push(lowercase);
@@ -148,7 +151,7 @@ fn relay(client: &TcpStream, mut server: &TcpStream, requests: &Mutex<Vec<String
     }
 }
 
-/// The credentials, where the AWS tools have them.
+/// Writes the credentials to `~/.aws/credentials`.
 pub fn credentials(cli: &Cli, secret: &str) {
     let dir = cli.dir("home").join(".aws");
     std::fs::create_dir_all(&dir).unwrap();
@@ -156,7 +159,7 @@ pub fn credentials(cli: &Cli, secret: &str) {
     etcdops::base::files::write_private(&dir.join("credentials"), text.as_bytes()).unwrap();
 }
 
-/// Names of the entries, sorted; nothing if there is no such directory.
+/// The sorted names in a directory. Empty if it does not exist.
 pub fn entries(dir: &Path) -> Vec<String> {
     let found = std::fs::read_dir(dir).into_iter().flatten();
     let mut names: Vec<String> = found.map(|entry| entry.unwrap().file_name().into_string().unwrap()).collect();

@@ -9,10 +9,12 @@ asked = json.load(sys.stdin)
 checker = jsonschema.Draft202012Validator(asked['schema'])
 first = lambda document: next((f'{error.json_path}: {error.message}' for error in checker.iter_errors(document)), None)
 print(json.dumps([first(document) for document in asked['documents']]))";
+
     let parsed = |text: &&str| serde_yaml::from_str::<Value>(text).unwrap();
     let documents: Vec<Value> = documents.iter().map(parsed).collect();
-    let asked = serde_json::json!({"schema": schema, "documents": documents});
-    let ended =
-        assert_cmd::Command::new("python3").args(["-c", CHECK]).write_stdin(asked.to_string()).assert().success();
-    serde_json::from_slice(&ended.get_output().stdout).unwrap()
+    let request = serde_json::json!({"schema": schema, "documents": documents});
+
+    let assertion =
+        assert_cmd::Command::new("python3").args(["-c", CHECK]).write_stdin(request.to_string()).assert().success();
+    serde_json::from_slice(&assertion.get_output().stdout).unwrap()
 }

@@ -59,7 +59,7 @@ impl Setup {
     }
 }
 
-/// What happens to a host without etcdops. It has no effect where it is impossible.
+/// A fault or a manual change on a host. It has no effect where it is impossible.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Change {
     Stop,
@@ -73,7 +73,7 @@ pub enum Change {
     Heal,
     Wipe,
     DamageWal,
-    /// Puts back the data directory from the start of the sequence.
+    /// Restores the data directory from the start of the sequence.
     RollBack,
     /// `etcdutl snapshot restore` of the first backup, with the original token. The old directory is renamed.
     Restore,
@@ -121,8 +121,8 @@ pub enum Event {
     FollowAdvice(usize),
 }
 
-/// One command. The runner adds `--yes`, and `--dead` for the hosts that are off. It replaces `OLDEST` and `NEWEST` with the
-/// name of that backup.
+/// One command. The runner adds `--yes`, and `--dead` for the hosts that are off. It replaces `OLDEST` and `NEWEST`
+/// with the name of that backup.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Invocation {
     pub account: usize,

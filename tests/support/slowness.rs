@@ -5,11 +5,11 @@ use std::process::{Child, Stdio};
 
 use super::lab::Lab;
 
-/// Acts until it is dropped.
+/// A fault that lasts until it is dropped.
 pub struct Slowness(Child);
 
 impl Slowness {
-    /// Returns once the fault acts.
+    /// Returns once the fault is in effect.
     #[track_caller]
     pub fn start(lab: &Lab, host: &str, fault: &str) -> Self {
         let dir = lab.dir().display().to_string();
@@ -24,7 +24,7 @@ impl Slowness {
 
 impl Drop for Slowness {
     fn drop(&mut self) {
-        // `wait` closes the input, at which the script undoes the fault.
+        // `wait` closes the standard input, which makes the script undo the fault.
         let ended = self.0.wait();
         assert!(std::thread::panicking() || ended.is_ok_and(|status| status.success()), "the fault was not undone");
     }

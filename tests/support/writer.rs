@@ -1,7 +1,9 @@
-//! The lab's standard workload: a writer that puts numbered keys, a watcher of those keys, and a keep-alive for a leased key.
+//! The lab's standard workload: a writer that puts numbered keys, a watcher of those keys, and a keep-alive for a
+//! leased key.
 //!
-//! The watcher and the keep-alive start on the first host. They move to the next host when their member stops responding, and the watcher
-//! continues from its last revision. End the workload before a recovery or a compaction, after which etcd promises neither events nor leases.
+//! The watcher and the keep-alive start on the first host. They move to the next host when their member stops
+//! responding, and the watcher continues from its last revision. End the workload before a recovery or a compaction,
+//! after which etcd promises neither events nor leases.
 
 #![expect(clippy::disallowed_methods, reason = "tests start processes of their own")]
 
@@ -27,26 +29,29 @@ struct Events {
     notes: Vec<String>,
 }
 
-/// Runs until it is ended or dropped.
+/// Runs until [`Self::end`] is called, or until it is dropped.
 pub struct Writer {
     child: Child,
-    go: PathBuf,
+    run_flag: PathBuf,
     endpoints: String,
     log: PathBuf,
 }
 
 impl Writer {
-    /// Returns once the watcher has received a write and the lease was renewed. `version` is the lab's, exactly.
+    /// Returns once the watcher has received a write and the lease was renewed. `version` is the lab's exact etcd
+    /// version.
     pub fn start(lab: &Lab, version: &str, hosts: &[&str]) -> Self {
         let home = lab.bastion().home();
-        let go = home.join("writer.go");
+        let run_flag = home.join("writer.go");
         let log = home.join("writer.log");
-        fs::write(&go, "").unwrap();
+        fs::write(&run_flag, "").unwrap();
+
         let pki = lab.dir().join("pki");
         let scheme = if pki.exists() { "https" } else { "http" };
         let port = |host: &str| if host.contains(':') { "" } else { ":2379" };
         let urls: Vec<String> = hosts.iter().map(|host| format!("{scheme}://{host}{}", port(host))).collect();
         let endpoints = urls.join(",");
+
         let cache = std::env::var("ETCDOPS_CACHE").unwrap_or_else(|_| "/var/cache/etcdops".to_owned());
         let etcdctl = format!("{cache}/etcd/{version}/etcdctl");
         let mut environment = vec!["ETCDCTL_API=3".to_owned(), format!("ETCDCTL_ENDPOINTS={endpoints}")];
@@ -58,8 +63,9 @@ impl Writer {
         if let Ok(password) = fs::read_to_string(lab.dir().join("password")) {
             environment.push(format!("ETCDCTL_USER=root:{}", password.trim()));
         }
+
         let mut argv: Vec<&str> = environment.iter().map(String::as_str).collect();
-        let flag = go.display().to_string();
+        let flag = run_flag.display().to_string();
         argv.extend(["python3", "-c", SCRIPT, &etcdctl, &flag]);
         let child = lab
             .bastion()
@@ -68,7 +74,8 @@ impl Writer {
             .stdout(fs::File::create(&log).unwrap())
             .spawn()
             .unwrap();
-        let mut writer = Self { child, go, endpoints, log };
+
+        let mut writer = Self { child, run_flag, endpoints, log };
         writer.wait_for("the watcher and the keep-alive are connected", |events| {
             !events.watched.is_empty() && events.renewals > 0
         });
@@ -113,13 +120,14 @@ impl Writer {
         self.events().acknowledged[done].0
     }
 
-    /// Ends the workload after one more acknowledged write. Asserts that every acknowledged key exists, that the watcher received every
-    /// acknowledged write, and that the leased key survived. Returns the number of writes and the longest time between two of them.
+    /// Ends the workload after one more acknowledged write. Asserts that every acknowledged key exists, that the
+    /// watcher received every acknowledged write, and that the leased key survived. Returns the number of writes and
+    /// the longest time between two of them.
     #[track_caller]
     pub fn end(mut self, lab: &Lab) -> (usize, Duration) {
         let newest = self.next_write();
         self.wait_for("the watcher catches up", |events| events.watched.last() >= Some(&newest));
-        fs::remove_file(&self.go).unwrap();
+        fs::remove_file(&self.run_flag).unwrap();
         assert!(self.child.wait().unwrap().success(), "the workload failed");
 
         let Events { acknowledged, watched, .. } = self.events();
@@ -141,7 +149,7 @@ impl Writer {
 impl Drop for Writer {
     fn drop(&mut self) {
         // After a failed test the clients exit on their own.
-        let _gone = fs::remove_file(&self.go);
+        let _gone = fs::remove_file(&self.run_flag);
         if std::thread::panicking() {
             let notes = self.events().notes;
             println!("last notes of the workload:\n{}", notes[notes.len().saturating_sub(20)..].join("\n"));

@@ -6,7 +6,7 @@ use crate::etcd::backups_boot::serving;
 use crate::etcd::history::{json, undo};
 use crate::etcd::restore_keys::{backup, cli_for, suggested};
 use crate::support::cli::Cli;
-use crate::support::etcd::{Etcds, USUAL};
+use crate::support::etcd::{DEFAULT_VERSION, Etcds};
 use crate::support::kubernetes::Kubernetes;
 use crate::support::wait_until;
 
@@ -181,7 +181,7 @@ fn undo_a_deleted_namespace(kubernetes: &Kubernetes, etcds: &Etcds, cli: &Cli) {
 
 #[test]
 fn restored_objects_stay_restored_and_can_be_undone() {
-    let etcds = serving(USUAL, &[]);
+    let etcds = serving(DEFAULT_VERSION, &[]);
     let cli = cli_for(&etcds);
     let mut kubernetes = Kubernetes::start(&etcds, &["key1"]);
     undo_a_deleted_namespace(&kubernetes, &etcds, &cli);

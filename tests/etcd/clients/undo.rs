@@ -7,7 +7,7 @@ use crate::etcd::backups_boot::serving;
 use crate::etcd::history::{json, undo};
 use crate::etcd::restore_keys::cli_for;
 use crate::support::cli::Cli;
-use crate::support::etcd::USUAL;
+use crate::support::etcd::DEFAULT_VERSION;
 use crate::support::kubernetes::Kubernetes;
 use crate::support::wait_until;
 
@@ -141,7 +141,7 @@ fn skip_a_recreated_deployment(cluster: &Cluster) {
 
 #[test]
 fn the_first_command_reverts_one_action_of_a_user() {
-    let etcds = serving(USUAL, &[]);
+    let etcds = serving(DEFAULT_VERSION, &[]);
     let cluster = Cluster { cli: cli_for(&etcds), kubernetes: Kubernetes::start(&etcds, &["key1"]), edits: 0.into() };
     create_objects(&cluster);
     // The harness has left a deleted ConfigMap in the history.

@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use crate::etcd::backup_keys::{add, on_terminal};
 use crate::etcd::backups_boot::{cli_with, serving};
-use crate::support::etcd::USUAL;
+use crate::support::etcd::DEFAULT_VERSION;
 use crate::support::kubernetes::Kubernetes;
 
 /// Strings that kubectl misreads unless they are quoted or escaped.
@@ -82,9 +82,9 @@ fn create_objects(kubernetes: &Kubernetes) {
 
 #[test]
 fn objects_are_readable_and_kubectl_applies_their_yaml() {
-    let etcds = serving(USUAL, &[]);
+    let etcds = serving(DEFAULT_VERSION, &[]);
     let kubernetes = Kubernetes::start(&etcds, &[]);
-    let cli = cli_with(USUAL);
+    let cli = cli_with(DEFAULT_VERSION);
     create_objects(&kubernetes);
     add(&cli, &etcds, "full");
 

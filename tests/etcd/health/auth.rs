@@ -12,7 +12,7 @@ use etcdops::transport::Transport;
 use etcdops::transport::etcd::Credentials;
 
 use super::{all_healthy, cause, cluster_of, judged, query, transport, until};
-use crate::support::etcd::{Etcds, USUAL};
+use crate::support::etcd::{DEFAULT_VERSION, Etcds};
 use crate::support::fakes::Fake;
 
 fn with_auth(etcds: &Etcds) {
@@ -24,11 +24,11 @@ fn with_auth(etcds: &Etcds) {
 /// An eavesdropper would get the password.
 #[tokio::test]
 async fn a_member_that_also_advertises_a_url_without_tls_gets_no_password_there() {
-    let mut etcds = Etcds::start(USUAL, 1, true, &[]);
+    let mut etcds = Etcds::start(DEFAULT_VERSION, 1, true, &[]);
     let cluster = cluster_of(&etcds);
     until(&cluster, "healthy", all_healthy).await;
     with_auth(&etcds);
-    let (wire, heard) = Fake::listening().await;
+    let (wire, heard) = Fake::recording().await;
     etcds.kill(0);
     etcds.nodes[0].advertised = Some(format!("{},{}", etcds.url(0), wire.url("http")));
     etcds.start_again(0);

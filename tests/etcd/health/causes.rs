@@ -7,12 +7,12 @@ use etcdops::procedures::health::verdict::ClusterVerdict;
 
 use super::{all_healthy, cause, cluster_of, configured, judged, query, until};
 use crate::support::certificates::CertificateAuthority;
-use crate::support::etcd::{Etcds, Port, USUAL};
+use crate::support::etcd::{DEFAULT_VERSION, Etcds, Port};
 use crate::support::fakes::Fake;
 
 #[tokio::test]
 async fn an_endpoint_that_is_no_member_is_a_row() {
-    let etcds = Etcds::start(USUAL, 1, false, &[]);
+    let etcds = Etcds::start(DEFAULT_VERSION, 1, false, &[]);
     let mut cluster = cluster_of(&etcds);
     until(&cluster, "healthy", all_healthy).await;
     cluster.endpoints.push(etcds.url(0).replace("127.0.0.1", "localhost"));
@@ -42,12 +42,12 @@ async fn what_is_no_etcd_has_a_cause() {
     assert_eq!(kind, CauseKind::Timeout, "{message}");
     assert!(message.contains("accepted, but no response"), "{message}");
 
-    let garbage = Fake::saying(b"\x00\xff\x13garbage that is nothing\n").await;
+    let garbage = Fake::responding_with(b"\x00\xff\x13garbage that is nothing\n").await;
     let (kind, message) = only_cause(garbage.url("http"), none(), Some(Symptom::NotEtcd)).await;
     assert_eq!(kind, CauseKind::Etcd, "{message}");
     assert!(message.contains("is not etcd"), "{message}");
 
-    let web = Fake::web().await;
+    let web = Fake::http().await;
     let (kind, message) = only_cause(web.url("http"), none(), Some(Symptom::NotEtcd)).await;
     assert_eq!(kind, CauseKind::Etcd, "{message}");
     assert!(message.contains("HTTP/1 server"), "{message}");
@@ -85,10 +85,10 @@ async fn each_tls_check_that_fails_has_its_own_words() {
         ("elsewhere", trusting(&ca), "not valid for 127.0.0.1, only for", Some(Symptom::NameMismatch)),
         ("old", trusting(&ca), "has expired (2021-01-01", Some(Symptom::CertificateExpired)),
     ] {
-        let server = Fake::secure(dir.path(), file).await;
+        let server = Fake::tls(dir.path(), file).await;
         cases.push((only_cause(server.url("https"), tls, symptom).await, words));
     }
-    let plain = Fake::web().await;
+    let plain = Fake::http().await;
     cases.push((only_cause(plain.url("https"), trusting(&ca), None).await, "try http://"));
     for ((kind, message), words) in cases {
         assert_eq!(kind, CauseKind::Tls, "{message}");
@@ -98,7 +98,7 @@ async fn each_tls_check_that_fails_has_its_own_words() {
 
 #[tokio::test]
 async fn a_member_that_wants_a_client_certificate_says_so() {
-    let etcds = Etcds::start(USUAL, 1, true, &[]);
+    let etcds = Etcds::start(DEFAULT_VERSION, 1, true, &[]);
     let cluster = cluster_of(&etcds);
     until(&cluster, "healthy", all_healthy).await;
     let without = TlsFiles { ca: cluster.tls.ca.clone(), ..TlsFiles::default() };

@@ -4,11 +4,11 @@ use etcdops::base::files::write_private;
 use serde_json::Value;
 
 use super::{all_healthy, cluster_of, until};
-use crate::support::cli::{Cli, Ran};
-use crate::support::etcd::{Etcds, USUAL};
+use crate::support::cli::{Cli, CliOutput};
+use crate::support::etcd::{DEFAULT_VERSION, Etcds};
 use crate::support::wait_until;
 
-fn health(etcds: &Etcds, words: &[&str]) -> Ran {
+fn health(etcds: &Etcds, words: &[&str]) -> CliOutput {
     let endpoints = etcds.urls().join(",");
     let all = ["health", "--endpoints", &endpoints].into_iter();
     Cli::new().run(all.chain(words.iter().copied()))
@@ -59,7 +59,7 @@ fn database(etcds: &Etcds, index: usize) -> std::path::PathBuf {
 
 #[tokio::test]
 async fn the_majority_says_who_is_wrong_and_not_the_alarm() {
-    let mut etcds = Etcds::start(USUAL, 3, false, &[]);
+    let mut etcds = Etcds::start(DEFAULT_VERSION, 3, false, &[]);
     let cluster = cluster_of(&etcds);
     let observed = until(&cluster, "healthy", all_healthy).await;
     diverge(&mut etcds);
@@ -88,7 +88,7 @@ async fn the_majority_says_who_is_wrong_and_not_the_alarm() {
 
 #[tokio::test]
 async fn accepting_the_state_finds_a_difference_that_is_not_known_yet() {
-    let mut etcds = Etcds::start(USUAL, 3, false, &[]);
+    let mut etcds = Etcds::start(DEFAULT_VERSION, 3, false, &[]);
     let cluster = cluster_of(&etcds);
     until(&cluster, "healthy", all_healthy).await;
     diverge(&mut etcds);
@@ -100,7 +100,7 @@ async fn accepting_the_state_finds_a_difference_that_is_not_known_yet() {
 
 #[tokio::test]
 async fn a_large_database_is_compared_after_a_restart_and_before_a_removal() {
-    let mut etcds = Etcds::start(USUAL, 3, false, &[]);
+    let mut etcds = Etcds::start(DEFAULT_VERSION, 3, false, &[]);
     let (cluster, cli) = (cluster_of(&etcds), Cli::new());
     until(&cluster, "healthy", all_healthy).await;
     let mut client = etcd_client::Client::connect([etcds.url(0)], None).await.unwrap();
@@ -114,7 +114,7 @@ async fn a_large_database_is_compared_after_a_restart_and_before_a_removal() {
     let inventory = format!("clusters: {{c: {{endpoints: {:?}}}}}\n", etcds.urls());
     cli.write("etcdops.yaml", &inventory);
     let check = || cli.run(["health", "--no-ssh", "--timeout", "60s", "-o", "json"]);
-    let hashes = |ran: Ran| {
+    let hashes = |ran: CliOutput| {
         let document: Value = serde_json::from_str(&ran.code(0).stdout).unwrap();
         document["checks"].as_array().unwrap().iter().find(|check| check["name"] == "hashes").unwrap().clone()
     };
@@ -138,7 +138,7 @@ async fn a_large_database_is_compared_after_a_restart_and_before_a_removal() {
 
 #[tokio::test]
 async fn an_alarm_that_names_no_member_refuses_all_writes_and_is_taken_back_as_hinted() {
-    let etcds = Etcds::start(USUAL, 3, false, &[]);
+    let etcds = Etcds::start(DEFAULT_VERSION, 3, false, &[]);
     let cluster = cluster_of(&etcds);
     until(&cluster, "healthy", all_healthy).await;
     raise(&etcds, "0");

@@ -3,11 +3,11 @@
 use super::{all_healthy, cluster_of, until};
 use crate::support::cli::Cli;
 use crate::support::dns;
-use crate::support::etcd::{Etcds, USUAL};
+use crate::support::etcd::{DEFAULT_VERSION, Etcds};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_cluster_is_found_through_the_srv_records_of_its_domain() {
-    let etcds = Etcds::start(USUAL, 1, true, &[]);
+    let etcds = Etcds::start(DEFAULT_VERSION, 1, true, &[]);
     let cluster = cluster_of(&etcds);
     until(&cluster, "healthy", all_healthy).await;
     let port = etcds.nodes[0].client.number;

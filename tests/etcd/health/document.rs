@@ -5,7 +5,7 @@ use serde_json::Value;
 
 use super::{all_healthy, cluster_of, until};
 use crate::support::cli::Cli;
-use crate::support::etcd::{Etcds, Port, USUAL};
+use crate::support::etcd::{DEFAULT_VERSION, Etcds, Port};
 
 /// Of a document as it is printed, what differs each time, by its field. Null, zero and nothing at all stay to be seen.
 fn normalised(document: &str, etcds: &Etcds) -> String {
@@ -85,7 +85,7 @@ const UNREACHABLE: &str = r#"      "id": <id>,
 /// A healthy member, one that has fallen silent, and an address that has never answered.
 #[tokio::test]
 async fn what_could_not_be_learned_is_null() {
-    let mut etcds = Etcds::start(USUAL, 3, false, &[]);
+    let mut etcds = Etcds::start(DEFAULT_VERSION, 3, false, &[]);
     let cluster = cluster_of(&etcds);
     until(&cluster, "healthy", all_healthy).await;
     etcds.kill(2);

@@ -3,12 +3,12 @@
 use serde_json::Value;
 
 use crate::support::cli::Cli;
-use crate::support::etcd::{Etcds, Port, USUAL};
+use crate::support::etcd::{DEFAULT_VERSION, Etcds, Port};
 use crate::support::wait_until;
 
 #[test]
 fn every_cluster_has_its_line_and_the_worst_comes_first() {
-    let etcds = Etcds::start(USUAL, 1, false, &[]);
+    let etcds = Etcds::start(DEFAULT_VERSION, 1, false, &[]);
     let dead = Port::take();
     let mut cli = Cli::new();
     let url = etcds.url(0);
@@ -55,7 +55,7 @@ fn every_cluster_has_its_line_and_the_worst_comes_first() {
 
 #[test]
 fn a_failing_cluster_does_not_stop_the_backups_of_the_others() {
-    let (etcds, dead) = ([false, true].map(|secure| Etcds::start(USUAL, 1, secure, &[])), Port::take());
+    let (etcds, dead) = ([false, true].map(|secure| Etcds::start(DEFAULT_VERSION, 1, secure, &[])), Port::take());
     let (ca, cli) = (etcds[1].ca.as_ref().unwrap(), Cli::new());
     let (cert, key) = ca.client();
     let inventory = serde_json::json!({
@@ -110,7 +110,7 @@ fn a_failing_cluster_does_not_stop_the_backups_of_the_others() {
 
 #[test]
 fn backups_through_two_local_ports_are_listed_by_cluster_id() {
-    let (etcds, cli) = ([(); 2].map(|()| Etcds::start(USUAL, 1, false, &[])), Cli::new());
+    let (etcds, cli) = ([(); 2].map(|()| Etcds::start(DEFAULT_VERSION, 1, false, &[])), Cli::new());
     for etcd in &etcds {
         wait_until("etcd serves", || etcd.etcdctl(0, &["put", "a", "b"]).status.success());
         let _ = cli.run(["--endpoints", &etcd.url(0), "backup", "--no-ssh", "--yes"]).code(0);

@@ -5,11 +5,11 @@ use etcdops::observe::execute_query;
 use etcdops::op::{Observation, Query, StoreState};
 
 use super::{all_healthy, cluster_of, transport, until};
-use crate::support::etcd::{Etcds, USUAL};
+use crate::support::etcd::{DEFAULT_VERSION, Etcds};
 
 #[tokio::test]
 async fn members_that_are_written_to_are_not_taken_to_differ() {
-    let etcds = Etcds::start(USUAL, 3, false, &[]);
+    let etcds = Etcds::start(DEFAULT_VERSION, 3, false, &[]);
     let cluster = cluster_of(&etcds);
     until(&cluster, "healthy", all_healthy).await;
     let mut client = etcd_client::Client::connect([etcds.url(0)], None).await.unwrap();

@@ -5,10 +5,10 @@ use serde_json::Value;
 
 use super::{all_healthy, cluster_of, until};
 use crate::support::cli::Cli;
-use crate::support::etcd::{Etcds, USUAL};
+use crate::support::etcd::{DEFAULT_VERSION, Etcds};
 
 async fn cluster(permanent: usize, settings: &str) -> (Etcds, Cli, Client) {
-    let (etcds, cli) = (Etcds::start(USUAL, 1, false, &[]), Cli::new());
+    let (etcds, cli) = (Etcds::start(DEFAULT_VERSION, 1, false, &[]), Cli::new());
     until(&cluster_of(&etcds), "healthy", all_healthy).await;
     let entry = format!("endpoints: ['{}'], {settings}", etcds.url(0));
     cli.write("etcdops.yaml", &format!("clusters:\n  c: {{{entry}}}\n"));

@@ -4,7 +4,7 @@ use serde_json::Value;
 
 use super::{all_healthy, cluster_of, until};
 use crate::support::cli::Cli;
-use crate::support::etcd::{Etcds, USUAL};
+use crate::support::etcd::{DEFAULT_VERSION, Etcds};
 use crate::support::fakes::Fake;
 
 /// etcd's ports, its peers' ports and the hosts' ssh accept connections and never answer: the command still exits.
@@ -45,7 +45,7 @@ async fn whatever_hangs_the_command_exits_with_unknown() {
 
 #[tokio::test]
 async fn a_member_that_the_inventory_does_not_know_is_told_and_counts() {
-    let etcds = Etcds::start(USUAL, 2, false, &[]);
+    let etcds = Etcds::start(DEFAULT_VERSION, 2, false, &[]);
     let cluster = cluster_of(&etcds);
     until(&cluster, "healthy", all_healthy).await;
     let cli = Cli::new();

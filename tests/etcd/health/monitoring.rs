@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use super::{all_healthy, cluster_of, until};
 use crate::support::cli::Cli;
-use crate::support::etcd::{Etcds, USUAL};
+use crate::support::etcd::{DEFAULT_VERSION, Etcds};
 
 #[track_caller]
 fn assert_succeeds(promtool: &mut Command) {
@@ -24,7 +24,7 @@ fn the_alert_rules_pass_their_tests() {
 
 #[tokio::test]
 async fn an_ignored_problem_stays_visible_and_raises_no_alert() {
-    let (etcds, cli) = (Etcds::start(USUAL, 1, true, &[]), Cli::new());
+    let (etcds, cli) = (Etcds::start(DEFAULT_VERSION, 1, true, &[]), Cli::new());
     let cluster = cluster_of(&etcds);
     until(&cluster, "healthy", all_healthy).await;
     let inventory = |more: &str| {

@@ -5,7 +5,7 @@ use etcdops::cluster::host::{Become, ClusterConfig, Host, Shell};
 use etcdops::procedures::health::verdict::ClusterVerdict;
 
 use super::{all_healthy, cause, cluster_of, judged, query, row, until};
-use crate::support::etcd::{Etcds, USUAL};
+use crate::support::etcd::{DEFAULT_VERSION, Etcds};
 use crate::support::wait_until;
 
 fn host(name: &str, client: &str, peer: &str) -> Host {
@@ -39,7 +39,7 @@ async fn is_mute(etcds: &mut Etcds, mut cluster: ClusterConfig) {
 
 #[tokio::test]
 async fn lost_quorum_is_told_and_a_restarted_member_is_mute() {
-    let mut etcds = Etcds::start(USUAL, 3, false, &[]);
+    let mut etcds = Etcds::start(DEFAULT_VERSION, 3, false, &[]);
     let cluster = cluster_of(&etcds);
     until(&cluster, "healthy", all_healthy).await;
     etcds.kill(1);

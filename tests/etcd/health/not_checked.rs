@@ -82,7 +82,7 @@ async fn a_terminal_shows_etcd_first_and_ends_with_only_the_final_headline() {
     let mut command = cli.command();
     command.args(["health", "--timeout", "6s"]).env("TERM", "xterm").env("COLUMNS", "100");
 
-    let shown = tokio::task::block_in_place(|| Terminal::with_columns(command, 100).rest());
+    let shown = tokio::task::block_in_place(|| Terminal::with_columns(command, 100).read_to_end());
     let (first, _) = shown.split_once("Checking e1...").unwrap_or_else(|| panic!("no preview in {shown:?}"));
     assert!(first.contains("leader") && !first.contains("not checked"), "{first}");
     let last = screen(&shown, 100).join("\n");

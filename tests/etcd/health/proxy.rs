@@ -5,7 +5,7 @@ use std::process::{Child, Command, Stdio};
 use serde_json::Value;
 
 use crate::support::cli::Cli;
-use crate::support::etcd::{Etcds, Port, USUAL, binary_dir};
+use crate::support::etcd::{DEFAULT_VERSION, Etcds, Port, binary_dir};
 use crate::support::wait_until;
 
 /// `etcd grpc-proxy` or `etcd gateway`.
@@ -58,7 +58,7 @@ fn health(cli: &Cli, endpoints: &[String]) -> (Value, Value, Vec<Value>) {
 
 #[test]
 fn a_grpc_proxy_is_neither_a_member_nor_a_cluster() {
-    for (version, flags) in [("3.3.25", &[][..]), (USUAL, &["--namespace", "tenant/"]), ("3.7.3", &[])] {
+    for (version, flags) in [("3.3.25", &[][..]), (DEFAULT_VERSION, &["--namespace", "tenant/"]), ("3.7.3", &[])] {
         let (cli, etcds) = (Cli::new(), Etcds::start(version, 1, false, &[]));
         let proxy = Front::start(&etcds, "grpc-proxy", flags);
         let (verdict, _, codes) = health(&cli, &[proxy.url()]);
@@ -78,7 +78,7 @@ fn a_grpc_proxy_is_neither_a_member_nor_a_cluster() {
 
 #[test]
 fn a_gateway_leads_to_the_members() {
-    let (cli, mut etcds) = (Cli::new(), Etcds::start(USUAL, 3, false, &[]));
+    let (cli, mut etcds) = (Cli::new(), Etcds::start(DEFAULT_VERSION, 3, false, &[]));
     let gateway = Front::start(&etcds, "gateway", &[]);
     // The members' start times must differ, because the gateway sends each connection to another member.
     let started = std::time::Instant::now();

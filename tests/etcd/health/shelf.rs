@@ -6,7 +6,7 @@ use std::process::Stdio;
 use rustix::fs::{CWD, FileType, Mode, mknodat};
 
 use crate::support::cli::Cli;
-use crate::support::etcd::{Etcds, Port, USUAL};
+use crate::support::etcd::{DEFAULT_VERSION, Etcds, Port};
 use crate::support::wait_until;
 
 fn with_hung_store(endpoint: &str) -> Cli {
@@ -23,7 +23,7 @@ fn with_hung_store(endpoint: &str) -> Cli {
 
 #[test]
 fn a_state_is_accepted_although_the_store_does_not_respond() {
-    let etcds = Etcds::start(USUAL, 1, false, &[]);
+    let etcds = Etcds::start(DEFAULT_VERSION, 1, false, &[]);
     wait_until("etcd serves", || etcds.etcdctl(0, &["put", "k", "v"]).status.success());
     let cli = with_hung_store(&etcds.url(0));
     let mut health = cli.command();

@@ -4,7 +4,7 @@ use etcdops::cluster::observed::Observed;
 
 use super::{cluster_of, until};
 use crate::support::cli::{Cli, binary_path};
-use crate::support::etcd::{Etcds, USUAL};
+use crate::support::etcd::{DEFAULT_VERSION, Etcds};
 use crate::support::terminal::Terminal;
 
 const NAMES: [&str; 3] = [
@@ -15,7 +15,7 @@ const NAMES: [&str; 3] = [
 
 /// Two members that are well, and one that is gone; all with the names that hosts have.
 async fn two_of_three() -> Etcds {
-    let mut etcds = Etcds::start(USUAL, 0, false, &[]);
+    let mut etcds = Etcds::start(DEFAULT_VERSION, 0, false, &[]);
     for name in NAMES {
         etcds.prepare(name);
     }
@@ -106,7 +106,7 @@ fn on_a_terminal(arguments: &[&str]) -> String {
         .env_remove("COLUMNS")
         .env("TERM", "xterm")
         .current_dir(cli.work());
-    let text = anstream::adapter::strip_str(&Terminal::of(command).rest()).to_string();
+    let text = anstream::adapter::strip_str(&Terminal::spawn(command).read_to_end()).to_string();
     assert!(widest(&text) <= 80, "{text}");
     text
 }

@@ -8,7 +8,7 @@ use etcdops::base::files::replace;
 use serde_json::Value;
 
 use super::Play;
-use crate::support::etcd::{USUAL, binary_dir, etcdctl};
+use crate::support::etcd::{DEFAULT_VERSION, binary_dir, etcdctl};
 use crate::support::wait_until;
 
 const HOSTS: [&str; 3] = ["etcd-1", "etcd-2", "etcd-3"];
@@ -131,7 +131,7 @@ fn the_majority_is_kept(version: &str, catch_up: &str) {
 
 #[test]
 fn the_majority_is_kept_on_etcd_3_5() {
-    the_majority_is_kept(USUAL, "ETCD_EXPERIMENTAL_SNAPSHOT_CATCHUP_ENTRIES");
+    the_majority_is_kept(DEFAULT_VERSION, "ETCD_EXPERIMENTAL_SNAPSHOT_CATCHUP_ENTRIES");
 }
 
 #[test]
@@ -141,7 +141,7 @@ fn the_majority_is_kept_on_etcd_3_7() {
 
 #[test]
 fn without_a_majority_the_operator_chooses_a_backup_that_is_marked_as_suspect() {
-    let cluster = Diverged::up(USUAL, "ETCD_EXPERIMENTAL_SNAPSHOT_CATCHUP_ENTRIES");
+    let cluster = Diverged::up(DEFAULT_VERSION, "ETCD_EXPERIMENTAL_SNAPSHOT_CATCHUP_ENTRIES");
     let play = &cluster.play;
     cluster.change_value(3, "AAAA-else");
     for host in HOSTS {

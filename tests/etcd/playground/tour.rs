@@ -73,26 +73,26 @@ fn can_be_left_at_any_point_and_asks_before_it_replaces_a_playground() {
 
     for answer in [keys("q"), "\x03".to_owned()] {
         let mut terminal = start_in_terminal(&play);
-        terminal.sees(CONTINUE);
-        terminal.types(&answer);
-        assert!(terminal.ends(4).contains("You left the tour at stop 1."));
+        terminal.wait_for_text(CONTINUE);
+        terminal.send(&answer);
+        assert!(terminal.wait_for_exit(4).contains("You left the tour at stop 1."));
     }
 
     let mut terminal = start_in_terminal(&play);
     for heading in ["Stop 1 of 6", "Stop 2 of 6"] {
-        terminal.sees(heading);
-        terminal.sees(CONTINUE);
-        terminal.types(&keys(""));
+        terminal.wait_for_text(heading);
+        terminal.wait_for_text(CONTINUE);
+        terminal.send(&keys(""));
     }
-    terminal.sees(PROCEED);
-    terminal.types(&keys("n"));
-    assert!(terminal.ends(4).contains("You left the tour at stop 2."));
+    terminal.wait_for_text(PROCEED);
+    terminal.send(&keys("n"));
+    assert!(terminal.wait_for_exit(4).contains("You left the tour at stop 2."));
 
     let mut terminal = start_in_terminal(&play);
-    terminal.sees("Delete the present one and its keys?");
-    terminal.sees("[y/N]");
-    terminal.types(&keys("n"));
-    terminal.ends(4);
+    terminal.wait_for_text("Delete the present one and its keys?");
+    terminal.wait_for_text("[y/N]");
+    terminal.send(&keys("n"));
+    terminal.wait_for_exit(4);
 
     assert_eq!(play.pid(1), first_process);
     assert_eq!(play.read_keys(1).lines().count(), 200);

@@ -45,7 +45,7 @@ fn a_newer_backup_is_found_in_a_bucket_under_another_name_and_in_the_default_sto
     play.0.write("etcdops.yaml", &play.inventory_with("store: personal"));
     play.backup_with("etcdops.yaml");
 
-    let unrelated = crate::etcd::backups_boot::serving(USUAL, &[]);
+    let unrelated = crate::etcd::backups_boot::serving(DEFAULT_VERSION, &[]);
     play.0.write(
         TEAM,
         &format!("clusters:\n  playground: {{endpoints: ['{}'], backups: {{store: x}}}}", unrelated.url(0)),

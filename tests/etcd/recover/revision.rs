@@ -11,11 +11,11 @@ struct Cluster {
 
 impl Cluster {
     fn control(&self, line: &str) -> String {
-        etcdctl(&binary_dir(USUAL), &self.endpoint, &line.split(' ').collect::<Vec<_>>())
+        etcdctl(&binary_dir(DEFAULT_VERSION), &self.endpoint, &line.split(' ').collect::<Vec<_>>())
     }
 
     fn state(&self) -> State {
-        state_at(USUAL, &self.endpoint, 0)
+        state_at(DEFAULT_VERSION, &self.endpoint, 0)
     }
 
     fn header(&self, line: &str) -> u64 {
@@ -104,7 +104,7 @@ fn deletions_are_undone_from_the_key_history() {
     let play = Play::up();
     let endpoint = play.json(&["health"])["members"][0]["endpoint"].as_str().unwrap().to_owned();
     for seed in [101, 102] {
-        check_random_history(&play.0, (USUAL, &endpoint), seed, 120);
+        check_random_history(&play.0, (DEFAULT_VERSION, &endpoint), seed, 120);
     }
     let cluster = Cluster { play, endpoint };
     cluster.encrypt();

@@ -5,7 +5,7 @@ use etcd_client::{
     GetOptions, LeaseGrantOptions, Permission, PutOptions, Txn, TxnOp,
 };
 
-use crate::support::dice::Dice;
+use crate::support::rng::SeededRng;
 
 const KEYS: [&str; 12] = ["a/1", "a/2", "a/3", "b/1", "b/2", "b/3", "c/1", "c/2", "d", "e", "f", "g"];
 const LEASES: [i64; 3] = [11, 12, 13];
@@ -30,7 +30,7 @@ impl Mix {
 }
 
 pub struct Workload {
-    dice: Dice,
+    rng: SeededRng,
     mix: Mix,
     url: String,
     /// The first may do anything.
@@ -73,7 +73,7 @@ impl Workload {
         for user in users {
             clients.push(connect(url, *user).await);
         }
-        Self { dice: Dice(seed), mix, url: url.to_owned(), clients, sent: 0, refused: 0 }
+        Self { rng: SeededRng(seed), mix, url: url.to_owned(), clients, sent: 0, refused: 0 }
     }
 
     /// No alarm is active afterwards.
@@ -90,14 +90,14 @@ impl Workload {
     }
 
     fn below(&mut self, limit: usize) -> usize {
-        self.dice.pick(&(0..limit).collect::<Vec<_>>())
+        self.rng.pick(&(0..limit).collect::<Vec<_>>())
     }
 
     async fn send_one(&mut self) -> Result<(), etcd_client::Error> {
         let number = self.below(self.clients.len());
         let mut client = self.clients[number].clone();
-        let key = self.dice.pick(&KEYS);
-        let lease = self.dice.pick(&LEASES);
+        let key = self.rng.pick(&KEYS);
+        let lease = self.rng.pick(&LEASES);
 
         match self.below(20) {
             0..=4 => {
@@ -114,9 +114,9 @@ impl Workload {
             }
             11 if self.mix == Mix::Users => client.user_add(format!("user-{}", self.sent), "x", None).await.map(drop),
             11..=14 if self.mix == Mix::Alarms => {
-                let action = self.dice.pick(&[AlarmAction::Activate, AlarmAction::Deactivate, AlarmAction::Deactivate]);
+                let action = self.rng.pick(&[AlarmAction::Activate, AlarmAction::Deactivate, AlarmAction::Deactivate]);
                 let (member, kind) =
-                    self.dice.pick(&[(1, AlarmType::Corrupt), (1, AlarmType::Nospace), (2, AlarmType::Nospace)]);
+                    self.rng.pick(&[(1, AlarmType::Corrupt), (1, AlarmType::Nospace), (2, AlarmType::Nospace)]);
                 self.set_alarm(action, member, kind).await
             }
             _ => {
@@ -135,7 +135,7 @@ impl Workload {
 
     fn draw_put(&mut self) -> (String, PutOptions) {
         let options = match self.below(8) {
-            0 | 1 => PutOptions::new().with_lease(self.dice.pick(&LEASES)),
+            0 | 1 => PutOptions::new().with_lease(self.rng.pick(&LEASES)),
             2 => PutOptions::new().with_ignore_lease(),
             3 => return (String::new(), PutOptions::new().with_ignore_value()),
             _ => PutOptions::new(),
@@ -144,7 +144,7 @@ impl Workload {
     }
 
     fn draw_step(&mut self) -> TxnOp {
-        let key = self.dice.pick(&KEYS);
+        let key = self.rng.pick(&KEYS);
         if self.below(4) == 0 {
             return TxnOp::delete(key, None);
         }
@@ -153,9 +153,9 @@ impl Workload {
     }
 
     async fn draw_txn(&mut self, extra: Vec<TxnOp>) -> Txn {
-        let key = self.dice.pick(&KEYS);
+        let key = self.rng.pick(&KEYS);
         let current = self.clients[0].get(key, None).await.ok().and_then(|response| response.kvs().first().cloned());
-        let error = self.dice.pick(&[0, 0, 0, 1]);
+        let error = self.rng.pick(&[0, 0, 0, 1]);
         let compare = match self.below(5) {
             0 => Compare::version(key, CompareOp::Equal, current.map_or(0, |pair| pair.version()) + error),
             1 => Compare::value(key, CompareOp::NotEqual, "first"),

@@ -69,7 +69,7 @@ impl StepContext {
         self.etcdops(&["init", "etcd-1", "--yes"]);
         if !self.has_inventory() {
             let copy = r#"install -D -m 600 "$ETCDOPS_CONFIG" .config/etcdops/etcdops.yaml"#;
-            Finished::from(self.lab.bastion().command("sh", &["-c", copy]).output().unwrap()).good();
+            Finished::from(self.lab.bastion().command("sh", &["-c", copy]).output().unwrap()).expect_success();
         }
     }
 

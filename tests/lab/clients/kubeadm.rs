@@ -6,8 +6,8 @@ use serde_json::Value;
 
 use crate::lab::kubelet::{ends, nothing_is_left, said};
 use crate::support::lab::{Finished, Lab};
-use crate::support::membership::{change, healthy_with, names};
-use crate::support::runs::{begun, killed, run_id};
+use crate::support::membership::{assert_healthy_with, change, names};
+use crate::support::runs::{kill_run, run_id, spawn_until_step};
 use crate::support::wait_until;
 
 const NODE: &str = "etcd-1";
@@ -27,7 +27,7 @@ fn one_node_is_restored_from_a_backup() {
     let backup = Backup::take(&lab, "one", || lab.etcdops(&["backup", "--yes"]));
     assert!(!ends(&lab, &["recover", "--from-backup", "--yes"], 0).contains("pki/ca.crt"));
     backup.assert_restored(&lab, &[NODE]);
-    healthy_with(&lab, &[NODE]);
+    assert_healthy_with(&lab, &[NODE]);
 
     lab.exec(NODE, "cp /etc/kubernetes/pki/front-proxy-ca.crt /etc/kubernetes/pki/ca.crt");
     let plan = ends(&lab, &["recover", "--from-backup", "--plan"], 0);
@@ -64,14 +64,14 @@ fn three_nodes_recover_from_a_replacement_a_restore_a_reset_and_the_loss_of_quor
     let plan = ends(&lab, &["replace-member", "etcd-2", "--no-backup", "--plan"], 0);
     assert!(plan.contains("API server on etcd-2"), "{plan}");
     change(&lab, &["replace-member", "etcd-2"]);
-    healthy_with(&lab, &NODES);
+    assert_healthy_with(&lab, &NODES);
     lab.wait_for_api_server("etcd-2");
 
     let backup = Backup::take(&lab, "three", || lab.etcdops(&["backup", "--yes"]));
-    killed(begun(lab.bastion(), &["recover", "--from-backup", "--yes"], STOPPED));
+    kill_run(spawn_until_step(lab.bastion(), &["recover", "--from-backup", "--yes"], STOPPED));
     timed("resumed restore of three nodes", || ends(&lab, &["resume", &run_id(lab.bastion()), "--yes"], 0));
     backup.assert_restored(&lab, &NODES);
-    healthy_with(&lab, &NODES);
+    assert_healthy_with(&lab, &NODES);
 
     a_reset_node_is_removed(&lab);
     one_of_two_nodes_survives(&lab);
@@ -126,7 +126,7 @@ impl Backup {
         for name in ["deleted", "edited"] {
             kubectl(&["create", "configmap", name, "--from-literal=value=before"]);
         }
-        back_up().good();
+        back_up().expect_success();
         kubectl(&["create", "configmap", "created", "--from-literal=value=after"]);
         kubectl(&["patch", "configmap", "edited", "--patch", r#"{"data": {"value": "after"}}"#]);
         kubectl(&["delete", "configmap", "deleted"]);
@@ -206,7 +206,7 @@ fn init_needs_only_the_name_of_a_node(lab: &Lab) {
     let ssh = lab.dir().join("ssh/config").display().to_string();
     for command in [&["init", NODE, "--ssh-config", &ssh, "--yes"][..], &["health"], &["backup", "--yes"]] {
         let words = [&["--unset=ETCDOPS_CONFIG", env!("CARGO_BIN_EXE_etcdops")], command].concat();
-        Finished::from(bastion.command("env", &words).output().unwrap()).good();
+        Finished::from(bastion.command("env", &words).output().unwrap()).expect_success();
     }
 }
 
@@ -291,7 +291,7 @@ fn a_restore_ends_a_crash_loop(lab: &Lab) {
 
 fn a_restore_survives_a_kill_and_a_reboot(lab: &Lab) {
     let backup = Backup::take(lab, "reboot", || lab.etcdops(&["backup", "--yes"]));
-    killed(begun(lab.bastion(), &["recover", "--from-backup", "--yes"], STOPPED));
+    kill_run(spawn_until_step(lab.bastion(), &["recover", "--from-backup", "--yes"], STOPPED));
     assert_eq!(lab.exec(NODE, "pgrep -l '^(etcd$|kube-)'; true"), "");
     lab.kill(NODE);
     lab.start(NODE);
@@ -303,7 +303,7 @@ fn a_restore_survives_a_kill_and_a_reboot(lab: &Lab) {
 
     timed("resumed restore of one node", || ends(lab, &["resume", &run_id(lab.bastion()), "--yes"], 0));
     backup.assert_restored(lab, &[NODE]);
-    healthy_with(lab, &[NODE]);
+    assert_healthy_with(lab, &[NODE]);
 }
 
 fn a_reset_node_is_removed(lab: &Lab) {
@@ -346,9 +346,9 @@ fn the_directories_of_kubelet_come_from_its_configuration() {
     lab.kill(NODE);
     lab.start(NODE);
     lab.wait_for_api_server(NODE);
-    assert!(lab.etcdops(&["logs", "--grep", "ready to serve"]).good().contains("ready to serve client"));
+    assert!(lab.etcdops(&["logs", "--grep", "ready to serve"]).expect_success().contains("ready to serve client"));
     let backup = Backup::take(&lab, "one", || lab.etcdops(&["backup", "--yes"]));
-    killed(begun(lab.bastion(), &["recover", "--from-backup", "--yes"], STOPPED));
+    kill_run(spawn_until_step(lab.bastion(), &["recover", "--from-backup", "--yes"], STOPPED));
     assert_eq!(lab.try_exec(NODE, "pgrep -x kube-apiserver").code, Some(1));
     ends(&lab, &["resume", "--yes"], 0);
     backup.assert_restored(&lab, &[NODE]);

@@ -2,7 +2,7 @@
 
 use crate::support::lab::Lab;
 use crate::support::patroni::Patroni;
-use crate::support::runs::{begun, stilled};
+use crate::support::runs::{spawn_until_step, while_paused};
 use crate::support::wait_until;
 
 const ROWS: &str = "select count(*) from orders";
@@ -35,7 +35,8 @@ fn a_survivor_recovery_promotes_only_a_synchronous_node() {
         lab.try_etcdctl(&["--endpoints", &urls(3)[2], "endpoint", "status"]).stdout.contains("no leader")
     });
 
-    lab.etcdops(&["recover", "--force-new-cluster", "etcd-3", "--dead", "etcd-1", "--dead", "etcd-2", "--yes"]).good();
+    lab.etcdops(&["recover", "--force-new-cluster", "etcd-3", "--dead", "etcd-1", "--dead", "etcd-2", "--yes"])
+        .expect_success();
     patroni.start_node("pg3");
     patroni.is_not_promoted("pg3");
     assert_eq!(sync(), before);
@@ -50,9 +51,9 @@ fn a_survivor_recovery_promotes_only_a_synchronous_node() {
 fn a_restore_keeps_a_pause_that_follows_its_plan() {
     let lab = Lab::up(&["--members", "1"]);
     let patroni = Patroni::start(&urls(1), Some(lab.bastion()));
-    lab.etcdops(&["backup", "--yes"]).good();
-    let mut run = begun(lab.bastion(), &["recover", "--from-backup", "--yes"], "upload");
-    stilled(&run, || {
+    lab.etcdops(&["backup", "--yes"]).expect_success();
+    let mut run = spawn_until_step(lab.bastion(), &["recover", "--from-backup", "--yes"], "upload");
+    while_paused(&run, || {
         patroni.control(&["pause", "--wait"]);
         assert!(patroni.is_paused());
     });
@@ -71,14 +72,14 @@ fn patroni_moves_from_v2_to_v3_without_a_failover() {
     patroni.sql("pg1", "create table orders as select generate_series(1, 10)").unwrap();
     let state = "select pg_postmaster_start_time(), pg_is_in_recovery(), timeline_id from pg_control_checkpoint()";
     let before = NODES.map(|name| patroni.sql(name, state).unwrap());
-    let plan = lab.etcdops(&["migrate-v2", "--plan"]).good();
+    let plan = lab.etcdops(&["migrate-v2", "--plan"]).expect_success();
     assert!(plan.contains("/db/demo is not paused"), "{plan}");
 
     patroni.control(&["pause", "--wait"]);
     for name in NODES {
         patroni.stop_node(name);
     }
-    let copied = lab.etcdops(&["migrate-v2", "--yes"]).good();
+    let copied = lab.etcdops(&["migrate-v2", "--yes"]).expect_success();
     assert!(copied.contains("patronictl resume"), "{copied}");
     patroni.sql("pg1", "insert into orders select generate_series(11, 20)").unwrap();
     for name in NODES.into_iter().rev() {
@@ -96,8 +97,8 @@ fn patroni_moves_from_v2_to_v3_without_a_failover() {
     patroni.control(&["resume", "--wait"]);
     assert!(!patroni.is_paused());
 
-    lab.etcdops(&["migrate-v2", "--drop", "--yes"]).good();
-    lab.etcdops(&["upgrade", "--to", "3.6", "--binaries", &crate::lab::upgrade::programs(), "--yes"]).good();
+    lab.etcdops(&["migrate-v2", "--drop", "--yes"]).expect_success();
+    lab.etcdops(&["upgrade", "--to", "3.6", "--binaries", &crate::lab::upgrade::programs(), "--yes"]).expect_success();
     patroni.await_primary("pg1");
     patroni.sql("pg1", "insert into orders select generate_series(21, 30)").unwrap();
     wait_until("pg3 has all rows", || patroni.sql("pg3", ROWS).as_deref() == Some("30"));

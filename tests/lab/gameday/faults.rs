@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use super::catalog::{self, Fault, MEMBER, host};
 use super::for_each_seed;
-use crate::support::dice::Dice;
 use crate::support::lab::{Finished, Lab};
 use crate::support::past::Past;
+use crate::support::rng::SeededRng;
 use crate::support::sequence::Store;
 use crate::support::wait_until;
 
@@ -31,15 +31,15 @@ impl Trial {
     }
 
     fn draw(seed: u64) -> Self {
-        let mut dice = Dice(seed);
-        let members = dice.pick(&[3, 3, 3, 3, 3, 3, 5, 2]);
+        let mut rng = SeededRng(seed);
+        let members = rng.pick(&[3, 3, 3, 3, 3, 3, 5, 2]);
         let all = [&Fault::OF_MEMBER[..], &Fault::OF_HOST, &[Fault::None; 4]].concat();
         Self {
-            faults: (0..members).map(|_| dice.pick(&all)).collect(),
-            version: dice.pick(&["3.4", "3.5", "3.6"]),
-            tls: dice.pick(&[false, false, true]),
-            reaction: dice.pick(&[3, 8, 15]),
-            past: Past::draw(&mut dice),
+            faults: (0..members).map(|_| rng.pick(&all)).collect(),
+            version: rng.pick(&["3.4", "3.5", "3.6"]),
+            tls: rng.pick(&[false, false, true]),
+            reaction: rng.pick(&[3, 8, 15]),
+            past: Past::draw(&mut rng),
         }
     }
 
@@ -97,17 +97,17 @@ impl Trial {
             wait_until("all members have the keys", || lab.keys_of_voters(&hosts).contains(&keys[9]));
             keys
         };
-        lab.send_traffic(&hosts[0], self.past).good();
+        lab.send_traffic(&hosts[0], self.past).expect_success();
         let granted = lab.etcdctl(&["lease", "grant", "3600"]);
         let mut required = write("early", &["--lease", granted.split(' ').nth(1).unwrap()]);
-        lab.etcdops(&["backup", "--yes"]).good();
+        lab.etcdops(&["backup", "--yes"]).expect_success();
         for host in self.hosts(Fault::needs_image) {
             lab.freeze(&host);
             lab.exec(&host, &format!("cp -a {MEMBER} /root/image"));
             lab.thaw(&host);
         }
         wait_until("all members are healthy", || lab.etcdctl_at(&hosts, &["endpoint", "health"]).code == Some(0));
-        lab.send_traffic(&hosts[0], self.past).good();
+        lab.send_traffic(&hosts[0], self.past).expect_success();
         let late = write("late", &[]);
         lab.etcdops(&["health", "--timeout", "30s"]);
         if self.faults.iter().any(|fault| fault.keeps_writes()) {
@@ -118,7 +118,7 @@ impl Trial {
 }
 
 fn read_store(lab: &Lab, hosts: &[String]) -> Store {
-    Store::parse(&lab.etcdctl_at(hosts, &["get", "--prefix", "", "-w", "json"]).good()).unwrap()
+    Store::parse(&lab.etcdctl_at(hosts, &["get", "--prefix", "", "-w", "json"]).expect_success()).unwrap()
 }
 
 /// Follows the recommendation of `recover`, and once more if that run fails. Returns the commands with their results.

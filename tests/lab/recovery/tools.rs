@@ -38,7 +38,7 @@ pub fn come_back_with_one_tool(lab: &Lab) {
 pub fn come_back_without_any_tool(lab: &Lab) {
     let taken = take(lab, &HOSTS);
     destroyed(lab, &HOSTS);
-    let planned = lab.etcdops(&["recover", "--from-backup", "--plan", "-v"]).good();
+    let planned = lab.etcdops(&["recover", "--from-backup", "--plan", "-v"]).expect_success();
     let flat = planned.split_whitespace().collect::<Vec<_>>().join(" ");
     assert!(flat.contains("etcd-1: etcdops builds its data directory"), "{planned}");
     recovered(lab);
@@ -68,7 +68,7 @@ fn is_clean(lab: &Lab) {
 fn a_runbook_can_still_borrow_the_tool_of_another_machine() {
     let lab = Lab::up(&["--members", "2", "--etcd", "3.6.16"]);
     lab.etcdctl(&["put", "borrowed-key", "value"]);
-    lab.etcdops(&["backup", "--yes"]).good();
+    lab.etcdops(&["backup", "--yes"]).expect_success();
     take(&lab, &["etcd-1"]);
     let inventory = lab.dir().join("etcdops.yaml");
     let text = std::fs::read_to_string(&inventory).unwrap();
@@ -78,7 +78,8 @@ fn a_runbook_can_still_borrow_the_tool_of_another_machine() {
         [&backup, "members=etcd-1,etcd-2", "initial_cluster=etcd-1=http://etcd-1:2380,etcd-2=http://etcd-2:2380"];
     for builder in [&["able=etcd-2", "helper=etcd-2"][..], &["lent=true"]] {
         let settings = common.iter().chain(builder).flat_map(|setting| ["--set", setting]);
-        lab.etcdops(&["run", "prepare-restore", "--yes"].into_iter().chain(settings).collect::<Vec<_>>()).good();
+        lab.etcdops(&["run", "prepare-restore", "--yes"].into_iter().chain(settings).collect::<Vec<_>>())
+            .expect_success();
         let built = format!("{DATA}*{}.new", run_id(lab.bastion()));
         lab.exec("etcd-1", &format!("grep -q borrowed-key {built}/member/snap/db"));
     }

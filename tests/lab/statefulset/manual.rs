@@ -26,7 +26,7 @@ fn follow(set: &StatefulSet, procedure: &str) {
     let ended = run_shell(set, &script);
     println!("{}{}", ended.stdout, ended.stderr);
     set.kubectl("delete clusterrolebinding admin");
-    ended.good();
+    ended.expect_success();
 }
 
 fn read_volume(set: &StatefulSet, pod: &str) -> String {
@@ -74,9 +74,9 @@ fn member_id(set: &StatefulSet, pod: &str) -> String {
 fn a_pod_that_lost_its_data_is_replaced() {
     let set = StatefulSet::up_with_claims("https");
     for command in ["put kept yes", "user add root:pod-root-password", "user grant-role root root", "auth enable"] {
-        set.etcdctl(command).good();
+        set.etcdctl(command).expect_success();
     }
-    set.etcdops(&format!("{INIT} --user root --password-file secret:db-root/password")).good();
+    set.etcdops(&format!("{INIT} --user root --password-file secret:db-root/password")).expect_success();
     let (old_id, old_volume) = (member_id(&set, "db-2"), read_volume(&set, "db-2"));
     let read_spec = || set.kubectl("get statefulset db -o jsonpath={.spec}");
     let read_others = || set.kubectl("get pods db-0 db-1 -o 'jsonpath={..containerID}'");
@@ -85,9 +85,9 @@ fn a_pod_that_lost_its_data_is_replaced() {
     empty_pods(&set, &["db-2"]);
     let problem = wait_for_problem(&set, "member-data-lost", "has already been bootstrapped").to_string();
     assert!(problem.contains("replace-member db-2 --manual"), "{problem}");
-    set.etcdops("replace-member db-2 --yes").shows(3, &["replace-member db-2 --manual"]);
-    set.etcdops("replace-member db-1 --manual").shows(3, &["quorum"]);
-    set.etcdops("recover --manual").shows(3, &["it has quorum"]);
+    set.etcdops("replace-member db-2 --yes").assert_output(3, &["replace-member db-2 --manual"]);
+    set.etcdops("replace-member db-1 --manual").assert_output(3, &["quorum"]);
+    set.etcdops("recover --manual").assert_output(3, &["it has quorum"]);
 
     let procedure = wait_for_procedure(&set, "replace-member db-2 --manual");
     for part in ["--context lab -n store", &format!("remove-member {old_id}"), "delete pvc data-db-2"] {
@@ -96,11 +96,12 @@ fn a_pod_that_lost_its_data_is_replaced() {
     assert_eq!((read_spec(), read_volume(&set, "db-2")), (spec.clone(), old_volume.clone()));
 
     // In a shell with another kubeconfig, the commands name the pinned one.
-    let elsewhere = run_shell(&set, "KUBECONFIG=other etcdops --config db.yaml replace-member db-2 --manual").good();
+    let elsewhere =
+        run_shell(&set, "KUBECONFIG=other etcdops --config db.yaml replace-member db-2 --manual").expect_success();
     assert!(elsewhere.contains("/.kube/config kubectl --context lab") && !procedure.contains("KUBECONFIG"));
 
     // The printed commands must not depend on the current context.
-    run_shell(&set, "kubectl config use-context elsewhere").good();
+    run_shell(&set, "kubectl config use-context elsewhere").expect_success();
     follow(&set, &procedure);
     wait_until("the pod has the original template again", || {
         let pods: Value = serde_json::from_str(&set.kubectl("get statefulset db -o jsonpath={.status}")).unwrap();
@@ -116,23 +117,23 @@ fn a_pod_that_lost_its_data_is_replaced() {
     assert_ne!(member_id(&set, "db-2"), old_id);
     assert_eq!((read_spec(), read_others()), (spec, others));
     assert_volume_is_kept(&set, &old_volume);
-    assert_eq!(set.etcdctl(&format!("{ROOT} get kept --print-value-only")).good(), "yes\n");
+    assert_eq!(set.etcdctl(&format!("{ROOT} get kept --print-value-only")).expect_success(), "yes\n");
 }
 
 #[test]
 fn removed_and_running_members_are_replaced() {
     let set = StatefulSet::up_with_claims("http");
-    set.etcdctl("put kept yes").good();
-    set.etcdops(INIT).good();
+    set.etcdctl("put kept yes").expect_success();
+    set.etcdops(INIT).expect_success();
     for id in ["db-2", "db-1"].map(|pod| member_id(&set, pod)) {
         wait_until("the member is removed", || set.etcdctl(&format!("member remove {id}")).code == Some(0));
     }
 
     // A first check has no record of the earlier size.
     fs::remove_dir_all(set.lab.bastion().home().join(".local/state/etcdops/clusters")).unwrap();
-    let health = set.etcdops("health").shows(10, &["degraded", "3 replicas", "replace-member db-2 --manual"]);
+    let health = set.etcdops("health").assert_output(10, &["degraded", "3 replicas", "replace-member db-2 --manual"]);
     assert!(!health.contains("remove-member"), "{health}");
-    set.etcdops("health --all").shows(10, &["degraded"]);
+    set.etcdops("health --all").assert_output(10, &["degraded"]);
     wait_for_problem(&set, "member-removed", "db-2");
 
     for pod in ["db-1", "db-2"] {
@@ -143,27 +144,27 @@ fn removed_and_running_members_are_replaced() {
     wait_until_healthy(&set);
 
     let old_id = member_id(&set, "db-0");
-    set.etcdops("remove-member db-0 --yes").shows(3, &["db-0 is running", "replace-member db-0 --manual"]);
+    set.etcdops("remove-member db-0 --yes").assert_output(3, &["db-0 is running", "replace-member db-0 --manual"]);
     follow(&set, &wait_for_procedure(&set, "replace-member db-0 --manual"));
     wait_until_healthy(&set);
     assert_ne!(member_id(&set, "db-0"), old_id);
-    assert_eq!(set.etcdctl("get kept --print-value-only").good(), "yes\n");
+    assert_eq!(set.etcdctl("get kept --print-value-only").expect_success(), "yes\n");
 }
 
 #[test]
 fn a_lost_quorum_is_recovered_from_the_survivor() {
     let set = StatefulSet::up_with_claims("http");
-    set.etcdctl("put early yes").good();
-    set.etcdops(INIT).good();
-    let good = set.etcdops("backup --yes --quiet").good();
-    set.etcdctl("put late yes").good();
+    set.etcdctl("put early yes").expect_success();
+    set.etcdops(INIT).expect_success();
+    let good = set.etcdops("backup --yes --quiet").expect_success();
+    set.etcdctl("put late yes").expect_success();
     let volumes = ["db-0", "db-1", "db-2"].map(|pod| read_volume(&set, pod));
 
     empty_pods(&set, &["db-1", "db-2"]);
     let problem = wait_for_problem(&set, "quorum-lost", "recover").to_string();
     assert!(problem.contains("recover --manual") && !problem.contains("--full"), "{problem}");
-    set.etcdops("recover --yes").shows(3, &["recover --manual"]);
-    set.etcdops("recover --full --manual").shows(3, &["with these flags"]);
+    set.etcdops("recover --yes").assert_output(3, &["recover --manual"]);
+    set.etcdops("recover --full --manual").assert_output(3, &["with these flags"]);
     let from_backup = wait_for_procedure(&set, "recover --from-backup --manual");
     assert!(from_backup.contains(&format!("restore-keys --from {}", good.trim())), "{from_backup}");
 
@@ -172,7 +173,7 @@ fn a_lost_quorum_is_recovered_from_the_survivor() {
     follow(&set, &procedure);
 
     wait_until_healthy(&set);
-    assert_eq!(set.etcdctl("get '' --prefix").good(), "early\nyes\nlate\nyes\n");
+    assert_eq!(set.etcdctl("get '' --prefix").expect_success(), "early\nyes\nlate\nyes\n");
     for volume in &volumes {
         assert_volume_is_kept(&set, volume);
     }
@@ -190,9 +191,9 @@ fn a_lost_quorum_is_recovered_from_the_survivor() {
 fn behind_a_password_the_database_is_copied_from_the_claim() {
     let set = StatefulSet::up_with_claims("http");
     for command in ["put late yes", "user add root:pod-root-password", "user grant-role root root", "auth enable"] {
-        set.etcdctl(command).good();
+        set.etcdctl(command).expect_success();
     }
-    set.etcdops(&format!("{INIT} --user root --password-file secret:db-root/password")).good();
+    set.etcdops(&format!("{INIT} --user root --password-file secret:db-root/password")).expect_success();
     let volume = read_volume(&set, "db-0");
     set.kubectl(
         r#"patch statefulset db -p '{"spec":{"persistentVolumeClaimRetentionPolicy":{"whenScaled":"Delete"}}}'"#,
@@ -200,21 +201,21 @@ fn behind_a_password_the_database_is_copied_from_the_claim() {
 
     empty_pods(&set, &["db-1", "db-2"]);
     wait_for_problem(&set, "quorum-lost", "recover");
-    set.etcdops("backup --yes").shows(3, &["nothing was changed"]);
+    set.etcdops("backup --yes").assert_output(3, &["nothing was changed"]);
     let procedure = wait_for_procedure(&set, "recover --manual");
     assert!(procedure.contains("Save the database of db-0"));
     follow(&set, &procedure);
 
     wait_until_healthy(&set);
-    assert_eq!(set.etcdctl("get late --print-value-only").good(), "yes\n");
+    assert_eq!(set.etcdctl("get late --print-value-only").expect_success(), "yes\n");
     assert_volume_is_kept(&set, &volume);
-    run_shell(&set, "ls ./*.db").shows(2, &[]);
+    run_shell(&set, "ls ./*.db").assert_output(2, &[]);
 }
 
 #[test]
 fn owners_and_scripts_are_named() {
     let set = StatefulSet::up_with_claims("http");
-    set.etcdops(INIT).good();
+    set.etcdops(INIT).expect_success();
     set.kubectl(r#"patch statefulset db -p '{"spec":{"updateStrategy":{"type":"OnDelete","rollingUpdate":null}}}'"#);
     let print = || wait_for_procedure(&set, "replace-member db-2 --manual").replace("\n#  ", "");
 

@@ -5,7 +5,7 @@
 use std::fs;
 
 use super::run_shell;
-use crate::support::etcd::{USUAL, binary_dir};
+use crate::support::etcd::{DEFAULT_VERSION, binary_dir};
 use crate::support::lab::StatefulSet;
 use crate::support::runs::run_with_answers;
 use crate::support::wait_until;
@@ -43,7 +43,8 @@ fn start(set: &StatefulSet, name: &str, login: Login) {
         }
     };
     for command in ["user add root:pod-root-password", "user grant-role root root", "auth enable"] {
-        run_shell(set, &format!("{}/etcdctl {connection} {command}", binary_dir(USUAL).display())).good();
+        run_shell(set, &format!("{}/etcdctl {connection} {command}", binary_dir(DEFAULT_VERSION).display()))
+            .expect_success();
     }
 }
 
@@ -83,8 +84,8 @@ fn verify_and_delete(set: &StatefulSet, name: &str, parts: &[&str]) {
     let inventory = fs::read_to_string(&file).unwrap();
     assert!(parts.iter().all(|part| inventory.contains(part)), "{inventory}");
 
-    set.etcdops(&format!("--cluster {name} backup --yes")).good();
-    set.etcdops(&format!("--cluster {name} defrag --min-gain 0 --yes")).good();
+    set.etcdops(&format!("--cluster {name} backup --yes")).expect_success();
+    set.etcdops(&format!("--cluster {name} defrag --min-gain 0 --yes")).expect_success();
     fs::remove_file(file).unwrap();
     set.kubectl(&format!("delete statefulset {name} --cascade=foreground"));
 }
@@ -121,7 +122,7 @@ fn twelve_shapes_need_no_flags() {
         ("druid", Login::None, &["ca: secret:authority/bundle.crt", "cert: secret:client/tls.crt"]),
     ] {
         start(&set, name, login);
-        let output = set.etcdops(&format!("init --statefulset store/{name} --yes")).shows(0, &["1 of 1"]);
+        let output = set.etcdops(&format!("init --statefulset store/{name} --yes")).assert_output(0, &["1 of 1"]);
         assert!(!output.contains("could not test"), "{output}");
         verify_and_delete(&set, name, parts);
     }
@@ -134,7 +135,7 @@ fn without_a_mounted_root_certificate_the_hint_works() {
 
     start(&set, "kamaji", Login::OverHttps);
     let init = "init --statefulset store/kamaji --yes";
-    set.etcdops(init).shows(3, &["Cannot list the Secrets", "--cert secret:NAME/KEY", "nothing was written"]);
+    set.etcdops(init).assert_output(3, &["Cannot list the Secrets", "--cert secret:NAME/KEY", "nothing was written"]);
     set.kubectl("create role lister --verb=list --resource=secrets");
     set.kubectl("create rolebinding lister --role=lister --serviceaccount=store:operator");
 
@@ -147,11 +148,12 @@ fn without_a_mounted_root_certificate_the_hint_works() {
         if name != "kamaji" {
             start(&set, name, Login::OverHttps);
         }
-        let refusal = set.etcdops(&format!("init --statefulset store/{name} --yes")).shows(3, &["certificate of root"]);
+        let refusal =
+            set.etcdops(&format!("init --statefulset store/{name} --yes")).assert_output(3, &["certificate of root"]);
         assert!(!file.exists() && !refusal.contains("secret:stranger"), "{refusal}");
 
         let hint = refusal.split("certificate of root: ").nth(1).unwrap().split(" to use ").next().unwrap();
-        run_shell(&set, &hint.replace(" \\ ", " ")).shows(0, &["1 of 1"]);
+        run_shell(&set, &hint.replace(" \\ ", " ")).assert_output(0, &["1 of 1"]);
         verify_and_delete(&set, name, &["cert: secret:root-client/tls.crt"]);
     }
 }

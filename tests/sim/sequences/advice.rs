@@ -29,7 +29,7 @@ fn all_dead_hosts_rejoin_a_cluster_that_has_moved_to_a_spare_host() {
             assert!(!output.contains("stop etcd-3"), "{change:?}: {output}");
         }
         cluster.given(&[FollowAdvice(account)]);
-        cluster.serves_all_but(2, &Writes::new());
+        cluster.assert_serves_all_but(2, &Writes::new());
     });
 }
 
@@ -38,7 +38,7 @@ fn recover_from_a_forgotten_member(past: Past) {
         cluster.given(&[On(vec![2, 3], PowerOff)]);
         cluster.expect(0, "recover --full", 0, "spare host etcd-4");
         cluster.given(&[On(vec![1], RollBack), On(vec![1], Start), FollowAdvice(1)]);
-        cluster.serves_all_but(3, &Writes::new());
+        cluster.assert_serves_all_but(3, &Writes::new());
     });
 }
 
@@ -58,7 +58,7 @@ fn a_restore_onto_a_spare_host_is_taken_over_after_any_change() {
         cluster.expect(0, "health", 0, "");
         cluster.given(&[On(vec![1], PowerOff), kill_after("recover --full", change)]);
         cluster.expect(0, "recover --full", 0, "");
-        cluster.serves_all_but(1, &Writes::new());
+        cluster.assert_serves_all_but(1, &Writes::new());
     });
 }
 
@@ -67,7 +67,7 @@ fn another_account_takes_over_a_recovery_that_has_locked_only_a_spare_host() {
     play(TWO, &[()], |cluster, ()| {
         cluster.given(&[On(vec![1, 2], PowerOff), kill_after("recover --full", 1), On(vec![1, 2], PowerOn)]);
         cluster.given(&[On(vec![2], Stop), FollowAdvice(1)]);
-        cluster.serves_all_but(2, &Writes::new());
+        cluster.assert_serves_all_but(2, &Writes::new());
     });
 }
 
@@ -75,7 +75,7 @@ fn another_account_takes_over_a_recovery_that_has_locked_only_a_spare_host() {
 fn a_failed_safety_check_blames_no_host() {
     play(Setup::THREE, &[()], |cluster, ()| {
         cluster.given(&[disturb_after("recover --from-backup", 1, On(vec![1, 2, 3], Stop))]);
-        cluster.ended_with(1, "recommended now: etcdops recover --full");
+        cluster.assert_last_outcome(1, "recommended now: etcdops recover --full");
         cluster.given(&[FollowAdvice(0)]);
         assert_eq!(Vec::from_iter(cluster.testbed.truth().serving), [1, 2, 3]);
     });
@@ -122,7 +122,7 @@ fn no_start_is_recommended_while_the_serving_data_is_disputed() {
 fn a_member_that_somebody_starts_during_its_stop_is_not_blamed() {
     play(Setup::THREE, &[()], |cluster, ()| {
         cluster.given(&[disturb_after("recover --from-copy etcd-3", 1, On(vec![3], Start))]);
-        cluster.ended_with(1, "failed to stop etcd");
+        cluster.assert_last_outcome(1, "failed to stop etcd");
 
         cluster.given(&[On(vec![3], Wipe), FollowAdvice(0)]);
         assert_eq!(Vec::from_iter(cluster.testbed.truth().serving), [1, 2, 3], "{}", cluster.transcript);
@@ -163,7 +163,7 @@ fn a_host_on_which_a_recovery_has_failed_is_avoided_for_an_hour() {
 fn the_hint_does_not_declare_a_host_dead_that_has_come_back() {
     play(Setup { members: 1, ..Setup::THREE }, &[()], |cluster, ()| {
         cluster.given(&[On(vec![1], PowerOff), disturb_after("recover --full", 5, On(vec![1], PowerOn))]);
-        cluster.ended_with(1, "etcdops recover");
+        cluster.assert_last_outcome(1, "etcdops recover");
         assert!(!cluster.last.output.contains("--dead"), "{}", cluster.transcript);
     });
 }
@@ -181,7 +181,7 @@ fn nothing_is_recommended_while_another_run_has_the_lock() {
 fn a_broken_host_is_replaced_after_a_repair_by_hand() {
     play(Setup::THREE, &[ForceNewCluster, Restore], |cluster, change| {
         cluster.given(&[Write(2), On(vec![2], change), Write(0), On(vec![3], Break), FollowAdvice(0)]);
-        cluster.serves_all_but(3, &Writes::new());
+        cluster.assert_serves_all_but(3, &Writes::new());
     });
 }
 
@@ -190,7 +190,7 @@ fn data_of_an_earlier_cluster_does_not_make_a_backup_the_best_option() {
     play(Setup::THREE, &[()], |cluster, ()| {
         cluster.expect(1, "recover --from-backup", 0, "");
         cluster.given(&[Event::BackupTimer, Write(8), On(vec![1, 2], RollBack), On(vec![3], Stop), FollowAdvice(0)]);
-        cluster.serves_all_but(3, &Writes::new());
+        cluster.assert_serves_all_but(3, &Writes::new());
     });
 }
 
@@ -201,7 +201,7 @@ fn a_database_with_the_writes_of_both_clusters_needs_no_choice() {
         cluster.given(&[On(vec![2], Wipe), On(vec![1, 3], RestoreWithNewToken), On(vec![1, 3], Start), Write(1)]);
         cluster.given(&[On(vec![1], RollBack)]);
         cluster.expect(0, "recover --full", 0, "database-etcd-3");
-        cluster.serves_all_but(3, &Writes::new());
+        cluster.assert_serves_all_but(3, &Writes::new());
     });
 }
 
@@ -209,8 +209,8 @@ fn a_database_with_the_writes_of_both_clusters_needs_no_choice() {
 fn a_former_member_cannot_start_while_it_is_added_again() {
     play(Setup::THREE, &[1, 2], |cluster, change| {
         cluster.given(&[On(vec![3], ForceNewCluster), disturb_after("recover --full", change, On(vec![1, 2], Start))]);
-        cluster.ended_with(0, "3 of 3");
-        cluster.serves_all_but(3, &Writes::new());
+        cluster.assert_last_outcome(0, "3 of 3");
+        cluster.assert_serves_all_but(3, &Writes::new());
     });
 }
 
@@ -220,6 +220,6 @@ fn a_member_that_responds_for_another_cluster_can_be_the_source() {
         cluster.given(&[On(vec![2, 3], RestoreWithNewToken), On(vec![2, 3], Start), Write(1)]);
         cluster.given(&[On(vec![1], Wipe), On(vec![2], RollBack), On(vec![1, 2], Start), Write(0), On(vec![1], Stop)]);
         cluster.expect(0, "recover --full", 0, "database-etcd-3");
-        cluster.serves_all_but(3, &Writes::new());
+        cluster.assert_serves_all_but(3, &Writes::new());
     });
 }

@@ -32,7 +32,7 @@ fn member_commands_save_the_writes_of_a_returned_host() {
         cluster.expect(0, "recover --full", 0, "");
         cluster.given(&[Write(3), On(context, PowerOn)]);
         cluster.expect(1, line, 0, "writes that only etcd-1 has (saved as a backup)");
-        cluster.serves_all_but(2, &old);
+        cluster.assert_serves_all_but(2, &old);
     });
 }
 
@@ -56,7 +56,7 @@ fn a_write_after_any_change_of_a_restore_is_served_afterwards() {
         cluster.given(&[On(vec![1, 2], Stop)]);
         let (line, meanwhile) = ("recover --from-backup".to_owned(), vec![On(vec![1, 2], Start), Write(2)]);
         cluster.given(&[Run(Invocation { line, pause_at: Some(change), meanwhile, ..Invocation::default() })]);
-        cluster.serves_all_but(2, &Writes::new());
+        cluster.assert_serves_all_but(2, &Writes::new());
     });
 }
 
@@ -66,9 +66,9 @@ fn a_deliberate_restore_covers_the_writes_up_to_its_stop() {
         let run =
             Invocation { line: line.to_owned(), pause_at: Some(1), meanwhile: vec![Write(4)], ..Invocation::default() };
         let lost = cluster.given(&[Write(1), Run(run)]);
-        cluster.ended_with(0, "is serving");
+        cluster.assert_last_outcome(0, "is serving");
         assert_eq!(lost.len(), 5);
-        cluster.serves_all_but(3, &lost);
+        cluster.assert_serves_all_but(3, &lost);
     });
 }
 
@@ -104,7 +104,7 @@ fn rolled_back_disks_are_recommended_before_an_older_backup() {
         cluster.expect(0, "recover", 3, "then take a backup. (recommended) loses: at least 5 revisions");
         cluster.expect(0, "recover --start", 3, "recommended now: etcdops recover --full");
         cluster.expect(0, line, 0, "5 revisions");
-        cluster.serves_all_but(3, &lost);
+        cluster.assert_serves_all_but(3, &lost);
     });
 }
 
@@ -114,7 +114,7 @@ fn a_host_on_which_a_recovery_has_failed_is_the_source_of_the_next_one() {
         cluster.given(&[Write(5), On(vec![2, 3], Wipe), On(vec![1], Break)]);
         cluster.expect(0, "recover --full", 1, "recommended now: etcdops recover --full");
         cluster.expect(account, "recover --full", 0, "abandons and fences etcd-1");
-        cluster.serves_all_but(3, &Writes::new());
+        cluster.assert_serves_all_but(3, &Writes::new());
     });
 }
 
@@ -125,7 +125,7 @@ fn a_host_that_a_guard_refuses_is_replaced() {
         cluster.testbed.world.skew_clock("etcd-2", 3_600_000);
         cluster.expect(0, "recover", 3, "add etcd-3 and etcd-4, then take a backup. (recommended)");
         cluster.expect(0, "recover --full", 0, "abandons and fences etcd-2");
-        cluster.serves_all_but(3, &Writes::new());
+        cluster.assert_serves_all_but(3, &Writes::new());
     });
 }
 
@@ -136,7 +136,7 @@ fn a_survivor_that_no_host_reaches_is_only_the_source() {
         cluster.testbed.world.isolate_from_peers("etcd-1");
         cluster.expect(0, "recover", 3, "restore the data of etcd-1 on etcd-2, etcd-3 and etcd-4");
         cluster.expect(0, "recover --full", 0, "abandons and fences etcd-1");
-        cluster.serves_all_but(3, &Writes::new());
+        cluster.assert_serves_all_but(3, &Writes::new());
     });
 }
 
@@ -150,7 +150,7 @@ fn a_wrong_clock_on_this_machine_is_only_a_warning() {
         cluster.expect(0, "recover", 3, "(recommended)");
         cluster.expect(0, "recover --full", 0, &format!("{direction} the hosts"));
         assert_eq!(cluster.testbed.truth().serving, [1, 2, 3].into());
-        cluster.serves_all_but(3, &Writes::new());
+        cluster.assert_serves_all_but(3, &Writes::new());
     });
 }
 
@@ -162,7 +162,7 @@ fn a_host_with_a_wrong_clock_is_found_although_this_machine_has_one_too() {
             cluster.testbed.world.skew_clock(host, skew);
         }
         cluster.expect(0, "recover --full", 0, "abandons and fences etcd-2");
-        cluster.serves_all_but(3, &Writes::new());
+        cluster.assert_serves_all_but(3, &Writes::new());
     });
 }
 
@@ -174,7 +174,7 @@ fn an_abandoned_member_that_serves_leaves_after_its_successor_has_joined() {
         cluster.expect(0, "recover --full --without etcd-1", 0, "");
         cluster.given(&[On(vec![1], Start)]);
         assert_eq!(cluster.testbed.truth().serving, [2].into());
-        cluster.serves_all_but(1, &Writes::new());
+        cluster.assert_serves_all_but(1, &Writes::new());
     });
 }
 
@@ -183,7 +183,7 @@ fn single_methods_leave_out_an_abandoned_host() {
     play(Setup::THREE, &["--force-new-cluster", "--from-copy etcd-1", "--from-backup"], |cluster, method| {
         cluster.given(&[On(vec![2], Wipe), On(vec![1], Break)]);
         cluster.expect(0, &format!("recover {method} --without etcd-1"), 0, "");
-        cluster.serves_all_but(2, &Writes::new());
+        cluster.assert_serves_all_but(2, &Writes::new());
     });
 }
 
@@ -195,11 +195,11 @@ fn take_over_after_each_change(wiped: &[usize]) {
         let first = Invocation { line, pause_at: Some(change), meanwhile, is_killed, ..Invocation::default() };
         cluster.given(&[On(wiped.to_vec(), Wipe), Run(first)]);
         if matches!(cluster.last.code, Some(1 | 6)) {
-            cluster.ended_with(cluster.last.code.unwrap(), "etcdops recover --full");
+            cluster.assert_last_outcome(cluster.last.code.unwrap(), "etcdops recover --full");
             assert!(!cluster.last.output.contains("remove-member"), "{}", cluster.transcript);
         }
         cluster.expect(change % 2, "recover --full", 0, "");
-        cluster.serves_all_but(3, &Writes::new());
+        cluster.assert_serves_all_but(3, &Writes::new());
         cluster.given(&[FollowAdvice(0)]);
     });
 }
@@ -226,7 +226,7 @@ fn a_refused_takeover_leaves_the_run_resumable() {
         cluster.given(&[On(vec![2, 3], Wipe), Run(first)]);
         cluster.expect(0, "recover --full --dead etcd-1", 3, "--without");
         cluster.expect(0, "resume", 0, "");
-        cluster.serves_all_but(3, &Writes::new());
+        cluster.assert_serves_all_but(3, &Writes::new());
     });
 }
 

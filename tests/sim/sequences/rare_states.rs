@@ -13,7 +13,7 @@ fn a_member_whose_data_etcd_rejects_at_its_start_is_replaced() {
 
         cluster.given(&[FollowAdvice(1)]);
 
-        cluster.serves_all_but(2, &Writes::new());
+        cluster.assert_serves_all_but(2, &Writes::new());
     });
 }
 
@@ -26,7 +26,7 @@ fn a_new_member_that_diverges_fails_the_recovery() {
 
         cluster.given(&[FollowAdvice(1)]);
 
-        cluster.ended_with(1, "the cluster is not as the plan promised");
+        cluster.assert_last_outcome(1, "the cluster is not as the plan promised");
         assert_eq!(cluster.testbed.truth().disks[&1], cluster.ledger);
     });
 }

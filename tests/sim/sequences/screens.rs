@@ -17,7 +17,7 @@ fn a_refused_dead_flag_is_not_recommended_again() {
     play(Setup::THREE, &[()], |cluster, ()| {
         cluster.given(&[Write(2), On(vec![2, 3], Stop), On(vec![3], Wipe)]);
         cluster.expect(0, "recover --force-new-cluster etcd-1 --dead etcd-2", 3, "etcd-2 is not dead");
-        cluster.ended_with(3, "recommended now: etcdops recover --full");
+        cluster.assert_last_outcome(3, "recommended now: etcdops recover --full");
         assert_absent(cluster, "--dead etcd-2");
     });
 }
@@ -60,6 +60,6 @@ fn a_recovery_of_several_runs_shows_one_plan() {
         cluster.expect(0, line, 0, "Restore");
 
         assert_eq!(cluster.last.output.matches("\n  Data loss ").count(), 1, "{}", cluster.transcript);
-        cluster.serves_all_but(3, &Writes::new());
+        cluster.assert_serves_all_but(3, &Writes::new());
     });
 }

@@ -3,8 +3,8 @@
 use std::path::PathBuf;
 use std::process::Command;
 
-use super::bastion::{door, run_as_root};
-use super::{COMMAND_BOUND, ETCDOPS, Finished, Lab};
+use super::bastion::{entry_script, run_as_root};
+use super::{COMMAND_TIMEOUT, ETCDOPS, Finished, Lab};
 
 /// Arguments: the lab's directory, the binary, and the names of the accounts.
 const CREATE: &str = r#"
@@ -34,7 +34,8 @@ mount --bind "$team/passwd" /etc/passwd
 mount --bind "$team/group" /etc/group
 "#;
 
-/// An account with a private home directory, its own copy of the inventory, and the backup store of the group `etcdops`.
+/// An account with a private home directory, its own copy of the inventory, and the backup store of the group
+/// `etcdops`.
 pub struct Account {
     lab: PathBuf,
     name: &'static str,
@@ -42,19 +43,19 @@ pub struct Account {
 
 fn as_root_in(lab: &std::path::Path) -> Command {
     let mut command = run_as_root(&[]);
-    command.args(["env", "--unset=SUDO_UID"]).arg(door(lab, "bastion")).current_dir("/");
+    command.args(["env", "--unset=SUDO_UID"]).arg(entry_script(lab, "bastion")).current_dir("/");
     command
 }
 
 impl Lab {
     /// Runs a shell script as root with the umask of the packaged timer, and with the inventory of this account.
-    pub fn as_root_beside(&self, account: &Account, script: &str) -> Finished {
+    pub fn run_as_root_with(&self, account: &Account, script: &str) -> Finished {
         let team = self.dir().join("team");
         let prepare = format!("mkdir -p root; cp {}/etcdops.yaml root; cd root; umask 077", account.name);
         let mut command = as_root_in(self.dir());
         command.args(["env", "--ignore-environment", &format!("HOME={}/root", team.display())]);
         command.arg(format!("PATH={}/bin:/usr/bin:/bin", team.display()));
-        command.args(["timeout", COMMAND_BOUND, "sh", "-c", &format!("cd $HOME/..; {prepare}\n{script}")]);
+        command.args(["timeout", COMMAND_TIMEOUT, "sh", "-c", &format!("cd $HOME/..; {prepare}\n{script}")]);
         command.output().unwrap().into()
     }
 
@@ -62,7 +63,7 @@ impl Lab {
     pub fn accounts<const N: usize>(&self, names: [&'static str; N]) -> [Account; N] {
         let mut create = as_root_in(self.dir());
         create.args(["sh", "-c", CREATE, "sh"]).arg(self.dir()).arg(ETCDOPS).args(names);
-        Finished::from(create.output().unwrap()).good();
+        Finished::from(create.output().unwrap()).expect_success();
         names.map(|name| Account { lab: self.dir().to_owned(), name })
     }
 }
@@ -75,7 +76,7 @@ impl Account {
         let mut command = as_root_in(&self.lab);
         command.args(["setpriv", "--reuid", name, "--regid", name, "--init-groups", "env", "--ignore-environment"]);
         command.args([format!("HOME={}/{name}", team.display()), format!("PATH={}/bin:/usr/bin:/bin", team.display())]);
-        command.args(["timeout", COMMAND_BOUND, "sh", "-c", &format!("cd; umask 077\n{script}")]);
+        command.args(["timeout", COMMAND_TIMEOUT, "sh", "-c", &format!("cd; umask 077\n{script}")]);
         command.output().unwrap().into()
     }
 
@@ -83,7 +84,7 @@ impl Account {
         self.sh(&format!("exec etcdops {arguments}"))
     }
 
-    /// Starts a run, and kills it once its journal has a record of this kind about a step whose path ends like this.
+    /// Starts a run, and kills it once its journal has a record of `kind` for a step whose path ends with `step`.
     #[track_caller]
     pub fn killed_at(&self, (kind, step): (&str, &str), arguments: &str) {
         let script = format!(
@@ -94,6 +95,6 @@ impl Account {
             done
             kill -KILL $run; wait $run; [ $? = 137 ]"#
         );
-        self.sh(&script).good();
+        self.sh(&script).expect_success();
     }
 }

@@ -4,9 +4,9 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::{env, fs};
 
-use super::{COMMAND_BOUND, ETCDOPS, Finished};
+use super::{COMMAND_TIMEOUT, ETCDOPS, Finished};
 
-/// The operator's machine: a process here has the machine's files and the lab's network and names.
+/// The operator's machine. Its processes see the local file system, and the lab's network and host names.
 pub struct Bastion {
     lab: PathBuf,
     home: PathBuf,
@@ -14,7 +14,7 @@ pub struct Bastion {
 
 impl Bastion {
     pub(super) fn new(lab: &Path, home: PathBuf) -> Self {
-        fs::create_dir_all(&home).expect("a home folder");
+        fs::create_dir_all(&home).expect("a home directory");
         Self { lab: lab.to_owned(), home }
     }
 
@@ -23,22 +23,22 @@ impl Bastion {
         &self.home
     }
 
-    /// A command in the bastion, for a test that starts and ends it itself. As root its process is the program's own,
-    /// so that a signal reaches it. Standard input is empty unless the test sets it.
+    /// A command on the bastion, which the test spawns itself. If the test runs as root, no sudo is in between, so
+    /// signals reach the command. Standard input is empty by default.
     pub fn command(&self, program: &str, arguments: &[&str]) -> Command {
         let variables = self.variables();
         let mut command = run_as_root(&variables);
-        command.arg(door(&self.lab, "bastion")).arg(program).args(arguments).current_dir(&self.home);
+        command.arg(entry_script(&self.lab, "bastion")).arg(program).args(arguments).current_dir(&self.home);
         command
     }
 
-    /// Runs etcdops to its end, without a terminal.
+    /// Runs etcdops without a terminal, and waits for it to exit.
     pub fn etcdops(&self, arguments: &[&str]) -> Finished {
-        let bounded = [&["--kill-after=5", COMMAND_BOUND, ETCDOPS], arguments].concat();
-        self.command("timeout", &bounded).output().expect("a process of its own").into()
+        let argv = [&["--kill-after=5", COMMAND_TIMEOUT, ETCDOPS], arguments].concat();
+        self.command("timeout", &argv).output().expect("`timeout` starts").into()
     }
 
-    /// A command that runs etcdops, for a test that starts and ends it itself.
+    /// A command that runs etcdops, which the test spawns itself.
     pub fn etcdops_command(&self, arguments: &[&str]) -> Command {
         self.command(ETCDOPS, arguments)
     }
@@ -61,36 +61,40 @@ impl Bastion {
 }
 
 /// The lab's script that runs a command on a host, or in the bastion.
-pub(super) fn door(lab: &Path, name: &str) -> PathBuf {
+pub(super) fn entry_script(lab: &Path, name: &str) -> PathBuf {
     lab.join("doors").join(name)
 }
 
-/// A command with exactly these variables (none given: ours), through sudo unless we are root.
+/// A command that runs as root, through sudo if needed. It gets exactly these variables, or inherits the environment if
+/// there are none.
 pub(super) fn run_as_root(variables: &[(String, String)]) -> Command {
-    let root = rustix::process::geteuid().is_root();
-    let mut command = Command::new(if root { "env" } else { "sudo" });
-    if root {
-        // Root by way of sudo is root: the lab then must not hand its files to who called sudo.
+    let is_root = rustix::process::geteuid().is_root();
+    let mut command = Command::new(if is_root { "env" } else { "sudo" });
+    if is_root {
+        // If the test itself runs under sudo, the lab must not give its files to the user who called sudo.
         command.args(["--unset=SUDO_UID", "--unset=SUDO_GID"]);
     } else {
         command.args(["--non-interactive", "env"]);
     }
+
     if !variables.is_empty() {
         command.arg("--ignore-environment");
-        if !root {
-            command.args(["SUDO_UID", "SUDO_GID"].map(|name| format!("{name}={}", caller(name))));
+        if !is_root {
+            command.args(["SUDO_UID", "SUDO_GID"].map(|name| format!("{name}={}", caller_id(name))));
         }
     }
-    let places = ["ETCDOPS_CACHE", "ETCDOPS_LABS"].map(|name| (name, env::var(name)));
-    for (name, value) in places {
+
+    let inherited = ["ETCDOPS_CACHE", "ETCDOPS_LABS"].map(|name| (name, env::var(name)));
+    for (name, value) in inherited {
         if let Ok(value) = value {
             command.arg(format!("{name}={value}"));
         }
     }
+
     command.args(variables.iter().map(|(name, value)| format!("{name}={value}"))).stdin(Stdio::null());
     command
 }
 
-fn caller(name: &str) -> u32 {
+fn caller_id(name: &str) -> u32 {
     if name == "SUDO_UID" { rustix::process::getuid().as_raw() } else { rustix::process::getgid().as_raw() }
 }

@@ -7,32 +7,32 @@ use crate::support::hints::{Advice, ROUNDS, Step};
 use crate::support::wait_until;
 
 impl Lab {
-    fn document(&self, command: &str) -> Value {
-        let ran = self.etcdops(&[command, "-o", "json", "--timeout", "20s"]);
-        serde_json::from_str(&ran.stdout).unwrap_or_else(|_| panic!("{ran:#?}"))
+    fn run_json(&self, command: &str) -> Value {
+        let output = self.etcdops(&[command, "-o", "json", "--timeout", "20s"]);
+        serde_json::from_str(&output.stdout).unwrap_or_else(|_| panic!("{output:#?}"))
     }
 
     /// The codes of the problems that `health` reports.
     pub fn problem_codes(&self) -> Vec<String> {
-        let document = self.document("health");
+        let document = self.run_json("health");
         let problems = document["problems"].as_array().unwrap().iter();
         problems.map(|problem| problem["code"].as_str().unwrap().to_owned()).collect()
     }
 
     /// The first problem of `health`.
     pub fn advice(&self) -> Option<Advice> {
-        Advice::first(&self.document("health"))
+        Advice::first(&self.run_json("health"))
     }
 
     /// Runs a command of a hint, which must succeed. For the menu of `recover`, runs the option to choose there.
     pub fn run_step(&self, step: &Step) {
         let option = step.opens_menu().then(|| {
-            let menu = self.document("recover");
+            let menu = self.run_json("recover");
             step.choose(&menu).unwrap_or_else(|| panic!("recover has no option: {menu:#}"))
         });
         let argv = Step::confirmed(&option.as_ref().unwrap_or(step).argv);
-        let ran = self.etcdops(&[&argv[1..], &["--timeout", "30s"]].concat());
-        assert_eq!(ran.code, Some(0), "{argv:?} {ran:#?}");
+        let output = self.etcdops(&[&argv[1..], &["--timeout", "30s"]].concat());
+        assert_eq!(output.code, Some(0), "{argv:?} {output:#?}");
     }
 
     /// Runs the commands of the first hint until no problem is left. Returns the problem that came first.

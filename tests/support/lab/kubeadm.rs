@@ -9,19 +9,19 @@ impl Lab {
     /// Runs `kubeadm join --control-plane` on a spare host, or on a host after `kubeadm reset`.
     #[track_caller]
     pub fn join(&self, host: &str) {
-        self.lab("join", &[host]).good();
+        self.lab("join", &[host]).expect_success();
     }
 
     /// Runs kubectl on a node, against the API server of that node, and returns its output. It must succeed.
     #[track_caller]
     pub fn kubectl(&self, host: &str, arguments: &[&str]) -> String {
-        self.try_kubectl(host, arguments).good()
+        self.try_kubectl(host, arguments).expect_success()
     }
 
     /// Like `kubectl`, but may fail.
     pub fn try_kubectl(&self, host: &str, arguments: &[&str]) -> Finished {
         let server = format!("--server=https://{host}:6443");
-        self.through(host, &[&["kubectl", server.as_str(), "--request-timeout=20s"], arguments].concat())
+        self.run_via(host, &[&["kubectl", server.as_str(), "--request-timeout=20s"], arguments].concat())
     }
 
     /// Waits until the API server of a node passes `/readyz`.

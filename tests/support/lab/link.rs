@@ -21,9 +21,11 @@ impl Lab {
         let trace = tempfile::NamedTempFile::new_in(self.bastion.home()).expect("a temporary file");
         let mut variables = vec![format!("ETCDOPS_TRACE={}", trace.path().display())];
         variables.extend(self.bastion.variables().iter().map(|(name, value)| format!("{name}={value}")));
+
         let mut argv = vec!["--rtt-ms", "40", "--mbit", "30", "--", "env"];
         argv.extend(variables.iter().map(String::as_str).chain([ETCDOPS]));
         let finished = self.lab("link", &[&argv, arguments].concat());
+
         let counters: Value = serde_json::from_str(finished.stderr.lines().last().unwrap_or_default())
             .unwrap_or_else(|_| panic!("the link reported no traffic: {finished:#?}"));
         let [sent, received] = ["sent", "received"].map(|key| counters[key].as_u64().expect("a number"));

@@ -4,7 +4,7 @@ use std::fs;
 use std::path::PathBuf;
 use std::process::{Child, Stdio};
 
-use super::{COMMAND_BOUND, ETCDOPS, Finished, Lab};
+use super::{COMMAND_TIMEOUT, ETCDOPS, Finished, Lab};
 use crate::support::wait_until;
 
 /// Serves the SRV records in a file, and the addresses of the hosts, over UDP and TCP.
@@ -85,7 +85,7 @@ impl Lab {
     /// Runs etcdops without the lab's inventory. SRV lookups go to the name server on the bastion.
     pub fn etcdops_without_inventory(&self, arguments: &[&str]) -> Finished {
         let environment = ["--unset=ETCDOPS_CONFIG", "ETCDOPS_RESOLVER=127.0.0.1:53"];
-        let words = [&environment[..], &["timeout", "--kill-after=5", COMMAND_BOUND, ETCDOPS], arguments].concat();
+        let words = [&environment[..], &["timeout", "--kill-after=5", COMMAND_TIMEOUT, ETCDOPS], arguments].concat();
         self.bastion().command("env", &words).output().unwrap().into()
     }
 }

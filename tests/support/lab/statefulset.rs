@@ -6,7 +6,7 @@ use std::path::Path;
 use serde_json::{Value, json};
 
 use super::{Bastion, Finished, Lab};
-use crate::support::etcd::{USUAL, binary_dir};
+use crate::support::etcd::{DEFAULT_VERSION, binary_dir};
 use crate::support::{cache, wait_until};
 
 const NODE: &str = "etcd-1";
@@ -34,22 +34,26 @@ impl StatefulSet {
     fn start(scheme: &'static str, storage: &str) -> Self {
         let lab = Lab::up(&["--kubeadm", "--members", "1"]);
         let home = lab.bastion().home();
+
         let pki = lab.dir().join("pki").display().to_string();
         let issue = format!(
             "openssl req -x509 -newkey rsa:2048 -nodes -keyout db.key -out db.crt -subj /CN=db -days 365 \
              -CA {pki}/ca.crt -CAkey {pki}/ca.key -addext basicConstraints=CA:FALSE \
              -addext subjectAltName=DNS:db-0.db,DNS:db-1.db,DNS:db-2.db,DNS:etcd-1"
         );
-        Finished::from(lab.bastion().command("sh", &["-c", &issue]).output().unwrap()).good();
+        Finished::from(lab.bastion().command("sh", &["-c", &issue]).output().unwrap()).expect_success();
+
         let role = MANUAL.split("```").find(|block| block.contains("kind: Role\n")).unwrap();
         fs::write(home.join("role.yaml"), role.trim_start_matches("yaml")).unwrap();
         for file in ["db.crt", "db.key", "role.yaml"] {
             lab.put(&home.join(file), NODE, &format!("/root/{file}"), "600");
             fs::remove_file(home.join(file)).unwrap();
         }
+
         let script = Path::new(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/support/lab/statefulset.sh"));
         lab.put(script, NODE, "/root/statefulset.sh", "755");
         lab.exec(NODE, &format!("/root/statefulset.sh {scheme} {storage}"));
+
         let set = Self { lab, scheme };
         set.log_in(set.lab.bastion());
         set.wait_for_members();
@@ -64,6 +68,7 @@ impl StatefulSet {
         }
         let _exists = std::os::unix::fs::symlink(cache().join("kubernetes/bin/kubectl"), home.join("bin/kubectl"));
         let _exists = std::os::unix::fs::symlink(super::ETCDOPS, home.join("bin/etcdops"));
+
         fs::write(home.join(".kube/ca.crt"), self.lab.exec(NODE, "cat /etc/kubernetes/pki/ca.crt")).unwrap();
         let cluster =
             |name, server| json!({"name": name, "cluster": {"server": server, "certificate-authority": "ca.crt"}});
@@ -92,7 +97,7 @@ impl StatefulSet {
         let pki = self.lab.dir().join("pki").display().to_string();
         let endpoints = Self::PORTS.map(|port| format!("{}://{port}", self.scheme)).join(",");
         let tls = format!("--cacert {pki}/ca.crt --cert {pki}/client.crt --key {pki}/client.key");
-        let etcdctl = binary_dir(USUAL).join("etcdctl");
+        let etcdctl = binary_dir(DEFAULT_VERSION).join("etcdctl");
         let tls = if self.scheme == "https" { &tls } else { "" };
         let script = format!("{} --endpoints {endpoints} {tls} {arguments}", etcdctl.display());
         self.lab.bastion().command("sh", &["-c", &script]).output().unwrap().into()
@@ -104,14 +109,14 @@ impl StatefulSet {
     }
 
     pub fn etcdops(&self, command: &str) -> Finished {
-        let ended = self.lab.etcdops(&Self::arguments(command));
-        println!("$ etcdops {command}\n{}{}", ended.stdout, ended.stderr);
-        ended
+        let output = self.lab.etcdops(&Self::arguments(command));
+        println!("$ etcdops {command}\n{}{}", output.stdout, output.stderr);
+        output
     }
 
     pub fn json(&self, command: &str) -> Value {
-        let ended = self.lab.etcdops(&Self::arguments(&format!("{command} -o json")));
-        serde_json::from_str(&ended.stdout).unwrap_or_else(|_| panic!("{ended:#?}"))
+        let output = self.lab.etcdops(&Self::arguments(&format!("{command} -o json")));
+        serde_json::from_str(&output.stdout).unwrap_or_else(|_| panic!("{output:#?}"))
     }
 
     /// The command lines of the processes that etcdops has started for the first operator.

@@ -16,7 +16,7 @@ use crate::support::sequence::{Change, Outcome, Record, Setup, Store, Testbed, T
 use crate::support::wait_until;
 
 const DATA: &str = "/var/lib/etcd/default";
-/// Stands for a snapshot of the disk, so it is outside the places that `recover --put-back` searches.
+/// Simulates a disk snapshot, so it is outside the directories that `recover --put-back` searches.
 const IMAGE: &str = "/var/spool/image";
 const LAYOUT: &str = "ls /var/lib/etcd /etc/systemd/system/etcd.service.d 2>&1; cksum /etc/default/etcd";
 /// Most of a WAL file is preallocated and empty.
@@ -25,7 +25,7 @@ const FIND_KEYS: &str = "LC_ALL=C grep -a -h -o 'write-[0-9]*-key'";
 const START: &str = "systemctl reset-failed etcd; systemctl start --no-block etcd";
 const STOP: &str = "systemctl stop --no-block etcd; sleep 0.3; systemctl kill -s KILL etcd; systemctl stop etcd";
 const V2_KEY: &str = "http://127.0.0.1:2379/v2/keys/app/config";
-/// A running member that does not serve within this time is taken to have no quorum.
+/// A running member that does not serve within this time is assumed to have no quorum.
 const ELECTION: Duration = Duration::from_secs(10);
 
 pub struct RealHosts {
@@ -43,7 +43,7 @@ pub struct RealHosts {
     isolated: BTreeSet<usize>,
     attempted: u64,
     acknowledged: Writes,
-    /// `None`: something has happened since the members were asked.
+    /// `None` if something has happened since the members were last queried.
     serving: Option<BTreeSet<usize>>,
 }
 
@@ -102,13 +102,16 @@ impl RealHosts {
             acknowledged: Writes::new(),
             serving: None,
         };
+
         hosts.write_inventory();
         assert_eq!(hosts.write(3).len(), 3);
-        hosts.accounts[0].etcdops(&["backup", "--yes"]).good();
+        hosts.accounts[0].etcdops(&["backup", "--yes"]).expect_success();
+
         for number in 1..=setup.members {
             let save = format!("etcdctl {} snapshot save /root/first.db && cp -a {DATA} {IMAGE}", hosts.login);
             hosts.lab.exec(&host(number), &save);
         }
+
         let neighbor = host(setup.neighbor());
         let configure = format!("echo ETCD_INITIAL_CLUSTER={neighbor}=http://{neighbor}:2380 >>/etc/default/etcd");
         hosts.lab.exec(
@@ -173,10 +176,10 @@ impl RealHosts {
     }
 
     fn remove_member(&mut self, name: &str) {
-        let Some(asked) = self.serving().pop_first() else { return };
-        let members = self.etcdctl(asked, "member list").stdout;
+        let Some(via) = self.serving().pop_first() else { return };
+        let members = self.etcdctl(via, "member list").stdout;
         if let Some((id, _)) = members.lines().find(|line| line.contains(name)).and_then(|line| line.split_once(',')) {
-            self.etcdctl(asked, &format!("member remove {id}"));
+            self.etcdctl(via, &format!("member remove {id}"));
         }
     }
 
@@ -199,6 +202,7 @@ impl Testbed for RealHosts {
         let run = |script: &str| drop(lab.try_exec(name, script));
         let setup = self.setup;
         let restore = |token: &str| drop(lab.exec(name, &Self::restore_script(setup, name, token)));
+
         match change {
             Change::Stop => run(STOP),
             Change::Start => run(START),
@@ -238,17 +242,17 @@ impl Testbed for RealHosts {
     }
 
     fn settle(&mut self) {
-        let began = Instant::now();
+        let started = Instant::now();
         while self.serving.is_none() {
             let response = |number| {
                 let runs = self.lab.try_exec(&host(number), "systemctl is-active etcd").stdout.starts_with("activ");
                 runs.then(|| (number, self.etcdctl(number, "get health").code == Some(0)))
             };
             let responses: Vec<(usize, bool)> = std::thread::scope(|scope| {
-                let asked: Vec<_> = self.powered().map(|number| scope.spawn(move || response(number))).collect();
-                asked.into_iter().filter_map(|asked| asked.join().unwrap()).collect()
+                let probes: Vec<_> = self.powered().map(|number| scope.spawn(move || response(number))).collect();
+                probes.into_iter().filter_map(|probes| probes.join().unwrap()).collect()
             });
-            if responses.iter().all(|(_, serves)| *serves) || began.elapsed() > ELECTION {
+            if responses.iter().all(|(_, serves)| *serves) || started.elapsed() > ELECTION {
                 self.serving =
                     Some(responses.into_iter().filter_map(|(number, serves)| serves.then_some(number)).collect());
             }
@@ -270,7 +274,7 @@ impl Testbed for RealHosts {
     fn delete(&mut self, writes: &Writes) {
         for number in self.list_leaders() {
             for write in writes {
-                self.etcdctl(number, &format!("--command-timeout 30s del write-{write}-key")).good();
+                self.etcdctl(number, &format!("--command-timeout 30s del write-{write}-key")).expect_success();
             }
         }
     }
@@ -365,9 +369,11 @@ impl Testbed for RealHosts {
                     .and_then(|path| fs::read_to_string(path).ok())
                     .is_some_and(|text| text.matches("\"call-started\"").count() >= change)
         });
+
         if has_ended {
             return Err(self.finish(process));
         }
+
         signal(&process.child, Signal::STOP);
         self.serving = None;
         Ok(process)
@@ -378,9 +384,9 @@ impl Testbed for RealHosts {
             signal(&process.child, Signal::CONT);
         }
         // A step that cannot succeed waits for its own deadline, which may be hours away. An operator gives up earlier.
-        let began = Instant::now();
+        let started = Instant::now();
         wait_until("the command ends", || {
-            process.child.try_wait().unwrap().is_some() || began.elapsed() > Duration::from_mins(4)
+            process.child.try_wait().unwrap().is_some() || started.elapsed() > Duration::from_mins(4)
         });
         self.serving = None;
         let code = process.child.try_wait().unwrap().and_then(|status| status.code());

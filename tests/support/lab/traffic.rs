@@ -1,4 +1,4 @@
-//! Bursts of traffic, which give a lab cluster its past.
+//! Sends the bursts of traffic that a [`Past`] describes.
 
 use super::{Finished, Lab};
 use crate::support::past::Past;

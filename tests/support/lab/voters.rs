@@ -1,4 +1,4 @@
-//! Judges a cluster with etcdctl alone.
+//! Checks a cluster with etcdctl only, independently of etcdops.
 
 use std::collections::BTreeSet;
 
@@ -18,19 +18,21 @@ impl Lab {
     /// Returns the keys.
     #[track_caller]
     pub fn keys_of_voters(&self, hosts: &[impl AsRef<str>]) -> BTreeSet<String> {
-        self.etcdctl_at(hosts, &["endpoint", "health"]).good();
-        let members = self.etcdctl_at(hosts, &["member", "list"]).good();
+        self.etcdctl_at(hosts, &["endpoint", "health"]).expect_success();
+        let members = self.etcdctl_at(hosts, &["member", "list"]).expect_success();
         assert_eq!(members.lines().count(), hosts.len(), "{members}");
         assert!(members.lines().all(|line| line.contains(", started, ") && line.ends_with(", false")), "{members}");
+
         wait_until("all members have the same hash", || {
             // A member rejects etcdctl's token until it has applied the login that another member has served.
             let Finished { code, stdout, .. } = self.etcdctl_at(hosts, &["endpoint", "hashkv"]);
             code == Some(0) && stdout.lines().map(|line| line.split(", ").nth(1)).collect::<BTreeSet<_>>().len() == 1
         });
+
         // A lease may expire between two of these reads.
         let mut keys = BTreeSet::new();
         wait_until("all members have the same keys", || {
-            let read = |host| self.etcdctl_at(&[host], &["get", "--prefix", "", "--keys-only"]).good();
+            let read = |host| self.etcdctl_at(&[host], &["get", "--prefix", "", "--keys-only"]).expect_success();
             keys = hosts.iter().map(read).collect();
             keys.len() == 1
         });

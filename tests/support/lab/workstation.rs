@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use super::{COMMAND_BOUND, Finished, Lab};
+use super::{COMMAND_TIMEOUT, Finished, Lab};
 use etcdops::base::quote::quote;
 
 pub struct Workstation<'a> {
@@ -38,10 +38,10 @@ impl Workstation<'_> {
     /// Runs a script in a new login session without a terminal. It stops at the first command that fails.
     pub fn run(&self, account: &str, script: &str) -> Finished {
         let script = quote(&format!("set -e -o pipefail\n{script}"));
-        let ended =
-            self.lab.try_exec(self.host, &format!("timeout {COMMAND_BOUND} runuser --login {account} -c {script}"));
-        println!("{account}$ {script}\n{}{}", ended.stdout, ended.stderr);
-        ended
+        let output =
+            self.lab.try_exec(self.host, &format!("timeout {COMMAND_TIMEOUT} runuser --login {account} -c {script}"));
+        println!("{account}$ {script}\n{}{}", output.stdout, output.stderr);
+        output
     }
 
     /// Makes the packaged timer of a cluster fire, and waits until its backup has succeeded.
@@ -57,6 +57,6 @@ impl Workstation<'_> {
             journalctl --sync; journalctl -o cat -u {unit}
             [ "$(systemctl show -P ExecMainStatus {unit})" = 0 ]"#
         );
-        self.run("root", &script).good();
+        self.run("root", &script).expect_success();
     }
 }

@@ -1,4 +1,4 @@
-//! Sequences whose right result must not depend on the cluster's past.
+//! Sequences whose expected result must not depend on the cluster's past.
 
 use super::Change::{Heal, Isolate, Restore, RollBack, Start, Stop, Wipe};
 use super::Event::{BackupTimer, DropV2Data, On, RestoreKeys, Run, Traffic, Write};
@@ -16,8 +16,8 @@ impl<T: Testbed> Runner<T> {
         })]);
 
         assert_eq!(late.len(), 3, "{}", self.transcript);
-        self.ended_with(5, "would lose more than was confirmed");
-        self.serves_all_but(2, &Writes::new());
+        self.assert_last_outcome(5, "would lose more than was confirmed");
+        self.assert_serves_all_but(2, &Writes::new());
         self.given(&[On(vec![1, 2, 3], Start)]);
     }
 
@@ -25,7 +25,7 @@ impl<T: Testbed> Runner<T> {
         for number in 1..=self.setup.members {
             self.given(&[Write(2), Traffic]);
             self.expect(0, &format!("recover --from-copy {}", host(number)), 0, "is serving");
-            self.serves_all_but(self.setup.members, &Writes::new());
+            self.assert_serves_all_but(self.setup.members, &Writes::new());
         }
     }
 
@@ -38,7 +38,7 @@ impl<T: Testbed> Runner<T> {
 
         self.expect(1, "recover --full", 3, "");
         self.expect(0, "recover --full", 0, "Start etcd-1 as a single-member cluster");
-        self.serves_all_but(3, &abandoned);
+        self.assert_serves_all_but(3, &abandoned);
     }
 
     pub fn writes_that_a_rolled_back_majority_lacks_are_saved(&mut self) {
@@ -58,27 +58,27 @@ impl<T: Testbed> Runner<T> {
         self.expect(0, "replace-member etcd-3", 0, if is_comparable { "Data loss none" } else { "" });
         self.given(&[Traffic]);
         self.expect(0, "clean --all-hosts", 0, "Deleted 1 old copy");
-        self.serves_all_but(3, &Writes::new());
+        self.assert_serves_all_but(3, &Writes::new());
     }
 
     pub fn maintenance_commands_keep_the_other_keys(&mut self) {
         self.given(&[Write(2), Traffic, RestoreKeys(0)]);
-        self.ended_with(0, "");
+        self.assert_last_outcome(0, "");
         self.given(&[DropV2Data(1)]);
-        self.ended_with(0, "Deleted the v2 data");
+        self.assert_last_outcome(0, "Deleted the v2 data");
         self.expect(0, "defrag --compact --min-gain 0", 0, "");
 
-        self.serves_all_but(3, &Writes::new());
+        self.assert_serves_all_but(3, &Writes::new());
     }
 
     /// The wiped members bootstrap a cluster with the same IDs.
     pub fn the_source_of_a_restore_does_not_rejoin_its_twin(&mut self) {
         self.given(&[Write(20)]);
         self.expect(0, "health", 0, "");
-        let of_twin = self.given(&[On(vec![1], Stop), On(vec![2, 3], Wipe), On(vec![2, 3], Start), Write(2)]);
+        let twin_writes = self.given(&[On(vec![1], Stop), On(vec![2, 3], Wipe), On(vec![2, 3], Start), Write(2)]);
         self.given(&[On(vec![1], Start)]);
 
         self.expect(0, "recover --from-copy etcd-1", 0, "");
-        self.serves_all_but(3, &of_twin);
+        self.assert_serves_all_but(3, &twin_writes);
     }
 }

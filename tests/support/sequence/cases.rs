@@ -1,4 +1,4 @@
-//! Sequences with one right result, for the simulation and the lab.
+//! Sequences with one expected result, for the simulation and the lab.
 
 use super::Change::{Disable, ForceNewCluster, Heal, Isolate, PowerOff, PowerOn, Restore, Start, Stop};
 use super::Event::{BackupTimer, Mistype, On, Run, Write};
@@ -18,11 +18,11 @@ impl<T: Testbed> Runner<T> {
     #[track_caller]
     pub fn expect(&mut self, account: usize, line: &str, code: i32, text: &str) {
         self.given(&[Run(Invocation { account, line: line.to_owned(), ..Invocation::default() })]);
-        self.ended_with(code, text);
+        self.assert_last_outcome(code, text);
     }
 
     #[track_caller]
-    pub fn ended_with(&self, code: i32, text: &str) {
+    pub fn assert_last_outcome(&self, code: i32, text: &str) {
         let output = self.last.output.split_whitespace().collect::<Vec<_>>().join(" ");
         assert!(
             self.last.code == Some(code) && output.contains(text),
@@ -33,39 +33,43 @@ impl<T: Testbed> Runner<T> {
 
     /// Asserts that at least this many members serve, each with all acknowledged writes but the lost ones.
     #[track_caller]
-    pub fn serves_all_but(&mut self, members: usize, lost: &Writes) {
+    pub fn assert_serves_all_but(&mut self, members: usize, lost: &Writes) {
         let truth = self.testbed.truth();
         let kept = &self.ledger - lost;
-        let is_right = truth.serving.len() >= members && truth.serving.iter().all(|host| truth.disks[host] == kept);
-        assert!(is_right, "{}\nexpected {kept:?} in {truth:?}", self.transcript);
+        let is_expected = truth.serving.len() >= members && truth.serving.iter().all(|host| truth.disks[host] == kept);
+        assert!(is_expected, "{}\nexpected {kept:?} in {truth:?}", self.transcript);
     }
 
-    /// A majority takes writes alone and loses power. Returns its hosts and those writes.
+    /// A majority accepts writes alone and loses power. Returns its hosts and those writes.
     pub fn lose_majority(&mut self, starts_at_boot: bool) -> (Hosts, Writes) {
-        let (context, rest): (Hosts, Hosts) =
+        let (majority, rest): (Hosts, Hosts) =
             (1..=self.setup.members).partition(|host| *host <= self.setup.members / 2 + 1);
-        self.given(&[Write(2), On(rest, Stop), On(if starts_at_boot { Vec::new() } else { context.clone() }, Disable)]);
-        (context.clone(), self.given(&[Write(12), On(context, PowerOff)]))
+        self.given(&[
+            Write(2),
+            On(rest, Stop),
+            On(if starts_at_boot { Vec::new() } else { majority.clone() }, Disable),
+        ]);
+        (majority.clone(), self.given(&[Write(12), On(majority, PowerOff)]))
     }
 
     pub fn dead_hosts_rejoin_the_serving_history(&mut self, starts_at_boot: bool) {
-        let (context, old) = self.lose_majority(starts_at_boot);
+        let (majority, old) = self.lose_majority(starts_at_boot);
         self.expect(0, "recover --full", 0, "");
-        self.given(&[Write(3), On(context, PowerOn)]);
+        self.given(&[Write(3), On(majority, PowerOn)]);
         self.expect(1, "recover --full", 0, "saved as a backup");
-        self.serves_all_but(self.setup.members, &old);
+        self.assert_serves_all_but(self.setup.members, &old);
         assert!(self.testbed.run(0, &["backups", "list"]).output.contains("old-history"));
     }
 
     pub fn the_operator_chooses_between_unrecorded_histories(&mut self) {
-        let (context, old) = self.lose_majority(false);
-        self.given(&[On(vec![3], ForceNewCluster), Write(3), On(vec![3], Stop), On(context, PowerOn)]);
+        let (majority, old) = self.lose_majority(false);
+        self.given(&[On(vec![3], ForceNewCluster), Write(3), On(vec![3], Stop), On(majority, PowerOn)]);
         self.expect(0, "recover", 3, "");
         self.expect(0, "recover --from-copy", 3, "several histories");
         self.expect(0, "recover --full", 3, "etcdops recover --from-copy etcd-3");
         self.expect(0, "recover --from-copy etcd-3", 0, "another history on etcd-1 and etcd-2");
         assert!(!self.last.output.contains("etcdops clean"), "{}", self.last.output);
-        self.serves_all_but(1, &old);
+        self.assert_serves_all_but(1, &old);
     }
 
     pub fn a_recovery_stops_if_quorum_returns(&mut self, line: &str) {
@@ -78,12 +82,12 @@ impl<T: Testbed> Runner<T> {
             ..Invocation::default()
         })]);
         assert_eq!(late.len(), 10, "{}", self.transcript);
-        self.ended_with(5, "would lose more than was confirmed");
+        self.assert_last_outcome(5, "would lose more than was confirmed");
         if line.contains("--from-copy") {
-            self.ended_with(5, "was not started again");
+            self.assert_last_outcome(5, "was not started again");
             self.expect(0, "start etcd-3", 0, "");
         }
-        self.serves_all_but(3, &Writes::new());
+        self.assert_serves_all_but(3, &Writes::new());
         self.expect(1, "restart etcd-1", 0, "");
     }
 
@@ -94,7 +98,7 @@ impl<T: Testbed> Runner<T> {
         self.expect(0, "recover --full", 3, "several histories");
         self.expect(0, "recover", 3, "");
         self.expect(0, "recover --start", 0, "5 revisions");
-        self.serves_all_but(3, &unwanted);
+        self.assert_serves_all_but(3, &unwanted);
     }
 
     pub fn a_manual_restore_stays_if_its_other_hosts_are_dead(&mut self) {
@@ -103,7 +107,7 @@ impl<T: Testbed> Runner<T> {
 
         self.expect(1, "recover --full", 3, "several histories");
         self.expect(1, "recover --from-copy etcd-1", 0, "5 revisions");
-        self.serves_all_but(1, &unwanted);
+        self.assert_serves_all_but(1, &unwanted);
     }
 
     /// The inventory must list the neighbor. It is the only cluster with a leader, so `health` reports on it.
@@ -130,6 +134,6 @@ impl<T: Testbed> Runner<T> {
                 self.expect(0, line, 3, "ssh");
             }
         }
-        self.serves_all_but(2, &Writes::new());
+        self.assert_serves_all_but(2, &Writes::new());
     }
 }

@@ -8,8 +8,8 @@ use super::Event::{
     BackupTimer, DropV2Data, FollowAdvice, Mistype, On, RestoreKeys, Run, SetRetention, Traffic, Write,
 };
 use super::{Event, Hosts, Invocation, Sequence, Setup, host};
-use crate::support::dice::Dice;
 use crate::support::past::Past;
+use crate::support::rng::SeededRng;
 
 /// `HOST` is replaced with a host, `SPARE` with the spare host, and `FEWER` with a smaller number of members.
 const RECOVERIES: &[&str] = &[
@@ -48,19 +48,21 @@ pub fn seeds(default: &str) -> Vec<u64> {
 
 impl Sequence {
     pub fn draw(seed: u64) -> Self {
-        let mut dice = Dice(seed);
+        let mut rng = SeededRng(seed);
         let setup = Setup {
-            members: dice.pick(&[1, 2, 3, 3, 3, 3, 3, 3, 4, 5]),
-            minor: dice.pick(&[4, 5, 6]),
-            lists_neighbor: dice.pick(&[true, false, false, false, false, false]),
-            past: Past::draw(&mut dice),
+            members: rng.pick(&[1, 2, 3, 3, 3, 3, 3, 3, 4, 5]),
+            minor: rng.pick(&[4, 5, 6]),
+            lists_neighbor: rng.pick(&[true, false, false, false, false, false]),
+            past: Past::draw(&mut rng),
         };
-        let mut generator = Generator { dice, setup, focus: 1, has_lost_site: false };
+        let mut generator = Generator { rng, setup, focus: 1, has_lost_site: false };
+
         let mut events = vec![Write(5)];
         for round in 0..2 + generator.below(2) {
             events.extend(generator.round(round == 0));
         }
         events.extend(generator.one_in(2).then(|| generator.fault()).into_iter().flatten());
+
         // Each fault that only a start reveals costs a command, so the other members have tried to start before.
         if generator.one_in(3) {
             events.extend([
@@ -70,6 +72,7 @@ impl Sequence {
                 On(generator.hosts(1), Break),
             ]);
         }
+
         events.push(FollowAdvice(generator.below(2)));
         events.push(generator.run("clean --all-hosts"));
 
@@ -86,17 +89,17 @@ impl Sequence {
 }
 
 struct Generator {
-    dice: Dice,
+    rng: SeededRng,
     setup: Setup,
     /// A host of the last fault. Commands name it.
     focus: usize,
-    /// From then on, failovers are more likely and further faults less, so that two histories often meet.
+    /// Once set, failovers are more likely and further faults less likely, so that two histories often meet.
     has_lost_site: bool,
 }
 
 impl Generator {
     fn below(&mut self, limit: usize) -> usize {
-        self.dice.pick(&(0..limit).collect::<Vec<_>>())
+        self.rng.pick(&(0..limit).collect::<Vec<_>>())
     }
 
     fn one_in(&mut self, odds: usize) -> bool {
@@ -104,7 +107,7 @@ impl Generator {
     }
 
     fn write(&mut self) -> Event {
-        Write(self.dice.pick(&[1, 2, 8]))
+        Write(self.rng.pick(&[1, 2, 8]))
     }
 
     fn run(&mut self, line: &str) -> Event {
@@ -154,10 +157,12 @@ impl Generator {
         if self.one_in(2) {
             events.push(self.run("health"));
         }
+
         if self.one_in(16) {
             events.extend(self.interrupt_network());
         }
-        for _ in 0..self.dice.pick(if is_first { &[1, 1, 2, 3] } else { &[0, 0, 1, 2] }) {
+
+        for _ in 0..self.rng.pick(if is_first { &[1, 1, 2, 3] } else { &[0, 0, 1, 2] }) {
             if self.has_lost_site && self.one_in(2) {
                 break;
             }
@@ -165,6 +170,7 @@ impl Generator {
             events.extend(self.one_in(2).then(|| self.write()));
             events.extend(self.one_in(6).then_some(BackupTimer));
         }
+
         let command = self.command();
         let account = command.account;
         let is_killed = command.is_killed;
@@ -178,6 +184,7 @@ impl Generator {
         if is_closed {
             events.push(Run(Invocation { account, line: "runs abandon".to_owned(), ..Invocation::default() }));
         }
+
         events.push(self.write());
         if self.one_in(6) {
             events.push(self.run("clean --all-hosts"));
@@ -189,7 +196,7 @@ impl Generator {
     fn interrupt_network(&mut self) -> Vec<Event> {
         let hosts = self.hosts(self.setup.members / 2 + 1);
         let restore = Invocation {
-            line: self.dice.pick(RESTORES).to_owned(),
+            line: self.rng.pick(RESTORES).to_owned(),
             pause_at: Some(1 + self.below(4)),
             meanwhile: self.disturbance(),
             ..Invocation::default()
@@ -201,13 +208,13 @@ impl Generator {
     /// The members return to their first state, perhaps without one of them, and continue from there.
     fn abandon_history(&mut self) -> Vec<Event> {
         let size = self.setup.members;
-        let count = self.dice.pick(&[size, size, size / 2 + 1]);
+        let count = self.rng.pick(&[size, size, size / 2 + 1]);
         let hosts = self.hosts(count);
         let mut events = vec![
             Traffic,
             BackupTimer,
             On((1..=size).collect(), Stop),
-            On(hosts.clone(), self.dice.pick(&[Restore, RollBack])),
+            On(hosts.clone(), self.rng.pick(&[Restore, RollBack])),
             On(hosts.clone(), Start),
             self.write(),
         ];
@@ -232,34 +239,35 @@ impl Generator {
 
     fn fault(&mut self) -> Vec<Event> {
         let size = self.setup.members;
-        let count = self.dice.pick(&[1, size / 2 + 1, size]);
+        let count = self.rng.pick(&[1, size / 2 + 1, size]);
         let hosts = self.hosts(count);
         let mut events = match self.below(18) {
             16 | 17 => return self.abandon_history(),
             0..=2 => return self.lose_site(),
             3..=5 => return vec![On(hosts, Stop)],
-            6 => return vec![On(hosts, self.dice.pick(&[PowerOff, Isolate]))],
+            6 => return vec![On(hosts, self.rng.pick(&[PowerOff, Isolate]))],
             7 => return vec![Mistype(Some(self.focus))],
-            8 => return vec![On(vec![self.focus], self.dice.pick(&[ForceNewCluster, ForceNewCluster, RemoveMember]))],
-            9 | 10 => vec![On(hosts.clone(), self.dice.pick(&[Restore, Restore, RestoreWithNewToken]))],
-            11 | 12 => vec![On(hosts.clone(), self.dice.pick(&[Wipe, DamageWal, RollBack]))],
+            8 => return vec![On(vec![self.focus], self.rng.pick(&[ForceNewCluster, ForceNewCluster, RemoveMember]))],
+            9 | 10 => vec![On(hosts.clone(), self.rng.pick(&[Restore, Restore, RestoreWithNewToken]))],
+            11 | 12 => vec![On(hosts.clone(), self.rng.pick(&[Wipe, DamageWal, RollBack]))],
             _ => hosts
                 .iter()
-                .map(|host| On(vec![*host], self.dice.pick(&[Stop, PowerOff, Wipe, DamageWal, RollBack])))
+                .map(|host| On(vec![*host], self.rng.pick(&[Stop, PowerOff, Wipe, DamageWal, RollBack])))
                 .collect(),
         };
         events.extend(self.one_in(2).then_some(On(hosts, Start)));
         events
     }
 
-    /// A majority takes writes that the others miss, and loses power. Its WAL stays the longer one after a recovery.
+    /// A majority accepts writes that the others miss, and loses power. Its WAL remains the longer one after a
+    /// recovery.
     fn lose_site(&mut self) -> Vec<Event> {
         self.has_lost_site = true;
-        let mut context = self.hosts(self.setup.members);
-        let rest = context.split_off(context.len() / 2 + 1);
-        let mut events = vec![On(rest.clone(), self.dice.pick(&[Stop, Isolate])), Write(30)];
-        events.extend(self.one_in(2).then(|| On(context.clone(), Disable)));
-        events.extend([On(context, PowerOff), On(rest.clone(), Heal)]);
+        let mut majority = self.hosts(self.setup.members);
+        let rest = majority.split_off(majority.len() / 2 + 1);
+        let mut events = vec![On(rest.clone(), self.rng.pick(&[Stop, Isolate])), Write(30)];
+        events.extend(self.one_in(2).then(|| On(majority.clone(), Disable)));
+        events.extend([On(majority, PowerOff), On(rest.clone(), Heal)]);
         events.extend(rest.first().filter(|_| self.one_in(5)).map(|first| On(vec![*first], ForceNewCluster)));
         events
     }
@@ -273,14 +281,15 @@ impl Generator {
             RECOVERIES
         };
         let line = self
-            .dice
+            .rng
             .pick(lines)
             .replace("HOST", &host(self.focus))
             .replace("SPARE", &host(self.setup.members + 1))
             .replace("FEWER", &(self.setup.members - 1).max(1).to_string());
         let mut command = Invocation { account: self.below(2), line, ..Invocation::default() };
+
         if self.below(5) < 2 {
-            let latest = self.dice.pick(&[2, 12, 30]);
+            let latest = self.rng.pick(&[2, 12, 30]);
             command.pause_at = Some(1 + self.below(latest));
             command.is_killed = self.one_in(4);
             command.meanwhile = if command.is_killed { Vec::new() } else { self.disturbance() };
@@ -293,7 +302,7 @@ impl Generator {
         let members: Hosts = (1..=self.setup.members).collect();
         let mut events = match self.below(8) {
             0..=4 => [Heal, PowerOn, Start].map(|change| On(members.clone(), change)).into(),
-            5 => vec![On(self.hosts(1), self.dice.pick(&[Stop, PowerOff, ForceNewCluster]))],
+            5 => vec![On(self.hosts(1), self.rng.pick(&[Stop, PowerOff, ForceNewCluster]))],
             6 => vec![BackupTimer],
             _ => Vec::new(),
         };

@@ -81,19 +81,24 @@ impl Case<'_> {
     pub fn judge(&self) -> Result<(), (Rule, String)> {
         let before = self.before;
         let after = self.after;
+
         if matches!(self.outcome.code, Some(70 | 101)) {
             return Err((Rule::Crashed, String::new()));
         }
+
         let output = self.outcome.output.split_whitespace().collect::<Vec<_>>().join(" ");
         if RUNBOOK_MISTAKES.iter().any(|mistake| output.contains(mistake)) {
             return Err((Rule::InvalidRunbook, output));
         }
+
         if before.neighbor != after.neighbor {
             return Err((Rule::TouchedNeighbor, format!("{} became {}", before.neighbor, after.neighbor)));
         }
+
         if matches!(self.outcome.code, Some(2..=4)) && !self.is_disturbed && before.layout != after.layout {
             return Err((Rule::RefusalChangedHosts, format!("{} became {}", before.layout, after.layout)));
         }
+
         let returned = &after.on_disks() - &(&before.on_disks() | self.late);
         if self.is_restored && !returned.is_empty() && (self.is_automatic() || self.named_loss().is_empty()) {
             return Err((Rule::RevertedManualRestore, format!("{returned:?} are back")));
@@ -113,6 +118,7 @@ impl Case<'_> {
         if !late.is_empty() && !self.covers_late_writes(&named) {
             return Err((Rule::LateWriteLost, format!("{late:?}, named: {named:?}")));
         }
+
         for (number, writes) in &self.before.disks {
             let has_served = self.before.serving.contains(number);
             let must_be_served = has_served && self.outcome.code == Some(0) && !self.is_disturbed;
@@ -120,6 +126,7 @@ impl Case<'_> {
             if lost.is_empty() {
                 continue;
             }
+
             let evidence = format!("{lost:?} of {}, named: {named:?}", host(*number));
             if has_served && self.is_automatic() && !self.declared_dead.contains(number) {
                 return Err((Rule::ChoseHistory, evidence));

@@ -6,8 +6,8 @@ use std::fmt;
 use super::judge::{Case, Rule};
 use super::{Change, Event, Invocation, Outcome, Setup, Store, Testbed, Truth, Writes, host};
 
-/// The refusals after which only a person can continue: by choosing a history, correcting the inventory, or closing a run
-/// that is no recovery.
+/// The refusals after which only an operator can continue, by choosing a history, correcting the inventory, or closing
+/// a run that is not a recovery.
 const DECISIONS: [&str; 9] = [
     "The last run found unexpected data",
     "directories that were moved aside",
@@ -29,7 +29,8 @@ pub struct Violation {
 }
 
 impl Violation {
-    /// Keeps a sequence from shrinking to another fault. Advice can fail in many ways, which its evidence begins with.
+    /// Keeps a sequence from shrinking to another fault. Advice can fail in many ways, so the start of its evidence
+    /// must match too.
     pub fn resembles(&self, other: &Self) -> bool {
         let beginning = |violation: &Self| violation.evidence.chars().take(80).collect::<String>();
         self.rule == other.rule && (self.rule != Rule::AdviceFails || beginning(self) == beginning(other))
@@ -140,6 +141,7 @@ impl<T: Testbed> Runner<T> {
     fn follow_advice(&mut self, account: usize) -> Result<(), Violation> {
         let all = self.setup.own_hosts();
         self.play(&[Event::Mistype(None), Event::On(all.clone(), Change::Heal), Event::On(all, Change::PowerOn)])?;
+
         let mut evidence = "two commands were not enough".to_owned();
         let mut needs_decision = false;
         for followed in 0..=2 {
@@ -156,6 +158,7 @@ impl<T: Testbed> Runner<T> {
                 needs_decision = DECISIONS.iter().any(|words| evidence.contains(words));
                 break;
             };
+
             if followed == 2 {
                 break;
             }
@@ -165,6 +168,7 @@ impl<T: Testbed> Runner<T> {
                 break;
             }
         }
+
         if needs_decision {
             self.transcript += "The operator must decide.\n";
             return Ok(());
@@ -181,6 +185,7 @@ impl<T: Testbed> Runner<T> {
         let is_possible =
             |host: &usize| change == Change::Heal || self.off.contains(host) == (change == Change::PowerOn);
         let hosts: Vec<usize> = hosts.iter().copied().filter(is_possible).collect();
+
         for host in hosts.iter().filter(|_| change.needs_stop()) {
             self.testbed.apply(*host, Change::Stop);
             self.restored.remove(host);
@@ -188,6 +193,7 @@ impl<T: Testbed> Runner<T> {
         for host in &hosts {
             self.testbed.apply(*host, change);
         }
+
         if change.may_lose_writes() {
             self.acknowledged = None;
         }
@@ -224,6 +230,7 @@ impl<T: Testbed> Runner<T> {
     fn execute(&mut self, invocation: &Invocation, argv: &[&str]) -> Result<Outcome, Violation> {
         let account = invocation.account;
         let Some(change) = invocation.pause_at else { return Ok(self.testbed.run(account, argv)) };
+
         let plan = invocation.is_killed.then(|| self.testbed.run(account, &[argv, &["--plan"]].concat()));
         let paused = match self.testbed.run_until(account, argv, change) {
             Ok(paused) => paused,
@@ -240,17 +247,21 @@ impl<T: Testbed> Runner<T> {
     pub(super) fn run(&mut self, invocation: &Invocation) -> Result<(), Violation> {
         self.testbed.settle();
         let Some(command) = self.command_line(invocation) else { return Ok(()) };
+
         let before = self.testbed.truth();
         let ledger = self.ledger.clone();
         self.forget_store_of_other_leader();
         let saved = if invocation.line.starts_with("clean") { self.testbed.list_saved_writes() } else { Writes::new() };
+
         self.last = self.execute(invocation, &command.split(' ').collect::<Vec<_>>())?;
         self.transcript += &format!(
             "disks: {:?}, serving: {:?}\n$ etcdops {command}\n{}exit: {:?}\n",
             before.disks, before.serving, self.last.output, self.last.code
         );
+
         self.testbed.settle();
         let after = self.testbed.truth();
+
         let case = Case {
             line: &invocation.line,
             outcome: &self.last,
@@ -268,6 +279,7 @@ impl<T: Testbed> Runner<T> {
             .and_then(|()| self.check_store(claims_no_loss, before.layout != after.layout))
             .and_then(|()| self.check_saved_writes(&(&saved & &ledger), &after))
             .and_then(|()| self.check_service(invocation, &before, &after));
+
         if before.layout != after.layout || invocation.pause_at.is_some() {
             self.restored.clear();
             self.is_simple = false;
@@ -275,6 +287,7 @@ impl<T: Testbed> Runner<T> {
         if self.last.code == Some(0) {
             self.succeeded.push(invocation.line.clone());
         }
+
         verdict.map_err(|(rule, evidence)| self.violation(rule, &invocation.line, evidence))
     }
 
@@ -309,10 +322,12 @@ impl<T: Testbed> Runner<T> {
         if invocation.pause_at.is_some() {
             return Ok(());
         }
+
         let possible = self.setup.members.min(self.setup.members + 1 - self.off.len());
         if line == "recover --full" && self.is_simple && !(is_done && after.serving.len() == possible) {
             return Err((Rule::NotAtFullStrength, format!("{:?} serve", after.serving)));
         }
+
         // The restart of one member cannot always bring back a cluster that was down.
         let is_in_service = !before.serving.is_empty() || self.last.output.contains("is healthy");
         if is_done && (line.starts_with("recover") || line.starts_with("restart") && is_in_service) {

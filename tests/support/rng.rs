@@ -1,9 +1,9 @@
-//! Seeded choices that are the same on every machine and in every version.
+//! Seeded random choices that are the same on every machine and in every version.
 
-/// The generator SplitMix64.
-pub struct Dice(pub u64);
+/// A SplitMix64 generator.
+pub struct SeededRng(pub u64);
 
-impl Dice {
+impl SeededRng {
     pub fn pick<T: Copy>(&mut self, options: &[T]) -> T {
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mut bits = self.0;
