@@ -147,10 +147,11 @@ fn sweep(scenario: &Scenario, scenario_index: usize, tally: &Tally, sample_inter
         return;
     }
 
-    let mut untitled = plan.clone();
-    untitled.steps.iter_mut().for_each(|step| step.title = None);
-    (untitled.summary.phases, untitled.summary.downtime) = (Vec::new(), None);
-    if plan.regenerate_descriptions() != Ok(untitled) {
+    // Regenerated descriptions have no titles, phases or downtime, but must otherwise be the same.
+    let mut expected = plan.clone();
+    expected.steps.iter_mut().for_each(|step| step.title = None);
+    (expected.summary.phases, expected.summary.downtime) = (Vec::new(), None);
+    if plan.regenerate_descriptions() != Ok(expected) {
         tally.fail(scenario, "undisturbed", "the plan differs after its descriptions are regenerated", None);
     }
 
@@ -160,11 +161,11 @@ fn sweep(scenario: &Scenario, scenario_index: usize, tally: &Tally, sample_inter
     }
 
     let journal = MemoryJournal::default();
-    let first = world.change_count() + 1;
+    let first_change = world.change_count() + 1;
     let confirmation = auto_confirm(&plan);
     let (result, mismatches, checkpoints) = run_observed(&world, &confirmation, &journal);
     tally.cases.fetch_add(1, Ordering::Relaxed);
-    let changes = first..world.change_count() + 1;
+    let changes = first_change..world.change_count() + 1;
     world.advance(SETTLE_TIME);
 
     let mut violations = world.check_final_state(RunStatus::Done, scenario.kept_overrides);
@@ -212,7 +213,7 @@ fn sweep(scenario: &Scenario, scenario_index: usize, tally: &Tally, sample_inter
     sweep.check_single_faults();
     sweep.check_single_kills_with_host_faults();
     sweep.check_returning_members();
-    sweep.check_ignored_changes(&world.step_changes_since(first));
+    sweep.check_ignored_changes(&world.step_changes_since(first_change));
 }
 
 /// Finds the holds that a step releases before their own release step.

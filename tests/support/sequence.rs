@@ -196,7 +196,7 @@ pub trait Testbed {
     fn set_retention(&mut self);
     fn truth(&mut self) -> Truth;
     fn run(&mut self, account: usize, argv: &[&str]) -> Outcome;
-    /// `Err`: the command has ended before that change.
+    /// Pauses the command at a change. Returns `Err` if it exits before that.
     fn run_until(&mut self, account: usize, argv: &[&str], change: usize) -> Result<Self::Paused, Outcome>;
     fn finish(&mut self, paused: Self::Paused) -> Outcome;
     fn kill(&mut self, paused: Self::Paused);

@@ -35,8 +35,8 @@ impl State {
     }
 
     /// When a pause until `due` ends. If idle time is skipped, that can be later, but not after the next event or after
-    /// `other`, the wake-up time of the next sleeper.
-    pub(super) fn wake_time(&self, due: u64, other: Option<u64>) -> u64 {
+    /// `next_due`, the wake-up time of the next sleeper.
+    pub(super) fn wake_time(&self, due: u64, next_due: Option<u64>) -> u64 {
         if !self.skips_idle_time {
             return due;
         }
@@ -44,7 +44,7 @@ impl State {
         let event = self.next_event().unwrap_or(u64::MAX);
         let idle_time = self.now.saturating_sub(self.last_event_time);
         let latest = due.saturating_add(MAX_SKIP.max(idle_time / 8));
-        event.min(other.unwrap_or(u64::MAX)).min(latest).max(due)
+        event.min(next_due.unwrap_or(u64::MAX)).min(latest).max(due)
     }
 
     fn next_due(&self) -> Option<u64> {

@@ -206,7 +206,7 @@ impl State {
         };
         let data = &self.data_dirs[process.data];
         let version = process.version;
-        let since_34 = version >= Version::new(3, 4, 0);
+        let is_at_least_3_4 = version >= Version::new(3, 4, 0);
 
         let applied = match process.sync {
             Some((from, since, until)) if until > since => {
@@ -229,14 +229,14 @@ impl State {
             member_id: process.member,
             version: Some(version),
             db_size: DB_SIZE + self.history_bytes + self.free_pages.get(&process.data).copied().unwrap_or_default(),
-            db_size_in_use: since_34.then_some(DB_SIZE * 4 / 5 + self.history_bytes),
+            db_size_in_use: is_at_least_3_4.then_some(DB_SIZE * 4 / 5 + self.history_bytes),
             db_quota: (version >= Version::new(3, 6, 0)).then_some(QUOTA),
             leader: process.leader.map(Id),
             raft_term: data.term,
             raft_index: data.commit as u64,
-            raft_applied_index: since_34.then_some(applied),
+            raft_applied_index: is_at_least_3_4.then_some(applied),
             learner: data.applied.members.get(&process.member).is_some_and(|member| member.learner),
-            errors: since_34.then_some(errors),
+            errors: is_at_least_3_4.then_some(errors),
             downgrade_to: self.downgrade,
             revision: data.applied.revision(),
             certificate_not_after: None,

@@ -1,4 +1,4 @@
-//! Manual work that starts another history, and the writes that each host holds.
+//! Manual operations that start a diverging history, and queries for the writes on each host.
 
 use std::collections::BTreeSet;
 
@@ -44,7 +44,7 @@ impl World {
         self.with_host(host, super::state::State::heal);
     }
 
-    /// Writes one key if the host's member leads. Returns its number once it is acknowledged.
+    /// Writes one key, if the host's member is the leader. Returns the number of the write if it is acknowledged.
     pub fn write_on_leader(&self, host: &str) -> Option<u64> {
         self.with_host(host, |state, index| {
             state.hosts[index].process.as_ref().filter(|process| process.leads && process.joined)?;

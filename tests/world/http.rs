@@ -66,7 +66,7 @@ impl State {
             return http_response(404, "404 page not found\n");
         };
         let version = process.version;
-        let since_35 = version >= Version::new(3, 5, 0);
+        let is_at_least_3_5 = version >= Version::new(3, 5, 0);
 
         match (request.method.as_str(), path) {
             ("PUT", "/config/local/log") if version.log_level_needs_restart() => {
@@ -91,7 +91,7 @@ impl State {
             }
             ("GET", "/health") => {
                 let is_healthy = process.leader.is_some() && self.alarms.is_empty();
-                match (is_healthy, since_35) {
+                match (is_healthy, is_at_least_3_5) {
                     (true, true) => http_response(200, "{\"health\":\"true\",\"reason\":\"\"}"),
                     (true, false) => http_response(200, "{\"health\":\"true\"}"),
                     (false, true) => http_response(503, "{\"health\":\"false\",\"reason\":\"RAFT NO LEADER\"}\n"),

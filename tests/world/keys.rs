@@ -81,7 +81,7 @@ impl World {
         state.settle();
     }
 
-    /// Deletes the keys of these writes, if the host's member leads.
+    /// Deletes the keys of these writes, if the host's member is the leader.
     pub fn delete_on_leader(&self, host: &str, writes: &BTreeSet<u64>) {
         self.with_host(host, |state, index| {
             if state.hosts[index].process.as_ref().is_some_and(|process| process.leads && process.joined) {

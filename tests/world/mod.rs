@@ -89,7 +89,7 @@ struct Sleepers {
 
 impl Sleepers {
     /// Returns the earliest ticket, and the wake-up time of the one after it.
-    fn earliest(&self) -> (Option<(u64, u64)>, Option<u64>) {
+    fn earliest_ticket(&self) -> (Option<(u64, u64)>, Option<u64>) {
         let mut due = self.due.iter().copied();
         (due.next(), due.next().map(|(at, _)| at))
     }
@@ -199,7 +199,7 @@ impl Future for Pause<'_> {
             return Poll::Ready(());
         }
 
-        let (first, next_due) = self.world.sleepers().earliest();
+        let (first, next_due) = self.world.sleepers().earliest_ticket();
         if first == Some(ticket) {
             let mut state = self.world.state();
             let until = state.wake_time(ticket.0, next_due);

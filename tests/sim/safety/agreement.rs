@@ -1,4 +1,4 @@
-//! The menu of `recover`, the plan and its guards agree on the survivor, on the loss, and on what is refused.
+//! The menu of `recover`, the plan and its guards must agree on the survivor, on the loss, and on what is refused.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -98,7 +98,7 @@ impl Case<'_> {
                 "from-backup" => ("recover-from-backup", json!({ "backup": from }), "strangers"),
                 // These take a backup first, and then continue as `FromBackup`.
                 "from-copy" | "salvage" => continue,
-                _ => unreachable!("the full recovery is not among the single methods"),
+                _ => unreachable!("unexpected method: the menu lists only single methods"),
             };
 
             let plan = self.plan(&choice, runbook, parameters);

@@ -268,8 +268,8 @@ impl Sweep<'_> {
 
     /// Retries a command whose first run has changed nothing.
     ///
-    /// The first run's marker may block the retry only if `leftover` justifies it. The error must then suggest `runs
-    /// abandon`.
+    /// The first run's marker may block the retry only if `leftover` justifies it. In that case, the error must suggest
+    /// the command `runs abandon`.
     fn check_retry(&self, world: &World, case: &str, leftover: &LeftoverLock) {
         world.clear_kill();
 
@@ -417,9 +417,9 @@ impl Sweep<'_> {
         world.advance(SETTLE_TIME);
         let mut violations = world.check_final_state(RunStatus::Done, self.scenario.kept_overrides);
 
-        let end = world.state_summary();
-        if end != self.expected_state {
-            violations.push(format!("the final state differs:\n{}", diff_lines(&self.expected_state, &end)));
+        let actual_state = world.state_summary();
+        if actual_state != self.expected_state {
+            violations.push(format!("the final state differs:\n{}", diff_lines(&self.expected_state, &actual_state)));
         }
 
         if !violations.is_empty() {
@@ -433,9 +433,9 @@ fn causes_reboot(fault: InjectedFault) -> bool {
     matches!(fault, InjectedFault::HostDies(_) | InjectedFault::OtherVoterDies(_))
 }
 
-fn diff_lines(one: &str, other: &str) -> String {
+fn diff_lines(expected: &str, actual: &str) -> String {
     let mut text = String::new();
-    for (a, b) in one.lines().zip(other.lines()) {
+    for (a, b) in expected.lines().zip(actual.lines()) {
         if a != b {
             text.push_str(&format!("  - {a}\n  + {b}\n"));
         }

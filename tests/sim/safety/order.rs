@@ -78,7 +78,7 @@ fn leader_last<'a>(hosts: &[&'a str], leader: &str) -> Vec<&'a str> {
 }
 
 #[test]
-fn restarts_go_one_by_one_the_leader_last_and_each_is_back_before_the_next() {
+fn restart_waits_for_each_member_and_takes_the_leader_last() {
     for version in VERSIONS {
         let (world, cluster) = World::of(version, 3).catch_up(Duration::from_secs(20)).build();
         let leader = world.leader().unwrap();
@@ -95,7 +95,7 @@ fn restarts_go_one_by_one_the_leader_last_and_each_is_back_before_the_next() {
 }
 
 #[test]
-fn stops_go_one_by_one_the_leader_last_and_the_others_keep_running() {
+fn stop_takes_one_member_at_a_time_and_the_leader_last() {
     for version in VERSIONS {
         let (world, cluster) = World::of(version, 5).build();
         let leader = world.leader().unwrap();
@@ -111,7 +111,7 @@ fn stops_go_one_by_one_the_leader_last_and_the_others_keep_running() {
 }
 
 #[test]
-fn starts_go_one_by_one_and_wait_for_no_quorum_in_between() {
+fn start_takes_one_member_at_a_time_without_waiting_for_quorum() {
     for version in VERSIONS {
         let (world, cluster) = World::of(version, 3).build();
         world.allow_quorum_loss();
@@ -134,7 +134,7 @@ fn starts_go_one_by_one_and_wait_for_no_quorum_in_between() {
 }
 
 #[test]
-fn starts_wait_for_each_member_while_there_is_a_quorum() {
+fn start_waits_for_each_member_if_the_cluster_has_quorum() {
     for version in VERSIONS {
         let (world, cluster) = World::of(version, 5).catch_up(Duration::from_secs(20)).build();
         let hosts = ["etcd-4", "etcd-5"];

@@ -54,7 +54,7 @@ pub struct Process {
 
 impl Drop for Process {
     fn drop(&mut self) {
-        let _already_ended = self.child.kill().and_then(|()| self.child.wait());
+        let _already_exited = self.child.kill().and_then(|()| self.child.wait());
     }
 }
 
@@ -360,17 +360,17 @@ impl Testbed for RealHosts {
     fn run_until(&mut self, account: usize, argv: &[&str], change: usize) -> Result<Process, Outcome> {
         let earlier = journal(&self.accounts[account]);
         let mut process = self.spawn(account, argv);
-        let mut has_ended = false;
+        let mut has_exited = false;
         wait_until("the command reaches the change", || {
-            has_ended = process.child.try_wait().unwrap().is_some();
+            has_exited = process.child.try_wait().unwrap().is_some();
             let own = journal(&self.accounts[account]).filter(|path| Some(path) != earlier.as_ref());
-            has_ended
+            has_exited
                 || own
                     .and_then(|path| fs::read_to_string(path).ok())
                     .is_some_and(|text| text.matches("\"call-started\"").count() >= change)
         });
 
-        if has_ended {
+        if has_exited {
             return Err(self.finish(process));
         }
 
@@ -385,7 +385,7 @@ impl Testbed for RealHosts {
         }
         // A step that cannot succeed waits for its own deadline, which may be hours away. An operator gives up earlier.
         let started = Instant::now();
-        wait_until("the command ends", || {
+        wait_until("the command exits", || {
             process.child.try_wait().unwrap().is_some() || started.elapsed() > Duration::from_mins(4)
         });
         self.serving = None;
