@@ -28,23 +28,32 @@ pub struct Content {
 
 pub const KIND: ConditionKind = ConditionKind::new::<Content>("content");
 
+/// The store of the member on a host.
+#[derive(Clone, Copy)]
+struct HostStore<'a> {
+    host: &'a str,
+    store: StoreState,
+}
+
 impl Content {
     /// The revision to compare at. An empty store is at revision 1, but its backup has 0.
-    fn at(&self) -> u64 {
+    fn compared_revision(&self) -> u64 {
         self.revision.map_or(0, |revision| revision.max(1))
     }
 
     /// The store of the host's member, if it has reached the revision.
-    fn held(&self, host: &str, observations: &Observations) -> Result<StoreState, Unmet> {
+    fn read_store(&self, host: &str, observations: &Observations) -> Result<StoreState, Unmet> {
+        let revision = self.compared_revision();
         let unknown = |reason: &str| Unmet::Unknown(format!("{host}: {reason}"));
-        let store = match observations.stores(self.at())?.iter().find(|(place, _)| place == host) {
+        let store = match observations.stores(revision)?.iter().find(|(place, _)| place == host) {
             Some((_, Ok(store))) => *store,
             Some((_, Err(reason))) => return Err(unknown(reason)),
             None => return Err(unknown("no member responded")),
         };
-        if store.revision < self.at() {
+
+        if store.revision < revision {
             return Err(Unmet::Failed {
-                detail: format!("{host} is at revision {}, before {}", store.revision, self.at()),
+                detail: format!("{host} is at revision {}, before {revision}", store.revision),
                 hint: None,
             });
         }
@@ -57,6 +66,7 @@ impl Condition for Content {
         if self.equal_on.is_empty() {
             return "the members' data need not be compared".to_owned();
         }
+
         let who = if self.quorum { "a quorum of " } else { "" };
         let mut text = format!("{who}{} hold the same", self.equal_on.join(", "));
         if let Some(backup) = &self.backup {
@@ -68,6 +78,7 @@ impl Condition for Content {
         if let Some(keys) = self.keys {
             text.push_str(&format!(", {keys} keys"));
         }
+
         text
     }
 
@@ -77,41 +88,48 @@ impl Condition for Content {
         observations: &Observations,
         _earlier: Option<&Observations>,
     ) -> Verdict {
-        let mut agree: Option<(StoreState, &str)> = None;
-        let mut short = Vec::new();
+        let mut first: Option<HostStore<'_>> = None;
+        let mut unread = Vec::new();
         for host in &self.equal_on {
-            match self.held(host, observations) {
-                Err(reason) => short.push(reason),
-                Ok(store) => {
-                    if let Some(wanted) = self.keys.filter(|keys| *keys != store.keys) {
-                        return refuse_without_hint(format!("{host} has {} keys, not {wanted}", store.keys));
-                    }
-                    let (one, other) = *agree.get_or_insert((store, host));
-                    if one.compacted != store.compacted {
-                        return Err(Unmet::Unknown(format!(
-                            "{other} and {host} are not compacted up to the same revision yet"
-                        )));
-                    }
-                    if one.hash != store.hash {
-                        return refuse_without_hint(format!(
-                            "{host} holds something else (hash {:08x}) than {other} (hash {:08x})",
-                            store.hash, one.hash
-                        ));
-                    }
+            let store = match self.read_store(host, observations) {
+                Ok(store) => store,
+                Err(reason) => {
+                    unread.push(reason);
+                    continue;
                 }
+            };
+
+            if let Some(wanted) = self.keys
+                && wanted != store.keys
+            {
+                return refuse_without_hint(format!("{host} has {} keys, not {wanted}", store.keys));
+            }
+
+            // A hash covers only what compaction has left, so equal data can have different hashes until then.
+            let reference = *first.get_or_insert(HostStore { host, store });
+            if reference.store.compacted != store.compacted {
+                return Err(Unmet::Unknown(format!(
+                    "{} and {host} are not compacted up to the same revision yet",
+                    reference.host
+                )));
+            }
+            if reference.store.hash != store.hash {
+                return refuse_without_hint(format!(
+                    "{host} holds something else (hash {:08x}) than {} (hash {:08x})",
+                    store.hash, reference.host, reference.store.hash
+                ));
             }
         }
-        let enough = self.quorum && self.equal_on.len() - short.len() > self.equal_on.len() / 2;
-        match (short.into_iter().next(), agree) {
-            (Some(reason), _) if !enough => Err(reason),
-            (_, Some((store, _))) => Ok(format!(
-                "hash {:08x}, {} keys {}",
-                store.hash,
-                store.keys,
-                if self.quorum { "on a quorum" } else { "everywhere" }
-            )),
-            (_, None) => Ok(self.describe(context)),
+
+        let compared = self.equal_on.len() - unread.len();
+        let may_skip_unread = self.quorum && compared > self.equal_on.len() / 2;
+        if !may_skip_unread && let Some(reason) = unread.into_iter().next() {
+            return Err(reason);
         }
+
+        let Some(HostStore { store, .. }) = first else { return Ok(self.describe(context)) };
+        let scope = if self.quorum { "on a quorum" } else { "everywhere" };
+        Ok(format!("hash {:08x}, {} keys {scope}", store.hash, store.keys))
     }
 }
 

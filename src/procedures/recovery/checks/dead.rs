@@ -52,14 +52,15 @@ impl Condition for Dead {
         observations: &Observations,
         _earlier: Option<&Observations>,
     ) -> Verdict {
-        let alive = self.alive(context, observations);
+        let alive = self.describe_responding_hosts(context, observations);
         if !alive.is_empty() {
             return refuse(alive.join("; "), LEAVE_OUT.to_owned());
         }
+
         let names: Vec<&str> = self.hosts.iter().map(String::as_str).collect();
         Ok(match names.as_slice() {
             [] => "none".to_owned(),
-            names => format!("no response; {}", given_up(names, self.quorum)),
+            names => format!("no response; {}", describe_unfenced(names, self.quorum)),
         })
     }
 }
@@ -68,7 +69,33 @@ impl Condition for Dead {
 pub(super) const LEAVE_OUT: &str = "leave it out of --dead, so that its data is checked and its etcd is stopped and fenced\n\
      to abandon a host that responds: etcdops recover --without HOST";
 
+/// A URL at which a host's etcd would respond.
+struct Endpoint {
+    url: String,
+    /// The name in messages, such as `its peer port`.
+    label: &'static str,
+}
+
+/// A port that other hosts try to connect to.
+struct Port {
+    address: String,
+    number: u16,
+    /// The name in messages, such as `its ssh port`.
+    label: &'static str,
+}
+
 impl Dead {
+    /// One message for each host that is declared dead but responds.
+    fn describe_responding_hosts(&self, context: &StepContext<'_>, observations: &Observations) -> Vec<String> {
+        let mut messages = Vec::new();
+        for host in self.hosts.iter().filter_map(|name| context.cluster.host(name)) {
+            if let Some(service) = self.list_responding_services(context, observations, host).first() {
+                messages.push(format!("{} is not dead: {service} responds", host.name));
+            }
+        }
+        messages
+    }
+
     /// Lists what still responds on a host that was declared dead, as checked from the bastion and each other host.
     /// Example: `its peer port, asked from etcd-1,`.
     fn list_responding_services(
@@ -77,52 +104,56 @@ impl Dead {
         observations: &Observations,
         host: &Host,
     ) -> Vec<String> {
-        let mut signs = Vec::new();
+        let mut responding = Vec::new();
         if has_responded(observations.service(&host.name)) {
-            signs.push("its shell".to_owned());
+            responding.push("its shell".to_owned());
         }
-        let urls = self.urls(context, host);
-        let responding =
-            urls.iter().filter(|(url, _)| has_responded(observations.http(HttpRequest::get(url, "/version"))));
-        signs.extend(responding.map(|(_, what)| (*what).to_owned()));
-        for (address, port, what) in ports(host, &urls) {
-            for (other, ran) in observations.query_hosts(&self.asked_from, &connect(&address, port)) {
-                // An error of the other host says nothing about this one.
-                if ran.map_or_else(|error| other == host.name && comes_from_host(error), |ran| ran.code == 0) {
-                    signs.push(format!("{what}, asked from {other},"));
+
+        let endpoints = self.list_endpoints(context, host);
+        for endpoint in &endpoints {
+            if has_responded(observations.http(HttpRequest::get(&endpoint.url, "/version"))) {
+                responding.push(endpoint.label.to_owned());
+            }
+        }
+
+        for port in list_ports(host, &endpoints) {
+            for (source, result) in observations.query_hosts(&self.asked_from, &connect_to(&port)) {
+                let is_alive = match result {
+                    Ok(output) => output.code == 0,
+                    // An error of another host says nothing about this one.
+                    Err(error) => source == host.name && comes_from_host(error),
+                };
+                if is_alive {
+                    responding.push(format!("{}, asked from {source},", port.label));
                 }
             }
         }
-        signs
+        responding
     }
 
-    /// The messages about dead hosts that respond.
-    fn alive(&self, context: &StepContext<'_>, observations: &Observations) -> Vec<String> {
-        let hosts = self.hosts.iter().filter_map(|name| context.cluster.host(name));
-        let first_sign = |host: &Host| {
-            let what = self.list_responding_services(context, observations, host).into_iter().next()?;
-            Some(format!("{} is not dead: {what} responds", host.name))
-        };
-        hosts.filter_map(first_sign).collect()
-    }
-
-    /// The URLs at which the host's etcd would respond, from the inventory or else from the members.
-    fn urls(&self, context: &StepContext<'_>, host: &Host) -> Vec<(String, &'static str)> {
-        let there =
+    /// The client and peer URLs of the host, from the inventory or else from its members.
+    fn list_endpoints(&self, context: &StepContext<'_>, host: &Host) -> Vec<Endpoint> {
+        let is_on_host =
             |member: &&Member| context.cluster.host_of_member(member).is_some_and(|home| home.name == host.name);
-        let known: Vec<&Member> = self.members.iter().filter(there).collect();
-        let either = |given: &Option<String>, told: fn(&Member) -> &Vec<String>| match given {
-            Some(url) => BTreeSet::from([url.clone()]),
-            None => {
-                let told = known.iter().flat_map(|member| told(member));
-                told.filter(|url| parse_url(url).is_some_and(|place| is_remote(&place.host))).cloned().collect()
-            }
-        };
-        let clients = either(&host.client_url, |member| &member.client_urls);
-        let peers = either(&host.peer_url, |member| &member.peer_urls);
-        let clients = clients.into_iter().map(|url| (url, "its client port"));
-        clients.chain(peers.into_iter().map(|url| (url, "its peer port"))).collect()
+        let members: Vec<&Member> = self.members.iter().filter(is_on_host).collect();
+
+        let mut endpoints = Vec::new();
+        for url in choose_urls(host.client_url.as_deref(), members.iter().flat_map(|member| &member.client_urls)) {
+            endpoints.push(Endpoint { url, label: "its client port" });
+        }
+        for url in choose_urls(host.peer_url.as_deref(), members.iter().flat_map(|member| &member.peer_urls)) {
+            endpoints.push(Endpoint { url, label: "its peer port" });
+        }
+        endpoints
     }
+}
+
+/// The inventory's URL, or else the advertised URLs that lead to the host from elsewhere.
+fn choose_urls<'a>(in_inventory: Option<&str>, advertised: impl Iterator<Item = &'a String>) -> BTreeSet<String> {
+    if let Some(url) = in_inventory {
+        return BTreeSet::from([url.to_owned()]);
+    }
+    advertised.filter(|url| parse_url(url).is_some_and(|address| is_remote(&address.host))).cloned().collect()
 }
 
 /// Whether an address also leads to the host from elsewhere.
@@ -131,24 +162,30 @@ fn is_remote(address: &str) -> bool {
     address != "localhost" && !address.parse().is_ok_and(is_local)
 }
 
-/// Tries to connect from a host.
-fn connect(address: &str, port: u16) -> op::RunQuery {
-    let argv = ["timeout", TIMEOUT, "bash", "-c", "exec 3<>\"/dev/tcp/$0/$1\"", address, &port.to_string()];
+/// The query that tries a TCP connection from the host on which it runs.
+fn connect_to(port: &Port) -> op::RunQuery {
+    let argv =
+        ["timeout", TIMEOUT, "bash", "-c", "exec 3<>\"/dev/tcp/$0/$1\"", &port.address, &port.number.to_string()];
     let command = Command::Argv(argv.map(str::to_owned).to_vec());
     op::RunQuery { command, become_root: false }
 }
 
-/// The ports of the host: address, number, and name for the message.
-fn ports(host: &Host, urls: &[(String, &'static str)]) -> Vec<(String, u16, &'static str)> {
-    let places = urls.iter().filter_map(|(url, what)| Some((parse_url(url)?, *what)));
-    let mut found: Vec<_> = places.map(|(place, what)| (place.host, place.port, what)).collect();
-    if let Shell::Ssh { destination, port, .. } = &host.shell {
-        let address = found.first().map_or(destination, |(address, ..)| address).clone();
-        if is_remote(&address) {
-            found.push((address, port.unwrap_or(22), "its ssh port"));
+/// The ports of the host's endpoints, and its SSH port.
+fn list_ports(host: &Host, endpoints: &[Endpoint]) -> Vec<Port> {
+    let mut ports = Vec::new();
+    for endpoint in endpoints {
+        if let Some(parsed) = parse_url(&endpoint.url) {
+            ports.push(Port { address: parsed.host, number: parsed.port, label: endpoint.label });
         }
     }
-    found
+
+    if let Shell::Ssh { destination, port, .. } = &host.shell {
+        let address = ports.first().map_or(destination, |first| &first.address).clone();
+        if is_remote(&address) {
+            ports.push(Port { address, number: port.unwrap_or(22), label: "its ssh port" });
+        }
+    }
+    ports
 }
 
 fn has_responded<T>(response: QueryResult<'_, T>) -> bool {
@@ -170,10 +207,10 @@ fn comes_from_host(error: &CallError) -> bool {
         )
 }
 
-/// The text about voters that were given up and may return; `quorum`: they are enough to serve on their own.
-pub(super) fn given_up(names: &[&str], quorum: bool) -> String {
+/// The text about dead voters, which may come back. `have_quorum`: they are enough to serve on their own.
+pub(super) fn describe_unfenced(names: &[&str], have_quorum: bool) -> String {
     let mut text = format!("declared dead and NOT fenced: {}", names.join(", "));
-    if quorum {
+    if have_quorum {
         text.push_str(
             ". If they come back together, they form a second cluster with stale data. Keep them off the network until they are wiped",
         );

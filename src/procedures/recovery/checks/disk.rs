@@ -4,8 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use super::old_data;
-use super::old_data::HostPaths;
+use super::old_data::{HostPaths, query_old_data};
 use crate::base::size;
 use crate::cluster::host::Host;
 use crate::host::service::DiskState;
@@ -71,6 +70,18 @@ struct SpaceWanted {
     freed: f64,
 }
 
+/// A path that needs space, and the state of its disk.
+struct PathOnDisk<'a> {
+    wanted: SpaceWanted,
+    disk: QueryResult<'a, DiskState>,
+}
+
+/// The paths that need space on one host.
+struct HostDisks<'a> {
+    host: &'a str,
+    paths: Vec<PathOnDisk<'a>>,
+}
+
 /// The space needed on one file system.
 struct Need {
     paths: Vec<String>,
@@ -78,18 +89,21 @@ struct Need {
     free: f64,
 }
 
-/// The data that leaves a host, by its name.
-type Leaving<'a> = BTreeMap<&'a str, &'a OldDataState>;
+/// The host that keeps the old data of the others, and the directory for it.
+struct Keeper<'a> {
+    host: &'a str,
+    dir: &'a str,
+}
 
-/// The paths of one host, each with its disk.
-type Disks<'a> = Vec<(SpaceWanted, QueryResult<'a, DiskState>)>;
+/// The old data that leaves each host, by the name of the host.
+type Leaving<'a> = BTreeMap<&'a str, &'a OldDataState>;
 
 impl DiskSpace {
     /// All hosts to check. The host that keeps old data and the helper come last, unless they are among the named ones.
     fn hosts<'a>(&'a self, context: &'a StepContext<'_>) -> Vec<&'a str> {
         let mut all = hosts_or_default(&self.of, context);
-        let keeper = self.keeper().map(|(host, _)| host);
-        for other in keeper.into_iter().chain(self.helper.as_deref()) {
+        let keeper = self.keeper().map(|keeper| keeper.host);
+        for other in [keeper, self.helper.as_deref()].into_iter().flatten() {
             if !all.contains(&other) {
                 all.push(other);
             }
@@ -97,100 +111,152 @@ impl DiskSpace {
         all
     }
 
-    /// The host that keeps the old data of the others, and the directory for it.
-    fn keeper(&self) -> Option<(&str, &str)> {
-        let keeper = self.kept_on.as_deref().zip(self.kept_in.as_deref());
-        keeper.filter(|_| !self.leaving.is_empty())
+    fn keeper(&self) -> Option<Keeper<'_>> {
+        if self.leaving.is_empty() {
+            return None;
+        }
+        Some(Keeper { host: self.kept_on.as_deref()?, dir: self.kept_in.as_deref()? })
     }
 
     /// The paths on a host that need space.
-    #[expect(clippy::cast_precision_loss, reason = "sizes of disks are far below 2^53")]
-    fn paths(&self, context: &StepContext<'_>, host: &str, leaving: &Leaving<'_>) -> Vec<SpaceWanted> {
-        let known = context.cluster.host(host);
-        let found = self.found.iter().find(|found| found.host == host);
-        let absolute = |path: &Option<String>| path.clone().filter(|path| path.starts_with('/'));
-        let data = self.path.clone().or_else(|| found.and_then(|found| absolute(&found.data_dir)));
-        let data = data.or_else(|| known.and_then(|host| host.data_dir.clone()));
-        let log = found.and_then(|found| absolute(&found.wal_dir));
-        let log = log.or_else(|| known.and_then(|host| host.wal_dir.clone()));
-        let log_with_data = if log.is_none() { self.log } else { 0.0 };
-        let old = leaving.get(host);
-        let (data_freed, log_freed) = old.map_or((0.0, 0.0), |old| (old.data_used as f64, old.wal_used as f64));
-        let mut all = Vec::new();
-        let helps = self.helper.as_deref() == Some(host);
-        let takes_part = self.of.is_empty() || self.of.iter().any(|named| named == host);
-        if takes_part {
-            all.extend([
-                (data.or_else(|| Some(DEFAULT_PATH.to_owned())), self.free + log_with_data, data_freed),
-                (log, self.log - log_with_data, log_freed),
-            ]);
-            let binary_dir = found.and_then(|found| absolute(&found.program_dir));
-            all.push((binary_dir.or_else(|| Some(DEFAULT_BINARY_DIR.to_owned())), self.programs, 0.0));
+    fn list_wanted_space(&self, context: &StepContext<'_>, host: &str, leaving: &Leaving<'_>) -> Vec<SpaceWanted> {
+        let in_inventory = context.cluster.host(host);
+        let is_named = self.of.is_empty() || self.of.iter().any(|named| named == host);
+        let is_helper = self.helper.as_deref() == Some(host);
+
+        let mut wanted = Vec::new();
+        if is_named {
+            wanted.extend(self.list_etcd_space(host, in_inventory, leaving));
         }
-        if takes_part || helps {
-            let more = if helps { self.helping } else { 0.0 };
-            all.push((known.map(Host::state_root), self.own + more, 0.0));
+
+        if (is_named || is_helper)
+            && let Some(in_inventory) = in_inventory
+        {
+            let for_others = if is_helper { self.helping } else { 0.0 };
+            wanted.push(SpaceWanted { path: in_inventory.state_root(), bytes: self.own + for_others, freed: 0.0 });
         }
-        if let Some((_, dir)) = self.keeper().filter(|(keeper, _)| *keeper == host) {
-            let packed = leaving.values().map(|old| old.archive_size as f64).sum::<f64>();
+
+        if let Some(keeper) = self.keeper()
+            && keeper.host == host
+        {
+            let archives = leaving.values().map(|old| to_float(old.archive_size)).sum::<f64>();
             // The directory is also checked while the size is unknown.
-            all.push((Some(dir.to_owned()), packed.max(1.0), 0.0));
+            wanted.push(SpaceWanted { path: keeper.dir.to_owned(), bytes: archives.max(1.0), freed: 0.0 });
         }
-        let wanted = all.into_iter().filter_map(|(path, bytes, freed)| Some(SpaceWanted { path: path?, bytes, freed }));
-        wanted.filter(|wanted| wanted.bytes > 0.0).collect()
+
+        wanted.retain(|wanted| wanted.bytes > 0.0);
+        wanted
     }
 
-    /// The missing space for backups on this machine.
-    #[expect(clippy::cast_precision_loss, reason = "sizes of disks are far below 2^53")]
-    fn here(&self, context: &StepContext<'_>, observations: &Observations) -> Result<Option<String>, String> {
+    /// The space for etcd's data, WAL and binaries on a host.
+    fn list_etcd_space(&self, host: &str, in_inventory: Option<&Host>, leaving: &Leaving<'_>) -> Vec<SpaceWanted> {
+        let inspected = self.found.iter().find(|found| found.host == host);
+        let absolute = |path: &Option<String>| path.clone().filter(|path| path.starts_with('/'));
+        let data_dir = self
+            .path
+            .clone()
+            .or_else(|| absolute(&inspected?.data_dir))
+            .or_else(|| in_inventory?.data_dir.clone())
+            .unwrap_or_else(|| DEFAULT_PATH.to_owned());
+        let wal_dir = inspected.and_then(|paths| absolute(&paths.wal_dir)).or_else(|| in_inventory?.wal_dir.clone());
+        let binary_dir =
+            inspected.and_then(|paths| absolute(&paths.program_dir)).unwrap_or_else(|| DEFAULT_BINARY_DIR.to_owned());
+
+        let old = leaving.get(host);
+        let data_freed = old.map_or(0.0, |old| to_float(old.data_used));
+        let wal_freed = old.map_or(0.0, |old| to_float(old.wal_used));
+
+        let mut wanted = Vec::new();
+        if let Some(wal_dir) = wal_dir {
+            wanted.push(SpaceWanted { path: data_dir, bytes: self.free, freed: data_freed });
+            wanted.push(SpaceWanted { path: wal_dir, bytes: self.log, freed: wal_freed });
+        } else {
+            wanted.push(SpaceWanted { path: data_dir, bytes: self.free + self.log, freed: data_freed });
+        }
+        wanted.push(SpaceWanted { path: binary_dir, bytes: self.programs, freed: 0.0 });
+        wanted
+    }
+
+    /// The message if the backup store on this machine has too little space.
+    fn find_store_shortage(
+        &self,
+        context: &StepContext<'_>,
+        observations: &Observations,
+    ) -> Result<Option<String>, String> {
         if self.backup_store <= 0.0 {
             return Ok(None);
         }
-        let free = *observations.read::<u64>(&Query::BackupStore(BackupStoreOp::FreeSpace))? as f64;
-        let dir = context.cluster.backup_store_dir();
-        let place = dir.map_or_else(String::new, |dir| format!(" in {}", dir.display()));
-        Ok((free < self.backup_store).then(|| {
-            let free = readable(free);
-            let wanted = readable(self.backup_store);
-            format!("this machine has only {free} free for backups{place}, {wanted} needed")
-        }))
+
+        let free = to_float(*observations.read::<u64>(&Query::BackupStore(BackupStoreOp::FreeSpace))?);
+        if free < self.backup_store {
+            let dir = context.cluster.backup_store_dir();
+            let place = dir.map_or_else(String::new, |dir| format!(" in {}", dir.display()));
+            let free = format_size(free);
+            let wanted = format_size(self.backup_store);
+            return Ok(Some(format!("this machine has only {free} free for backups{place}, {wanted} needed")));
+        }
+        Ok(None)
     }
 
-    /// The old data that leaves each host.
-    fn leaving<'a>(
+    fn query_leaving_data<'a>(
         &'a self,
         context: &StepContext<'_>,
         observations: &'a Observations,
     ) -> Result<Leaving<'a>, &'a CallError> {
-        let asked = self
-            .leaving
-            .iter()
-            .filter_map(|host| Some((host, old_data::ask(context, observations, &self.found, host)?)));
-        let asked: Vec<_> = asked.collect();
-        asked.into_iter().map(|(host, old)| Ok((host.as_str(), old?))).collect()
+        // All hosts are queried before the first error is returned, so that one round is enough.
+        let mut results = Vec::new();
+        for host in &self.leaving {
+            if let Some(old) = query_old_data(context, observations, &self.found, host) {
+                results.push((host.as_str(), old));
+            }
+        }
+
+        results.into_iter().map(|(host, old)| Ok((host, old?))).collect()
     }
 
-    /// The disk of each path that needs space, by host.
-    fn disks<'a>(
+    /// Queries the disk of each path that needs space.
+    fn query_disks<'a>(
         &'a self,
         context: &'a StepContext<'_>,
         observations: &'a Observations,
         leaving: &Leaving<'_>,
-    ) -> Vec<(&'a str, Disks<'a>)> {
-        let of_host = |host| {
-            let with_disk = |wanted: SpaceWanted| {
+    ) -> Vec<HostDisks<'a>> {
+        let mut hosts = Vec::new();
+        for host in self.hosts(context) {
+            let mut paths = Vec::new();
+            for wanted in self.list_wanted_space(context, host, leaving) {
                 let disk = observations.query_host(host, op::Disk { path: wanted.path.clone() });
-                (wanted, disk)
-            };
-            (host, self.paths(context, host, leaving).into_iter().map(with_disk).collect())
-        };
-        self.hosts(context).into_iter().map(of_host).collect()
+                paths.push(PathOnDisk { wanted, disk });
+            }
+            hosts.push(HostDisks { host, paths });
+        }
+        hosts
     }
 }
 
-/// Bytes for people. Expressions may give fractions of a byte.
+/// Adds up the needs of a host by device, because paths on the same file system share its free space.
+fn sum_by_file_system(paths: Vec<PathOnDisk<'_>>) -> Result<BTreeMap<String, Need>, &CallError> {
+    let mut needs = BTreeMap::new();
+    for PathOnDisk { wanted, disk } in paths {
+        let disk = disk?;
+        let device = disk.device.clone().unwrap_or_else(|| wanted.path.clone());
+
+        let need = needs.entry(device).or_insert(Need { paths: Vec::new(), bytes: 0.0, free: f64::INFINITY });
+        need.paths.push(wanted.path);
+        need.bytes += wanted.bytes - wanted.freed;
+        need.free = need.free.min(to_float(disk.free));
+    }
+    Ok(needs)
+}
+
+#[expect(clippy::cast_precision_loss, reason = "sizes of disks are far below 2^53")]
+fn to_float(bytes: u64) -> f64 {
+    bytes as f64
+}
+
+/// Formats a size from a runbook expression, which may have fractions of a byte.
 #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "sizes are positive, and far below 2^64")]
-fn readable(bytes: f64) -> String {
+fn format_size(bytes: f64) -> String {
     size::format_bytes(bytes as u64)
 }
 
@@ -203,17 +269,19 @@ impl Condition for DiskSpace {
             (self.programs, "for binaries"),
         ];
         let parts = parts.iter().filter(|(bytes, _)| *bytes > 0.0);
-        let parts: Vec<String> = parts.map(|(bytes, what)| format!("{} {what}", readable(*bytes))).collect();
-        let of = hosts_or_default(&self.of, context);
-        let have = if of.len() == 1 { "has" } else { "have" };
-        let mut text = format!("{} {have} {} free", of.join(", "), parts.join(", "));
+        let parts: Vec<String> = parts.map(|(bytes, what)| format!("{} {what}", format_size(*bytes))).collect();
+
+        let hosts = hosts_or_default(&self.of, context);
+        let have = if hosts.len() == 1 { "has" } else { "have" };
+        let mut text = format!("{} {have} {} free", hosts.join(", "), parts.join(", "));
+
         if let Some(helper) = &self.helper {
-            text.push_str(&format!(", and {helper} {} more to restore for others", readable(self.helping)));
+            text.push_str(&format!(", and {helper} {} more to restore for others", format_size(self.helping)));
         }
         if self.backup_store > 0.0 {
-            text.push_str(&format!(", and this machine {} for backups", readable(self.backup_store)));
+            text.push_str(&format!(", and this machine {} for backups", format_size(self.backup_store)));
         }
-        if let Some((keeper, dir)) = self.keeper() {
+        if let Some(Keeper { host: keeper, dir }) = self.keeper() {
             let leaving = self.leaving.join(", ");
             text.push_str(&format!(
                 ", once the old data of {leaving} has left them, for which {keeper} has space in {dir}"
@@ -222,56 +290,43 @@ impl Condition for DiskSpace {
         text
     }
 
-    #[expect(clippy::cast_precision_loss, reason = "sizes of disks are far below 2^53")]
     fn evaluate(
         &self,
         context: &StepContext<'_>,
         observations: &Observations,
         _earlier: Option<&Observations>,
     ) -> Verdict {
-        let leaving = self.leaving(context, observations);
-        let disks = self.disks(context, observations, leaving.as_ref().unwrap_or(&Leaving::new()));
-        let here = self.here(context, observations);
+        let leaving = self.query_leaving_data(context, observations);
+        let disks = self.query_disks(context, observations, leaving.as_ref().unwrap_or(&Leaving::new()));
+        let store_shortage = self.find_store_shortage(context, observations);
         leaving?;
-        let mut short = Vec::new();
-        let mut least = f64::INFINITY;
-        for (host, disks) in disks {
-            let mut needs: BTreeMap<String, Need> = BTreeMap::new();
-            for (wanted, disk) in disks {
-                let disk = disk?;
-                // Paths on the same file system share its free space.
-                let need = needs.entry(disk.device.clone().unwrap_or_else(|| wanted.path.clone())).or_insert(Need {
-                    paths: Vec::new(),
-                    bytes: 0.0,
-                    free: f64::INFINITY,
-                });
-                need.paths.push(wanted.path);
-                need.bytes += wanted.bytes - wanted.freed;
-                need.free = need.free.min(disk.free as f64);
-            }
-            for need in needs.values() {
-                least = least.min(need.free);
+
+        let mut shortages = Vec::new();
+        let mut least_free = f64::INFINITY;
+        for HostDisks { host, paths } in disks {
+            for need in sum_by_file_system(paths)?.values() {
+                least_free = least_free.min(need.free);
                 if need.free < need.bytes {
-                    let free = readable(need.free);
-                    let bytes = readable(need.bytes);
-                    short.push(format!("{host} has only {free} free for {}, {bytes} needed", need.paths.join(" and ")));
+                    let free = format_size(need.free);
+                    let bytes = format_size(need.bytes);
+                    let paths = need.paths.join(" and ");
+                    shortages.push(format!("{host} has only {free} free for {paths}, {bytes} needed"));
                 }
             }
         }
-        short.extend(here?);
-        if !short.is_empty() {
-            return refuse(
-                short.join("; "),
-                match &self.hint {
-                    Some(other) => format!("free up disk space, then try again; {other}"),
-                    None => "free up disk space, then try again".to_owned(),
-                },
-            );
+        shortages.extend(store_shortage?);
+
+        if !shortages.is_empty() {
+            let hint = match &self.hint {
+                Some(other) => format!("free up disk space, then try again; {other}"),
+                None => "free up disk space, then try again".to_owned(),
+            };
+            return refuse(shortages.join("; "), hint);
         }
-        if least.is_infinite() {
+        if least_free.is_infinite() {
             return Err(Unmet::Unknown("no disk was checked".to_owned()));
         }
-        Ok(format!("at least {} free", readable(least)))
+        Ok(format!("at least {} free", format_size(least_free)))
     }
 }
 

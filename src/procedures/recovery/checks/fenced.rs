@@ -21,24 +21,35 @@ pub struct Fenced {
 
 pub const KIND: ConditionKind = ConditionKind::new::<Fenced>("fenced");
 
-impl Fenced {
-    /// The members that are not dead: hosts of the inventory, and members without a known host.
-    fn hosts<'a>(&'a self, context: &StepContext<'_>) -> (Vec<&'a str>, Vec<&'a str>) {
-        let alive = self.members.iter().map(String::as_str).filter(|name| !self.is_dead(context, name));
-        alive.partition(|name| context.cluster.host(name).is_some())
-    }
+/// The members, grouped by whether they can be fenced.
+#[derive(Default)]
+struct MemberGroups<'a> {
+    /// Members on hosts of the inventory.
+    on_hosts: Vec<&'a str>,
+    without_host: Vec<&'a str>,
+    dead: Vec<&'a str>,
+}
 
-    fn is_dead(&self, context: &StepContext<'_>, name: &str) -> bool {
-        self.dead.iter().chain(context.dead_hosts).any(|dead| dead == name)
+impl Fenced {
+    fn group_members(&self, context: &StepContext<'_>) -> MemberGroups<'_> {
+        let mut groups = MemberGroups::default();
+        for name in &self.members {
+            if self.dead.contains(name) || context.dead_hosts.contains(name) {
+                groups.dead.push(name);
+            } else if context.cluster.host(name).is_some() {
+                groups.on_hosts.push(name);
+            } else {
+                groups.without_host.push(name);
+            }
+        }
+        groups
     }
 }
 
 impl Condition for Fenced {
     fn describe(&self, context: &StepContext<'_>) -> String {
-        let (hosts, homeless) = self.hosts(context);
-        let mut text = format!("{} stopped and fenced", [hosts, homeless].concat().join(", "));
-        let dead: Vec<&str> =
-            self.members.iter().map(String::as_str).filter(|name| self.is_dead(context, name)).collect();
+        let MemberGroups { on_hosts, without_host, dead } = self.group_members(context);
+        let mut text = format!("{} stopped and fenced", [on_hosts, without_host].concat().join(", "));
         if !dead.is_empty() {
             text = format!("{text}; NOT fenced, because declared dead: {}", dead.join(", "));
         }
@@ -51,26 +62,32 @@ impl Condition for Fenced {
         observations: &Observations,
         _earlier: Option<&Observations>,
     ) -> Verdict {
-        let (hosts, homeless) = self.hosts(context);
+        let members = self.group_members(context);
+
         let mut not_fenced = Vec::new();
-        let mut blind = Vec::new();
-        for (host, service) in observations.query_hosts(hosts, &op::InspectService) {
+        let mut errors = Vec::new();
+        for (host, service) in observations.query_hosts(members.on_hosts, &op::InspectService) {
             match service {
                 Ok(service) if service.fenced => {
-                    let reason = service.not_stopped_reason();
-                    not_fenced.extend(
-                        reason.map(|reason| format!("{host} is fenced, but etcd may still be running: {reason}")),
-                    );
+                    if let Some(reason) = service.not_stopped_reason() {
+                        not_fenced.push(format!("{host} is fenced, but etcd may still be running: {reason}"));
+                    }
                 }
                 Ok(_) => not_fenced.push(format!("{host} is not fenced")),
-                Err(error) => blind.push(error.to_string()),
+                Err(error) => errors.push(error.to_string()),
             }
         }
-        not_fenced.extend(homeless.iter().map(|name| format!("the inventory knows no host for {name}")));
+        for name in members.without_host {
+            not_fenced.push(format!("the inventory knows no host for {name}"));
+        }
+
         if !not_fenced.is_empty() {
             return refuse(not_fenced.join("; "), "stop it by hand, or declare its host lost: --dead HOST");
         }
-        if blind.is_empty() { Ok(self.describe(context)) } else { Err(Unmet::Unknown(blind.join("; "))) }
+        if !errors.is_empty() {
+            return Err(Unmet::Unknown(errors.join("; ")));
+        }
+        Ok(self.describe(context))
     }
 }
 

@@ -17,7 +17,7 @@ use crate::procedures::recovery::assess::{
 use crate::step::StepContext;
 use crate::step::condition::{Condition, ConditionKind, Unmet, Verdict, refuse};
 
-use super::dead::{Dead, given_up};
+use super::dead::{Dead, LEAVE_OUT, describe_unfenced};
 
 /// The survivor has the newest data, no quorum can form without it, and the hosts declared dead do not respond.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -62,26 +62,27 @@ pub const KIND: ConditionKind = ConditionKind::new::<Newest>("newest");
 
 impl Newest {
     /// The hosts whose data directories are read.
-    fn living(&self) -> Vec<String> {
+    fn living_hosts(&self) -> Vec<String> {
         self.among.iter().filter(|host| !self.dead.contains(host)).cloned().collect()
     }
 
     /// The check that dead hosts are unreachable, including from the other hosts.
-    fn dead(&self) -> Dead {
-        Dead { hosts: self.dead.clone(), asked_from: self.living(), quorum: false, members: self.members.clone() }
+    fn dead_condition(&self) -> Dead {
+        Dead { hosts: self.dead.clone(), asked_from: self.living_hosts(), quorum: false, members: self.members.clone() }
     }
 
     /// Whether only discarded members serve, and the survivor has later writes than they do.
-    fn overrules(&self, observed: &Observed, assessment: &Assessment<'_>) -> bool {
+    fn overrules_serving_members(&self, observed: &Observed, assessment: &Assessment<'_>) -> bool {
         let is_discarded = |row: &MemberState| row.host.as_ref().is_some_and(|host| self.discarded.contains(host));
-        let mut serving = observed.members.iter().filter(|row| row.leader.is_some());
-        let revisions =
-            assessment.data_dirs().on(&self.is).map(DataDirState::revision_after_replay).zip(observed.read_revision);
-        serving.all(is_discarded) && revisions.is_some_and(|(own, served)| own > served)
+        let only_discarded_serve = observed.members.iter().filter(|row| row.leader.is_some()).all(is_discarded);
+
+        let Some(survivor) = assessment.data_dirs().on(&self.is) else { return false };
+        let Some(served_revision) = observed.read_revision else { return false };
+        only_discarded_serve && survivor.revision_after_replay() > served_revision
     }
 
     /// Compares the survivor's data directory with all others.
-    fn compare(&self, context: &StepContext<'_>, assessment: &Assessment<'_>) -> Verdict {
+    fn compare_data_dirs(&self, context: &StepContext<'_>, assessment: &Assessment<'_>) -> Verdict {
         let request = SurvivorRequest {
             host: &self.is,
             named: self.named,
@@ -89,10 +90,11 @@ impl Newest {
             empty: &self.empty,
             discarded: &self.discarded,
         };
-        let data_dirs = assessment.data_dirs();
         let Some(obstacle) = assessment.survivor_obstacle(request) else {
-            return Ok(self.summary(context, assessment));
+            return Ok(self.summarize(context, assessment));
         };
+
+        let data_dirs = assessment.data_dirs();
         let Explanation { saw, hint } = match obstacle {
             SurvivorObstacle::NotRead(Some(error)) => return Err(Unmet::from(&error)),
             SurvivorObstacle::NotRead(None) => return Err(format!("the data on {} was not read", self.is).into()),
@@ -114,13 +116,13 @@ impl Newest {
             SurvivorObstacle::NewerDataDir(host) => Explanation::new(
                 format!(
                     "the data on {host} is newer: {}; {}: {}",
-                    log_end(&data_dirs, &host),
+                    describe_wal_end(&data_dirs, &host),
                     self.is,
-                    log_end(&data_dirs, &self.is)
+                    describe_wal_end(&data_dirs, &self.is)
                 ),
                 format!("etcdops recover --force-new-cluster {host}"),
             ),
-            SurvivorObstacle::VotersUnread { voters, unread } => unread_voters(&voters, &unread),
+            SurvivorObstacle::VotersUnread { voters, unread } => explain_unread_voters(&voters, &unread),
             SurvivorObstacle::VotersUnknown(unread) => Explanation::new(
                 format!("{} does not list the voters, and {} cannot be read: {}", self.is, unread.host, unread.error),
                 text::how_to_read(&[unread], ""),
@@ -129,39 +131,71 @@ impl Newest {
         refuse(saw, hint)
     }
 
-    fn summary(&self, context: &StepContext<'_>, assessment: &Assessment<'_>) -> String {
+    /// Describes the data of the survivor, and then that of the other hosts.
+    fn summarize(&self, context: &StepContext<'_>, assessment: &Assessment<'_>) -> String {
         let data_dirs = assessment.data_dirs();
         let Some(chosen) = data_dirs.on(&self.is) else { return String::new() };
+
         let mut text = format!("{}: {}", self.is, chosen.describe_position());
         if chosen.revision > 0 {
             text.push_str(&format!(", revision {}", chosen.revision));
         }
+
         for (host, data_dir) in data_dirs.beside(&self.is, chosen) {
-            let what = Unfit::of(data_dir).map_or_else(|| data_dir.describe_position(), |unfit| unfit.describe(host));
-            text.push_str(&format!("; {host}: {what}"));
+            let state = match Unfit::of(data_dir) {
+                Some(unfit) => unfit.describe(host),
+                None => data_dir.describe_position(),
+            };
+            text.push_str(&format!("; {host}: {state}"));
         }
-        for (host, data_dir) in
-            data_dirs.read.iter().filter(|(_, data_dir)| data_dir.has_data && data_dir.cluster != chosen.cluster)
-        {
-            let id = data_dir.cluster.map_or_else(|| "an unknown".to_owned(), |id| id.to_string());
-            text.push_str(&format!("; {host}: data of another cluster ({id}), not counted"));
+
+        for (host, data_dir) in &data_dirs.read {
+            if data_dir.has_data && data_dir.cluster != chosen.cluster {
+                let id = data_dir.cluster.map_or_else(|| "an unknown".to_owned(), |id| id.to_string());
+                text.push_str(&format!("; {host}: data of another cluster ({id}), not counted"));
+            }
         }
+
         for host in data_dirs.hosts_without_data(chosen, context.cluster) {
-            text.extend(data_dirs.on(host).and_then(Unfit::of).map(|unfit| format!("; {}", unfit.describe(host))));
+            if let Some(unfit) = data_dirs.on(host).and_then(Unfit::of) {
+                text.push_str(&format!("; {}", unfit.describe(host)));
+            }
         }
-        let gone: Vec<Absent> = assessment.absent_voters(chosen);
-        if !gone.is_empty() {
-            let names: Vec<&str> = gone.iter().map(Absent::word).collect();
+
+        let absent: Vec<Absent> = assessment.absent_voters(chosen);
+        if !absent.is_empty() {
+            let names: Vec<&str> = absent.iter().map(Absent::word).collect();
+            let have_quorum = absent.len() >= model::quorum_size(chosen.voters.len());
             text.push_str("; ");
-            text.push_str(&given_up(&names, gone.len() >= model::quorum_size(chosen.voters.len())));
+            text.push_str(&describe_unfenced(&names, have_quorum));
         }
         text
     }
 }
 
+/// The refusal while a member knows a leader. A forced start would remove the members of a cluster that is not lost.
+fn refuse_if_leader_known(observed: &Observed, observations: &Observations) -> Option<Verdict> {
+    if observed.leader.is_none() && !observed.quorum_verified {
+        return None;
+    }
+    let row = observed.members.iter().find(|row| row.leader.is_some())?;
+    let member = row.host.as_deref().unwrap_or(&row.endpoint);
+
+    if !observed.quorum_verified {
+        let service = row.host.as_deref().and_then(|host| observations.service(host).ok());
+        let election_timeout = service.and_then(|service| service.setting("election-timeout"));
+        return Some(refuse_remembered_leader(member, election_timeout));
+    }
+
+    Some(refuse(
+        format!("{member} knows a leader: the cluster is not lost"),
+        "etcdops health, then etcdops start HOST for what is stopped, or etcdops replace-member",
+    ))
+}
+
 /// The refusal while a member names a leader, although no read has reached a quorum. A member forgets a lost leader
 /// within twice its election timeout, which is given in milliseconds.
-fn remembered_leader(member: &str, election_timeout: Option<&str>) -> Verdict {
+fn refuse_remembered_leader(member: &str, election_timeout: Option<&str>) -> Verdict {
     let timeout: u64 = election_timeout.and_then(|text| text.parse().ok()).unwrap_or(1000);
     let seconds = timeout.div_ceil(500).saturating_add(1);
     refuse(
@@ -170,23 +204,13 @@ fn remembered_leader(member: &str, election_timeout: Option<&str>) -> Verdict {
     )
 }
 
-/// Where the log on a host ends.
-fn log_end(data_dirs: &DataDirs<'_>, host: &str) -> String {
-    let describe = |data_dir: &DataDirState| {
-        format!(
-            "{}, its last entry {} of term {}",
-            data_dir.describe_position(),
-            data_dir.last_index,
-            data_dir.last_term
-        )
-    };
-    data_dirs.on(host).map(describe).unwrap_or_default()
+fn describe_wal_end(data_dirs: &DataDirs<'_>, host: &str) -> String {
+    let Some(data_dir) = data_dirs.on(host) else { return String::new() };
+    format!("{}, its last entry {} of term {}", data_dir.describe_position(), data_dir.last_index, data_dir.last_term)
 }
 
 /// The refusal because of voters whose data directories were not read. `unread`: their hosts.
-fn unread_voters(voters: &[Absent], unread: &[Unread]) -> Explanation {
-    let names: Vec<&str> = voters.iter().map(Absent::word).collect();
-    let causes: String = unread.iter().map(|Unread { host, error }| format!("; {host}: {}", error.message)).collect();
+fn explain_unread_voters(voters: &[Absent], unread: &[Unread]) -> Explanation {
     let homeless: Vec<&str> = voters.iter().filter(|voter| voter.host.is_none()).map(Absent::word).collect();
     let mut advice = Vec::new();
     if !homeless.is_empty() {
@@ -198,6 +222,9 @@ fn unread_voters(voters: &[Absent], unread: &[Unread]) -> Explanation {
     if advice.is_empty() {
         advice.push(MENU_HINT.to_owned());
     }
+
+    let names: Vec<&str> = voters.iter().map(Absent::word).collect();
+    let causes: String = unread.iter().map(|Unread { host, error }| format!("; {host}: {}", error.message)).collect();
     Explanation::new(
         format!("the data on {} cannot be read and may be newer{causes}", names.join(", ")),
         advice.join("; "),
@@ -219,36 +246,32 @@ impl Condition for Newest {
         observations: &Observations,
         _earlier: Option<&Observations>,
     ) -> Verdict {
-        let living = self.living();
+        let living = self.living_hosts();
         let observed = observations.cluster();
         let assessment =
             Assessment::from_observations(context.cluster, observations, &living, History::summarized(None, self.seen));
-        let dead = self.dead().evaluate(context, observations, None);
-        if self.forced && assessment.data_dirs().on(&self.is).is_some_and(DataDirState::is_sole_voter) {
+        let dead_verdict = self.dead_condition().evaluate(context, observations, None);
+
+        let is_forced_already =
+            self.forced && assessment.data_dirs().on(&self.is).is_some_and(DataDirState::is_sole_voter);
+        if is_forced_already {
             return Ok(format!("{} was forced already: no other member votes", self.is));
         }
-        if let Some(observed) = observed.ok().filter(|observed| !self.overrules(observed, &assessment)) {
-            let knows = observed.members.iter().find(|row| row.leader.is_some());
-            if let Some(row) = knows.filter(|_| observed.leader.is_some() || observed.quorum_verified) {
-                let word = row.host.as_deref().unwrap_or(&row.endpoint);
-                if !observed.quorum_verified {
-                    let service = row.host.as_deref().and_then(|host| observations.service(host).ok());
-                    return remembered_leader(word, service.and_then(|service| service.setting("election-timeout")));
-                }
-                let saw = format!("{word} knows a leader: the cluster is not lost");
-                return refuse(
-                    saw,
-                    "etcdops health, then etcdops start HOST for what is stopped, or etcdops replace-member",
-                );
-            }
+
+        if let Ok(observed) = observed
+            && !self.overrules_serving_members(observed, &assessment)
+            && let Some(refusal) = refuse_if_leader_known(observed, observations)
+        {
+            return refusal;
         }
 
-        if let Err(Unmet::Failed { detail, .. }) = dead {
+        if let Err(Unmet::Failed { detail, .. }) = dead_verdict {
             // A run cannot change the list of dead hosts with which it began.
             let first =
                 if self.forced { format!("etcdops runs abandon {}, then ", context.run) } else { String::new() };
-            return refuse(detail, format!("{first}{}", super::dead::LEAVE_OUT));
+            return refuse(detail, format!("{first}{LEAVE_OUT}"));
         }
-        self.compare(context, &assessment)
+
+        self.compare_data_dirs(context, &assessment)
     }
 }

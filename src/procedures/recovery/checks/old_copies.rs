@@ -32,7 +32,7 @@ pub struct OldDataDirsUsable {
 pub const KIND: ConditionKind = ConditionKind::new::<OldDataDirsUsable>("old_copies");
 
 impl OldDataDirsUsable {
-    fn all(&self) -> &[String] {
+    fn all_hosts(&self) -> &[String] {
         if self.among.is_empty() { &self.on } else { &self.among }
     }
 }
@@ -48,16 +48,20 @@ impl Condition for OldDataDirsUsable {
         observations: &Observations,
         _earlier: Option<&Observations>,
     ) -> Verdict {
-        let id = |text: Option<&str>| text.and_then(|text| text.parse::<Id>().ok());
-        let history = History::summarized(id(self.last_cluster.as_deref()), 0);
-        let assessment = Assessment::from_observations(context.cluster, observations, self.all(), history);
-        let named = id(self.of_cluster.as_deref());
-        if let Some(text) = self.of_cluster.as_ref().filter(|_| named.is_none()) {
+        let parse_id = |text: Option<&str>| text.and_then(|text| text.parse::<Id>().ok());
+        let history = History::summarized(parse_id(self.last_cluster.as_deref()), 0);
+        let assessment = Assessment::from_observations(context.cluster, observations, self.all_hosts(), history);
+
+        let named = parse_id(self.of_cluster.as_deref());
+        if named.is_none()
+            && let Some(text) = &self.of_cluster
+        {
             return refuse(
                 format!("`{text}` is not the ID of a cluster"),
                 "list the old data and its cluster IDs: etcdops recover",
             );
         }
+
         let candidates = assessment.old_data(named, |host| self.on.iter().any(|on| on == host));
         if candidates.is_empty() {
             return refuse(
@@ -66,16 +70,21 @@ impl Condition for OldDataDirsUsable {
                  machine and run: etcdops backups add DIRECTORY",
             );
         }
-        let Some(found) = candidates.iter().find(|old| named.is_some() || old.rival.is_none()) else {
-            return ask_which(&candidates);
+
+        // If another cluster may have newer data, only the operator can decide that this data returns.
+        let is_certain = |old: &&OldData<'_>| named.is_some() || old.rival.is_none();
+        let Some(found) = candidates.iter().find(is_certain) else {
+            return refuse_uncertain_order(&candidates);
         };
-        let fitting = found.hosts();
-        if fitting.len() < self.on.len() {
+
+        let matching_hosts = found.hosts();
+        if matching_hosts.len() < self.on.len() {
             return refuse(
-                format!("only those on {} belong together", fitting.join(", ")),
-                put_back_command(named, &fitting),
+                format!("only those on {} belong together", matching_hosts.join(", ")),
+                put_back_command(named, &matching_hosts),
             );
         }
+
         let places: Vec<String> =
             found.directories.iter().map(|(host, old)| format!("{} on {host}", old.path)).collect();
         Ok(places.join(", "))
@@ -83,7 +92,7 @@ impl Condition for OldDataDirsUsable {
 }
 
 /// The refusal if another cluster may have newer data.
-fn ask_which(candidates: &[OldData<'_>]) -> Verdict {
+fn refuse_uncertain_order(candidates: &[OldData<'_>]) -> Verdict {
     let mut saw = Vec::new();
     let mut commands = Vec::new();
     for found in candidates {
@@ -97,6 +106,7 @@ fn ask_which(candidates: &[OldData<'_>]) -> Verdict {
             commands.push(put_back_command(Some(found.cluster), &hosts));
         }
     }
+
     refuse(
         format!("it is not certain which data is the newest: {}", saw.join("; ")),
         format!("to put old data back anyway, name its cluster:\n{}", commands.join("\n")),

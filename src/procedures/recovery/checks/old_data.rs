@@ -30,26 +30,30 @@ pub struct OldDataMovable {
 pub const KIND: ConditionKind = ConditionKind::new::<OldDataMovable>("old_data");
 
 /// The data that would leave a host; `None` if its data directory is unknown.
-pub(super) fn ask<'s>(
+pub(super) fn query_old_data<'s>(
     context: &StepContext<'_>,
     observations: &'s Observations,
     found: &[HostPaths],
     host: &str,
 ) -> Option<QueryResult<'s, OldDataState>> {
-    let (data_dir, wal_dir) = places(context, found, host);
+    let DataPaths { data_dir, wal_dir } = find_data_paths(context, found, host);
     Some(observations.query_host(host, op::OldData { data_dir: data_dir?, wal_dir }))
 }
 
-/// The places of a host's data, and of a separate log.
-fn places(context: &StepContext<'_>, found: &[HostPaths], host: &str) -> (Option<String>, Option<String>) {
-    let known = context.cluster.host(host);
-    let found = found.iter().find(|found| found.host == host);
-    let data = found.and_then(|found| found.data_dir.clone());
-    let log = found.and_then(|found| found.wal_dir.clone());
-    (
-        data.or_else(|| known.and_then(|host| host.data_dir.clone())),
-        log.or_else(|| known.and_then(|host| host.wal_dir.clone())),
-    )
+/// The directories of a host's data, and of a separate WAL.
+struct DataPaths {
+    data_dir: Option<String>,
+    wal_dir: Option<String>,
+}
+
+/// The inspected paths take precedence over those in the inventory.
+fn find_data_paths(context: &StepContext<'_>, found: &[HostPaths], host: &str) -> DataPaths {
+    let inspected = found.iter().find(|found| found.host == host);
+    let in_inventory = context.cluster.host(host);
+    DataPaths {
+        data_dir: inspected.and_then(|paths| paths.data_dir.clone()).or_else(|| in_inventory?.data_dir.clone()),
+        wal_dir: inspected.and_then(|paths| paths.wal_dir.clone()).or_else(|| in_inventory?.wal_dir.clone()),
+    }
 }
 
 /// Whether a path is the directory or below it.
@@ -59,18 +63,19 @@ fn is_within(path: &str, dir: &str) -> bool {
 }
 
 impl OldDataMovable {
-    fn dir(&self) -> Result<&str, String> {
+    /// The destination directory without a trailing slash. It must be absolute, and have no `.` or `..` in it.
+    fn destination(&self) -> Result<&str, String> {
         let dir = self.dir.as_deref().unwrap_or_default();
-        let plain = |part: &str| !part.is_empty() && part != "." && part != "..";
+        let is_plain = |part: &str| !part.is_empty() && part != "." && part != "..";
         match dir.strip_prefix('/') {
-            Some(rest) if rest.trim_end_matches('/').split('/').all(plain) => Ok(dir.trim_end_matches('/')),
+            Some(rest) if rest.trim_end_matches('/').split('/').all(is_plain) => Ok(dir.trim_end_matches('/')),
             _ => Err(format!("`{dir}` is not an absolute path of a directory on {}, such as /srv/old", self.on)),
         }
     }
 
     /// Refuses a directory that cannot take the data.
-    fn check_dir(&self, context: &StepContext<'_>, stat: &PathState) -> Result<(), String> {
-        let dir = self.dir()?;
+    fn check_destination(&self, context: &StepContext<'_>, stat: &PathState) -> Result<(), String> {
+        let dir = self.destination()?;
         let place = format!("{}:{dir}", self.on);
         match stat.kind.as_deref() {
             Some("dir") => {}
@@ -80,11 +85,14 @@ impl OldDataMovable {
             Some("link") => return Err(format!("{place} is a symbolic link: specify its target directory")),
             Some(_) => return Err(format!("{place} is not a directory")),
         }
-        let (data, log) = places(context, &self.found, &self.on);
-        match data.into_iter().chain(log).find(|own| is_within(dir, own)) {
-            Some(own) => Err(format!("{place} is inside etcd's own directory {own}, which is moved aside as well")),
-            None => Ok(()),
+
+        let DataPaths { data_dir, wal_dir } = find_data_paths(context, &self.found, &self.on);
+        for own in [data_dir, wal_dir].into_iter().flatten() {
+            if is_within(dir, &own) {
+                return Err(format!("{place} is inside etcd's own directory {own}, which is moved aside as well"));
+            }
         }
+        Ok(())
     }
 }
 
@@ -104,18 +112,21 @@ impl Condition for OldDataMovable {
         observations: &Observations,
         _earlier: Option<&Observations>,
     ) -> Verdict {
-        let another = "specify an existing directory on a reachable host: --old-data-to HOST:PATH";
+        let destination_hint = "specify an existing directory on a reachable host: --old-data-to HOST:PATH";
         if context.dead_hosts.contains(&self.on) {
-            return refuse(format!("{} is declared dead", self.on), another);
+            return refuse(format!("{} is declared dead", self.on), destination_hint);
         }
+
         // A link that ends with a slash would be taken for the directory that it leads to.
-        let dir = observations.stat(&self.on, self.dir().unwrap_or("/"));
+        let stat = observations.stat(&self.on, self.destination().unwrap_or("/"));
         let leaving: Vec<_> =
-            self.of.iter().map(|host| (host, ask(context, observations, &self.found, host))).collect();
-        if let Err(reason) = self.check_dir(context, dir?) {
-            return refuse(reason, another);
+            self.of.iter().map(|host| (host, query_old_data(context, observations, &self.found, host))).collect();
+
+        if let Err(reason) = self.check_destination(context, stat?) {
+            return refuse(reason, destination_hint);
         }
-        let mut held = Vec::new();
+
+        let mut sizes = Vec::new();
         let mut refused = Vec::new();
         for (host, old) in leaving {
             let Some(old) = old.transpose()? else {
@@ -124,14 +135,14 @@ impl Condition for OldDataMovable {
             };
             match &old.refusal {
                 Some(reason) => refused.push(format!("{host}: {reason}")),
-                None => held.push(format!("{host}: {}", format_bytes(old.archive_size))),
+                None => sizes.push(format!("{host}: {}", format_bytes(old.archive_size))),
             }
         }
-        if refused.is_empty() {
-            Ok(held.join(", "))
-        } else {
-            refuse(refused.join("; "), "free up disk space manually, and omit --old-data-to")
+
+        if !refused.is_empty() {
+            return refuse(refused.join("; "), "free up disk space manually, and omit --old-data-to");
         }
+        Ok(sizes.join(", "))
     }
 }
 

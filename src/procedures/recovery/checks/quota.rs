@@ -28,8 +28,7 @@ pub struct Quota {
 pub const KIND: ConditionKind =
     ConditionKind::new::<Quota>("quota").overridable().defaults_to_step_host(HostParameter::List("of"));
 
-/// The quota after the next start.
-fn quota(service: &ServiceState) -> u64 {
+fn quota_at_next_start(service: &ServiceState) -> u64 {
     let at_next_start = service.at_next_start.get(SETTING);
     in_force(at_next_start.map_or(service.setting(SETTING), Option::as_deref))
 }
@@ -49,7 +48,7 @@ impl Condition for Quota {
         let mut least = u64::MAX;
         for (host, service) in observations.query_hosts(hosts_or_default(&self.of, context), &op::InspectService) {
             let service = service?;
-            let quota = self.planned.unwrap_or_else(|| quota(service));
+            let quota = self.planned.unwrap_or_else(|| quota_at_next_start(service));
             if quota <= self.above {
                 return refuse(
                     format!(
@@ -62,6 +61,7 @@ impl Condition for Quota {
             }
             least = least.min(quota);
         }
+
         Ok(if least == u64::MAX { "no quota".to_owned() } else { format!("at least {}", format_bytes(least)) })
     }
 }
@@ -101,7 +101,7 @@ mod tests {
             at_next_start: [(SETTING.to_owned(), Some("33554432".to_owned()))].into(),
             ..service_with(Some("16777216"))
         };
-        assert_eq!(quota(&raised), 32 << 20, "raised, and not restarted yet");
+        assert_eq!(quota_at_next_start(&raised), 32 << 20, "raised, and not restarted yet");
         for (set, above) in [(Some("16777216"), 1 << 20), (None, 2_000_000_000), (Some("-1"), 9 << 30)] {
             assert!(judged(set, above).is_ok(), "{set:?}");
         }

@@ -6,7 +6,7 @@ use crate::cluster::host::ServiceKind;
 use crate::cluster::version::Version;
 use crate::host::service::ServiceState;
 use crate::op::backup_store::LocalTool;
-use crate::op::{self, CallError, Observations};
+use crate::op::{self, Observations};
 use crate::procedures::recovery::assess::text::UNIT_HINT;
 use crate::procedures::recovery::steps::etcd_restore::fitting;
 use crate::step::StepContext;
@@ -37,60 +37,95 @@ pub struct Restorable {
 pub const KIND: ConditionKind =
     ConditionKind::new::<Restorable>("restorable").defaults_to_step_host(HostParameter::List("on"));
 
-/// From this storage version on an older etcd refuses the data.
-const STRICT: (u16, u16) = (3, 7);
+/// From this storage version on, an older etcd refuses the data.
+const FIRST_STRICT_STORAGE_VERSION: (u16, u16) = (3, 7);
+
+const TOOL_HINT: &str = "install the tool, or restore with `etcdops recover --from-backup`, which needs no tool";
+
+/// The alternatives for a host that lacks the restore tool.
+#[derive(Clone, Copy)]
+struct Fallbacks<'a> {
+    helper: Option<Helper<'a>>,
+    /// The `etcdutl` on this machine.
+    local_tool: Option<&'a LocalTool>,
+}
+
+/// The host that builds data directories for others.
+#[derive(Clone, Copy)]
+struct Helper<'a> {
+    host: &'a str,
+    service: &'a ServiceState,
+}
 
 impl Restorable {
-    /// The refusal for a host whose container was removed, as by `docker compose down`. Nothing else is known about such a host.
-    fn missing_container(&self, context: &StepContext<'_>, observations: &Observations) -> Option<Verdict> {
-        hosts_or_default(&self.on, context).into_iter().find_map(|host| {
-            let service = observations.service(host).ok()?;
-            (service.kind == ServiceKind::StandaloneContainer && !service.exists)
-                .then(|| refuse_missing_unit(context, host, &service.config))
-        })
+    /// The refusal for a host whose container was removed, as by `docker compose down`. Nothing else is known about
+    /// such a host.
+    fn refuse_missing_container(&self, context: &StepContext<'_>, observations: &Observations) -> Option<Verdict> {
+        for host in hosts_or_default(&self.on, context) {
+            let Ok(service) = observations.service(host) else { continue };
+            if service.kind == ServiceKind::StandaloneContainer && !service.exists {
+                return Some(refuse_missing_unit(context, host, &service.config));
+            }
+        }
+        None
     }
 
-    /// The tool that restores for this host: its own, another host's, or this machine's.
-    fn restored_by(&self, host: &str, service: &ServiceState, by: Help<'_>) -> Result<String, String> {
+    /// Names the tool that restores for this host, if its etcd can run on the result.
+    fn check_host(&self, host: &str, service: &ServiceState, fallbacks: Fallbacks<'_>) -> Result<String, String> {
+        let tool = self.choose_tool(host, service, fallbacks)?;
+        self.check_storage_version(host, service)?;
+        Ok(tool)
+    }
+
+    /// Names the tool that restores for this host: its own, another host's, or this machine's.
+    fn choose_tool(&self, host: &str, service: &ServiceState, fallbacks: Fallbacks<'_>) -> Result<String, String> {
         if let Some(reason) = service.masked_unit_error() {
             return Err(format!("{host}: {reason}"));
         }
         if !service.exists {
             return Err(format!("{host} has no unit of etcd"));
         }
-        let own = fitting(service, host, self.bump);
-        let by = match (own, self.helper.as_deref().zip(by.helping)) {
-            _ if self.build => format!("{host}: etcdops builds its data directory"),
-            (Ok((tool, version)), _) => format!("{host}: {tool} {version}"),
-            (Err(_), None) if let Some(lent) = by.lent => self.lent(host, service, lent)?,
-            (Err(_), Some((helper, helping))) => self.helped(host, service, helper, helping)?,
-            (Err(reason), None) => return Err(reason),
+        if self.build {
+            return Ok(format!("{host}: etcdops builds its data directory"));
+        }
+
+        let why_not_own = match fitting(service, host, self.bump) {
+            Ok((tool, version)) => return Ok(format!("{host}: {tool} {version}")),
+            Err(reason) => reason,
         };
+
+        if let Some(helper) = fallbacks.helper {
+            return self.check_helper(host, service, helper);
+        }
+        if let Some(local_tool) = fallbacks.local_tool {
+            return self.check_local_tool(host, service, local_tool);
+        }
+        Err(why_not_own)
+    }
+
+    /// Refuses an etcd that would not start on the restored data.
+    fn check_storage_version(&self, host: &str, service: &ServiceState) -> Result<(), String> {
         let needed = self.version.as_ref().and_then(|version| version.parse::<Version>().ok());
-        let strict = needed.filter(|needed| needed.series() >= STRICT);
-        match strict.zip(service.version) {
-            Some((needed, installed)) if installed.series() < needed.series() => Err(format!(
+        let (Some(needed), Some(installed)) = (needed, service.version) else { return Ok(()) };
+
+        if needed.series() >= FIRST_STRICT_STORAGE_VERSION && installed.series() < needed.series() {
+            return Err(format!(
                 "the backup holds data in the form of etcd {}.{}, and {host} has {installed}, which cannot run on it: install {}.{} there, or restore its keys alone: --logical",
                 needed.major, needed.minor, needed.major, needed.minor
-            )),
-            _ => Ok(by),
+            ));
         }
+        Ok(())
     }
 
-    /// Whether a tool is found for each host, whatever the backup's version.
-    fn tools_fit(&self, services: &[(&str, &ServiceState)], by: Help<'_>) -> bool {
-        let any_version = Self { version: None, ..self.clone() };
-        services.iter().all(|(host, service)| any_version.restored_by(host, service, by).is_ok())
-    }
-
-    /// The tool of this machine. What it makes fits every etcd of the same minor version.
-    fn lent(&self, host: &str, service: &ServiceState, lent: &LocalTool) -> Result<String, String> {
-        let version = lent.version;
+    /// Checks the tool of this machine. What it makes fits every etcd of the same minor version.
+    fn check_local_tool(&self, host: &str, service: &ServiceState, tool: &LocalTool) -> Result<String, String> {
+        let version = tool.version;
         if self.bump > 0 && !version.restore_can_bump() {
             return Err(format!(
                 "{host} lacks the tool, and etcdutl {version} on this machine cannot raise the revision"
             ));
         }
+
         match service.version {
             Some(installed) if restore_tool_name(Some(installed)) != "etcdutl" => {
                 Err(format!("{host} lacks the tool, and etcdutl does not fit etcd {installed}: install etcdctl there"))
@@ -103,14 +138,11 @@ impl Restorable {
         }
     }
 
-    fn helped(
-        &self,
-        host: &str,
-        service: &ServiceState,
-        helper: &str,
-        helping: &ServiceState,
-    ) -> Result<String, String> {
-        let (tool, version) = fitting(helping, helper, self.bump)?;
+    /// Checks the helper's tool, which must have the minor version of the host's etcd.
+    fn check_helper(&self, host: &str, service: &ServiceState, helper: Helper<'_>) -> Result<String, String> {
+        let (tool, version) = fitting(helper.service, helper.host, self.bump)?;
+        let helper = helper.host;
+
         match service.version {
             Some(installed) if installed.series() != version.series() => Err(format!(
                 "{host} lacks the tool, and {helper} cannot restore for it: {tool} {version} there, etcd {installed} on {host}; install {} {}.{} on {host}",
@@ -121,16 +153,21 @@ impl Restorable {
             _ => Ok(format!("{host}: {helper} restores for it with {tool} {version}")),
         }
     }
-}
 
-/// Who can restore for a host that lacks the tool.
-#[derive(Clone, Copy, Default)]
-struct Help<'a> {
-    helping: Option<&'a ServiceState>,
-    lent: Option<&'a LocalTool>,
-}
+    /// The advice if some of the hosts cannot restore.
+    fn choose_hint(&self, services: &[(&str, &ServiceState)], fallbacks: Fallbacks<'_>) -> String {
+        let lacks_unit = services.iter().any(|(_, service)| !service.exists && service.masked.is_none());
+        if lacks_unit {
+            return format!("{UNIT_HINT}; or leave the host out: --hosts HOST,…");
+        }
 
-const HINT: &str = "install the tool, or restore with `etcdops recover --from-backup`, which needs no tool";
+        let all_have_tools = services.iter().all(|(host, service)| self.choose_tool(host, service, fallbacks).is_ok());
+        if self.build || all_have_tools {
+            return "to restore without a host, name the others: --hosts HOST,…".to_owned();
+        }
+        TOOL_HINT.to_owned()
+    }
+}
 
 impl Condition for Restorable {
     fn describe(&self, context: &StepContext<'_>) -> String {
@@ -138,7 +175,7 @@ impl Condition for Restorable {
     }
 
     fn causes_other_refusals(&self, context: &StepContext<'_>, observations: &Observations) -> bool {
-        self.missing_container(context, observations).is_some()
+        self.refuse_missing_container(context, observations).is_some()
     }
 
     fn evaluate(
@@ -147,36 +184,39 @@ impl Condition for Restorable {
         observations: &Observations,
         _earlier: Option<&Observations>,
     ) -> Verdict {
-        let services = observations.query_hosts(hosts_or_default(&self.on, context), &op::InspectService).into_iter();
-        let helping = self.helper.as_deref().map(|helper| observations.service(helper));
-        let lent = self.lent.then(|| observations.tool("etcdutl").ok().flatten()).flatten();
-        let services = services.map(|(host, service)| Ok((host, service?)));
-        let services: Vec<(&str, &ServiceState)> = services.collect::<Result<_, &CallError>>()?;
-        let help = Help { helping: helping.transpose()?, lent };
-        if let Some(refusal) = self.missing_container(context, observations) {
+        let inspections = observations.query_hosts(hosts_or_default(&self.on, context), &op::InspectService);
+        let helper =
+            self.helper.as_deref().map(|host| observations.service(host).map(|service| Helper { host, service }));
+        let local_tool = if self.lent { observations.tool("etcdutl").ok().flatten() } else { None };
+
+        let mut services = Vec::new();
+        for (host, service) in inspections {
+            services.push((host, service?));
+        }
+        let fallbacks = Fallbacks { helper: helper.transpose()?, local_tool };
+
+        if let Some(refusal) = self.refuse_missing_container(context, observations) {
             return refusal;
         }
-        let unnamed = services.iter().any(|(_, service)| !service.exists && service.masked.is_none());
-        let mut able = Vec::new();
-        let mut why_not_restorable = Vec::new();
+
+        let mut tools = Vec::new();
+        let mut obstacles = Vec::new();
         for &(host, service) in &services {
-            match self.restored_by(host, service, help) {
-                Ok(by) => able.push(by),
-                Err(reason) => why_not_restorable.push(reason),
+            match self.check_host(host, service, fallbacks) {
+                Ok(tool) => tools.push(tool),
+                Err(reason) => obstacles.push(reason),
             }
         }
-        if !why_not_restorable.is_empty() {
-            let hint = if unnamed {
-                format!("{UNIT_HINT}; or leave the host out: --hosts HOST,…")
-            } else if self.build || self.tools_fit(&services, help) {
-                "to restore without a host, name the others: --hosts HOST,…".to_owned()
-            } else {
-                HINT.to_owned()
-            };
-            return refuse(why_not_restorable.join("; "), hint);
+        if !obstacles.is_empty() {
+            return refuse(obstacles.join("; "), self.choose_hint(&services, fallbacks));
         }
-        let unknown = services.iter().find_map(|(host, service)| refuse_unknown_data_dir(host, service));
-        unknown.unwrap_or_else(|| Ok(able.join(", ")))
+
+        for (host, service) in services {
+            if let Some(refusal) = refuse_unknown_data_dir(host, service) {
+                return refusal;
+            }
+        }
+        Ok(tools.join(", "))
     }
 }
 

@@ -36,8 +36,11 @@ impl Condition for Startable {
         observations: &Observations,
         _earlier: Option<&Observations>,
     ) -> Verdict {
-        let history = History::summarized(self.of_cluster.as_deref().and_then(|id| id.parse().ok()), self.seen);
-        match Assessment::from_observations(context.cluster, observations, &self.hosts, history).start().outcome {
+        let cluster_id = self.of_cluster.as_deref().and_then(|id| id.parse().ok());
+        let history = History::summarized(cluster_id, self.seen);
+        let assessment = Assessment::from_observations(context.cluster, observations, &self.hosts, history);
+
+        match assessment.start().outcome {
             Ok(StartedQuorum { hosts, voters }) => {
                 Ok(format!("{} of {voters} voters: {}", hosts.len(), hosts.join(", ")))
             }

@@ -7,7 +7,7 @@ use crate::cluster::member::Member;
 use crate::cluster::model::quorum_size;
 use crate::cluster::observed::LastKnownState;
 use crate::op::data_dir::DataDirState;
-use crate::op::{CallError, Fault, Observations};
+use crate::op::{Fault, Observations};
 use crate::procedures::recovery::assess::text::{GONE_HINT, UNIT_HINT};
 use crate::procedures::recovery::assess::{Assessment, DataDirs, History};
 use crate::step::StepContext;
@@ -44,29 +44,47 @@ pub const KIND: ConditionKind = ConditionKind::new::<NoUnknownVoters>("strangers
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct UnmanagedVoters {
     /// Without a host in the inventory, each with its peer URLs.
-    homeless: Vec<String>,
+    without_host: Vec<String>,
     /// Hosts that lack the unit that the inventory names, and may have data.
-    unnamed: Vec<String>,
-    /// Hosts on which the unit is masked, so that their data cannot be read: each with advice.
-    masked: Vec<(String, String)>,
+    without_unit: Vec<String>,
+    masked: Vec<MaskedUnit>,
     /// This many of them are a quorum, together with the voters on dead hosts.
-    enough: usize,
+    needed_for_quorum: usize,
     /// Hosts of voters on which no data was found: it is gone, or its disk is not mounted.
     pub bare: Vec<String>,
-    /// Only the backup names the voters, and no host has data: the backup may come from another cluster, which keeps running next to this
-    /// one.
+    /// Only the backup names the voters, and no host has data. The backup may come from another cluster, which keeps
+    /// running next to this one.
     pub elsewhere: bool,
 }
 
+/// A host on which the unit is masked, so that its data cannot be read.
+#[derive(Clone, Debug, PartialEq, Eq)]
+struct MaskedUnit {
+    host: String,
+    advice: String,
+}
+
 /// The members from the newest source. `None`: only the backup contains them.
-fn last_known<'a>(data_dirs: &DataDirs<'a>, remembered: &'a LastKnownState) -> Option<&'a [Member]> {
-    let of_it = |data_dir: &DataDirState| remembered.cluster_id.is_none() || data_dir.cluster == remembered.cluster_id;
-    match data_dirs.most_advanced(|_, data_dir| !data_dir.members.is_empty() && of_it(data_dir)) {
-        Some((_, data_dir)) if remembered.members.is_empty() || data_dir.revision >= remembered.revision => {
-            Some(&data_dir.members)
-        }
-        _ => (!remembered.members.is_empty()).then_some(remembered.members.as_slice()),
+fn find_latest_members<'a>(data_dirs: &DataDirs<'a>, remembered: &'a LastKnownState) -> Option<&'a [Member]> {
+    let is_same_cluster =
+        |data_dir: &DataDirState| remembered.cluster_id.is_none() || data_dir.cluster == remembered.cluster_id;
+    let newest = data_dirs.most_advanced(|_, data_dir| !data_dir.members.is_empty() && is_same_cluster(data_dir));
+
+    if let Some((_, data_dir)) = newest
+        && (remembered.members.is_empty() || data_dir.revision >= remembered.revision)
+    {
+        return Some(&data_dir.members);
     }
+    if remembered.members.is_empty() {
+        return None;
+    }
+    Some(&remembered.members)
+}
+
+/// The masked unit that kept the data on this host from being read.
+fn find_masked_unit(data_dirs: &DataDirs<'_>, host: &str) -> Option<MaskedUnit> {
+    let (_, error) = data_dirs.blind.iter().find(|(unread, error)| *unread == host && error.fault == Fault::Masked)?;
+    Some(MaskedUnit { host: host.to_owned(), advice: error.message.clone() })
 }
 
 impl UnmanagedVoters {
@@ -78,53 +96,55 @@ impl UnmanagedVoters {
         remembered: &LastKnownState,
         backup: &[Member],
     ) -> Self {
-        let known = last_known(data_dirs, remembered);
-        let voters = known.unwrap_or(backup).iter().filter(|member| !member.learner);
-        let voters: Vec<&Member> = voters.collect();
-        let mut given_up = 0;
-        let mut loose = Self {
-            // An unreadable data directory may contain the members of this cluster.
-            elsewhere: known.is_none()
-                && data_dirs.blind.is_empty()
-                && data_dirs.read.iter().all(|(_, data_dir)| !data_dir.has_data),
-            ..Self::default()
-        };
+        let known = find_latest_members(data_dirs, remembered);
+        let voters: Vec<&Member> = known.unwrap_or(backup).iter().filter(|member| !member.learner).collect();
+
+        // An unreadable data directory may contain the members of this cluster.
+        let all_hosts_are_empty =
+            data_dirs.blind.is_empty() && data_dirs.read.iter().all(|(_, data_dir)| !data_dir.has_data);
+        let mut unmanaged = Self { elsewhere: known.is_none() && all_hosts_are_empty, ..Self::default() };
+
+        let mut dead_voters = 0;
         // A member that has never started has no data, and cannot serve.
         for voter in voters.iter().filter(|voter| voter.started()) {
-            let lies_here = data_dirs.read.iter().find(|(_, data_dir)| data_dir.member == Some(voter.id));
-            if let Some((host, data_dir)) = lies_here {
-                loose.unnamed.extend((!data_dir.has_unit).then(|| (*host).to_owned()));
+            let own_data = data_dirs.read.iter().find(|(_, data_dir)| data_dir.member == Some(voter.id));
+            if let Some((host, data_dir)) = own_data {
+                if !data_dir.has_unit {
+                    unmanaged.without_unit.push((*host).to_owned());
+                }
                 continue;
             }
+
             let Some(host) = cluster.host_of_member(voter).map(|host| &host.name) else {
-                let name = format!("{} ({})", voter.name, voter.peer_urls.join(", "));
-                loose.homeless.push(name);
+                unmanaged.without_host.push(format!("{} ({})", voter.name, voter.peer_urls.join(", ")));
                 continue;
             };
-            let masked = |(blind, error): &&(&str, &CallError)| blind == host && error.fault == Fault::Masked;
+
             if dead.contains(host) {
-                given_up += 1;
+                dead_voters += 1;
             } else if data_dirs.on(host).is_some_and(DataDirState::is_unknown) {
-                loose.unnamed.push(host.clone());
-            } else if let Some((_, error)) = data_dirs.blind.iter().find(masked) {
-                loose.masked.push((host.clone(), error.message.clone()));
+                unmanaged.without_unit.push(host.clone());
+            } else if let Some(masked) = find_masked_unit(data_dirs, host) {
+                unmanaged.masked.push(masked);
             } else if data_dirs.on(host).is_some_and(|data_dir| !data_dir.has_data) {
-                loose.bare.push(host.clone());
+                unmanaged.bare.push(host.clone());
             }
         }
-        loose.enough = quorum_size(voters.len()).saturating_sub(given_up);
-        loose
+
+        // Dead hosts are not fenced either, so their voters may come back and complete a quorum.
+        unmanaged.needed_for_quorum = quorum_size(voters.len()).saturating_sub(dead_voters);
+        unmanaged
     }
 
     fn names(&self) -> Vec<&str> {
-        let masked = self.masked.iter().map(|(host, _)| host);
-        let all = self.homeless.iter().chain(&self.unnamed).chain(masked);
+        let masked = self.masked.iter().map(|unit| &unit.host);
+        let all = self.without_host.iter().chain(&self.without_unit).chain(masked);
         all.map(String::as_str).collect()
     }
 
-    /// They could keep serving next to a restored cluster.
+    /// Whether they could keep serving next to a restored cluster.
     pub fn could_serve(&self) -> bool {
-        self.names().len() >= self.enough.max(1)
+        self.names().len() >= self.needed_for_quorum.max(1)
     }
 
     /// Why the backup must not be restored, and what to do.
@@ -132,23 +152,25 @@ impl UnmanagedVoters {
         if !self.could_serve() {
             return None;
         }
+
         let mut reason = Vec::new();
         let mut hint = Vec::new();
-        if !self.homeless.is_empty() {
-            reason.push(format!("the inventory has no host for {}", self.homeless.join(" and ")));
-            hint.push(HOMELESS_HINT.to_owned());
+        if !self.without_host.is_empty() {
+            reason.push(format!("the inventory has no host for {}", self.without_host.join(" and ")));
+            hint.push(ADD_HOSTS_HINT.to_owned());
         }
-        if !self.unnamed.is_empty() {
+        if !self.without_unit.is_empty() {
             reason.push(format!(
                 "the etcd unit that the inventory names does not exist on {}",
-                self.unnamed.join(" and ")
+                self.without_unit.join(" and ")
             ));
             hint.push(format!("{UNIT_HINT}; {GONE_HINT}"));
         }
-        for (host, how) in &self.masked {
+        for MaskedUnit { host, advice } in &self.masked {
             reason.push(format!("etcd is masked on {host}"));
-            hint.push(format!("{host}: {how}"));
+            hint.push(format!("{host}: {advice}"));
         }
+
         let saw = format!(
             "{}: they would be neither stopped nor fenced, and could keep serving their own clients next to the restored cluster",
             reason.join(", and ")
@@ -157,35 +179,39 @@ impl UnmanagedVoters {
     }
 }
 
-/// The advice for making their hosts known.
-const HOMELESS_HINT: &str =
+/// The advice for voters without a host in the inventory.
+const ADD_HOSTS_HINT: &str =
     "add their hosts under `hosts:` of the inventory; then name the permanently lost ones with --dead";
 
 impl NoUnknownVoters {
-    fn loose(&self, context: &StepContext<'_>, observations: &Observations) -> Result<UnmanagedVoters, String> {
+    fn find_unmanaged_voters(
+        &self,
+        context: &StepContext<'_>,
+        observations: &Observations,
+    ) -> Result<UnmanagedVoters, String> {
         let backup = observations.backup(&self.backup);
-        let counted = Assessment::from_observations(
-            context.cluster,
-            observations,
-            &self.on,
-            History::summarized(None, self.revision),
-        );
-        let backup = backup?.map(|kept| kept.manifest.content.members.as_slice());
-        let data_dirs = counted.data_dirs();
-        let before = LastKnownState {
+        let history = History::summarized(None, self.revision);
+        let assessment = Assessment::from_observations(context.cluster, observations, &self.on, history);
+        let in_backup = backup?.map(|backup| backup.manifest.content.members.as_slice()).unwrap_or_default();
+
+        let remembered = LastKnownState {
             cluster_id: self.of_cluster.as_ref().and_then(|id| id.parse().ok()),
             revision: self.revision,
             members: self.seen.clone(),
             ..LastKnownState::default()
         };
         let mut voters =
-            UnmanagedVoters::of(context.cluster, context.dead_hosts, &data_dirs, &before, backup.unwrap_or_default());
-        let is_fenced = |host: &String| {
-            self.without.contains(host) && observations.service(host).is_ok_and(|service| service.masked.is_some())
-        };
-        voters.unnamed.retain(|host| !is_fenced(host));
-        voters.masked.retain(|(host, _)| !is_fenced(host));
+            UnmanagedVoters::of(context.cluster, context.dead_hosts, &assessment.data_dirs(), &remembered, in_backup);
+
+        voters.without_unit.retain(|host| !self.is_fenced_despite_mask(host, observations));
+        voters.masked.retain(|unit| !self.is_fenced_despite_mask(&unit.host, observations));
         Ok(voters)
+    }
+
+    /// The recovery fences an abandoned host even if its unit is masked, so its voter cannot serve.
+    fn is_fenced_despite_mask(&self, host: &str, observations: &Observations) -> bool {
+        self.without.iter().any(|abandoned| abandoned == host)
+            && observations.service(host).is_ok_and(|service| service.masked.is_some())
     }
 }
 
@@ -200,11 +226,12 @@ impl Condition for NoUnknownVoters {
         observations: &Observations,
         _earlier: Option<&Observations>,
     ) -> Verdict {
-        let loose = self.loose(context, observations)?;
-        if let Some((saw, hint)) = loose.refusal() {
+        let unmanaged = self.find_unmanaged_voters(context, observations)?;
+        if let Some((saw, hint)) = unmanaged.refusal() {
             return refuse(saw, hint);
         }
-        Ok(match loose.names().as_slice() {
+
+        Ok(match unmanaged.names().as_slice() {
             [] => "each voter has a host and a unit in the inventory".to_owned(),
             names => format!("NOT fenced: {}; too few to serve", names.join(", ")),
         })
@@ -212,7 +239,8 @@ impl Condition for NoUnknownVoters {
 
     /// Another cluster may keep running on purpose, but this cluster must never have a second majority.
     fn can_override(&self, context: &StepContext<'_>, observations: &Observations) -> bool {
-        observations.is_empty() || self.loose(context, observations).is_ok_and(|loose| loose.elsewhere)
+        observations.is_empty()
+            || self.find_unmanaged_voters(context, observations).is_ok_and(|voters| voters.elsewhere)
     }
 }
 
@@ -220,6 +248,7 @@ impl Condition for NoUnknownVoters {
 mod tests {
     use super::*;
     use crate::cluster::member::Id;
+    use crate::op::CallError;
     use crate::step::membership::tests::with_context;
 
     /// The members of these numbers; the inventory has hosts for 1 to 4.

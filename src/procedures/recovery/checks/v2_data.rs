@@ -32,16 +32,17 @@ impl Condition for V2Data {
         _earlier: Option<&Observations>,
     ) -> Verdict {
         let backup = observations.backup(&self.backup);
-        let read = Assessment::from_observations(context.cluster, observations, &self.on, History::default());
+        let assessment = Assessment::from_observations(context.cluster, observations, &self.on, History::default());
+
         let Some(backup) = backup? else {
             return Err(Unmet::Unknown(format!("there is no backup {}", self.backup)));
         };
         if backup.manifest.is_v2_backup() {
             return Ok("it brings v2 data back".to_owned());
         }
-        let data_dirs = read.data_dirs();
-        let holding: Vec<&str> =
-            data_dirs.read.iter().filter(|(_, data_dir)| data_dir.v2_data).map(|(host, _)| *host).collect();
+
+        let data_dirs = assessment.data_dirs();
+        let holding = data_dirs.hosts(|_, data_dir| data_dir.v2_data);
         if !holding.is_empty() {
             return refuse(
                 format!(
@@ -59,10 +60,10 @@ impl Condition for V2Data {
             return Err(Unmet::Unknown(format!("failed to {error}")));
         }
 
-        let blind: Vec<&str> = data_dirs.blind.iter().map(|(host, _)| *host).collect();
-        Ok(match blind.as_slice() {
+        let unread: Vec<&str> = data_dirs.blind.iter().map(|(host, _)| *host).collect();
+        Ok(match unread.as_slice() {
             [] => "none".to_owned(),
-            blind => format!("none that could be read; not read: {}", blind.join(", ")),
+            unread => format!("none that could be read; not read: {}", unread.join(", ")),
         })
     }
 }

@@ -96,7 +96,7 @@ fn needs_on_the_same_file_system_are_summed() {
         };
         assert_eq!(detail, "etcd-1 has only 1.5 KiB free for /srv/data and /srv/log, 1.5 KiB needed");
         let beside = DiskSpace { found: Vec::new(), ..disk };
-        let beside = beside.paths(context, "etcd-1", &Leaving::new());
+        let beside = beside.list_wanted_space(context, "etcd-1", &Leaving::new());
         assert!(beside.len() == 2 && (beside[0].bytes - 1500.0).abs() < 1.0, "no log of its own: {}", beside[0].bytes);
     });
 }

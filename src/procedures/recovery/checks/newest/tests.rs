@@ -241,7 +241,9 @@ fn no_survivor_is_forced_while_a_member_knows_a_leader() {
 #[test]
 fn a_remembered_leader_is_waited_out() {
     for (timeout, fragment) in [(None, "wait 3s"), (Some("5000"), "wait 11s")] {
-        let Err(Unmet::Failed { hint, .. }) = super::remembered_leader("etcd-2", timeout) else { panic!("it passed") };
+        let Err(Unmet::Failed { hint, .. }) = super::refuse_remembered_leader("etcd-2", timeout) else {
+            panic!("it passed")
+        };
         assert!(hint.unwrap().contains(fragment), "{fragment}");
     }
 }
