@@ -8,7 +8,7 @@ use crate::host::service::ServiceState;
 use crate::op::backup_store::LocalTool;
 use crate::op::{self, Observations};
 use crate::procedures::recovery::assess::text::UNIT_HINT;
-use crate::procedures::recovery::steps::etcd_restore::fitting;
+use crate::procedures::recovery::steps::etcd_restore::find_fitting_tool;
 use crate::step::StepContext;
 use crate::step::checks::service::{refuse_missing_unit, refuse_unknown_data_dir};
 use crate::step::condition::{Condition, ConditionKind, HostParameter, Verdict, hosts_or_default, refuse};
@@ -89,7 +89,7 @@ impl Restorable {
             return Ok(format!("{host}: etcdops builds its data directory"));
         }
 
-        let why_not_own = match fitting(service, host, self.bump) {
+        let why_not_own = match find_fitting_tool(service, host, self.bump) {
             Ok((tool, version)) => return Ok(format!("{host}: {tool} {version}")),
             Err(reason) => reason,
         };
@@ -140,7 +140,7 @@ impl Restorable {
 
     /// Checks the helper's tool, which must have the minor version of the host's etcd.
     fn check_helper(&self, host: &str, service: &ServiceState, helper: Helper<'_>) -> Result<String, String> {
-        let (tool, version) = fitting(helper.service, helper.host, self.bump)?;
+        let (tool, version) = find_fitting_tool(helper.service, helper.host, self.bump)?;
         let helper = helper.host;
 
         match service.version {

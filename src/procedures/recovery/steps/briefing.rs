@@ -21,14 +21,26 @@ pub(super) const NEXT_STEPS: Output =
 pub(super) const LOSS: Output = Output::text("loss", "The loss and the warnings as one paragraph.");
 pub(super) const AFTERWARDS: Output = Output::text("afterwards", "The loss and the next steps as one paragraph.");
 
+/// Work that is left to the operator.
+struct NextStep {
+    text: String,
+    /// Empty if there is no command for it.
+    command: String,
+}
+
+impl NextStep {
+    fn to_sentence(&self) -> String {
+        if self.command.is_empty() { self.text.clone() } else { format!("{}: {}.", self.text, self.command) }
+    }
+}
+
 /// Collects the texts of one recovery. Every statement about its loss comes from one [`Loss`].
 pub(super) struct Briefing<'a> {
     context: &'a StepContext<'a>,
     remains: &'a Remains<'a>,
     loss: &'a Loss,
     warnings: Vec<String>,
-    /// Each text with its command, which may be empty.
-    next_steps: Vec<(String, String)>,
+    next_steps: Vec<NextStep>,
     pub(super) has_patroni: bool,
 }
 
@@ -41,30 +53,31 @@ impl<'a> Briefing<'a> {
         self.warnings.push(text.into());
     }
 
-    pub(super) fn next(&mut self, text: impl Into<String>, command: impl Into<String>) {
-        self.next_steps.push((text.into(), command.into()));
+    pub(super) fn add_next_step(&mut self, text: impl Into<String>, command: impl Into<String>) {
+        self.next_steps.push(NextStep { text: text.into(), command: command.into() });
     }
 
     /// Adds the outputs that all recoveries share to those of a fact.
     pub(super) fn add_to(self, mut output: Value) -> Value {
         let summary = self.loss.summary();
-        let sentence = format!("Data loss: {}.", if summary.is_empty() { "none" } else { &summary });
-        let sentences = self.next_steps.iter().map(|(text, command)| match command.as_str() {
-            "" => text.clone(),
-            command => format!("{text}: {command}."),
-        });
-        let paragraph = |rest: Vec<String>| json!([vec![sentence.clone()], rest].concat().join(" "));
-        output[LOSS.name] = paragraph(self.warnings.clone());
-        output[AFTERWARDS.name] = paragraph(sentences.collect());
+        let loss_sentence = format!("Data loss: {}.", if summary.is_empty() { "none" } else { &summary });
+
+        let mut with_warnings = vec![loss_sentence.clone()];
+        with_warnings.extend_from_slice(&self.warnings);
+        let mut with_next_steps = vec![loss_sentence];
+        with_next_steps.extend(self.next_steps.iter().map(NextStep::to_sentence));
+
+        output[LOSS.name] = json!(with_warnings.join(" "));
+        output[AFTERWARDS.name] = json!(with_next_steps.join(" "));
         output[DATA_LOSS.name] = json!(summary);
         output[WARNINGS.name] = json!(self.warnings);
         output[NEXT_STEPS.name] =
-            self.next_steps.iter().map(|(text, command)| json!({ "text": text, "command": command })).collect();
+            self.next_steps.iter().map(|step| json!({ "text": step.text, "command": step.command })).collect();
         output
     }
 
     /// The warnings for a backup that replaces all data.
-    pub(super) fn replaces_data(&mut self, backup: &StoredBackup, known: &LastKnownState) {
+    pub(super) fn warn_of_replaced_data(&mut self, backup: &StoredBackup, known: &LastKnownState) {
         let cluster = self.context.cluster;
         if let Some(store) = self.remains.backup_store {
             let lineage = Lineage::of(store, cluster, known);
@@ -74,9 +87,17 @@ impl<'a> Briefing<'a> {
             }
             self.warn_of_higher_revision(store, &backup.manifest, known);
         }
+
         if self.remains.is_serving {
             self.warn(format!("{} has quorum and is serving. All its data is replaced.", cluster.name));
         }
+
+        self.warn_of_authentication(backup, known);
+    }
+
+    /// Says how the restore changes who can access the cluster.
+    fn warn_of_authentication(&mut self, backup: &StoredBackup, known: &LastKnownState) {
+        let cluster = self.context.cluster;
         if backup.manifest.has_auth_disabled() {
             self.warn("Authentication is disabled. The cluster accepts any client until you enable it again.");
         } else if backup.manifest.content.auth {
@@ -87,9 +108,10 @@ impl<'a> Briefing<'a> {
                 "Authentication is disabled in the backup, but {evidence}. After the restore, any client that can \
                  connect has full access."
             ));
+
             let host = self.remains.hosts.first().map(|host| host.name);
             let command = format!("ETCDCTL_API=3 {} auth enable", join(etcdctl_argv(cluster, host)));
-            self.next("Create the missing users and roles, then enable authentication", command);
+            self.add_next_step("Create the missing users and roles, then enable authentication", command);
         }
     }
 
@@ -113,29 +135,36 @@ impl<'a> Briefing<'a> {
         if backup.is_forecast && self.remains.data_dirs().any(|data_dir| data_dir.wal_span.is_some()) {
             return None;
         }
+
         if self.remains.data_dirs().any(|data_dir| data_dir.auth_enabled) {
             return Some("it is enabled in the current data".to_owned());
         }
+        if matches!(known.authentication, Some(Authentication::Enabled)) {
+            return Some(format!("it was enabled when {} was last seen", cluster.name));
+        }
+
+        // Current data with authentication disabled outweighs the weaker evidence below.
         let has_current_data =
             self.remains.data_dirs().any(|data_dir| data_dir.is_intact() && data_dir.revision >= known.revision.max(2));
-        match known.authentication {
-            Some(Authentication::Enabled) => Some(format!("it was enabled when {} was last seen", cluster.name)),
-            _ if has_current_data => None,
-            Some(Authentication::Configured) => {
-                Some(format!("{} had users or roles when it was last seen", cluster.name))
-            }
-            Some(Authentication::Disabled) | None => {
-                let store = self.remains.backup_store?;
-                let lineage = Lineage::of(store, cluster, known);
-                let newest = &store.newest_of_any_form(&lineage, self.context.run.reference_time())?.manifest;
-                let is_evidence = newest.content.auth && newest.is_newer_than(&backup.manifest);
-                is_evidence.then(|| format!("it is enabled in the newer backup {}", newest.name))
-            }
+        if has_current_data {
+            return None;
         }
+
+        if matches!(known.authentication, Some(Authentication::Configured)) {
+            return Some(format!("{} had users or roles when it was last seen", cluster.name));
+        }
+
+        let store = self.remains.backup_store?;
+        let lineage = Lineage::of(store, cluster, known);
+        let newest = &store.newest_of_any_form(&lineage, self.context.run.reference_time())?.manifest;
+        if newest.content.auth && newest.is_newer_than(&backup.manifest) {
+            return Some(format!("it is enabled in the newer backup {}", newest.name));
+        }
+        None
     }
 
     /// The hosts that cannot be fenced. `quorum`: the dead hosts alone would have one.
-    pub(super) fn unfenced_hosts(&mut self, quorum: bool, abandoned: &[String]) {
+    pub(super) fn warn_of_unfenced_hosts(&mut self, quorum: bool, abandoned: &[String]) {
         let without_unit = self.remains.names(|host| host.lacks_unit() && !host.is_abandoned(abandoned));
         if !without_unit.is_empty() {
             self.warn(format!(
@@ -143,21 +172,26 @@ impl<'a> Briefing<'a> {
                 list(&without_unit)
             ));
         }
-        let (names, single) = match self.context.dead_hosts {
-            [] => return,
-            dead => (list(dead), dead.len() == 1),
-        };
-        if quorum && single {
+
+        let dead = self.context.dead_hosts;
+        if dead.is_empty() {
+            return;
+        }
+
+        let names = list(dead);
+        let is_single = dead.len() == 1;
+        if quorum && is_single {
             self.warn(format!("If {names} comes back, it forms a second cluster with stale data."));
         } else if quorum {
             self.warn(format!("If {names} come back, they form a second cluster with stale data."));
         }
-        let they_are = if single { "it is" } else { "they are" };
-        self.next(format!("Keep {names} off the network until {they_are} wiped."), "");
+
+        let they_are = if is_single { "it is" } else { "they are" };
+        self.add_next_step(format!("Keep {names} off the network until {they_are} wiped."), "");
     }
 
     /// Names the keys without which kube-apiserver cannot read the restored data, and does not become ready.
-    pub(super) fn encryption_keys(&mut self, clients: &ClientData) {
+    pub(super) fn warn_of_encryption_keys(&mut self, clients: &ClientData) {
         let keys: Vec<String> = clients.encryption_keys.iter().map(ToString::to_string).collect();
         if !keys.is_empty() {
             self.warn(format!(
@@ -168,7 +202,7 @@ impl<'a> Briefing<'a> {
     }
 
     /// Says whether Kubernetes reloads its caches after its data has gone back in time. `raised`: the new revision.
-    pub(super) fn kubernetes_caches(&mut self, raised: Option<u64>) {
+    pub(super) fn warn_of_kubernetes_caches(&mut self, raised: Option<u64>) {
         self.warn(match raised {
             Some(revision) => {
                 format!("The revision is raised to {}, so Kubernetes reloads its caches.", format_thousands(revision))
@@ -178,64 +212,74 @@ impl<'a> Briefing<'a> {
     }
 
     /// These controllers exit when they cannot renew their leases. In static pods, kubelet starts them again.
-    pub(super) fn check_controllers(&mut self) {
+    pub(super) fn advise_controller_check(&mut self) {
         if !self.remains.has_static_pods() && !self.remains.has_control_plane {
-            self.next(
+            self.add_next_step(
                 "Check that kube-controller-manager and kube-scheduler are running. They exit when etcd is down.",
                 "",
             );
         }
     }
 
-    pub(super) fn restart_clients(&mut self, kubernetes: bool) {
+    pub(super) fn advise_client_restart(&mut self, kubernetes: bool) {
         if self.remains.has_control_plane {
-            self.next(
+            self.add_next_step(
                 "Restart other clients that saw later data, such as kubelet on workers and API servers elsewhere.",
                 "",
             );
         } else if kubernetes {
-            self.next("Restart clients that saw later data, such as kube-apiserver.", "");
+            self.add_next_step("Restart clients that saw later data, such as kube-apiserver.", "");
         } else if self.has_patroni {
-            self.next("Restart other clients that saw later data. Patroni needs no restart.", "");
+            self.add_next_step("Restart other clients that saw later data. Patroni needs no restart.", "");
         } else {
-            self.next("Restart clients that saw later data.", "");
+            self.add_next_step("Restart clients that saw later data.", "");
         }
     }
 
-    /// `members`: the hosts of the recovered cluster. `before`: its former number of voters. `fenced`: hosts that can rejoin.
-    pub(super) fn grow_back(&mut self, members: &[&str], before: usize, fenced: &[&str]) {
-        if members.len() >= before && fenced.is_empty() {
+    /// `members`: the hosts of the recovered cluster. `before`: its former number of voters. `fenced`: hosts that can
+    /// rejoin.
+    pub(super) fn advise_growing_back(&mut self, members: &[&str], before: usize, fenced: &[&str]) {
+        let has_former_size = members.len() >= before;
+        if has_former_size && fenced.is_empty() {
             return;
         }
+
         if self.remains.has_control_plane && fenced.is_empty() {
-            return self.next_steps.extend(node_replacement_steps(self.context.dead_hosts));
+            for (text, command) in node_replacement_steps(self.context.dead_hosts) {
+                self.add_next_step(text, command);
+            }
+            return;
         }
+
         let mut sentences = Vec::new();
         if !fenced.is_empty() {
             sentences.push(format!("etcd stays fenced on {}", list(fenced)));
             sentences
                 .push("Freeze configuration management there, or it registers a member that cannot start".to_owned());
         }
-        let (advice, command) = match fenced.first().filter(|_| members.len() >= before) {
-            Some(host) => ("To lift a fence, add the host".to_owned(), format!("etcdops add-member {}", quote(host))),
-            None => {
-                let grow = format!("Grow back to {}", format_count(before as u64, "member", "members"));
-                (grow, format!("etcdops converge --members {before}"))
-            }
+
+        let command = if has_former_size && let Some(host) = fenced.first() {
+            sentences.push("To lift a fence, add the host".to_owned());
+            format!("etcdops add-member {}", quote(host))
+        } else {
+            sentences.push(format!("Grow back to {}", format_count(before as u64, "member", "members")));
+            format!("etcdops converge --members {before}")
         };
-        sentences.push(advice);
-        self.next(sentences.join(". "), command);
+        self.add_next_step(sentences.join(". "), command);
     }
 
     /// Names the old data directories if any of these hosts has one.
-    pub(super) fn old_data(&mut self, hosts: &[&str]) {
-        if self.remains.hosts.iter().any(|host| hosts.contains(&host.name) && host.has_data()) {
-            let data = format!("the old data (*.etcdops-{}.old)", self.context.run);
-            if self.loss.is_in_old_data() || self.remains.model.has_quorum() {
-                self.next(format!("Keep {data}. It may have the only copy of the lost writes."), "");
-            } else {
-                self.next(format!("Later, delete {data}"), "etcdops clean");
-            }
+    pub(super) fn advise_on_old_data(&mut self, hosts: &[&str]) {
+        let has_old_data = self.remains.hosts.iter().any(|host| hosts.contains(&host.name) && host.has_data());
+        if !has_old_data {
+            return;
+        }
+
+        let data = format!("the old data (*.etcdops-{}.old)", self.context.run);
+        if self.loss.is_in_old_data() || self.remains.model.has_quorum() {
+            self.add_next_step(format!("Keep {data}. It may have the only copy of the lost writes."), "");
+        } else {
+            self.add_next_step(format!("Later, delete {data}"), "etcdops clean");
         }
     }
 }

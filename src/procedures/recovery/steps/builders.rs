@@ -1,16 +1,19 @@
-//! Chooses what builds the data directories of a restore: etcd's own tool if every member has one that fits, and etcdops otherwise.
+//! Chooses what builds the data directories of a restore: etcd's own tool if every member has one that fits, and
+//! etcdops otherwise.
 
-use super::etcd_restore::fitting;
+use super::etcd_restore::find_fitting_tool;
 use crate::host::service::ServiceState;
 
 /// Whether the host's own tool can restore for its etcd.
 ///
-/// A tool fits an etcd of its own minor version. Tools before 3.5 leave the old members in the database, where etcd 3.6 finds them again, so
-/// they are not used for an unknown version.
+/// A tool fits an etcd of its own minor version. Tools before 3.5 leave the old members in the database, where etcd 3.6
+/// finds them again, so they are not used for an unknown version.
 pub(super) fn has_tool(service: &ServiceState, bump: u64) -> bool {
-    fitting(service, "", bump).is_ok_and(|(_, tool)| {
-        service.version.map_or(tool.series() >= (3, 5), |installed| installed.series() == tool.series())
-    })
+    let Ok((_, tool_version)) = find_fitting_tool(service, "", bump) else { return false };
+    match service.version {
+        Some(installed) => installed.series() == tool_version.series(),
+        None => tool_version.series() >= (3, 5),
+    }
 }
 
 #[cfg(test)]

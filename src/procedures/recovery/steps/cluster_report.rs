@@ -24,30 +24,41 @@ const OUTPUT: &[Output] = &[
     Output::SUMMARY,
 ];
 
-fn report(observed: &Observed, stores: &[(String, Result<StoreState, String>)]) -> Value {
-    let mut members: Vec<String> = observation::members(observed)
-        .map(|member| {
-            let name = if member.started() { member.name.clone() } else { member.id.to_string() };
-            let learner = if member.learner { ", a learner" } else { "" };
-            let leads = if observed.leader == Some(member.id) { ", leads" } else { "" };
-            format!("{name}{learner}{leads}")
-        })
-        .collect();
+/// The names of the members with their roles, sorted.
+fn describe_members(observed: &Observed) -> Vec<String> {
+    let mut members = Vec::new();
+    for member in observation::members(observed) {
+        let name = if member.started() { member.name.clone() } else { member.id.to_string() };
+        let learner = if member.learner { ", a learner" } else { "" };
+        let leads = if observed.leader == Some(member.id) { ", leads" } else { "" };
+        members.push(format!("{name}{learner}{leads}"));
+    }
     members.sort();
+    members
+}
+
+fn describe_store(host: &str, store: &Result<StoreState, String>) -> String {
+    match store {
+        Ok(store) => format!("{host}: hash {:08x}, revision {}, {} keys", store.hash, store.revision, store.keys),
+        Err(reason) => format!("{host}: {reason}"),
+    }
+}
+
+fn report(observed: &Observed, stores: &[(String, Result<StoreState, String>)]) -> Value {
+    let members = describe_members(observed);
+
     let known: Vec<&StoreState> = stores.iter().filter_map(|(_, store)| store.as_ref().ok()).collect();
     let equal = known.len() == stores.len() && known.windows(2).all(|pair| pair[0].hash == pair[1].hash);
     let first = known.first().copied().copied().unwrap_or_default();
+
     let held = if equal && !known.is_empty() {
         let keys = format_count(first.keys, "key", "keys");
         format!("each holds the same: hash {:08x}, revision {}, {keys}", first.hash, first.revision)
     } else {
-        // A member that is still behind the others reports no hash. An earlier step has already waited for equal content.
-        let each = stores.iter().map(|(host, store)| match store {
-            Ok(store) => format!("{host}: hash {:08x}, revision {}, {} keys", store.hash, store.revision, store.keys),
-            Err(reason) => format!("{host}: {reason}"),
-        });
-        each.collect::<Vec<_>>().join("\n")
+        // A member that is still behind the others reports no hash. An earlier step has waited for equal content.
+        stores.iter().map(|(host, store)| describe_store(host, store)).collect::<Vec<_>>().join("\n")
     };
+
     json!({
         "members": members,
         "equal": equal,

@@ -47,15 +47,24 @@ impl Action for ControlPlaneInspect {
     }
 
     fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
-        let reachable =
-            self.among.iter().filter(|host| !context.dead_hosts.contains(host) && observations.service(host).is_ok());
-        let found = reachable.filter_map(|host| ApiServer::find_on_host(context.cluster, host, observations));
-        let served = found.filter(|api| self.members.is_empty() || api.is_served_by(&self.members));
-        let hosts: Vec<String> = served.map(|api| api.host).collect();
-        let steps = node_replacement_steps(&self.departed)
-            .into_iter()
-            .filter(|_| !hosts.is_empty() && !self.departed.is_empty());
-        let steps: Vec<Value> = steps.map(|(text, command)| json!({ "text": text, "command": command })).collect();
+        let mut hosts = Vec::new();
+        for host in &self.among {
+            if context.dead_hosts.contains(host) || observations.service(host).is_err() {
+                continue;
+            }
+            let Some(api_server) = ApiServer::find_on_host(context.cluster, host, observations) else { continue };
+            if self.members.is_empty() || api_server.is_served_by(&self.members) {
+                hosts.push(api_server.host);
+            }
+        }
+
+        let mut steps = Vec::new();
+        if !hosts.is_empty() && !self.departed.is_empty() {
+            for (text, command) in node_replacement_steps(&self.departed) {
+                steps.push(json!({ "text": text, "command": command }));
+            }
+        }
+
         Ok(json!({ "hosts": hosts, "next_steps": steps }))
     }
 }

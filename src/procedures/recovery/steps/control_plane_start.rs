@@ -42,7 +42,10 @@ impl ControlPlaneStart {
         if self.ready && plane.started_by.as_deref() != Some(context.run.as_str()) {
             return Some("the control plane may have cached older data".to_owned());
         }
-        (self.ready && !has_tried && !plane.missing.is_empty()).then(|| not_running(plane))
+        if self.ready && !has_tried && !plane.missing.is_empty() {
+            return Some(describe_missing_pods(plane));
+        }
+        None
     }
 
     fn start(&self, context: &StepContext<'_>) -> Call {
@@ -50,7 +53,7 @@ impl ControlPlaneStart {
     }
 }
 
-fn not_running(plane: &ControlPlaneState) -> String {
+fn describe_missing_pods(plane: &ControlPlaneState) -> String {
     format!("kubelet has not started {} yet", and_list(&plane.missing))
 }
 
@@ -68,11 +71,12 @@ impl Action for ControlPlaneStart {
         if let Some(reason) = self.why_start(context, plane, before.is_some()) {
             return not_yet(reason);
         }
+
         let message = match plane.readiness.as_ref().filter(|_| self.ready) {
             Some(Readiness::NotReady(reason)) => return not_yet(reason.clone()),
             Some(Readiness::Unverified(reason)) => Some(format!("/readyz was not checked, because {reason}")),
-            Some(Readiness::Ready) => (!plane.missing.is_empty()).then(|| not_running(plane)),
-            None => None,
+            Some(Readiness::Ready) if !plane.missing.is_empty() => Some(describe_missing_pods(plane)),
+            Some(Readiness::Ready) | None => None,
         };
         Ok(json!({ SUMMARY_KEY: message }))
     }
@@ -83,7 +87,8 @@ impl Action for ControlPlaneStart {
     }
 
     fn next_call(&self, context: &StepContext<'_>, observations: &Observations) -> Option<Call> {
-        self.why_start(context, self.inspect(context, observations).ok()?, false).map(|_| self.start(context))
+        let plane = self.inspect(context, observations).ok()?;
+        self.why_start(context, plane, false).map(|_| self.start(context))
     }
 
     fn manual_calls(&self, context: &StepContext<'_>) -> Vec<Call> {

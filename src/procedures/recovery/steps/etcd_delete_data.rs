@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::etcd_send_data::{dirs, in_use};
+use super::etcd_send_data::{describe_dirs, why_in_use};
 use crate::base::duration::Span;
 use crate::base::quote::join;
 use crate::cluster::model::Model;
@@ -41,17 +41,20 @@ pub const KIND: ActionKind =
     ActionKind::on_hosts::<EtcdDeleteData>("etcd.delete_data").with_outputs(&[Output::SUMMARY]);
 
 impl EtcdDeleteData {
-    /// Why the archive on the other host is not the copy that was sent.
-    fn archive_fault(&self, stat: &PathState) -> Option<String> {
+    /// Why the archive on the other host is not the copy that was sent. It is the only copy after the deletion.
+    fn find_archive_fault(&self, stat: &PathState) -> Option<String> {
         let (Some(sha256), Some(size)) = (self.sha256.known(), self.size.known()) else {
             return Some("it is not known what was sent".to_owned());
         };
+
         let place = format!("{}:{}", self.kept_on, self.kept);
         if stat.kind.as_deref() != Some("file") {
             return Some(format!("{place} does not exist"));
         }
-        (stat.sha256.as_ref() != Some(sha256) || stat.size != *size)
-            .then(|| format!("{place} is not what was sent any more"))
+        if stat.sha256.as_ref() != Some(sha256) || stat.size != *size {
+            return Some(format!("{place} is not what was sent any more"));
+        }
+        None
     }
 
     fn delete(&self, sha256: String, size: u64) -> HostOp {
@@ -83,7 +86,7 @@ impl Action for EtcdDeleteData {
     fn describe(&self, _context: &StepContext<'_>) -> String {
         format!(
             "delete the contents of {}, only if they are still byte for byte the same as on {}",
-            dirs(&self.data_dir, self.wal_dir.as_deref()),
+            describe_dirs(&self.data_dir, self.wal_dir.as_deref()),
             self.kept_on
         )
     }
@@ -104,28 +107,32 @@ impl Action for EtcdDeleteData {
     }
 
     fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
-        let left = observations.query_host(
+        let old_data = observations.query_host(
             context.host_name(),
             op::OldData { data_dir: self.data_dir.clone(), wal_dir: self.wal_dir.clone() },
         );
         let service = observations.service(context.host_name());
-        let kept = self.kept.known().map(|kept| observations.stat(&self.kept_on, kept));
-        let left = left?;
-        if !left.has_data && left.refusal.is_none() {
-            let back = join(["tar", "-C", &self.data_dir, "-xpf", &self.kept.to_string()]);
+        let archive = self.kept.known().map(|kept| observations.stat(&self.kept_on, kept));
+
+        let old_data = old_data?;
+        let is_deleted = !old_data.has_data && old_data.refusal.is_none();
+        if is_deleted {
+            let unpack = join(["tar", "-C", &self.data_dir, "-xpf", &self.kept.to_string()]);
             let message = format!(
-                "deleted; a copy is on {}; to bring it back into an empty directory of a stopped etcd: {back}",
+                "deleted; a copy is on {}; to bring it back into an empty directory of a stopped etcd: {unpack}",
                 self.kept_on
             );
             return Ok(json!({ SUMMARY_KEY: message }));
         }
+
         let service = service?;
-        let stat = kept.ok_or_else(|| "it is not known where the archive is".to_owned())??;
-        let used = in_use(service, &self.data_dir, self.wal_dir.as_deref());
-        match used.or_else(|| self.archive_fault(stat)) {
-            Some(reason) => conflict(format!("{reason}: nothing is deleted")),
-            None => not_yet("the old data is still there"),
+        let archive = archive.ok_or_else(|| "it is not known where the archive is".to_owned())??;
+
+        let in_use = why_in_use(service, &self.data_dir, self.wal_dir.as_deref());
+        if let Some(reason) = in_use.or_else(|| self.find_archive_fault(archive)) {
+            return conflict(format!("{reason}: nothing is deleted"));
         }
+        not_yet("the old data is still there")
     }
 
     fn next_call(&self, context: &StepContext<'_>, _observations: &Observations) -> Option<Call> {

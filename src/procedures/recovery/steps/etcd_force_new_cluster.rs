@@ -61,33 +61,38 @@ impl EtcdForce {
 
     /// Whether the member is the only one. Another cluster is an error.
     fn is_alone(&self, observed: &Observed) -> Result<bool, String> {
-        let known = |id: Option<Id>| id.map(|id| id.to_string()).unwrap_or_default();
         if !observed.member_list_known || !observed.quorum_verified {
             return Ok(false);
         }
-        if known(observed.cluster_id) != self.cluster {
-            return Err(format!("the cluster ID is {}, expected {}", known(observed.cluster_id), self.cluster));
+
+        let cluster_id = observed.cluster_id.map(|id| id.to_string()).unwrap_or_default();
+        if cluster_id != self.cluster {
+            return Err(format!("the cluster ID is {cluster_id}, expected {}", self.cluster));
         }
+
         let ids: Vec<String> = observation::members(observed).map(|member| member.id.to_string()).collect();
         Ok(ids.as_slice() == [self.member.as_str()])
     }
 
-    /// Why the member must not accept writes yet.
-    fn log_too_short(&self, observed: &Observed) -> Option<String> {
+    /// Why the member must not accept writes yet. etcd ignores new entries up to the index that its database has
+    /// applied, so those writes would be lost.
+    fn why_log_too_short(&self, observed: &Observed) -> Option<String> {
         let mut members = observed.members.iter().filter(|state| state.member.is_some());
         let index = members.find_map(|state| state.raft_index)?;
-        (index <= self.past).then(|| {
-            format!(
-                "its log is at {index}, its database at {}: etcd would keep nothing of the next {} entries; each `etcdctl alarm list` is one",
-                self.past,
-                self.past - index + 1
-            )
-        })
+        if index > self.past {
+            return None;
+        }
+
+        Some(format!(
+            "its log is at {index}, its database at {}: etcd would keep nothing of the next {} entries; each `etcdctl alarm list` is one",
+            self.past,
+            self.past - index + 1
+        ))
     }
 }
 
 /// A remaining learner: versions before 3.5.25 and 3.6.6 do not remove learners.
-fn learner(observed: &Observed) -> Option<Id> {
+fn find_learner(observed: &Observed) -> Option<Id> {
     observation::members(observed).find(|member| member.learner).map(|member| member.id)
 }
 
@@ -130,6 +135,7 @@ impl Action for EtcdForce {
 
     fn apply_to_model(&self, context: &StepContext<'_>, model: &mut Model) -> Result<(), String> {
         let id = self.member.parse().map_err(|_| format!("`{}` is not a member ID", self.member))?;
+
         model.cluster_id = self.cluster.parse().ok();
         model.members = vec![ModelMember {
             id: Some(id),
@@ -150,12 +156,18 @@ impl Action for EtcdForce {
         let observed = observations.cluster();
         let service = service?;
         let observed = observed?;
+
         if service.fenced {
             return not_yet("fenced");
         }
+
         if self.is_alone(observed).map_err(NotDone::Conflict)? {
-            return self.log_too_short(observed).map_or_else(|| Ok(json!({ "member_id": self.member })), not_yet);
+            return match self.why_log_too_short(observed) {
+                Some(reason) => not_yet(reason),
+                None => Ok(json!({ "member_id": self.member })),
+            };
         }
+
         if service.is_active() && service.main_pid.is_some() && !is_forced(service) {
             return not_yet(format!("etcd runs without {SETTING}"));
         }
@@ -170,20 +182,26 @@ impl Action for EtcdForce {
 
     fn next_call(&self, context: &StepContext<'_>, observations: &Observations) -> Option<Call> {
         let service = observations.service(context.host_name()).ok()?;
+
         // A reboot of the host removes the override, and may start etcd without it.
         if !service.overrides.contains_key(SETTING) {
             let name = SETTING.to_owned();
             let settings = self.settings.clone();
             return Some(observation::host_call(context, op::SetOverride { name, settings }));
         }
+
         if service.fenced || !service.is_active() {
             return Self::start().next_call(context, observations);
         }
         if !is_forced(service) {
             return Some(observation::host_call(context, op::Restart));
         }
+
         let observed = observations.cluster().ok()?;
-        let id = learner(observed).filter(|_| observed.quorum_verified)?;
+        if !observed.quorum_verified {
+            return None;
+        }
+        let id = find_learner(observed)?;
         membership::call_leader(context, observations, EtcdOp::MemberRemove { id })
     }
 

@@ -1,4 +1,5 @@
-//! The action `etcd.prove`. The write is a transaction whose condition is never true: it leaves no key and no revision in the data.
+//! The action `etcd.prove`. The write is a transaction whose condition is never true, so it leaves no key and no
+//! revision in the data.
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -14,10 +15,14 @@ pub struct EtcdVerify {}
 
 pub const KIND: ActionKind = ActionKind::on_hosts::<EtcdVerify>("etcd.prove");
 
-fn endpoint(context: &StepContext<'_>, observations: &Observations) -> Option<String> {
-    let observed = observations.cluster().ok();
-    let state = observed.and_then(|observed| observed.on_host(context.host_name()));
-    state.map(|state| state.endpoint.clone()).or_else(|| context.host.and_then(|host| host.client_url.clone()))
+/// The observed endpoint of the host's member, or else the client URL in the inventory.
+fn find_endpoint(context: &StepContext<'_>, observations: &Observations) -> Option<String> {
+    if let Ok(observed) = observations.cluster()
+        && let Some(state) = observed.on_host(context.host_name())
+    {
+        return Some(state.endpoint.clone());
+    }
+    context.host?.client_url.clone()
 }
 
 impl Action for EtcdVerify {
@@ -34,14 +39,15 @@ impl Action for EtcdVerify {
     }
 
     fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
-        match endpoint(context, observations) {
+        match find_endpoint(context, observations) {
             Some(_) => not_yet("not tried yet"),
             None => unknown(format!("no client URL is known for {}", context.host_name())),
         }
     }
 
     fn next_call(&self, context: &StepContext<'_>, observations: &Observations) -> Option<Call> {
-        Some(context.call(CallTarget::Etcd { endpoint: endpoint(context, observations)?, op: EtcdOp::VerifyWrite }))
+        let endpoint = find_endpoint(context, observations)?;
+        Some(context.call(CallTarget::Etcd { endpoint, op: EtcdOp::VerifyWrite }))
     }
 
     fn output_from_reply(&self, reply: &Reply) -> Option<Value> {

@@ -82,7 +82,7 @@ const V2_BACKUP: &str = "./v2/member";
 const PACKED: &str = "./member";
 
 /// The tool that restores on this host. It must be able to raise the revision unless `bump` is 0.
-pub fn fitting(service: &ServiceState, host: &str, bump: u64) -> Result<(&'static str, Version), String> {
+pub fn find_fitting_tool(service: &ServiceState, host: &str, bump: u64) -> Result<(&'static str, Version), String> {
     let (tool, version) = find_restore_tool(service, host)?;
     if bump > 0 && !version.restore_can_bump() {
         return Err(format!("{tool} {version} on {host} cannot raise the revision (3.4.27, 3.5.10 and newer can)"));
@@ -97,31 +97,35 @@ pub(super) fn restore_probe(
     into: &str,
     wanted: impl FnOnce(&ServiceState) -> Result<Restore, String>,
 ) -> Probe {
-    let service = observations.service(context.host_name());
-    let [made, stamp_file, old_stamp_file] =
-        [into, &restore_marker_path(context, into), &Restore::legacy_stamp_path(into)]
-            .map(|path| observations.stat(context.host_name(), path));
+    let host = context.host_name();
+    let service = observations.service(host);
+    let target = observations.stat(host, into);
+    let stamp_file = observations.stat(host, &restore_marker_path(context, into));
+    let legacy_stamp_file = observations.stat(host, &Restore::legacy_stamp_path(into));
+
     let service = service?;
-    let made = made?;
+    let target = target?;
     let stamp_file = stamp_file?;
-    let old_stamp_file = old_stamp_file?;
+    let legacy_stamp_file = legacy_stamp_file?;
     let restore = wanted(service).map_err(NotDone::Conflict)?;
-    let (kind, sha256) =
-        if restore.pack { ("file", made.sha256.as_deref()) } else { ("dir", Some(restore.sha256.as_str())) };
+
+    let Some(kind) = target.kind.as_deref() else { return not_yet("not restored yet") };
+
+    // Only the stamp shows that this restore made what is there.
+    let expected_kind = if restore.pack { "file" } else { "dir" };
     let is_verified = stamp_file.content.as_deref().map(str::trim) == Some(restore.stamp().as_str());
-    match made.kind.as_deref() {
-        Some(found) if found == kind && is_verified => Ok(json!({
-            "path": restore.into,
-            "sha256": sha256,
-            SUMMARY_KEY: summary(&restore, service.tools.iter().find_map(|(name, version)| (service.tool_command(name) == restore.tool).then_some(version))),
-        })),
-        Some(_) if old_stamp_file.kind.is_some() => not_yet(format!(
+    if kind == expected_kind && is_verified {
+        let sha256 = if restore.pack { target.sha256.as_deref() } else { Some(restore.sha256.as_str()) };
+        return Ok(json!({ "path": restore.into, "sha256": sha256, SUMMARY_KEY: summarize(&restore, service) }));
+    }
+
+    if legacy_stamp_file.kind.is_some() {
+        return not_yet(format!(
             "{} was restored by an older etcdops and cannot be verified, so it is moved aside and restored again",
             restore.into
-        )),
-        Some(_) => conflict(format!("{} already exists, and no restore of this run made it", restore.into)),
-        None => not_yet("not restored yet"),
+        ));
     }
+    conflict(format!("{} already exists, and no restore of this run made it", restore.into))
 }
 
 /// The call for a restore, with enough time for a large database.
@@ -134,13 +138,20 @@ impl EtcdRestore {
         self.bump.unwrap_or(0)
     }
 
-    /// The directory with the data in an archive.
-    fn inside(&self) -> Option<&'static str> {
-        match (self.v2_backup, self.packed) {
-            (_, true) => Some(PACKED),
-            (true, false) => Some(V2_BACKUP),
-            (false, false) => None,
+    /// The directory with the data, if the file is an archive.
+    fn archive_subdir(&self) -> Option<&'static str> {
+        if self.packed {
+            Some(PACKED)
+        } else if self.v2_backup {
+            Some(V2_BACKUP)
+        } else {
+            None
         }
+    }
+
+    /// Whether the new data directory or the new WAL is below this directory.
+    fn restores_below(&self, dir: &str) -> bool {
+        self.wal_into.iter().chain([&self.into]).any(|new| strip_dir_prefix(new, dir).is_some())
     }
 
     /// The restore without the data directory and user, which the service or the inventory decides.
@@ -159,62 +170,75 @@ impl EtcdRestore {
             token: token(context),
             bump: self.bump(),
             pack: false,
-            archive_subdir: self.inside().map(str::to_owned),
+            archive_subdir: self.archive_subdir().map(str::to_owned),
             build: self.build.clone().map(|backup| Box::new(Build { backup, archive: Vec::new() })),
         }
     }
 
-    fn restore(&self, context: &StepContext<'_>, service: &ServiceState) -> Result<Restore, String> {
+    fn choose_tool(&self, context: &StepContext<'_>, service: &ServiceState) -> Result<String, String> {
         let host = context.host_name();
-        let sent = context.run_file_path("etcdutl").unwrap_or_default();
-        let tool = match (self.inside(), service.version) {
-            (Some(_), Some(version)) if self.v2_backup && !version.has_v2_api() => {
-                return Err(format!(
-                    "etcd {version} on {host} has no v2 API: install the version that made the backup"
-                ));
-            }
-            (Some(_), _) => UNPACK,
-            (None, _) if self.build.is_some() => BUILT_IN,
-            (None, _) if self.lent => &sent,
-            (None, _) => service.tool_command(fitting(service, host, self.bump())?.0),
-        };
+        if self.v2_backup
+            && let Some(version) = service.version
+            && !version.has_v2_api()
+        {
+            return Err(format!("etcd {version} on {host} has no v2 API: install the version that made the backup"));
+        }
+
+        if self.archive_subdir().is_some() {
+            return Ok(UNPACK.to_owned());
+        }
+        if self.build.is_some() {
+            return Ok(BUILT_IN.to_owned());
+        }
+        if self.lent {
+            return Ok(context.run_file_path("etcdutl").unwrap_or_default());
+        }
+
+        let (tool, _) = find_fitting_tool(service, host, self.bump())?;
+        Ok(service.tool_command(tool).to_owned())
+    }
+
+    fn restore(&self, context: &StepContext<'_>, service: &ServiceState) -> Result<Restore, String> {
+        let tool = self.choose_tool(context, service)?;
         if self.file.known().is_none() || self.sha256.known().is_none() {
             return Err("the file is not known yet".to_owned());
         }
+
         let name = self.name.clone().unwrap_or_else(|| service_inspect::member_name(service, context));
         let members = parse_initial_cluster(&self.initial_cluster)?;
         let Some((_, urls)) = members.iter().find(|(member, _)| *member == name) else {
-            return Err(format!("{name} of {host} is not among {}", self.initial_cluster));
+            return Err(format!("{name} of {} is not among {}", context.host_name(), self.initial_cluster));
         };
+
         Ok(Restore {
             data_dir: service.data_dir.clone().unwrap_or_default(),
             user: service.user.clone(),
-            ..self.restore_with(context, tool, name, urls.join(","))
+            ..self.restore_with(context, &tool, name, urls.join(","))
         })
     }
 }
 
 /// The part of a plan's text about raised revisions.
-pub(super) fn bump_text(bump: u64) -> String {
-    let text = (bump > 0).then(|| format!(", revisions raised by {bump}"));
-    text.unwrap_or_default()
+pub(super) fn describe_bump(bump: u64) -> String {
+    if bump == 0 { String::new() } else { format!(", revisions raised by {bump}") }
 }
 
-/// The result for people, with a warning if the tool is older than 3.5.
-fn summary(restore: &Restore, version: Option<&Version>) -> String {
+/// The summary of a finished restore, with a warning if the tool is older than 3.5.
+fn summarize(restore: &Restore, service: &ServiceState) -> String {
     if restore.tool == UNPACK {
         return "unpacked".to_owned();
     }
-    let old = version.filter(|version| **version < Version::new(3, 5, 0));
-    old.map_or_else(
-        || format!("restored with {}", restore.tool.rsplit('/').next().unwrap_or_default()),
-        |version| {
-            format!(
-                "restored with {} {version}, which leaves the old members in the database: harmless up to 3.5, to be restored again with a newer tool before 3.6",
-                restore.tool
-            )
-        },
-    )
+
+    let used_tool = service.tools.iter().find(|(name, _)| service.tool_command(name) == restore.tool);
+    if let Some((_, version)) = used_tool
+        && *version < Version::new(3, 5, 0)
+    {
+        return format!(
+            "restored with {} {version}, which leaves the old members in the database: harmless up to 3.5, to be restored again with a newer tool before 3.6",
+            restore.tool
+        );
+    }
+    format!("restored with {}", restore.tool.rsplit('/').next().unwrap_or_default())
 }
 
 impl Action for EtcdRestore {
@@ -246,7 +270,7 @@ impl Action for EtcdRestore {
             self.into,
             self.initial_cluster,
             token(context),
-            bump_text(self.bump())
+            describe_bump(self.bump())
         )
     }
 
@@ -254,7 +278,7 @@ impl Action for EtcdRestore {
         if !self.into.contains(".etcdops-") {
             return Err(format!("`into: {}` needs `.etcdops-` in its name", self.into));
         }
-        if self.build.is_some() && (self.lent || self.inside().is_some()) {
+        if self.build.is_some() && (self.lent || self.archive_subdir().is_some()) {
             return Err("`build` cannot be combined with `lent`, `packed` or `v2_backup`".to_owned());
         }
         parse_initial_cluster(&self.initial_cluster).map(|_| ())
@@ -267,19 +291,18 @@ impl Action for EtcdRestore {
     fn next_call(&self, context: &StepContext<'_>, observations: &Observations) -> Option<Call> {
         let service = observations.service(context.host_name()).ok()?;
         let restore = self.restore(context, service).ok()?;
+
         // An etcd in a restart loop would bootstrap an empty cluster as soon as it may write there.
-        let is_parent = |path: &str| {
-            !service.is_active()
-                && self.wal_into.iter().chain([&self.into]).any(|new| strip_dir_prefix(new, path).is_some())
-        };
-        if let Some(create) = MakeDirectories::for_service(service, is_parent) {
+        let is_needed = |dir: &str| !service.is_active() && self.restores_below(dir);
+        if let Some(create) = MakeDirectories::for_service(service, is_needed) {
             return Some(observation::host_call(context, create));
         }
+
         Some(restore_call(context, restore))
     }
 
     fn manual_calls(&self, context: &StepContext<'_>) -> Vec<Call> {
-        let tool = self.inside().map_or("etcdutl", |_| UNPACK);
+        let tool = if self.archive_subdir().is_some() { UNPACK } else { "etcdutl" };
         let name = self.name.clone().unwrap_or_else(|| context.host_name().to_owned());
         let peer_urls = context.host.and_then(|host| host.peer_url.clone()).unwrap_or_default();
         let restore = Restore {

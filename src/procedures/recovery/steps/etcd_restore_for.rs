@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::etcd_restore::{bump_text, fitting, restore_call, restore_probe, token};
+use super::etcd_restore::{describe_bump, find_fitting_tool, restore_call, restore_probe, token};
 use crate::base::duration::Span;
 use crate::base::files::sanitize_file_name;
 use crate::cluster::model::Model;
@@ -54,6 +54,7 @@ impl EtcdRestoreFor {
         let Some((_, urls)) = members.iter().find(|(member, _)| *member == self.name) else {
             return Err(format!("{} of {} is not among {}", self.name, self.host, self.initial_cluster));
         };
+
         Ok(Restore {
             tool: tool.to_owned(),
             file: self.file.to_string(),
@@ -74,7 +75,7 @@ impl EtcdRestoreFor {
     }
 
     fn restore(&self, context: &StepContext<'_>, service: &ServiceState) -> Result<Restore, String> {
-        let (tool, _) = fitting(service, context.host_name(), self.bump.unwrap_or(0))?;
+        let (tool, _) = find_fitting_tool(service, context.host_name(), self.bump.unwrap_or(0))?;
         if self.file.known().is_none() || self.sha256.known().is_none() {
             return Err("the file is not known yet".to_owned());
         }
@@ -99,7 +100,7 @@ impl Action for EtcdRestoreFor {
             self.archive(context),
             self.initial_cluster,
             token(context),
-            bump_text(self.bump.unwrap_or(0))
+            describe_bump(self.bump.unwrap_or(0))
         )
     }
 
@@ -112,13 +113,16 @@ impl Action for EtcdRestoreFor {
     }
 
     fn next_call(&self, context: &StepContext<'_>, observations: &Observations) -> Option<Call> {
-        let restore = self.restore(context, observations.service(context.host_name()).ok()?).ok()?;
+        let service = observations.service(context.host_name()).ok()?;
+        let restore = self.restore(context, service).ok()?;
         Some(restore_call(context, restore))
     }
 
     fn manual_calls(&self, context: &StepContext<'_>) -> Vec<Call> {
-        let call = |restore| observation::host_call(context, restore);
-        self.restore_with(context, "etcdutl").map(call).into_iter().collect()
+        match self.restore_with(context, "etcdutl") {
+            Ok(restore) => vec![observation::host_call(context, restore)],
+            Err(_) => Vec::new(),
+        }
     }
 
     fn is_repeatable(&self) -> bool {

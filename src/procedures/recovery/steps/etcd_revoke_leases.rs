@@ -37,11 +37,17 @@ pub const KIND: ActionKind = ActionKind::on_hosts::<EtcdRevokeLeases>("etcd.revo
 
 impl EtcdRevokeLeases {
     /// The keys that the requests change. They must be the same on all members of a restore.
-    fn recovered<'a>(&self, on_disk: &'a DataDirState, observations: &'a Observations) -> Result<&'a Leased, NotDone> {
+    fn read_recovered_keys<'a>(
+        &self,
+        on_disk: &'a DataDirState,
+        observations: &'a Observations,
+    ) -> Result<&'a Leased, NotDone> {
         let has_rules = |revoke: &Revocation| revoke.patroni.iter().any(|election| election.rules.is_some());
-        if on_disk.unread_reason.is_none() || !self.revoke.known().is_some_and(has_rules) {
+        let needs_backup = on_disk.unread_reason.is_some() && self.revoke.known().is_some_and(has_rules);
+        if !needs_backup {
             return Ok(&on_disk.leased);
         }
+
         let backup_store = observations.backup_list()?;
         let backup = self.backup.as_ref().and_then(|name| backup_store.find(name));
         let backup = backup.ok_or_else(|| NotDone::Conflict("Patroni's keys could not be read".to_owned()))?;
@@ -49,22 +55,28 @@ impl EtcdRevokeLeases {
     }
 
     /// The entries that the WAL still needs. `None`: it has all of them.
-    fn missing(&self, context: &StepContext<'_>, on_disk: &DataDirState, recovered: &Leased) -> Option<Appendix> {
+    fn missing_entries(
+        &self,
+        context: &StepContext<'_>,
+        on_disk: &DataDirState,
+        recovered: &Leased,
+    ) -> Option<Appendix> {
         // The request IDs are the same on all hosts, and identify this run's entries after an interruption.
         let base = u64::from(crc32c::crc32c(context.run.as_str().as_bytes())) << 30;
         let requests = self.revoke.known()?.requests(base, recovered);
         let count = requests.len() as u64;
         let written = on_disk.wal_end.request.checked_sub(base).filter(|written| *written <= count).unwrap_or(0);
+
         let is_settled = on_disk.term >= on_disk.last_term && (!self.alone || on_disk.commit == on_disk.last_index);
         if written == count && is_settled {
             return None;
         }
+
         let term = on_disk.term.max(on_disk.last_term).max(self.term);
-        let state = HardState {
-            term,
-            vote: if term == on_disk.term { on_disk.wal_end.vote } else { 0 },
-            commit: on_disk.commit,
-        };
+        // A vote is valid only in the term in which it was cast.
+        let vote = if term == on_disk.term { on_disk.wal_end.vote } else { 0 };
+        let state = HardState { term, vote, commit: on_disk.commit };
+
         if !self.alone {
             return Some(Appendix {
                 first: on_disk.last_index.saturating_sub(written) + 1,
@@ -73,15 +85,20 @@ impl EtcdRevokeLeases {
                 state,
             });
         }
+
         // A forced start discards uncommitted entries. Committed entries that no other member has are safe only if this
         // member can never meet the others again, so it removes them now, as the forced start would.
-        // The output of `etcdctl backup` has a new identity that is not a voter yet, and Raft needs at least one.
-        let votes = on_disk.member.is_some_and(|own| on_disk.voters.contains(&own));
-        let others = on_disk.voters.iter().filter(|id| votes && Some(**id) != on_disk.member);
-        let removed: Vec<u64> = others.map(|id| id.0).collect();
+        let removed = list_voters_to_remove(on_disk);
         let commit = on_disk.committed() + removed.len() as u64 + count;
         Some(Appendix { first: on_disk.committed() + 1, removed, requests, state: HardState { commit, ..state } })
     }
+}
+
+/// The IDs of the other voters, for a member that continues alone.
+fn list_voters_to_remove(on_disk: &DataDirState) -> Vec<u64> {
+    // The output of `etcdctl backup` has a new identity that is not a voter yet, and Raft needs at least one.
+    let Some(own) = on_disk.member.filter(|own| on_disk.voters.contains(own)) else { return Vec::new() };
+    on_disk.voters.iter().filter(|id| **id != own).map(|id| id.0).collect()
 }
 
 impl Action for EtcdRevokeLeases {
@@ -113,11 +130,10 @@ impl Action for EtcdRevokeLeases {
             let reason = on_disk.damage.first().map_or("it is empty", String::as_str);
             return conflict(format!("the data directory is not intact: {reason}"));
         }
-        let recovered = self.recovered(on_disk, observations)?;
-        if self
-            .revoke
-            .known()
-            .is_some_and(|revoke| revoke.is_empty() || self.missing(context, on_disk, recovered).is_none())
+
+        let recovered = self.read_recovered_keys(on_disk, observations)?;
+        if let Some(revoke) = self.revoke.known()
+            && (revoke.is_empty() || self.missing_entries(context, on_disk, recovered).is_none())
         {
             return Ok(json!({}));
         }
@@ -126,7 +142,8 @@ impl Action for EtcdRevokeLeases {
 
     fn next_call(&self, context: &StepContext<'_>, observations: &Observations) -> Option<Call> {
         let on_disk = observations.query_host(context.host_name(), op::ReadDataDir).ok()?;
-        let appendix = self.missing(context, on_disk, self.recovered(on_disk, observations).ok()?)?;
+        let recovered = self.read_recovered_keys(on_disk, observations).ok()?;
+        let appendix = self.missing_entries(context, on_disk, recovered)?;
         let data_dir = on_disk.data_dir.clone()?;
         Some(observation::host_call(context, op::AppendWal { data_dir, end: on_disk.wal_end.clone(), appendix }))
     }
@@ -164,7 +181,7 @@ mod tests {
     #[test]
     fn a_survivor_commits_the_entries_after_those_that_it_has_applied() {
         with_host_context("etcd-1", |context| {
-            let appendix = action(true).missing(context, &killed(), &Leased::default()).unwrap();
+            let appendix = action(true).missing_entries(context, &killed(), &Leased::default()).unwrap();
             assert_eq!((appendix.first, appendix.removed, appendix.state.commit), (12, vec![2, 3], 15));
         });
     }
@@ -173,13 +190,13 @@ mod tests {
     fn an_interrupted_append_is_repeated_at_the_same_index() {
         with_host_context("etcd-1", |context| {
             let base = u64::from(crc32c::crc32c(context.run.as_str().as_bytes())) << 30;
-            let first = action(false).missing(context, &killed(), &Leased::default()).unwrap();
+            let first = action(false).missing_entries(context, &killed(), &Leased::default()).unwrap();
             assert_eq!((first.first, first.state.commit), (14, 10));
             let mut on_disk = killed();
             (on_disk.last_index, on_disk.wal_end.request) = (14, base + 1);
-            assert_eq!(action(false).missing(context, &on_disk, &on_disk.leased), Some(first));
+            assert_eq!(action(false).missing_entries(context, &on_disk, &on_disk.leased), Some(first));
             (on_disk.last_index, on_disk.wal_end.request) = (15, base + 2);
-            assert_eq!(action(false).missing(context, &on_disk, &on_disk.leased), None);
+            assert_eq!(action(false).missing_entries(context, &on_disk, &on_disk.leased), None);
         });
     }
 }

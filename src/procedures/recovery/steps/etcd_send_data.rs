@@ -43,25 +43,32 @@ const OUTPUT: &[Output] = &[
 ];
 
 /// Why the data directory must not be touched.
-pub(super) fn in_use(service: &ServiceState, data_dir: &str, wal_dir: Option<&str>) -> Option<String> {
+pub(super) fn why_in_use(service: &ServiceState, data_dir: &str, wal_dir: Option<&str>) -> Option<String> {
     if !service.fenced {
         return Some("etcd is not fenced there".to_owned());
     }
     if let Some(reason) = service.not_stopped_reason() {
         return Some(format!("etcd may still be running there: {reason}"));
     }
-    let same = |used: Option<&str>, given: Option<&str>| {
-        used.map(|path| path.trim_end_matches('/')) == given.map(|path| path.trim_end_matches('/'))
-    };
-    if !same(service.data_dir.as_deref(), Some(data_dir)) || !same(service.wal_dir.as_deref(), wal_dir) {
+
+    let uses_these_dirs =
+        is_same_dir(service.data_dir.as_deref(), Some(data_dir)) && is_same_dir(service.wal_dir.as_deref(), wal_dir);
+    if !uses_these_dirs {
         return Some(format!("etcd is set to use another directory than {data_dir} by now"));
     }
     None
 }
 
-/// The data directory and the separate log directory, for people.
-pub(super) fn dirs(data_dir: &str, wal_dir: Option<&str>) -> String {
-    wal_dir.map_or_else(|| data_dir.to_owned(), |log| format!("{data_dir} and {log}"))
+fn is_same_dir(one: Option<&str>, other: Option<&str>) -> bool {
+    one.map(|path| path.trim_end_matches('/')) == other.map(|path| path.trim_end_matches('/'))
+}
+
+/// Names the data directory and the separate WAL directory.
+pub(super) fn describe_dirs(data_dir: &str, wal_dir: Option<&str>) -> String {
+    match wal_dir {
+        Some(wal_dir) => format!("{data_dir} and {wal_dir}"),
+        None => data_dir.to_owned(),
+    }
 }
 
 impl EtcdSendData {
@@ -93,7 +100,7 @@ impl Action for EtcdSendData {
     fn describe(&self, context: &StepContext<'_>) -> String {
         format!(
             "send {}, through this machine, to {}:{}",
-            dirs(&self.data_dir, self.wal_dir.as_deref()),
+            describe_dirs(&self.data_dir, self.wal_dir.as_deref()),
             self.to,
             self.path(context)
         )
@@ -110,6 +117,7 @@ impl Action for EtcdSendData {
         let path = self.path(context);
         let stat = observations.stat(&self.to, &path);
         let service = observations.service(context.host_name());
+
         let stat = stat?;
         match stat.kind.as_deref() {
             Some("file") => {
@@ -120,7 +128,8 @@ impl Action for EtcdSendData {
             Some(_) => return conflict(format!("{path} already exists on {}, and is not a file", self.to)),
             None => {}
         }
-        match in_use(service?, &self.data_dir, self.wal_dir.as_deref()) {
+
+        match why_in_use(service?, &self.data_dir, self.wal_dir.as_deref()) {
             Some(reason) => conflict(format!("{reason}: nothing is sent")),
             None => not_yet("not sent yet"),
         }

@@ -84,25 +84,28 @@ impl Action for EtcdSurvey {
     /// A host that does not respond is reported as an unusable data directory: the others must still be seen.
     fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
         Ok(match observations.query_host(context.host_name(), op::ReadDataDir) {
-            Ok(data_dir) => output(context, (data_dir, self.old_data(data_dir)), true, &describe_damage(data_dir)),
-            Err(reason) => output(context, (&DataDirState::default(), None), false, &reason.to_string()),
+            Ok(data_dir) => build_output(context, data_dir, self.old_data(data_dir), true, &describe_damage(data_dir)),
+            Err(reason) => build_output(context, &DataDirState::default(), None, false, &reason.to_string()),
         })
     }
 }
 
 /// `old`: the data that was put aside and would return. `read`: the host has responded.
-fn output(
+fn build_output(
     context: &StepContext<'_>,
-    (data_dir, old): (&DataDirState, Option<&SetAsideData>),
+    data_dir: &DataDirState,
+    old: Option<&SetAsideData>,
     read: bool,
     reason: &str,
 ) -> Value {
     let hosts = data_dir.members.iter().filter_map(|member| context.cluster.host_of_member(member));
     let member_hosts: Vec<&str> = hosts.map(|host| host.name.as_str()).collect();
+
     let mut place = data_dir.data_dir.clone().unwrap_or_default();
     if old.is_some_and(|old| old.is_member_subdir) {
         place.push_str("/member");
     }
+
     json!({
         "members": data_dir.members,
         "member_hosts": member_hosts,
@@ -155,6 +158,7 @@ fn describe_data_dir(data_dir: &DataDirState, reason: &str) -> String {
     if !data_dir.is_intact() {
         return reason.to_owned();
     }
+
     let mut text = data_dir.describe_position();
     if data_dir.revision > 0 {
         text.push_str(&format!(", revision {}", data_dir.revision));
@@ -165,6 +169,7 @@ fn describe_data_dir(data_dir: &DataDirState, reason: &str) -> String {
         MemberRole::Removed => text.push_str(", removed from the cluster"),
         MemberRole::Unknown => text.push_str(", not known to vote"),
     }
+
     if data_dir.running {
         text.push_str("; etcd runs, so this is a moment old");
     }

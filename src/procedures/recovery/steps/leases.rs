@@ -30,27 +30,37 @@ pub enum Revoke {
 }
 
 /// The leased keys of a backup. The file is read only if its manifest does not rule them out.
-pub(super) fn of_backup(
+pub(super) fn read_from_backup(
     observations: &Observations,
     backup: &StoredBackup,
     revoke: Revoke,
     last: &LastState<'_>,
 ) -> Result<Leased, NotDone> {
-    let is_needed = revoke == Revoke::All || last.has_patroni();
-    let known = backup.manifest.content.clients.as_ref();
-    let is_unreadable = backup.is_forecast || backup.manifest.content.keys == 0;
-    if is_unreadable || known.is_some_and(|clients| !clients.leased) && !is_needed {
+    if backup.is_forecast || backup.manifest.content.keys == 0 {
         return Ok(Leased::default());
     }
-    // The condition `backup` refuses a backup that is missing, corrupt or cannot be decrypted.
-    let Ok(Some(kept)) = observations.checked_backup(&backup.manifest.name) else { return Ok(Leased::default()) };
-    let is_readable = kept.manifest.is_good() && kept.undecryptable.is_none();
-    // The summary of an older manifest covers only a backup that has a snapshot's form.
-    let may_have_leases = kept.manifest.content.clients.as_ref().is_none_or(|clients| clients.leased);
-    if is_readable && (may_have_leases || is_needed) {
-        return Ok(observations.leased_keys(kept)?.clone());
+
+    let must_read = revoke == Revoke::All || last.has_patroni();
+    if !must_read && !may_have_leased_keys(backup) {
+        return Ok(Leased::default());
     }
-    Ok(Leased::default())
+
+    // The condition `backup` refuses a backup that is missing, corrupt or cannot be decrypted.
+    let Ok(Some(checked)) = observations.checked_backup(&backup.manifest.name) else { return Ok(Leased::default()) };
+    if !checked.manifest.is_good() || checked.undecryptable.is_some() {
+        return Ok(Leased::default());
+    }
+
+    // The check adds the summary that an older manifest lacks, but only for a backup that has a snapshot's form.
+    if !must_read && !may_have_leased_keys(checked) {
+        return Ok(Leased::default());
+    }
+    Ok(observations.leased_keys(checked)?.clone())
+}
+
+/// A manifest without a summary of the keys rules nothing out.
+fn may_have_leased_keys(backup: &StoredBackup) -> bool {
+    backup.manifest.content.clients.as_ref().is_none_or(|clients| clients.leased)
 }
 
 /// What a recovery does with the leases in its data.
@@ -68,22 +78,25 @@ impl LeasePlan {
         if !rewinds && revoke != Revoke::All {
             return Self::default();
         }
+
         if leased.unread {
             let warning = "The leased keys could not be read, so no lease is revoked. Stop clients that use leader keys \
                            or locks, such as Patroni, until their leases have expired.";
             return Self { warnings: vec![warning.to_owned()], ..Self::default() };
         }
+
         let mut ids: Vec<u64> = match revoke {
-            Revoke::None => return Self { warnings: warnings(leased, revoke), ..Self::default() },
+            Revoke::None => return Self { warnings: list_warnings(leased, revoke), ..Self::default() },
             Revoke::Locks => leased.locks.iter().map(|lock| lock.lease).collect(),
             Revoke::All => leased.leases.clone(),
         };
         ids.sort_unstable();
         ids.dedup();
+
         let patroni = last.decide(leased);
         let elections = patroni.iter().map(|decision| decision.election.clone()).collect();
         let revocation = Revocation { alarms: leased.alarms.clone(), leases: ids, patroni: elections };
-        Self { revocation, warnings: warnings(leased, revoke), patroni }
+        Self { revocation, warnings: list_warnings(leased, revoke), patroni }
     }
 
     /// Adds the warnings, and the next steps for Patroni.
@@ -96,7 +109,8 @@ impl LeasePlan {
 
     /// For a recovery that does not disarm alarms.
     pub(super) fn keep_alarms(&mut self) {
-        if !std::mem::take(&mut self.revocation.alarms).is_empty() && !self.revocation.is_empty() {
+        let alarms = std::mem::take(&mut self.revocation.alarms);
+        if !alarms.is_empty() && !self.revocation.is_empty() {
             let warning =
                 "The data has an alarm, so etcd may reject these changes. Stop the clients that use the locks.";
             self.warnings.push(warning.to_owned());
@@ -105,7 +119,7 @@ impl LeasePlan {
 
     /// The output [`REVOKE`].
     pub(super) fn revoke(&self) -> Value {
-        json!((!self.revocation.is_empty()).then_some(&self.revocation))
+        if self.revocation.is_empty() { Value::Null } else { json!(self.revocation) }
     }
 
     /// Whether the plan has nothing to do and nothing to say.
@@ -114,7 +128,7 @@ impl LeasePlan {
     }
 }
 
-fn warnings(leased: &Leased, revoke: Revoke) -> Vec<String> {
+fn list_warnings(leased: &Leased, revoke: Revoke) -> Vec<String> {
     let mut warnings = Vec::new();
     if !leased.locks.is_empty() {
         let locks = lock_names(&leased.locks);
@@ -125,11 +139,13 @@ fn warnings(leased: &Leased, revoke: Revoke) -> Vec<String> {
             _ => format!("The leases of old locks are revoked: {locks}. That also deletes {shared}."),
         });
     }
+
     if revoke == Revoke::None && !leased.patroni.is_empty() {
         let warning = "Patroni's keys go back in time, including sync and pause. PostgreSQL loses every commit that a \
                        promoted replica lacks.";
         warnings.push(warning.to_owned());
     }
+
     let count = format_count(leased.others.count, "leased key", "leased keys");
     let keys = key_names(&leased.others);
     match (revoke, leased.others.count) {

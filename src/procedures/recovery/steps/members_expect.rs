@@ -48,6 +48,7 @@ impl Action for MembersExpect {
         if model.has_quorum() || model.is_quorum_unreachable() {
             return Err("the cluster has quorum, so its own member list counts".to_owned());
         }
+
         model.cluster_id = Some(self.cluster.parse().map_err(|_| format!("`{}` is not a cluster ID", self.cluster))?);
         let down = |member: &Member| ModelMember {
             id: Some(member.id),
@@ -59,6 +60,7 @@ impl Action for MembersExpect {
             up: false,
             version: self.version.parse().ok(),
         };
+
         model.members = self.members.iter().map(down).collect();
         model.waiting.clear();
         Ok(())

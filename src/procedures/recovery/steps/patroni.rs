@@ -37,6 +37,27 @@ enum Evidence {
     None,
 }
 
+impl Evidence {
+    /// `serving`: etcd has quorum.
+    fn of(assessment: &Assessment<'_>, newest: &DataDirState, serving: bool) -> Self {
+        let loss = assessment.survivor_loss(newest);
+        if loss.is_nothing() {
+            return Self::Quorum;
+        }
+
+        let is_behind =
+            loss.revisions > 0 || loss.other.iter().any(|other| matches!(other, OtherLoss::InDamagedDataDir { .. }));
+        // A cluster that serves is always a little ahead of its files.
+        if assessment.data_dirs().quorum(newest).is_some() && (serving || !is_behind) {
+            return Self::Quorum;
+        }
+        if newest.running && !is_behind {
+            return Self::Survivor;
+        }
+        Self::None
+    }
+}
+
 /// Patroni's keys on the hosts before the recovery.
 #[derive(Default)]
 pub(super) struct LastState<'a> {
@@ -53,19 +74,9 @@ impl<'a> LastState<'a> {
         let data_dirs = assessment.data_dirs();
         let everywhere = data_dirs.read.iter().flat_map(|&(_, data_dir)| &data_dir.leased.patroni).collect();
         let Some((_, newest)) = assessment.survivor() else { return Self { everywhere, ..Self::default() } };
+
         let newest = survivor.filter(|data_dir| data_dir.cluster == newest.cluster).unwrap_or(newest);
-        let loss = assessment.survivor_loss(newest);
-        let is_behind =
-            loss.revisions > 0 || loss.other.iter().any(|other| matches!(other, OtherLoss::InDamagedDataDir { .. }));
-        // A cluster that serves is always a little ahead of its files.
-        let evidence = if loss.is_nothing() || data_dirs.quorum(newest).is_some() && (serving || !is_behind) {
-            Evidence::Quorum
-        } else if newest.running && !is_behind {
-            Evidence::Survivor
-        } else {
-            Evidence::None
-        };
-        Self { newest: &newest.leased.patroni, evidence, everywhere }
+        Self { newest: &newest.leased.patroni, evidence: Evidence::of(assessment, newest, serving), everywhere }
     }
 
     /// For data in place that the operator rejects, such as a cluster that was bootstrapped by accident.
@@ -91,21 +102,11 @@ impl<'a> LastState<'a> {
     fn decide_one(&self, cluster: &Patroni, recovered: Option<&Patroni>) -> Decision {
         let is_same = |other: &&Patroni| other.prefix == cluster.prefix && other.system == cluster.system;
         let last = self.newest.iter().find(is_same).filter(|last| last.optime >= cluster.optime);
-        let mut rules = match last {
-            // Writing the same values again could undo a change that only the WAL has.
-            Some(last) if recovered.is_some_and(|it| it.values == last.values) => Rules::default(),
-            Some(last) => rules_of(last),
-            None => {
-                let sync = cluster.values.contains_key("sync").then(|| ("sync".to_owned(), NOBODY.to_owned()));
-                Rules { keys: sync.into_iter().collect(), ..Rules::default() }
-            }
-        };
-        // `standby_cluster` may contain secrets, so it is compared but not copied.
-        let follows = |it: &Patroni| it.config().map(|config| config.get("standby_cluster").cloned());
-        let known =
-            last.filter(|last| self.evidence != Evidence::None && !last.unsettled && follows(last) == follows(cluster));
-        rules.manual = known.is_none();
-        let outcome = match known {
+        let trusted = last.filter(|last| self.is_trusted(last, cluster));
+
+        // Without a trusted state, the latest primary is not known, and an automatic failover could lose commits.
+        let rules = Rules { manual: trusted.is_none(), ..choose_rules(cluster, last, recovered) };
+        let outcome = match trusted {
             None if recovered.and_then(Patroni::config).is_none() => Outcome::Blocked,
             None => Outcome::Paused,
             Some(last) if is_on(last, "pause") => Outcome::StaysPaused,
@@ -113,6 +114,7 @@ impl<'a> LastState<'a> {
                 Outcome::Elects { among: synchronous_nodes(last), certain: self.evidence == Evidence::Quorum }
             }
         };
+
         let positions = self.everywhere.iter().copied().filter(is_same).map(|other| other.optime);
         let election = Election {
             prefix: cluster.prefix.clone(),
@@ -123,16 +125,48 @@ impl<'a> LastState<'a> {
         };
         Decision { election, outcome }
     }
+
+    /// Whether Patroni may hold an election under the limits in `last`, its state in the newest data directory.
+    fn is_trusted(&self, last: &Patroni, cluster: &Patroni) -> bool {
+        // The data directory may lack the last writes, or have later values in its WAL.
+        if self.evidence == Evidence::None || last.unsettled {
+            return false;
+        }
+
+        // `standby_cluster` may contain secrets, so it is compared but not copied.
+        let standby_setting = |state: &Patroni| state.config().map(|config| config.get("standby_cluster").cloned());
+        standby_setting(last) == standby_setting(cluster)
+    }
+}
+
+/// The limits to write into the recovered data. `last`: the cluster's state in the newest data directory.
+fn choose_rules(cluster: &Patroni, last: Option<&Patroni>, recovered: Option<&Patroni>) -> Rules {
+    let Some(last) = last else {
+        let mut rules = Rules::default();
+        if cluster.values.contains_key("sync") {
+            rules.keys.insert("sync".to_owned(), NOBODY.to_owned());
+        }
+        return rules;
+    };
+
+    // Writing the same values again could undo a change that only the WAL has.
+    if recovered.is_some_and(|recovered| recovered.values == last.values) {
+        return Rules::default();
+    }
+    rules_of(last)
 }
 
 /// The limits that a cluster has now.
 pub(super) fn rules_of(cluster: &Patroni) -> Rules {
-    let mut keys = cluster.values.clone();
-    keys.remove("config");
-    let settings = cluster
-        .config()
-        .map(|config| SETTINGS.map(|name| (name.to_owned(), config.get(name).cloned().unwrap_or_default())));
-    Rules { keys, settings: settings.into_iter().flatten().collect(), manual: false }
+    let mut rules = Rules { keys: cluster.values.clone(), ..Rules::default() };
+    rules.keys.remove("config");
+
+    if let Some(config) = cluster.config() {
+        for name in SETTINGS {
+            rules.settings.insert(name.to_owned(), config.get(name).cloned().unwrap_or_default());
+        }
+    }
+    rules
 }
 
 fn is_on(cluster: &Patroni, setting: &str) -> bool {
@@ -143,14 +177,19 @@ fn is_on(cluster: &Patroni, setting: &str) -> bool {
 
 /// The primary and its synchronous standbys. Empty if replication is asynchronous.
 fn synchronous_nodes(cluster: &Patroni) -> Vec<String> {
-    let sync = cluster.values.get("sync").filter(|_| is_on(cluster, "synchronous_mode"));
-    let sync: Value = sync.and_then(|text| serde_json::from_str(text).ok()).unwrap_or_default();
-    let fields = ["leader", "sync_standby"].into_iter().filter_map(|field| sync.get(field)?.as_str());
-    fields
-        .flat_map(|names| names.split(','))
-        .filter(|name| !name.is_empty())
-        .map(|name| escape_line(name.trim()))
-        .collect()
+    if !is_on(cluster, "synchronous_mode") {
+        return Vec::new();
+    }
+    let sync: Value = cluster.values.get("sync").and_then(|text| serde_json::from_str(text).ok()).unwrap_or_default();
+
+    let mut nodes = Vec::new();
+    for field in ["leader", "sync_standby"] {
+        let Some(names) = sync.get(field).and_then(Value::as_str) else { continue };
+        for name in names.split(',').filter(|name| !name.is_empty()) {
+            nodes.push(escape_line(name.trim()));
+        }
+    }
+    nodes
 }
 
 /// What Patroni does after the recovery if it has no running primary.
@@ -183,6 +222,7 @@ impl Decision {
                  you must fail over manually. PostgreSQL loses every commit that the promoted node lacks."
             )
         };
+
         match &self.outcome {
             Outcome::Paused => manual("be paused"),
             Outcome::Blocked => manual("promote no replica"),
@@ -210,14 +250,19 @@ pub(super) fn brief(decisions: &[Decision], briefing: &mut Briefing<'_>) {
     if decisions.is_empty() {
         return;
     }
+
     for decision in decisions {
         briefing.warn(decision.warning());
     }
     briefing.has_patroni = true;
-    briefing.next("Check that Patroni has a leader", "patronictl list");
-    briefing.next("If it gets none, promote the node with the latest timeline and WAL position", "patronictl failover");
+
+    briefing.add_next_step("Check that Patroni has a leader", "patronictl list");
+    briefing.add_next_step(
+        "If it gets none, promote the node with the latest timeline and WAL position",
+        "patronictl failover",
+    );
     if decisions.iter().any(|decision| matches!(decision.outcome, Outcome::Paused | Outcome::StaysPaused)) {
-        briefing.next("Once Patroni has a leader, enable automatic failover again", "patronictl resume");
+        briefing.add_next_step("Once Patroni has a leader, enable automatic failover again", "patronictl resume");
     }
 }
 

@@ -51,37 +51,43 @@ impl Action for RecoveryDead {
         let data_dirs = observations.query_hosts(&self.copies_on, &op::ReadDataDir);
         let data_dirs = data_dirs.iter().filter_map(|(_, data_dir)| data_dir.ok());
         let backup = self.backup.as_ref().and_then(|name| observations.backup_list().ok()?.find(name));
+
         let mut members: Vec<&Member> = Vec::new();
         for member in self.known.members.iter().chain(data_dirs.clone().flat_map(|data_dir| &data_dir.members)) {
             if !members.contains(&member) {
                 members.push(member);
             }
         }
-        if let Some(backup) = backup.filter(|_| members.is_empty()) {
+        if members.is_empty()
+            && let Some(backup) = backup
+        {
             members.extend(&backup.manifest.content.members);
         }
+
         Ok(json!({ "members": members, "quorum": have_quorum(context, &self.known, backup, data_dirs) }))
     }
 }
 
 /// The refusal for a host that is asked for, and declared dead as well.
-pub(super) fn cannot_take_part(host: &str) -> String {
+pub(super) fn describe_dead_member(host: &str) -> String {
     format!(
         "{host} is declared dead, and cannot be in the new cluster: choose another host, or leave out `--dead {host}`"
     )
 }
 
-/// Whether the dead alone would have a quorum, according to any source.
+/// Whether the dead hosts alone would have a quorum, according to any source. They could then come back as a second
+/// cluster.
 pub(super) fn have_quorum<'c>(
     context: &StepContext<'_>,
     known: &LastKnownState,
     backup: Option<&StoredBackup>,
     mut data_dirs: impl Iterator<Item = &'c DataDirState>,
 ) -> bool {
-    let among = |members: &[Member]| {
+    let have_quorum_among = |members: &[Member]| {
         context.cluster.quorum_on(members.iter().filter(|member| !member.learner), context.dead_hosts)
     };
-    among(&known.members)
-        || backup.is_some_and(|backup| among(&backup.manifest.content.members))
+
+    have_quorum_among(&known.members)
+        || backup.is_some_and(|backup| have_quorum_among(&backup.manifest.content.members))
         || data_dirs.any(|data_dir| context.cluster.quorum_on(data_dir.voting_members(), context.dead_hosts))
 }

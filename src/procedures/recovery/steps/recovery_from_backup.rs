@@ -102,11 +102,12 @@ impl Action for RecoveryFromBackup {
 
     fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
         if let Some(dead) = self.members.iter().find(|host| context.dead_hosts.contains(host)) {
-            return conflict(recovery_dead::cannot_take_part(dead));
+            return conflict(recovery_dead::describe_dead_member(dead));
         }
-        let remains = Remains::ask(context, observations)?;
+
+        let remains = Remains::query(context, observations)?;
         let backup = remains.backup(&self.backup)?;
-        let clients = client_data(backup, observations);
+        let clients = read_client_data(backup, observations);
         let wanted = &Self { known: self.known.clone().with_chosen_host(self.copy_of.as_deref()), ..self.clone() };
         let revisions = Revisions::of(wanted, context, &remains, backup, clients.kubernetes);
         Restoration { wanted, context, remains, backup, clients, revisions }.output(observations)
@@ -114,10 +115,19 @@ impl Action for RecoveryFromBackup {
 }
 
 /// The manifests of older versions lack the summary, which the check of the backup then reads from its file.
-fn client_data(backup: &StoredBackup, observations: &Observations) -> ClientData {
-    let manifest = &backup.manifest;
-    let checked = manifest.content.clients.is_none().then(|| observations.checked_backup(&manifest.name));
-    checked.and_then(Result::ok).flatten().unwrap_or(backup).manifest.client_data()
+fn read_client_data(backup: &StoredBackup, observations: &Observations) -> ClientData {
+    if backup.manifest.content.clients.is_none()
+        && let Ok(Some(checked)) = observations.checked_backup(&backup.manifest.name)
+    {
+        return checked.manifest.client_data();
+    }
+    backup.manifest.client_data()
+}
+
+/// The unit of a member, with the context of its host.
+struct MemberUnit<'a> {
+    service: &'a ServiceState,
+    context: StepContext<'a>,
 }
 
 struct Restoration<'a> {
@@ -130,50 +140,49 @@ struct Restoration<'a> {
 }
 
 impl Restoration<'_> {
-    fn lease_plan(&self, observations: &Observations, loss: &Loss) -> Result<LeasePlan, NotDone> {
+    fn plan_leases(&self, observations: &Observations, loss: &Loss) -> Result<LeasePlan, NotDone> {
         let assessment = self.remains.assess(self.context, &self.wanted.known);
         let last = LastState::of(&assessment, self.remains.is_serving, None);
+
         // The preview of `--from-copy` has no backup to read yet.
         let previewed = self.wanted.copy_of.as_deref().filter(|_| self.backup.is_forecast);
         let leased = match previewed.and_then(|host| assessment.data_dirs().on(host)) {
             Some(data_dir) => data_dir.leased.clone(),
-            None => leases::of_backup(observations, self.backup, self.wanted.leases, &last)?,
+            None => leases::read_from_backup(observations, self.backup, self.wanted.leases, &last)?,
         };
+
         Ok(LeasePlan::new(&leased, self.wanted.leases, !loss.is_nothing(), &last))
     }
 
     fn output(&self, observations: &Observations) -> Probe {
-        let others_with = |path: fn(&ServiceState) -> bool| {
-            self.remains.names(|host| {
-                self.is_other(host) && !self.keeps_data_in_place(host.name) && host.service.is_some_and(path)
-            })
-        };
-        let entries = self.units().map(|(service, context)| initial_cluster_entry(service, &context));
         let loss = self.loss();
         let mut briefing = Briefing::new(self.context, &self.remains, &loss);
-        // These apply to the backup even if they are no loss.
-        let of_backup = self.remains.backup_loss(self.context, &self.wanted.known, self.backup);
-        let stated = loss.warnings();
-        for warning in of_backup.warnings().into_iter().filter(|warning| !stated.contains(warning)) {
-            briefing.warn(warning);
-        }
-        self.warnings(&mut briefing);
+        self.add_backup_warnings(&mut briefing, &loss);
+        self.add_warnings(&mut briefing);
         self.compare_kubernetes_ca(observations, &mut briefing);
-        let lease_plan = self.lease_plan(observations, &loss)?;
+
+        let lease_plan = self.plan_leases(observations, &loss)?;
         lease_plan.brief(&mut briefing);
-        self.next_steps(&mut briefing);
+        self.add_next_steps(&mut briefing);
+
+        let other_data = self.remains.names(|host| self.moves_data_aside(host));
+        let has_separate_wal = |host: &HostRemains<'_>| host.service.is_some_and(|service| service.wal_dir.is_some());
+        let other_logs = self.remains.names(|host| self.moves_data_aside(host) && has_separate_wal(host));
+        let all_have_tools = self.units().all(|unit| has_tool(unit.service, self.revisions.bump));
+        let entries: Vec<_> = self.units().map(|unit| initial_cluster_entry(unit.service, &unit.context)).collect();
+
         Ok(briefing.add_to(json!({
             "stopped": self.members().chain(self.others()).collect::<Vec<_>>(),
-            "other_data": others_with(|service| service.data_dir_doubt().is_none()),
-            "other_logs": others_with(|service| service.wal_dir.is_some() && service.data_dir_doubt().is_none()),
+            "other_data": other_data,
+            "other_logs": other_logs,
             "leaving": self.leaving(),
             "able": self.wanted.members,
             "helper": null,
             "lent": false,
-            "build": !self.units().all(|(service, _)| has_tool(service, self.revisions.bump)),
+            "build": !all_have_tools,
             "newcomers": self.newcomers(),
-            "in_turn": self.start_in_turn(),
-            "initial_cluster": entries.collect::<Vec<_>>().join(","),
+            "in_turn": self.must_start_in_turn(),
+            "initial_cluster": entries.join(","),
             "bump": self.revisions.bump,
             "revision": self.revisions.after,
             "revoke": lease_plan.revoke(),
@@ -190,23 +199,33 @@ impl Restoration<'_> {
 
     /// Whether the host is left out of the new cluster, and must be stopped and fenced.
     fn is_other(&self, host: &HostRemains<'_>) -> bool {
-        !self.is_member(host)
-            && (self.remains.may_serve(host) && !host.lacks_unit() || host.is_abandoned(&self.wanted.without))
+        if self.is_member(host) {
+            return false;
+        }
+        let could_serve_old_data = self.remains.may_serve(host) && !host.lacks_unit();
+        could_serve_old_data || host.is_abandoned(&self.wanted.without)
     }
 
     fn keeps_data_in_place(&self, host: &str) -> bool {
         self.wanted.without.iter().any(|name| name == host)
     }
 
+    /// Whether the host is left out of the new cluster, and its data is moved aside. The location must be certain.
+    fn moves_data_aside(&self, host: &HostRemains<'_>) -> bool {
+        let is_located = host.service.is_some_and(|service| service.data_dir_doubt().is_none());
+        self.is_other(host) && !self.keeps_data_in_place(host.name) && is_located
+    }
+
     fn others(&self) -> Vec<&str> {
         self.remains.names(|host| self.is_other(host))
     }
 
-    /// The units of the members, each with the context of its host.
-    fn units(&self) -> impl Iterator<Item = (&ServiceState, StepContext<'_>)> {
+    /// The units of the members that responded.
+    fn units(&self) -> impl Iterator<Item = MemberUnit<'_>> {
         let members = self.remains.hosts.iter().filter(|host| self.is_member(host));
         members.filter_map(|host| {
-            Some((host.service?, StepContext { host: self.context.cluster.host(host.name), ..*self.context }))
+            let context = StepContext { host: self.context.cluster.host(host.name), ..*self.context };
+            Some(MemberUnit { service: host.service?, context })
         })
     }
 
@@ -215,27 +234,38 @@ impl Restoration<'_> {
         let recorded: Vec<&String> = self.backup.manifest.content.peer_urls().collect();
         let is_recorded =
             |name: &str| self.context.cluster.host(name).is_some_and(|host| self.remains.has_peer_url(host, &recorded));
-        let unset = self.units().filter(|(service, context)| !is_configured(service, context));
-        let unset = unset.filter_map(|(_, context)| Some(context.host?.name.as_str()));
-        self.members().filter(|host| !is_recorded(host)).chain(unset.filter(|host| is_recorded(host))).collect()
+
+        let mut newcomers: Vec<&str> = self.members().filter(|host| !is_recorded(host)).collect();
+        for unit in self.units() {
+            let Some(host) = unit.context.host else { continue };
+            if is_recorded(&host.name) && !is_configured(unit.service, &unit.context) {
+                newcomers.push(&host.name);
+            }
+        }
+        newcomers
     }
 
-    /// A member that compares its data with the others' at its start waits 7 s for each that starts as well. kubeadm sets all up that way.
-    fn start_in_turn(&self) -> bool {
-        self.remains.has_static_pods()
-            || self.units().any(|(service, _)| has_gate(&service.config, "InitialCorruptCheck"))
+    /// A member that compares its data with the others' at its start waits 7 s for each that starts as well. kubeadm
+    /// sets all members up that way.
+    fn must_start_in_turn(&self) -> bool {
+        self.remains.has_static_pods() || self.units().any(|unit| has_gate(&unit.service.config, "InitialCorruptCheck"))
     }
 
-    /// The members whose old data moves. That of the host which keeps it stays next to the new data as usual.
+    /// The members whose old data moves to another host. That host's own old data stays next to its new data.
     fn leaving(&self) -> Vec<&str> {
         let Some(keeper) = &self.wanted.old_data_on else { return Vec::new() };
         let with_data = self.remains.names(HostRemains::has_data);
         self.members().filter(|host| with_data.contains(host) && host != keeper).collect()
     }
 
-    /// The host and the directory to which old data moves.
-    fn old_data_place(&self) -> [&str; 2] {
-        [&self.wanted.old_data_on, &self.wanted.old_data_path].map(|word| word.as_deref().unwrap_or_default())
+    /// The host to which old data moves.
+    fn old_data_host(&self) -> &str {
+        self.wanted.old_data_on.as_deref().unwrap_or_default()
+    }
+
+    /// The directory to which old data moves.
+    fn old_data_dir(&self) -> &str {
+        self.wanted.old_data_path.as_deref().unwrap_or_default()
     }
 
     /// A backup that was just made from a host loses what that host's data lacks, unless the cluster still takes writes.
@@ -243,35 +273,62 @@ impl Restoration<'_> {
         let known = &self.wanted.known;
         let of_backup = self.remains.backup_loss(self.context, known, self.backup);
         let assessment = self.remains.assess(self.context, known);
-        let host = self.wanted.copy_of.as_deref();
-        let Some(data_dir) = host.and_then(|host| assessment.data_dirs().on(host)) else { return of_backup };
-        let mut loss = assessment.restore_loss(data_dir);
+
+        let source = self.wanted.copy_of.as_deref().and_then(|host| assessment.data_dirs().on(host));
+        let Some(source) = source else { return of_backup };
+        let of_source = assessment.restore_loss(source);
+
         if self.remains.is_serving {
-            let rest = of_backup.other.into_iter().filter(|other| !other.is_history());
-            return Loss {
-                other: rest.chain(loss.other.into_iter().filter(OtherLoss::is_history)).collect(),
-                ..of_backup
-            };
+            combine_losses_while_serving(of_backup, of_source)
+        } else {
+            self.combine_losses_without_quorum(of_backup, of_source)
         }
+    }
+
+    /// The loss of the source host's data, plus whatever was lost when the backup was made from it.
+    fn combine_losses_without_quorum(&self, of_backup: Loss, of_source: Loss) -> Loss {
+        let manifest = &self.backup.manifest;
+        let mut loss = of_source;
         loss.revisions = loss.revisions.max(of_backup.revisions);
+
+        // Once the backup exists, its manifest says whether the replay was estimated.
         if !self.backup.is_forecast {
             loss.other.retain(|other| *other != OtherLoss::EstimatedReplay);
         }
-        if self.backup.manifest.has_estimated_writes() {
+        if manifest.has_estimated_writes() {
             loss.other.push(OtherLoss::EstimatedReplay);
         }
-        // A database without history, or with fewer keys than an earlier backup, still has every write of its host.
-        let lacks_writes = self.backup.manifest.lacks_writes();
-        let still_applies = |other: &OtherLoss| {
-            *other == OtherLoss::V2Data || lacks_writes && matches!(other, OtherLoss::IncompleteBackup(_))
-        };
-        loss.other.extend(of_backup.other.into_iter().filter(still_applies));
+
+        for other in of_backup.other {
+            let still_applies = match other {
+                OtherLoss::V2Data => true,
+                // A database without history, or with fewer keys than an earlier backup, still has every write of its
+                // host.
+                OtherLoss::IncompleteBackup(_) => manifest.lacks_writes(),
+                _ => false,
+            };
+            if still_applies {
+                loss.other.push(other);
+            }
+        }
         loss
     }
 
-    fn warnings(&self, briefing: &mut Briefing<'_>) {
-        briefing.replaces_data(self.backup, &self.wanted.known);
-        // `--from-copy` applies the log, and its loss counts what remains.
+    /// Adds the warnings that apply to the backup even if they are not part of `loss`.
+    fn add_backup_warnings(&self, briefing: &mut Briefing<'_>, loss: &Loss) {
+        let of_backup = self.remains.backup_loss(self.context, &self.wanted.known, self.backup);
+        let stated = loss.warnings();
+        for warning in of_backup.warnings() {
+            if !stated.contains(&warning) {
+                briefing.warn(warning);
+            }
+        }
+    }
+
+    fn add_warnings(&self, briefing: &mut Briefing<'_>) {
+        briefing.warn_of_replaced_data(self.backup, &self.wanted.known);
+
+        // `--from-copy` applies the WAL, and its loss counts what remains.
         if self.revisions.in_logs > 0 && self.wanted.copy_of.is_none() {
             let count = format_count(self.revisions.in_logs, "revision", "revisions");
             briefing.warn(format!("The WAL on a host may hold up to {count} more, which would also be lost."));
@@ -279,14 +336,14 @@ impl Restoration<'_> {
         if let Some(v2) = self.remains.v2_backup(self.context, &self.wanted.known) {
             briefing.warn(format!("Data of the v2 API is not restored. Backup {} has such data.", v2.manifest.name));
         }
-        briefing.encryption_keys(&self.clients);
-        if self.clients.kubernetes && (self.revisions.bump == 0 || self.revisions.passes_clients()) {
-            briefing.kubernetes_caches(self.revisions.passes_clients().then_some(self.revisions.after));
-        } else if let Some(warning) = self.watching_clients() {
-            briefing.warn(warning);
-        }
-        let (leaving, [keeper, dir]) = (self.leaving(), self.old_data_place());
+
+        briefing.warn_of_encryption_keys(&self.clients);
+        self.warn_of_watchers(briefing);
+
+        let leaving = self.leaving();
         if !leaving.is_empty() {
+            let keeper = self.old_data_host();
+            let dir = self.old_data_dir();
             briefing.warn(format!(
                 "etcd is stopped before the restore begins. The old data of {} is copied to {keeper}:{dir} and then deleted from its host.",
                 list(&leaving)
@@ -299,6 +356,7 @@ impl Restoration<'_> {
         let Some(restored) = self.clients.kubernetes_ca.as_ref().filter(|_| self.remains.has_static_pods()) else {
             return;
         };
+
         // Only a warning depends on this query. The plan names it if it fails.
         let digest = |host: &str| observations.stat(host, KUBEADM_CA).ok()?.sha256.as_ref();
         let differing: Vec<&str> =
@@ -312,43 +370,58 @@ impl Restoration<'_> {
         }
     }
 
-    fn watching_clients(&self) -> Option<String> {
-        if self.revisions.bump > 0 {
+    /// Says whether watch clients notice that the data has gone back in time.
+    fn warn_of_watchers(&self, briefing: &mut Briefing<'_>) {
+        if self.revisions.passes_clients() {
+            if self.clients.kubernetes {
+                briefing.warn_of_kubernetes_caches(Some(self.revisions.after));
+            }
+        } else if self.revisions.bump > 0 {
             let bump = format_thousands(self.revisions.bump);
-            let missed =
-                format!("A bump of {bump} stays below the highest known revision, so watchers will miss changes.");
-            return (!self.revisions.passes_clients()).then_some(missed);
+            briefing.warn(format!(
+                "A bump of {bump} stays below the highest known revision, so watchers will miss changes."
+            ));
+        } else if self.clients.kubernetes {
+            briefing.warn_of_kubernetes_caches(None);
+        } else {
+            briefing.warn("Watch clients must be restarted afterwards, unless you add --bump-revision.");
         }
-        Some("Watch clients must be restarted afterwards, unless you add --bump-revision.".to_owned())
     }
 
-    fn next_steps(&self, briefing: &mut Briefing<'_>) {
+    fn add_next_steps(&self, briefing: &mut Briefing<'_>) {
         let known = &self.wanted.known;
-        let run = self.context.run;
         let members = self.members().collect::<Vec<_>>();
         let leaving = self.leaving();
         let others = self.others();
+
         if self.backup.manifest.has_auth_disabled() {
-            let v2_default = self.units().filter_map(|(service, _)| service.version).any(|it| it.series() < (3, 4));
-            enable_auth::next_steps(briefing, self.context.cluster, members.first().copied(), v2_default);
+            let mut versions = self.units().filter_map(|unit| unit.service.version);
+            let v2_default = versions.any(|version| version.series() < (3, 4));
+            enable_auth::add_next_steps(briefing, self.context.cluster, members.first().copied(), v2_default);
         }
-        briefing.unfenced_hosts(
-            recovery_dead::have_quorum(self.context, known, Some(self.backup), self.remains.data_dirs()),
-            &self.wanted.without,
-        );
+
+        let dead_have_quorum =
+            recovery_dead::have_quorum(self.context, known, Some(self.backup), self.remains.data_dirs());
+        briefing.warn_of_unfenced_hosts(dead_have_quorum, &self.wanted.without);
+
         if !self.revisions.passes_clients() {
-            briefing.restart_clients(self.clients.kubernetes);
+            briefing.advise_client_restart(self.clients.kubernetes);
         } else if self.clients.kubernetes {
-            briefing.check_controllers();
+            briefing.advise_controller_check();
         }
-        let former = if known.members.is_empty() { &self.backup.manifest.content.members } else { &known.members };
+
         if !self.wanted.followed {
-            briefing.grow_back(&members, former.iter().filter(|member| !member.learner).count(), &others);
-            briefing.next("Take a backup, because the cluster ID has changed", "etcdops backup");
+            let former = if known.members.is_empty() { &self.backup.manifest.content.members } else { &known.members };
+            let former_voters = former.iter().filter(|member| !member.learner).count();
+            briefing.advise_growing_back(&members, former_voters, &others);
+            briefing.add_next_step("Take a backup, because the cluster ID has changed", "etcdops backup");
         }
+
         if !leaving.is_empty() {
-            let [keeper, dir] = self.old_data_place();
-            briefing.next(
+            let keeper = self.old_data_host();
+            let dir = self.old_data_dir();
+            let run = self.context.run;
+            briefing.add_next_step(
                 format!(
                     "The only copy of the old data of {} is on {keeper}, in {dir}, as *-HOST-{run}.tar. If you need it, stop etcd and \
                      unpack it into an empty data directory",
@@ -357,11 +430,20 @@ impl Restoration<'_> {
                 "tar -C DATA_DIR -xpf FILE",
             );
         }
+
         let staying: Vec<&str> = members
             .into_iter()
             .chain(others)
             .filter(|host| !leaving.contains(host) && !self.keeps_data_in_place(host))
             .collect();
-        briefing.old_data(&staying);
+        briefing.advise_on_old_data(&staying);
     }
+}
+
+/// The cluster still takes writes, so the loss of the backup counts. Only the lost histories come from the source host.
+fn combine_losses_while_serving(of_backup: Loss, of_source: Loss) -> Loss {
+    let mut loss = of_backup;
+    loss.other.retain(|other| !other.is_history());
+    loss.other.extend(of_source.other.into_iter().filter(OtherLoss::is_history));
+    loss
 }

@@ -13,10 +13,10 @@ use crate::cluster::observed::LastKnownState;
 use crate::host::service::cold_copy;
 use crate::op::{self, DataDirState, Observations};
 use crate::procedures::recovery::assess::{Assessment, Loss, OtherLoss};
-use crate::step::{Action, ActionKind, Effects, Output, Probe, Risk, StepContext, conflict};
+use crate::step::{Action, ActionKind, Effects, NotDone, Output, Probe, Risk, StepContext};
 
 /// The disk space for a run's records on a host, in bytes.
-const NOTES: u64 = 1 << 20;
+const RUN_RECORDS_SIZE: u64 = 1 << 20;
 
 /// Selects the survivor, assigns the other hosts their roles, and computes the data loss. Read-only.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -96,63 +96,111 @@ impl Action for RecoveryFromSurvivor {
     }
 
     fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
-        let remains = Remains::ask(context, observations)?;
+        let remains = Remains::query(context, observations)?;
         let assessment = remains.assess(context, &self.known.clone().with_chosen_host(self.survivor.as_deref()));
-        let newest = self.default_survivor(&assessment);
-        // Without a usable data directory any host will do: the condition `newest` gives the reason.
-        let any = || remains.hosts.last().map(|host| host.name);
-        let Some(name) = self.survivor.as_deref().or(newest).or_else(any) else {
-            return conflict("every host is declared dead");
-        };
-        let Some(survivor) = remains.hosts.iter().find(|host| host.name == name) else {
-            return conflict(recovery_dead::cannot_take_part(name));
-        };
-        if !self.onto.is_empty() && !self.onto.iter().any(|host| host == name) {
-            return conflict(format!("the survivor {name} must be one of the members ({})", self.onto.join(", ")));
-        }
-        if let Some(dead) = self.onto.iter().find(|host| context.dead_hosts.contains(host)) {
-            return conflict(recovery_dead::cannot_take_part(dead));
-        }
-        let chosen = newest.zip(survivor.data_dir.ok()).filter(|_| self.survivor.is_none());
-        if let Some(choice) = chosen.and_then(|chosen| assessment.history_choice(chosen, context.dead_hosts)) {
-            return conflict(format!("{}\n{}", choice.saw, choice.hint));
-        }
+        let survivor = self.choose_survivor(context, &remains, &assessment).map_err(NotDone::Conflict)?;
+        let name = survivor.name;
+
         // If this read fails, the plan announces the unverified pages as a possible loss.
         if survivor.data_dir.is_ok_and(|data_dir| data_dir.is_intact_voter() && data_dir.unread_reason.is_some()) {
             let _replaces_the_partial_read = observations.query_host(name, op::VerifyDataDir);
         }
         let state_root = context.cluster.host(name).map(Host::state_root).unwrap_or_default();
-        let free = observations.query_host(name, op::Disk { path: state_root }).map(|disk| disk.free);
+        let disk = observations.query_host(name, op::Disk { path: state_root });
+
         let unread = DataDirState::default();
         let last = LastState::of(&assessment, false, survivor.data_dir.ok());
         let rebuild =
             Rebuild::new(self, context, &remains, &assessment, survivor, survivor.data_dir.unwrap_or(&unread));
-        let has_free_space = free.ok().is_none_or(|free| free >= rebuild.archive_size());
+        let has_free_space = disk.ok().is_none_or(|disk| disk.free >= rebuild.archive_size());
         Ok(rebuild.output(&last, has_free_space))
     }
 }
 
 impl RecoveryFromSurvivor {
+    /// The host from which the cluster is rebuilt, or the reason for a refusal.
+    fn choose_survivor<'r, 'a>(
+        &self,
+        context: &StepContext<'_>,
+        remains: &'r Remains<'a>,
+        assessment: &Assessment<'_>,
+    ) -> Result<&'r HostRemains<'a>, String> {
+        let newest = self.default_survivor(assessment);
+        // Without a usable data directory any host will do: the condition `newest` gives the reason.
+        let any_host = remains.hosts.last().map(|host| host.name);
+        let Some(name) = self.survivor.as_deref().or(newest).or(any_host) else {
+            return Err("every host is declared dead".to_owned());
+        };
+        let Some(survivor) = remains.hosts.iter().find(|host| host.name == name) else {
+            return Err(recovery_dead::describe_dead_member(name));
+        };
+
+        if self.is_left_out(name) {
+            return Err(format!("the survivor {name} must be one of the members ({})", self.onto.join(", ")));
+        }
+        if let Some(dead) = self.onto.iter().find(|host| context.dead_hosts.contains(host)) {
+            return Err(recovery_dead::describe_dead_member(dead));
+        }
+
+        // If the hosts have rival histories, only the operator can choose the one to keep.
+        if self.survivor.is_none()
+            && let Some(newest) = newest
+            && let Ok(data_dir) = survivor.data_dir
+            && let Some(choice) = assessment.history_choice((newest, data_dir), context.dead_hosts)
+        {
+            return Err(format!("{}\n{}", choice.saw, choice.hint));
+        }
+        Ok(survivor)
+    }
+
+    /// Whether `onto` names this host.
+    fn is_listed(&self, host: &str) -> bool {
+        self.onto.iter().any(|listed| listed == host)
+    }
+
+    /// Whether `onto` names only other hosts.
+    fn is_left_out(&self, host: &str) -> bool {
+        !self.onto.is_empty() && !self.is_listed(host)
+    }
+
     /// The newest intact voter, preferably among `onto`.
     fn default_survivor<'a>(&self, assessment: &'a Assessment<'_>) -> Option<&'a str> {
         let (newest, data_dir) = assessment.survivor()?;
-        let is_listed = |host: &str, other: &DataDirState| {
-            other.is_intact_voter()
-                && other.cluster == data_dir.cluster
-                && self.onto.iter().any(|listed| listed == host)
+        let is_candidate = |host: &str, other: &DataDirState| {
+            other.is_intact_voter() && other.cluster == data_dir.cluster && self.is_listed(host)
         };
-        Some(assessment.data_dirs().most_advanced(is_listed).map_or(newest, |(host, _)| host))
+        Some(assessment.data_dirs().most_advanced(is_candidate).map_or(newest, |(host, _)| host))
     }
 
-    /// Whether the data on this host is given up in favor of the survivor's.
+    /// Whether etcd is stopped on this host. `homes`: the hosts of the survivor's members.
+    fn must_stop(&self, host: &HostRemains<'_>, remains: &Remains<'_>, homes: &[&str]) -> bool {
+        if self.is_listed(host.name) || host.is_abandoned(&self.without) {
+            return true;
+        }
+        if host.lacks_unit() {
+            return false;
+        }
+
+        // On an empty host that carries no member there is nothing to keep from serving.
+        let carries_member = homes.contains(&host.name) || remains.model.on_host(host.name).is_some();
+        let is_idle = host.data_dir.is_ok_and(|data_dir| data_dir.is_empty() && !data_dir.running);
+        carries_member || !is_idle
+    }
+
+    /// Whether the data on this host is abandoned in favor of the survivor's.
     fn discards(&self, host: &HostRemains<'_>, survivor: &DataDirState, is_rolled_back: bool) -> bool {
-        let is_in = |hosts: &[String]| hosts.iter().any(|listed| listed == host.name);
-        let is_overruled = is_rolled_back || is_in(&self.overrule) || !self.onto.is_empty() && !is_in(&self.onto);
-        host.data_dir.map_or(is_in(&self.without), |data_dir| {
-            let has_no_more =
-                data_dir.committed() <= survivor.committed() || data_dir.revision_after_replay() < survivor.revision;
-            !data_dir.damage.is_empty() || is_overruled && has_no_more
-        })
+        // Unreadable data may be newer, so only the operator can abandon it.
+        let Ok(data_dir) = host.data_dir else { return self.without.iter().any(|name| name == host.name) };
+        if !data_dir.damage.is_empty() {
+            return true;
+        }
+
+        // Overruled data still counts if it is newer, because its writes would be lost.
+        let is_overruled =
+            is_rolled_back || self.overrule.iter().any(|name| name == host.name) || self.is_left_out(host.name);
+        let has_no_later_writes =
+            data_dir.committed() <= survivor.committed() || data_dir.revision_after_replay() < survivor.revision;
+        is_overruled && has_no_later_writes
     }
 }
 
@@ -181,33 +229,33 @@ impl<'a> Rebuild<'a> {
         data_dir: &'a DataDirState,
     ) -> Self {
         let homes = assessment.data_dirs().member_hosts(data_dir, context.cluster);
-        // On an empty host that carries no member there is nothing to keep from serving.
-        let is_idle = |host: &HostRemains<'_>| {
-            let carries = homes.contains(&host.name) || remains.model.on_host(host.name).is_some();
-            !carries && host.data_dir.is_ok_and(|data_dir| data_dir.is_empty() && !data_dir.running)
-        };
-        let is_listed = |name: &str| wanted.onto.iter().any(|host| host == name);
-        let stopped = remains.names(|host| {
-            is_listed(host.name) || host.is_abandoned(&wanted.without) || !host.lacks_unit() && !is_idle(host)
-        });
-        let is_member = |name: &str| if wanted.onto.is_empty() { homes.contains(&name) } else { is_listed(name) };
+        let stopped = remains.names(|host| wanted.must_stop(host, remains, &homes));
+        let is_member =
+            |name: &str| if wanted.onto.is_empty() { homes.contains(&name) } else { wanted.is_listed(name) };
         let members = stopped.iter().copied().filter(|host| is_member(host) && *host != survivor.name).collect();
+
         let is_rolled_back = assessment.is_rolled_back();
         let discarded = remains.names(|host| {
             host.name != survivor.name
                 && (assessment.is_superseded_on(host.name) || wanted.discards(host, data_dir, is_rolled_back))
         });
-        let highest = assessment.highest_revision_for(data_dir.cluster);
+
+        // Discarded members that still serve may have accepted writes, which are lost as well.
         let mut loss = assessment.survivor_loss(data_dir);
-        let serves =
-            |host: &&&str| remains.model.has_quorum() && remains.model.on_host(host).is_some_and(|member| member.up);
-        let serving: Vec<String> = discarded.iter().filter(serves).map(|host| (*host).to_owned()).collect();
-        loss.other.extend((!serving.is_empty()).then_some(OtherLoss::SinceRollback(serving)));
+        let is_serving =
+            |host: &str| remains.model.has_quorum() && remains.model.on_host(host).is_some_and(|member| member.up);
+        let serving: Vec<String> =
+            discarded.iter().copied().filter(|host| is_serving(host)).map(str::to_owned).collect();
+        if !serving.is_empty() {
+            loss.other.push(OtherLoss::SinceRollback(serving));
+        }
+
+        let highest = assessment.highest_revision_for(data_dir.cluster);
         Self { wanted, context, remains, survivor, data_dir, stopped, members, discarded, highest, loss }
     }
 
     fn archive_size(&self) -> u64 {
-        self.survivor.service.map_or(0, cold_copy::needed_space) + NOTES
+        self.survivor.service.map_or(0, cold_copy::needed_space) + RUN_RECORDS_SIZE
     }
 
     fn joiners(&self) -> &[&'a str] {
@@ -222,17 +270,20 @@ impl<'a> Rebuild<'a> {
     }
 
     fn raise_to(&self) -> Option<u64> {
-        let raised =
-            || revisions::raised(self.data_dir.revision_after_replay(), self.highest, self.remains, &self.wanted.known);
-        (self.wanted.raise && self.has_stale_caches()).then(raised)
+        if !self.wanted.raise || !self.has_stale_caches() {
+            return None;
+        }
+        Some(revisions::raised(self.data_dir.revision_after_replay(), self.highest, self.remains, &self.wanted.known))
     }
 
     fn output(&self, last: &LastState<'_>, has_free_space: bool) -> Value {
         let joiners = self.joiners();
-        let next = joiners
-            .iter()
-            .zip(1..)
-            .map(|(host, after)| ((*host).to_owned(), json!(joiners.get(after..=after).unwrap_or_default())));
+        let mut next = Map::new();
+        for (index, host) in joiners.iter().enumerate() {
+            let successor = joiners.get(index + 1);
+            next.insert((*host).to_owned(), json!(successor.as_slice()));
+        }
+
         let leases = LeasePlan::new(&self.data_dir.leased, self.wanted.leases, !self.loss.is_nothing(), last);
         let mut briefing = self.briefing(&leases);
         if !has_free_space {
@@ -240,6 +291,7 @@ impl<'a> Rebuild<'a> {
             briefing
                 .warn(format!("{name} lacks the disk space for an archive. Its database is saved, but not its WAL."));
         }
+
         briefing.add_to(json!({
             "discarded": self.discarded,
             "has_room": has_free_space,
@@ -247,7 +299,7 @@ impl<'a> Rebuild<'a> {
             "survivor": self.survivor.name,
             "stopped": self.stopped,
             "joiners": joiners,
-            "next": next.collect::<Map<_, _>>(),
+            "next": next,
             "empty": self.remains.names(HostRemains::is_empty),
             "latest": self.highest.max(self.wanted.known.revision),
             "missing": self.loss.revisions,
@@ -264,6 +316,7 @@ impl<'a> Rebuild<'a> {
         let name = self.survivor.name;
         let then = self.wanted.then.as_str();
         let mut briefing = Briefing::new(self.context, self.remains, &self.loss);
+
         if self.loss.revisions > 0 {
             briefing.warn(format!(
                 "{name} is at revision {}, but clients have seen {}. A host that is only powered off may have the rest.",
@@ -271,31 +324,34 @@ impl<'a> Rebuild<'a> {
                 self.highest
             ));
         }
-        briefing.unfenced_hosts(
-            recovery_dead::have_quorum(self.context, &self.wanted.known, None, self.remains.data_dirs()),
-            &self.wanted.without,
-        );
+
+        let dead_have_quorum =
+            recovery_dead::have_quorum(self.context, &self.wanted.known, None, self.remains.data_dirs());
+        briefing.warn_of_unfenced_hosts(dead_have_quorum, &self.wanted.without);
         leases.brief(&mut briefing);
+
         if !then.is_empty() {
             briefing.warn("A backup and a restore of all members follow, which causes a second outage.");
-            briefing.next("Finish the recovery, unless it continues below", then);
+            briefing.add_next_step("Finish the recovery, unless it continues below", then);
             return briefing;
         }
+
         if self.has_stale_caches() {
-            briefing.kubernetes_caches(self.raise_to());
+            briefing.warn_of_kubernetes_caches(self.raise_to());
         }
         if self.raise_to().is_some() {
-            briefing.check_controllers();
+            briefing.advise_controller_check();
         } else if !self.loss.is_nothing() {
-            briefing.restart_clients(self.has_stale_caches());
+            briefing.advise_client_restart(self.has_stale_caches());
         }
+
         let members = [&[name], self.joiners()].concat();
         let fenced: Vec<&str> = self.stopped.iter().copied().filter(|host| !members.contains(host)).collect();
         if !self.wanted.followed {
-            briefing.grow_back(&members, self.data_dir.voters.len(), &fenced);
-            briefing.next("Take a backup", "etcdops backup");
+            briefing.advise_growing_back(&members, self.data_dir.voters.len(), &fenced);
+            briefing.add_next_step("Take a backup", "etcdops backup");
         }
-        briefing.old_data(self.joiners());
+        briefing.advise_on_old_data(self.joiners());
         briefing
     }
 }

@@ -10,6 +10,7 @@ use super::recovery_dead;
 use super::remains::Remains;
 use crate::base::quote::quote;
 use crate::cluster::observed::LastKnownState;
+use crate::etcd_files::StoredBackup;
 use crate::op::Observations;
 use crate::step::{Action, ActionKind, Effects, Output, Probe, Risk, StepContext, conflict};
 
@@ -65,13 +66,13 @@ impl Action for RecoveryFromV2Backup {
 
     fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
         if context.dead_hosts.contains(&self.host) {
-            return conflict(recovery_dead::cannot_take_part(&self.host));
+            return conflict(recovery_dead::describe_dead_member(&self.host));
         }
-        let remains = Remains::ask(context, observations)?;
+
+        let remains = Remains::query(context, observations)?;
         let backup = remains.backup(&self.backup)?;
-        let urls: Vec<&String> = backup.manifest.content.peer_urls().collect();
-        let recorded = context.cluster.hosts.iter().filter(|host| remains.has_peer_url(host, &urls));
-        let recorded: Vec<String> = recorded.map(|host| host.name.clone()).collect();
+
+        let recorded = list_recorded_hosts(context, &remains, backup);
         let members = if recorded.is_empty() { &self.otherwise } else { &recorded };
         let is_member = |name: &str| name == self.host || members.iter().any(|member| member == name);
         let joiners = remains.names(|host| !host.lacks_unit() && is_member(host.name) && host.name != self.host);
@@ -81,20 +82,25 @@ impl Action for RecoveryFromV2Backup {
 
         let loss = remains.backup_loss(context, &self.known, backup);
         let mut briefing = Briefing::new(context, &remains, &loss);
-        briefing.replaces_data(backup, &self.known);
-        briefing
-            .unfenced_hosts(recovery_dead::have_quorum(context, &self.known, Some(backup), remains.data_dirs()), &[]);
+        briefing.warn_of_replaced_data(backup, &self.known);
+        let dead_have_quorum = recovery_dead::have_quorum(context, &self.known, Some(backup), remains.data_dirs());
+        briefing.warn_of_unfenced_hosts(dead_have_quorum, &[]);
+
         let assessment = remains.assess(context, &self.known);
         let last = LastState::of(&assessment, remains.model.has_quorum(), None);
-        let leased = leases::of_backup(observations, backup, self.leases, &last)?;
+        let leased = leases::read_from_backup(observations, backup, self.leases, &last)?;
         let lease_plan = LeasePlan::new(&leased, self.leases, !loss.is_nothing(), &last);
         lease_plan.brief(&mut briefing);
-        briefing.next("Check the v2 keys", "ETCDCTL_API=2 etcdctl ls --recursive");
-        briefing.restart_clients(remains.suggests_kubernetes());
-        briefing.grow_back(&recovered, members.len(), &fenced);
-        briefing
-            .next("Take a backup that includes the v2 data", format!("etcdops backup --offline {}", quote(&self.host)));
-        briefing.old_data(&recovered);
+
+        briefing.add_next_step("Check the v2 keys", "ETCDCTL_API=2 etcdctl ls --recursive");
+        briefing.advise_client_restart(remains.suggests_kubernetes());
+        briefing.advise_growing_back(&recovered, members.len(), &fenced);
+        briefing.add_next_step(
+            "Take a backup that includes the v2 data",
+            format!("etcdops backup --offline {}", quote(&self.host)),
+        );
+        briefing.advise_on_old_data(&recovered);
+
         let own = backup.manifest.own_v2_ids();
         let ids = own.or(backup.manifest.forced_ids());
         Ok(briefing.add_to(json!({
@@ -106,4 +112,11 @@ impl Action for RecoveryFromV2Backup {
             "cluster": ids.map(|ids| ids.cluster_id.to_string()).unwrap_or_default(),
         })))
     }
+}
+
+/// The hosts of the members that the backup lists.
+fn list_recorded_hosts(context: &StepContext<'_>, remains: &Remains<'_>, backup: &StoredBackup) -> Vec<String> {
+    let urls: Vec<&String> = backup.manifest.content.peer_urls().collect();
+    let recorded = context.cluster.hosts.iter().filter(|host| remains.has_peer_url(host, &urls));
+    recorded.map(|host| host.name.clone()).collect()
 }

@@ -55,18 +55,14 @@ impl Action for RecoveryOwnWrites {
             OwnWrites::Found(data_dir) | OwnWrites::Possible(data_dir) => Some(data_dir),
             OwnWrites::None | OwnWrites::Unreadable => None,
         };
+        let with_wal =
+            found.is_some_and(DataDirState::restore_replays_wal) && self.has_space_for_archive(context, observations);
 
-        let has_space = || {
-            let disk = observations
-                .query_host(&self.on, op::Disk { path: context.cluster.host(&self.on)?.state_root() })
-                .ok()?;
-            Some(disk.free > cold_copy::needed_space(observations.service(&self.on).ok()?))
-        };
         Ok(json!({
             "found": found.is_some(),
             "unverified": matches!(comparison, OwnWrites::Possible(_)),
             "unreadable": matches!(comparison, OwnWrites::Unreadable),
-            "with_wal": found.is_some_and(DataDirState::restore_replays_wal) && has_space() == Some(true),
+            "with_wal": with_wal,
             "database": found.and_then(|data_dir| data_dir.data_dir.as_ref()).map(|path| format!("{path}/member/snap/db")),
             "cluster_id": found.and_then(|data_dir| data_dir.cluster.or(self.known.cluster_id)),
         }))
@@ -82,6 +78,13 @@ enum OwnWrites<'a> {
 }
 
 impl RecoveryOwnWrites {
+    /// False if it is not known.
+    fn has_space_for_archive(&self, context: &StepContext<'_>, observations: &Observations) -> bool {
+        let Some(host) = context.cluster.host(&self.on) else { return false };
+        let Ok(disk) = observations.query_host(&self.on, op::Disk { path: host.state_root() }) else { return false };
+        observations.service(&self.on).is_ok_and(|service| disk.free > cold_copy::needed_space(service))
+    }
+
     fn compare<'s>(
         &self,
         context: &StepContext<'_>,
@@ -94,6 +97,7 @@ impl RecoveryOwnWrites {
         if !self.assume && list_serving_hosts(observed).any(|name| name == self.on) {
             return OwnWrites::None;
         }
+
         // No step changes the data on a host whose service cannot be inspected.
         let service = observations.service(&self.on);
         if !service.is_ok_and(|service| service.exists && service.data_dir_exists && !service.data_dir_empty) {
@@ -127,17 +131,20 @@ fn list_serving_hosts(observed: &Observed) -> impl Iterator<Item = &str> {
 /// The data of a healthy member, sampled for a comparison with `older`. It is empty if no member can be read.
 fn read_serving_data(older: &DataDirState, observed: &Observed, observations: &Observations) -> DataDirState {
     // One member is enough, so the next one is read only if this one is unreadable.
-    let host = list_serving_hosts(observed).find(|host| {
-        let is_readable = |observations: &Observations| {
-            read_data_dir(observations, host).is_ok_and(|kept| kept.store_revision().is_some())
-        };
-        observations.try_evaluate(is_readable).unwrap_or(true)
-    });
-    let Some((host, Ok(kept))) = host.map(|host| (host, read_data_dir(observations, host))) else {
+    let Some(host) = list_serving_hosts(observed).find(|host| may_be_readable(host, observations)) else {
         return DataDirState::default();
     };
+    let Ok(kept) = read_data_dir(observations, host) else { return DataDirState::default() };
 
     let mut sampled = kept.clone();
     sampled.samples.extend_from_slice(look_up(observations, host, kept, [older]));
     sampled
+}
+
+/// Whether the host's database was read, or its query has not run yet.
+fn may_be_readable(host: &str, observations: &Observations) -> bool {
+    let is_readable = |observations: &Observations| {
+        read_data_dir(observations, host).is_ok_and(|kept| kept.store_revision().is_some())
+    };
+    observations.try_evaluate(is_readable).unwrap_or(true)
 }

@@ -88,6 +88,7 @@ impl Action for RecoveryPutBack {
         let assessment = Assessment::from_observations(context.cluster, observations, &self.among, history);
         let named = self.of_cluster.as_ref().and_then(|id| id.parse().ok());
         let found = assessment.old_data(named, |host| self.on.iter().any(|on| on == host));
+
         let mut output = json!({
             "raise_to": 0, "joiners": [], "member_id": "", "cluster_id": "", "name": "", "peer_url": "", "commit": 0,
             "revoke": null, "first": [], "term": 0,
@@ -95,73 +96,138 @@ impl Action for RecoveryPutBack {
             "data_loss": found.first().map(|old| old.loss.summary()).unwrap_or_default(),
         });
         let Some(old) = found.first() else { return Ok(output) };
-        let is_stale = old.directories.iter().any(|(_, data)| data.kubernetes) && !old.loss.is_nothing();
-        let raised = first_member(old).filter(|_| is_stale && self.raise);
+
+        let has_stale_caches = old.directories.iter().any(|(_, data)| data.kubernetes) && !old.loss.is_nothing();
+        let raised = if has_stale_caches && self.raise { RaisedMember::choose(old) } else { None };
         let data_dirs = assessment.data_dirs();
         let first = match raised {
-            Some((host, data, _)) => FirstVoters { hosts: vec![host], leased: &data.leased, term: 0 },
+            Some(raised) => FirstVoters { hosts: vec![raised.host], leased: &raised.data.leased, term: 0 },
             None => FirstVoters::of(old, &data_dirs.read).ok_or_else(|| "no old data was found".to_owned())?,
         };
+
         // Nothing may have recorded the writes after the data was set aside, so its locks are never trusted.
         let rewinds = !old.loss.is_nothing() || !first.leased.locks.is_empty() || !first.leased.patroni.is_empty();
         let last = LastState::of(&assessment, false, None).distrusted();
         let mut leases = LeasePlan::new(first.leased, self.leases, rewinds, &last);
         leases.keep_alarms();
-        if !is_stale && leases.is_empty() {
+        if !has_stale_caches && leases.is_empty() {
             return Ok(output);
         }
+
         output["revoke"] = leases.revoke();
         output["first"] = json!(first.hosts);
         output["term"] = json!(first.term);
-        let remains = Remains::ask(context, observations)?;
+
+        let remains = Remains::query(context, observations)?;
         let mut briefing = Briefing::new(context, &remains, &old.loss);
         leases.brief(&mut briefing);
-        let Some((host, data, member)) = raised else {
-            if is_stale {
-                briefing.kubernetes_caches(None);
-                briefing.restart_clients(true);
-            }
-            return Ok(briefing.add_to(output));
-        };
-        let highest = assessment.highest_revision_for(Some(old.cluster));
-        let raise_to = revisions::raised(data.revision, highest, &remains, &self.known);
+
+        if let Some(raised) = raised {
+            let highest = assessment.highest_revision_for(Some(old.cluster));
+            let raise_to = revisions::raised(raised.data.revision, highest, &remains, &self.known);
+            raised.report(old, raise_to, &mut briefing, &mut output);
+        } else if has_stale_caches {
+            briefing.warn_of_kubernetes_caches(None);
+            briefing.advise_client_restart(true);
+        }
+        Ok(briefing.add_to(output))
+    }
+}
+
+/// The member that starts alone with a raised revision. Members at different revisions cannot be raised separately, so
+/// the others must join it.
+#[derive(Clone, Copy)]
+struct RaisedMember<'a> {
+    host: &'a str,
+    data: &'a SetAsideData,
+    member: &'a Member,
+}
+
+impl<'a> RaisedMember<'a> {
+    /// The member with the newest old data. `None`: starting it alone could lose an acknowledged write or a member.
+    fn choose(old: &OldData<'a>) -> Option<Self> {
+        let all = &old.directories;
+        // On a tie, the first host in the inventory wins.
+        let (host, newest) = *all.iter().rev().max_by_key(|(_, data)| data.rank())?;
+        let member = newest.members.iter().find(|member| Some(member.id) == newest.member)?;
+
+        // A member whose old data does not return would not join again.
+        let has_all_members = all.len() == newest.members.len();
+        // An entry after the commit index may have been acknowledged if a quorum has it.
+        let with_later_entries = all.iter().filter(|(_, data)| data.last_index > newest.commit).count();
+        let may_lose_writes = with_later_entries >= quorum_size(all.len());
+        // An alarm or authentication can keep the others from being added.
+        let may_reject_joins = newest.is_restricted;
+
+        if !has_all_members || may_lose_writes || may_reject_joins {
+            return None;
+        }
+        Some(Self { host, data: newest, member })
+    }
+
+    /// Adds the warnings and the outputs of a recovery through this member.
+    fn report(self, old: &OldData<'_>, raise_to: u64, briefing: &mut Briefing<'_>, output: &mut Value) {
+        let Self { host, data, member } = self;
         let joiners: Vec<&str> = old.hosts().into_iter().filter(|other| *other != host).collect();
-        briefing.kubernetes_caches(Some(raise_to));
+
+        briefing.warn_of_kubernetes_caches(Some(raise_to));
         if !joiners.is_empty() {
             briefing.warn(format!(
                 "Only the newest old data is put back, on {host}. The old data on {} stays where it is.",
                 list(&joiners)
             ));
         }
-        briefing.check_controllers();
-        for (name, value) in [
-            ("raise_to", json!(raise_to)),
-            ("joiners", json!(joiners)),
-            ("member_id", json!(member.id.to_string())),
-            ("cluster_id", json!(old.cluster.to_string())),
-            ("name", json!(member.name)),
-            ("peer_url", json!(member.peer_urls.first())),
-            ("commit", json!(data.commit)),
-            ("size", json!(data.db_size)),
-            ("has_unapplied", json!(data.unapplied > 0)),
-        ] {
-            output[name] = value;
-        }
-        Ok(briefing.add_to(output))
+        briefing.advise_controller_check();
+
+        output["raise_to"] = json!(raise_to);
+        output["joiners"] = json!(joiners);
+        output["member_id"] = json!(member.id.to_string());
+        output["cluster_id"] = json!(old.cluster.to_string());
+        output["name"] = json!(member.name);
+        output["peer_url"] = json!(member.peer_urls.first());
+        output["commit"] = json!(data.commit);
+        output["size"] = json!(data.db_size);
+        output["has_unapplied"] = json!(data.unapplied > 0);
     }
 }
 
-/// The member that starts alone with a raised revision, with its host and data. Members at different revisions cannot be
-/// raised separately, so the others must join it. `None`: that could lose an acknowledged write or a member.
-fn first_member<'a>(old: &OldData<'a>) -> Option<(&'a str, &'a SetAsideData, &'a Member)> {
-    let all = &old.directories;
-    // On a tie, the first host in the inventory wins.
-    let (host, newest) = *all.iter().rev().max_by_key(|(_, data)| data.rank())?;
-    let member = newest.members.iter().find(|member| Some(member.id) == newest.member)?;
-    // An entry was acknowledged only if a quorum has it.
-    let with_later_entries = all.iter().filter(|(_, data)| data.last_index > newest.commit).count();
-    let is_complete = all.len() == newest.members.len() && with_later_entries < quorum_size(all.len());
-    (is_complete && !newest.is_restricted).then_some((host, newest, member))
+/// A voter whose data is put back, or is still in place.
+#[derive(Clone, Copy)]
+struct Voter<'a> {
+    host: &'a str,
+    last_term: u64,
+    last_index: u64,
+    running: bool,
+    leased: &'a Leased,
+}
+
+/// The voters whose old data returns, and then those of the same cluster whose data is in place.
+fn list_voters<'a>(old: &OldData<'a>, data_dirs: &[(&'a str, &'a DataDirState)]) -> Vec<Voter<'a>> {
+    let mut voters = Vec::new();
+    for &(host, data) in &old.directories {
+        voters.push(Voter {
+            host,
+            last_term: data.last_term,
+            last_index: data.last_index,
+            running: false,
+            leased: &data.leased,
+        });
+    }
+
+    let returning = old.hosts();
+    for &(host, data_dir) in data_dirs {
+        let can_vote = data_dir.is_intact_voter() && data_dir.has_unit && data_dir.cluster == Some(old.cluster);
+        if can_vote && !returning.contains(&host) {
+            voters.push(Voter {
+                host,
+                last_term: data_dir.last_term,
+                last_index: data_dir.last_index,
+                running: data_dir.running,
+                leased: &data_dir.leased,
+            });
+        }
+    }
+    voters
 }
 
 /// The voters that start before the others if leases are revoked. They form a quorum only together, so the first of them
@@ -179,23 +245,16 @@ impl<'a> FirstVoters<'a> {
 
     fn of(old: &OldData<'a>, data_dirs: &[(&'a str, &'a DataDirState)]) -> Option<Self> {
         let (_, best) = old.directories.iter().max_by_key(|(_, data)| data.rank())?;
-        let returning = old.directories.iter();
-        let returning = returning.map(|&(host, data)| (host, (data.last_term, data.last_index), false, &data.leased));
-        let in_place = data_dirs.iter().filter(|(host, data_dir)| {
-            data_dir.is_intact_voter()
-                && data_dir.has_unit
-                && data_dir.cluster == Some(old.cluster)
-                && !old.hosts().contains(host)
-        });
-        let in_place = in_place.map(|&(host, data_dir)| {
-            (host, (data_dir.last_term, data_dir.last_index), data_dir.running, &data_dir.leased)
-        });
-        let mut voters: Vec<_> = returning.chain(in_place).collect();
-        // The newest WAL of a quorum has every committed entry.
-        let (newest, (term, _), _, leased) = *voters.iter().rev().max_by_key(|(_, position, ..)| *position)?;
-        // Members that are running vote in any case.
-        voters.sort_by_key(|(host, _, running, _)| (*host != newest, !*running));
-        let hosts = voters.iter().take(quorum_size(best.voters.len())).map(|(host, ..)| *host).collect();
-        Some(Self { hosts, leased, term: term.saturating_add(Self::TERMS_AHEAD) })
+        let quorum = quorum_size(best.voters.len());
+
+        // The newest WAL of a quorum has every committed entry. On a tie, the first voter wins.
+        let mut voters = list_voters(old, data_dirs);
+        let newest = *voters.iter().rev().max_by_key(|voter| (voter.last_term, voter.last_index))?;
+
+        // Members that are running vote in any case, so they come right after the newest.
+        voters.sort_by_key(|voter| (voter.host != newest.host, !voter.running));
+        let hosts = voters.iter().take(quorum).map(|voter| voter.host).collect();
+
+        Some(Self { hosts, leased: newest.leased, term: newest.last_term.saturating_add(Self::TERMS_AHEAD) })
     }
 }

@@ -46,12 +46,17 @@ impl Action for RecoveryRefreshPatroni {
     fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
         let mut revoke = self.revoke.clone();
         let mut output = json!({});
+
         for election in &mut revoke.patroni {
             let Some(rules) = election.rules.as_mut().filter(|rules| !rules.manual) else { continue };
+
             let assessment =
                 Assessment::from_observations(context.cluster, observations, &self.among, History::of(&self.known));
             let last = assessment.survivor().and_then(|(_, data_dir)| data_dir.leased.patroni_at(&election.prefix));
-            if let Some(last) = last.filter(|last| last.system == election.system && !last.unsettled) {
+
+            // Another PostgreSQL system, or keys that the WAL may still change, do not show the final state.
+            let final_state = last.filter(|last| last.system == election.system && !last.unsettled);
+            if let Some(last) = final_state {
                 *rules = rules_of(last);
                 election.optime = election.optime.max(last.optime);
             } else {
@@ -59,6 +64,7 @@ impl Action for RecoveryRefreshPatroni {
                 output[SUMMARY_KEY] = json!("Patroni will be paused, because its final state could not be read");
             }
         }
+
         output[REVOKE.name] = json!(revoke);
         Ok(output)
     }

@@ -55,12 +55,19 @@ impl Action for RecoveryStart {
         let assessment = Assessment::from_observations(context.cluster, observations, &self.among, history);
         let start = assessment.start();
         let observed = observations.cluster()?;
-        let is_hung = |host: &&String| {
-            let row = observed.on_host(host).filter(|_| !observed.quorum_verified);
-            row.is_some_and(|row| observations.service(host).is_ok_and(|service| is_hung(row, service)))
-        };
+
+        let mut hung = Vec::new();
+        for host in &start.running {
+            if !observed.quorum_verified
+                && let Some(row) = observed.on_host(host)
+                && observations.service(host).is_ok_and(|service| is_hung(row, service))
+            {
+                hung.push(host);
+            }
+        }
+
         Ok(json!({
-            "hung": start.running.iter().filter(is_hung).collect::<Vec<_>>(),
+            "hung": hung,
             "stopped": start.stopped,
             "started": start.running,
             "current": self.among.iter().filter(|host| !assessment.is_superseded_on(host)).collect::<Vec<_>>(),

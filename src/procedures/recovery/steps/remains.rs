@@ -65,33 +65,40 @@ pub(super) struct Remains<'a> {
     pub(super) backup_store: Option<&'a BackupList>,
     /// One of the hosts has an API server that the recovery stops and starts.
     pub(super) has_control_plane: bool,
-    seen: &'a Observations,
+    observations: &'a Observations,
 }
 
 impl<'a> Remains<'a> {
-    pub(super) fn ask(context: &StepContext<'a>, observations: &'a Observations) -> Result<Self, NotDone> {
-        let alive = context.cluster.hosts.iter().filter(|host| !context.dead_hosts.contains(&host.name));
-        let hosts = alive.map(|Host { name, .. }| HostRemains {
-            name,
-            service: observations.service(name).ok(),
-            data_dir: read_data_dir(observations, name),
-        });
-        let hosts: Vec<_> = hosts.collect();
+    pub(super) fn query(context: &StepContext<'a>, observations: &'a Observations) -> Result<Self, NotDone> {
+        let mut hosts = Vec::new();
+        for Host { name, .. } in &context.cluster.hosts {
+            if context.dead_hosts.contains(name) {
+                continue;
+            }
+            let service = observations.service(name).ok();
+            let data_dir = read_data_dir(observations, name);
+            hosts.push(HostRemains { name, service, data_dir });
+        }
+
         let has_control_plane =
             hosts.iter().any(|host| ApiServer::find_on_host(context.cluster, host.name, observations).is_some());
+        let backup_store = observations.backup_list().ok();
+        let observed = observations.cluster()?;
+
         Ok(Self {
             hosts,
             has_control_plane,
-            seen: observations,
-            backup_store: observations.backup_list().ok(),
-            model: observations.cluster()?.model(),
-            is_serving: observations.cluster()?.is_serving(),
+            observations,
+            backup_store,
+            model: observed.model(),
+            is_serving: observed.is_serving(),
         })
     }
 
     pub(super) fn assess(&self, context: &StepContext<'a>, known: &LastKnownState) -> Assessment<'a> {
         let data_dirs = self.hosts.iter().map(|host| (host.name, host.data_dir));
-        Assessment::new(context.cluster, data_dirs, history(context, known, self.backup_store)).with_lookups(self.seen)
+        Assessment::new(context.cluster, data_dirs, history(context, known, self.backup_store))
+            .with_lookups(self.observations)
     }
 
     /// How far a backup goes, and how it relates to the cluster.
@@ -101,10 +108,13 @@ impl<'a> Remains<'a> {
         known: &LastKnownState,
         backup: &StoredBackup,
     ) -> BackupRevision {
-        let now = context.run.reference_time();
-        let candidates = self.backup_store.map(|all| BackupCandidate::all(all, context.cluster, known, now));
-        let candidate = candidates.iter().flatten().find(|candidate| candidate.kept == backup);
-        candidate.map_or_else(|| BackupRevision::other(backup, known), BackupCandidate::revision)
+        let Some(store) = self.backup_store else { return BackupRevision::other(backup, known) };
+
+        let candidates = BackupCandidate::all(store, context.cluster, known, context.run.reference_time());
+        match candidates.iter().find(|candidate| candidate.kept == backup) {
+            Some(candidate) => candidate.revision(),
+            None => BackupRevision::other(backup, known),
+        }
     }
 
     /// The newest backup with data of the v2 API.
@@ -123,12 +133,15 @@ impl<'a> Remains<'a> {
             known,
             &manifest.content.members,
         );
+
         let has_v2_data = self.data_dirs().any(|data_dir| data_dir.v2_data) || self.v2_backup(context, known).is_some();
-        let fewer_keys = self
-            .backup_store
-            .filter(|_| !backup.is_forecast)
-            .and_then(|backup_store| backup_store.key_loss_warning(backup));
-        let data = (!backup.is_forecast && manifest.rewound().is_none()).then(|| self.data_of(backup));
+        let fewer_keys = match self.backup_store {
+            Some(store) if !backup.is_forecast => store.key_loss_warning(backup),
+            _ => None,
+        };
+        let is_comparable = !backup.is_forecast && manifest.rewound().is_none();
+        let data = if is_comparable { Some(self.data_of(backup)) } else { None };
+
         let mut loss = assessment.backup_loss(RestoredBackup {
             data,
             revision: self.revision_of(context, known, backup),
@@ -148,7 +161,7 @@ impl<'a> Remains<'a> {
     fn data_of(&self, backup: &StoredBackup) -> DataDirState {
         let query = BackupStoreOp::sample_for(backup, self.data_dirs()).map(Query::BackupStore);
         // An unreadable backup gives no proof, and the plan then names the hosts.
-        let samples = query.and_then(|query| self.seen.read::<Box<[KeySample]>>(&query).ok());
+        let samples = query.and_then(|query| self.observations.read::<Box<[KeySample]>>(&query).ok());
         DataDirState::from_backup(&backup.manifest, samples.map(|samples| samples.to_vec()).unwrap_or_default())
     }
 

@@ -1,8 +1,8 @@
 //! The revisions that a restore loses, and the one at which the cluster begins again.
 
+use crate::cluster::member::Id;
 use crate::cluster::observed::LastKnownState;
 use crate::etcd_files::StoredBackup;
-use crate::op::DataDirState;
 use crate::procedures::recovery::assess::MIN_BUMP;
 use crate::step::StepContext;
 
@@ -14,8 +14,27 @@ const MAX_HEADROOM: u64 = 1000 * MIN_BUMP;
 
 /// The highest revision under any cluster ID. Each restore changes the ID, but clients have seen all of them.
 fn highest_ever(remains: &Remains<'_>, known: &LastKnownState, at_least: u64) -> u64 {
+    let on_hosts = remains.data_dirs().map(|data_dir| data_dir.revision);
     let in_backups = remains.backups().iter().map(|other| other.manifest.highest_seen_revision());
-    remains.data_dirs().map(|data_dir| data_dir.revision).chain(in_backups).fold(at_least.max(known.revision), u64::max)
+    on_hosts.chain(in_backups).fold(at_least.max(known.revision), u64::max)
+}
+
+/// The highest revision that a host of this cluster reaches when it replays its WAL, or 0.
+fn highest_after_replay(remains: &Remains<'_>, backup: &StoredBackup, cluster: Option<Id>) -> u64 {
+    let salvaged_hosts = backup.manifest.salvaged.as_ref().map_or(&[][..], |salvaged| salvaged.from.as_slice());
+
+    let mut highest = 0;
+    for host in &remains.hosts {
+        let Ok(data_dir) = host.data_dir else { continue };
+
+        // A salvage has replayed the WALs of its hosts, and a corrupt data directory has not grown since.
+        let is_replayed = !data_dir.is_intact() && salvaged_hosts.iter().any(|name| name == host.name);
+        let is_same_cluster = cluster.is_none() || data_dir.cluster == cluster;
+        if is_same_cluster && !is_replayed {
+            highest = highest.max(data_dir.revision_after_replay());
+        }
+    }
+    highest
 }
 
 /// The bump if the operator gives no number. `ever`: the highest known revision.
@@ -29,9 +48,9 @@ pub(super) fn raised(revision: u64, highest: u64, remains: &Remains<'_>, known: 
 }
 
 pub(super) struct Revisions {
-    /// The number of later revisions that logs may contain.
+    /// The number of later revisions that WALs may contain.
     pub(super) in_logs: u64,
-    /// The highest one under any cluster ID.
+    /// The highest revision under any cluster ID.
     ever: u64,
     /// The amount by which the restore raises the revision.
     pub(super) bump: u64,
@@ -53,29 +72,17 @@ impl Revisions {
         let revision = remains.revision_of(context, known, kept);
         let lost = remains.assess(context, known).revisions_lost_by(revision);
 
-        let restored = revision.revision;
-        let cluster = revision.cluster.or(known.cluster_id);
-        // A salvage has replayed the logs of its hosts, and a corrupt data directory has not grown since.
-        let salvaged = backup.salvaged.as_ref().map_or(&[][..], |salvaged| salvaged.from.as_slice());
-        let is_replayed =
-            |name: &str, data_dir: &DataDirState| !data_dir.is_intact() && salvaged.iter().any(|from| from == name);
-        let data_dirs = remains
-            .hosts
-            .iter()
-            .filter_map(|host| host.data_dir.ok().filter(|data_dir| !is_replayed(host.name, data_dir)));
-        let data_dirs = data_dirs.filter(|data_dir| cluster.is_none() || data_dir.cluster == cluster);
-        // Without a quorum nothing adds to a log, and what it has beyond its database may be requests of clients.
-        let reached = data_dirs.map(DataDirState::revision_after_replay).fold(lost.highest, u64::max);
+        // Without a quorum nothing adds to a WAL, and what it has beyond its database may be requests of clients.
+        let reached = highest_after_replay(remains, kept, revision.cluster.or(known.cluster_id));
+        let in_logs = if remains.model.has_quorum() { 0 } else { reached.saturating_sub(lost.highest) };
+
         let ever = highest_ever(remains, known, lost.highest);
         let raise = wanted.raise.unwrap_or(kubernetes || backup.rewound().is_some());
         let bump = if wanted.bump == 0 && raise { default_bump(ever) } else { wanted.bump };
-        Self {
-            in_logs: if remains.model.has_quorum() { 0 } else { reached - lost.highest },
-            ever,
-            bump,
-            // A restore raises the last entry, which a compaction may have passed.
-            after: restored.max(backup.content.revision.saturating_add(bump)),
-        }
+
+        // A restore raises the last entry, which a compaction may have passed.
+        let after = revision.revision.max(backup.content.revision.saturating_add(bump));
+        Self { in_logs, ever, bump, after }
     }
 
     /// The cluster begins above every revision that clients have seen, so etcd cancels their watches.

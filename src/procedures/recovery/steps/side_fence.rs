@@ -30,14 +30,16 @@ fn stop() -> ServiceStop {
 }
 
 impl SideFence {
-    fn names(&self, side: &ServingSide) -> bool {
+    fn has_host_of(&self, side: &ServingSide) -> bool {
         side.places.iter().any(|place| self.hosts.contains(place))
     }
 
+    /// The fence does not protect the quorum of this side, so another side must keep serving.
     fn check_other_side(&self, sides: &[ServingSide]) -> Result<(), DataRisk> {
-        if sides.iter().any(|side| !self.names(side)) {
+        if sides.iter().any(|side| !self.has_host_of(side)) {
             return Ok(());
         }
+
         let stop = etcdops("stop").args(&self.hosts);
         Err(DataRisk {
             reason: format!("cannot fence {}: no other side of the cluster is serving", and_list(&self.hosts)),
@@ -48,11 +50,13 @@ impl SideFence {
 
     fn check(&self, sides: &[ServingSide]) -> Result<(), DataRisk> {
         self.check_other_side(sides)?;
-        let places = sides.iter().filter(|side| self.names(side)).flat_map(|side| &side.places);
+
+        let places = sides.iter().filter(|side| self.has_host_of(side)).flat_map(|side| &side.places);
         let missing: Vec<&String> = places.filter(|place| !self.hosts.contains(place)).collect();
         if missing.is_empty() {
             return Ok(());
         }
+
         Err(DataRisk {
             reason: format!("cannot fence a part of a side: it also has {}", and_list(&missing)),
             hint: etcdops("stop").arg("--fence").args(&self.hosts).args(&missing).to_string(),
