@@ -208,13 +208,16 @@ pub fn explain(service: &ServiceState, is_new: bool) -> Option<Explanation> {
         };
         return Some(new_explanation(Reason::Fenced, "etcd is fenced and cannot start", hint));
     }
+
     if let Some(absence) = service.absence() {
         let reason = if absence == Absence::ManifestMissing { Reason::CannotStart } else { Reason::NotInstalled };
         return Some(new_explanation(reason, absence.text(), absence.hint()));
     }
+
     if let Some(cause) = specific_cause(service, is_new) {
         return Some(cause);
     }
+
     let no_container =
         service.config.missing_container_error().filter(|_| service.kind == ServiceKind::StandaloneContainer);
     if let Some(blocked) = service.config.blocked.as_ref().or(no_container.as_ref()) {
@@ -238,6 +241,7 @@ pub fn explain(service: &ServiceState, is_new: bool) -> Option<Explanation> {
             etcdops("config check"),
         ));
     }
+
     let recent_logs = || Hint::from(logs().args(["--since", "5m"]));
     if service.start_timed_out() {
         return Some(new_explanation(
@@ -253,6 +257,7 @@ pub fn explain(service: &ServiceState, is_new: bool) -> Option<Explanation> {
             recent_logs().line(then_start("Fix the cause")),
         ));
     }
+
     if service.is_active() {
         return None;
     }
@@ -267,6 +272,7 @@ fn find_cause_on_disk(service: &ServiceState, is_new: bool) -> Option<Explanatio
     if let Some(cause) = explain_missing_directory(service, is_new) {
         return Some(cause);
     }
+
     let unusable = service.unusable_file(Check::DataFiles).or_else(|| service.unusable_file(Check::Certificates));
     if let Some(fault) = unusable {
         let hint = Hint::text(format!("On {HOST}: {}", fault.remedy)).line(Hint::when("Then run", start()));
@@ -277,10 +283,12 @@ fn find_cause_on_disk(service: &ServiceState, is_new: bool) -> Option<Explanatio
         let hint = service.replace_address(address, None).line(Hint::when("Then run", start()));
         return Some(new_explanation(Reason::CannotStart, text, hint));
     }
+
     // Every failed start in an empty directory leaves a database, so another cause in the log comes first.
     if is_new || logged_cause(service, is_new).is_some_and(|cause| cause.reason != Reason::DataLost) {
         return None;
     }
+
     let directory = missing_data_dir(service, is_new)?;
     let files = service.start_environment.needs.stored.as_ref()?;
     let has = files.missing().filter(|_| files.has_db || !files.wal.is_empty())?;
@@ -314,11 +322,13 @@ fn explain_stopped(service: &ServiceState, is_new: bool) -> Explanation {
     if let Some(killed) = describe_kill(service) {
         return new_explanation(Reason::Stopped, killed, start());
     }
+
     let text = match service.exit_status.filter(|status| *status != 0) {
         Some(_) if service.active == "failed" => format!("etcd exited{}", describe_exit_template(service)),
         Some(status) => format!("etcd exited with status {status}"),
         None => format!("etcd is stopped (unit {})", service.active),
     };
+
     if service.hit_start_limit() {
         return new_explanation(
             Reason::Stopped,

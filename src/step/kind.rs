@@ -90,10 +90,12 @@ pub(crate) fn parse_parameters<T: DeserializeOwned + JsonSchema>(given: &Value) 
 fn coerce_to_strings(value: &mut Value, schema: &Value, root: &Value) {
     let target = schema.get("$ref").and_then(Value::as_str).and_then(|to| root.pointer(to.trim_start_matches('#')));
     let schema = target.unwrap_or(schema);
+
     let is_text = match schema.get("type") {
         Some(Value::Array(types)) => types.iter().all(|of| of == "string" || of == "null"),
         one => one.is_some_and(|one| one == "string"),
     };
+
     match value {
         Value::Number(_) | Value::Bool(_) if is_text => *value = Value::String(value.to_string()),
         Value::Array(items) => {

@@ -47,6 +47,7 @@ pub(crate) fn current(service: &ServiceState, log: &LogState) -> Level {
         let at = line.split(' ').next()?.parse::<jiff::Timestamp>().ok();
         Some((at, parse_level_change(line)?))
     });
+
     let after_start = |at: jiff::Timestamp| at.as_second() - since;
     // At debug level, the log grows so fast that the line about the change is soon no longer in the searched part.
     let unchanged = || match (&service.process_read_error, log.from) {
@@ -58,6 +59,7 @@ pub(crate) fn current(service: &ServiceState, log: &LogState) -> Level {
         )),
         (None, Some(_)) => Level::Known(to_set(service)),
     };
+
     match newest {
         Some((Some(at), _)) if after_start(at) < -START_TOLERANCE => unchanged(),
         Some((Some(at), _)) if after_start(at) <= START_TOLERANCE => {

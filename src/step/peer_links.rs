@@ -86,6 +86,7 @@ impl<'a> LinkTests<'a> {
         if service.main_pid.is_none() {
             return Outcome::NotChecked(Gap::Unavailable("etcd is not running in its service".to_owned()));
         }
+
         let mut result = Outcome::NotChecked(Gap::Failed("the member list changed during the check".to_owned()));
         let mut gap = None;
         for link in service.peer_links.iter().filter(|link| peer_urls(to).contains(&link.url)) {
@@ -184,15 +185,18 @@ pub fn distinct_values<'a>(links: &[&'a BrokenLink], field: impl Fn(&'a BrokenLi
 pub fn diagnose(links: &[&BrokenLink]) -> (Option<String>, Hint) {
     let Some(first) = links.iter().min_by_key(|link| &link.fault) else { return (None, Hint::default()) };
     let alike: Vec<&BrokenLink> = links.iter().copied().filter(|link| link.fault == first.fault).collect();
+
     let sources = distinct_values(&alike, |link| &link.from);
     let targets = distinct_values(&alike, |link| &link.to);
     let from = and_list(&sources);
     let to = and_list(&targets);
     let url = &first.url;
     let leads = first.address.map_or_else(|| url.clone(), |address| format!("{url} ({address})"));
+
     let check_name = || Hint::text(format!("Check DNS and /etc/hosts on {from}."));
     let check_files =
         |on: &str| Hint::text(format!("Check that etcd can read peer-cert-file and peer-key-file on {on}."));
+
     let (cause, hint) = match &first.fault {
         LinkFault::TimedOut => return (None, network_hint(links)),
         LinkFault::Refused => ("Connections are refused.".to_owned(), network_hint(links)),

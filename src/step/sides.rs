@@ -31,22 +31,19 @@ impl Side {
         let is_placed =
             |place: &String| is_serving(place) && compared.groups.iter().any(|group| group.names.contains(place));
         let apart: Vec<&String> = loss.away.iter().filter(|host| !is_placed(host)).collect();
+
         let mut groups: Vec<Vec<String>> = compared.groups.iter().map(|group| group.names.clone()).collect();
         if groups.is_empty() {
-            groups.push(
-                observed
-                    .members
-                    .iter()
-                    .filter(|state| state.standing == MemberHealth::Healthy)
-                    .map(host_or_endpoint)
-                    .collect(),
-            );
+            let healthy = observed.members.iter().filter(|state| state.standing == MemberHealth::Healthy);
+            groups.push(healthy.map(host_or_endpoint).collect());
         }
+
         for group in &mut groups {
             group.retain(|place| !apart.contains(&place));
         }
         groups.retain(|group| !group.is_empty());
         groups.extend(apart.into_iter().map(|host| vec![host.clone()]));
+
         let is_voter = |state: &&MemberState| state.member.as_ref().is_some_and(|member| !member.learner);
         let voters = observed.members.iter().filter(is_voter).count();
         let side = |locations: Vec<String>| Self {

@@ -80,6 +80,7 @@ impl EtcdConfigure {
         {
             return Err(format!("{shared}: etcd would not start; nothing was written"));
         }
+
         let unit = context.host.map_or("etcd", |host| host.service.unit.as_str());
         writer::edits(unit, config, &wanted).map_err(|mut refused| {
             // The writer's lines depend on the present settings, both in their values and in their form.
@@ -88,6 +89,7 @@ impl EtcdConfigure {
                     self.requested_settings(context).iter().map(|(key, value)| format!("{key}={value}")).collect();
                 refused.lines.push("(each as a flag or as a variable, wherever etcd gets its settings)".to_owned());
             }
+
             if config.container.is_some() || config.not_understood().is_some() {
                 let reason = refused.reason;
                 let host = context.host_name();

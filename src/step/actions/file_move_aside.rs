@@ -74,9 +74,11 @@ impl Action for FileMoveAside {
             return unknown("the paths are not known yet");
         };
         let has_succeeded = observation::last_call_succeeded(context, observations);
+
         let path = path?;
         let to = to?;
         let inside = inside?;
+
         let done = |new_path: Option<String>| Ok(json!({ "path": new_path }));
         if path.is_mount {
             return match (inside.kind.is_some(), path.empty) {
@@ -86,12 +88,16 @@ impl Action for FileMoveAside {
                 (false, _) => not_yet("a mount point with contents"),
             };
         }
+
         // The placeholder is created before the rename, and must be moved into place before the step is done.
         if empty.is_ok_and(|empty| empty.kind.is_some()) {
             return not_yet("the empty directory does not exist yet");
         }
-        let emptied = path.kind.as_deref() == Some("dir") && path.empty;
-        match (path.kind.is_some() && !(emptied && to.kind.is_some()), to.kind.is_some()) {
+
+        let is_emptied = path.kind.as_deref() == Some("dir") && path.empty;
+        let has_destination = to.kind.is_some();
+        let is_still_there = path.kind.is_some() && !(is_emptied && has_destination);
+        match (is_still_there, has_destination) {
             (false, true) => done(self.destination(context)),
             // Nothing was there to be moved.
             (false, false) => done(None),

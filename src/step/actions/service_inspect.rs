@@ -104,13 +104,19 @@ impl Action for ServiceInspect {
         let service = observations.service(context.host_name());
         let log = self.log_level.then(|| crate::step::log_level::read_level_changes(context, observations));
         let service = service?;
+
         if let Some(reason) = service.process_read_error.as_ref().filter(|_| self.process) {
             return unknown(reason.clone());
         }
-        if let Some(host) = context.host.filter(|_| self.required && !service.exists && service.masked.is_none()) {
+        let is_missing = !service.exists && service.masked.is_none();
+        if self.required
+            && is_missing
+            && let Some(host) = context.host
+        {
             let missing = ServiceName::of(&host.service, host.service.kind);
             return conflict(format!("{missing} was not found on {}; run `etcdops config check`", host.name));
         }
+
         if self.by_unit {
             if let Some(reason) = service.masked_unit_error().filter(|_| !service.is_verified_stopped()) {
                 return conflict(format!("{}: {reason}", context.host_name()));
@@ -120,6 +126,7 @@ impl Action for ServiceInspect {
                 return conflict(describe_foreign_listener(service, context));
             }
         }
+
         let level = effective_log_level(service, log);
         Ok(json!({
             "exists": service.exists,

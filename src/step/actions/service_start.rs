@@ -144,6 +144,7 @@ pub(crate) fn check_start_failure(
     if creates_directories && context.attempts < 2 {
         return Ok(());
     }
+
     let before = before.and_then(|before| before.get("invocation"));
     let is_new = |before: &Value| service.invocation.is_some() && before.as_str() != service.invocation.as_deref();
     let host = context.host_name();
@@ -158,6 +159,7 @@ pub(crate) fn check_start_failure(
             None => Ok(()),
         };
     }
+
     if service.is_active() && !is_permanent_crash_loop(service) {
         return Ok(());
     }

@@ -137,12 +137,14 @@ impl Action for ServiceStop {
         if !self.accepts_mask(service) {
             observation::require_unit(context, observations)?;
         }
+
         if let Some(reason) = service.not_stopped_reason() {
             if !self.fence && service.is_active() && observation::last_call_succeeded(context, observations) {
                 return not_yet(format!("etcd was stopped, but something has started it again. {FREEZE_ADVICE}"));
             }
             return not_yet(reason);
         }
+
         if self.fence && !service.fenced {
             return not_yet("stopped, not fenced yet");
         }

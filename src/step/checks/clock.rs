@@ -81,6 +81,7 @@ impl Condition for ClocksAgree {
         _earlier: Option<&Observations>,
     ) -> Verdict {
         let reference = self.find_common_clock(context, observations).unwrap_or(&THIS_MACHINE);
+
         let mut messages = Vec::new();
         let mut worst = 0.0_f64;
         for (host, clock) in observations.query_hosts(hosts_or_default(&self.of, context), &op::Clock) {
@@ -89,6 +90,7 @@ impl Condition for ClocksAgree {
             let off = offset.abs();
             let error = clock.round_trip_ms / 2.0;
             worst = worst.max(off);
+
             let text = format!("{host} is {:.1} s off (± {:.1} s)", offset / 1000.0, error / 1000.0);
             if !self.agree(clock, reference) {
                 return refuse(text, "synchronize the clocks of the host and this machine, for example with chrony");
@@ -97,6 +99,7 @@ impl Condition for ClocksAgree {
                 messages.push(text);
             }
         }
+
         if messages.is_empty() {
             messages.push(format!("off by {:.2} s at most", worst / 1000.0));
         }

@@ -49,6 +49,7 @@ impl Condition for ClusterIs {
         if self.healthy && !unhealthy.is_empty() {
             return refuse(format!("not healthy: {}", unhealthy.join(", ")), "etcdops health");
         }
+
         if (self.quorum || self.healthy) && !observed.quorum_verified {
             return refuse("no linearizable read succeeded", RECOVER);
         }
@@ -58,6 +59,7 @@ impl Condition for ClusterIs {
         if self.leader && observed.leader.is_none() {
             return refuse("no member knows a leader", RECOVER);
         }
+
         Ok(summary(observed))
     }
 

@@ -103,14 +103,16 @@ impl Condition for Configurable {
         observations: &Observations,
         _earlier: Option<&Observations>,
     ) -> Verdict {
-        let mut summaries = Vec::new();
         let configs = observations.query_hosts(self.hosts(context), &op::ReadConfig);
         let observed = observations.cluster().ok();
+
+        let mut summaries = Vec::new();
         for (host, config) in configs {
             let config = config?;
             if !config.exists {
                 return refuse_missing_unit(context, host, config);
             }
+
             let host_context = StepContext { host: context.cluster.host(host), ..*context };
             match self.build_action(context, observed, config, host).preview_edits(&host_context, config) {
                 Err(reason) => {
@@ -123,6 +125,7 @@ impl Condition for Configurable {
                 Ok(changes) => summaries.push(format!("{host}: {changes}")),
             }
         }
+
         if summaries.is_empty() {
             return Ok("no host is to be configured".to_owned());
         }

@@ -48,6 +48,7 @@ impl Condition for HttpResponds {
             cluster_tls: self.cluster_tls,
             change: false,
         };
+
         match observations.http(request) {
             Ok(response) => {
                 let found = self.contains.as_ref().is_none_or(|text| response.body.contains(text.as_str()));

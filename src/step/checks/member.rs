@@ -86,17 +86,20 @@ impl Condition for MemberIs {
         if !observed.member_list_known {
             return Err(Unmet::Unknown("no member returned the member list".to_owned()));
         }
+
         let found =
             observation::find_member(observed, self.is.known_text()).map_err(|ambiguous| ambiguous.to_string())?;
         let Some(found) = found else {
             let saw = format!("{} is not in the member list", self.is.known_text());
             return if self.gone { Ok(saw) } else { refuse(saw, "etcdops members") };
         };
+
         // A new member is looked up by its ID, but people know its host.
         let who = found.host.as_deref().unwrap_or(self.is.known_text());
         if self.gone {
             return refuse(format!("{who} is still a member"), "etcdops members");
         }
+
         let leader_before = earlier.and_then(|earlier| leader_index(earlier.cluster().ok()?));
         match self.unmet_requirement(who, found, leader_before) {
             Some(saw) => refuse(saw, "check it with etcdops health, then try again"),
@@ -153,6 +156,7 @@ impl MemberIs {
         if self.healthy && found.standing != MemberHealth::Healthy {
             return Some(format!("{who} {}", describe(found)));
         }
+
         if self.caught_up {
             let Some(goal) = leader_before else {
                 return Some("the leader's index was just read".to_owned());

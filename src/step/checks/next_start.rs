@@ -36,17 +36,14 @@ pub fn known_cluster(observed: Option<&Observed>, host: &str) -> KnownCluster {
     let Some(observed) = observed.filter(|observed| observed.member_list_known) else {
         return KnownCluster::default();
     };
+
     let members = || observed.members.iter().filter(|state| state.member.is_some());
     let others = members().filter(|state| state.host.as_deref() != Some(host));
-    let named = |state: &MemberState| {
-        let name = state.member.as_ref().filter(|member| member.started());
-        let name = state.host.clone().or_else(|| Some(name?.name.clone()));
-        name.unwrap_or_else(|| state.endpoint.clone())
-    };
+
     let own = observed.on_host(host);
     let versions = members().map(|state| state.version);
     KnownCluster {
-        others: others.map(named).collect(),
+        others: others.map(name_member).collect(),
         // Unknown if any member is unreachable, because it may run an older version.
         lowest: versions.collect::<Option<Vec<_>>>().and_then(|all| all.into_iter().min()),
         downgrade_to: observed.downgrade_to,
@@ -56,6 +53,15 @@ pub fn known_cluster(observed: Option<&Observed>, host: &str) -> KnownCluster {
             .map(|member| member.peer_urls.clone())
             .unwrap_or_default(),
         endpoint: own.filter(|state| state.raft_term.is_some()).map(|state| state.endpoint.clone()),
+    }
+}
+
+/// The name of the host, or else that of the member if it has started, or else the endpoint.
+fn name_member(state: &MemberState) -> String {
+    match (&state.host, &state.member) {
+        (Some(host), _) => host.clone(),
+        (None, Some(member)) if member.started() => member.name.clone(),
+        (None, _) => state.endpoint.clone(),
     }
 }
 

@@ -58,13 +58,15 @@ impl QuorumSurvives {
             let saw = format!("quorum is lost already: {}", model.quorum_summary());
             return refuse(saw, "etcdops recover");
         }
-        let mut after = model.clone();
+
         let word = if self.survives == Change::Add { "" } else { self.target_member(context) };
         let target = match model.find_preferring_host(word) {
             Ok(target) => target,
             Err(ambiguous) => return refuse(ambiguous.to_string(), ambiguous.hint()),
         };
         let is_target = |member: &ModelMember| target == Some(member);
+
+        let mut after = model.clone();
         match self.survives {
             Change::Stop | Change::Restart => {
                 for member in after.members.iter_mut().filter(|member| is_target(member)) {
@@ -79,6 +81,7 @@ impl QuorumSurvives {
             }
             Change::Add => after.members.push(membership::unstarted_member(self.learner)),
         }
+
         if self.survives == Change::Add && !self.learner && model.voter_count() == 1 {
             // This outage is inevitable: etcd allows it, and the plan asks the operator about it.
             return Ok("a single voter: no quorum until the new one has started".to_owned());

@@ -41,18 +41,21 @@ impl Condition for Reached {
         let Some(target) = observed.on_host(on).filter(|target| target.member.is_some()) else {
             return Ok(format!("{on} is not a member"));
         };
+
         let is_source = |other: &&MemberState| other.standing == MemberHealth::Healthy && other.member.is_some();
         let sources: Vec<&MemberState> =
             observed.members.iter().filter(is_source).filter(|other| member_label(other) != on).collect();
         if sources.is_empty() {
             return Ok("no other member is up".to_owned());
         }
+
         let query = op::InspectWithLinks { peer_urls: peer_urls(target).to_vec(), ..Default::default() };
         // `check_link` reports the links of a missing host as not checked.
         let inspect = |host: &String| Some((host.clone(), observations.query_host(host, query.clone()).ok()?.clone()));
         let mut hosts: Vec<_> = sources.iter().filter_map(|source| inspect(source.host.as_ref()?)).collect();
         hosts.extend(observations.service(on).ok().map(|service| (on.clone(), service.clone())));
         let tested = LinkTests { observed, hosts: &hosts };
+
         let mut results = Vec::new();
         let mut broken = Vec::new();
         for source in sources {
@@ -65,6 +68,7 @@ impl Condition for Reached {
                 }
             }
         }
+
         let broken: Vec<&BrokenLink> = broken.iter().collect();
         let Some(first) = broken.first() else { return Ok(results.join(", ")) };
         let (cause, hint) = diagnose(&broken);

@@ -90,10 +90,10 @@ impl Condition for ServiceIs {
         let service = observations.service(self.host(context))?;
         let host = self.host(context);
         let fail = |saw: String| refuse_without_hint(format!("{host}: {saw}"));
+
         let hides_data = self.data_dir_empty == Some(false) && service.data_dir.is_none();
-        if let Some(reason) =
-            service.masked_unit_error().filter(|_| self.exists == Some(true) || self.may_begin || hides_data)
-        {
+        let needs_unit = self.exists == Some(true) || self.may_begin || hides_data;
+        if needs_unit && let Some(reason) = service.masked_unit_error() {
             return fail(reason);
         }
         match self.exists {
@@ -106,6 +106,7 @@ impl Condition for ServiceIs {
             _ if self.may_begin && !service.exists => return refuse_missing_unit(context, host, &service.config),
             _ => {}
         }
+
         match (self.running, service.not_stopped_reason()) {
             (Some(true), _) if !service.is_active() => return fail(format!("unit is {}", service.active)),
             (Some(false), Some(reason))
@@ -116,25 +117,33 @@ impl Condition for ServiceIs {
             (Some(false), Some(reason)) => return fail(format!("may still be running: {reason}")),
             _ => {}
         }
+
         let empty = service.data_dir_empty || !service.data_dir_exists;
         if self.data_dir_empty.is_some_and(|wanted| wanted != empty) {
             let directory = service.data_dir.clone().unwrap_or_default();
             return fail(format!("{directory} is {}", if empty { "empty" } else { "not empty" }));
         }
-        if let Some(refusal) = self.may_begin.then(|| refuse_fresh_start(host, service)).flatten() {
+        if self.may_begin
+            && let Some(refusal) = refuse_fresh_start(host, service)
+        {
             return refusal;
         }
+
         if self.fenced.is_some_and(|wanted| wanted != service.fenced) {
             return fail(if service.fenced { "it is fenced".to_owned() } else { "it is not fenced".to_owned() });
         }
         if let Some(saw) = self.find_settings_mismatch(service) {
             return fail(saw);
         }
-        let reason = |name: &String| override_conflict(&service.overrides, name);
-        if let Some(reason) = self.may_override.as_ref().and_then(reason) {
+
+        if let Some(name) = &self.may_override
+            && let Some(reason) = override_conflict(&service.overrides, name)
+        {
             return refuse(format!("{host}: {reason}"), "resume or abandon the run that fenced it: etcdops runs list");
         }
-        if let Some(reason) = service.process_read_error.as_ref().filter(|_| self.checks_process_settings()) {
+        if self.checks_process_settings()
+            && let Some(reason) = &service.process_read_error
+        {
             return Err(Unmet::Unknown(format!("{host}: {reason}")));
         }
         Ok(format!("{host}: unit is {}", service.active))
@@ -188,12 +197,14 @@ fn refuse_fresh_start(host: &str, service: &ServiceState) -> Option<Verdict> {
     if let Some(obstacle) = &service.directories.obstacle {
         return Some(refuse_directories(host, service, obstacle));
     }
+
     let needs = &service.start_environment.needs;
     // A command of the unit may create the account.
     if let Some(UnitFault::NoAccount(account)) = needs.unit.as_ref().filter(|_| !needs.prepared) {
         let saw = format!("{host}: the unit's {account} does not exist");
         return Some(refuse(saw, format!("create the {account} on {host}")));
     }
+
     let reason = service.create_data_error.as_ref()?;
     let data = service.data_dir.clone()?;
     let user = service.user.as_deref().unwrap_or("root");
@@ -273,16 +284,19 @@ impl ServiceIs {
         if let Some(name) = self.no_override.as_ref().filter(|name| service.overrides.contains_key(*name)) {
             return Some(format!("the override {name} is still in place"));
         }
+
         if self.checks_process_settings() && service.main_pid.is_none() {
             return Some("etcd is not running".to_owned());
         }
         if service.process_read_error.is_some() {
             return None;
         }
+
         let set = |name: &&String| service.setting(name).is_some_and(|value| value != "false");
         if let Some(name) = self.runs_without.iter().find(set) {
             return Some(format!("it still runs with {name}"));
         }
+
         let found = |name: &String| match service.setting(name) {
             Some(value) => format!("it runs with {name} {value}"),
             None => format!("it runs without {name}"),

@@ -53,6 +53,14 @@ pub enum Outlook {
     CannotRun,
 }
 
+/// A voter with a known obstacle.
+struct BlockedVoter {
+    /// The wait needs this voter to be healthy.
+    is_needed: bool,
+    obstacle: Obstacle,
+    data_size: Option<u64>,
+}
+
 /// The observations of a wait.
 #[derive(Clone, Copy)]
 pub(crate) struct WaitContext<'a> {
@@ -95,10 +103,11 @@ impl WaitProgress {
         if let Some(obstacle) = invalid_certificates(observed) {
             return Self { obstacle: Some(obstacle), ..Self::default() };
         }
+
         let is_voter =
             |state: &&MemberState| state.member.as_ref().map_or(!observed.member_list_known, |member| !member.learner);
         let mut voters: usize = 0;
-        let mut found: Vec<(bool, Obstacle, Option<u64>)> = Vec::new();
+        let mut found = Vec::new();
         for state in observed.members.iter().filter(is_voter) {
             // A host that may be off would delay every poll.
             let is_on = state.standing == MemberHealth::Unhealthy
@@ -111,23 +120,28 @@ impl WaitProgress {
             if !observed.member_list_known && unit.is_some_and(|(_, unit)| unit.fenced) {
                 continue;
             }
+
             voters += 1;
             let Some((host, unit)) = unit else { continue };
             let is_known = |obstacle: &Obstacle| !matches!(obstacle.outlook, Outlook::Unknown | Outlook::Exited);
-            let obstacle = watch.find_obstacle(host, unit).filter(is_known);
-            found.extend(obstacle.map(|obstacle| (is_needed(host), obstacle, unit.data_size)));
+            if let Some(obstacle) = watch.find_obstacle(host, unit).filter(is_known) {
+                found.push(BlockedVoter { is_needed: is_needed(host), obstacle, data_size: unit.data_size });
+            }
         }
-        let blocked = found.iter().filter(|(_, obstacle, _)| obstacle.outlook >= Outlook::Stuck).count();
-        let lacks_quorum = voters - blocked < quorum_size(voters);
-        let relevant = found.into_iter().filter(|(is_needed, ..)| *is_needed || !observed.quorum_verified);
-        let worst = relevant.max_by_key(|(is_needed, obstacle, _)| (obstacle.outlook, *is_needed));
-        let Some((is_needed, obstacle, on_disk)) = worst else {
+
+        let stuck = found.iter().filter(|voter| voter.obstacle.outlook >= Outlook::Stuck).count();
+        let lacks_quorum = voters - stuck < quorum_size(voters);
+
+        let relevant = found.into_iter().filter(|voter| voter.is_needed || !observed.quorum_verified);
+        let worst = relevant.max_by_key(|voter| (voter.obstacle.outlook, voter.is_needed));
+        let Some(BlockedVoter { is_needed, obstacle, data_size }) = worst else {
             return Self::default();
         };
+
         // Without a member list, a host may have no member at all.
         let is_hopeless = lacks_quorum || is_needed && observed.member_list_known;
         let outlook = if is_hopeless { obstacle.outlook } else { Outlook::Transient };
-        Self { counters: vec![on_disk], obstacle: Some(Obstacle { outlook, ..obstacle }), ..Self::default() }
+        Self { counters: vec![data_size], obstacle: Some(Obstacle { outlook, ..obstacle }), ..Self::default() }
     }
 }
 
@@ -137,7 +151,8 @@ impl WaitContext<'_> {
         if !unit.is_active() || unit.is_restarting() || unit.has_just_crashed() {
             return Some(self.exit_obstacle(host, unit));
         }
-        let case = Investigation::gather(self.context.cluster, self.observed()?, (host, unit), self.periodic);
+
+        let case = Investigation::gather(self.context.cluster, self.observed()?, host, unit, self.periodic);
         let Some(found) = case.cause() else {
             let text = format!("The cause on {host} is unknown. {}", case.evidence()?);
             return Some(Obstacle { text, hint: etcdops("logs").arg(host).to_string(), outlook: Outlook::Unknown });
@@ -160,18 +175,21 @@ impl WaitContext<'_> {
         let Some(observed) = logged.as_ref().and_then(|_| self.observed()) else {
             return (ending, logged);
         };
+
         let mut logged = explain::specific_cause(unit, observed.is_new_on(host));
         // The only member has no peer to get its data from.
         if let Some(cause) = logged.as_mut().filter(|cause| cause.reason.is_lost() && observed.members.len() == 1) {
             cause.hint = etcdops("recover").into();
         }
-        let in_cluster = || Investigation::gather(self.context.cluster, observed, (host, unit), self.periodic).cause();
-        match unit.could_not_join().then(in_cluster).flatten() {
-            Some(found) if logged.as_ref() != Some(&found) => {
-                (format!(": {}", with_evidence(&found, host)), Some(found))
-            }
-            _ => (ending, logged),
+
+        if unit.could_not_join()
+            && let Some(found) =
+                Investigation::gather(self.context.cluster, observed, host, unit, self.periodic).cause()
+            && logged.as_ref() != Some(&found)
+        {
+            return (format!(": {}", with_evidence(&found, host)), Some(found));
         }
+        (ending, logged)
     }
 
     pub(crate) fn exit_obstacle(&self, host: &str, unit: &ServiceState) -> Obstacle {

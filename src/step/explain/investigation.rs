@@ -80,13 +80,15 @@ impl<'a> Investigation<'a> {
     pub fn gather(
         cluster: &'a ClusterConfig,
         observed: &'a Observed,
-        (host, service): (&'a str, &'a ServiceState),
+        host: &'a str,
+        service: &'a ServiceState,
         observations: &'a Observations,
     ) -> Self {
         let with_log = |party: MemberEvidence<'a>| MemberEvidence {
             log: SearchLog::for_service(service).and_then(|search| observations.query_host(party.host, search).ok()),
             ..party
         };
+
         let others = cluster.hosts.iter().filter(|other| other.name != host);
         let others = others.map(|other| MemberEvidence::from_observed(&other.name, observed));
         Self {
@@ -113,15 +115,18 @@ impl<'a> Investigation<'a> {
         if !service.fenced && sign.is_some_and(|sign| sign.reason == Reason::PeersUnreachable) {
             return peers::explain_rejected_join(self).or(on_host);
         }
+
         let blames_peers = sign.map_or_else(|| service.start_timed_out(), |sign| sign.when == When::Starting);
         if service.fenced || on_host.is_some() && !blames_peers {
             return on_host;
         }
+
         let found = self
             .find_cause_in_own_log(service)
             .or_else(|| schemes::explain_mismatch(self))
             .or_else(|| peers::explain_failed_link(self));
         let found = found.or_else(|| self.explain_ahead_of_cluster(service));
+
         // If the recent log no longer has the message, its cause was repaired.
         let is_outdated = self.subject.log.is_some() && sign.is_some_and(|sign| sign.when == When::Starting);
         found.or(on_host.filter(|_| !is_outdated))

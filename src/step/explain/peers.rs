@@ -24,26 +24,23 @@ struct Failure<'a> {
 pub(super) fn explain_failed_link(case: &Investigation<'_>) -> Option<Explanation> {
     let working_peers = || case.others.iter().filter(|other| other.is_working_peer(case.observed));
     let mut failures = Vec::new();
+
     let own: Vec<&RecentLine> = case.unresolved_lines().collect();
     for peer in working_peers() {
-        failures.extend(find_link_failure(case, &own, peer, MIN_REJECTIONS).map(|(sign_index, line)| Failure {
-            sign_index,
-            line,
-            is_from_peer: false,
-            peer: peer.host,
-        }));
+        if let Some((sign_index, line)) = find_link_failure(case, &own, peer, MIN_REJECTIONS) {
+            failures.push(Failure { sign_index, line, is_from_peer: false, peer: peer.host });
+        }
     }
+
     for peer in working_peers() {
         let lines: Vec<&RecentLine> = case.lines_since_start(peer.log).rev().collect();
-        let found = find_link_failure(case, &lines, &case.subject, MIN_REJECTIONS);
-        failures.extend(found.map(|(sign_index, line)| Failure {
-            sign_index,
-            line,
-            is_from_peer: true,
-            peer: peer.host,
-        }));
+        if let Some((sign_index, line)) = find_link_failure(case, &lines, &case.subject, MIN_REJECTIONS) {
+            failures.push(Failure { sign_index, line, is_from_peer: true, peer: peer.host });
+        }
     }
-    // A member that has just started does not listen yet, and one that is still loading its database does not accept connections.
+
+    // A member that has just started does not listen yet, and one that is still loading its database does not accept
+    // connections.
     let is_loading =
         case.subject.service.is_some_and(|service| service.age.is_some_and(|age| age < MAX_FRESH_AGE_SECS));
     let counts =
@@ -61,6 +58,7 @@ pub(super) fn explain_rejected_join(case: &Investigation<'_>) -> Option<Explanat
         newest.map(|(sign_index, line)| Failure { sign_index, line, is_from_peer: true, peer: peer.host })
     });
     let found = explain_failure(&failures.min_by_key(|failure| failure.line.age)?);
+
     let health = etcdops("health");
     let restart = etcdops("restart").arg(HOST);
     let is_last_step = |command: &Command| *command == health || *command == restart;
@@ -99,6 +97,7 @@ fn find_link_failure<'l>(
     let id = other.member.map(|member| member.id.to_string());
     let has_id = |line: &RecentLine| id.as_ref().is_some_and(|id| has_name(&line.text, id));
     let is_about = |line: &RecentLine| has_id(line) || names.iter().any(|name| has_name(&line.text, name));
+
     let mut found: Vec<(usize, &RecentLine)> = Vec::new();
     let mut is_connected = false;
     for line in lines.iter().copied().filter(|line| is_about(line) && !is_about_request(&line.text)) {
@@ -106,8 +105,11 @@ fn find_link_failure<'l>(
         let side = Side::of(&line.text).filter(|_| !is_connected);
         let sign =
             LINK_SIGNS.iter().position(|sign| Some(sign.side) == side && contains_all(&line.text, sign.fragments));
-        found.extend(sign.map(|sign| (sign, line)));
+        if let Some(sign) = sign {
+            found.push((sign, line));
+        }
     }
+
     let is_repeated = |sign: usize| found.iter().filter(|(other, _)| *other == sign).count() >= rejections;
     let is_from_member = |(sign, line): &(usize, &RecentLine)| {
         LINK_SIGNS[*sign].side == Side::Client || is_repeated(*sign) && !line.text.contains("on client endpoint")
@@ -130,6 +132,7 @@ fn unique_addresses(case: &Investigation<'_>, party: &MemberEvidence<'_>) -> Vec
         }
         names
     };
+
     let others = case.others.iter().chain([&case.subject]).filter(|other| other.host != party.host);
     let taken: Vec<String> = others.flat_map(all_of).collect();
     all_of(party).into_iter().filter(|name| !taken.contains(name)).collect()

@@ -11,15 +11,18 @@ use crate::host::service::signs::then_restart;
 pub(super) fn explain_mismatch(case: &Investigation<'_>) -> Option<Explanation> {
     let service =
         case.subject.service.filter(|service| service.main_pid.is_some() && service.process_read_error.is_none())?;
+
     let silent =
         case.subject.state.filter(|state| state.standing != MemberHealth::Healthy && state.raft_term.is_none());
     let client = silent
         .and_then(|state| find_scheme_mismatch(&[state.endpoint.as_str()], service.setting("listen-client-urls")?));
+
     // The inventory's peer URL may be outdated, so only a registered one counts.
     let registered = case.subject.member.map(|_| case.subject.peer_urls(case.cluster)).unwrap_or_default();
     let peer = service.setting("listen-peer-urls").and_then(|listeners| find_scheme_mismatch(&registered, listeners));
     let peer =
         peer.map(|(used, served)| format!("serves its peers over {served}, but its registered peer URL uses {used}"));
+
     let found = match (client, peer) {
         (Some((used, served)), peer) => {
             let peer = peer.map(|peer| format!(". It also {peer}")).unwrap_or_default();

@@ -23,18 +23,21 @@ pub(super) fn compute_settings(
     let without = action.unset.iter().map(|name| config.key_for(name)).collect();
     let mut wanted =
         WantedSettings { set: action.explicit_settings(context), without, ready_within: action.ready_within };
+
     if let Some(version) = &action.for_version {
         let version: upgrade::WantedVersion = version.parse().map_err(|error: NoVersion| error.to_string())?;
         let own = renamed::for_version(config, version.version())?;
         wanted.set.extend(own.set);
         wanted.without.extend(own.without);
     }
+
     let Some(members) = &action.initial_cluster else {
         return Ok(wanted);
     };
     let members = members.known().ok_or("the members are not known yet")?;
     let own = wanted.set.get("name").map_or("", String::as_str);
     let members = &fill_missing_name(members, own);
+
     // etcd refuses an initial cluster together with any kind of discovery.
     let by_dns = wanted.set.contains_key(DISCOVERY_SRV);
     if !by_dns {
@@ -46,7 +49,8 @@ pub(super) fn compute_settings(
     });
     let conflicting: Vec<String> = conflicting.cloned().collect();
     wanted.without.extend(conflicting);
-    add_urls(action, &mut wanted.set, members, (context, config))?;
+
+    add_urls(action, &mut wanted.set, members, context, config)?;
     Ok(wanted)
 }
 
@@ -55,7 +59,8 @@ fn add_urls(
     action: &EtcdConfigure,
     set: &mut BTreeMap<String, String>,
     members: &str,
-    (context, config): (&StepContext<'_>, &ConfigState),
+    context: &StepContext<'_>,
+    config: &ConfigState,
 ) -> Result<(), String> {
     let name = set.get("name").cloned().unwrap_or_default();
     let own: Vec<&str> = members
@@ -67,9 +72,11 @@ fn add_urls(
     if own.is_empty() {
         return Err(format!("the initial cluster {members} has no member {name}"));
     }
+
     let mut default_to = |key: &str, value: String| {
         set.entry(key.to_owned()).or_insert(value);
     };
+
     // A container's internal ports may differ from its published ports.
     let exact = action.urls_of_inventory && config.container.is_none();
     if !config.value("initial-advertise-peer-urls").is_some_and(|urls| has_same_urls(urls, &own)) {
@@ -78,8 +85,13 @@ fn add_urls(
     let serves_peers = |urls: &str| own.iter().all(|at| AdvertisedUrl::by_peers(at).is_served_by(Some(urls)));
     if config.value("listen-peer-urls").is_none_or(|urls| lacks_tls(urls, own[0]) || exact && !serves_peers(urls)) {
         let same_addresses = config.value("listen-peer-urls").map(with_tls).filter(|urls| exact && serves_peers(urls));
-        default_to("listen-peer-urls", same_addresses.map_or_else(|| listen_urls(&own), Ok)?);
+        let listens = match same_addresses {
+            Some(urls) => urls,
+            None => listen_urls(&own)?,
+        };
+        default_to("listen-peer-urls", listens);
     }
+
     let client = context.host.and_then(|host| host.client_url.as_deref()).map(on_its_host);
     let Some(client) = client.as_deref().map(|url| url.trim_end_matches('/')) else {
         return Ok(());
@@ -88,10 +100,14 @@ fn add_urls(
     let kept = config.value("listen-client-urls");
     let kept = kept.filter(|urls| !lacks_tls(urls, client) && (!exact || serves_clients(urls)));
     let same_addresses = config.value("listen-client-urls").map(with_tls).filter(|urls| exact && serves_clients(urls));
-    let listens = kept.map(str::to_owned).or(same_addresses).map_or_else(|| listen_urls(&[client]), Ok)?;
+    let listens = match kept.map(str::to_owned).or(same_addresses) {
+        Some(urls) => urls,
+        None => listen_urls(&[client])?,
+    };
     if kept.is_none() {
         default_to("listen-client-urls", listens.clone());
     }
+
     let is_useless = |urls: &str| {
         // Others cannot use a loopback address, which the sample config of a package advertises.
         is_loopback_only(urls) && !is_loopback_only(client)
