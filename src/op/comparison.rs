@@ -51,6 +51,7 @@ impl Comparison {
                 Err(reason) => found.unknown.push((name, reason)),
             }
         }
+
         // A hash covers only what compaction has left. The members at the most common compact revision form the groups.
         let compactions: Vec<u64> = known.iter().map(|(_, store)| store.compacted).collect();
         known.sort_by_key(|(_, store)| Reverse(compactions.iter().filter(|at| **at == store.compacted).count()));
@@ -67,6 +68,7 @@ impl Comparison {
             }
             group.names.push(name);
         }
+
         found.groups.sort_by_key(|group| Reverse(group.names.len()));
         found
     }

@@ -167,7 +167,9 @@ impl EtcdOp {
                 let host = peer_urls.iter().find_map(|url| cluster.host_of_url(url));
                 let name = host.map_or("NAME", |host| host.name.as_str());
                 let mut add = argv(&["member", "add", name, &peers(peer_urls)]);
-                add.extend(learner.then(|| "--learner".to_owned()));
+                if *learner {
+                    add.push("--learner".to_owned());
+                }
                 add
             }
             Self::MemberRemove { id } => argv(&["member", "remove", &id.to_string()]),

@@ -114,7 +114,9 @@ impl V2Content {
         let (keys, accounts): (Vec<&V2Name>, Vec<&V2Name>) = self.names().partition(|name| name.kind == V2Kind::Key);
         let groups = [keys, accounts].into_iter().filter(|names| !names.is_empty());
         let mut parts: Vec<String> = groups.map(|names| names.iter().collect::<NameSample>().to_string()).collect();
-        parts.extend((self.api == V2Api::Denied).then(|| "the v2 API denies access".to_owned()));
+        if self.api == V2Api::Denied {
+            parts.push("the v2 API denies access".to_owned());
+        }
         (!parts.is_empty()).then(|| parts.join("; "))
     }
 

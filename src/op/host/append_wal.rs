@@ -22,7 +22,7 @@ impl Op for AppendWal {
 
     fn script(&self, host: &Host) -> Result<Script, String> {
         let (log, segment) = self.end.segment.rsplit_once('/').ok_or("the path of the WAL is not known")?;
-        let script = data_dir_script(host, (include_str!("append_wal.sh"), "op_append_wal"), &self.data_dir, Some(log));
+        let script = data_dir_script(host, include_str!("append_wal.sh"), "op_append_wal", &self.data_dir, Some(log));
         Ok(script.with("segment", segment).with("offset", self.end.offset).with("torn", self.end.torn))
     }
 

@@ -175,6 +175,7 @@ pub fn parse_response(
     let certificates = titled(frame, "certificates");
     let gone = frame.all_texts("gone");
     let closed = frame.all_texts("closed");
+
     // etcd makes its own certificate only when it starts.
     let not_made = |(setting, path): &&ConfiguredFile| setting.ends_with("auto-tls") && gone.contains(path);
     let files = named.iter().filter(|one| !not_made(one)).map(|(setting, path)| {
@@ -185,6 +186,7 @@ pub fn parse_response(
             None if closed.contains(path) => Err("cannot be read"),
             None => Err("was not checked"),
         };
+
         let (not_before, not_after) = found.unwrap_or_default();
         CertificateState {
             setting: (*setting).to_owned(),

@@ -27,7 +27,8 @@ impl Op for DeleteData {
     fn script(&self, host: &Host) -> Result<Script, String> {
         let script = data_dir_script(
             host,
-            (include_str!("delete_data.sh"), "op_delete_data"),
+            include_str!("delete_data.sh"),
+            "op_delete_data",
             &self.data_dir,
             self.wal_dir.as_deref(),
         );

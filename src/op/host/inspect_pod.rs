@@ -50,15 +50,21 @@ impl PodState {
             let parts = ["reason", "message"].into_iter().filter_map(|key| value[key].as_str());
             parts.collect::<Vec<_>>().join(": ")
         };
+
         if pod["metadata"]["deletionTimestamp"].is_string() {
             return Self::Terminating;
         }
+
         let is_unmet = |condition: &&Value| {
             condition["status"] == "False" && matches!(condition["type"].as_str(), Some("PodScheduled" | "Initialized"))
         };
-        if let Some(condition) = list("conditions").find(is_unmet).or(status["reason"].is_string().then_some(status)) {
+        if let Some(condition) = list("conditions").find(is_unmet) {
             return Self::Pending(describe(condition));
         }
+        if status["reason"].is_string() {
+            return Self::Pending(describe(status));
+        }
+
         let Some(own) = list("containerStatuses").find(|own| own["name"] == container) else {
             return Self::Pending("the container has not been created".to_owned());
         };
@@ -66,6 +72,7 @@ impl PodState {
         if waiting.is_object() && waiting["reason"] != "CrashLoopBackOff" {
             return Self::Pending(describe(waiting));
         }
+
         let exits = [&own["state"]["terminated"], &own["lastState"]["terminated"]];
         match exits.into_iter().find(|exit| exit.is_object() && own["ready"] != true) {
             Some(exit) => Self::Exited(PodExit {

@@ -59,6 +59,7 @@ pub struct LogState {
 /// The newest lines are last. A line begins with its time in RFC 3339; a line without a time stays after the one before it.
 pub(super) fn parse_log(frame: &Frame) -> LogState {
     let zone = frame.text("zone").and_then(|text| parse_utc_offset(&text));
+
     let mut found = Vec::new();
     let mut reach = Vec::new();
     for source in frame.all_texts("searched") {
@@ -66,6 +67,7 @@ pub(super) fn parse_log(frame: &Frame) -> LogState {
         let (lines, end) = source.rsplit_once('\n').unwrap_or(("", source));
         let (extent, first) = end.split_once(' ').unwrap_or((end, ""));
         reach.push((extent == "cut", split_time(first, zone.as_ref()).0));
+
         let mut last = None;
         for line in lines.lines() {
             let (at, text) = split_time(line, zone.as_ref());
@@ -73,6 +75,7 @@ pub(super) fn parse_log(frame: &Frame) -> LogState {
             found.push((last, at.map_or_else(|| text.to_owned(), |at| format!("{at:.6} {text}"))));
         }
     }
+
     found.sort_by_key(|(at, _)| *at);
     // If any sources were truncated, the log is complete only from the latest of their start times.
     let (truncated, from) = reach.into_iter().max().unwrap_or_default();

@@ -21,7 +21,7 @@ impl Op for OldData {
     }
 
     fn script(&self, host: &Host) -> Result<Script, String> {
-        Ok(data_dir_script(host, (include_str!("old_data.sh"), "op_old_data"), &self.data_dir, self.wal_dir.as_deref()))
+        Ok(data_dir_script(host, include_str!("old_data.sh"), "op_old_data", &self.data_dir, self.wal_dir.as_deref()))
     }
 
     fn manual_commands(&self, _prompt: &ManualContext<'_>) -> Option<Vec<String>> {
@@ -59,7 +59,8 @@ pub struct OldDataState {
 /// Builds a script that operates on a data directory and its separate WAL.
 pub(super) fn data_dir_script(
     host: &Host,
-    (functions, call): (&'static str, &'static str),
+    functions: &'static str,
+    call: &'static str,
     data: &str,
     log: Option<&str>,
 ) -> Script {

@@ -61,12 +61,14 @@ impl<'a> Probe<'a> {
         if self.tool == "none" {
             return PeerReply::Untestable("the host has no curl, openssl or bash".to_owned());
         }
+
         let output = self.output.to_ascii_lowercase();
         let has = |texts: &[&str]| texts.iter().any(|text| output.contains(text));
         let header = output.split_once("x-etcd-cluster-id:").and_then(|(_, rest)| rest.split_whitespace().next());
         if let Some(id) = header.and_then(|id| id.parse().ok()) {
             return PeerReply::Etcd(id);
         }
+
         if has(&STRICTER_THAN_ETCD) {
             return PeerReply::Connected;
         }
@@ -76,6 +78,7 @@ impl<'a> Probe<'a> {
         if let Some((_, fault)) = FAULTS.iter().find(|(texts, _)| has(texts)) {
             return PeerReply::Failed(fault.clone());
         }
+
         let connected = output.starts_with("connected") || self.address("local=").is_some();
         let timed_out = matches!((self.tool, self.status), ("curl", "28") | ("bash", "124")) || has(&["timed out"]);
         let closed = output.trim() == "connected"
@@ -88,6 +91,7 @@ impl<'a> Probe<'a> {
                 "errno=104",
                 "errno 104",
             ]);
+
         PeerReply::Failed(match (connected, timed_out) {
             _ if has(&["http/1.", "http/0.9", "ssh-2.0", "curl: (8)"]) => LinkFault::NotEtcd,
             (false, true) => LinkFault::TimedOut,

@@ -20,7 +20,7 @@ impl RaiseRevision {
 
     /// The script that writes a patch. Its input is the new pages, followed by the meta page.
     pub fn patch_script(&self, host: &Host, patch: &Patch) -> Script {
-        data_dir_script(host, (include_str!("raise_revision.sh"), "op_patch_database"), &self.data_dir, None)
+        data_dir_script(host, include_str!("raise_revision.sh"), "op_patch_database", &self.data_dir, None)
             .with("page_size", patch.page_size)
             .with("first_page", patch.first_page)
             .with("page_count", patch.pages.len() as u64 / patch.page_size)

@@ -123,6 +123,7 @@ fn restore_commands(restore: &Restore) -> Vec<String> {
     let chown_commands = std::iter::once(&restore.into)
         .chain(&restore.wal_into)
         .map(|path| join(["chown", "-R", &format!("{owner}:"), path]));
+
     if let Some(inside) = &restore.archive_subdir {
         let mut lines = vec![
             join(["mkdir", "-m", "700", &restore.into]),
@@ -133,6 +134,7 @@ fn restore_commands(restore: &Restore) -> Vec<String> {
         lines.extend(chown_commands);
         return lines;
     }
+
     let output_dir = if restore.pack { format!("{}.part", restore.into) } else { restore.into.clone() };
     let mut argv = vec![
         restore.tool.clone(),
@@ -149,6 +151,7 @@ fn restore_commands(restore: &Restore) -> Vec<String> {
     if restore.bump > 0 {
         argv.extend([format!("--bump-revision={}", restore.bump), "--mark-compacted".to_owned()]);
     }
+
     // Never skip the hash check for a snapshot. It is the only integrity check in a manual restore.
     let restored = format!("{}  # for a bare database, add --skip-hash-check", join(argv));
     if restore.pack {

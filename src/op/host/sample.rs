@@ -93,6 +93,7 @@ impl HostQuery for Sample {
         };
         let centiseconds = growth("clock").first().copied().filter(|length| *length > 0.0);
         let seconds = centiseconds.ok_or("the host did not report its uptime")? / 100.0;
+
         let throttling = growth("throttling");
         let cpu = growth("cpu");
         let groups = throttling.as_chunks::<2>().0.iter().filter(|[periods, _]| *periods >= MIN_PERIODS);
@@ -106,6 +107,7 @@ impl HostQuery for Sample {
             writers: records.all_texts("writer").iter().filter_map(|text| parse_writer(text)).collect(),
             ..HostSample::default()
         };
+
         for line in records.text("rounds").unwrap_or_default().lines() {
             let (kind, rest) = line.split_once(' ').unwrap_or((line, ""));
             match kind {
@@ -114,7 +116,8 @@ impl HostQuery for Sample {
                 "peer" => sample.peers.extend(parse_traffic(rest)),
                 "threads" => {
                     if let [rounds, blocked, stopped] = parse_numbers(rest).collect::<Vec<_>>()[..] {
-                        (sample.blocked, sample.stopped) = (blocked / rounds.max(1.0), stopped / rounds.max(1.0));
+                        sample.blocked = blocked / rounds.max(1.0);
+                        sample.stopped = stopped / rounds.max(1.0);
                     }
                 }
                 _ => {}

@@ -28,7 +28,7 @@ impl Op for SendData {
 impl SendData {
     /// The step that writes the archive to its output.
     pub fn pack_script(&self, host: &Host) -> Script {
-        data_dir_script(host, (FUNCTIONS, "op_pack_data"), &self.data_dir, self.wal_dir.as_deref())
+        data_dir_script(host, FUNCTIONS, "op_pack_data", &self.data_dir, self.wal_dir.as_deref())
     }
 
     /// A script for the destination host, which stages the archive next to its final path.
