@@ -71,8 +71,10 @@ impl Flag {
             ("--put-back", Method::PutBack { hosts: Vec::new(), of_cluster: None }),
             ("--full", Method::Full),
         ];
+
         let mut names: Vec<&str> =
             methods.iter().filter(|(_, method)| method.accepts(self)).map(|(name, _)| *name).collect();
+        // `--then-restore` requires `--force-new-cluster`, so naming both would add nothing.
         if names.contains(&"--force-new-cluster") {
             names.retain(|name| *name != "--then-restore");
         }

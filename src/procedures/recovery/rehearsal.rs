@@ -15,10 +15,10 @@ use crate::findings::problem::{Code, Problem, notice, warning};
 /// The format of the file.
 pub const SCHEMA: &str = "etcdops/rehearsal/v1";
 
-/// Rehearsals usually run more often than this: a timer has probably stopped.
+/// Rehearsals usually run more often than this, so a timer has probably stopped.
 const LONG_AGO: SignedDuration = SignedDuration::from_hours(40 * 24);
 
-/// A recovery on a temporary cluster, and how it went.
+/// The result of a recovery on a temporary cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Rehearsal {
     pub schema: String,
@@ -38,16 +38,16 @@ pub struct Rehearsal {
     pub differs: Vec<String>,
 }
 
-fn seconds(milliseconds: u64) -> String {
+fn format_milliseconds(milliseconds: u64) -> String {
     format_elapsed(std::time::Duration::from_millis(milliseconds))
 }
 
 impl Rehearsal {
     /// `41 s, 9 s of them without service`.
     pub fn times(&self) -> String {
-        let total = seconds(self.took_ms);
+        let total = format_milliseconds(self.took_ms);
         match self.without_service_ms {
-            Some(without) => format!("{total}, {} of them without service", seconds(without)),
+            Some(without) => format!("{total}, {} of them without service", format_milliseconds(without)),
             None => total,
         }
     }
@@ -65,7 +65,7 @@ impl Rehearsal {
         }
     }
 
-    /// Reports a failed rehearsal, and one that is long ago.
+    /// Reports a rehearsal that has failed or is too old.
     pub fn problems(&self, now: Timestamp) -> Vec<Problem> {
         let command = etcdops("rehearse");
         if let Some(reason) = &self.failure {
@@ -79,7 +79,7 @@ impl Rehearsal {
         Vec::new()
     }
 
-    /// `None`: none was ever rehearsed here, or the file is unreadable.
+    /// `None`: no rehearsal has run on this machine, or the file is unreadable.
     pub fn read(dir: &Path, cluster: &str) -> Option<Self> {
         let text = std::fs::read(dir.join(file_name(cluster))).ok()?;
         let found: Self = serde_json::from_slice(&text).ok()?;

@@ -32,27 +32,32 @@ impl RestoreSource {
             Self::File(text.into())
         } else if is_url(text) {
             Self::Url(text.to_owned())
-        } else if let Some((host, path)) = kubeadm_backup(text).filter(|_| !Path::new(text).exists()) {
-            Self::Kubeadm { host: host.to_owned(), path: path.to_owned() }
+        } else if let Some(backup) = Self::parse_kubeadm_backup(text)
+            && !Path::new(text).exists()
+        {
+            backup
         } else if text.contains('/') {
             Self::File(text.into())
         } else {
             Self::Named(text.to_owned())
         }
     }
+    /// Parses `HOST:PATH`. The path may continue into the backup's directory, and is cut off after that directory.
+    fn parse_kubeadm_backup(text: &str) -> Option<Self> {
+        let (host, _) = text.split_once(":/")?;
+        if host.contains('/') {
+            return None;
+        }
+
+        let path = &text[host.len() + 1..];
+        let name_start = path.find(&format!("/{NAME_PREFIX}"))? + 1;
+        let name_end = path[name_start..].find('/').map_or(path.len(), |length| name_start + length);
+        Some(Self::Kubeadm { host: host.to_owned(), path: path[..name_end].to_owned() })
+    }
 }
 
 pub fn is_url(text: &str) -> bool {
     text.starts_with("s3://")
-}
-
-/// The host and the directory in `HOST:PATH`. The path may continue into the backup's directory.
-fn kubeadm_backup(text: &str) -> Option<(&str, &str)> {
-    let (host, _) = text.split_once(":/").filter(|(host, _)| !host.contains('/'))?;
-    let path = &text[host.len() + 1..];
-    let name = path.find(&format!("/{NAME_PREFIX}"))? + 1;
-    let end = path[name..].find('/').map_or(path.len(), |length| name + length);
-    Some((host, &path[..end]))
 }
 
 /// Makes a new backup from another one. The result is restored like any backup, so saved plans and resumed runs need
@@ -93,10 +98,10 @@ impl Conversion {
             Self::Extract => store.extracted_from(&from.name),
             Self::Logical => store.rewritten_from(&from.name),
             Self::DisableAuth => store.without_auth_from(&from.name),
-            Self::Rewind(revision) => store.find(&self.name(&from.name)).filter(|StoredBackup { manifest, .. }| {
-                let has_revision = manifest.rewound().is_some_and(|to| to.revision == revision);
-                manifest.is_good() && manifest.taken == from.taken && has_revision
-            }),
+            Self::Rewind(revision) => {
+                let found = store.find(&self.name(&from.name))?;
+                is_rewound_from(&found.manifest, from, revision).then_some(found)
+            }
         }
     }
 
@@ -116,10 +121,15 @@ impl Conversion {
         let mut backup = from.clone();
         let manifest = &mut backup.manifest;
         manifest.name = self.name(&from.manifest.name);
+
         if !manifest.is_restorable() {
-            (manifest.form, manifest.size) = (Form::Database, manifest.content.database_size);
-            (manifest.v2_data, manifest.forced, backup.is_forecast) = (false, None, true);
+            manifest.form = Form::Database;
+            manifest.size = manifest.content.database_size;
+            manifest.v2_data = false;
+            manifest.forced = None;
+            backup.is_forecast = true;
         }
+
         let extracted = manifest.extracted.get_or_insert_default();
         extracted.from.clone_from(&from.manifest.name);
         match self {
@@ -129,7 +139,10 @@ impl Conversion {
                 manifest.content.revision = revision;
             }
             Self::Logical => extracted.logical = true,
-            Self::DisableAuth => (extracted.auth_disabled, manifest.content.auth) = (true, false),
+            Self::DisableAuth => {
+                extracted.auth_disabled = true;
+                manifest.content.auth = false;
+            }
         }
         backup
     }
@@ -143,6 +156,12 @@ impl Conversion {
             Self::DisableAuth => format!("backup {from} with authentication disabled"),
         }
     }
+}
+
+/// Whether `result` is a good backup that was made by rewinding `source` to this revision.
+fn is_rewound_from(result: &Manifest, source: &Manifest, revision: u64) -> bool {
+    let has_revision = result.rewound().is_some_and(|rewound| rewound.revision == revision);
+    result.is_good() && result.taken == source.taken && has_revision
 }
 
 #[cfg(test)]

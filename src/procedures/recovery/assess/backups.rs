@@ -17,8 +17,8 @@ use crate::procedures::backup::choice::{ClusterIdentity, doubt};
 pub enum BackupStanding {
     /// It is the newest backup of the present cluster.
     Current,
-    /// It was taken before the cluster was bootstrapped again or rolled back under the same ID. Its revision does not count as seen, because the
-    /// operator may have accepted that loss.
+    /// It was taken before the cluster was bootstrapped again or rolled back under the same ID. Its revision does not
+    /// count as seen, because the operator may have accepted that loss.
     Earlier,
     /// It is an older backup, is from before a restore, or may belong to another cluster.
     Other,
@@ -66,21 +66,28 @@ impl BackupRevision {
         }
     }
 
-    /// If no WAL can be replayed onto the newest, such as the result of a replay, this includes the last one that allows it.
+    /// The newest backup of each cluster ID. If no WAL can be replayed onto it, as with the result of a replay, the
+    /// last backup that allows a replay follows it.
     pub(super) fn newest_of_each_cluster(store: &BackupList, known: &LastKnownState, now: Timestamp) -> Vec<Self> {
         let ids: BTreeSet<Id> = store.backups.iter().filter_map(|backup| backup.manifest.source.cluster_id).collect();
-        let newest = ids.into_iter().filter_map(|id| store.newest_of_any_form(Some(id), now));
 
         let mut found = Vec::new();
-        for newest in newest.map(|backup| Self::other(backup, known)) {
+        for id in ids {
+            let Some(newest) = store.newest_of_any_form(Some(id), now) else { continue };
+            let newest = Self::other(newest, known);
             found.push(newest);
+
             if newest.base.is_none() {
-                found.extend(store.backups.iter().map(|backup| Self::other(backup, known)).find(|earlier| {
-                    earlier.base.is_some() && earlier.cluster == newest.cluster && earlier.revision <= newest.revision
-                }));
+                let mut all = store.backups.iter().map(|backup| Self::other(backup, known));
+                found.extend(all.find(|earlier| earlier.is_replay_base_up_to(newest)));
             }
         }
         found
+    }
+
+    /// Whether a WAL can be replayed onto this backup, and it is no newer than `newest` of the same cluster.
+    fn is_replay_base_up_to(self, newest: Self) -> bool {
+        self.base.is_some() && self.cluster == newest.cluster && self.revision <= newest.revision
     }
 
     pub(super) fn to_replay_base(self) -> Option<DataDirState> {
@@ -106,35 +113,22 @@ pub struct BackupCandidate<'a> {
 }
 
 impl<'a> BackupCandidate<'a> {
-    /// The newest backup with v2 data, if there is one, and the newest snapshot of this cluster under any of its IDs. If the cluster has none, the
-    /// newest of all. If the cluster may have been rolled back or bootstrapped again, also the last one and the one that goes furthest.
+    /// The backups to offer, in this order and without duplicates:
+    ///
+    /// 1. The newest backup with v2 data.
+    /// 2. The newest snapshot of this cluster under any of its IDs. If the cluster has none, the newest of all.
+    /// 3. If the cluster may have been rolled back or bootstrapped again, the last backup and the one with the highest
+    ///    revision.
     pub fn all(store: &'a BackupList, cluster: &ClusterConfig, known: &LastKnownState, now: Timestamp) -> Vec<Self> {
-        let urls: Vec<String> = known.members.iter().flat_map(|member| member.peer_urls.clone()).collect();
-        let ids: Vec<Id> = known.members.iter().map(|member| member.id).collect();
         let lineage = Lineage::of(store, cluster, known);
-        let identity =
-            ClusterIdentity { id: known.cluster_id, peer_urls: &urls, members: &ids, lineage: Some(&lineage) };
-        let find_newest =
-            |lineage: &Lineage| store.newest_of_any_form(lineage, now).or_else(|| store.newest_of_any_form(None, now));
-        let newest = find_newest(&lineage);
-        let last = find_newest(&Lineage::of(store, cluster, &LastKnownState { revision: 0, ..known.clone() }));
-        let revision = |kept: &StoredBackup| kept.manifest.content.store_revision();
-        let same_id = newest.and_then(|newest| newest.manifest.source.cluster_id);
-        let furthest = [known.cluster_id, same_id].into_iter().flatten().filter_map(|id| store.furthest(Some(id), now));
-        let furthest =
-            furthest.filter(|kept| kept.manifest.source.cluster_id.is_some()).max_by_key(|kept| revision(kept));
-        let earlier = furthest.filter(|kept| last.is_some_and(|last| revision(kept) > revision(last)));
-        let candidate = |kept: &'a StoredBackup| {
-            // The revision of a backup from before a restore says nothing about the present cluster.
-            let is_present = doubt(&kept.manifest, cluster, ClusterIdentity { lineage: None, ..identity }).is_none();
-            let mut revision = BackupRevision::other(kept, known);
-            if earlier == Some(kept) {
-                revision.standing = BackupStanding::Earlier;
-            } else if is_present && revision.standing == BackupStanding::Other {
-                revision.standing = BackupStanding::Current;
-            }
-            Self { kept, doubt: doubt(&kept.manifest, cluster, identity), revision }
-        };
+        let lineage_at_any_revision = Lineage::of(store, cluster, &LastKnownState { revision: 0, ..known.clone() });
+        let newest = find_newest(store, &lineage, now);
+        let last = find_newest(store, &lineage_at_any_revision, now);
+
+        // A backup with a higher revision than the last one is from before a rollback or a new bootstrap.
+        let newest_id = newest.and_then(|newest| newest.manifest.source.cluster_id);
+        let furthest = find_furthest(store, [known.cluster_id, newest_id], now);
+        let earlier = furthest.filter(|furthest| last.is_some_and(|last| revision_of(furthest) > revision_of(last)));
 
         let mut offered = Vec::new();
         for backup in [store.newest_v2(&lineage, now), newest, last, earlier].into_iter().flatten() {
@@ -142,10 +136,44 @@ impl<'a> BackupCandidate<'a> {
                 offered.push(backup);
             }
         }
-        offered.into_iter().map(candidate).collect()
+
+        let urls: Vec<String> = known.members.iter().flat_map(|member| member.peer_urls.clone()).collect();
+        let ids: Vec<Id> = known.members.iter().map(|member| member.id).collect();
+        let identity =
+            ClusterIdentity { id: known.cluster_id, peer_urls: &urls, members: &ids, lineage: Some(&lineage) };
+        // The revision of a backup from before a restore says nothing about the present cluster.
+        let present_identity = ClusterIdentity { lineage: None, ..identity };
+
+        let mut candidates = Vec::new();
+        for kept in offered {
+            let is_of_present_cluster = doubt(&kept.manifest, cluster, present_identity).is_none();
+            let mut revision = BackupRevision::other(kept, known);
+            if earlier == Some(kept) {
+                revision.standing = BackupStanding::Earlier;
+            } else if is_of_present_cluster && revision.standing == BackupStanding::Other {
+                revision.standing = BackupStanding::Current;
+            }
+            candidates.push(Self { kept, doubt: doubt(&kept.manifest, cluster, identity), revision });
+        }
+        candidates
     }
 
     pub fn revision(&self) -> BackupRevision {
         self.revision
     }
+}
+
+/// The newest backup of this lineage, or else the newest of all.
+fn find_newest<'a>(store: &'a BackupList, lineage: &Lineage, now: Timestamp) -> Option<&'a StoredBackup> {
+    store.newest_of_any_form(lineage, now).or_else(|| store.newest_of_any_form(None, now))
+}
+
+/// The backup with the highest revision under either of these cluster IDs.
+fn find_furthest(store: &BackupList, ids: [Option<Id>; 2], now: Timestamp) -> Option<&StoredBackup> {
+    let furthest = ids.into_iter().flatten().filter_map(|id| store.furthest(Some(id), now));
+    furthest.filter(|backup| backup.manifest.source.cluster_id.is_some()).max_by_key(|backup| revision_of(backup))
+}
+
+fn revision_of(backup: &StoredBackup) -> u64 {
+    backup.manifest.content.store_revision()
 }

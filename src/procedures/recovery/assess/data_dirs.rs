@@ -56,15 +56,24 @@ pub enum Unfit {
 impl Unfit {
     /// `None`: it is an intact data directory of a voter.
     pub fn of(data_dir: &DataDirState) -> Option<Self> {
-        Some(match data_dir.role {
-            _ if data_dir.is_intact_voter() => return None,
-            _ if data_dir.was_reinitialized => Self::Blank,
-            _ if !data_dir.has_data => Self::NoData { data_dir: data_dir.data_dir.clone() },
-            _ if !data_dir.damage.is_empty() => Self::Damaged(data_dir.damage.clone()),
-            MemberRole::Learner => Self::Learner,
-            MemberRole::Removed => Self::Removed,
-            MemberRole::Voter | MemberRole::Unknown => Self::RoleUnknown,
-        })
+        if data_dir.is_intact_voter() {
+            return None;
+        }
+
+        let unfit = if data_dir.was_reinitialized {
+            Self::Blank
+        } else if !data_dir.has_data {
+            Self::NoData { data_dir: data_dir.data_dir.clone() }
+        } else if !data_dir.damage.is_empty() {
+            Self::Damaged(data_dir.damage.clone())
+        } else {
+            match data_dir.role {
+                MemberRole::Learner => Self::Learner,
+                MemberRole::Removed => Self::Removed,
+                MemberRole::Voter | MemberRole::Unknown => Self::RoleUnknown,
+            }
+        };
+        Some(unfit)
     }
 }
 
@@ -102,6 +111,11 @@ impl<'a> DataDirs<'a> {
         found
     }
 
+    /// The data directories that were read, without their hosts.
+    pub fn states(&self) -> impl Iterator<Item = &'a DataDirState> {
+        self.read.iter().map(|(_, data_dir)| *data_dir)
+    }
+
     /// The hosts whose data directory matches `wanted`.
     pub fn hosts(&self, wanted: impl Fn(&str, &DataDirState) -> bool) -> Vec<&'a str> {
         self.read.iter().filter(|(host, data_dir)| wanted(host, data_dir)).map(|(host, _)| *host).collect()
@@ -115,10 +129,14 @@ impl<'a> DataDirs<'a> {
 
     /// Places the members in `chosen` by the IDs in the data directories of their cluster.
     fn locate_members<'c>(&self, chosen: &DataDirState, cluster: &'c ClusterConfig) -> MemberHosts<'c> {
-        let of_cluster = self.read.iter().filter(|(_, data_dir)| data_dir.cluster == chosen.cluster);
-        let sightings: Vec<Sighting<'_>> = of_cluster
-            .filter_map(|&(host, data_dir)| Some(Sighting { host, member: data_dir.member?, source: IdSource::Disk }))
-            .collect();
+        let mut sightings = Vec::new();
+        for &(host, data_dir) in &self.read {
+            if data_dir.cluster == chosen.cluster
+                && let Some(member) = data_dir.member
+            {
+                sightings.push(Sighting { host, member, source: IdSource::Disk });
+            }
+        }
 
         let members: Vec<&Member> = chosen.members.iter().collect();
         MemberHosts::new(cluster, &members, &sightings)
@@ -126,14 +144,17 @@ impl<'a> DataDirs<'a> {
 
     /// The hosts of the voters in `chosen`: by their own data directories, or else by the inventory.
     pub fn voter_hosts(&self, chosen: &DataDirState, cluster: &ClusterConfig) -> Vec<String> {
-        let votes = |data_dir: &DataDirState| {
-            data_dir.cluster == chosen.cluster && data_dir.member.is_some_and(|id| chosen.voters.contains(&id))
-        };
-        let is_read = |id: Id| self.read.iter().any(|(_, data_dir)| votes(data_dir) && data_dir.member == Some(id));
-        let missing = chosen.members.iter().filter(|member| member.started() && !is_read(member.id));
-        let homes = missing.filter_map(|member| cluster.host_of_member(member)).map(|host| host.name.as_str());
-        let all: BTreeSet<&str> = self.hosts(|_, data_dir| votes(data_dir)).into_iter().chain(homes).collect();
-        all.into_iter().map(str::to_owned).collect()
+        let mut hosts = BTreeSet::from_iter(self.hosts(|_, data_dir| is_voter_of(data_dir, chosen)));
+
+        for member in chosen.members.iter().filter(|member| member.started()) {
+            let is_read =
+                self.states().any(|data_dir| is_voter_of(data_dir, chosen) && data_dir.member == Some(member.id));
+            if !is_read && let Some(host) = cluster.host_of_member(member) {
+                hosts.insert(host.name.as_str());
+            }
+        }
+
+        hosts.into_iter().map(str::to_owned).collect()
     }
 
     /// The hosts whose data directories were not read, with the reason.
@@ -141,7 +162,7 @@ impl<'a> DataDirs<'a> {
         self.blind.iter().map(|(host, error)| Unread { host: (*host).to_owned(), error: (*error).clone() }).collect()
     }
 
-    /// The names of these hosts.
+    /// The names of the hosts whose data directories were not read.
     pub fn unread_hosts(&self) -> Vec<&'a str> {
         self.blind.iter().map(|(host, _)| *host).collect()
     }
@@ -173,7 +194,8 @@ impl<'a> DataDirs<'a> {
     pub(super) fn clusters(&self) -> Vec<ClusterDataDirs> {
         let mut found: Vec<ClusterDataDirs> = Vec::new();
         for (host, data_dir) in self.read.iter().filter(|(_, data_dir)| data_dir.is_intact_voter()) {
-            let (Some(id), host) = (data_dir.cluster, (*host).to_owned()) else { continue };
+            let Some(id) = data_dir.cluster else { continue };
+            let host = (*host).to_owned();
             match found.iter_mut().find(|known| known.id == id) {
                 Some(known) => known.hosts.push(host),
                 None => found.push(ClusterDataDirs { id, hosts: vec![host] }),
@@ -188,55 +210,59 @@ impl<'a> DataDirs<'a> {
 
     /// Other data directories of the same cluster.
     pub fn beside(&self, host: &str, chosen: &DataDirState) -> Vec<(&'a str, &'a DataDirState)> {
-        let same = |(name, data_dir): &&(&'a str, &'a DataDirState)| {
-            *name != host && data_dir.cluster == chosen.cluster && data_dir.has_data
-        };
-        self.read.iter().filter(same).copied().collect()
+        let mut others = self.read.clone();
+        others.retain(|(name, data_dir)| *name != host && data_dir.cluster == chosen.cluster && data_dir.has_data);
+        others
     }
 
-    /// The hosts of intact voters, if these make a quorum by being started.
+    /// The hosts of intact voters, if starting them restores quorum.
     pub fn quorum(&self, chosen: &DataDirState) -> Option<Vec<&'a str>> {
         self.quorum_without(chosen, |_| false)
     }
 
     /// The hosts of voters whose data directories are intact.
     pub fn voters_of(&self, chosen: &DataDirState) -> Vec<&'a str> {
-        let counted = self.read.iter().filter(|(_, data_dir)| counts(data_dir, chosen));
-        counted.map(|(host, _)| *host).collect()
+        self.hosts(|_, data_dir| is_startable_voter_of(data_dir, chosen))
     }
 
     /// As `quorum`, without some hosts.
     pub(super) fn quorum_without(
         &self,
         chosen: &DataDirState,
-        left_out: impl Fn(&&str) -> bool,
+        is_left_out: impl Fn(&str) -> bool,
     ) -> Option<Vec<&'a str>> {
-        let hosts: Vec<&str> = self.voters_of(chosen).into_iter().filter(|host| !left_out(host)).collect();
+        let mut hosts = self.voters_of(chosen);
+        hosts.retain(|host| !is_left_out(host));
 
         // A copy of a member's data directory adds no vote.
         let members: BTreeSet<Id> = hosts.iter().filter_map(|host| self.on(host)?.member).collect();
         if members.len() < model::quorum_size(chosen.voters.len()) {
             return None;
         }
-        enough(chosen, hosts).filter(|_| self.voters_lacking_commits(chosen).is_none())
+
+        if !is_quorum(chosen, hosts.len()) || self.voters_lacking_commits(chosen).is_some() {
+            return None;
+        }
+        Some(hosts)
     }
 
     /// Hosts whose voters lack committed entries, if they are enough to elect each other: then a start would lose what
     /// only the others have. This happens if two of three have started again without data, or their disks were rolled
     /// back. Running members do not count, because they have continued since their data directory was read.
     pub(super) fn voters_lacking_commits(&self, chosen: &DataDirState) -> Option<Vec<&'a str>> {
-        let lacks = |(_, data_dir): &&(&'a str, &'a DataDirState)| {
-            !data_dir.running && counts(data_dir, chosen) && data_dir.last_index < chosen.committed()
-        };
-        enough(chosen, self.read.iter().filter(lacks).map(|(host, _)| *host).collect())
+        let hosts = self.hosts(|_, data_dir| {
+            !data_dir.running && is_startable_voter_of(data_dir, chosen) && data_dir.last_index < chosen.committed()
+        });
+        is_quorum(chosen, hosts.len()).then_some(hosts)
     }
 
     /// The peer URLs that prevent an intact quorum from forming, because no host has them any more.
     pub(super) fn unreachable_peer_urls(&self, chosen: &DataDirState) -> Option<Vec<&'a str>> {
         let hosts = self.quorum(chosen)?;
-        let lost: Vec<&str> = hosts.iter().filter_map(|host| self.on(host)?.stale_peer_url.as_deref()).collect();
-        let meet = hosts.len() - lost.len();
-        (meet < model::quorum_size(chosen.voters.len())).then_some(lost)
+        let stale_urls: Vec<&str> = hosts.iter().filter_map(|host| self.on(host)?.stale_peer_url.as_deref()).collect();
+
+        let reachable = hosts.len() - stale_urls.len();
+        (reachable < model::quorum_size(chosen.voters.len())).then_some(stale_urls)
     }
 
     /// The data directory with the newest intact database, even if its log is damaged: it can be restored on all hosts.
@@ -246,111 +272,118 @@ impl<'a> DataDirs<'a> {
         sound.max_by_key(|(_, data_dir)| data_dir.consistent_index).copied()
     }
 
-    /// Hosts of voters that lack the unit that the inventory names, if a quorum may exist with them: their data is intact, or its place is
-    /// unknown.
+    /// Hosts of voters that lack the unit that the inventory names, if a quorum may exist with them: their data is
+    /// intact, or its location is unknown.
     pub(super) fn without_unit(
         &self,
         chosen: &DataDirState,
         cluster: &ClusterConfig,
-        left_out: impl Fn(&&str) -> bool,
+        is_left_out: impl Fn(&str) -> bool,
     ) -> Option<Vec<&'a str>> {
-        let mut obscure = self.hosts_without_data(chosen, cluster);
-        obscure.retain(|host| self.on(host).is_some_and(DataDirState::is_unknown));
-        let intact = self.read.iter().filter(|(_, data_dir)| votes(data_dir, chosen));
-        let intact: Vec<&str> = intact.map(|(host, _)| *host).filter(|host| !left_out(host)).collect();
-        if obscure.is_empty() {
-            enough(chosen, intact.clone())?;
+        let mut unlocated = self.hosts_without_data(chosen, cluster);
+        unlocated.retain(|host| self.on(host).is_some_and(DataDirState::is_unknown));
+        let intact = self.hosts(|host, data_dir| is_intact_voter_of(data_dir, chosen) && !is_left_out(host));
+        let may_have_quorum = !unlocated.is_empty() || is_quorum(chosen, intact.len());
+        if !may_have_quorum {
+            return None;
         }
-        let unnamed = intact.into_iter().filter(|host| self.on(host).is_some_and(|data_dir| !data_dir.has_unit));
-        let unnamed: Vec<&str> = unnamed.chain(obscure).collect();
-        (!unnamed.is_empty()).then_some(unnamed)
+
+        let mut hosts = intact;
+        hosts.retain(|host| self.on(host).is_some_and(|data_dir| !data_dir.has_unit));
+        hosts.extend(unlocated);
+        (!hosts.is_empty()).then_some(hosts)
     }
 
-    /// The fenced hosts whose start loses nothing, after an abandoned recovery: they vote in the newest data directory.
-    /// Empty if a data directory was not read, because it may have newer entries.
-    pub(super) fn freed(&self) -> Vec<&'a str> {
+    /// The fenced hosts whose start loses nothing after an abandoned recovery, because they are voters in the newest
+    /// data directory.
+    pub(super) fn hosts_to_unfence(&self) -> Vec<&'a str> {
         let Some((_, newest)) = self.newest() else {
             return Vec::new();
         };
-        if !self.blind.is_empty() || self.clusters().len() > 1 {
+
+        // A data directory that was not read, or that belongs to another cluster, may have newer entries.
+        let may_be_outdated = !self.blind.is_empty() || self.clusters().len() > 1;
+        if may_be_outdated {
             return Vec::new();
         }
-        let freed = self.read.iter().filter(|(_, data_dir)| data_dir.fenced && counts(data_dir, newest));
-        freed.map(|(host, _)| *host).collect()
+
+        self.hosts(|_, data_dir| data_dir.fenced && is_startable_voter_of(data_dir, newest))
     }
 
-    /// The hosts that must stay fenced.
-    pub(super) fn held(&self) -> Vec<&'a str> {
-        let freed = self.freed();
-        let fenced = self.read.iter().filter(|(_, data_dir)| data_dir.fenced);
-        fenced.map(|(host, _)| *host).filter(|host| !freed.contains(host)).collect()
+    pub(super) fn hosts_to_keep_fenced(&self) -> Vec<&'a str> {
+        let to_unfence = self.hosts_to_unfence();
+        self.hosts(|host, data_dir| data_dir.fenced && !to_unfence.contains(&host))
     }
 
     /// Whether there is an intact quorum that must not be started, because it is fenced and some data directories could
     /// not be read.
     pub fn quorum_stays_fenced(&self) -> bool {
         let Some((_, newest)) = self.newest() else { return false };
-        let held = self.held();
-        let is_short = self.quorum_without(newest, |host| held.contains(host)).is_none();
-        is_short && !self.blind.is_empty() && self.quorum(newest).is_some()
+
+        let still_fenced = self.hosts_to_keep_fenced();
+        let needs_fenced_hosts = self.quorum_without(newest, |host| still_fenced.contains(&host)).is_none();
+        needs_fenced_hosts && !self.blind.is_empty() && self.quorum(newest).is_some()
     }
 
     /// The voters of `chosen` that may have a data directory which was not read.
     pub(super) fn absent(&self, chosen: &DataDirState, cluster: &ClusterConfig) -> Vec<Absent> {
         let mut found = Vec::new();
         for id in &chosen.voters {
-            let read = |(_, data_dir): &(&str, &DataDirState)| {
-                data_dir.member == Some(*id) && data_dir.cluster == chosen.cluster
-            };
-            if self.read.iter().any(read) {
+            let is_read =
+                self.states().any(|data_dir| data_dir.member == Some(*id) && data_dir.cluster == chosen.cluster);
+            if is_read {
                 continue;
             }
+
+            // A member that has never started has no data.
             let member = chosen.members.iter().find(|member| member.id == *id);
             if member.is_some_and(|member| !member.started()) {
                 continue;
             }
+
+            // Its host was read, and no longer has this member's data.
             let host = member.and_then(|member| cluster.host_of_member(member));
-            // The host no longer has this member's data.
             if host.is_some_and(|host| self.on(&host.name).is_some()) {
                 continue;
             }
-            found.push(Absent {
-                id: *id,
-                name: member
-                    .map(|member| member.name.clone())
-                    .filter(|name| !name.is_empty())
-                    .unwrap_or_else(|| id.to_string()),
-                host: host.map(|host| host.name.clone()),
-            });
+
+            let name = match member {
+                Some(member) if !member.name.is_empty() => member.name.clone(),
+                _ => id.to_string(),
+            };
+            found.push(Absent { id: *id, name, host: host.map(|host| host.name.clone()) });
         }
         found
     }
 
     /// The hosts of voters of `chosen` without any data: it is lost, or its disk is not mounted.
     pub fn hosts_without_data(&self, chosen: &DataDirState, cluster: &ClusterConfig) -> Vec<&'a str> {
-        let voters = chosen.members.iter().filter(|member| chosen.voters.contains(&member.id) && member.started());
         let located = self.locate_members(chosen, cluster);
-        let hosts: Vec<&str> =
+        let voters = chosen.voting_members().filter(|member| member.started());
+        let voter_hosts: Vec<&str> =
             voters.filter_map(|member| located.host_of(member)).map(|host| host.name.as_str()).collect();
-        self.hosts(|host, data_dir| !data_dir.has_data && hosts.contains(&host))
+
+        self.hosts(|host, data_dir| !data_dir.has_data && voter_hosts.contains(&host))
     }
 }
 
-/// These hosts, if their voters are a quorum.
-fn enough<'a>(chosen: &DataDirState, hosts: Vec<&'a str>) -> Option<Vec<&'a str>> {
-    let needed = model::quorum_size(chosen.voters.len());
-    (!chosen.voters.is_empty() && hosts.len() >= needed).then_some(hosts)
+/// Whether this number of voters is a quorum. It never is if `chosen` does not list its voters.
+fn is_quorum(chosen: &DataDirState, count: usize) -> bool {
+    !chosen.voters.is_empty() && count >= model::quorum_size(chosen.voters.len())
 }
 
-/// A voter of `chosen`, with intact data.
-fn votes(data_dir: &DataDirState, chosen: &DataDirState) -> bool {
-    let votes = data_dir.member.is_some_and(|id| chosen.voters.contains(&id));
-    data_dir.is_intact_voter() && data_dir.cluster == chosen.cluster && votes
+/// Whether `chosen` lists the member of this data directory as a voter of the same cluster.
+pub(super) fn is_voter_of(data_dir: &DataDirState, chosen: &DataDirState) -> bool {
+    data_dir.cluster == chosen.cluster && data_dir.member.is_some_and(|id| chosen.voters.contains(&id))
 }
 
-/// A voter of `chosen` that needs only a start.
-fn counts(data_dir: &DataDirState, chosen: &DataDirState) -> bool {
-    data_dir.has_unit && votes(data_dir, chosen)
+fn is_intact_voter_of(data_dir: &DataDirState, chosen: &DataDirState) -> bool {
+    data_dir.is_intact_voter() && is_voter_of(data_dir, chosen)
+}
+
+/// Whether this is a voter of `chosen` that needs only a start.
+fn is_startable_voter_of(data_dir: &DataDirState, chosen: &DataDirState) -> bool {
+    data_dir.has_unit && is_intact_voter_of(data_dir, chosen)
 }
 
 #[cfg(test)]

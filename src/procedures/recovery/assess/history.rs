@@ -44,7 +44,7 @@ impl History {
         Self::of(known).with_backups(candidates.iter().map(BackupCandidate::revision).chain(others))
     }
 
-    /// The history as a plan passes it to a guard: a revision that an earlier assessment has already derived from all sources.
+    /// The history as a plan passes it to a guard: a revision that an earlier assessment has derived from all sources.
     pub fn summarized(last_cluster: Option<Id>, reached: u64) -> Self {
         Self { last_cluster, reached, ..Self::default() }
     }
@@ -76,8 +76,13 @@ impl History {
 
     /// The revision of the newest backup with this cluster ID.
     pub(super) fn backup_revision(&self, cluster: Id) -> u64 {
-        let counts =
-            |backup: &&BackupRevision| backup.cluster == Some(cluster) && backup.standing != BackupStanding::Earlier;
-        self.backups.iter().filter(counts).map(|backup| backup.revision).max().unwrap_or_default()
+        self.backups_of(Some(cluster)).map(|backup| backup.revision).max().unwrap_or_default()
+    }
+
+    /// The backups with this cluster ID, except for those from before a rollback or a new bootstrap.
+    pub(super) fn backups_of(&self, cluster: Option<Id>) -> impl Iterator<Item = &BackupRevision> {
+        self.backups
+            .iter()
+            .filter(move |backup| backup.cluster == cluster && backup.standing != BackupStanding::Earlier)
     }
 }

@@ -63,17 +63,21 @@ fn find_suspect<'a>(links: &[&'a TestedLink]) -> Option<(&'a str, &'a TestedLink
     let failed = || links.iter().copied().filter(|link| link.fault.is_some());
     let working = || links.iter().filter(|link| link.fault.is_none());
 
-    // Of two hosts that are cut off from each other, the new one is cheaper to leave out.
-    let closed_ports = failed().filter(|link| working().all(|other| other.to != link.to));
-    if let Some(link) = closed_ports.min_by_key(|link| !link.to_new) {
+    // No host reaches this peer port. Of two hosts that are cut off from each other, the new one is cheaper to leave
+    // out.
+    let to_closed_ports = failed().filter(|link| working().all(|other| other.to != link.to));
+    if let Some(link) = to_closed_ports.min_by_key(|link| !link.to_new) {
         return Some((&link.to, link));
     }
+
+    // This host reaches no other host.
     if let Some(link) = failed().find(|link| working().all(|other| other.from != link.from)) {
         return Some((&link.from, link));
     }
 
     let link = failed().next()?;
-    Some((if link.to_new { &link.to } else { &link.from }, link))
+    let new_host = if link.to_new { &link.to } else { &link.from };
+    Some((new_host, link))
 }
 
 #[cfg(test)]

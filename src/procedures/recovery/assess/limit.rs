@@ -55,22 +55,29 @@ impl DataMark {
 
     /// Whether the data that ends at `now` has no write beyond this mark.
     fn covers(&self, now: &Self) -> bool {
-        if now.up_to == UpTo::Stop && self.up_to != UpTo::Stop {
+        // The operator has not confirmed the replacement of a serving cluster.
+        let has_begun_to_serve = now.up_to == UpTo::Stop && self.up_to != UpTo::Stop;
+        if has_begun_to_serve {
             return false;
         }
-        if now.revision <= 1 && now.unapplied == 0 && !now.v2_data {
+
+        let has_no_writes = now.revision <= 1 && now.unapplied == 0 && !now.v2_data;
+        if has_no_writes {
             return true;
         }
-        if self.cluster.zip(now.cluster).is_some_and(|(then, now)| then != now) {
+
+        let is_other_cluster = self.cluster.zip(now.cluster).is_some_and(|(then, now)| then != now);
+        if is_other_cluster {
             return false;
         }
+
         let has_same_revision = now.revision.max(1) == self.revision.max(1);
         let is_damaged = !now.intact && now.last_entry.index <= self.last_entry.index;
+        let has_no_new_entries = now.last_entry == self.last_entry || is_damaged;
         match self.up_to {
             UpTo::Stop => true,
-            _ if now.last_entry == self.last_entry || is_damaged => {
-                now.revision <= self.revision.max(1) + self.unapplied
-            }
+            // etcd may have applied the requests that were in the WAL already.
+            _ if has_no_new_entries => now.revision <= self.revision.max(1) + self.unapplied,
             UpTo::Revision => has_same_revision && !now.v2_data,
             // An election adds entries, but no write.
             UpTo::LastEntry => {
@@ -81,7 +88,11 @@ impl DataMark {
 
     /// Describes the writes beyond this mark, if the data that ends at `now` has any.
     pub fn excess(&self, host: &str, now: &Self) -> Option<String> {
-        (!self.covers(now)).then(|| match (self.cluster, self.revision, now.revision) {
+        if self.covers(now) {
+            return None;
+        }
+
+        Some(match (self.cluster, self.revision, now.revision) {
             (None, 0, revision) => format!("{host} has data at revision {revision}, which the plan did not find."),
             (_, then, now) if then != now => {
                 format!("{host} is at revision {now}, but the plan was made at revision {then}.")
@@ -95,11 +106,13 @@ impl DataMark {
 impl LossLimit {
     /// Marks these hosts, each with its data if that is readable. `if_serving` applies to members of a serving cluster.
     pub fn of(data_dirs: &[(&str, Option<&DataDirState>)], observed: &Observed, if_serving: UpTo) -> Self {
-        let mark = |&(host, data_dir): &(&str, Option<&DataDirState>)| {
+        let mut marks = BTreeMap::new();
+        for &(host, data_dir) in data_dirs {
+            let mark = data_dir.map(DataMark::of).unwrap_or_default();
             let up_to = if is_in_serving_cluster(host, observed) { if_serving } else { UpTo::LastEntry };
-            (host.to_owned(), DataMark { up_to, ..data_dir.map(DataMark::of).unwrap_or_default() })
-        };
-        Self(data_dirs.iter().map(mark).collect())
+            marks.insert(host.to_owned(), DataMark { up_to, ..mark });
+        }
+        Self(marks)
     }
 
     pub fn is_empty(&self) -> bool {
@@ -114,11 +127,12 @@ impl LossLimit {
 
     /// What a later plan gives up beyond this limit.
     pub fn excess(&self, later: &Self) -> Vec<String> {
-        later
-            .0
-            .iter()
-            .filter_map(|(host, now)| self.0.get(host).copied().unwrap_or_default().excess(host, now))
-            .collect()
+        let mut found = Vec::new();
+        for (host, now) in &later.0 {
+            let confirmed = self.0.get(host).copied().unwrap_or_default();
+            found.extend(confirmed.excess(host, now));
+        }
+        found
     }
 }
 
@@ -126,8 +140,8 @@ impl LossLimit {
 pub fn is_in_serving_cluster(host: &str, observed: &Observed) -> bool {
     // Without a valid login, `/health` confirms the quorum, but no member list says who belongs to it.
     let is_member = !observed.member_list_known || observed.on_host(host).is_some_and(|row| row.member.is_some());
-    observed.is_serving() && is_member
-        || observed.sides.iter().any(|side| side.places.iter().any(|place| place == host))
+    let is_on_a_side = observed.sides.iter().any(|side| side.places.iter().any(|place| place == host));
+    (observed.is_serving() && is_member) || is_on_a_side
 }
 
 #[cfg(test)]

@@ -13,6 +13,13 @@ pub struct Loss {
     pub other: Vec<OtherLoss>,
 }
 
+/// The key that orders losses from the smallest. What is known to be lost counts before what may be lost.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct LossSize {
+    revisions: u64,
+    may_lose_more: bool,
+}
+
 /// A loss of unknown size.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum OtherLoss {
@@ -73,6 +80,24 @@ impl OtherLoss {
                 | Self::Superseded(_)
         )
     }
+
+    /// Whether the replaced data directories are known to have the lost writes.
+    fn is_in_old_data(&self) -> bool {
+        matches!(
+            self,
+            Self::InDamagedDataDir { .. }
+                | Self::OtherHistory(_)
+                | Self::SinceBootstrap { .. }
+                | Self::SinceRollback(_)
+                | Self::Superseded(_)
+                | Self::V2Data
+        )
+    }
+
+    /// Every option loses what an earlier recovery has given up, and saved data is not lost.
+    fn affects_ranking(&self) -> bool {
+        !matches!(self, Self::Superseded(_) | Self::SavedUncompared(_))
+    }
 }
 
 /// What is known about the writes since a backup.
@@ -104,29 +129,11 @@ impl Loss {
 
     /// Whether the replaced data directories are known to have some of the lost writes.
     pub fn is_in_old_data(&self) -> bool {
-        use OtherLoss::{InDamagedDataDir, OtherHistory, SinceBootstrap, SinceRollback, Superseded, V2Data};
-        let is_on_disk = |other: &OtherLoss| {
-            matches!(
-                other,
-                InDamagedDataDir { .. }
-                    | OtherHistory(_)
-                    | SinceBootstrap { .. }
-                    | SinceRollback(_)
-                    | Superseded(_)
-                    | V2Data
-            )
-        };
-        self.revisions + self.entries > 0 || self.other.iter().any(is_on_disk)
+        self.revisions + self.entries > 0 || self.other.iter().any(OtherLoss::is_in_old_data)
     }
 
-    /// The key that orders losses from the smallest. What is known to be lost counts before what may be lost.
-    pub fn size(&self) -> (u64, bool) {
-        // Every option loses what an earlier recovery has given up, and saved data is not lost.
-        let is_uncertain = self.entries > 0
-            || self
-                .other
-                .iter()
-                .any(|other| !matches!(other, OtherLoss::Superseded(_) | OtherLoss::SavedUncompared(_)));
-        (self.revisions, is_uncertain)
+    pub fn size(&self) -> LossSize {
+        let may_lose_more = self.entries > 0 || self.other.iter().any(OtherLoss::affects_ranking);
+        LossSize { revisions: self.revisions, may_lose_more }
     }
 }

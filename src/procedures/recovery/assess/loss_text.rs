@@ -18,6 +18,7 @@ impl Loss {
             parts.push(format!("{} (possibly acknowledged)", format_count(self.entries, "log entry", "log entries")));
         }
         parts.extend(self.other.iter().filter_map(|other| self.describe(other)));
+
         if parts.is_empty() && !self.is_nothing() {
             return "unknown".to_owned();
         }
@@ -26,21 +27,7 @@ impl Loss {
 
     /// The warnings that go with the summary.
     pub fn warnings(&self) -> Vec<String> {
-        let warning = |other: &OtherLoss| {
-            match other {
-            // A disk that is mounted later would hide the recovered data.
-            OtherLoss::OnEmptyHosts(hosts) => {
-                Some(format!("No data was found on {}. Check for unmounted disks.", list(hosts)))
-            }
-            OtherLoss::EstimatedReplay => Some(
-                "An exact replay of the WAL needs an etcd binary of the cluster's version, on a host or on this machine. \
-                 Otherwise etcdops estimates the result, and key history is not kept.".to_owned(),
-            ),
-            OtherLoss::IncompleteBackup(what) => Some(format!("Check the backup: {what}.")),
-            _ => None,
-        }
-        };
-        self.other.iter().filter_map(warning).collect()
+        self.other.iter().filter_map(OtherLoss::warning).collect()
     }
 
     /// The largest part of the loss, short enough for a row of a menu.
@@ -48,6 +35,7 @@ impl Loss {
         if self.revisions > 0 {
             return format!("loses {}", self.lost_revisions());
         }
+
         let text = match self.other.first() {
             _ if self.other.contains(&OtherLoss::V2Data) => "loses all data of the v2 API",
             _ if self.needs_choice() => "ends another history",
@@ -134,6 +122,24 @@ impl Loss {
             OtherLoss::AfterRevision(revision) => format!("all writes after revision {revision}"),
             OtherLoss::V2Data => "all data of the v2 API".to_owned(),
         })
+    }
+}
+
+impl OtherLoss {
+    fn warning(&self) -> Option<String> {
+        match self {
+            // A disk that is mounted later would hide the recovered data.
+            Self::OnEmptyHosts(hosts) => {
+                Some(format!("No data was found on {}. Check for unmounted disks.", list(hosts)))
+            }
+            Self::EstimatedReplay => Some(
+                "An exact replay of the WAL needs an etcd binary of the cluster's version, on a host or on this \
+                 machine. Otherwise etcdops estimates the result, and key history is not kept."
+                    .to_owned(),
+            ),
+            Self::IncompleteBackup(what) => Some(format!("Check the backup: {what}.")),
+            _ => None,
+        }
     }
 }
 

@@ -1,7 +1,8 @@
 //! Assesses a failed cluster: which data directory is newest, how much each recovery method loses, and what blocks it.
 //!
-//! The menu of `recover`, the facts of a plan and the guards of a run each build an [`Assessment`] from their own observations, so they apply
-//! the same rules. Everything here is pure. Decisions are values, and `text` turns them into sentences.
+//! The menu of `recover`, the facts of a plan and the guards of a run each build an [`Assessment`] from their own
+//! observations, so they apply the same rules. Everything here is pure. Decisions are values, and `text` turns them
+//! into sentences.
 
 mod backups;
 mod data_dirs;
@@ -26,10 +27,10 @@ pub use self::data_dirs::{Absent, ClusterDataDirs, DataDirs, Unfit, Unread};
 pub use self::history::History;
 pub use self::host_fault::{Basis, HostFault, TestedLink};
 pub use self::limit::{DataMark, LossLimit, UpTo, is_in_serving_cluster};
-pub use self::loss::{BackupGap, Loss, OtherLoss};
+pub use self::loss::{BackupGap, Loss, LossSize, OtherLoss};
 pub use self::replay::{ReplayBase, Restorable};
 pub use self::restore::{RestoreReason, RestoredBackup, RevisionsLost};
-pub use self::rivals::{Rival, choose_history};
+pub use self::rivals::{HistoryOption, Rival, choose_history};
 pub use self::set_aside::OldData;
 pub use self::start::{Shortfall, Start, StartObstacle, StartedQuorum};
 pub use self::survivor::{SurvivorObstacle, SurvivorRequest};
@@ -67,18 +68,24 @@ impl<'a> Assessment<'a> {
         history: History,
     ) -> Self {
         let mut hosts: Vec<_> = data_dirs.into_iter().map(|(host, data_dir)| (host, data_dir.cloned())).collect();
+
         // An unfinished restore leaves directories that have never been in use.
         for data_dir in hosts.iter_mut().filter_map(|(_, data_dir)| data_dir.as_mut().ok()) {
             data_dir.set_aside.retain(|old| !old.is_staged());
         }
+
         // Ties go to the first host, so the order in which a caller lists them must not matter.
         hosts.sort_by_key(|(name, _)| cluster.hosts.iter().position(|host| host.name == *name));
+
         let mut assessment =
             Self { cluster, hosts, history, superseded: Vec::new(), last_with_keys: None, newest_cluster: None };
         let found = assessment.data_dirs();
-        let last = assessment.history.last_cluster;
-        (assessment.last_with_keys, assessment.newest_cluster) =
-            (found.last_with_keys(last), found.newest_cluster(last));
+        let last_cluster = assessment.history.last_cluster;
+        let last_with_keys = found.last_with_keys(last_cluster);
+        let newest_cluster = found.newest_cluster(last_cluster);
+        assessment.last_with_keys = last_with_keys;
+        assessment.newest_cluster = newest_cluster;
+
         assessment.discount_blank();
         assessment.discount_superseded();
         assessment
@@ -98,11 +105,13 @@ impl<'a> Assessment<'a> {
     /// Adds the samples that make the data directories comparable with each other.
     #[must_use]
     pub fn with_lookups(mut self, observations: &Observations) -> Self {
-        for at in 0..self.hosts.len() {
-            let (host, Ok(data_dir)) = &self.hosts[at] else { continue };
-            let others = self.data_dirs().read.into_iter().map(|(_, other)| other);
-            let samples = look_up(observations, host, data_dir, others.chain(self.superseded().map(|(_, old)| old)));
-            if let (_, Ok(data_dir)) = &mut self.hosts[at] {
+        for index in 0..self.hosts.len() {
+            let (host, Ok(data_dir)) = &self.hosts[index] else { continue };
+            let in_place = self.data_dirs().read.into_iter().map(|(_, other)| other);
+            let superseded = self.superseded().map(|(_, old)| old);
+            let samples = look_up(observations, host, data_dir, in_place.chain(superseded));
+
+            if let (_, Ok(data_dir)) = &mut self.hosts[index] {
                 data_dir.samples.extend_from_slice(samples);
             }
         }
@@ -143,8 +152,9 @@ impl<'a> Assessment<'a> {
 
     /// The revision that the cluster with this ID is known to have reached.
     pub fn expected_revision(&self, cluster: Option<Id>) -> u64 {
-        let is_last = cluster.is_some() && cluster == self.history.last_cluster;
-        self.highest_revision_with_id(cluster).max(if is_last { self.recorded_revision() } else { 0 })
+        let is_last_observed = cluster.is_some() && cluster == self.history.last_cluster;
+        let recorded = if is_last_observed { self.recorded_revision() } else { 0 };
+        self.highest_revision_with_id(cluster).max(recorded)
     }
 
     /// Whether the hosts have data of several clusters, and it is unknown which one is current.
@@ -155,17 +165,17 @@ impl<'a> Assessment<'a> {
     /// The highest revision that any source knows of the present cluster.
     pub fn highest_revision(&self) -> u64 {
         let data_dirs = self.data_dirs();
-        // A restore fences the hosts that it leaves out, and their data may have a higher revision than the restored cluster.
-        let is_left_out = |data_dir: &DataDirState| {
-            data_dir.fenced && data_dir.cluster.zip(self.last_with_keys).is_some_and(|(own, last)| own != last)
-        };
-        let in_place =
-            data_dirs.read.iter().filter(|(_, data_dir)| !is_left_out(data_dir)).map(|(_, data_dir)| data_dir.revision);
-        let set_aside = data_dirs
-            .old_data()
-            .filter(|old| !self.is_superseded(old.cluster) && !self.history.has_abandoned(old))
-            .map(|old| old.revision);
-        in_place.chain(set_aside).fold(self.recorded_revision(), u64::max)
+        let in_place = data_dirs.states().filter(|data_dir| !self.is_left_out_by_restore(data_dir));
+        let set_aside =
+            data_dirs.old_data().filter(|old| !self.is_superseded(old.cluster) && !self.history.has_abandoned(old));
+
+        let revisions = in_place.map(|data_dir| data_dir.revision).chain(set_aside.map(|old| old.revision));
+        revisions.fold(self.recorded_revision(), u64::max)
+    }
+
+    /// A restore fences the hosts that it leaves out. Their data may have a higher revision than the restored cluster.
+    fn is_left_out_by_restore(&self, data_dir: &DataDirState) -> bool {
+        data_dir.fenced && data_dir.cluster.zip(self.last_with_keys).is_some_and(|(own, last)| own != last)
     }
 
     /// The baseline for the data loss of a recovery from `cluster`: its highest revision or that of the current
@@ -177,17 +187,13 @@ impl<'a> Assessment<'a> {
     /// The highest revision of data directories and backups with this cluster ID.
     fn highest_revision_with_id(&self, cluster: Option<Id>) -> u64 {
         let Some(id) = cluster else { return 0 };
+
         let data_dirs = self.data_dirs();
-        let in_place = data_dirs
-            .read
-            .iter()
-            .filter(|(_, data_dir)| data_dir.cluster == cluster)
-            .map(|(_, data_dir)| data_dir.revision);
-        let set_aside = data_dirs
-            .old_data()
-            .filter(|old| old.cluster == cluster && !self.history.has_abandoned(old))
-            .map(|old| old.revision);
-        in_place.chain(set_aside).fold(self.history.backup_revision(id), u64::max)
+        let in_place = data_dirs.states().filter(|data_dir| data_dir.cluster == cluster);
+        let set_aside = data_dirs.old_data().filter(|old| old.cluster == cluster && !self.history.has_abandoned(old));
+
+        let revisions = in_place.map(|data_dir| data_dir.revision).chain(set_aside.map(|old| old.revision));
+        revisions.fold(self.history.backup_revision(id), u64::max)
     }
 
     /// Whether another cluster certainly has newer data. Its revision may be lower, because it was restored.
@@ -198,35 +204,44 @@ impl<'a> Assessment<'a> {
     /// Treats data directories without keys as missing if any source shows that the cluster had keys. etcd bootstraps
     /// such an empty cluster when its disk is not mounted.
     fn discount_blank(&mut self) {
-        let has_keys = |data_dir: &DataDirState| {
-            data_dir.revision_after_replay() > 1 || data_dir.set_aside.iter().any(|old| old.revision > 1)
-        };
-        if self.recorded_revision() <= 1 && !self.data_dirs().read.iter().any(|(_, data_dir)| has_keys(data_dir)) {
+        let cluster_had_keys = self.recorded_revision() > 1 || self.data_dirs().states().any(host_has_keys);
+        if !cluster_had_keys {
             return;
         }
-        let read = self.hosts.iter_mut().filter_map(|(_, data_dir)| data_dir.as_mut().ok());
-        for data_dir in read.filter(|data_dir| data_dir.is_blank()) {
-            *data_dir = std::mem::take(data_dir).into_reinitialized();
+
+        for (_, data_dir) in &mut self.hosts {
+            if let Ok(data_dir) = data_dir
+                && data_dir.is_blank()
+            {
+                *data_dir = std::mem::take(data_dir).into_reinitialized();
+            }
         }
     }
 }
 
-/// Returns the state of a host's data directory, preferring the result of `VerifyDataDir` if there is one.
-pub fn read_data_dir<'a>(observations: &'a Observations, host: &str) -> QueryResult<'a, DataDirState> {
-    observations
-        .peek(&Query::on_host(host, op::VerifyDataDir))
-        .map_or_else(|| observations.query_host(host, op::ReadDataDir), Ok)
+/// Whether this data directory has keys, or one that was moved aside on its host.
+fn host_has_keys(data_dir: &DataDirState) -> bool {
+    data_dir.revision_after_replay() > 1 || data_dir.set_aside.iter().any(|old| old.revision > 1)
 }
 
-/// The samples that `data_dir` needs to be compared with older data. After a failed lookup, that comparison gives no proof.
+/// Returns the state of a host's data directory, preferring the result of `VerifyDataDir` if there is one.
+pub fn read_data_dir<'a>(observations: &'a Observations, host: &str) -> QueryResult<'a, DataDirState> {
+    match observations.peek(&Query::on_host(host, op::VerifyDataDir)) {
+        Some(verified) => Ok(verified),
+        None => observations.query_host(host, op::ReadDataDir),
+    }
+}
+
+/// The samples that `data_dir` needs to be compared with older data. After a failed lookup, that comparison gives no
+/// proof.
 pub fn look_up<'o, 'd>(
     observations: &'o Observations,
     host: &str,
     data_dir: &DataDirState,
     others: impl IntoIterator<Item = &'d DataDirState>,
 ) -> &'o [KeySample] {
-    let samples = data_dir.plan_lookup(others).and_then(|lookup| observations.query_host(host, lookup).ok());
-    samples.map_or(&[], Vec::as_slice)
+    let Some(lookup) = data_dir.plan_lookup(others) else { return &[] };
+    observations.query_host(host, lookup).map_or(&[], Vec::as_slice)
 }
 
 fn to_strings(hosts: &[&str]) -> Vec<String> {

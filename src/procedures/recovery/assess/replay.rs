@@ -1,6 +1,6 @@
 //! Chooses the database onto which a WAL is replayed. The backup store compares their writes before it does so.
 
-use super::{Assessment, BackupStanding};
+use super::Assessment;
 use crate::cluster::version::Version;
 use crate::op::data_dir::DataDirState;
 
@@ -29,7 +29,8 @@ impl Restorable {
 
     /// An upper bound, because a request in the WAL may have changed nothing.
     pub(super) fn revision(&self) -> u64 {
-        self.data.revision.max(1) + if self.replays_wal() { self.data.unapplied } else { 0 }
+        let replayed = if self.replays_wal() { self.data.unapplied } else { 0 };
+        self.data.revision.max(1) + replayed
     }
 
     /// As in `onto the database of etcd-2`.
@@ -50,30 +51,40 @@ impl Assessment<'_> {
         if data_dir.restore_replays_wal() || data_dir.unread_reason.is_some() {
             return own;
         }
-        let replayed = self.replay_onto_other(data_dir);
-        replayed.filter(|replayed| replayed.revision() > own.as_ref().map_or(1, Restorable::revision)).or(own)
+
+        let own_revision = own.as_ref().map_or(1, Restorable::revision);
+        match self.replay_onto_other(data_dir) {
+            Some(replayed) if replayed.revision() > own_revision => Some(replayed),
+            _ => own,
+        }
     }
 
+    /// The result of replaying this host's WAL onto the newest database that it continues.
     fn replay_onto_other(&self, data_dir: &DataDirState) -> Option<Restorable> {
         let span = data_dir.wal_span.as_ref()?;
-        let backups = self
-            .history
-            .backups
-            .iter()
-            .filter(|backup| backup.cluster == data_dir.cluster && backup.standing != BackupStanding::Earlier);
-        let backups = backups.filter_map(|backup| Some((ReplayBase::Backup, backup.to_replay_base()?)));
         let peers = self.databases_related_to(data_dir);
-        let hosts = peers.iter().map(|(host, other)| (ReplayBase::Host((*host).to_owned()), (*other).clone()));
-        // Of equal ones the last is chosen, and a backup needs no other host.
-        let bases = hosts.chain(backups).chain([(
-            ReplayBase::Empty,
-            DataDirState { revision: 1, db_size: data_dir.db_size, ..DataDirState::default() },
-        )]);
-        let bases = bases.filter(|(_, base)| base.alarms.is_empty() && data_dir.wal_continues(base.consistent_index));
-        let (base, database) = bases.max_by_key(|(_, base)| base.consistent_index)?;
-        let mut lists = [data_dir, &database].into_iter().chain(peers.iter().map(|(_, other)| *other));
+
+        // Of equal databases the last is chosen. Backups come after hosts, because they need no other host.
+        let mut bases = Vec::new();
+        for &(host, database) in &peers {
+            bases.push((ReplayBase::Host(host.to_owned()), database.clone()));
+        }
+        for backup in self.history.backups_of(data_dir.cluster) {
+            if let Some(database) = backup.to_replay_base() {
+                bases.push((ReplayBase::Backup, database));
+            }
+        }
+        let empty = DataDirState { revision: 1, db_size: data_dir.db_size, ..DataDirState::default() };
+        bases.push((ReplayBase::Empty, empty));
+
+        // With an alarm, etcd may have rejected the requests in the WAL.
+        bases.retain(|(_, database)| database.alarms.is_empty() && data_dir.wal_continues(database.consistent_index));
+        let (base, database) = bases.into_iter().max_by_key(|(_, database)| database.consistent_index)?;
+
+        let mut sources = [data_dir, &database].into_iter().chain(peers.iter().map(|(_, peer)| *peer));
+        let with_members = sources.find(|source| !source.members.is_empty());
         let data = DataDirState {
-            members: lists.find(|data| !data.members.is_empty()).map(|data| data.members.clone()).unwrap_or_default(),
+            members: with_members.map(|source| source.members.clone()).unwrap_or_default(),
             database_intact: true,
             consistent_index: database.consistent_index,
             revision: database.revision.max(1),
@@ -96,6 +107,7 @@ impl Assessment<'_> {
                 data_dir.version.is_none_or(|own| other.version.map(Version::series) == Some(own.series()));
             other.has_etcd_binary && is_same_series
         });
+
         hosts.sort_by_key(|(_, other)| other.member != data_dir.member);
         hosts.into_iter().map(|(host, _)| host.to_owned()).collect()
     }

@@ -2,6 +2,7 @@
 
 use std::cmp::Reverse;
 
+use super::data_dirs::is_voter_of;
 use super::text::{Explanation, dead_flags, list};
 use super::{Assessment, OtherLoss};
 use crate::base::quote::quote;
@@ -18,6 +19,14 @@ pub struct Rival {
     pub has_own_writes: bool,
 }
 
+/// A history that the operator can choose.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct HistoryOption {
+    pub label: String,
+    /// The command that keeps this history.
+    pub command: String,
+}
+
 impl Rival {
     pub fn on(host: &str, data_dir: &DataDirState) -> Self {
         Self { hosts: vec![host.to_owned()], revision: data_dir.revision, has_own_writes: true }
@@ -28,10 +37,12 @@ impl Rival {
         format!("{} (revision {})", list(&self.hosts), self.revision)
     }
 
-    /// The label, and the command that keeps this history.
-    pub fn option(&self, dead: &[String]) -> (String, String) {
+    pub fn option(&self, dead: &[String]) -> HistoryOption {
         let host = self.hosts.first().map(|host| quote(host)).unwrap_or_default();
-        (self.label(), format!("etcdops recover --from-copy {host}{}", dead_flags(dead)))
+        HistoryOption {
+            label: self.label(),
+            command: format!("etcdops recover --from-copy {host}{}", dead_flags(dead)),
+        }
     }
 
     pub(super) fn loss(self) -> OtherLoss {
@@ -52,9 +63,10 @@ enum Replacement {
     RevertsStepBack,
 }
 
-/// Asks the operator to choose. Each option is the label of a history and the command that keeps it.
-pub fn choose_history(options: impl IntoIterator<Item = (String, String)>) -> Explanation {
-    let lines = options.into_iter().map(|(label, command)| format!("to keep the data of {label}: {command}"));
+/// Asks the operator to choose between histories.
+pub fn choose_history(options: impl IntoIterator<Item = HistoryOption>) -> Explanation {
+    let lines =
+        options.into_iter().map(|HistoryOption { label, command }| format!("to keep the data of {label}: {command}"));
     Explanation::new(
         "the data has several histories, and no recorded recovery shows which one counts",
         lines.collect::<Vec<_>>().join("\n"),
@@ -64,25 +76,12 @@ pub fn choose_history(options: impl IntoIterator<Item = (String, String)>) -> Ex
 impl<'a> Assessment<'a> {
     /// Takes out the data that a recorded run has left behind, as long as some host has the data that followed it.
     pub(super) fn discount_superseded(&mut self) {
-        let data_dirs = self.data_dirs();
-        let is_retired = |(host, data_dir): &(&str, &DataDirState)| {
-            let is_recorded = self
-                .history
-                .retired
-                .get(*host)
-                .is_some_and(|members| data_dir.fenced || data_dir.member.is_some_and(|id| members.contains(&id)));
-            is_recorded && (data_dir.has_served() || !data_dir.restored)
-        };
-        let readable =
-            data_dirs.read.iter().copied().filter(|(_, data_dir)| data_dir.cluster.is_some() && data_dir.revision > 0);
-        let (retired, current): (Vec<_>, Vec<_>) = readable.partition(is_retired);
-        let is_superseded = |old: &DataDirState| {
-            !current.is_empty() && current.iter().all(|(_, data_dir)| old.is_separate_from(data_dir))
-        };
-        let hosts: Vec<String> =
-            retired.into_iter().filter(|(_, old)| is_superseded(old)).map(|(host, _)| host.to_owned()).collect();
-        for (host, data_dir) in self.hosts.iter_mut().filter(|(host, _)| hosts.iter().any(|old| old == host)) {
-            if let Ok(data_dir) = data_dir {
+        let superseded_hosts = self.find_superseded_hosts();
+
+        for (host, data_dir) in &mut self.hosts {
+            if let Ok(data_dir) = data_dir
+                && superseded_hosts.iter().any(|name| name == host)
+            {
                 let empty = DataDirState {
                     was_reinitialized: false,
                     set_aside: Vec::new(),
@@ -91,6 +90,30 @@ impl<'a> Assessment<'a> {
                 self.superseded.push((*host, std::mem::replace(data_dir, empty)));
             }
         }
+    }
+
+    fn find_superseded_hosts(&self) -> Vec<String> {
+        let mut readable = self.data_dirs().read;
+        readable.retain(|(_, data_dir)| data_dir.cluster.is_some() && data_dir.revision > 0);
+        let (mut retired, current): (Vec<_>, Vec<_>) =
+            readable.into_iter().partition(|(host, data_dir)| self.is_retired(host, data_dir));
+
+        // Without the data that followed it, the retired data is all that is left.
+        if current.is_empty() {
+            return Vec::new();
+        }
+
+        retired.retain(|(_, old)| current.iter().all(|(_, data_dir)| old.is_separate_from(data_dir)));
+        retired.into_iter().map(|(host, _)| host.to_owned()).collect()
+    }
+
+    /// Whether this is the data that a recorded run has left behind on this host.
+    fn is_retired(&self, host: &str, data_dir: &DataDirState) -> bool {
+        let Some(retired_members) = self.history.retired.get(host) else { return false };
+
+        let is_left_behind = data_dir.fenced || data_dir.member.is_some_and(|id| retired_members.contains(&id));
+        let is_fresh_restore = data_dir.restored && !data_dir.has_served();
+        is_left_behind && !is_fresh_restore
     }
 
     /// The data from before a recorded recovery. In [`Self::data_dirs`], these hosts have no data.
@@ -107,10 +130,13 @@ impl<'a> Assessment<'a> {
         self.rivals_among(kept, |_, _| true)
     }
 
+    /// Like [`Self::rivals`], but only among the data directories that `counts` selects.
     pub fn rivals_among(&self, kept: &DataDirState, counts: impl Fn(&str, &DataDirState) -> bool) -> Vec<Rival> {
         let mut data_dirs = self.data_dirs().read;
         data_dirs.retain(|(host, data_dir)| data_dir.revision > 1 && counts(host, data_dir));
         data_dirs.sort_by_key(|(_, data_dir)| Reverse(data_dir.revision));
+
+        // Each rival is paired with its newest data directory. Older ones join the rival that has all their writes.
         let mut rivals: Vec<(Rival, &DataDirState)> = Vec::new();
         for (host, data_dir) in data_dirs {
             let has_own_writes = match self.judge_replacement(data_dir, kept) {
@@ -123,19 +149,25 @@ impl<'a> Assessment<'a> {
                 None => rivals.push((Rival { has_own_writes, ..Rival::on(host, data_dir) }, data_dir)),
             }
         }
+
         rivals.into_iter().map(|(rival, _)| rival).collect()
     }
 
     fn judge_replacement(&self, data_dir: &DataDirState, kept: &DataDirState) -> Replacement {
+        let has_keys = data_dir.revision > 1;
         let is_rolled_back = self.is_in_quorum_behind(data_dir, kept);
         let is_deliberate = data_dir.restored || data_dir.has_removed(kept);
+
         match data_dir.relation_to(kept) {
-            Relation::Contained(proof) if data_dir.revision <= 1 || !is_rolled_back => Replacement::Lossless(proof),
+            Relation::Contained(proof) if !has_keys || !is_rolled_back => Replacement::Lossless(proof),
+            // From here on, the data belongs to a quorum that was rolled back.
             Relation::Contained(proof) if proof.assumes_lagging_member() => Replacement::EndsHistory,
             Relation::Contained(_) if is_deliberate => Replacement::RevertsStepBack,
             Relation::Contained(proof) => Replacement::Lossless(proof),
+
             Relation::Ahead => Replacement::LosesRevisions,
-            Relation::Unknown if data_dir.revision <= 1 => Replacement::Unverified,
+
+            Relation::Unknown if !has_keys => Replacement::Unverified,
             Relation::Unknown if data_dir.may_be_peer_of(kept) && !is_rolled_back => Replacement::Unverified,
             Relation::Unknown | Relation::Diverged => Replacement::EndsHistory,
         }
@@ -155,8 +187,13 @@ impl<'a> Assessment<'a> {
 
     /// The refusal to choose the data on this host for the operator, if it has rivals.
     pub fn history_choice(&self, (host, kept): (&str, &DataDirState), dead: &[String]) -> Option<Explanation> {
-        let rivals = Some(self.rivals(kept)).filter(|rivals| !rivals.is_empty())?;
-        Some(choose_history(std::iter::once(Rival::on(host, kept)).chain(rivals).map(|rival| rival.option(dead))))
+        let rivals = self.rivals(kept);
+        if rivals.is_empty() {
+            return None;
+        }
+
+        let histories = std::iter::once(Rival::on(host, kept)).chain(rivals);
+        Some(choose_history(histories.map(|history| history.option(dead))))
     }
 
     /// The other histories as part of a loss. `counts` selects among the rivals.
@@ -165,29 +202,39 @@ impl<'a> Assessment<'a> {
         kept: &DataDirState,
         counts: impl Fn(&str, &DataDirState) -> bool,
     ) -> Vec<OtherLoss> {
-        let old = self.superseded().filter(|(_, data_dir)| data_dir.relation_to(kept).proof().is_none());
-        let old: Vec<String> = old.map(|(host, _)| host.to_owned()).collect();
-        let rivals = self.rivals_among(kept, &counts).into_iter().map(Rival::loss);
-        rivals
-            .chain(self.unverified_loss(kept, counts))
-            .chain((!old.is_empty()).then_some(OtherLoss::Superseded(old)))
-            .collect()
+        let mut losses: Vec<OtherLoss> = self.rivals_among(kept, &counts).into_iter().map(Rival::loss).collect();
+        losses.extend(self.unverified_loss(kept, counts));
+
+        let not_contained = self.superseded().filter(|(_, old)| old.relation_to(kept).proof().is_none());
+        let hosts: Vec<String> = not_contained.map(|(host, _)| host.to_owned()).collect();
+        if !hosts.is_empty() {
+            losses.push(OtherLoss::Superseded(hosts));
+        }
+
+        losses
     }
 
     /// Within one history, every quorum has each committed write. A quorum that lacks some has gone back in time.
     fn is_in_quorum_behind(&self, data_dir: &DataDirState, kept: &DataDirState) -> bool {
-        let is_behind = |other: &DataDirState| {
-            // The members of a serving cluster are read at different moments.
-            let is_live =
-                other.running && kept.running && other.last_term == kept.last_term && !other.is_separate_from(kept);
-            !is_live && other.revision > 0 && other.revision + other.unapplied < kept.revision
-        };
-        let votes = |other: &DataDirState| {
-            other.cluster == data_dir.cluster && other.member.is_some_and(|id| data_dir.voters.contains(&id))
-        };
-        let behind = self.data_dirs().hosts(|_, other| votes(other) && is_behind(other));
+        if !is_behind(data_dir, kept) {
+            return false;
+        }
+
+        let behind = self.data_dirs().hosts(|_, other| is_voter_of(other, data_dir) && is_behind(other, kept));
         // Whoever has restored this host may also have restored those that cannot be read.
         let unread = if data_dir.is_restored_by_hand() { self.absent_voters(data_dir).len() } else { 0 };
-        is_behind(data_dir) && behind.len() + unread >= quorum_size(data_dir.voters.len())
+        behind.len() + unread >= quorum_size(data_dir.voters.len())
     }
+}
+
+/// Whether this data directory cannot reach the revision of `kept`, even with all requests in its WAL.
+fn is_behind(data_dir: &DataDirState, kept: &DataDirState) -> bool {
+    // The members of a serving cluster are read at different moments.
+    let serves_with_kept =
+        data_dir.running && kept.running && data_dir.last_term == kept.last_term && !data_dir.is_separate_from(kept);
+    if serves_with_kept {
+        return false;
+    }
+
+    data_dir.revision > 0 && data_dir.revision + data_dir.unapplied < kept.revision
 }

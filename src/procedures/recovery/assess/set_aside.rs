@@ -26,17 +26,23 @@ impl<'a> OldData<'a> {
 }
 
 impl Assessment<'_> {
-    /// The old data that can be put back: that of the newest cluster, or of each cluster if their order is not certain. `only`: the cluster
-    /// that the operator named. `may_return`: the hosts whose old data may be taken.
+    /// The old data that can be put back: that of the newest cluster, or of each cluster if their order is not certain.
+    ///
+    /// `only` is the cluster that the operator named. `may_return` selects the hosts whose old data may be taken.
     pub fn old_data(&self, only: Option<Id>, may_return: impl Fn(&str) -> bool) -> Vec<OldData<'_>> {
         let data_dirs = self.candidates();
-        let clusters = only.map_or_else(|| data_dirs.clusters_put_aside(), |only| vec![only]);
+        let clusters = match only {
+            Some(cluster) => vec![cluster],
+            None => data_dirs.list_set_aside_clusters(),
+        };
+
         let mut all: Vec<OldData<'_>> = Vec::new();
         for cluster in clusters {
-            let Some(directories) = data_dirs.put_aside(cluster, &may_return) else { continue };
-            let rival = data_dirs.rival(cluster, self.last_with_keys);
+            let Some(directories) = data_dirs.find_quorum_to_put_back(cluster, &may_return) else { continue };
+            let rival = data_dirs.find_rival_cluster(cluster, self.last_with_keys);
             let mut loss = self.put_back_loss(cluster, &directories);
             loss.other.extend(rival.map(OtherLoss::OnlyInCluster));
+
             let found = OldData { cluster, directories, rival, loss };
             if rival.is_none() {
                 return vec![found];
@@ -46,71 +52,103 @@ impl Assessment<'_> {
         all
     }
 
+    /// What is lost if these directories take the place of the data on their hosts.
     fn put_back_loss(&self, cluster: Id, directories: &[(&str, &SetAsideData)]) -> Loss {
         let data_dirs = self.data_dirs();
+        let replaced = || directories.iter().filter_map(|(host, _)| data_dirs.on(host));
+        let is_replaced = |host: &str| directories.iter().any(|(name, _)| *name == host);
+
         // An empty database is at revision 1.
         let kept = directories.iter().map(|(_, old)| old.revision).fold(1, u64::max);
-        let replaced = directories.iter().filter_map(|(host, _)| data_dirs.on(host));
-        let written = replaced
-            .filter(|data_dir| data_dir.is_intact() && data_dir.has_served())
-            .map(DataDirState::revision_after_replay);
-        let revisions = written.fold(1, u64::max) - 1;
         let mut loss = Loss::down_to(kept, self.highest_revision_for(Some(cluster)));
-        loss.other.extend((revisions > 0).then_some(OtherLoss::SinceBootstrap { revisions }));
+
+        // The writes since the cluster was bootstrapped again without this data.
+        let served = replaced().filter(|data_dir| data_dir.is_intact() && data_dir.has_served());
+        let revisions = served.map(DataDirState::revision_after_replay).fold(1, u64::max) - 1;
+        if revisions > 0 {
+            loss.other.push(OtherLoss::SinceBootstrap { revisions });
+        }
+
+        // `kept` counts each request in the old WALs as a write, which it may not be.
         let stored = directories.iter().map(|(_, old)| old.stored_revision()).fold(1, u64::max);
-        let in_place = directories.iter().filter_map(|(host, _)| data_dirs.on(host));
-        let in_damaged = in_place.filter(|data_dir| !data_dir.is_intact()).map(|data_dir| data_dir.revision);
-        let observed = in_damaged.fold(self.recorded_revision().max(self.history.backup_revision(cluster)), u64::max);
-        loss.other.extend((loss.revisions == 0 && observed > stored).then_some(OtherLoss::UnlessInWal { stored }));
-        let is_replaced = |host: &str| directories.iter().any(|(name, _)| *name == host);
+        let recorded = self.recorded_revision().max(self.history.backup_revision(cluster));
+        let damaged = replaced().filter(|data_dir| !data_dir.is_intact());
+        let observed = damaged.map(|data_dir| data_dir.revision).fold(recorded, u64::max);
+        if loss.revisions == 0 && observed > stored {
+            loss.other.push(OtherLoss::UnlessInWal { stored });
+        }
+
         let restored = data_dirs.hosts(|host, data_dir| is_replaced(host) && data_dir.is_restored_by_hand());
-        loss.other.extend((!restored.is_empty()).then(|| OtherLoss::StepBack(to_strings(&restored))));
+        if !restored.is_empty() {
+            loss.other.push(OtherLoss::StepBack(to_strings(&restored)));
+        }
+
+        // Damaged data that is replaced may belong to another history.
         if let Some((_, newest)) = directories.iter().max_by_key(|(_, old)| old.rank()) {
             // Its keys were sampled in the database, without the writes in its WAL.
             let data = DataDirState::from_database(newest.cluster, newest.stored_revision(), newest.samples.clone());
-            let is_unnamed = |host: &str, data_dir: &DataDirState| is_replaced(host) && !data_dir.is_intact();
-            loss.other.extend(self.lost_histories(&data, is_unnamed));
+            loss.other.extend(self.lost_histories(&data, |host, data_dir| is_replaced(host) && !data_dir.is_intact()));
         }
+
         loss
     }
 }
 
 impl<'a> DataDirs<'a> {
-    /// Data directories of this cluster that were moved aside, each with its host, if moving them back restores a
-    /// quorum together with the intact data directories. Also if the cluster began again without them, and every host
-    /// has its own: new and old data must not meet. `may_return`: the hosts whose old data may be taken.
-    fn put_aside(&self, of: Id, may_return: impl Fn(&str) -> bool) -> Option<Vec<(&'a str, &'a SetAsideData)>> {
-        let quorum = self.newest().is_some_and(|(_, chosen)| self.quorum(chosen).is_some());
-        let usable = self.read.iter().filter(|(host, data_dir)| {
-            let is_idle = !data_dir.running || data_dir.was_reinitialized;
-            may_return(host) && data_dir.has_unit && data_dir.is_intact() == quorum && (quorum || is_idle)
+    /// The directories of this cluster that were moved aside, each with its host, if moving them back restores a quorum
+    /// together with the intact data directories.
+    ///
+    /// If the cluster was bootstrapped again without them and has a quorum, they must make a quorum on their own.
+    /// `may_return` selects the hosts whose old data may be taken.
+    fn find_quorum_to_put_back(
+        &self,
+        cluster: Id,
+        may_return: impl Fn(&str) -> bool,
+    ) -> Option<Vec<(&'a str, &'a SetAsideData)>> {
+        let has_quorum_in_place = self.newest().is_some_and(|(_, newest)| self.quorum(newest).is_some());
+
+        let mut directories = Vec::new();
+        for &(host, data_dir) in &self.read {
+            if !may_return(host) || !can_be_replaced(data_dir, has_quorum_in_place) {
+                continue;
+            }
+            // The newest directory comes first.
+            if let Some(old) = data_dir.set_aside.iter().find(|old| old.cluster == Some(cluster)) {
+                directories.push((host, old));
+            }
+        }
+
+        // The newest directory decides who the voters are.
+        let (_, newest) = *directories.iter().max_by_key(|(_, old)| old.rank())?;
+        let is_voter = |member: Option<Id>| member.is_some_and(|id| newest.voters.contains(&id));
+        directories.retain(|(_, old)| is_voter(old.member));
+
+        let keeps_data = |host: &str| directories.iter().all(|(replaced, _)| *replaced != host);
+        let voters_in_place = self.hosts(|host, data_dir| {
+            let can_start = data_dir.is_intact_voter() && data_dir.has_unit;
+            can_start && data_dir.cluster == Some(cluster) && is_voter(data_dir.member) && keeps_data(host)
         });
-        // They are sorted.
-        let newest = |data_dir: &'a DataDirState| data_dir.set_aside.iter().find(|old| old.cluster == Some(of));
-        let found: Vec<(&str, &SetAsideData)> =
-            usable.filter_map(|(host, data_dir)| Some((*host, newest(data_dir)?))).collect();
-        let (_, best) = *found.iter().max_by_key(|(_, old)| old.rank())?;
-        let votes = |member: Option<Id>| member.is_some_and(|id| best.voters.contains(&id));
-        let fitting: Vec<(&str, &SetAsideData)> = found.into_iter().filter(|(_, old)| votes(old.member)).collect();
-        let stays = |host: &str| fitting.iter().all(|(other, _)| *other != host);
-        let ready = |(host, data_dir): &&(&str, &DataDirState)| {
-            data_dir.is_intact_voter()
-                && data_dir.has_unit
-                && data_dir.cluster == Some(of)
-                && votes(data_dir.member)
-                && stays(host)
-        };
-        let ready = self.read.iter().filter(ready).count();
-        let serves_on =
-            self.read.iter().any(|(host, data_dir)| data_dir.was_reinitialized && data_dir.running && stays(host));
-        let together = fitting.len() + ready;
-        (together >= model::quorum_size(best.voters.len()) && !(quorum && ready > 0) && !serves_on).then_some(fitting)
+        if directories.len() + voters_in_place.len() < model::quorum_size(newest.voters.len()) {
+            return None;
+        }
+
+        // New and old data must not meet in one cluster.
+        let mixes_histories = has_quorum_in_place && !voters_in_place.is_empty();
+        // An empty cluster would keep running next to the one that returns.
+        let leaves_empty_cluster =
+            self.read.iter().any(|(host, data_dir)| data_dir.was_reinitialized && data_dir.running && keeps_data(host));
+        if mixes_histories || leaves_empty_cluster {
+            return None;
+        }
+
+        Some(directories)
     }
 
-    /// The clusters of data that was moved aside, the one that was written to last first.
-    fn clusters_put_aside(&self) -> Vec<Id> {
+    /// The clusters of data that was moved aside. The most recently written comes first.
+    fn list_set_aside_clusters(&self) -> Vec<Id> {
         let mut all: Vec<&SetAsideData> = self.old_data().collect();
         all.sort_by_key(|old| Reverse(old.modified));
+
         let mut found = Vec::new();
         for id in all.into_iter().filter_map(|old| old.cluster) {
             if !found.contains(&id) {
@@ -121,42 +159,67 @@ impl<'a> DataDirs<'a> {
     }
 
     /// Another cluster that may have newer data than what was moved aside of this one. Revisions and indexes cannot
-    /// show that: after a restore they begin again with lower ones. `last`: the cluster that was last observed.
-    fn rival(&self, of: Id, last: Option<Id>) -> Option<Id> {
-        let known = self.clusters_put_aside();
-        let vanished = last.filter(|last| *last != of && !known.contains(last));
-        let first_change = self.old_data().filter(|old| old.cluster == Some(of)).map(|old| old.modified).min();
-        // A manual copy may carry the time at which it was copied, so all data of the other cluster must be older.
-        let mut others = self.old_data().filter(|old| old.cluster != Some(of));
-        let later = others.find(|old| Some(old.modified) >= first_change);
-        self.other_in_use(of).or(vanished).or_else(|| later?.cluster)
-    }
-
-    /// The cluster with the newest data, if some was moved aside and its order is certain. `last`: the cluster that was
-    /// last observed.
-    pub(super) fn newest_cluster(&self, last: Option<Id>) -> Option<Id> {
-        let first = *self.clusters_put_aside().first()?;
-        match self.other_in_use(first) {
-            Some(other) => last.filter(|last| *last == other),
-            None => self.rival(first, last).is_none().then_some(first),
+    /// show that, because after a restore they begin again with lower ones.
+    fn find_rival_cluster(&self, cluster: Id, last_observed: Option<Id>) -> Option<Id> {
+        if let Some(in_use) = self.find_other_cluster_in_use(cluster) {
+            return Some(in_use);
         }
+
+        // Another cluster was observed last, and none of its data is left to compare.
+        if let Some(last) = last_observed
+            && last != cluster
+            && !self.list_set_aside_clusters().contains(&last)
+        {
+            return Some(last);
+        }
+
+        // A manual copy may carry the time at which it was copied, so all data of the other cluster must be older.
+        let oldest_change = self.old_data().filter(|old| old.cluster == Some(cluster)).map(|old| old.modified).min();
+        let later = self.old_data().find(|old| old.cluster != Some(cluster) && Some(old.modified) >= oldest_change)?;
+        later.cluster
     }
 
-    /// The cluster that was last observed, unless etcd founded it without any key because it did not find its data.
-    pub(super) fn last_with_keys(&self, last: Option<Id>) -> Option<Id> {
-        let is_blank =
-            |id: &Id| self.read.iter().any(|(_, data_dir)| data_dir.is_blank() && data_dir.cluster == Some(*id));
-        last.filter(|last| !is_blank(last))
+    /// The cluster with the newest data, if some was moved aside and its order is certain.
+    pub(super) fn newest_cluster(&self, last_observed: Option<Id>) -> Option<Id> {
+        let last_written = *self.list_set_aside_clusters().first()?;
+
+        if let Some(in_use) = self.find_other_cluster_in_use(last_written) {
+            return (last_observed == Some(in_use)).then_some(in_use);
+        }
+
+        let has_rival = self.find_rival_cluster(last_written, last_observed).is_some();
+        (!has_rival).then_some(last_written)
     }
 
-    /// Another cluster whose data is in its place on a host, and has been written to.
-    fn other_in_use(&self, of: Id) -> Option<Id> {
-        let in_use = self.read.iter().filter(|(_, data_dir)| data_dir.has_served() && !data_dir.is_blank());
-        let mut in_use = in_use.filter_map(|(_, data_dir)| data_dir.cluster);
-        in_use.find(|id| *id != of)
+    /// The last observed cluster, unless etcd bootstrapped it without any key because it did not find its data.
+    pub(super) fn last_with_keys(&self, last_observed: Option<Id>) -> Option<Id> {
+        let last = last_observed?;
+        let is_blank = self.states().any(|data_dir| data_dir.is_blank() && data_dir.cluster == Some(last));
+        (!is_blank).then_some(last)
+    }
+
+    /// Another cluster whose data is in place on a host, and has been written to.
+    fn find_other_cluster_in_use(&self, cluster: Id) -> Option<Id> {
+        let in_use = self.states().filter(|data_dir| data_dir.has_served() && !data_dir.is_blank());
+        in_use.filter_map(|data_dir| data_dir.cluster).find(|id| *id != cluster)
     }
 
     pub(super) fn old_data(&self) -> impl Iterator<Item = &'a SetAsideData> {
         self.read.iter().flat_map(|(_, data_dir)| &data_dir.set_aside)
     }
+}
+
+/// Whether old data may take the place of this data directory.
+fn can_be_replaced(data_dir: &DataDirState, has_quorum_in_place: bool) -> bool {
+    if !data_dir.has_unit {
+        return false;
+    }
+
+    // The cluster was bootstrapped again, and the data of its members is replaced as a whole.
+    if has_quorum_in_place {
+        return data_dir.is_intact();
+    }
+
+    let is_idle = !data_dir.running || data_dir.was_reinitialized;
+    !data_dir.is_intact() && is_idle
 }

@@ -76,32 +76,54 @@ pub enum Shortfall {
     Minority { intact: usize, voters: usize, empty: Vec<String> },
 }
 
+/// A start that restores quorum.
+struct PossibleStart {
+    quorum: StartedQuorum,
+    /// The number of known revisions that the quorum lacks.
+    lost_revisions: u64,
+}
+
 impl Assessment<'_> {
     /// Assesses a start of every stopped member that has intact data.
     pub fn start(&self) -> Start {
         let data_dirs = self.data_dirs();
-        let freed = data_dirs.freed();
-        let held = data_dirs.held();
-        let runs =
-            |host: &str, data_dir: &DataDirState| data_dir.is_intact() && data_dir.has_unit && !held.contains(&host);
-        let unfenced = data_dirs.hosts(|host, data_dir| runs(host, data_dir) && !data_dir.fenced);
-        let found = data_dirs.newest().and_then(|(_, newest)| newest.cluster);
-        let another = found.zip(self.history.last_cluster).filter(|(found, last)| found != last);
-        let other = another.map(|(found, last)| OtherLoss::NotLastCluster { found, last });
-        let (outcome, revisions) = self
-            .start_outcome(&data_dirs, &held)
-            .map_or_else(|obstacle| (Err(obstacle), 0), |(quorum, revisions)| (Ok(quorum), revisions));
-        // The leader overwrites the data of a member that is behind.
-        let unverified = data_dirs.newest().and_then(|(_, newest)| {
-            self.unverified_loss(newest, |host, data_dir| {
-                runs(host, data_dir) && !data_dir.running && data_dir.last_index < newest.committed()
-            })
-        });
+        let to_unfence = data_dirs.hosts_to_unfence();
+        let still_fenced = data_dirs.hosts_to_keep_fenced();
+        let will_run = |host: &str, data_dir: &DataDirState| {
+            data_dir.is_intact() && data_dir.has_unit && !still_fenced.contains(&host)
+        };
+        let is_started = |host: &str, data_dir: &DataDirState| will_run(host, data_dir) && !data_dir.running;
+
+        let mut loss = Loss::default();
+        let outcome = match self.check_start(&data_dirs, &still_fenced) {
+            Ok(PossibleStart { quorum, lost_revisions }) => {
+                loss.revisions = lost_revisions;
+                Ok(quorum)
+            }
+            Err(obstacle) => Err(obstacle),
+        };
+
+        if let Some((_, newest)) = data_dirs.newest() {
+            if let (Some(found), Some(last)) = (newest.cluster, self.history.last_cluster)
+                && found != last
+            {
+                loss.other.push(OtherLoss::NotLastCluster { found, last });
+            }
+
+            // The leader overwrites the data of a member that is behind.
+            let is_overwritten = |host: &str, data_dir: &DataDirState| {
+                is_started(host, data_dir) && data_dir.last_index < newest.committed()
+            };
+            loss.other.extend(self.unverified_loss(newest, is_overwritten));
+        }
+
+        let mut running = data_dirs.hosts(|host, data_dir| will_run(host, data_dir) && !data_dir.fenced);
+        running.extend(&to_unfence);
         Start {
-            running: to_strings(&[unfenced.as_slice(), &freed].concat()),
-            stopped: to_strings(&data_dirs.hosts(|host, data_dir| runs(host, data_dir) && !data_dir.running)),
-            unfenced: to_strings(&freed),
-            loss: Loss { revisions, entries: 0, other: other.into_iter().chain(unverified).collect() },
+            running: to_strings(&running),
+            stopped: to_strings(&data_dirs.hosts(is_started)),
+            unfenced: to_strings(&to_unfence),
+            loss,
             outcome,
         }
     }
@@ -115,7 +137,7 @@ impl Assessment<'_> {
     /// electing a leader.
     pub fn quorum_runs(&self) -> bool {
         let data_dirs = self.data_dirs();
-        let is_stopped = |host: &&str| data_dirs.on(host).is_none_or(|data_dir| !data_dir.running);
+        let is_stopped = |host: &str| data_dirs.on(host).is_none_or(|data_dir| !data_dir.running);
         data_dirs.newest().is_some_and(|(_, newest)| data_dirs.quorum_without(newest, is_stopped).is_some())
     }
 
@@ -125,86 +147,108 @@ impl Assessment<'_> {
         data_dirs.newest().is_some_and(|(_, newest)| data_dirs.unreachable_peer_urls(newest).is_some())
     }
 
-    /// The quorum, and the number of known revisions that it lacks. `held`: the hosts that stay fenced.
-    fn start_outcome(&self, data_dirs: &DataDirs<'_>, held: &[&str]) -> Result<(StartedQuorum, u64), StartObstacle> {
+    /// Finds the quorum that a start restores, or the first reason against a start.
+    fn check_start(&self, data_dirs: &DataDirs<'_>, still_fenced: &[&str]) -> Result<PossibleStart, StartObstacle> {
         let clusters = data_dirs.clusters();
         if clusters.len() > 1 {
             return Err(StartObstacle::SeveralClusters(clusters));
         }
+
         let Some((newest_host, newest)) = data_dirs.newest() else {
-            return Err(self.too_few(data_dirs));
+            return Err(self.report_shortfall(data_dirs));
         };
+
         if let Some(urls) = data_dirs.unreachable_peer_urls(newest) {
             return Err(StartObstacle::PeerUrlsGone(to_strings(&urls)));
         }
         if let Some(hosts) = data_dirs.voters_lacking_commits(newest) {
             return Err(StartObstacle::StaleMajority(to_strings(&hosts)));
         }
-        let is_held = |host: &&str| held.contains(host);
-        if let Some(hosts) = data_dirs.quorum_without(newest, is_held) {
-            let quorum = StartedQuorum { hosts: to_strings(&hosts), voters: newest.voters.len() };
-            let rivals = self.rivals_among(newest, |host, data_dir| {
-                data_dir.is_intact() && data_dir.cluster == newest.cluster && !held.contains(&host)
-            });
-            if !rivals.is_empty() {
-                return Err(StartObstacle::SeveralHistories([vec![Rival::on(newest_host, newest)], rivals].concat()));
+
+        let Some(hosts) = data_dirs.quorum_without(newest, |host| still_fenced.contains(&host)) else {
+            return Err(self.explain_missing_quorum(data_dirs, newest, still_fenced));
+        };
+        let quorum = StartedQuorum { hosts: to_strings(&hosts), voters: newest.voters.len() };
+
+        // A start would mix the histories of members that have the same cluster ID.
+        let mut rivals = self.rivals_among(newest, |host, data_dir| {
+            data_dir.is_intact() && data_dir.cluster == newest.cluster && !still_fenced.contains(&host)
+        });
+        if !rivals.is_empty() {
+            rivals.insert(0, Rival::on(newest_host, newest));
+            return Err(StartObstacle::SeveralHistories(rivals));
+        }
+
+        match self.find_missing_revisions(data_dirs, newest) {
+            None => Ok(PossibleStart { quorum, lost_revisions: 0 }),
+            // Whoever restored the data has gone back on purpose.
+            Some(StartObstacle::RolledBack { seen, reached, .. }) if newest.restored => {
+                Ok(PossibleStart { quorum, lost_revisions: seen - reached })
             }
-            return match self.missing_revisions(data_dirs, newest) {
-                None => Ok((quorum, 0)),
-                // Whoever restored the data has gone back on purpose.
-                Some(StartObstacle::RolledBack { seen: observed, reached, .. }) if newest.restored => {
-                    Ok((quorum, observed - reached))
-                }
-                Some(obstacle) => Err(obstacle),
-            };
+            Some(obstacle) => Err(obstacle),
         }
+    }
+
+    fn explain_missing_quorum(
+        &self,
+        data_dirs: &DataDirs<'_>,
+        newest: &DataDirState,
+        still_fenced: &[&str],
+    ) -> StartObstacle {
         if data_dirs.quorum_stays_fenced() {
-            return Err(StartObstacle::Fenced { fenced: to_strings(held), unread: data_dirs.unread() });
+            return StartObstacle::Fenced { fenced: to_strings(still_fenced), unread: data_dirs.unread() };
         }
-        match data_dirs.without_unit(newest, self.cluster, is_held) {
-            Some(hosts) => Err(StartObstacle::UnitMissing(to_strings(&hosts))),
-            None => Err(self.too_few(data_dirs)),
+        if let Some(hosts) = data_dirs.without_unit(newest, self.cluster, |host| still_fenced.contains(&host)) {
+            return StartObstacle::UnitMissing(to_strings(&hosts));
         }
+        self.report_shortfall(data_dirs)
     }
 
     /// The obstacle if the cluster was seen at a later revision than its data directories reach. The whole log of a
     /// data directory counts, because a start also keeps entries that are not known to be committed.
-    fn missing_revisions(&self, data_dirs: &DataDirs<'_>, newest: &DataDirState) -> Option<StartObstacle> {
+    fn find_missing_revisions(&self, data_dirs: &DataDirs<'_>, newest: &DataDirState) -> Option<StartObstacle> {
+        // Nothing can be compared if the revision of the newest database is unknown.
         newest.store_revision()?;
-        let observed = self.recorded_revision().max(self.highest_revision_with_id(newest.cluster));
-        let same_cluster = data_dirs.read.iter().filter(|(_, data_dir)| data_dir.cluster == newest.cluster);
-        let reached = same_cluster
-            .map(|(_, data_dir)| data_dir.store_revision().unwrap_or_default() + data_dir.unapplied)
-            .max()?;
-        if reached >= observed {
+
+        let seen = self.recorded_revision().max(self.highest_revision_with_id(newest.cluster));
+        let same_cluster = data_dirs.states().filter(|data_dir| data_dir.cluster == newest.cluster);
+        let reached =
+            same_cluster.map(|data_dir| data_dir.store_revision().unwrap_or_default() + data_dir.unapplied).max()?;
+        if reached >= seen {
             return None;
         }
+
         if !data_dirs.blind.is_empty() {
-            return Some(StartObstacle::RevisionsUnread { seen: observed, reached, unread: data_dirs.unread() });
+            return Some(StartObstacle::RevisionsUnread { seen, reached, unread: data_dirs.unread() });
         }
-        let is_last_cluster = newest.cluster.is_some() && newest.cluster == self.history.last_cluster;
-        is_last_cluster.then(|| StartObstacle::RolledBack {
-            seen: observed,
-            reached,
-            voters: to_strings(&data_dirs.voters_of(newest)),
-        })
+
+        let is_last_observed = newest.cluster.is_some() && newest.cluster == self.history.last_cluster;
+        if !is_last_observed {
+            return None;
+        }
+        Some(StartObstacle::RolledBack { seen, reached, voters: to_strings(&data_dirs.voters_of(newest)) })
     }
 
-    fn too_few(&self, data_dirs: &DataDirs<'_>) -> StartObstacle {
+    fn report_shortfall(&self, data_dirs: &DataDirs<'_>) -> StartObstacle {
         let shortfall = match data_dirs.newest() {
-            Some((_, newest)) => Shortfall::Minority {
-                intact: data_dirs
-                    .hosts(|_, data_dir| data_dir.is_intact_voter() && data_dir.cluster == newest.cluster)
-                    .len(),
-                voters: newest.voters.len(),
-                empty: to_strings(&data_dirs.hosts_without_data(newest, self.cluster)),
-            },
+            Some((_, newest)) => {
+                let intact =
+                    data_dirs.hosts(|_, data_dir| data_dir.is_intact_voter() && data_dir.cluster == newest.cluster);
+                let empty = to_strings(&data_dirs.hosts_without_data(newest, self.cluster));
+                Shortfall::Minority { intact: intact.len(), voters: newest.voters.len(), empty }
+            }
             None if data_dirs.read.is_empty() => Shortfall::NothingRead,
-            None if data_dirs.read.iter().any(|(_, data_dir)| data_dir.has_data) => Shortfall::NoIntactVoter,
+            None if data_dirs.states().any(|data_dir| data_dir.has_data) => Shortfall::NoIntactVoter,
             None => Shortfall::NoData { blank: to_strings(&data_dirs.hosts(|_, data_dir| data_dir.was_reinitialized)) },
         };
-        let unfit =
-            data_dirs.read.iter().filter_map(|(host, data_dir)| Some(((*host).to_owned(), Unfit::of(data_dir)?)));
-        StartObstacle::TooFew { shortfall, unfit: unfit.collect(), unread: data_dirs.unread() }
+
+        let mut unfit = Vec::new();
+        for &(host, data_dir) in &data_dirs.read {
+            if let Some(reason) = Unfit::of(data_dir) {
+                unfit.push((host.to_owned(), reason));
+            }
+        }
+
+        StartObstacle::TooFew { shortfall, unfit, unread: data_dirs.unread() }
     }
 }

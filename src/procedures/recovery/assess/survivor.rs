@@ -1,6 +1,6 @@
 //! Which data directory is the survivor, what forcing a new cluster from it loses, and what prevents that.
 
-use super::data_dirs::{Absent, ClusterDataDirs, DataDirs, Unfit, Unread};
+use super::data_dirs::{Absent, ClusterDataDirs, DataDirs, Unfit, Unread, is_voter_of};
 use super::loss::{Loss, OtherLoss};
 use super::{Assessment, to_strings};
 use crate::cluster::model::quorum_size;
@@ -57,30 +57,45 @@ impl Assessment<'_> {
 
     /// What is lost if a new cluster is forced from this data directory.
     pub fn survivor_loss(&self, chosen: &DataDirState) -> Loss {
-        let data_dirs = self.data_dirs();
-        let highest = self.highest_revision_for(chosen.cluster);
-        // Requests in the WAL need not be writes. A database that has applied them all shows how many can be.
-        let later = data_dirs.read.iter().filter(|(_, data_dir)| {
-            data_dir.cluster == chosen.cluster
-                && data_dir.consistent_index >= chosen.committed()
-                && data_dir.revision > chosen.revision
-        });
-        let kept =
-            chosen.revision_after_start().map(|kept| later.map(|(_, data_dir)| data_dir.revision).fold(kept, u64::min));
-        let mut loss = kept.map(|kept| Loss::down_to(kept, highest)).unwrap_or_default();
+        let mut loss = match self.revision_after_forced_start(chosen) {
+            Some(kept) => Loss::down_to(kept, self.highest_revision_for(chosen.cluster)),
+            None => Loss::default(),
+        };
         loss.entries = chosen.uncommitted();
-        let damaged = data_dirs.most_advanced(|_, data_dir| {
-            data_dir.has_data && data_dir.cluster == chosen.cluster && !data_dir.is_intact_voter()
-        });
-        if let Some((host, data_dir)) = damaged.filter(|(_, data_dir)| data_dir.committed() > chosen.committed()) {
-            let entries = data_dir.committed() - chosen.committed();
-            loss.other.push(OtherLoss::InDamagedDataDir { host: host.to_owned(), entries });
-        }
+
+        loss.other.extend(self.lost_in_damaged_data_dir(chosen));
         loss.other.extend(self.lost_with_other_voters(chosen));
         loss.other.extend(self.lost_in_unreadable_wals(chosen));
         loss.other.extend(self.lost_histories(chosen, |_, _| true));
-        loss.other.extend(chosen.unread_reason.is_some().then_some(OtherLoss::UnverifiedPages));
+        if chosen.unread_reason.is_some() {
+            loss.other.push(OtherLoss::UnverifiedPages);
+        }
+
         loss
+    }
+
+    /// An upper bound. `None`: the database could not be read.
+    fn revision_after_forced_start(&self, chosen: &DataDirState) -> Option<u64> {
+        let mut revision = chosen.revision_after_start()?;
+
+        // Requests in the WAL need not be writes. A database that has applied them all shows how many can be.
+        for (_, other) in self.data_dirs().read {
+            let has_applied_all = other.cluster == chosen.cluster && other.consistent_index >= chosen.committed();
+            if has_applied_all && other.revision > chosen.revision {
+                revision = revision.min(other.revision);
+            }
+        }
+        Some(revision)
+    }
+
+    /// The committed entries that `chosen` lacks, and that are in a data directory which cannot be the survivor.
+    fn lost_in_damaged_data_dir(&self, chosen: &DataDirState) -> Option<OtherLoss> {
+        let (host, damaged) = self.data_dirs().most_advanced(|_, data_dir| {
+            data_dir.has_data && data_dir.cluster == chosen.cluster && !data_dir.is_intact_voter()
+        })?;
+
+        let entries = damaged.committed().saturating_sub(chosen.committed());
+        (entries > 0).then(|| OtherLoss::InDamagedDataDir { host: host.to_owned(), entries })
     }
 
     /// The first reason not to force a new cluster as requested.
@@ -93,29 +108,37 @@ impl Assessment<'_> {
         if let Some(unfit) = Unfit::of(chosen) {
             return Some(SurvivorObstacle::Unfit(unfit));
         }
+
+        // Only the operator can choose between clusters.
         let mut clusters = data_dirs.clusters();
         clusters.retain(|cluster| cluster.hosts.iter().any(|host| !request.discarded.contains(host)));
         if !request.named && clusters.len() > 1 {
             return Some(SurvivorObstacle::SeveralClusters(clusters));
         }
+
+        // A rebuild is not needed while a quorum is intact, or may be.
         if let Some(urls) = data_dirs.unreachable_peer_urls(chosen) {
             return Some(SurvivorObstacle::PeerUrlsGone(to_strings(&urls)));
         }
         let is_discarded = |host: &str| request.discarded.iter().any(|discarded| discarded == host);
-        let was_empty = |host: &&str| request.empty.iter().any(|empty| empty == host) || is_discarded(host);
-        if let Some(hosts) = data_dirs.quorum_without(chosen, was_empty) {
+        let has_no_vote = |host: &str| request.empty.iter().any(|empty| empty == host) || is_discarded(host);
+        if let Some(hosts) = data_dirs.quorum_without(chosen, has_no_vote) {
             return Some(SurvivorObstacle::QuorumIntact { hosts: to_strings(&hosts), voters: chosen.voters.len() });
         }
-        if let Some(hosts) = data_dirs.without_unit(chosen, self.cluster, was_empty) {
+        if let Some(hosts) = data_dirs.without_unit(chosen, self.cluster, has_no_vote) {
             return Some(SurvivorObstacle::UnitMissing(to_strings(&hosts)));
         }
+
+        // A rebuild loses the writes of every voter that is ahead of the survivor, or may be.
         let newest = data_dirs.most_advanced(|host, data_dir| {
             data_dir.is_intact_voter() && data_dir.cluster == chosen.cluster && !is_discarded(host)
         });
-        if let Some((host, _)) = newest.filter(|(_, data_dir)| data_dir.rank() > chosen.rank()) {
+        if let Some((host, newest)) = newest
+            && newest.rank() > chosen.rank()
+        {
             return Some(SurvivorObstacle::NewerDataDir(host.to_owned()));
         }
-        self.unread_voters(&data_dirs, chosen, &[request.dead, request.discarded].concat())
+        self.check_unread_voters(&data_dirs, chosen, &[request.dead, request.discarded].concat())
     }
 
     /// The voters of this data directory whose own data directories were not read.
@@ -125,23 +148,29 @@ impl Assessment<'_> {
 
     /// What may be lost with voters whose data directory was not read, and with hosts on which no data was found.
     pub(super) fn lost_with_other_voters(&self, chosen: &DataDirState) -> Vec<OtherLoss> {
+        let mut losses = Vec::new();
+
         let absent: Vec<String> = self.absent_voters(chosen).iter().map(|voter| voter.word().to_owned()).collect();
+        if !absent.is_empty() {
+            losses.push(OtherLoss::OnlyOnVoters(absent));
+        }
+
         let empty = to_strings(&self.data_dirs().hosts_without_data(chosen, self.cluster));
-        let absent = (!absent.is_empty()).then_some(OtherLoss::OnlyOnVoters(absent));
-        let empty = (!empty.is_empty()).then_some(OtherLoss::OnEmptyHosts(empty));
-        absent.into_iter().chain(empty).collect()
+        if !empty.is_empty() {
+            losses.push(OtherLoss::OnEmptyHosts(empty));
+        }
+
+        losses
     }
 
-    /// A database can lag behind its WAL, so equal databases do not show that nothing is lost. An acknowledged write is in
-    /// the WALs of a quorum, and is found only if one of them is readable.
+    /// A database can lag behind its WAL, so equal databases do not show that nothing is lost. An acknowledged write is
+    /// in the WALs of a quorum, and is found only if one of them is readable.
     pub(super) fn lost_in_unreadable_wals(&self, chosen: &DataDirState) -> Option<OtherLoss> {
         let data_dirs = self.data_dirs();
-        let readable = data_dirs.hosts(|_, data_dir| {
-            let is_voter = data_dir.member.is_some_and(|id| chosen.voters.contains(&id));
-            is_voter && data_dir.cluster == chosen.cluster && data_dir.has_readable_wal()
-        });
+        let readable = data_dirs.hosts(|_, data_dir| is_voter_of(data_dir, chosen) && data_dir.has_readable_wal());
         let voters = chosen.voters.len().max(1);
-        if readable.len() + quorum_size(voters) > voters {
+        let overlaps_every_quorum = readable.len() + quorum_size(voters) > voters;
+        if overlaps_every_quorum {
             return None;
         }
 
@@ -152,7 +181,8 @@ impl Assessment<'_> {
         (!unreadable.is_empty()).then(|| OtherLoss::InUnreadableWals(to_strings(&unreadable)))
     }
 
-    fn unread_voters(
+    /// Refuses a rebuild while a voter that is not declared dead may have newer data.
+    fn check_unread_voters(
         &self,
         data_dirs: &DataDirs<'_>,
         chosen: &DataDirState,
@@ -162,9 +192,15 @@ impl Assessment<'_> {
         unread.retain(|unread| !dead.contains(&unread.host));
         let mut voters = self.absent_voters(chosen);
         voters.retain(|voter| !dead.iter().any(|word| voter.is_called(word)));
+
         if voters.is_empty() {
-            return unread.into_iter().next().filter(|_| chosen.voters.is_empty()).map(SurvivorObstacle::VotersUnknown);
+            // Without a list of voters, any unread host may be one.
+            if chosen.voters.is_empty() {
+                return unread.into_iter().next().map(SurvivorObstacle::VotersUnknown);
+            }
+            return None;
         }
+
         unread.retain(|unread| voters.iter().any(|voter| voter.host.as_ref() == Some(&unread.host)));
         Some(SurvivorObstacle::VotersUnread { voters, unread })
     }

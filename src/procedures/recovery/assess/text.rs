@@ -91,12 +91,12 @@ impl StartObstacle {
                 advice(unread),
             ),
             Self::UnitMissing(hosts) => unit_missing(hosts),
-            Self::TooFew { shortfall, unfit, unread } => too_few(shortfall, unfit, unread),
+            Self::TooFew { shortfall, unfit, unread } => explain_shortfall(shortfall, unfit, unread),
         }
     }
 }
 
-fn too_few(shortfall: &Shortfall, unfit: &[(String, Unfit)], unread: &[Unread]) -> Explanation {
+fn explain_shortfall(shortfall: &Shortfall, unfit: &[(String, Unfit)], unread: &[Unread]) -> Explanation {
     let mut found = vec![match shortfall {
         Shortfall::Minority { intact, voters, .. } => {
             format!("{intact} of {voters} voters intact, {} needed", model::quorum_size(*voters))
@@ -105,6 +105,7 @@ fn too_few(shortfall: &Shortfall, unfit: &[(String, Unfit)], unread: &[Unread]) 
     }];
     found.extend(unfit.iter().map(|(host, unfit)| unfit.describe(host)));
     found.extend(unread.iter().map(|Unread { host, error }| format!("{host} cannot be read: {}", error.message)));
+
     let hint = match shortfall {
         Shortfall::NoData { blank } if !blank.is_empty() => format!("{MENU_HINT}\n{}", start_as_it_is(blank)),
         _ => MENU_HINT.to_owned(),
@@ -164,9 +165,10 @@ pub fn start_as_it_is(hosts: &[String]) -> String {
 /// The advice for hosts whose data directories were not read. Only silent hosts may be permanently lost. `command`: the
 /// command that takes `--dead`.
 pub fn how_to_read(unread: &[Unread], command: &str) -> String {
-    let (silent, answering): (Vec<&Unread>, Vec<&Unread>) = unread.iter().partition(|unread| unread.is_silent());
+    let (silent, responding): (Vec<&Unread>, Vec<&Unread>) = unread.iter().partition(|unread| unread.is_silent());
+
     let mut hints: Vec<String> =
-        answering.iter().map(|Unread { host, error }| format!("{host}: {}", error.message)).collect();
+        responding.iter().map(|Unread { host, error }| format!("{host}: {}", error.message)).collect();
     if !silent.is_empty() {
         let dead: Vec<String> = silent.iter().map(|unread| format!("--dead {}", quote(&unread.host))).collect();
         hints.push(format!("make the host reachable or, if it is gone for good: {command}{}", dead.join(" ")));

@@ -31,13 +31,18 @@ impl Footprint<'_> {
     /// Whether the data that was found through this host has keys, and no tie to this cluster.
     pub fn excludes(self, host: &Host, data_dir: &DataDirState) -> bool {
         let has_keys = data_dir.revision > 1 || data_dir.v2_data;
-        let is_comparable = self.known.cluster_id.is_some()
-            || host.peer_url.is_some() && self.cluster.hosts.iter().any(|host| self.has_host(host));
-        has_keys
-            && is_comparable
-            && data_dir.cluster.is_some_and(|id| !self.has_id(id))
-            && !data_dir.members.is_empty()
-            && !data_dir.members.iter().any(|member| self.has_place_of(member))
+        let is_other_id = data_dir.cluster.is_some_and(|id| !self.has_id(id));
+        let has_only_other_members =
+            !data_dir.members.is_empty() && !data_dir.members.iter().any(|member| self.has_place_of(member));
+        has_keys && self.can_compare(host) && is_other_id && has_only_other_members
+    }
+
+    /// Whether enough is known about this cluster to tell the data on this host from it.
+    fn can_compare(self, host: &Host) -> bool {
+        if self.known.cluster_id.is_some() {
+            return true;
+        }
+        host.peer_url.is_some() && self.cluster.hosts.iter().any(|host| self.has_host(host))
     }
 
     /// Whether a spare host is in use by another cluster.
@@ -45,15 +50,25 @@ impl Footprint<'_> {
         self.excludes(host, data_dir) && !self.has_host(host)
     }
 
+    /// Whether this member has an address of this cluster, or the name of one of its hosts.
     fn has_place_of(self, member: &Member) -> bool {
-        let is_own = |host: Option<&Host>| host.is_some_and(|host| self.has_host(host));
-        let mut urls = member.peer_urls.iter().chain(&member.client_urls);
-        let has_address = urls.any(|url| {
-            self.known.members.iter().any(|known| known.peer_urls.contains(url))
-                || is_own(self.cluster.host_of_url(url).or_else(|| self.cluster.host(&parse_url(url)?.host)))
-        });
+        if member.peer_urls.iter().chain(&member.client_urls).any(|url| self.has_url(url)) {
+            return true;
+        }
+
         // Many clusters use the same member names, so a name counts only for lack of better evidence.
-        let is_unconfigured = member.peer_urls.iter().filter_map(|url| parse_url(url)).all(|at| at.is_loopback());
-        has_address || (is_unconfigured || self.known.cluster_id.is_none()) && is_own(self.cluster.host(&member.name))
+        let is_unconfigured = member.peer_urls.iter().filter_map(|url| parse_url(url)).all(|url| url.is_loopback());
+        let lacks_evidence = is_unconfigured || self.known.cluster_id.is_none();
+        lacks_evidence && self.cluster.host(&member.name).is_some_and(|host| self.has_host(host))
+    }
+
+    fn has_url(self, url: &str) -> bool {
+        let mut known_urls = self.known.members.iter().flat_map(|member| &member.peer_urls);
+        if known_urls.any(|known| known == url) {
+            return true;
+        }
+
+        let host = self.cluster.host_of_url(url).or_else(|| self.cluster.host(&parse_url(url)?.host));
+        host.is_some_and(|host| self.has_host(host))
     }
 }

@@ -18,43 +18,59 @@ impl Planner<'_> {
         let assessment = self.assess();
         let faults = self.find_host_faults();
         let situation = Situation::of(self, &assessment, &faults, true);
+
         let curable = situation.list_blocking_faults().filter(|fault| fault.basis != Basis::Operator);
         let mut lines: Vec<String> = curable.map(HostFault::describe).collect();
-        let blocked: BTreeSet<&String> = self.findings.cuts.iter().map(|(_, to)| to).collect();
-        if !blocked.is_empty() {
-            let hosts = list(&Vec::from_iter(blocked));
-            lines.push(format!(
-                "Connections to the peer port of {hosts} are blocked. Open it in the firewall, or repair the network."
-            ));
-        } else if let Some(impasse @ Impasse::NoLeader(_)) = impasse {
-            lines.push(impasse.explain(self.goal).hint);
-        }
+        lines.extend(self.advise_network_repair(impasse));
         lines.extend(self.find_lasting_failure());
         lines.extend(match situation.service {
             Service::RolledBack => self.advise_stop(&assessment),
             _ => advise_power_on(&assessment, self.cluster, &self.findings.known(self.record).members),
         });
+
         (!lines.is_empty()).then(|| lines.join("\n"))
+    }
+
+    fn advise_network_repair(self, impasse: Option<&Impasse>) -> Option<String> {
+        let blocked: BTreeSet<&String> = self.findings.cuts.iter().map(|(_, to)| to).collect();
+        if !blocked.is_empty() {
+            let hosts = list(&Vec::from_iter(blocked));
+            return Some(format!(
+                "Connections to the peer port of {hosts} are blocked. Open it in the firewall, or repair the network."
+            ));
+        }
+
+        match impasse {
+            Some(impasse @ Impasse::NoLeader(_)) => Some(impasse.explain(self.goal).hint),
+            _ => None,
+        }
     }
 
     /// The advice for a failure that is no fault of a host, and that a second full recovery would repeat.
     pub(super) fn find_lasting_failure(self) -> Option<String> {
         let attempts = &self.findings.failed_attempts;
-        if attempts.iter().any(|attempt| attempt.stayed_full)
-            && self.findings.is_out_of_space(&Sequence::default(), None)
-        {
+        let has_defragmented_in_vain = attempts.iter().any(|attempt| attempt.stayed_full);
+        if has_defragmented_in_vain && self.findings.is_out_of_space(&Sequence::default(), None) {
             return Some("The database is still full. Delete keys or raise quota-backend-bytes first.".to_owned());
         }
-        let found =
-            attempts.first()?.wrong_data.as_ref().filter(|_| self.findings.evidence.observed.quorum_verified)?;
+
+        if !self.findings.evidence.observed.quorum_verified {
+            return None;
+        }
+        let found = attempts.first()?.wrong_data.as_ref()?;
         Some(format!("The last run found unexpected data. {found} Compare the members first: etcdops health --deep"))
     }
 
-    /// etcd starts with its host, and would then replace its data with that of the others.
+    /// Advises to stop a cluster that was rolled back before an unread host is powered on. etcd starts with its host,
+    /// and would then replace its data with that of the others.
     fn advise_stop(self, assessment: &Assessment<'_>) -> Option<String> {
-        let unread = Some(assessment.data_dirs().unread_hosts()).filter(|hosts| !hosts.is_empty())?;
-        let serving =
-            self.findings.evidence.observed.members.iter().filter(|state| state.standing != MemberHealth::Unreachable);
+        let unread = assessment.data_dirs().unread_hosts();
+        if unread.is_empty() {
+            return None;
+        }
+
+        let members = &self.findings.evidence.observed.members;
+        let serving = members.iter().filter(|state| state.standing != MemberHealth::Unreachable);
         Some(format!(
             "{} may have the old data, and would overwrite it on joining. Before you power it on and repeat this command, run: \
              etcdops stop {} --accept quorum",
@@ -69,36 +85,47 @@ fn advise_power_on(assessment: &Assessment<'_>, cluster: &ClusterConfig, members
     let data_dirs = assessment.data_dirs();
     let silent = data_dirs.silent_hosts();
     let is_silent = |host: &&str| silent.iter().any(|silent| silent == host);
-    let Some((_, chosen)) = assessment.survivor() else {
-        let homes = members.iter().filter_map(|member| cluster.host_of_member(member));
-        let hosts: Vec<&str> = homes.map(|host| host.name.as_str()).filter(is_silent).collect();
-        return (!hosts.is_empty() && !data_dirs.read.is_empty()).then(|| {
-            let names = list(&hosts);
-            format!("Start {names} if you can. No other host has intact data.")
-        });
+
+    let Some((_, survivor)) = assessment.survivor() else {
+        let member_hosts = members.iter().filter_map(|member| cluster.host_of_member(member));
+        let hosts: Vec<&str> = member_hosts.map(|host| host.name.as_str()).filter(is_silent).collect();
+        if hosts.is_empty() || data_dirs.read.is_empty() {
+            return None;
+        }
+        let names = list(&hosts);
+        return Some(format!("Start {names} if you can. No other host has intact data."));
     };
-    if data_dirs.quorum(chosen).is_some() {
-        // An abandoned recovery has fenced it, and the fences are lifted once every data directory can be read.
-        let is_enough = data_dirs.quorum_stays_fenced() && silent.len() == data_dirs.blind.len();
-        let advice = format!("Start {} if you can, so that the data of all members can be compared.", list(&silent));
-        return is_enough.then_some(advice);
+
+    if data_dirs.quorum(survivor).is_some() {
+        // An abandoned recovery has fenced the quorum. The fences are lifted once every data directory can be read.
+        let are_all_unread_silent = silent.len() == data_dirs.blind.len();
+        if data_dirs.quorum_stays_fenced() && are_all_unread_silent {
+            return Some(format!(
+                "Start {} if you can, so that the data of all members can be compared.",
+                list(&silent)
+            ));
+        }
+        return None;
     }
-    let absent = assessment.absent_voters(chosen);
+
+    let absent = assessment.absent_voters(survivor);
     let mut hosts: Vec<&str> = absent.iter().filter_map(|voter| voter.host.as_deref()).filter(is_silent).collect();
     hosts.sort_unstable();
-    let here = data_dirs.voters_of(chosen).len();
-    let more = model::quorum_size(chosen.voters.len()).saturating_sub(here);
+
+    let intact_voters = data_dirs.voters_of(survivor).len();
+    let more = model::quorum_size(survivor.voters.len()).saturating_sub(intact_voters);
     if more == 0 || hosts.len() < more {
         return None;
     }
+
     let names = list(&hosts);
     let advice = match (hosts.len(), more) {
         (all, _) if all == more => format!("Start {names} if you can. That restores quorum"),
         (2, 1) => format!("Start {} if you can. Either one restores quorum", hosts.join(" or ")),
         _ => format!("Start {more} of {names} if you can. That restores quorum"),
     };
-    Some(match data_dirs.hosts_without_data(chosen, cluster).as_slice() {
+    Some(match data_dirs.hosts_without_data(survivor, cluster).as_slice() {
         [] => format!("{advice} without data loss."),
-        bare => format!("{advice}, and loses only the writes that no host but {} had.", list(bare)),
+        empty => format!("{advice}, and loses only the writes that no host but {} had.", list(empty)),
     })
 }

@@ -44,10 +44,11 @@ pub struct BackupFound {
 impl BackupFound {
     /// The backups to choose from: see [`BackupCandidate::all`].
     pub fn of(backup_list: &BackupList, cluster: &ClusterConfig, known: &LastKnownState, now: Timestamp) -> Vec<Self> {
-        let found = BackupCandidate::all(backup_list, cluster, known, now).into_iter().map(|candidate| {
+        let mut found = Vec::new();
+        for candidate in BackupCandidate::all(backup_list, cluster, known, now) {
             let backup = candidate.kept;
             let revision = candidate.revision();
-            Self {
+            found.push(Self {
                 name: backup.manifest.name.clone(),
                 taken: backup.manifest.taken,
                 age: backup.manifest.age(now),
@@ -58,13 +59,17 @@ impl BackupFound {
                 lacks: backup.manifest.lacks(),
                 members: backup.manifest.content.members.clone(),
                 data: DataDirState::from_backup(&backup.manifest, Vec::new()),
-            }
-        });
-        found.collect()
+            });
+        }
+        found
     }
 
-    /// Whether a restore makes a member on this host by default, as its runbook decides that. If the former hosts are dead or unknown, any
-    /// other one may get a member. `last`: the last known members.
+    fn has_keys(&self) -> bool {
+        self.v2 || self.revision.revision > 1
+    }
+
+    /// Whether a restore makes a member on this host by default, as its runbook decides that. If the former hosts are
+    /// dead or unknown, any other one may get a member. `last`: the last known members.
     fn returns_to(&self, host: &str, cluster: &ClusterConfig, last: &[Member], dead: &[String]) -> bool {
         // Data of the v2 API returns to the hosts that the backup names, if it names any.
         let last: &[Member] = if self.v2 && !self.members.is_empty() { &[] } else { last };
@@ -75,15 +80,17 @@ impl BackupFound {
 
     /// The option that restores this backup without these hosts.
     fn choice(&self, dead: &[String]) -> Choice {
-        let mut what = format!("Restore backup {} from {}", self.name, self.taken.strftime("%Y-%m-%d %H:%M UTC"));
         let kind = if self.v2 { "v2 backup" } else { "backup" };
         let label = format!("Restore the {kind} from {}", self.taken.strftime("%b %d %H:%M UTC"));
+
+        let mut what = format!("Restore backup {} from {}", self.name, self.taken.strftime("%Y-%m-%d %H:%M UTC"));
         if self.v2 {
             what.push_str(", with data of the v2 API");
         }
         if !dead.is_empty() {
             what.push_str(&format!(", without {} (unreachable)", list(dead)));
         }
+
         let command = format!("etcdops recover --from-backup {}{}", quote(&self.name), dead_flags(dead));
         Choice {
             dead: dead.to_vec(),
@@ -107,28 +114,29 @@ impl<'a> Planner<'a> {
         has_data: bool,
     ) -> Vec<Choice> {
         let is_serving = situation.service == Service::RolledBack;
-        let has_keys = |backup: &BackupFound| backup.v2 || backup.revision.revision > 1;
-        let all = self.findings.backup_choices(
-            assessment,
-            self.cluster,
-            self.backups,
-            &self.findings.known(self.record),
-            &self.goal.dead,
-        );
-        let useful = all
-            .into_iter()
-            .zip(self.backups)
-            .filter(|(_, backup)| !is_serving || backup.revision.revision >= self.findings.served_revision());
-        let ranked = useful.map(|(choice, backup)| {
-            let is_own = situation.includes(&backup.data);
-            Choice {
-                can_complete: !backup.v2 && backup.doubt.is_none() && (is_own || !is_serving),
-                // A timer may have backed up a cluster that had restarted empty.
-                is_last_resort: has_data && !is_own || !has_keys(backup) && self.backups.iter().any(has_keys),
-                ..choice
+        let some_backup_has_keys = self.backups.iter().any(BackupFound::has_keys);
+        let known = self.findings.known(self.record);
+        let all = self.findings.backup_choices(assessment, self.cluster, self.backups, &known, &self.goal.dead);
+
+        let mut choices = Vec::new();
+        for (mut choice, backup) in all.into_iter().zip(self.backups) {
+            let is_older_than_served_data = is_serving && backup.revision.revision < self.findings.served_revision();
+            if is_older_than_served_data {
+                continue;
             }
-        });
-        ranked.collect()
+
+            let is_own = situation.includes(&backup.data);
+            choice.can_complete = !backup.v2 && backup.doubt.is_none() && (is_own || !is_serving);
+
+            // The revisions of another cluster cannot be compared with those of the data directories.
+            let is_incomparable = has_data && !is_own;
+            // A timer may have backed up a cluster that had restarted empty.
+            let is_suspiciously_empty = !backup.has_keys() && some_backup_has_keys;
+            choice.is_last_resort = is_incomparable || is_suspiciously_empty;
+
+            choices.push(choice);
+        }
+        choices
     }
 }
 
@@ -154,12 +162,14 @@ impl Findings {
     ) -> Vec<Choice> {
         let data_dirs = assessment.data_dirs();
         let dead = [declared_dead, &data_dirs.silent_hosts()].concat();
-        let has_v2_data =
-            data_dirs.read.iter().any(|(_, data_dir)| data_dir.v2_data) || backups.iter().any(|backup| backup.v2);
-        let choice = |backup: &BackupFound| {
+        let has_v2_data = data_dirs.states().any(|data_dir| data_dir.v2_data) || backups.iter().any(|backup| backup.v2);
+
+        let mut choices = Vec::new();
+        for backup in backups {
             let unmanaged = UnmanagedVoters::of(cluster, &dead, &data_dirs, known, &backup.members);
-            let mut choice = backup.choice(&dead);
             let drops_v2_data = has_v2_data && !backup.v2;
+
+            let mut choice = backup.choice(&dead);
             choice.loss = assessment.backup_loss(RestoredBackup {
                 rewound: None,
                 data: Some(backup.data.clone()),
@@ -173,25 +183,32 @@ impl Findings {
                 choice.accept.push("v2_data".to_owned());
                 choice.command.push_str(" --accept v2_data");
             }
-            choice.refused =
-                self.unusable_host(&data_dirs, |host| backup.returns_to(host, cluster, &known.members, &dead));
+
+            let is_restored_on = |host: &str| backup.returns_to(host, cluster, &known.members, &dead);
+            choice.refused = self.find_unusable_host(&data_dirs, is_restored_on);
             if choice.refused.is_none() {
                 refuse_if_doubtful(&mut choice, backup, unmanaged);
             }
-            choice
-        };
-        backups.iter().map(choice).collect()
+            choices.push(choice);
+        }
+        choices
     }
 
-    /// Why no backup can be restored on these hosts. `restored`: whether the backup is restored on a host.
-    fn unusable_host(&self, data_dirs: &DataDirs<'_>, restored: impl Fn(&str) -> bool) -> Option<Obstacle> {
-        let unusable = data_dirs.unread().into_iter().find(|unread| match unread.error.fault {
-            // The host can be stopped and fenced like the others, wherever its data is.
-            Fault::Missing => restored(&unread.host),
-            Fault::Masked => restored(&unread.host) || self.etcd_responds(&unread.host),
-            _ => !unread.is_silent() || self.etcd_responds(&unread.host),
-        });
-        unusable.map(Obstacle::HostUnusable).or(data_dirs.read.is_empty().then_some(Obstacle::NoHostReachable))
+    /// Why no backup can be restored on these hosts.
+    fn find_unusable_host(&self, data_dirs: &DataDirs<'_>, is_restored_on: impl Fn(&str) -> bool) -> Option<Obstacle> {
+        for unread in data_dirs.unread() {
+            let is_unusable = match unread.error.fault {
+                // The host can be stopped and fenced like the others, wherever its data is.
+                Fault::Missing => is_restored_on(&unread.host),
+                Fault::Masked => is_restored_on(&unread.host) || self.etcd_responds(&unread.host),
+                _ => !unread.is_silent() || self.etcd_responds(&unread.host),
+            };
+            if is_unusable {
+                return Some(Obstacle::HostUnusable(unread));
+            }
+        }
+
+        data_dirs.read.is_empty().then_some(Obstacle::NoHostReachable)
     }
 
     /// Whether etcd on this host has responded.
@@ -201,17 +218,26 @@ impl Findings {
     }
 }
 
-/// Refuses a backup that may be another cluster's, or that unmanaged voters would serve next to. Adds the command that accepts this, if any.
+/// Refuses a backup that may be another cluster's, or that unmanaged voters would serve next to. Adds the command that
+/// accepts this, if there is one.
 fn refuse_if_doubtful(choice: &mut Choice, backup: &BackupFound, unmanaged: UnmanagedVoters) {
-    let unmanaged = Some(unmanaged).filter(UnmanagedVoters::could_serve);
-    let guards = [backup.doubt.as_ref().map(|_| "backup"), unmanaged.as_ref().map(|_| "strangers")];
-    let flags: String = guards.into_iter().flatten().map(|guard| format!(" --accept {guard}")).collect();
-    if flags.is_empty() {
+    let unmanaged = unmanaged.could_serve().then_some(unmanaged);
+    if backup.doubt.is_none() && unmanaged.is_none() {
         return;
     }
-    // This cluster must never have a second majority.
-    if unmanaged.as_ref().is_none_or(|unmanaged| unmanaged.elsewhere) {
-        choice.anyway = Some(format!("{}{flags}", choice.command));
+
+    // This cluster must never have a second majority, so no flag accepts that.
+    let risks_second_majority = unmanaged.as_ref().is_some_and(|unmanaged| !unmanaged.elsewhere);
+    if !risks_second_majority {
+        let mut command = choice.command.clone();
+        if backup.doubt.is_some() {
+            command.push_str(" --accept backup");
+        }
+        if unmanaged.is_some() {
+            command.push_str(" --accept strangers");
+        }
+        choice.anyway = Some(command);
     }
+
     choice.refused = Some(Obstacle::Backup { doubt: backup.doubt.clone(), unmanaged });
 }

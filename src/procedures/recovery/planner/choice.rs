@@ -5,7 +5,7 @@ use std::fmt::Display;
 use serde::{Serialize, Serializer};
 
 use super::obstacle::Obstacle;
-use crate::procedures::recovery::assess::Loss;
+use crate::procedures::recovery::assess::{Loss, LossSize};
 use crate::procedures::recovery::method::Method;
 
 /// An option in the recovery menu.
@@ -58,6 +58,13 @@ pub struct Choice {
     pub v2: bool,
 }
 
+/// The key that orders options from the best.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Rank {
+    is_last_resort: bool,
+    loss: LossSize,
+}
+
 impl Choice {
     /// An available option that loses no data.
     pub(crate) fn new(method: Method, label: String, command: String) -> Self {
@@ -83,13 +90,19 @@ impl Choice {
     }
 
     pub(super) fn with_detail(self, detail: Option<String>) -> Self {
-        let what = detail.as_ref().map_or(self.what.clone(), |detail| format!("{}. {detail}", self.what));
+        let what = match &detail {
+            Some(detail) => format!("{}. {detail}", self.what),
+            None => self.what.clone(),
+        };
         Self { what, detail, ..self }
     }
 
-    /// The key that orders options from the best.
-    pub fn rank(&self) -> (bool, (u64, bool)) {
-        (self.is_last_resort, self.loss.size())
+    pub fn rank(&self) -> Rank {
+        Rank { is_last_resort: self.is_last_resort, loss: self.loss.size() }
+    }
+
+    fn may_be_recommended(&self) -> bool {
+        self.sound && self.refused.is_none() && self.failed.is_none()
     }
 }
 
@@ -127,20 +140,29 @@ impl Choices {
 
     /// Stops recommending the full recovery, and the single methods that `reason` also applies to.
     pub fn withdraw(&mut self, reason: &str, is_affected: fn(&Choice) -> bool) {
-        self.better = Some(self.better.iter().map(String::as_str).chain([reason]).collect::<Vec<_>>().join("\n"));
-        for choice in self.all.iter_mut().filter(|choice| is_affected(choice)).chain(&mut self.full) {
-            choice.sound = false;
+        self.better = Some(match &self.better {
+            Some(earlier) => format!("{earlier}\n{reason}"),
+            None => reason.to_owned(),
+        });
+
+        for choice in &mut self.all {
+            if is_affected(choice) {
+                choice.sound = false;
+            }
         }
+        if let Some(full) = &mut self.full {
+            full.sound = false;
+        }
+
         self.recommend();
     }
 
     /// Recommends the option that loses the least, unless only the operator can decide on it.
     pub fn recommend(&mut self) {
-        let is_open = |choice: &&Choice| choice.failed.is_none();
-        let least = self.offered().filter(is_open).map(Choice::rank).min();
-        let is_best = |choice: &Choice| {
-            choice.sound && choice.refused.is_none() && is_open(&choice) && Some(choice.rank()) == least
-        };
+        // Options that cannot be recommended count too, so that nothing is recommended while another one loses less.
+        let best_rank = self.offered().filter(|choice| choice.failed.is_none()).map(Choice::rank).min();
+        let is_best = |choice: &Choice| choice.may_be_recommended() && Some(choice.rank()) == best_rank;
+
         self.recommended = self.all.iter().position(is_best);
         if let Some(full) = &mut self.full {
             full.sound = is_best(full);

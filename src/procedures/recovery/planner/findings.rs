@@ -8,7 +8,8 @@ use futures_util::future::{join, join_all};
 use super::{BackupFound, FailedAttempt, HostFault, Sequence, links};
 use crate::base::duration::Span;
 use crate::cluster::host::{ClusterConfig, ServiceKind};
-use crate::cluster::observed::LastKnownState;
+use crate::cluster::member::{Id, Member};
+use crate::cluster::observed::{LastKnownState, Observed};
 use crate::cluster::runs::placement::Placement;
 use crate::host::misplaced::{Homes, Misplaced, Wrong};
 use crate::host::service::ServiceState;
@@ -36,7 +37,8 @@ pub struct Findings {
     pub data_dirs: Vec<DataDirOnHost>,
     /// The services of the hosts that responded.
     pub services: BTreeMap<String, ServiceState>,
-    /// The source and destination of each peer connection that the network blocks. Tested only if a running member is unhealthy.
+    /// The source and destination of each peer connection that the network blocks. Tested only if a running member is
+    /// unhealthy.
     pub cuts: BTreeSet<(String, String)>,
     /// The hosts on which etcd runs in a static pod.
     pub pod_hosts: Vec<String>,
@@ -69,46 +71,37 @@ pub async fn find_without(
 ) -> Findings {
     let found = survey(cluster, dead, transport, timeout).await;
     let Evidence { observed, read_denied, login_failure, .. } = &found.evidence;
-    if observed.leader.is_none() || observed.quorum_verified || *read_denied || login_failure.is_some() {
+    let is_access_denied = *read_denied || login_failure.is_some();
+    let has_leader_without_quorum = observed.leader.is_some() && !observed.quorum_verified;
+    if !has_leader_without_quorum || is_access_denied {
         return found;
     }
+
     // A leader was lost or elected a moment ago.
     transport.pause(ELECTION).await;
     Box::pin(survey(cluster, dead, transport, timeout)).await
 }
 
+/// What one host has reported.
+struct HostReport {
+    host: String,
+    data_dir: Result<DataDirState, CallError>,
+    service: Option<ServiceState>,
+}
+
 async fn survey(cluster: &ClusterConfig, dead: &[String], transport: &dyn Transport, timeout: Span) -> Findings {
-    let read = cluster.hosts.iter().filter(|host| !dead.contains(&host.name)).map(async |host| {
-        let copy = query_host(&host.name, op::ReadDataDir, transport, READ_DATA_DIR_TIMEOUT);
-        // Both queries share one inspection of the host.
-        let inspect = |timeout| query_host(&host.name, op::InspectService, transport, timeout);
-        let (data_dir, mut service) = join(copy, inspect(timeout)).await;
-        // Data of a slow host must not be judged without its service.
-        if data_dir.is_ok() && service.is_err() {
-            service = inspect(READ_DATA_DIR_TIMEOUT).await;
-        }
-        ((host.name.clone(), data_dir), service.ok().map(|service| (host.name.clone(), service)))
-    });
-    let members = observe_with_evidence(cluster, transport, timeout, Depth::Thorough);
-    let (evidence, read) = join(members, join_all(read)).await;
-    let (data_dirs, services): (Vec<_>, Vec<_>) = read.into_iter().unzip();
-    let services = || services.iter().flatten();
-    let pods = services().filter(|(_, service)| service.kind == ServiceKind::StaticPod);
-    let before = LastKnownState::default();
-    let homes = Homes::new(cluster, &evidence.observed, &before);
-    let units = |name: &str| services().find(|(host, _)| host == name).map(|(_, service)| service);
-    let misplaced = cluster.hosts.iter().filter_map(|host| homes.misplaced(host, &units));
-    let wrong_services = misplaced.filter(|found| found.wrong != Wrong::Ssh && found.stop_outside.is_none()).collect();
-    let mut found = Findings {
-        wrong_services,
-        services: services().cloned().collect(),
-        cuts: links::cuts(cluster, &evidence.observed, transport, timeout).await,
-        evidence,
-        data_dirs,
-        pod_hosts: pods.map(|(host, _)| host.clone()).collect(),
-        has_fixed_settings: services().any(|(_, service)| service.kind == ServiceKind::StandaloneContainer),
-        ..Findings::default()
-    };
+    let hosts = cluster.hosts.iter().filter(|host| !dead.contains(&host.name));
+    let read_hosts = hosts.map(|host| read_host(&host.name, transport, timeout));
+    let observe_members = observe_with_evidence(cluster, transport, timeout, Depth::Thorough);
+    let (evidence, reports) = join(observe_members, join_all(read_hosts)).await;
+
+    let mut found = Findings { evidence, ..Findings::default() };
+    for report in reports {
+        found.add_report(report);
+    }
+    found.wrong_services = find_wrong_services(cluster, &found.evidence.observed, &found.services);
+    found.cuts = links::cuts(cluster, &found.evidence.observed, transport, timeout).await;
+
     if !found.evidence.observed.quorum_verified {
         found.verify_sources(cluster, transport).await;
     }
@@ -118,13 +111,70 @@ async fn survey(cluster: &ClusterConfig, dead: &[String], transport: &dyn Transp
     found
 }
 
+async fn read_host(host: &str, transport: &dyn Transport, timeout: Span) -> HostReport {
+    // Both queries share one inspection of the host.
+    let read = query_host(host, op::ReadDataDir, transport, READ_DATA_DIR_TIMEOUT);
+    let inspect = |timeout| query_host(host, op::InspectService, transport, timeout);
+    let (data_dir, mut service) = join(read, inspect(timeout)).await;
+
+    // Data of a slow host must not be judged without its service.
+    if data_dir.is_ok() && service.is_err() {
+        service = inspect(READ_DATA_DIR_TIMEOUT).await;
+    }
+
+    HostReport { host: host.to_owned(), data_dir, service: service.ok() }
+}
+
+/// The hosts whose member belongs to another service than the one that the inventory names.
+fn find_wrong_services(
+    cluster: &ClusterConfig,
+    observed: &Observed,
+    services: &BTreeMap<String, ServiceState>,
+) -> Vec<Misplaced> {
+    let nothing_known = LastKnownState::default();
+    let homes = Homes::new(cluster, observed, &nothing_known);
+    let service_on = |host: &str| services.get(host);
+
+    let misplaced = cluster.hosts.iter().filter_map(|host| homes.misplaced(host, &service_on));
+    misplaced.filter(|found| found.wrong != Wrong::Ssh && found.stop_outside.is_none()).collect()
+}
+
+/// A cluster as a data directory or the record shows it.
+struct ClusterTrace<'a> {
+    id: Option<Id>,
+    revision: u64,
+    members: &'a [Member],
+}
+
+impl ClusterTrace<'_> {
+    fn has_member_on(&self, host: &str, cluster: &ClusterConfig) -> bool {
+        self.members.iter().filter_map(|member| cluster.host_of_member(member)).any(|found| found.name == host)
+    }
+}
+
 impl Findings {
+    fn add_report(&mut self, HostReport { host, data_dir, service }: HostReport) {
+        if let Some(service) = service {
+            if service.kind == ServiceKind::StaticPod {
+                self.pod_hosts.push(host.clone());
+            }
+            if service.kind == ServiceKind::StandaloneContainer {
+                self.has_fixed_settings = true;
+            }
+            self.services.insert(host.clone(), service);
+        }
+        self.data_dirs.push((host, data_dir));
+    }
+
     /// Reads the unverified databases that a recovery would start from, the newest first, until one is intact.
     async fn verify_sources(&mut self, cluster: &ClusterConfig, transport: &dyn Transport) {
         let mut tried: Vec<String> = Vec::new();
-        while let Some(host) =
-            self.assess(cluster, History::default()).unverified_source().filter(|host| !tried.contains(host))
-        {
+        loop {
+            let Some(host) = self.assess(cluster, History::default()).unverified_source() else { return };
+            if tried.contains(&host) {
+                return;
+            }
+
             let verified = query_host(&host, op::VerifyDataDir, transport, HASH_FILE_TIMEOUT).await;
             if let Some((_, Ok(data_dir))) = self.data_dirs.iter_mut().find(|(name, _)| *name == host) {
                 match verified {
@@ -154,17 +204,22 @@ impl Findings {
     /// Leaves out the spare hosts that another cluster uses. Returns the members' hosts that lead to another cluster.
     pub fn exclude_other_clusters(&mut self, cluster: &ClusterConfig, record: Option<&LastKnown>) -> Vec<String> {
         let footprint = Footprint { cluster, known: &self.known(record) };
+
         let mut misdirected = Vec::new();
-        self.data_dirs.retain(|(name, data_dir)| {
-            let Some(host) = cluster
-                .host(name)
-                .filter(|host| data_dir.as_ref().is_ok_and(|data_dir| footprint.excludes(host, data_dir)))
-            else {
-                return true;
-            };
-            misdirected.extend(footprint.has_host(host).then(|| name.clone()));
-            footprint.has_host(host)
-        });
+        let mut taken_spares = Vec::new();
+        for (name, data_dir) in self.readable_data_dirs() {
+            let Some(host) = cluster.host(name) else { continue };
+            if !footprint.excludes(host, data_dir) {
+                continue;
+            }
+            if footprint.has_host(host) {
+                misdirected.push(name.to_owned());
+            } else {
+                taken_spares.push(name.to_owned());
+            }
+        }
+
+        self.data_dirs.retain(|(name, _)| !taken_spares.contains(name));
         misdirected
     }
 
@@ -208,6 +263,11 @@ impl Findings {
         self.refused_hosts.len() > known
     }
 
+    /// The data directories that were read, each with its host.
+    pub(super) fn readable_data_dirs(&self) -> impl Iterator<Item = (&str, &DataDirState)> {
+        self.data_dirs.iter().filter_map(|(host, data_dir)| Some((host.as_str(), data_dir.as_ref().ok()?)))
+    }
+
     pub(super) fn data_dir_on(&self, host: &str) -> Option<&DataDirState> {
         self.data_dirs.iter().find(|(name, _)| name == host)?.1.as_ref().ok()
     }
@@ -215,33 +275,48 @@ impl Findings {
     /// A wiped member may have bootstrapped a cluster of its own, which then responds in place of the real one. If that
     /// cluster has no keys, its responses are dropped.
     pub fn ignore_empty_cluster(&mut self, cluster: &ClusterConfig, record: Option<&LastKnown>) {
-        let data_dirs = || self.data_dirs.iter().filter_map(|(host, data_dir)| Some((host, data_dir.as_ref().ok()?)));
-        let on_disk = data_dirs()
-            .filter(|(_, data_dir)| !data_dir.fenced)
-            .map(|(_, data_dir)| (data_dir.cluster, data_dir.revision_after_replay(), &data_dir.members));
-        let recorded = record.map(|record| (record.cluster_id, record.revision.unwrap_or_default(), &record.members));
-        let known: Vec<_> =
-            on_disk.chain(recorded).filter(|(_, revision, members)| *revision > 1 && members.len() > 1).collect();
-        let is_stray = |(host, data_dir): &(&String, &DataDirState)| {
-            let members = known.iter().filter(|(id, ..)| *id != data_dir.cluster).flat_map(|(.., members)| *members);
-            let mut homes = members.filter_map(|member| cluster.host_of_member(member));
-            data_dir.running && data_dir.is_blank() && data_dir.is_sole_voter() && homes.any(|home| home.name == **host)
-        };
-        let strays: Vec<_> = data_dirs().filter(is_stray).collect();
+        let real_clusters = self.list_real_clusters(record);
+
+        let mut stray_hosts = Vec::new();
+        let mut stray_ids = Vec::new();
+        for (host, data_dir) in self.readable_data_dirs() {
+            let runs_empty_cluster = data_dir.running && data_dir.is_blank() && data_dir.is_sole_voter();
+            let had_other_member =
+                real_clusters.iter().any(|real| real.id != data_dir.cluster && real.has_member_on(host, cluster));
+            if runs_empty_cluster && had_other_member {
+                stray_hosts.push(host.to_owned());
+                stray_ids.push(data_dir.cluster);
+            }
+        }
+
         let observed = &self.evidence.observed;
-        if observed.read_revision <= Some(1)
-            && strays.iter().any(|(_, data_dir)| data_dir.cluster == observed.cluster_id)
-        {
-            self.empty_clusters = strays.into_iter().map(|(host, _)| host.clone()).collect();
+        let has_seen_keys = observed.read_revision > Some(1);
+        if !has_seen_keys && stray_ids.contains(&observed.cluster_id) {
+            self.empty_clusters = stray_hosts;
             self.evidence = Evidence::default();
         }
     }
 
+    /// The clusters with keys and several members, according to the hosts that are not fenced and to the record.
+    fn list_real_clusters<'a>(&'a self, record: Option<&'a LastKnown>) -> Vec<ClusterTrace<'a>> {
+        let mut traces = Vec::new();
+        for (_, data_dir) in self.readable_data_dirs().filter(|(_, data_dir)| !data_dir.fenced) {
+            let revision = data_dir.revision_after_replay();
+            traces.push(ClusterTrace { id: data_dir.cluster, revision, members: &data_dir.members });
+        }
+        if let Some(record) = record {
+            let revision = record.revision.unwrap_or_default();
+            traces.push(ClusterTrace { id: record.cluster_id, revision, members: &record.members });
+        }
+
+        traces.retain(|trace| trace.revision > 1 && trace.members.len() > 1);
+        traces
+    }
+
     /// Whether the data that the sequence keeps has the alarm NOSPACE.
     pub(super) fn is_out_of_space(&self, sequence: &Sequence, backup: Option<&BackupFound>) -> bool {
-        let source =
-            sequence.source.as_ref().and_then(|host| self.data_dir_on(host)).or(backup.map(|backup| &backup.data));
-        match source {
+        let on_source_host = sequence.source.as_ref().and_then(|host| self.data_dir_on(host));
+        match on_source_host.or(backup.map(|backup| &backup.data)) {
             Some(data) => data.alarms.iter().any(|alarm| alarm == NOSPACE),
             None => self.evidence.alarms.iter().any(|alarm| alarm.kind == NOSPACE),
         }
@@ -249,11 +324,12 @@ impl Findings {
 
     /// The hosts on which an interrupted recovery has left `force-new-cluster`, in an override or in the process.
     pub(super) fn list_forced_hosts(&self, dead: &[String]) -> Vec<String> {
-        let is_forced = |service: &ServiceState| {
-            let is_removed = service.at_next_start.get(FORCE) == Some(&None) && self.has_unfinished_recovery;
-            service.overrides.contains_key(FORCE) || is_removed
-        };
-        let forced = self.services.iter().filter(|(host, service)| is_forced(service) && !dead.contains(host));
+        let forced = self.services.iter().filter(|(host, service)| self.is_forced(service) && !dead.contains(host));
         forced.map(|(host, _)| host.clone()).collect()
+    }
+
+    fn is_forced(&self, service: &ServiceState) -> bool {
+        let is_only_in_process = service.at_next_start.get(FORCE) == Some(&None);
+        service.overrides.contains_key(FORCE) || (is_only_in_process && self.has_unfinished_recovery)
     }
 }

@@ -26,25 +26,30 @@ pub(super) async fn cuts(
     if running.len() < 2 || running.iter().all(|state| state.standing == MemberHealth::Healthy) {
         return BTreeSet::new();
     }
+
     let members: Vec<Member> = running.iter().filter_map(|state| state.member.clone()).collect();
-    let asked = running.iter().filter_map(|state| state.host.as_ref()).map(async |host| {
+    let inspections = running.iter().filter_map(|state| state.host.as_ref()).map(async |host| {
         let inspect = InspectWithLinks { peer_urls: urls_to_test(cluster, &members, host), ..Default::default() };
         Some((host.clone(), query_host(host, inspect, transport, timeout).await.ok()?))
     });
-    let hosts: Vec<_> = join_all(asked).await.into_iter().flatten().collect();
+    let hosts: Vec<_> = join_all(inspections).await.into_iter().flatten().collect();
+
     let tested = LinkTests { observed, hosts: &hosts };
     // A member that has exited meanwhile refuses connections too.
     let runs = |host: &str| {
         tested.service(host).is_some_and(|service| service.main_pid.is_some() && !service.has_just_crashed())
     };
-    let pairs = running.iter().flat_map(|from| running.iter().map(move |to| (from, to)));
-    let cut = pairs.filter_map(|(from, to)| match tested.check_link(from, to) {
-        Outcome::Failed(link)
-            if matches!(link.fault, LinkFault::TimedOut | LinkFault::NoRoute | LinkFault::Refused) =>
-        {
-            Some((link.from, link.to)).filter(|(_, to)| runs(to))
+
+    let mut cuts = BTreeSet::new();
+    for from in &running {
+        for to in &running {
+            if let Outcome::Failed(link) = tested.check_link(from, to)
+                && matches!(link.fault, LinkFault::TimedOut | LinkFault::NoRoute | LinkFault::Refused)
+                && runs(&link.to)
+            {
+                cuts.insert((link.from, link.to));
+            }
         }
-        _ => None,
-    });
-    cut.collect()
+    }
+    cuts
 }

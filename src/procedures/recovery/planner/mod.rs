@@ -24,7 +24,7 @@ mod text;
 mod upgrade_backups;
 
 pub use self::backups::BackupFound;
-pub use self::choice::{Choice, Choices};
+pub use self::choice::{Choice, Choices, Rank};
 pub use self::findings::{Findings, find, find_without};
 pub use self::host_faults::FailedAttempt;
 pub use self::obstacle::Obstacle;
@@ -96,23 +96,29 @@ impl<'a> Planner<'a> {
     /// requires.
     pub fn list_choices(self) -> Choices {
         let PlanningResult { mut options, mut full } = self.plan();
+
+        // Give up further hosts as long as the full recovery needs that, unless it then becomes impossible.
         let mut goal = self.goal.clone();
         while let Some(extended) = extend_goal(&goal, full.as_ref()) {
             let planned = Planner { goal: &extended, ..self }.plan_full();
             if planned.is_err() && full.is_ok() {
                 break;
             }
-            (goal, full) = (extended, planned);
+            goal = extended;
+            full = planned;
         }
-        let impasse = full.as_ref().err().cloned();
-        let full = full.ok().filter(|sequence| !sequence.is_empty() && self.findings.wrong_services.is_empty());
-        options.sort_by_key(|choice| (choice.method != Method::Start, choice.refused.is_some()));
-        let mut choices = Choices {
-            better: self.advise(impasse.as_ref()),
-            full: full.map(|sequence| self.offer_full(&sequence, goal)),
-            all: options,
-            recommended: None,
+
+        let better = self.advise(full.as_ref().err());
+        let full = match full {
+            Ok(sequence) if !sequence.is_empty() && self.findings.wrong_services.is_empty() => {
+                Some(self.offer_full(&sequence, goal))
+            }
+            _ => None,
         };
+
+        // The start comes first, and refused options come last.
+        options.sort_by_key(|choice| (choice.method != Method::Start, choice.refused.is_some()));
+        let mut choices = Choices { all: options, recommended: None, full, better };
         choices.recommend();
         choices
     }
@@ -120,18 +126,21 @@ impl<'a> Planner<'a> {
     fn offer_full(self, sequence: &Sequence, goal: Goal) -> Choice {
         let backup = sequence.method.as_ref().and_then(|method| self.find_backup(method));
         let taken = backup.map(|backup| format!("the backup from {}", backup.taken.strftime("%b %d %H:%M UTC")));
-        let choice = Choice::new(Method::Full, sequence.label(), goal.command());
+        let detail = sequence.describe(&taken.unwrap_or_default());
+        let choice = Choice::new(Method::Full, sequence.label(), goal.command()).with_detail(Some(detail));
+
+        // Only the operator may give up a host.
+        let gives_up_more_hosts = goal != *self.goal;
         // Repairing the network is better than any recovery.
         let is_partitioned = !self.findings.cuts.is_empty() && goal.without.is_empty();
+        let may_fail_again = self.find_lasting_failure().is_some() || !sequence.retried.is_empty();
+
         Choice {
-            sound: goal == *self.goal
-                && !is_partitioned
-                && self.find_lasting_failure().is_none()
-                && sequence.retried.is_empty(),
+            sound: !gives_up_more_hosts && !is_partitioned && !may_fail_again,
             loss: sequence.loss.clone(),
             dead: goal.dead,
             without: goal.without,
-            ..choice.with_detail(Some(sequence.describe(&taken.unwrap_or_default())))
+            ..choice
         }
     }
 
@@ -160,29 +169,33 @@ impl<'a> Planner<'a> {
     fn plan(self) -> PlanningResult {
         let assessment = self.assess();
         let faults = self.find_host_faults();
+
         let keeping = self.plan_for_situation(&assessment, &Situation::of(self, &assessment, &faults, false));
         if faults.iter().all(|fault| fault.basis == Basis::Operator) {
             return keeping;
         }
+
         let replacing = self.plan_for_situation(&assessment, &Situation::of(self, &assessment, &faults, true));
-        let is_better = replacing.full.as_ref().is_ok_and(|sequence| {
-            let is_worth_a_try = keeping.full.as_ref().is_ok_and(|other| {
-                other.retried.is_empty() && other.gaps.is_empty() && other.loss.size() < sequence.loss.size()
-            });
-            let may_miss_data = sequence.replaces_cluster() && sequence.abandoned.iter().any(|fault| fault.hides_data);
-            sequence.gaps.is_empty() && !is_worth_a_try && !may_miss_data
-        });
-        if is_better { replacing } else { keeping }
+        match &replacing.full {
+            Ok(sequence) if should_replace_faulty_hosts(sequence, keeping.full.as_ref().ok()) => replacing,
+            _ => keeping,
+        }
     }
 
     fn plan_for_situation(self, assessment: &Assessment<'_>, situation: &Situation) -> PlanningResult {
-        // `--start` has the same guard, for all hosts.
-        let start =
-            situation.find_start_group().map(|(_, hosts)| self.assess_hosts(|host| hosts.contains(host)).start());
-        let start_loss = start.filter(|start| start.outcome.is_ok()).map(|start| start.loss);
+        let start_loss = self.find_start_loss(situation);
         let options = self.list_options(assessment, situation, start_loss.is_some());
         let full = self.complete_best(assessment, situation, &options, start_loss);
         PlanningResult { options, full }
+    }
+
+    /// What a plain start loses. `None`: it does not restore quorum.
+    fn find_start_loss(self, situation: &Situation) -> Option<Loss> {
+        let (_, hosts) = situation.find_start_group()?;
+
+        // `--start` has the same guard, for all hosts.
+        let start = self.assess_hosts(|host| hosts.contains(host)).start();
+        start.outcome.is_ok().then_some(start.loss)
     }
 
     /// Builds the full recovery on a plain start if possible, or else on the best option that can be its first step.
@@ -197,27 +210,31 @@ impl<'a> Planner<'a> {
             return Ok(sequence);
         }
         self.check_service()?;
-        let best = options.iter().find(|choice| choice.can_complete);
-        let (method, loss) = match start_loss {
-            _ if situation.service == Service::Up => (None, None),
-            Some(loss) => (Some(&Method::Start), Some(loss)),
-            None => best.map(|choice| (&choice.method, choice.loss.clone())).unzip(),
-        };
-        let planned = if situation.service == Service::Down && assessment.has_rival_clusters() {
+
+        let planned = if situation.service == Service::Up {
+            self.complete(assessment, situation, None, None)
+        } else if situation.service == Service::Down && assessment.has_rival_clusters() {
             Err(Impasse::SeveralClusters)
+        } else if start_loss.is_some() {
+            self.complete(assessment, situation, Some(&Method::Start), start_loss)
         } else {
-            self.complete(assessment, situation, method, loss)
+            let best = options.iter().find(|choice| choice.can_complete);
+            self.complete(assessment, situation, best.map(|best| &best.method), best.map(|best| best.loss.clone()))
         };
+
         // There is nothing to choose if one database has the writes of all histories.
-        let first = options.iter().find(|choice| choice.refused.is_none());
-        match (planned, first.filter(|choice| choice.sound && matches!(choice.method, Method::DataDir(_)))) {
-            (Err(Impasse::SeveralClusters | Impasse::Histories(_)), Some(restore)) => {
-                self.complete(assessment, situation, Some(&restore.method), Some(restore.loss.clone()))
-            }
-            (planned, _) => planned,
+        if matches!(planned, Err(Impasse::SeveralClusters | Impasse::Histories(_)))
+            && let Some(best) = options.iter().find(|choice| choice.refused.is_none())
+            && best.sound
+            && matches!(best.method, Method::DataDir(_))
+        {
+            return self.complete(assessment, situation, Some(&best.method), Some(best.loss.clone()));
         }
+
+        planned
     }
 
+    /// The full recovery that begins with this method, which has this loss.
     fn complete(
         self,
         assessment: &Assessment<'_>,
@@ -226,27 +243,52 @@ impl<'a> Planner<'a> {
         loss: Option<Loss>,
     ) -> Result<Sequence, Impasse> {
         if situation.service != Service::Up {
-            histories::check_set_aside(assessment, situation.id.or_else(|| self.record?.cluster_id), loss.as_ref())?;
+            let cluster_id = situation.id.or_else(|| self.record?.cluster_id);
+            histories::check_set_aside(assessment, cluster_id, loss.as_ref())?;
         }
+
         let mut sequence = Sequence { loss: loss.unwrap_or_default(), ..Sequence::of(situation, method)? };
         self.check_histories(assessment, &mut sequence)?;
+
+        let backup = method.and_then(|method| self.find_backup(method));
         sequence.fence_first.extend(self.findings.empty_clusters.iter().cloned());
         sequence.is_unfinished = self.findings.has_unfinished_recovery;
-        sequence.defragment =
-            self.findings.is_out_of_space(&sequence, method.and_then(|method| self.find_backup(method)));
+        sequence.defragment = self.findings.is_out_of_space(&sequence, backup);
         sequence.unforce = self.findings.list_forced_hosts(&self.goal.dead);
         Ok(sequence)
     }
 }
 
+/// Whether the sequence that abandons the faulty hosts is better than the one that keeps them, if that exists.
+fn should_replace_faulty_hosts(replacing: &Sequence, keeping: Option<&Sequence>) -> bool {
+    if !replacing.gaps.is_empty() {
+        return false;
+    }
+
+    // An abandoned host may have data that cannot be read until its fault is repaired.
+    let may_miss_data = replacing.replaces_cluster() && replacing.abandoned.iter().any(|fault| fault.hides_data);
+    if may_miss_data {
+        return false;
+    }
+
+    let Some(keeping) = keeping else { return true };
+    let may_succeed = keeping.retried.is_empty() && keeping.gaps.is_empty();
+    let is_worth_a_try = may_succeed && keeping.loss.size() < replacing.loss.size();
+    !is_worth_a_try
+}
+
 /// Adds the hosts that the operator must abandon for a full recovery. Returns `None` if there are none to add.
 fn extend_goal(goal: &Goal, planned: Result<&Sequence, &Impasse>) -> Option<Goal> {
-    let extended = match planned.map(|sequence| (sequence.gaps.as_slice(), sequence.retried.as_slice())) {
-        Err(Impasse::Unreachable(hosts)) | Ok(([Gap::Unreachable(hosts), ..], _)) => goal.with_dead(hosts),
-        Ok(([Gap::CutOff(hosts) | Gap::Unhealthy(hosts)], _)) => goal.without_hosts(hosts),
-        Err(Impasse::Faulty(faults)) | Ok(([Gap::Faulty(faults)], _)) => goal.without_faulty(faults),
-        Ok((_, retried)) => goal.without_faulty(retried),
+    let extended = match planned {
+        Err(Impasse::Unreachable(hosts)) => goal.with_dead(hosts),
+        Err(Impasse::Faulty(faults)) => goal.without_faulty(faults),
         Err(_) => return None,
+        Ok(sequence) => match sequence.gaps.as_slice() {
+            [Gap::Unreachable(hosts), ..] => goal.with_dead(hosts),
+            [Gap::CutOff(hosts) | Gap::Unhealthy(hosts)] => goal.without_hosts(hosts),
+            [Gap::Faulty(faults)] => goal.without_faulty(faults),
+            _ => goal.without_faulty(&sequence.retried),
+        },
     };
     (extended != *goal).then_some(extended)
 }

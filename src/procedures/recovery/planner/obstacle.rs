@@ -38,13 +38,13 @@ pub enum Obstacle {
 impl fmt::Display for Obstacle {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         out.write_str(&match self {
-            Self::Start(obstacle) => start(obstacle),
+            Self::Start(obstacle) => describe_start_obstacle(obstacle),
             Self::NothingStopped(hosts) => format!(
                 "{} run already and may still be electing a leader. If that lasts, check for expired certificates, a firewall between \
                  the peer ports or stuck disks: etcdops health",
                 list(hosts)
             ),
-            Self::Survivor { host, obstacle } => survivor(host, obstacle),
+            Self::Survivor { host, obstacle } => describe_survivor_obstacle(host, obstacle),
             Self::HostUnusable(Unread { host, error }) => format!(
                 "{host} responds, but etcd can be neither stopped nor restored there: {}",
                 error.message
@@ -53,9 +53,11 @@ impl fmt::Display for Obstacle {
             Self::HostFault(fault) => fault.summarize(),
             Self::Serving | Self::EmptyCluster(_) => self.brief(),
             Self::Backup { doubt, unmanaged } => {
-                let unmanaged = unmanaged.as_ref().and_then(UnmanagedVoters::refusal);
-                let reasons = doubt.clone().into_iter().chain(unmanaged.map(|(saw, hint)| format!("{saw}; {hint}")));
-                reasons.collect::<Vec<_>>().join("; ")
+                let mut reasons = Vec::from_iter(doubt.clone());
+                if let Some((saw, hint)) = unmanaged.as_ref().and_then(UnmanagedVoters::refusal) {
+                    reasons.push(format!("{saw}; {hint}"));
+                }
+                reasons.join("; ")
             }
         })
     }
@@ -76,7 +78,7 @@ impl Obstacle {
             Self::Start(StartObstacle::TooFew { shortfall: Shortfall::NoData { .. }, .. }) => {
                 "no reachable host has data"
             }
-            Self::Start(StartObstacle::TooFew { shortfall, .. }) => return too_few(shortfall),
+            Self::Start(StartObstacle::TooFew { shortfall, .. }) => return describe_shortfall(shortfall),
             Self::Start(StartObstacle::SeveralClusters(_)) => "they belong to different clusters",
             Self::Start(StartObstacle::SeveralHistories(_)) => "they have different histories",
             Self::Start(StartObstacle::PeerUrlsGone(_)) => "their peer URLs have changed",
@@ -116,7 +118,7 @@ impl Serialize for Obstacle {
 }
 
 /// The menu leaves out advice that one of its other options gives, and details that its table shows.
-fn start(obstacle: &StartObstacle) -> String {
+fn describe_start_obstacle(obstacle: &StartObstacle) -> String {
     match obstacle {
         StartObstacle::SeveralClusters(_)
         | StartObstacle::PeerUrlsGone(_)
@@ -126,14 +128,18 @@ fn start(obstacle: &StartObstacle) -> String {
         | StartObstacle::RevisionsUnread { .. }
         | StartObstacle::Fenced { .. }
         | StartObstacle::UnitMissing(_) => obstacle.explain().to_string(),
-        StartObstacle::TooFew { shortfall, unread, .. } if unread.is_empty() => too_few(shortfall),
+        StartObstacle::TooFew { shortfall, unread, .. } if unread.is_empty() => describe_shortfall(shortfall),
         StartObstacle::TooFew { shortfall, unread, .. } => {
-            format!("{}; {} cannot be read and may be intact", too_few(shortfall), list(&text::hosts_of(unread)))
+            format!(
+                "{}; {} cannot be read and may be intact",
+                describe_shortfall(shortfall),
+                list(&text::hosts_of(unread))
+            )
         }
     }
 }
 
-fn too_few(shortfall: &Shortfall) -> String {
+fn describe_shortfall(shortfall: &Shortfall) -> String {
     const NO_DATA: &str = "no reachable host has data (are the disks mounted?)";
     match shortfall {
         Shortfall::NothingRead => "no host can be read".to_owned(),
@@ -152,10 +158,7 @@ fn too_few(shortfall: &Shortfall) -> String {
     }
 }
 
-fn survivor(host: &str, obstacle: &SurvivorObstacle) -> String {
-    let unreadable = |Unread { host, error }: &Unread| {
-        format!("{host} responds and may have newer data, which cannot be read: {}", error.message)
-    };
+fn describe_survivor_obstacle(host: &str, obstacle: &SurvivorObstacle) -> String {
     match obstacle {
         SurvivorObstacle::NotRead(_) => format!("the data on {host} was not read"),
         SurvivorObstacle::Unfit(unfit) => unfit.describe(host),
@@ -169,12 +172,12 @@ fn survivor(host: &str, obstacle: &SurvivorObstacle) -> String {
         SurvivorObstacle::VotersUnknown(Unread { host: other, .. }) => {
             format!("{host} does not list the voters, and {other} cannot be read")
         }
-        SurvivorObstacle::VotersUnread { voters, unread } => unread.first().map_or_else(
-            || {
-                let name = voters.first().map_or("", |voter| voter.name.as_str());
-                format!("the inventory has no host for member {name}, whose data may be newer; add it under `hosts:`")
-            },
-            unreadable,
-        ),
+        SurvivorObstacle::VotersUnread { voters, unread } => {
+            if let Some(Unread { host, error }) = unread.first() {
+                return format!("{host} responds and may have newer data, which cannot be read: {}", error.message);
+            }
+            let name = voters.first().map_or("", |voter| voter.name.as_str());
+            format!("the inventory has no host for member {name}, whose data may be newer; add it under `hosts:`")
+        }
     }
 }

@@ -1,7 +1,7 @@
 //! The methods that regain quorum, each with its loss and with what prevents it.
 
 use super::states::{Data, MemberCondition, Process, Reach, Service, Situation};
-use super::{Basis, Choice, HostFault, Impasse, Obstacle, Planner};
+use super::{Basis, Choice, Impasse, Obstacle, Planner};
 use crate::base::quote::quote;
 use crate::op::data_dir::DataDirState;
 use crate::procedures::recovery::assess::text::{dead_flags, list, peer_urls_gone, without_flags};
@@ -11,6 +11,7 @@ use crate::procedures::recovery::assess::{
 use crate::procedures::recovery::checks::old_copies::put_back_command;
 use crate::procedures::recovery::method::Method;
 
+/// A host, and the data directory on it that a recovery starts from.
 type Source<'c> = (&'c str, &'c DataDirState);
 
 impl Planner<'_> {
@@ -29,76 +30,79 @@ impl Planner<'_> {
         all.extend(self.assess_put_back().old_data(None, |_| true).into_iter().map(offer_put_back));
         all.extend(self.list_backups(assessment, situation, has_data));
 
-        // A quorum that is only fenced, or that runs without electing a leader, still has all data.
-        let is_fenced = assessment.data_dirs().quorum_stays_fenced();
-        let runs = assessment.quorum_runs();
-        let foreign = situation.names(|member| member.data == Data::Foreign);
-        let startable = situation.names(MemberCondition::can_start);
-        // A member that joins the serving cluster gives up its own data, which may be the correct one.
-        let is_disputed = self.check_service() == Err(Impasse::Disputed);
+        // A quorum that is only fenced still has all data.
+        let is_only_fenced = assessment.data_dirs().quorum_stays_fenced();
         for choice in &mut all {
             self.apply_host_faults(choice, situation);
-            let is_needed = match situation.service {
-                Service::Down if choice.method == Method::Start => {
-                    choice.starts.iter().all(|host| !foreign.contains(host))
-                }
-                Service::Down => !runs || assessment.peer_urls_are_gone(),
-                Service::Up if is_disputed => false,
-                Service::Up => {
-                    choice.method == Method::Start && choice.starts.iter().all(|host| startable.contains(host))
-                }
-                Service::RolledBack => false,
-            };
-            // A silent host may only be booting.
-            let is_decided = choice.dead.iter().all(|host| self.goal.dead.contains(host))
-                && choice.without.iter().all(|host| self.goal.without.contains(host))
-                && !matches!(choice.method, Method::PutBack { of_cluster: Some(_), .. })
-                && !choice.loss.needs_choice();
-            choice.sound = is_decided && is_needed && !is_fenced;
+            choice.sound =
+                !is_only_fenced && self.is_needed(choice, assessment, situation) && !self.needs_decision(choice);
+
             let declared: Vec<String> =
                 self.goal.dead.iter().filter(|host| !choice.dead.contains(host)).cloned().collect();
             choice.command.push_str(&dead_flags(&declared));
         }
         all.sort_by_key(Choice::rank);
-        if matches!(all.as_slice(), [Choice { method: Method::Start, .. }]) && !is_fenced && !runs {
+
+        let has_only_start = matches!(all.as_slice(), [Choice { method: Method::Start, .. }]);
+        if has_only_start && !is_only_fenced && !assessment.quorum_runs() {
             all.extend(offer_salvage(assessment));
         }
         all
     }
 
+    /// Whether the state of the cluster calls for this option.
+    fn is_needed(self, choice: &Choice, assessment: &Assessment<'_>, situation: &Situation) -> bool {
+        let is_start = choice.method == Method::Start;
+        match situation.service {
+            Service::Down if is_start => {
+                let foreign = situation.names(|member| member.data == Data::Foreign);
+                choice.starts.iter().all(|host| !foreign.contains(host))
+            }
+            // A quorum that runs without electing a leader still has all data.
+            Service::Down => !assessment.quorum_runs() || assessment.peer_urls_are_gone(),
+            // A member that joins the serving cluster gives up its own data, which may be the correct one.
+            Service::Up if self.check_service() == Err(Impasse::Disputed) => false,
+            Service::Up => {
+                let startable = situation.names(MemberCondition::can_start);
+                is_start && choice.starts.iter().all(|host| startable.contains(host))
+            }
+            Service::RolledBack => false,
+        }
+    }
+
+    /// Whether this option gives up something that only the operator may give up.
+    fn needs_decision(self, choice: &Choice) -> bool {
+        // A silent host may only be booting.
+        let declares_host_dead = choice.dead.iter().any(|host| !self.goal.dead.contains(host));
+        let abandons_host = choice.without.iter().any(|host| !self.goal.without.contains(host));
+        let picks_cluster = matches!(choice.method, Method::PutBack { of_cluster: Some(_), .. });
+        declares_host_dead || abandons_host || picks_cluster || choice.loss.needs_choice()
+    }
+
     /// The options that use the data directories of a cluster without quorum.
     fn list_data_in_place(self, assessment: &Assessment<'_>, situation: &Situation, can_start: bool) -> Vec<Choice> {
-        let data_dirs = assessment.data_dirs();
-        let on_host = |name: &str| data_dirs.read.iter().copied().find(|(host, _)| *host == name);
-        let usable = situation.find_survivor().and_then(|member| on_host(&member.name));
-        // The only voter has nobody to remove, so a forced start would be a plain one.
-        let usable = usable.filter(|(_, data_dir)| !data_dir.is_sole_voter());
-        let survivor = usable.or_else(|| assessment.survivor());
-        let mut all = vec![self.offer_start(assessment, situation)];
+        let newest = assessment.survivor();
+        let usable = situation.find_survivor().and_then(|member| find_rebuild_source(assessment, member));
+        let mut restore = offer_best_restore(assessment, situation, usable, can_start);
 
-        // Data of several clusters rules out a start and a rebuild, but not a restore.
-        let is_mixed = assessment.has_rival_clusters();
-        let own = data_dirs
-            .read
-            .iter()
-            .copied()
-            .filter(|(_, data_dir)| (is_mixed || situation.includes(data_dir)) && data_dir.database_intact);
-        let databases = [assessment.data_dir_to_restore(), own.rev().max_by_key(|(_, data_dir)| data_dir.revision)];
-        let has_more =
-            |(_, data_dir): &Source<'_>| usable.is_none_or(|(_, survivor)| is_ahead(assessment, data_dir, survivor));
-        let restores = databases.into_iter().flatten().filter(|source| is_mixed || !can_start && has_more(source));
-        let restores = restores.filter(|(_, data_dir)| assessment.restorable_revision(data_dir).is_some());
-        let restore = restores.map(|source| offer_database(assessment, source)).min_by_key(Choice::rank);
-        // The guard of a rebuild refuses a survivor that another intact voter is ahead of.
-        let is_newest =
-            usable.zip(assessment.survivor()).is_none_or(|(own, newest)| own.1.committed() >= newest.1.committed());
-        let can_complete = usable.is_some() && (is_newest || restore.is_none());
-        let rebuild =
-            survivor.filter(|_| situation.can_force).map(|source| self.offer_survivor(assessment, situation, source));
-        let rebuild = rebuild.map(|choice| Choice { can_complete, ..choice });
+        let mut rebuild = None;
+        if situation.can_force
+            && let Some(source) = usable.or(newest)
+        {
+            // The guard of a rebuild refuses a survivor that another intact voter is ahead of.
+            let (_, survivor) = source;
+            let is_newest = newest.is_none_or(|(_, newest)| survivor.committed() >= newest.committed());
+            let can_complete = usable.is_some() && (is_newest || restore.is_none());
+            rebuild = Some(Choice { can_complete, ..self.offer_survivor(assessment, situation, source) });
+        }
+
         // The restore has the same guards against voters that are unknown or cannot be fenced.
-        let unmanaged = rebuild.as_ref().and_then(|choice| choice.refused.clone()).filter(Obstacle::is_unmanaged_voter);
-        all.extend(restore.map(|choice| Choice { refused: unmanaged, ..choice }));
+        if let (Some(restore), Some(rebuild)) = (&mut restore, &rebuild) {
+            restore.refused = rebuild.refused.clone().filter(Obstacle::is_unmanaged_voter);
+        }
+
+        let mut all = vec![self.offer_start(assessment, situation)];
+        all.extend(restore);
         all.extend(rebuild);
         add_other_histories(assessment, &mut all);
         all
@@ -106,24 +110,32 @@ impl Planner<'_> {
 
     /// The options that bring back data which a serving cluster has lost.
     fn list_lost_data(self, assessment: &Assessment<'_>, situation: &Situation) -> Vec<Choice> {
-        let served = self.findings.served_revision();
-        let survivor = situation.find_survivor().filter(|member| member.data != Data::Stale);
-        let survivor =
-            survivor.and_then(|member| Some((member.name.as_str(), assessment.data_dirs().on(&member.name)?)));
-        let rebuild = survivor.filter(|(_, data_dir)| !data_dir.is_sole_voter()).map(|source| Choice {
-            refused: Some(Obstacle::Serving),
-            can_complete: true,
-            ..self.offer_survivor(assessment, situation, source)
-        });
-        let unused = self.findings.find_unused_data_dirs(self.findings.revision_drop(self.cluster, self.record));
-        let unused = unused.filter_map(|(host, _)| Some((host, assessment.data_dirs().on(host)?)));
-        let newer = unused.filter(|(_, data_dir)| assessment.restorable_revision(data_dir) > Some(served));
-        let restores = newer
-            .map(|source| Choice { can_complete: situation.includes(source.1), ..offer_restore(assessment, source) });
-        let mut all: Vec<Choice> = rebuild.into_iter().chain(restores).collect();
+        let mut all = Vec::new();
+
+        if let Some(member) = situation.find_survivor()
+            && member.data != Data::Stale
+            && let Some(source) = find_rebuild_source(assessment, member)
+        {
+            let rebuild = self.offer_survivor(assessment, situation, source);
+            all.push(Choice { refused: Some(Obstacle::Serving), can_complete: true, ..rebuild });
+        }
+
+        let served_revision = self.findings.served_revision();
+        let revision_drop = self.findings.revision_drop(self.cluster, self.record);
+        for (host, _) in self.findings.find_unused_data_dirs(revision_drop) {
+            if let Some(data_dir) = assessment.data_dirs().on(host)
+                && assessment.restorable_revision(data_dir) > Some(served_revision)
+            {
+                let restore = offer_restore(assessment, (host, data_dir));
+                all.push(Choice { can_complete: situation.includes(data_dir), ..restore });
+            }
+        }
+
         let serving = situation.names(|member| member.process == Process::Serves);
-        for choice in all.iter_mut().filter(|_| !serving.is_empty()) {
-            choice.loss.other.push(OtherLoss::SinceRollback(serving.clone()));
+        if !serving.is_empty() {
+            for choice in &mut all {
+                choice.loss.other.push(OtherLoss::SinceRollback(serving.clone()));
+            }
         }
         all
     }
@@ -132,29 +144,26 @@ impl Planner<'_> {
         let mut start = assessment.start();
         // A start restarts a hung process.
         start.stopped.extend(start.running.iter().filter(|host| self.findings.hangs(host)).cloned());
+
         let label = match (&start.outcome, start.stopped.as_slice()) {
             (Err(_), _) | (_, []) => "Start the stopped members".to_owned(),
             (Ok(_), hosts) => format!("Start {}", list(hosts)),
         };
-        let restored = assessment.data_dirs().hosts(|_, data_dir| data_dir.is_restored_by_hand());
-        let restored =
-            (!restored.is_empty()).then(|| format!("The data on {} was restored from a snapshot.", list(&restored)));
-        let fenced = (!start.unfenced.is_empty())
-            .then(|| format!("An unfinished recovery fenced {}. A start lifts the fence.", list(&start.unfenced)));
-        let forked = situation.names(|member| member.data == Data::Forked);
+        let detail = describe_start(assessment, &start.unfenced);
+
         let rejected = situation.names(|member| member.data == Data::Damaged && start.stopped.contains(&member.name));
+        let failed = (!rejected.is_empty()).then(|| format!("etcd has rejected the data on {}.", list(&rejected)));
+
+        let forked = situation.names(|member| member.data == Data::Forked);
         let refused = match start.outcome {
-            Ok(_) if !forked.is_empty() => Some(Obstacle::Start(StartObstacle::StaleMajority(forked))),
-            Ok(quorum) => start.stopped.is_empty().then_some(Obstacle::NothingStopped(quorum.hosts)),
             Err(obstacle) => Some(Obstacle::Start(obstacle)),
+            Ok(_) if !forked.is_empty() => Some(Obstacle::Start(StartObstacle::StaleMajority(forked))),
+            Ok(quorum) if start.stopped.is_empty() => Some(Obstacle::NothingStopped(quorum.hosts)),
+            Ok(_) => None,
         };
-        Choice {
-            loss: start.loss,
-            refused,
-            failed: (!rejected.is_empty()).then(|| format!("etcd has rejected the data on {}.", list(&rejected))),
-            starts: start.stopped,
-            ..Choice::new(Method::Start, label, "etcdops recover --start".to_owned()).with_detail(fenced.or(restored))
-        }
+
+        let choice = Choice::new(Method::Start, label, "etcdops recover --start".to_owned()).with_detail(detail);
+        Choice { loss: start.loss, refused, failed, starts: start.stopped, ..choice }
     }
 
     fn offer_survivor(
@@ -164,11 +173,9 @@ impl Planner<'_> {
         (host, data_dir): Source<'_>,
     ) -> Choice {
         let dead = list_absent_hosts(assessment, data_dir);
-        let mut discarded: Vec<String> = situation.list_blocking_faults().map(|fault| fault.host.clone()).collect();
-        if self.assess_hosts(|host| !dead.iter().chain(&self.goal.dead).any(|gone| gone == host)).is_rolled_back() {
-            discarded = self.cluster.hosts.iter().map(|other| other.name.clone()).collect();
-        }
+        let mut discarded = self.list_discarded_hosts(situation, &dead);
         discarded.retain(|other| other != host);
+
         let request = SurvivorRequest {
             host,
             named: assessment.is_cluster_chosen_by_record(),
@@ -178,6 +185,7 @@ impl Planner<'_> {
             ..SurvivorRequest::default()
         };
         let obstacle = assessment.survivor_obstacle(request);
+
         let command = format!("etcdops recover --force-new-cluster {}{}", quote(host), dead_flags(&dead));
         let label = format!("Rebuild from {host} (force-new-cluster)");
         Choice {
@@ -189,38 +197,107 @@ impl Planner<'_> {
         }
     }
 
+    /// The hosts whose data is no reason against a rebuild: the faulty ones, or all if their quorum was rolled back.
+    /// `dead`: the hosts that the rebuild declares dead.
+    fn list_discarded_hosts(self, situation: &Situation, dead: &[String]) -> Vec<String> {
+        let remaining = self.assess_hosts(|host| !dead.contains(host) && !self.goal.dead.contains(host));
+        if remaining.is_rolled_back() {
+            return self.cluster.hosts.iter().map(|host| host.name.clone()).collect();
+        }
+        situation.list_blocking_faults().map(|fault| fault.host.clone()).collect()
+    }
+
     /// Refuses an option that needs a host on which etcd cannot run, and leaves such hosts out of the other options.
     fn apply_host_faults(self, choice: &mut Choice, situation: &Situation) {
-        let needed = situation.faults.iter().filter(|fault| choice.starts.contains(&fault.host));
-        let mut blocking = needed.clone().find(|fault| fault.is_certain());
-        choice.failed = needed
-            .clone()
-            .find(|fault| fault.basis == Basis::FailedRun)
-            .map(HostFault::describe)
-            .or(choice.failed.take());
-        if !matches!(choice.method, Method::Start | Method::PutBack { .. }) {
+        let on_needed_hosts = situation.list_faults_on(&choice.starts);
+        if let Some(fault) = on_needed_hosts.iter().find(|fault| fault.basis == Basis::FailedRun) {
+            choice.failed = Some(fault.describe());
+        }
+        let mut blocking = on_needed_hosts.iter().find(|fault| fault.is_certain());
+
+        let can_leave_out_hosts = !matches!(choice.method, Method::Start | Method::PutBack { .. });
+        if can_leave_out_hosts {
             let others = situation.list_blocking_faults().filter(|fault| !choice.starts.contains(&fault.host));
             choice.without = others.map(|fault| fault.host.clone()).collect();
             choice.command.push_str(&without_flags(&choice.without));
-            let left = situation.names(|member| member.votes() && member.reach == Reach::Reachable);
-            if left.iter().all(|host| choice.without.contains(host)) {
-                blocking = blocking.or_else(|| situation.list_blocking_faults().next());
+
+            let voters = situation.names(|member| member.votes() && member.reach == Reach::Reachable);
+            let leaves_no_voter = voters.iter().all(|host| choice.without.contains(host));
+            if leaves_no_voter && blocking.is_none() {
+                blocking = situation.list_blocking_faults().next();
             }
         }
-        let empty = self.findings.empty_clusters.first().cloned().map(Obstacle::EmptyCluster);
-        choice.refused = choice.refused.take().or(blocking.cloned().map(Obstacle::HostFault)).or(empty);
+
+        if choice.refused.is_some() {
+            return;
+        }
+        if let Some(fault) = blocking {
+            choice.refused = Some(Obstacle::HostFault(fault.clone()));
+        } else if let Some(host) = self.findings.empty_clusters.first() {
+            choice.refused = Some(Obstacle::EmptyCluster(host.clone()));
+        }
     }
+}
+
+/// The data of this member, if a new cluster can be forced from it.
+fn find_rebuild_source<'c>(assessment: &'c Assessment<'_>, member: &'c MemberCondition) -> Option<Source<'c>> {
+    let data_dir = assessment.data_dirs().on(&member.name)?;
+
+    // The only voter has nobody to remove, so a forced start would be a plain one.
+    if data_dir.is_sole_voter() {
+        return None;
+    }
+    Some((member.name.as_str(), data_dir))
+}
+
+/// What the operator should know about the data before a start. `unfenced`: the hosts whose fence it lifts.
+fn describe_start(assessment: &Assessment<'_>, unfenced: &[String]) -> Option<String> {
+    if !unfenced.is_empty() {
+        return Some(format!("An unfinished recovery fenced {}. A start lifts the fence.", list(unfenced)));
+    }
+
+    let restored = assessment.data_dirs().hosts(|_, data_dir| data_dir.is_restored_by_hand());
+    (!restored.is_empty()).then(|| format!("The data on {} was restored from a snapshot.", list(&restored)))
+}
+
+/// The restore from a data directory that loses the least, if neither a start nor a rebuild from `survivor` keeps as
+/// much.
+fn offer_best_restore(
+    assessment: &Assessment<'_>,
+    situation: &Situation,
+    survivor: Option<Source<'_>>,
+    can_start: bool,
+) -> Option<Choice> {
+    // Data of several clusters rules out a start and a rebuild, but not a restore.
+    let has_rival_clusters = assessment.has_rival_clusters();
+    if can_start && !has_rival_clusters {
+        return None;
+    }
+
+    let mut databases = assessment.data_dirs().read;
+    databases.retain(|(_, data_dir)| data_dir.database_intact && (has_rival_clusters || situation.includes(data_dir)));
+    let highest_revision = databases.into_iter().rev().max_by_key(|(_, data_dir)| data_dir.revision);
+
+    let mut restores = Vec::new();
+    for (host, data_dir) in [assessment.data_dir_to_restore(), highest_revision].into_iter().flatten() {
+        let beats_rebuild = survivor.is_none_or(|(_, survivor)| is_ahead(assessment, data_dir, survivor));
+        if (has_rival_clusters || beats_rebuild) && assessment.restorable_revision(data_dir).is_some() {
+            restores.push(offer_database(assessment, (host, data_dir)));
+        }
+    }
+    restores.into_iter().min_by_key(Choice::rank)
 }
 
 /// Whether a restore from `data_dir` keeps writes that a rebuild from `survivor` loses.
 fn is_ahead(assessment: &Assessment<'_>, data_dir: &DataDirState, survivor: &DataDirState) -> bool {
+    if assessment.replays_more_than(data_dir, survivor) || data_dir.revision > survivor.revision_after_replay() {
+        return true;
+    }
+
+    let has_later_entries = data_dir.committed() > survivor.committed();
     let has_later_writes =
         data_dir.is_intact_voter() || assessment.restorable_revision(data_dir) > survivor.store_revision();
-    let replays_more = data_dir.wal_span.is_some()
-        && assessment.restorable_revision(data_dir) > assessment.restorable_revision(survivor);
-    replays_more
-        || data_dir.revision > survivor.revision_after_replay()
-        || data_dir.committed() > survivor.committed() && has_later_writes
+    has_later_entries && has_later_writes
 }
 
 /// The silent hosts of this data directory's voters.
@@ -240,8 +317,10 @@ fn offer_database(assessment: &Assessment<'_>, (host, data_dir): Source<'_>) -> 
         Some(RestoreReason::PeerUrlsGone(urls)) => {
             Some(format!("A restore is needed because {}.", peer_urls_gone(&urls).saw))
         }
-        _ => (!data_dir.is_intact())
-            .then(|| format!("etcd cannot start from the data on {host}, but etcdops can read it.")),
+        _ if !data_dir.is_intact() => {
+            Some(format!("etcd cannot start from the data on {host}, but etcdops can read it."))
+        }
+        _ => None,
     };
     Choice { can_complete: true, ..offer_restore(assessment, (host, data_dir)).with_detail(reason) }
 }
@@ -261,19 +340,31 @@ fn offer_restore(assessment: &Assessment<'_>, (host, data_dir): Source<'_>) -> C
 fn add_other_histories(assessment: &Assessment<'_>, choices: &mut Vec<Choice>) {
     let Some((newest, kept)) = assessment.data_dir_to_restore() else { return };
     let rivals = assessment.rivals(kept);
-    let hosts = rivals.iter().filter_map(|rival| rival.hosts.first()).map(String::as_str);
-    for host in hosts.chain((!rivals.is_empty()).then_some(newest)) {
+    if rivals.is_empty() {
+        return;
+    }
+
+    let rival_hosts = rivals.iter().filter_map(|rival| rival.hosts.first()).map(String::as_str);
+    for host in rival_hosts.chain([newest]) {
         let is_offered = choices.iter().any(|choice| choice.refused.is_none() && choice.method.source() == Some(host));
-        let data_dir = assessment.data_dirs().on(host).filter(|data_dir| data_dir.database_intact && !is_offered);
-        choices.extend(data_dir.map(|data_dir| offer_restore(assessment, (host, data_dir))));
+        if !is_offered
+            && let Some(data_dir) = assessment.data_dirs().on(host)
+            && data_dir.database_intact
+        {
+            choices.push(offer_restore(assessment, (host, data_dir)));
+        }
     }
 }
 
 /// The readable parts of damaged data. This is never recommended.
 fn offer_salvage(assessment: &Assessment<'_>) -> Option<Choice> {
     let hosts = assessment.data_dirs().hosts(|_, data_dir| data_dir.has_data && !data_dir.running);
+    if hosts.is_empty() || assessment.host_with_intact_data().is_some() {
+        return None;
+    }
+
     let method = Method::Salvage(hosts.iter().map(|host| (*host).to_owned()).collect());
-    (!hosts.is_empty() && assessment.host_with_intact_data().is_none()).then(|| Choice {
+    Some(Choice {
         loss: assessment.salvage_loss(),
         what: format!("Salvage the corrupt data on {}", list(&hosts)),
         ..Choice::new(method, "Salvage the corrupt data".to_owned(), "etcdops recover --salvage".to_owned())
@@ -281,21 +372,26 @@ fn offer_salvage(assessment: &Assessment<'_>) -> Option<Choice> {
 }
 
 fn offer_put_back(found: OldData<'_>) -> Choice {
-    let named = found.rival.map(|_| found.cluster);
-    let command = put_back_command(named, &found.hosts());
-    let hosts: Vec<String> = found.hosts().into_iter().map(str::to_owned).collect();
-    let what = match named.and(found.directories.first()) {
-        Some((_, old)) => format!("the old data of {}", old.describe_origin()),
-        None => "the old data".to_owned(),
+    // The operator must name the cluster if another one may have newer data.
+    let of_cluster = found.rival.map(|_| found.cluster);
+    let command = put_back_command(of_cluster, &found.hosts());
+    let label = match of_cluster {
+        Some(id) => format!("Put cluster {id} back"),
+        None => "Put the old data back".to_owned(),
     };
-    let places = found.directories.iter().map(|(host, old)| {
+
+    let what = match found.directories.first() {
+        Some((_, old)) if of_cluster.is_some() => format!("the old data of {}", old.describe_origin()),
+        _ => "the old data".to_owned(),
+    };
+    let mut places = Vec::new();
+    for (host, old) in &found.directories {
         let log = if old.uses_current_wal { " (matches the WAL)" } else { "" };
-        format!("{} on {host}{log}", old.path)
-    });
-    let what = format!("Found {what}: {}.", places.collect::<Vec<_>>().join(", "));
-    let label = named.map_or_else(|| "Put the old data back".to_owned(), |id| format!("Put cluster {id} back"));
-    Choice {
-        loss: found.loss,
-        ..Choice::new(Method::PutBack { hosts, of_cluster: named }, label, command).with_detail(Some(what))
+        places.push(format!("{} on {host}{log}", old.path));
     }
+    let detail = format!("Found {what}: {}.", places.join(", "));
+
+    let hosts = found.hosts().into_iter().map(str::to_owned).collect();
+    let choice = Choice::new(Method::PutBack { hosts, of_cluster }, label, command).with_detail(Some(detail));
+    Choice { loss: found.loss, ..choice }
 }

@@ -1,7 +1,9 @@
-//! A cluster that serves without its former data: its members started again with empty disks, or it was restored. The old data may still exist.
+//! A cluster that serves without its former data: its members started again with empty disks, or it was restored. The
+//! old data may still exist.
 
 use super::Findings;
 use crate::cluster::host::ClusterConfig;
+use crate::cluster::member::Id;
 use crate::observe::record::LastKnown;
 use crate::op::data_dir::DataDirState;
 
@@ -22,17 +24,25 @@ impl Findings {
         if !observed.quorum_verified {
             return None;
         }
+
         let record = record.filter(|record| record.cluster_id == observed.cluster_id);
-        let recorded = record.and_then(|record| record.revision).unwrap_or_default();
-        // After a rollback the cluster writes a log of its own, which may be longer than that of a stopped member.
-        let is_ahead =
-            |data_dir: &DataDirState| data_dir.committed() > index || !data_dir.running && data_dir.revision > now;
+        let mut highest = record.and_then(|record| record.revision).unwrap_or_default();
+
         let superseded = self.superseded(cluster);
-        let current =
-            self.find_unused_data_dirs(None).filter(|(host, _)| superseded.iter().all(|(old, _)| old != host));
-        let further = current.filter(|(_, data_dir)| data_dir.cluster == observed.cluster_id && is_ahead(data_dir));
-        let on_disk = further.map(|(_, data_dir)| data_dir.revision_after_replay()).max().unwrap_or_default();
-        let highest = recorded.max(on_disk);
+        for (host, data_dir) in self.find_unused_data_dirs(None) {
+            let is_superseded = superseded.iter().any(|(old, _)| old == host);
+            if is_superseded || data_dir.cluster != observed.cluster_id {
+                continue;
+            }
+
+            // After a rollback the cluster writes a log of its own, which may be longer than that of a stopped member.
+            let has_later_entries = data_dir.committed() > index;
+            let has_later_revision = !data_dir.running && data_dir.revision > now;
+            if has_later_entries || has_later_revision {
+                highest = highest.max(data_dir.revision_after_replay());
+            }
+        }
+
         (highest > now).then_some(RevisionDrop { now, highest })
     }
 
@@ -41,36 +51,41 @@ impl Findings {
     /// After a drop, this includes a follower that still serves the revision that the leader has lost.
     pub(super) fn find_unused_data_dirs(
         &self,
-        fallen: Option<RevisionDrop>,
+        revision_drop: Option<RevisionDrop>,
     ) -> impl Iterator<Item = (&str, &DataDirState)> {
-        let serves = move |host: &str| {
-            let revision = self.evidence.observed.on_host(host).and_then(|state| state.revision);
-            revision.is_some_and(|revision| fallen.is_none_or(|fallen| revision < fallen.highest))
-        };
-        let read = self.data_dirs.iter().filter_map(|(host, data_dir)| Some((host.as_str(), data_dir.as_ref().ok()?)));
-        read.filter(move |(host, data_dir)| {
-            data_dir.has_data && (!(data_dir.running && serves(host)) || self.is_past_log(data_dir))
-        })
+        self.readable_data_dirs()
+            .filter(move |(host, data_dir)| data_dir.has_data && !self.is_in_use(host, data_dir, revision_drop))
+    }
+
+    fn is_in_use(&self, host: &str, data_dir: &DataDirState, revision_drop: Option<RevisionDrop>) -> bool {
+        let Some(served) = self.evidence.observed.on_host(host).and_then(|state| state.revision) else { return false };
+
+        let serves_lost_revision = revision_drop.is_some_and(|lost| served >= lost.highest);
+        data_dir.running && !serves_lost_revision && !self.is_past_log(data_dir)
     }
 
     /// Members that have lost their WAL can bootstrap a new log next to their old database. They then skip all writes
     /// until that log has passed the database.
     pub(super) fn has_restarted_log(&self) -> bool {
-        self.data_dirs.iter().any(|(_, data_dir)| data_dir.as_ref().is_ok_and(|data_dir| self.is_past_log(data_dir)))
+        self.readable_data_dirs().any(|(_, data_dir)| self.is_past_log(data_dir))
     }
 
+    /// Whether the database of a running member is ahead of both its own log and that of the leader.
     fn is_past_log(&self, data_dir: &DataDirState) -> bool {
         let observed = &self.evidence.observed;
-        let is_past = |index: u64| data_dir.consistent_index > index.max(data_dir.last_index);
-        let leader = observed.leader.and_then(|id| observed.by_id(id)?.raft_index);
-        data_dir.running
-            && !data_dir.is_intact()
-            && data_dir.cluster == observed.cluster_id
-            && leader.is_some_and(is_past)
-            && data_dir
-                .member
-                .and_then(|id| observed.by_id(id)?.raft_index)
-                .is_some_and(|own| own <= data_dir.last_index + 1)
+        if !data_dir.running || data_dir.is_intact() || data_dir.cluster != observed.cluster_id {
+            return false;
+        }
+
+        let raft_index_of = |member: Option<Id>| observed.by_id(member?)?.raft_index;
+        let (Some(leader_index), Some(own_index)) = (raft_index_of(observed.leader), raft_index_of(data_dir.member))
+        else {
+            return false;
+        };
+
+        let is_database_ahead = data_dir.consistent_index > leader_index.max(data_dir.last_index);
+        let runs_on_this_log = own_index <= data_dir.last_index + 1;
+        is_database_ahead && runs_on_this_log
     }
 
     /// The revision that a recovery must exceed: that of the leader, unless the cluster skips writes.
@@ -78,6 +93,7 @@ impl Findings {
         if self.has_restarted_log() {
             return 1;
         }
+
         let observed = &self.evidence.observed;
         let leader = observed.leader.and_then(|id| observed.by_id(id)?.revision);
         leader.or(observed.read_revision).unwrap_or_default()

@@ -1,5 +1,7 @@
 //! Completes a method that regains quorum with the work that repairs the members and grows the cluster back.
 
+use std::cmp::Reverse;
+
 use serde_json::{Value, json};
 
 use super::states::{Data, MemberCondition, Process, Reach, Role, Service, Situation};
@@ -106,19 +108,23 @@ impl Sequence {
     /// `method`: the best one that regains quorum, if there is one.
     pub(super) fn of(situation: &Situation, method: Option<&Method>) -> Result<Self, Impasse> {
         let mut sequence = match (situation.service, method, situation.find_start_group()) {
-            (Service::Up, ..) => revive(situation),
-            (_, Some(Method::Start), Some((newest, voters))) => start(situation, newest, voters)?,
-            _ => rebuild(situation, method)?,
+            (Service::Up, ..) => plan_with_quorum(situation),
+            (_, Some(Method::Start), Some((newest, voters))) => plan_start(situation, newest, voters)?,
+            _ => plan_new_cluster(situation, method)?,
         };
         if sequence.voters.is_empty() {
             return Err(Impasse::NoHost);
         }
+
         sequence.spares = situation.spares.iter().filter(|host| sequence.voters.contains(host)).cloned().collect();
         sequence.abandoned = situation.list_faults_on(&sequence.departed);
+
         sequence.without = [situation.names(MemberCondition::is_managed), situation.spares.clone()].concat();
         sequence.without.retain(|host| situation.is_blocked(host) && !sequence.voters.contains(host));
+
         sequence.retried = situation.list_faults_on(&sequence.voters);
         sequence.retried.retain(|fault| fault.basis == Basis::FailedRun);
+
         Ok(sequence)
     }
 
@@ -135,10 +141,12 @@ impl Sequence {
             &self.retire,
             &self.replace,
         ];
-        let is_blocked = self.has_members_down();
-        self.method.is_none()
-            && work.iter().all(|hosts| hosts.is_empty())
-            && (is_blocked || !self.defragment && !self.is_unfinished)
+        if self.method.is_some() || work.iter().any(|hosts| !hosts.is_empty()) {
+            return false;
+        }
+
+        let has_cleanup = self.defragment || self.is_unfinished;
+        !has_cleanup || self.has_members_down()
     }
 
     /// Whether some members stay down, which prevents all work but a start.
@@ -158,7 +166,10 @@ impl Sequence {
             Some(Method::Survivor(_)) => ("survivor", self.source.as_ref()),
             Some(_) => ("backup", None),
         };
+
         let (advice, command) = self.gaps.first().map(|gap| gap.advice(self.size, goal)).unzip();
+        let defragment = self.defragment && !self.has_members_down();
+
         vec![
             ("quorum", json!(quorum)),
             ("source", json!(source)),
@@ -170,7 +181,7 @@ impl Sequence {
             ("restart", json!(self.restart)),
             ("start", json!(self.start)),
             ("remove", json!(self.remove)),
-            ("defragment", json!((self.defragment && !self.has_members_down()).then_some(true))),
+            ("defragment", json!(defragment.then_some(true))),
             ("promote", json!(self.promote)),
             ("join", json!(self.join)),
             ("retire", json!(self.retire)),
@@ -185,8 +196,16 @@ impl Sequence {
     }
 }
 
+/// The outcome of filling the free places of a cluster.
+#[derive(Default)]
+struct Filled {
+    added: Vec<String>,
+    /// The hosts that cannot get a member.
+    skipped: Vec<String>,
+}
+
 impl Situation {
-    /// An unstarted voter without a host is a leftover, and does not raise the size.
+    /// The number of voters at full strength.
     fn size(&self) -> usize {
         let counts = |member: &&MemberCondition| member.votes() && !is_leftover(member);
         self.members.iter().filter(counts).count().max(self.declared)
@@ -198,190 +217,262 @@ impl Situation {
         [members, &removed, &self.spares].concat()
     }
 
-    /// Adds hosts to `voters` until there are `size`. Returns the added hosts, and those that were skipped.
-    fn fill(&self, voters: &mut Vec<String>, hosts: Vec<String>, size: usize) -> (Vec<String>, Vec<String>) {
-        let mut added = Vec::new();
-        let mut skipped = Vec::new();
+    /// Adds hosts to `voters` until there are `size`.
+    fn fill(&self, voters: &mut Vec<String>, hosts: Vec<String>, size: usize) -> Filled {
+        let mut filled = Filled::default();
         for host in hosts {
             if voters.len() >= size {
                 break;
-            } else if !self.full.contains(&host)
-                && !self.is_blocked(&host)
-                && voters.iter().all(|voter| self.are_linked(voter, &host))
-            {
+            }
+
+            if self.can_join(&host, voters) {
                 voters.push(host.clone());
-                added.push(host);
+                filled.added.push(host);
             } else {
-                skipped.push(host);
+                filled.skipped.push(host);
             }
         }
-        (added, skipped)
+        filled
+    }
+
+    fn can_join(&self, host: &String, voters: &[String]) -> bool {
+        !self.full.contains(host) && !self.is_blocked(host) && self.is_linked_to_all(host, voters)
+    }
+
+    fn is_linked_to_all(&self, host: &str, voters: &[String]) -> bool {
+        voters.iter().all(|voter| self.are_linked(voter, host))
+    }
+
+    /// The number of members that this host can exchange messages with.
+    fn count_links(&self, host: &str) -> usize {
+        self.members.iter().filter(|other| self.are_linked(host, &other.name)).count()
     }
 }
 
+/// An unstarted voter without a host is a leftover, and does not raise the size of the cluster.
 fn is_leftover(member: &MemberCondition) -> bool {
     member.role == Role::Unstarted && member.reach == Reach::Unmanaged
 }
 
+/// Whether the member cannot return as it is. A learner that is down has nothing that is worth keeping.
+fn is_lost(member: &MemberCondition) -> bool {
+    if member.role == Role::Removed || member.serves() {
+        return false;
+    }
+
+    match member.reach {
+        Reach::Dead | Reach::Uninstalled | Reach::Abandoned => true,
+        Reach::Reachable => !member.can_start(),
+        Reach::Unreachable | Reach::Faulty => false,
+        Reach::Unmanaged => is_leftover(member),
+    }
+}
+
+fn is_serving_learner(member: &MemberCondition) -> bool {
+    member.role == Role::Learner && member.serves()
+}
+
 /// The cluster has quorum. Voters with intact data are started again.
-fn revive(situation: &Situation) -> Sequence {
-    let is_down =
+fn plan_with_quorum(situation: &Situation) -> Sequence {
+    let needs_start =
         |member: &MemberCondition| member.can_start() && !matches!(member.process, Process::Serves | Process::Waits);
-    let serves = |member: &MemberCondition| member.role == Role::Voter && member.process == Process::Serves;
+    let is_serving_voter = |member: &MemberCondition| member.role == Role::Voter && member.serves();
+
     let mut sequence = Sequence {
-        restart: situation.names(|member| is_down(member) && member.process == Process::Hangs),
-        start: situation.names(is_down),
-        voters: situation.names(|member| is_down(member) || serves(member)),
+        restart: situation.names(|member| needs_start(member) && member.process == Process::Hangs),
+        start: situation.names(needs_start),
+        voters: situation.names(|member| needs_start(member) || is_serving_voter(member)),
         ..Sequence::default()
     };
-    repair(situation, &mut sequence);
+    sequence.repair_membership(situation);
+
+    // A member is removed before it joins again, so other voters must serve in the meantime.
     if sequence.voters.len() > 1 && !sequence.has_members_down() {
-        let is_doomed = |member: &MemberCondition| member.reach == Reach::Reachable && member.data == Data::Damaged;
-        sequence.replace =
-            situation.names(|member| serves(member) && is_doomed(member) && !situation.is_blocked(&member.name));
+        sequence.replace = situation.names(|member| {
+            let could_not_restart = member.reach == Reach::Reachable && member.data == Data::Damaged;
+            is_serving_voter(member) && could_not_restart && !situation.is_blocked(&member.name)
+        });
     }
     sequence
 }
 
 /// Regains quorum by starting `voters`. `newest` has the current member list.
-fn start(situation: &Situation, newest: &MemberCondition, voters: Vec<String>) -> Result<Sequence, Impasse> {
-    if situation.names(|member| voters.contains(&member.name) && member.process != Process::Waits).is_empty() {
+fn plan_start(situation: &Situation, newest: &MemberCondition, voters: Vec<String>) -> Result<Sequence, Impasse> {
+    let is_voter = |member: &MemberCondition| voters.contains(&member.name);
+
+    // A start changes nothing if all of them run already.
+    let are_all_waiting =
+        situation.members.iter().filter(|member| is_voter(member)).all(|member| member.process == Process::Waits);
+    if are_all_waiting {
         return Err(Impasse::NoLeader(voters));
     }
+
+    // A member that has lost its data would vote under its old ID.
+    let must_not_vote = |member: &MemberCondition| is_lost(member) || (member.votes() && !member.is_intact());
+
     let mut sequence = Sequence {
         method: Some(Method::Start),
         source: Some(newest.name.clone()),
-        // A member that has lost its data would vote under its old ID.
-        overrule: situation
-            .names(|member| member.is_managed() && (is_lost(member) || member.votes() && !member.is_intact())),
-        restart: situation.names(|member| voters.contains(&member.name) && member.process == Process::Hangs),
+        overrule: situation.names(|member| member.is_managed() && must_not_vote(member)),
+        restart: situation.names(|member| is_voter(member) && member.process == Process::Hangs),
         start: voters.clone(),
-        waiting: situation.names(|member| voters.contains(&member.name) && member.process == Process::Waits),
+        waiting: situation.names(|member| is_voter(member) && member.process == Process::Waits),
         voters,
         ..Sequence::default()
     };
-    repair(situation, &mut sequence);
+    sequence.repair_membership(situation);
     Ok(sequence)
 }
 
-/// Whether the member cannot return as it is. A learner that is down has nothing that is worth keeping.
-fn is_lost(member: &MemberCondition) -> bool {
-    let is_unusable = match member.reach {
-        Reach::Dead | Reach::Uninstalled | Reach::Abandoned => true,
-        Reach::Reachable => !member.can_start(),
-        Reach::Unreachable | Reach::Faulty => false,
-        Reach::Unmanaged => is_leftover(member),
-    };
-    is_unusable && member.role != Role::Removed && member.process != Process::Serves
-}
-
-/// Completes a sequence whose `voters` have quorum: removes lost members, promotes learners, and fills the free places.
-fn repair(situation: &Situation, sequence: &mut Sequence) {
-    sequence.size = situation.size();
-    let voters = sequence.voters.clone();
-    let stays_down = |member: &MemberCondition| {
-        let is_up = voters.contains(&member.name) || member.role == Role::Learner && member.process == Process::Serves;
-        !is_up && !is_lost(member) && member.role != Role::Removed
-    };
-    let down = |reach: Reach| situation.names(|member| stays_down(member) && member.reach == reach);
-    let is_cut_off = |host: &String| voters.iter().any(|voter| !situation.are_linked(voter, host));
-    let (cut_off, unhealthy) = down(Reach::Reachable).into_iter().partition(is_cut_off);
-    sequence.add_gap(Gap::Unreachable, down(Reach::Unreachable));
-    sequence.add_gap(Gap::Unmanaged, down(Reach::Unmanaged));
-    sequence.add_gap(Gap::Faulty, situation.list_faults_on(&down(Reach::Faulty)));
-    sequence.add_gap(Gap::CutOff, cut_off);
-    sequence.add_gap(Gap::Unhealthy, unhealthy);
-    // Most etcd versions accept no new member while another one is down.
-    if !sequence.gaps.is_empty() {
-        return;
-    }
-    sequence.remove = situation.names(is_lost);
-    sequence.promote = situation.names(|member| member.role == Role::Learner && member.process == Process::Serves);
-    sequence.voters.extend(sequence.promote.iter().cloned());
-    sequence.retire = situation.names(|member| member.reach == Reach::Abandoned && member.process == Process::Serves);
-    sequence.voters.retain(|host| !sequence.retire.contains(host));
-    let rejoins = |member: &MemberCondition| is_lost(member) && member.reach == Reach::Reachable;
-    // Somebody has begun to add these, so they join even if the cluster grows.
-    let learners = situation.names(|member| rejoins(member) && member.role == Role::Learner);
-    sequence.size = sequence.size.max(sequence.voters.len() + learners.len());
-    let hosts = situation.free_hosts(&[learners, situation.names(|member| rejoins(member) && member.votes())].concat());
-    let (join, skipped) = situation.fill(&mut sequence.voters, hosts, sequence.size);
-    let must_stop = |member: &MemberCondition| member.role == Role::Removed && member.process != Process::Stopped;
-    sequence.remove.extend(situation.names(|member| must_stop(member) && join.contains(&member.name)));
-    sequence.join = join;
-    sequence.close(situation, skipped);
-}
-
 /// Builds a new cluster with this method.
-fn rebuild(situation: &Situation, method: Option<&Method>) -> Result<Sequence, Impasse> {
-    let may_be_newer = |reach: Reach| situation.names(|member| member.role == Role::Voter && member.reach == reach);
+fn plan_new_cluster(situation: &Situation, method: Option<&Method>) -> Result<Sequence, Impasse> {
     if method.is_none() && situation.service == Service::RolledBack {
         return Err(Impasse::Disputed);
     }
-    let unmanaged = may_be_newer(Reach::Unmanaged);
-    let unreachable = may_be_newer(Reach::Unreachable);
-    if !unmanaged.is_empty() {
-        return Err(Impasse::Unmanaged(unmanaged));
-    }
-    if !unreachable.is_empty() {
-        return Err(Impasse::Unreachable(unreachable));
-    }
-    let is_kept =
-        |member: &MemberCondition| member.votes() && member.reach != Reach::Abandoned && !situation.abandons_faulty;
-    let faulty = situation.names(|member| is_kept(member) && situation.is_blocked(&member.name));
-    if !faulty.is_empty() {
-        return Err(Impasse::Faulty(situation.list_faults_on(&faulty)));
-    }
+    check_all_voters_settled(situation)?;
     let method = method.ok_or(Impasse::NoData)?;
+
     let mut sequence = Sequence { method: Some(method.clone()), size: situation.size(), ..Sequence::default() };
-    let reachable = |wanted: fn(&MemberCondition) -> bool| {
-        situation.names(|member| member.reach == Reach::Reachable && wanted(member))
-    };
     if matches!(method, Method::Backup(_)) {
         sequence.salvageable = situation.names(|member| member.is_managed() && member.data == Data::Damaged);
     } else {
         sequence.source = method.source().map(str::to_owned);
     }
+
     // A follower that is ahead of its leader could not rejoin after the stop for a backup.
-    let serving = situation.names(|member| member.process == Process::Serves);
+    let serving = situation.names(MemberCondition::serves);
     if sequence.source.as_ref().is_some_and(|source| serving.contains(source)) {
         sequence.fence_first = serving;
     }
-    let mut hosts = [reachable(MemberCondition::votes), reachable(|member| member.role == Role::Learner)].concat();
+
+    // The hosts of voters are preferred to those of learners.
+    let mut hosts = situation.names(|member| member.reach == Reach::Reachable && member.votes());
+    hosts.extend(situation.names(|member| member.reach == Reach::Reachable && member.role == Role::Learner));
     if let Method::Survivor(Some(survivor)) = method {
         hosts.retain(|host| host != survivor);
         sequence.overrule = situation.names(|member| member.is_managed() && member.name != *survivor);
         sequence.voters.push(survivor.clone());
     } else {
         // Any group of hosts can be restored, so the largest is taken.
-        let links =
-            |host: &String| situation.members.iter().filter(|other| situation.are_linked(host, &other.name)).count();
-        hosts.sort_by_key(|host| (situation.has_closed_port(host), std::cmp::Reverse(links(host))));
+        hosts.sort_by_key(|host| (situation.has_closed_port(host), Reverse(situation.count_links(host))));
     }
-    let (_, skipped) = situation.fill(&mut sequence.voters, situation.free_hosts(&hosts), sequence.size);
-    sequence.close(situation, skipped);
+
+    let filled = situation.fill(&mut sequence.voters, situation.free_hosts(&hosts), sequence.size);
+    sequence.close(situation, filled.skipped);
     Ok(sequence)
 }
 
+/// Refuses a new cluster while a voter may have newer data, or is on a faulty host that is not abandoned.
+fn check_all_voters_settled(situation: &Situation) -> Result<(), Impasse> {
+    let voters_with = |reach: Reach| situation.names(|member| member.role == Role::Voter && member.reach == reach);
+
+    let unmanaged = voters_with(Reach::Unmanaged);
+    if !unmanaged.is_empty() {
+        return Err(Impasse::Unmanaged(unmanaged));
+    }
+
+    let unreachable = voters_with(Reach::Unreachable);
+    if !unreachable.is_empty() {
+        return Err(Impasse::Unreachable(unreachable));
+    }
+
+    let is_kept =
+        |member: &MemberCondition| member.votes() && member.reach != Reach::Abandoned && !situation.abandons_faulty;
+    let faulty = situation.names(|member| is_kept(member) && situation.is_blocked(&member.name));
+    if !faulty.is_empty() {
+        return Err(Impasse::Faulty(situation.list_faults_on(&faulty)));
+    }
+
+    Ok(())
+}
+
 impl Sequence {
+    /// Completes a sequence whose `voters` have quorum: removes lost members, promotes learners, and fills the free
+    /// places.
+    fn repair_membership(&mut self, situation: &Situation) {
+        self.size = situation.size();
+
+        // Most etcd versions accept no new member while another one is down.
+        self.note_members_down(situation);
+        if !self.gaps.is_empty() {
+            return;
+        }
+
+        self.remove = situation.names(is_lost);
+        self.promote = situation.names(is_serving_learner);
+        self.retire = situation.names(|member| member.reach == Reach::Abandoned && member.serves());
+        self.voters.extend(self.promote.iter().cloned());
+        self.voters.retain(|host| !self.retire.contains(host));
+
+        let rejoins = |member: &MemberCondition| is_lost(member) && member.reach == Reach::Reachable;
+        let lost_voters = situation.names(|member| rejoins(member) && member.votes());
+        // Somebody has begun to add these, so they join even if the cluster grows.
+        let lost_learners = situation.names(|member| rejoins(member) && member.role == Role::Learner);
+        self.size = self.size.max(self.voters.len() + lost_learners.len());
+
+        let hosts = situation.free_hosts(&[lost_learners, lost_voters].concat());
+        let Filled { added, skipped } = situation.fill(&mut self.voters, hosts, self.size);
+
+        // A former member must be stopped before its host gets a new one.
+        let must_stop = |member: &MemberCondition| member.role == Role::Removed && member.process != Process::Stopped;
+        self.remove.extend(situation.names(|member| must_stop(member) && added.contains(&member.name)));
+        self.join = added;
+
+        self.close(situation, skipped);
+    }
+
+    /// Adds a gap for the members that neither serve afterwards nor may be removed.
+    fn note_members_down(&mut self, situation: &Situation) {
+        let voters = self.voters.clone();
+        let stays_down = |member: &MemberCondition| {
+            let is_up = voters.contains(&member.name) || is_serving_learner(member);
+            !is_up && !is_lost(member) && member.role != Role::Removed
+        };
+        let down_with = |reach: Reach| situation.names(|member| stays_down(member) && member.reach == reach);
+        let (unhealthy, cut_off) =
+            down_with(Reach::Reachable).into_iter().partition(|host| situation.is_linked_to_all(host, &voters));
+
+        self.add_gap(Gap::Unreachable, down_with(Reach::Unreachable));
+        self.add_gap(Gap::Unmanaged, down_with(Reach::Unmanaged));
+        self.add_gap(Gap::Faulty, situation.list_faults_on(&down_with(Reach::Faulty)));
+        self.add_gap(Gap::CutOff, cut_off);
+        self.add_gap(Gap::Unhealthy, unhealthy);
+    }
+
     fn add_gap<T>(&mut self, gap: fn(Vec<T>) -> Gap, hosts: Vec<T>) {
-        self.gaps.extend((!hosts.is_empty()).then(|| gap(hosts)));
+        if !hosts.is_empty() {
+            self.gaps.push(gap(hosts));
+        }
     }
 
     /// Notes what is missing once the voters are chosen. `skipped`: the hosts that could not get a member.
     fn close(&mut self, situation: &Situation, skipped: Vec<String>) {
         self.voters.sort();
+
         let had_host = |member: &MemberCondition| member.role != Role::Removed && member.reach != Reach::Unmanaged;
         self.departed = situation.names(|member| had_host(member) && !self.voters.contains(&member.name));
-        if self.voters.len() < self.size {
-            let (blocked, skipped): (Vec<String>, Vec<String>) =
-                skipped.into_iter().partition(|host| situation.is_blocked(host));
-            let faults = situation.list_faults_on(&blocked).into_iter();
-            self.add_gap(Gap::Faulty, faults.filter(|fault| fault.basis != Basis::Operator).collect());
-            let (full, cut_off) = skipped.into_iter().partition(|host| situation.full.contains(host));
-            self.add_gap(Gap::DiskFull, full);
-            self.add_gap(Gap::CutOff, cut_off);
-            self.gaps.push(Gap::Hosts(self.size - self.voters.len()));
+        if self.voters.len() >= self.size {
+            return;
         }
+
+        let mut blocked = Vec::new();
+        let mut full = Vec::new();
+        let mut cut_off = Vec::new();
+        for host in skipped {
+            if situation.is_blocked(&host) {
+                blocked.push(host);
+            } else if situation.full.contains(&host) {
+                full.push(host);
+            } else {
+                cut_off.push(host);
+            }
+        }
+
+        let mut faults = situation.list_faults_on(&blocked);
+        faults.retain(|fault| fault.basis != Basis::Operator);
+        self.add_gap(Gap::Faulty, faults);
+        self.add_gap(Gap::DiskFull, full);
+        self.add_gap(Gap::CutOff, cut_off);
+        self.gaps.push(Gap::Hosts(self.size - self.voters.len()));
     }
 }

@@ -1,6 +1,7 @@
 //! Reduces what was found on the hosts to the state of each member.
 
 use std::cmp::Reverse;
+use std::collections::BTreeSet;
 
 use super::states::{Data, MemberCondition, Process, Reach, Role, Service, Situation};
 use super::{BackupFound, Basis, Findings, Goal, HostFault, Impasse, Planner};
@@ -31,35 +32,50 @@ impl Situation {
     ) -> Self {
         let Planner { cluster, findings, goal, record, backups } = planner;
         let service = planner.classify_service();
-        let on_disk = || assessment.survivor().or_else(|| assessment.data_dir_to_restore())?.1.cluster;
-        let id = if service == Service::Down { on_disk() } else { findings.evidence.observed.cluster_id };
-        let reading =
-            Reading { cluster, found: findings, assessment, data_dirs: assessment.data_dirs(), goal, service, id };
-        let listed = reading.members(backups.iter().find(|backup| !backup.v2 && backup.doubt.is_none()), record);
+        let id = if service == Service::Down {
+            let source = assessment.survivor().or_else(|| assessment.data_dir_to_restore());
+            source.and_then(|(_, data_dir)| data_dir.cluster)
+        } else {
+            findings.evidence.observed.cluster_id
+        };
+        let classifier =
+            Classifier { cluster, findings, assessment, data_dirs: assessment.data_dirs(), goal, service, id };
+
+        let backup = backups.iter().find(|backup| !backup.v2 && backup.doubt.is_none());
+        let listed = classifier.list_members(backup, record);
         let hosts = locate_members(cluster, &Vec::from_iter(&listed), &findings.evidence.observed, &findings.services);
-        let mut members: Vec<MemberCondition> = listed.iter().map(|member| reading.state(member, &hosts)).collect();
-        let (former, spares) = reading.other_hosts(&members);
-        members.extend(former);
+        let mut members: Vec<MemberCondition> =
+            listed.iter().map(|member| classifier.classify_member(member, &hosts)).collect();
+        let FreeHosts { former_members, spares } = classifier.find_free_hosts(&members);
+        members.extend(former_members);
+
         for member in &mut members {
             if let Some(fault) = faults.iter().find(|fault| fault.host == member.name) {
                 member.reach = apply_fault(member, fault, abandons_faulty);
             }
         }
-        let rank = |member: &MemberCondition| reading.data_dirs.on(&member.name).map(DataDirState::rank);
-        let place = |member: &MemberCondition| cluster.hosts.iter().position(|host| host.name == member.name);
-        members.sort_by_key(|member| (Reverse(rank(member)), place(member)));
+
+        // The newest data comes first. Ties go to the first host in the inventory.
+        let rank = |member: &MemberCondition| classifier.data_dirs.on(&member.name).map(DataDirState::rank);
+        let position = |member: &MemberCondition| cluster.hosts.iter().position(|host| host.name == member.name);
+        members.sort_by_key(|member| (Reverse(rank(member)), position(member)));
+
         if service != Service::Up {
-            reading.mark_stale(&mut members);
+            classifier.mark_stale(&mut members);
+            classifier.mark_forked(&mut members);
         }
+
         let can_start = !assessment.peer_urls_are_gone();
+        // Connections to peer URLs that no longer exist say nothing about the hosts.
+        let cuts = if can_start { findings.cuts.clone() } else { BTreeSet::new() };
+
         Self {
             service,
             id,
             members,
-            // Connections to peer URLs that no longer exist say nothing about the hosts.
-            cuts: findings.cuts.iter().filter(|_| can_start).cloned().collect(),
+            cuts,
             spares,
-            full: reading.full_hosts(),
+            full: classifier.list_full_hosts(),
             declared: goal.declared,
             faults: faults.to_vec(),
             abandons_faulty,
@@ -69,9 +85,11 @@ impl Situation {
     }
 }
 
+/// The reach of a member whose host has this fault.
 fn apply_fault(member: &MemberCondition, fault: &HostFault, abandons_faulty: bool) -> Reach {
     match (fault.basis, member.process) {
         (Basis::Operator, _) => Reach::Abandoned,
+        // An etcd that is still running can continue.
         (_, Process::Serves) | (Basis::StartCheck, Process::Waits) => member.reach,
         _ if abandons_faulty => Reach::Abandoned,
         _ if fault.is_certain() => Reach::Faulty,
@@ -82,40 +100,52 @@ fn apply_fault(member: &MemberCondition, fault: &HostFault, abandons_faulty: boo
 impl Planner<'_> {
     fn classify_service(self) -> Service {
         let observed = &self.findings.evidence.observed;
-        let had_keys =
-            |backup: &BackupFound| backup.revision.cluster == observed.cluster_id && backup.revision.revision > 1;
-        let is_emptied =
-            observed.read_revision.is_some_and(|revision| revision <= 1) && self.backups.iter().any(had_keys);
         if !observed.quorum_verified {
-            Service::Down
-        } else if is_emptied
-            || self.findings.has_restarted_log()
-            || self.findings.revision_drop(self.cluster, self.record).is_some()
-        {
-            Service::RolledBack
-        } else {
-            Service::Up
+            return Service::Down;
         }
+
+        let shows_keys =
+            |backup: &BackupFound| backup.revision.cluster == observed.cluster_id && backup.revision.revision > 1;
+        let is_empty = observed.read_revision.is_some_and(|revision| revision <= 1);
+        let has_lost_all_keys = is_empty && self.backups.iter().any(shows_keys);
+        let has_lost_revisions = self.findings.revision_drop(self.cluster, self.record).is_some();
+        if has_lost_all_keys || has_lost_revisions || self.findings.has_restarted_log() {
+            return Service::RolledBack;
+        }
+
+        Service::Up
     }
 
     /// Refuses if it is unclear whether the cluster serves, or whether it is the right one that does.
     pub(super) fn check_service(self) -> Result<(), Impasse> {
         let evidence = &self.findings.evidence;
-        let observed = &self.findings.evidence.observed;
-        let is_replaced = evidence.unexplained_losses().any(|finding| matches!(finding.lost, LossKind::Cluster { .. }));
-        match observed.quorum_verified {
-            false if observed.leader.is_some() || evidence.login_failure.is_some() => Err(Impasse::Unsettled),
-            true if is_replaced || evidence.separate_clusters.iter().any(|separate| separate.has_same_ids) => {
-                Err(Impasse::Disputed)
-            }
-            _ => Ok(()),
+        if !evidence.observed.quorum_verified {
+            let may_be_serving = evidence.observed.leader.is_some() || evidence.login_failure.is_some();
+            return if may_be_serving { Err(Impasse::Unsettled) } else { Ok(()) };
         }
+
+        let is_replaced = evidence.unexplained_losses().any(|finding| matches!(finding.lost, LossKind::Cluster { .. }));
+        let has_twin = evidence.separate_clusters.iter().any(|separate| separate.has_same_ids);
+        if is_replaced || has_twin {
+            return Err(Impasse::Disputed);
+        }
+
+        Ok(())
     }
 }
 
-struct Reading<'a> {
+/// The hosts without a member that can take one.
+#[derive(Default)]
+struct FreeHosts {
+    /// Their hosts still have the old data.
+    former_members: Vec<MemberCondition>,
+    spares: Vec<String>,
+}
+
+/// Derives the values in `states` from the findings.
+struct Classifier<'a> {
     cluster: &'a ClusterConfig,
-    found: &'a Findings,
+    findings: &'a Findings,
     assessment: &'a Assessment<'a>,
     data_dirs: DataDirs<'a>,
     goal: &'a Goal,
@@ -124,117 +154,136 @@ struct Reading<'a> {
     id: Option<Id>,
 }
 
-impl Reading<'_> {
+impl Classifier<'_> {
     /// The member list of the cluster that serves, or else that of the newest source.
-    fn members(&self, backup: Option<&BackupFound>, record: Option<&LastKnown>) -> Vec<Member> {
-        let known = self.found.known(record).members;
+    fn list_members(&self, backup: Option<&BackupFound>, record: Option<&LastKnown>) -> Vec<Member> {
+        let known = self.findings.known(record).members;
         if self.service == Service::Up {
             return known;
         }
-        let survivor = self.assessment.survivor().map(|(_, data_dir)| data_dir.members.clone());
-        let on_disk = survivor.unwrap_or_else(|| self.assessment.newest_members().to_vec());
+
+        let on_disk = match self.assessment.survivor() {
+            Some((_, survivor)) => survivor.members.clone(),
+            None => self.assessment.newest_members().to_vec(),
+        };
         let in_backup = backup.map(|backup| backup.members.clone()).unwrap_or_default();
         [on_disk, known, in_backup].into_iter().find(|members| !members.is_empty()).unwrap_or_default()
     }
 
-    fn state(&self, member: &Member, hosts: &MemberHosts<'_>) -> MemberCondition {
-        let observed = &self.found.evidence.observed;
+    fn classify_member(&self, member: &Member, hosts: &MemberHosts<'_>) -> MemberCondition {
+        let role = if member.learner {
+            Role::Learner
+        } else if member.started() {
+            Role::Voter
+        } else {
+            Role::Unstarted
+        };
+
+        let observed = &self.findings.evidence.observed;
         let by_id = observed.by_id(member.id);
-        let host = by_id.and_then(|row| row.host.as_deref());
-        let host = host.or_else(|| Some(hosts.host_of(member)?.name.as_str()));
-        let row = by_id.or_else(|| observed.on_host(host?));
-        let role = match member {
-            Member { learner: true, .. } => Role::Learner,
-            _ if member.started() => Role::Voter,
-            _ => Role::Unstarted,
-        };
         let serves = self.service != Service::Down && by_id.is_some_and(|row| row.standing == MemberHealth::Healthy);
-        let Some(host) = host else {
+
+        let observed_host = by_id.and_then(|row| row.host.as_deref());
+        let Some(host) = observed_host.or_else(|| Some(hosts.host_of(member)?.name.as_str())) else {
+            let name = member.id.to_string();
             let process = if serves { Process::Serves } else { Process::Stopped };
-            return MemberCondition {
-                name: member.id.to_string(),
-                reach: Reach::Unmanaged,
-                process,
-                data: Data::Absent,
-                role,
-            };
+            return MemberCondition { name, reach: Reach::Unmanaged, process, data: Data::Absent, role };
         };
-        let process = if serves { Some(Process::Serves) } else { self.process(host, row) };
-        MemberCondition {
-            name: host.to_owned(),
-            reach: if process.is_some() { self.reach(host, row) } else { Reach::Unmanaged },
-            process: process.unwrap_or(Process::Waits),
-            data: self.data(host, member.id),
-            role,
+
+        let name = host.to_owned();
+        let data = self.classify_data(host, member.id);
+        let row = by_id.or_else(|| observed.on_host(host));
+        let process = if serves { Some(Process::Serves) } else { self.classify_process(host, row) };
+        match process {
+            Some(process) => MemberCondition { name, reach: self.classify_reach(host, row), process, data, role },
+            // etcd runs, but cannot be queried from here.
+            None => MemberCondition { name, reach: Reach::Unmanaged, process: Process::Waits, data, role },
         }
     }
 
-    fn reach(&self, host: &str, row: Option<&MemberState>) -> Reach {
+    fn classify_reach(&self, host: &str, row: Option<&MemberState>) -> Reach {
         if self.goal.dead.iter().any(|dead| dead == host) {
             return Reach::Dead;
         }
-        let absence = self.found.services.get(host).and_then(ServiceState::absence);
+
+        let absence = self.findings.services.get(host).and_then(ServiceState::absence);
         if matches!(absence, Some(Absence::NotInstalled | Absence::Reset)) {
             return Reach::Uninstalled;
         }
+
         if self.data_dirs.on(host).is_some_and(|data_dir| data_dir.has_unit) {
             return Reach::Reachable;
         }
-        let is_silent = self.data_dirs.unread().iter().any(|unread| unread.host == host && unread.is_silent());
-        let responds = |row: &MemberState| {
-            // A member that has never started is unhealthy without having responded.
-            let has_started = row.member.as_ref().is_none_or(Member::started);
-            has_started && row.standing != MemberHealth::Unreachable
-                || row.symptom() == Some(Symptom::ConnectionRefused)
-                || row.has_connected_peers()
-        };
-        if is_silent && !row.is_some_and(responds) { Reach::Unreachable } else { Reach::Unmanaged }
+
+        let is_silent = self.data_dirs.silent_hosts().iter().any(|silent| silent == host);
+        if is_silent && !row.is_some_and(shows_signs_of_life) { Reach::Unreachable } else { Reach::Unmanaged }
     }
 
     /// The process of a member that does not serve. `None`: etcd runs, but cannot be queried from here.
-    fn process(&self, host: &str, row: Option<&MemberState>) -> Option<Process> {
-        let Some(service) = self.found.services.get(host) else { return Some(Process::Stopped) };
-        let may_lift_fence =
-            || self.service == Service::Down && self.assessment.start().unfenced.iter().any(|one| one == host);
-        // The members that respond may have an outdated list, which lacks this one.
-        let mut leaderless = self.found.evidence.leaderless.iter().filter_map(|url| self.cluster.host_of_url(url));
-        Some(match row {
-            _ if service.fenced && !may_lift_fence() => Process::Fenced,
-            _ if service.is_restarting() || service.has_just_crashed() => Process::Crashes,
-            // The members are queried again once the empty cluster is fenced.
-            _ if service.main_pid.is_none() || !self.found.empty_clusters.is_empty() => Process::Stopped,
-            Some(row) if is_hung(row, service) => Process::Hangs,
-            Some(row) if row.standing != MemberHealth::Unreachable => Process::Waits,
-            _ if service.active == "activating" || leaderless.any(|other| other.name == host) => Process::Waits,
-            _ => return None,
-        })
+    fn classify_process(&self, host: &str, row: Option<&MemberState>) -> Option<Process> {
+        let Some(service) = self.findings.services.get(host) else { return Some(Process::Stopped) };
+        if service.fenced && !self.may_lift_fence(host) {
+            return Some(Process::Fenced);
+        }
+        if service.is_restarting() || service.has_just_crashed() {
+            return Some(Process::Crashes);
+        }
+
+        // The members are queried again once the empty cluster is fenced.
+        if service.main_pid.is_none() || !self.findings.empty_clusters.is_empty() {
+            return Some(Process::Stopped);
+        }
+
+        if row.is_some_and(|row| is_hung(row, service)) {
+            return Some(Process::Hangs);
+        }
+
+        let responds = row.is_some_and(|row| row.standing != MemberHealth::Unreachable);
+        let is_waiting = responds || service.active == "activating" || self.responds_without_leader(host);
+        is_waiting.then_some(Process::Waits)
+    }
+
+    fn may_lift_fence(&self, host: &str) -> bool {
+        self.service == Service::Down && self.assessment.start().unfenced.iter().any(|name| name == host)
+    }
+
+    /// Such a member may have no row, because the others may have an outdated member list that lacks it.
+    fn responds_without_leader(&self, host: &str) -> bool {
+        let urls = &self.findings.evidence.leaderless;
+        urls.iter().filter_map(|url| self.cluster.host_of_url(url)).any(|found| found.name == host)
     }
 
     /// The state of the data before it is compared with that of the other members.
-    fn data(&self, host: &str, member: Id) -> Data {
+    fn classify_data(&self, host: &str, member: Id) -> Data {
         let Some(data_dir) = self.data_dirs.on(host).filter(|data_dir| data_dir.has_data) else { return Data::Absent };
-        let service = self.found.services.get(host);
-        let is_rejected = service.is_some_and(|service| {
-            let reason = explain(service, false).map(|reason| reason.reason);
-            service.lost_files().is_some() || matches!(reason, Some(Reason::DataLost | Reason::DatabaseCorrupt))
-        });
-        match data_dir {
-            _ if !self.is_own(data_dir) || data_dir.member.is_some_and(|own| own != member) => Data::Foreign,
-            _ if data_dir.role == MemberRole::Removed => Data::Foreign,
-            // A restore on one host starts a log that the serving members do not share.
-            _ if self.service == Service::Up && data_dir.is_restored_by_hand() && !data_dir.running => Data::Foreign,
-            _ if is_rejected || !data_dir.is_intact() => Data::Damaged,
-            DataDirState { unread_reason: Some(_), .. } => Data::Unverified,
-            _ => Data::Current,
+
+        let is_of_other_member = !self.is_own(data_dir) || data_dir.member.is_some_and(|own| own != member);
+        // A restore on one host starts a log that the serving members do not share.
+        let has_separate_log = self.service == Service::Up && data_dir.is_restored_by_hand() && !data_dir.running;
+        if is_of_other_member || data_dir.role == MemberRole::Removed || has_separate_log {
+            return Data::Foreign;
         }
+
+        let is_rejected = self.findings.services.get(host).is_some_and(has_lost_data);
+        if is_rejected || !data_dir.is_intact() {
+            return Data::Damaged;
+        }
+
+        if data_dir.unread_reason.is_some() { Data::Unverified } else { Data::Current }
     }
 
-    /// A database that needs its WAL cannot leave a full disk, so etcd must be tried there.
-    fn full_hosts(&self) -> Vec<String> {
-        let is_full = |service: &ServiceState| service.data_disk.as_ref().is_some_and(|disk| disk.free < WAL_SEGMENT);
-        let is_bound = |host: &str| self.data_dirs.on(host).is_some_and(DataDirState::restore_replays_wal);
-        let full = self.found.services.iter().filter(|(host, service)| is_full(service) && !is_bound(host));
-        full.map(|(host, _)| host.clone()).collect()
+    /// The hosts with too little disk space for etcd.
+    fn list_full_hosts(&self) -> Vec<String> {
+        let mut hosts = Vec::new();
+        for (host, service) in &self.findings.services {
+            let is_full = service.data_disk.as_ref().is_some_and(|disk| disk.free < WAL_SEGMENT);
+            // A database that needs its WAL cannot leave a full disk, so etcd must be tried there.
+            let needs_its_wal = self.data_dirs.on(host).is_some_and(DataDirState::restore_replays_wal);
+            if is_full && !needs_its_wal {
+                hosts.push(host.clone());
+            }
+        }
+        hosts
     }
 
     /// A data directory whose WAL cannot be read does not name its cluster.
@@ -242,80 +291,138 @@ impl Reading<'_> {
         data_dir.cluster.zip(self.id).is_none_or(|(own, id)| own == id)
     }
 
+    /// The data directories of the members that `wanted` selects.
+    fn data_dirs_of(&self, members: &[MemberCondition], wanted: fn(&MemberCondition) -> bool) -> Vec<&DataDirState> {
+        members.iter().filter(|member| wanted(member)).filter_map(|member| self.data_dirs.on(&member.name)).collect()
+    }
+
+    /// The data that shows how far the cluster has come: that of intact voters, and damaged data that has a later
+    /// database or a readable WAL.
+    fn list_sources(&self, members: &[MemberCondition]) -> Vec<&DataDirState> {
+        let mut sources = self.data_dirs_of(members, |member| member.role == Role::Voter && member.is_intact());
+        let voters_revision = sources.iter().map(|voter| voter.revision).max().unwrap_or_default();
+
+        for data_dir in self.data_dirs_of(members, |member| member.data != Data::Foreign) {
+            let has_later_database = data_dir.database_intact && data_dir.revision > voters_revision;
+            if has_later_database || data_dir.wal_span.is_some() {
+                sources.push(data_dir);
+            }
+        }
+        sources
+    }
+
     /// Marks the members that lack writes which another member, a database or an earlier check has.
     fn mark_stale(&self, members: &mut [MemberCondition]) {
-        let data_dir = |member: &MemberCondition| self.data_dirs.on(&member.name);
-        let voters =
-            members.iter().filter(|member| member.role == Role::Voter && member.is_intact()).filter_map(data_dir);
-        let stored = voters.clone().map(|voter| voter.revision).max().unwrap_or_default();
-        let databases = members.iter().filter(|member| member.data != Data::Foreign).filter_map(data_dir);
-        let sources =
-            voters.chain(databases.filter(|data_dir| {
-                data_dir.database_intact && data_dir.revision > stored || data_dir.wal_span.is_some()
-            }));
-        let committed = sources.clone().map(DataDirState::committed).max().unwrap_or_default();
-        let revision =
-            sources.map(|data_dir| data_dir.revision).fold(self.assessment.expected_revision(self.id), u64::max);
-        let is_stale = |member: &MemberCondition, data_dir: &DataDirState| match self.service {
-            // The members that serve have a log of their own, so only revisions can be compared.
-            Service::RolledBack => {
-                member.process == Process::Serves || data_dir.revision_after_replay() <= self.found.served_revision()
-            }
-            _ => data_dir.last_index < committed || data_dir.revision.max(1) + data_dir.unapplied < revision,
-        };
+        let sources = self.list_sources(members);
+        let committed = sources.iter().map(|source| source.committed()).max().unwrap_or_default();
+        let expected_revision = self.assessment.expected_revision(self.id);
+        let revision = sources.iter().map(|source| source.revision).fold(expected_revision, u64::max);
+
         for member in members.iter_mut().filter(|member| member.is_intact()) {
-            if data_dir(member).is_some_and(|data_dir| is_stale(member, data_dir)) {
+            let Some(data_dir) = self.data_dirs.on(&member.name) else { continue };
+            let is_stale = if self.service == Service::RolledBack {
+                // The members that serve have a log of their own, so only revisions can be compared.
+                member.serves() || data_dir.revision_after_replay() <= self.findings.served_revision()
+            } else {
+                data_dir.last_index < committed || data_dir.revision.max(1) + data_dir.unapplied < revision
+            };
+            if is_stale {
                 member.data = Data::Stale;
             }
         }
-        let current = members.iter().filter(|member| member.is_intact() && member.data != Data::Stale);
-        let current: Vec<&DataDirState> = current.filter_map(data_dir).collect();
-        let can_follow = |stale: &DataDirState, leader: &DataDirState| {
-            stale.last_term <= leader.last_term
-                && (!stale.restored || stale.has_served() || leader.restored)
-                && leader
-                    .member
-                    .is_some_and(|id| stale.voters.contains(&id) || stale.members.iter().any(|known| known.id == id))
-        };
-        for member in members.iter_mut().filter(|member| member.data == Data::Stale && !current.is_empty()) {
-            if data_dir(member).is_some_and(|stale| !current.iter().any(|leader| can_follow(stale, leader))) {
+    }
+
+    /// Marks the stale members that would follow none of the members with current data.
+    fn mark_forked(&self, members: &mut [MemberCondition]) {
+        let current = self.data_dirs_of(members, |member| member.is_intact() && member.data != Data::Stale);
+        if current.is_empty() {
+            return;
+        }
+
+        for member in members.iter_mut().filter(|member| member.data == Data::Stale) {
+            if let Some(stale) = self.data_dirs.on(&member.name)
+                && !current.iter().any(|leader| can_follow(stale, leader))
+            {
                 member.data = Data::Forked;
             }
         }
     }
 
-    /// The hosts without a member that can take one: those of former members, and spare hosts.
-    fn other_hosts(&self, members: &[MemberCondition]) -> (Vec<MemberCondition>, Vec<String>) {
-        let services = &self.found.services;
-        let versions: Vec<_> = members.iter().filter_map(|member| services.get(&member.name)?.version).collect();
+    fn find_free_hosts(&self, members: &[MemberCondition]) -> FreeHosts {
+        let mut free = FreeHosts::default();
+
         // A started member without a known host may run on any of them.
-        let is_placed =
-            |member: &MemberCondition| member.role == Role::Unstarted || self.cluster.host(&member.name).is_some();
-        let is_free = |host: &&Host| members.iter().all(|member| member.name != host.name && is_placed(member));
-        let mut hosts: Vec<&Host> = self.cluster.hosts.iter().filter(is_free).collect();
+        let is_unplaced =
+            |member: &MemberCondition| member.role != Role::Unstarted && self.cluster.host(&member.name).is_none();
+        if members.iter().any(is_unplaced) {
+            return free;
+        }
+
+        // Hosts that are among the endpoints are preferred.
+        let mut hosts: Vec<&Host> = self.cluster.hosts.iter().collect();
+        hosts.retain(|host| members.iter().all(|member| member.name != host.name));
         hosts.sort_by_key(|host| host.client_url.as_ref().is_none_or(|url| !self.cluster.endpoints.contains(url)));
-        let mut former = Vec::new();
-        let mut spares = Vec::new();
+
+        let services = &self.findings.services;
+        let versions: Vec<_> = members.iter().filter_map(|member| services.get(&member.name)?.version).collect();
         for Host { name, peer_url, .. } in hosts {
             let (Some(data_dir), Some(service)) = (self.data_dirs.on(name), services.get(name)) else { continue };
-            let has_version = service.version.is_none_or(|own| versions.is_empty() || versions.contains(&own));
-            if !service.exists || !has_version || peer_url.is_none() && configured_url(service).is_none() {
+            let has_same_version = service.version.is_none_or(|own| versions.is_empty() || versions.contains(&own));
+            let has_peer_url = peer_url.is_some() || configured_url(service).is_some();
+            if !service.exists || !has_same_version || !has_peer_url {
                 continue;
             }
-            let is_known = data_dir.cluster.is_some() && data_dir.cluster == self.id
-                || self.found.placement.retired.contains_key(name);
-            // `data_dir` hides a blank database if the cluster had keys.
-            let as_read = self.found.data_dir_on(name);
-            let is_unused = is_separate_local_etcd(service, self.id) && as_read.is_some_and(has_no_client_data);
-            if data_dir.has_data && is_known || self.assessment.is_superseded_on(name) {
-                let process = if service.is_active() { Process::Crashes } else { Process::Stopped };
-                let name = name.clone();
-                let reach = Reach::Reachable;
-                former.push(MemberCondition { name, reach, process, data: Data::Foreign, role: Role::Removed });
-            } else if service.is_verified_stopped() || is_unused {
-                spares.push(name.clone());
+
+            if self.has_former_member(name, data_dir) {
+                free.former_members.push(MemberCondition {
+                    name: name.clone(),
+                    reach: Reach::Reachable,
+                    process: if service.is_active() { Process::Crashes } else { Process::Stopped },
+                    data: Data::Foreign,
+                    role: Role::Removed,
+                });
+            } else if service.is_verified_stopped() || self.runs_unused_etcd(name, service) {
+                free.spares.push(name.clone());
             }
         }
-        (former, spares)
+        free
     }
+
+    /// Whether this host, which has no member now, still has the data of an earlier one.
+    fn has_former_member(&self, host: &str, data_dir: &DataDirState) -> bool {
+        let is_of_this_cluster = data_dir.cluster.is_some() && data_dir.cluster == self.id;
+        let was_retired = self.findings.placement.retired.contains_key(host);
+        (data_dir.has_data && (is_of_this_cluster || was_retired)) || self.assessment.is_superseded_on(host)
+    }
+
+    /// Whether the host runs a separate local etcd that has no client data.
+    fn runs_unused_etcd(&self, host: &str, service: &ServiceState) -> bool {
+        // The assessment hides a blank database if the cluster had keys.
+        let as_read = self.findings.data_dir_on(host);
+        is_separate_local_etcd(service, self.id) && as_read.is_some_and(has_no_client_data)
+    }
+}
+
+/// Whether the member or its host is alive, although etcdops cannot read its data.
+fn shows_signs_of_life(row: &MemberState) -> bool {
+    // A member that has never started is unhealthy without having responded.
+    let has_started = row.member.as_ref().is_none_or(Member::started);
+    let has_responded = has_started && row.standing != MemberHealth::Unreachable;
+    has_responded || row.symptom() == Some(Symptom::ConnectionRefused) || row.has_connected_peers()
+}
+
+/// Whether files of the running etcd are gone, or etcd has rejected its data.
+fn has_lost_data(service: &ServiceState) -> bool {
+    let reason = explain(service, false).map(|explanation| explanation.reason);
+    service.lost_files().is_some() || matches!(reason, Some(Reason::DataLost | Reason::DatabaseCorrupt))
+}
+
+/// Whether a member with stale data would accept this one as its leader.
+fn can_follow(stale: &DataDirState, leader: &DataDirState) -> bool {
+    let has_later_term = stale.last_term > leader.last_term;
+    // A restore on one host starts a log that the other members do not share.
+    let has_separate_log = stale.restored && !stale.has_served() && !leader.restored;
+    let knows_leader =
+        leader.member.is_some_and(|id| stale.voters.contains(&id) || stale.members.iter().any(|known| known.id == id));
+    !has_later_term && !has_separate_log && knows_leader
 }

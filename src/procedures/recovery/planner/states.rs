@@ -80,6 +80,10 @@ impl MemberCondition {
         matches!(self.role, Role::Voter | Role::Unstarted)
     }
 
+    pub(super) fn serves(&self) -> bool {
+        self.process == Process::Serves
+    }
+
     pub(super) fn is_intact(&self) -> bool {
         matches!(self.data, Data::Current | Data::Unverified | Data::Stale)
     }
@@ -134,6 +138,7 @@ pub(super) struct Situation {
 }
 
 impl Situation {
+    /// The sorted names of the members that `wanted` selects.
     pub(super) fn names(&self, wanted: impl Fn(&MemberCondition) -> bool) -> Vec<String> {
         let mut names: Vec<String> =
             self.members.iter().filter(|member| wanted(member)).map(|member| member.name.clone()).collect();
@@ -165,27 +170,41 @@ impl Situation {
     /// A voter with all data, and the quorum of intact voters that can reach it. Stale voters must be too few to elect
     /// each other.
     pub(super) fn find_start_group(&self) -> Option<(&MemberCondition, Vec<String>)> {
-        let needed = quorum_size(self.members.iter().filter(|member| member.votes()).count());
-        let stale = self.names(|member| member.can_start() && member.data == Data::Stale);
-        if self.service == Service::RolledBack || !self.can_start || stale.len() >= needed {
+        if self.service == Service::RolledBack || !self.can_start {
             return None;
         }
-        let current = self.members.iter().filter(|member| member.can_start() && member.data != Data::Stale);
-        let mut groups = current.map(|leader| {
-            (leader, self.names(|member| member.can_start() && self.are_linked(&leader.name, &member.name)))
-        });
-        groups.find(|(_, hosts)| hosts.len() >= needed)
+
+        let quorum = quorum_size(self.members.iter().filter(|member| member.votes()).count());
+        let stale = self.names(|member| member.can_start() && member.data == Data::Stale);
+        if stale.len() >= quorum {
+            return None;
+        }
+
+        for leader in self.members.iter().filter(|member| member.can_start() && member.data != Data::Stale) {
+            let group = self.names(|member| member.can_start() && self.are_linked(&leader.name, &member.name));
+            if group.len() >= quorum {
+                return Some((leader, group));
+            }
+        }
+        None
     }
 
     /// The newest voter on whose host a new cluster can be forced.
     pub(super) fn find_survivor(&self) -> Option<&MemberCondition> {
+        if !self.can_force || !self.can_start {
+            return None;
+        }
+
+        // A full disk rules out a host only if another host has space.
         let hosts = [self.names(|member| member.reach == Reach::Reachable), self.spares.clone()].concat();
         let is_space_elsewhere = hosts.iter().any(|host| !self.full.contains(host));
-        let is_usable = |member: &&MemberCondition| {
-            let lacks_space = is_space_elsewhere && self.full.contains(&member.name);
-            member.can_survive() && !self.is_blocked(&member.name) && !lacks_space
-        };
-        let usable = self.members.iter().filter(is_usable).filter(|_| self.can_force && self.can_start);
+        let lacks_space = |member: &MemberCondition| is_space_elsewhere && self.full.contains(&member.name);
+
+        let usable = self
+            .members
+            .iter()
+            .filter(|member| member.can_survive() && !self.is_blocked(&member.name) && !lacks_space(member));
+        // Of equal members the first is taken, which has the newest data.
         usable.min_by_key(|member| (member.data == Data::Stale, self.has_closed_port(&member.name)))
     }
 
@@ -195,6 +214,6 @@ impl Situation {
     }
 
     pub(super) fn are_linked(&self, one: &str, other: &str) -> bool {
-        !self.cuts.iter().any(|(from, to)| from == one && to == other || from == other && to == one)
+        !self.cuts.iter().any(|(from, to)| (from == one && to == other) || (from == other && to == one))
     }
 }

@@ -35,8 +35,13 @@ fn list_hosts(faults: &[HostFault]) -> String {
 }
 
 /// `etcd-1 is`, or `etcd-1 and etcd-2 are`.
-fn subject(hosts: &[String]) -> String {
+fn list_with_verb(hosts: &[String]) -> String {
     format!("{} {}", list(hosts), if hosts.len() == 1 { "is" } else { "are" })
+}
+
+/// The hosts that are not in `left_out`.
+fn except(hosts: &[String], left_out: &[String]) -> Vec<String> {
+    hosts.iter().filter(|host| !left_out.contains(host)).cloned().collect()
 }
 
 impl Sequence {
@@ -53,32 +58,35 @@ impl Sequence {
     pub fn describe(&self, backup: &str) -> String {
         let mut parts = Vec::new();
         let mut add = |verb: &str, hosts: &[String]| {
-            parts.extend((!hosts.is_empty()).then(|| format!("{verb} {}", list(hosts))));
+            if !hosts.is_empty() {
+                parts.push(format!("{verb} {}", list(hosts)));
+            }
         };
-        let without = |hosts: &[String], left_out: &[String]| -> Vec<String> {
-            hosts.iter().filter(|host| !left_out.contains(host)).cloned().collect()
-        };
+
         add("fence", &self.fence_first);
         add("save the old data of", &self.save);
         match &self.method {
             None | Some(Method::Start) => {
-                let removed = without(&self.remove, &self.join);
-                let added = without(&self.join, &self.remove);
+                let removed = except(&self.remove, &self.join);
+                let added = except(&self.join, &self.remove);
                 add("restart", &self.restart);
-                add("start", &without(&without(&self.start, &self.restart), &self.waiting));
+                add("start", &except(&except(&self.start, &self.restart), &self.waiting));
                 add("remove", &[removed, self.retire.clone()].concat());
                 add("promote", &self.promote);
-                add("replace", &[without(&self.join, &added), self.replace.clone()].concat());
+                add("replace", &[except(&self.join, &added), self.replace.clone()].concat());
                 add("add", &added);
             }
             Some(Method::Survivor(Some(host))) => {
                 add("rebuild from", std::slice::from_ref(host));
-                add("add", &without(&self.voters, std::slice::from_ref(host)));
+                add("add", &except(&self.voters, std::slice::from_ref(host)));
             }
             Some(Method::DataDir(Some(host))) => add(&format!("restore the data of {host} on"), &self.voters),
             Some(_) => add(&format!("restore {backup} on"), &self.voters),
         }
-        parts.extend(self.defragment.then(|| "defragment the full database".to_owned()));
+        if self.defragment {
+            parts.push("defragment the full database".to_owned());
+        }
+
         if parts.is_empty() {
             parts.push("finish the interrupted recovery".to_owned());
         }
@@ -87,39 +95,46 @@ impl Sequence {
 
     /// The warnings of the plan.
     pub(super) fn warnings(&self) -> Vec<String> {
-        let spares = match self.spares.as_slice() {
-            [] => None,
-            [one] => Some(format!("The spare host {one} gets a new member.")),
-            several => Some(format!("The spare hosts {} get new members.", list(several))),
-        };
-        let reasons: Vec<String> = self.gaps.iter().map(Gap::describe).collect();
-        let short = (!reasons.is_empty()).then(|| {
-            format!("Only {} of {} voters serve afterwards. {}", self.voters.len(), self.size, reasons.join(" "))
-        });
-        let salvage = (!self.salvageable.is_empty()).then(|| {
-            let hosts = &self.salvageable;
-            format!(
-                "The corrupt data on {} may have newer writes. To read what is left of it instead: etcdops recover --salvage {}",
-                list(hosts),
-                hosts.join(",")
-            )
-        });
         let faults = self.abandoned.iter().chain(&self.retried).filter(|fault| fault.basis != Basis::Operator);
-        let abandoned = (!self.abandoned.is_empty()).then(|| {
-            format!("This plan abandons and fences {}. The data there stays in place.", list_hosts(&self.abandoned))
-        });
-        faults.map(HostFault::describe).chain(abandoned).chain(salvage).chain(spares).chain(short).collect()
+        let mut warnings: Vec<String> = faults.map(HostFault::describe).collect();
+
+        if !self.abandoned.is_empty() {
+            let hosts = list_hosts(&self.abandoned);
+            warnings.push(format!("This plan abandons and fences {hosts}. The data there stays in place."));
+        }
+
+        if !self.salvageable.is_empty() {
+            warnings.push(format!(
+                "The corrupt data on {} may have newer writes. To read what is left of it instead: etcdops recover --salvage {}",
+                list(&self.salvageable),
+                self.salvageable.join(",")
+            ));
+        }
+
+        match self.spares.as_slice() {
+            [] => {}
+            [one] => warnings.push(format!("The spare host {one} gets a new member.")),
+            several => warnings.push(format!("The spare hosts {} get new members.", list(several))),
+        }
+
+        if !self.gaps.is_empty() {
+            let reasons: Vec<String> = self.gaps.iter().map(Gap::describe).collect();
+            let serving = self.voters.len();
+            warnings.push(format!("Only {serving} of {} voters serve afterwards. {}", self.size, reasons.join(" ")));
+        }
+
+        warnings
     }
 }
 
 impl Gap {
     pub fn describe(&self) -> String {
         match self {
-            Self::Unreachable(hosts) => format!("{} unreachable.", subject(hosts)),
+            Self::Unreachable(hosts) => format!("{} unreachable.", list_with_verb(hosts)),
             Self::Unmanaged(hosts) => format!("etcdops cannot inspect or control etcd on {}.", list(hosts)),
-            Self::CutOff(hosts) => format!("{} cut off from the other members.", subject(hosts)),
+            Self::CutOff(hosts) => format!("{} cut off from the other members.", list_with_verb(hosts)),
             Self::DiskFull(hosts) => format!("The disk of {} is full.", list(hosts)),
-            Self::Unhealthy(hosts) => format!("{} running, but unhealthy.", subject(hosts)),
+            Self::Unhealthy(hosts) => format!("{} running, but unhealthy.", list_with_verb(hosts)),
             Self::Faulty(faults) => faults.iter().map(HostFault::describe).collect::<Vec<_>>().join(". "),
             Self::Hosts(1) => "1 more host is needed.".to_owned(),
             Self::Hosts(count) => format!("{count} more hosts are needed."),
@@ -159,7 +174,7 @@ impl Impasse {
     pub fn explain(&self, goal: &Goal) -> Explanation {
         match self {
             Self::Unreachable(hosts) => Explanation::new(
-                format!("{} unreachable and may have the newest data", subject(hosts)),
+                format!("{} unreachable and may have the newest data", list_with_verb(hosts)),
                 format!(
                     "start {} if you can, then run: {}\nif gone for good: {}",
                     list(hosts),
@@ -180,7 +195,7 @@ impl Impasse {
                 ),
             ),
             Self::NoLeader(hosts) => Explanation::new(
-                format!("{} running with intact data, but no leader is elected", subject(hosts)),
+                format!("{} running with intact data, but no leader is elected", list_with_verb(hosts)),
                 format!(
                     "Check that the members can reach each other's peer ports: etcdops logs {}\nTo continue with one of them: {}",
                     join(hosts),
