@@ -185,7 +185,7 @@ pub(super) async fn dispatch(context: &Context, command: &CliCommand) -> Result<
         CliCommand::Certs(args) => commands::certs::run(context, args).await,
         CliCommand::Converge(args) => commands::converge::run(context, args).await,
         CliCommand::CreateCluster(args) => commands::create_cluster::run(context, args).await,
-        CliCommand::Recover(args) => commands::recover::run(context, args).await,
+        CliCommand::Recover(args) => Box::pin(commands::recover::run(context, args)).await,
         CliCommand::Backup(args) => commands::backup::run(context, args).await,
         CliCommand::Rehearse(args) => commands::rehearse::run(context, args).await,
         CliCommand::Backups(args) => commands::backups::run(context, args).await,
