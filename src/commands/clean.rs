@@ -48,5 +48,5 @@ pub async fn run(context: &Context, args: &CleanArgs) -> Result<Exit, Failure> {
     if args.plan {
         return Ok(Exit::Done);
     }
-    confirm_and_delete(context, &settings, &transport, (&hosts, &removable), args.yes).await
+    confirm_and_delete(context, &settings, &transport, &hosts, &removable, args.yes).await
 }

@@ -62,8 +62,7 @@ pub async fn run(context: &Context, args: &LogsArgs) -> Result<Exit, Failure> {
 
     let mut stream = LogStream::since(context.now(), args.since);
     let reads = async {
-        let checked =
-            misplaced::find_unknown_services(context, &settings, &transport, (&hosts, !args.hosts.is_empty()));
+        let checked = misplaced::find_unknown_services(context, &settings, &transport, &hosts, !args.hosts.is_empty());
         let first = async { tokio::join!(query(context, &transport, &hosts, args, timeout, &stream), checked) };
         let (responses, unknown) = tokio::select! {
                     found = first => found,

@@ -219,7 +219,7 @@ impl<'a> ConnectedCluster<'a> {
             let there = |state: &MemberState| state.member.is_some() && state.host.as_deref() == Some(name);
             observed.members.iter().any(there)
         };
-        let runs = runs::load_known_runs(self.context, (&self.settings.cluster, observed), &[], &self.transport).await;
+        let runs = runs::load_known_runs(self.context, &self.settings.cluster, observed, &[], &self.transport).await;
         let dead = unfenced::dead_hosts(&runs);
         let free = self.settings.cluster.hosts.iter().filter(|host| !carries(&host.name) && !dead.contains(&host.name));
         free.map(|host| (host.name.clone(), "spare".to_owned())).collect()

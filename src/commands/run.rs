@@ -110,7 +110,7 @@ pub async fn apply(context: &Context, args: &ApplyArgs) -> Result<Exit, Failure>
     }
 
     if !context.ui.is_json() {
-        act::show_before_confirmation(context, &plan, (&[], None), args.yes);
+        act::show_before_confirmation(context, &plan, &[], None, args.yes);
     }
     let inventory =
         InventoryUpdate { settings: &settings, update: UpdateMode::from_flags(args.write_inventory, args.yes) };

@@ -208,7 +208,7 @@ async fn find_anywhere(context: &Context, name: Option<&str>) -> Result<StoredRu
         return Err(missing);
     };
     let (settings, transport) = context.without_password().load_and_connect().await?;
-    let copy = adopt::find_run(context, (run, host), &settings.cluster, &transport).await?;
+    let copy = adopt::find_run(context, run, host, &settings.cluster, &transport).await?;
     copy.map(|copy| copy.stored).ok_or(missing)
 }
 

@@ -243,10 +243,9 @@ pub(crate) async fn make_plan(
     let mut failure = failure_from_refusals(&name, &refusals);
     failure.causes.extend(warnings);
     if refusals.iter().any(|refusal| refusal.detail.lacks_backup) {
-        let unknown = (&settings.cluster, &Observed::default());
-        failure
-            .causes
-            .extend(backup_elsewhere(&runs::load_known_runs(context, unknown, &options.dead, transport).await));
+        let known_runs =
+            runs::load_known_runs(context, &settings.cluster, &Observed::default(), &options.dead, transport).await;
+        failure.causes.extend(backup_elsewhere(&known_runs));
     }
     Err(failure)
 }
@@ -342,7 +341,7 @@ pub(crate) async fn show_plan(
         if options.is_confirmed && ui.options.verbose == 0 {
             show_warnings(context, plan);
         } else {
-            show_before_confirmation(context, whole, (&[], None), options.yes || options.is_confirmed);
+            show_before_confirmation(context, whole, &[], None, options.yes || options.is_confirmed);
         }
     }
     Ok(())
@@ -374,7 +373,8 @@ pub(crate) fn fill_inventory_commands(plan: &mut Plan, settings: &Settings) -> R
 pub(crate) fn show_before_confirmation(
     context: &Context,
     plan: &Plan,
-    (done, now): (&[String], Option<&Model>),
+    done: &[String],
+    now: Option<&Model>,
     yes: bool,
 ) {
     let ui = &context.ui;
@@ -478,7 +478,7 @@ pub(crate) async fn obtain_confirmation<'p>(
         let done: Vec<String> = steps.filter(|path| state.is_done(path)).cloned().collect();
         // JSON output has no plan before the run, but the question refers to it.
         if context.ui.is_json() && !confirmation::list_questions(plan, state).is_empty() {
-            show_before_confirmation(context, plan, (&done, None), false);
+            show_before_confirmation(context, plan, &done, None, false);
         }
         prompt = prompt.with_plan(render_full_plan(context, plan, &done));
     }

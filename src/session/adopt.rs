@@ -47,7 +47,8 @@ pub(crate) fn parse_full_run_id(name: &str) -> Result<RunId, Failure> {
 /// journal is found, which means that the run was interrupted before its first change.
 pub(crate) async fn find_run(
     context: &Context,
-    (run, host): (&RunId, &str),
+    run: &RunId,
+    host: &str,
     cluster: &ClusterConfig,
     transport: &dyn Transport,
 ) -> Result<Option<AdoptedRun>, Failure> {

@@ -49,7 +49,7 @@ pub(super) async fn refresh_state(
     let mut is_changed = false;
     let mut placement = Placement::default();
     if (is_outdated || is_unclear) && settings.knows_hosts {
-        let runs = runs::load_known_runs(context, (cluster, observed), dead, transport).await;
+        let runs = runs::load_known_runs(context, cluster, observed, dead, transport).await;
         is_changed = remembered::apply_known_runs(context, settings, &current, &runs);
         placement = runs.placement();
         let footprint = Footprint { cluster, known: &last_known(&cluster.name) };

@@ -64,7 +64,7 @@ pub(crate) async fn offer_cleanup(
         return Ok(());
     }
 
-    match confirm_and_delete(context, settings, transport, (hosts, &removable), false).await {
+    match confirm_and_delete(context, settings, transport, hosts, &removable, false).await {
         Err(failure) if failure.exit == Exit::Declined => {
             ui.info("Nothing was removed.");
             Ok(())
@@ -78,7 +78,8 @@ pub(crate) async fn confirm_and_delete(
     context: &Context,
     settings: &Settings,
     transport: &RealTransport,
-    (hosts, removable): (&[Host], &[&CleanupDecision]),
+    hosts: &[Host],
+    removable: &[&CleanupDecision],
     yes: bool,
 ) -> Result<Exit, Failure> {
     for decision in removable.iter().filter(|decision| decision.put_back) {

@@ -102,7 +102,8 @@ pub(crate) async fn find_unknown_services(
     context: &Context,
     settings: &Settings,
     transport: &dyn Transport,
-    (hosts, are_named): (&[Host], bool),
+    hosts: &[Host],
+    are_named: bool,
 ) -> Vec<UnknownService> {
     let units = inspect_services(settings, hosts, transport).await;
     let cluster = &settings.cluster.name;

@@ -176,7 +176,7 @@ async fn show_remaining(
     let mut done: Vec<String> = paths.filter(|path| state.is_done(path)).cloned().collect();
     // A paused run only gets here once its manual step has been acknowledged.
     done.extend(stored.state.paused.iter().map(|(step, _)| step.clone()));
-    act::show_before_confirmation(context, &stored.plan, (&done, now), confirm == ConfirmMode::AssumeYes);
+    act::show_before_confirmation(context, &stored.plan, &done, now, confirm == ConfirmMode::AssumeYes);
     state
 }
 

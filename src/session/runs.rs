@@ -111,7 +111,8 @@ pub(crate) async fn query_leftovers(
 /// The runs of a cluster, from this account and from the hosts.
 pub(crate) async fn load_known_runs(
     context: &Context,
-    (cluster, observed): (&ClusterConfig, &Observed),
+    cluster: &ClusterConfig,
+    observed: &Observed,
     dead: &[String],
     transport: &dyn Transport,
 ) -> KnownRuns {

@@ -53,7 +53,7 @@ async fn load_run(
 ) -> Result<Option<AdoptedRun>, Failure> {
     let id = &run.summary.run;
     match &run.source_host {
-        Some(host) => adopt::find_run(context, (id, host), cluster, transport).await,
+        Some(host) => adopt::find_run(context, id, host, cluster, transport).await,
         None => Ok(Some(AdoptedRun::from_local(
             context.runs().load(id).map_err(|error| Failure::from_error(Exit::Refused, &error))?,
         ))),

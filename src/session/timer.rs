@@ -74,7 +74,8 @@ impl TimerTask {
 pub async fn install(
     context: &Context,
     task: TimerTask,
-    (every, args): (Span, Vec<String>),
+    every: Span,
+    args: Vec<String>,
     options: &ActOptions,
 ) -> Result<Exit, Failure> {
     machine::require_linux("a systemd timer")?;

@@ -17,7 +17,7 @@ const GOAL: &str = "read the log level";
 pub(super) async fn require_services(context: &Context, named: &[String]) -> Result<(), Failure> {
     let (settings, transport) = context.load_and_connect().await?;
     let hosts = select_hosts(&settings, named)?;
-    let unknown = misplaced::find_unknown_services(context, &settings, &transport, (&hosts, !named.is_empty())).await;
+    let unknown = misplaced::find_unknown_services(context, &settings, &transport, &hosts, !named.is_empty()).await;
     misplaced::require_known(GOAL, &unknown)
 }
 
@@ -34,7 +34,7 @@ pub(super) async fn run(context: &Context, named: &[String]) -> Result<Exit, Fai
     let asked: Vec<&str> = hosts.iter().map(|host| host.name.as_str()).collect();
     let (mut found, unknown) = tokio::join!(
         log_levels::ask(&asked, &transport, settings.timeout.unwrap_or(HOST_QUERY_TIMEOUT)),
-        misplaced::find_unknown_services(context, &settings, &transport, (&hosts, !named.is_empty()))
+        misplaced::find_unknown_services(context, &settings, &transport, &hosts, !named.is_empty())
     );
     found.retain(|(host, _)| unknown.iter().all(|one| one.host != *host));
 

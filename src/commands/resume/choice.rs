@@ -41,7 +41,7 @@ pub(super) async fn find(
         Some(name) => adopt::parse_full_run_id(name)?,
         None => run_of_marker(host, &transport).await?,
     };
-    let adopted = adopt::find_run(context, (&run, host), &settings.cluster, &transport).await?;
+    let adopted = adopt::find_run(context, &run, host, &settings.cluster, &transport).await?;
     Ok((adopted.ok_or_else(|| no_record(&run, host))?, from))
 }
 

@@ -49,7 +49,7 @@ pub(super) async fn abandon(context: &Context, run: &str, from: Option<&str>, ye
         Some(host) => {
             let (settings, transport) = context.load_and_connect().await?;
             let run = adopt::parse_full_run_id(run)?;
-            let Some(adopted) = adopt::find_run(context, (&run, host), &settings.cluster, &transport).await? else {
+            let Some(adopted) = adopt::find_run(context, &run, host, &settings.cluster, &transport).await? else {
                 return super::unrecorded::abandon(context, &run, host, &settings.cluster, &transport, yes).await;
             };
             adopted
