@@ -71,8 +71,10 @@ pub async fn collect(
     let rows: Vec<&MemberState> = observed.members.iter().filter(is_sampled).collect();
     let peer_urls = rows.iter().flat_map(|state| &state.member).flat_map(|member| &member.peer_urls);
     let peer_ports: BTreeSet<u16> = peer_urls.filter_map(|url| Some(parse_url(url)?.port)).collect();
+
     let began = transport.now();
     let sampler = Sampler { cluster, transport, request, began, peer_ports: peer_ports.into_iter().collect() };
+
     // Connecting and logging in must not count as the latency of a probe.
     let first = rows.iter().map(async |state| {
         let (scrape, _) = tokio::join!(sampler.scrape(state), sampler.perform(etcd(state, EtcdOp::Status), TIMEOUT));
@@ -82,15 +84,18 @@ pub async fn collect(
     let results =
         join_all(rows.iter().zip(before).map(|(state, before)| Box::pin(sampler.member(state, before)))).await;
     let (members, statuses): (Vec<MemberSamples>, Vec<Option<EndpointStatus>>) = results.into_iter().unzip();
+
     // A blocked member still reports the leader of an old term.
     let latest =
         statuses.iter().flatten().filter(|status| status.leader.is_some()).max_by_key(|status| status.raft_term);
     let first_term = rows.iter().filter(|state| state.leader.is_some()).filter_map(|state| state.raft_term).max();
+
     let mut writers = rows.iter().zip(&members).filter(|(_, member)| member.rate(CLIENT_IN) >= Some(MANY_WRITES));
     let written_prefix = match writers.next() {
         Some((state, _)) => sampler.written_prefix(state).await,
         None => None,
     };
+
     Samples {
         began,
         seconds: request.window.0.as_secs_f64(),
@@ -150,13 +155,15 @@ impl Sampler<'_> {
             let (after, peer_port) = tokio::join!(self.scrape(state), peer_port);
             (pings, statuses, reads, after, peer_port)
         };
-        let ((mut pings, mut statuses, mut reads, after, peer_port_responds), (on_host, events)) =
-            tokio::join!(window, self.host(state));
+        let (observed, (on_host, events)) = tokio::join!(window, self.host(state));
+        let (mut pings, mut statuses, mut reads, after, peer_port_responds) = observed;
+
         let other = state.id().and_then(|own| Some((own, *statuses.responders.iter().find(|id| **id != own)?)));
         let wrong_member = other.map(|(own, other)| DialError::wrong_member(own, other).message);
         if wrong_member.is_some() {
             (pings, statuses, reads) = Default::default();
         }
+
         let denied = reads.error.filter(|error| error.fault == Fault::Auth && !has_responded(&reads.probes));
         let no_access =
             statuses.error.filter(|error| state.is_out_of_reach || matches!(error.fault, Fault::Tls | Fault::Dns));
@@ -168,6 +175,7 @@ impl Sampler<'_> {
             (Source::Connections, no_ss.then(|| "ss is not installed".to_owned())),
             (Source::Log, events.as_ref().err().cloned()),
         ];
+
         let status = match statuses.reply {
             Some(Reply::Etcd(EtcdResponse::Status(status))) => Some(status),
             _ => None,
@@ -210,6 +218,7 @@ impl Sampler<'_> {
             let sent = self.transport.now();
             let reply = self.perform(to.clone(), TIMEOUT).await;
             let ms = self.elapsed(sent).as_secs_f64() * 1000.0;
+
             let outcome = match &reply {
                 Ok(_) => Outcome::Responded,
                 Err(error) if error.fault == Fault::NoResponse => Outcome::TimedOut,
@@ -220,6 +229,7 @@ impl Sampler<'_> {
                 Err(_) => Outcome::Failed,
             };
             series.probes.push(Probe { ms, outcome });
+
             if let Ok(Reply::Etcd(EtcdResponse::Status(status))) = &reply {
                 series.responders.insert(Id(status.member_id));
             }
@@ -227,6 +237,7 @@ impl Sampler<'_> {
                 Ok(reply) => series.reply = Some(reply),
                 Err(error) => series.error = Some(error),
             }
+
             // A rejected login must not be repeated many times.
             let is_denied = series.error.as_ref().is_some_and(|error| error.fault == Fault::Auth);
             if is_denied || self.elapsed(start) + INTERVAL > self.request.window.0 {
@@ -253,6 +264,7 @@ impl Sampler<'_> {
             None => return unseen("the host is not in the inventory"),
             Some(host) => host,
         };
+
         let Request { window, logs, timeout, .. } = self.request;
         let client_port = parse_url(&state.endpoint).map_or(2379, |address| address.port);
         let query = op::Sample { length: window, client_port, peer_ports: self.peer_ports.clone() };
@@ -262,6 +274,7 @@ impl Sampler<'_> {
         {
             return unseen(&error.message);
         }
+
         let within = logs.0.as_secs();
         let log = query_host(host, op::SearchEvents { within, texts: events::TEXTS }, self.transport, timeout).await;
         let now = self.transport.now().as_second();

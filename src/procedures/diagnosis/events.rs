@@ -150,6 +150,7 @@ fn of_message(message: &str) -> Option<Kind> {
     if let Some(leader) = id(" lost leader ") {
         return Some(Kind::LostLeader { leader, term: term()? });
     }
+
     let plain = [
         ("is starting a new election", Kind::Campaigned),
         ("since quorum is not active", Kind::SteppedDown),

@@ -74,6 +74,7 @@ pub fn judge(samples: &Samples) -> Vec<Finding> {
     case.findings.extend(network::slow_reads(&case));
     case.each(process::silent);
     case.findings.extend(network::no_quorum(&case));
+
     let transfer = case.transfer();
     let leader = case.leader();
     let mut findings = case.findings;

@@ -92,6 +92,7 @@ fn elections(samples: &Samples) -> Vec<Incident> {
             first.0 = first.0.min(event.at);
         }
     }
+
     let mut found = Vec::new();
     let mut last: Option<(u64, Id)> = None;
     for (&term, &(at, leader)) in &terms {
@@ -120,6 +121,7 @@ fn explain(samples: &Samples, old: Id, at: Timestamp, terms: u64) -> (Reason, St
     let Some(leader) = samples.members.iter().find(|member| member.id == Some(old)) else {
         return (Reason::NoLog, format!("the former member {old}"));
     };
+
     let offset = |event: &Event| event.at.duration_since(at).as_secs();
     let events = leader.events.iter().flatten();
     let around =
@@ -131,15 +133,18 @@ fn explain(samples: &Samples, old: Id, at: Timestamp, terms: u64) -> (Reason, St
         }
         _ => false,
     });
+
     let campaigns = |member: &&MemberSamples| {
         let recent = member.events.iter().flatten().filter(|event| (-4 * BEFORE..=1).contains(&offset(event)));
         recent.filter(|event| event.kind == Kind::Campaigned).count()
     };
     let others = samples.members.iter().filter(|member| member.id != Some(old));
     let disruptor = others.max_by_key(campaigns).filter(|member| terms >= 2 && campaigns(member) >= 2);
+
     // etcd also transfers leadership when it is stopped.
     let transferred =
         since_it_led(leader, at).any(|event| event.kind == Kind::TransferredLeadership && offset(event) >= -AFTER);
+
     let reason = match exit(since_it_led(leader, at)) {
         Some(Reason::Stopped) => Reason::Stopped,
         _ if transferred => Reason::Transfer,
@@ -192,6 +197,7 @@ fn sentence(incident: &Incident, times: &[Timestamp], period: &str) -> String {
         What::Reelection => "The leader was elected again".to_owned(),
         What::Restart => format!("{name} restarted"),
     };
+
     let subject = if incident.what == What::Restart { "it" } else { name.as_str() };
     let reason = match incident.reason {
         Reason::Transfer => format!("after a requested transfer from {name}"),
@@ -209,6 +215,7 @@ fn sentence(incident: &Incident, times: &[Timestamp], period: &str) -> String {
         }
         Reason::NoLog => format!("for an unknown reason. The log of {name} is not available"),
     };
+
     let shown: Vec<String> =
         times[times.len().saturating_sub(3)..].iter().map(|at| at.strftime("%T").to_string()).collect();
     let more = if times.len() > shown.len() { "last at " } else { "" };

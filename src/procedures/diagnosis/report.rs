@@ -77,6 +77,7 @@ impl Report {
     pub fn of(cluster: &str, samples: &Samples) -> Self {
         let findings = judge(samples);
         let incidents = past::incidents(samples);
+
         let mut next_steps: Vec<Hint> = Vec::new();
         let first_aid = findings.iter().flat_map(|finding| finding.advice.lines());
         for step in first_aid.chain(incidents.iter().filter_map(|incident| prevention(samples, incident))) {
@@ -84,6 +85,7 @@ impl Report {
                 next_steps.push(step);
             }
         }
+
         let findings = findings.into_iter().map(|finding| Diagnosis {
             cause: finding.cause,
             members: finding.members.iter().map(|index| samples.members[*index].name.clone()).collect(),
@@ -133,6 +135,7 @@ fn remarks(samples: &Samples, incidents: &[Incident]) -> Vec<String> {
     let span = format_seconds(i64::try_from(samples.log_seconds).unwrap_or(i64::MAX));
     let period = format!("the last {}", span.strip_prefix("1 ").unwrap_or(&span));
     let mut remarks = past::sentences(incidents, &period);
+
     let members = || samples.members.iter();
     if incidents.is_empty() && samples.new_terms > 0 {
         remarks.push(format!(
@@ -142,19 +145,24 @@ fn remarks(samples: &Samples, incidents: &[Incident]) -> Vec<String> {
     } else if incidents.is_empty() && members().any(|member| member.events.is_some()) {
         remarks.push(format!("The logs show no leader change and no restart in {period}."));
     }
+
     if members().all(|member| member.mean_ms(WAL_FSYNC).is_none()) {
         let mean =
             |member: &MemberSamples| Some(format!("{} on {}", milliseconds(member.lifetime_fsync_ms()?), member.name));
         let means: Vec<String> = members().filter_map(mean).collect();
-        remarks.extend((!means.is_empty()).then(|| {
+        if !means.is_empty() {
             let means = and_list(&means);
-            format!("No write completed during the sample, so the disks were not measured. Since etcd started, a WAL fsync has taken {means}.")
-        }));
+            remarks.push(format!(
+                "No write completed during the sample, so the disks were not measured. Since etcd started, a WAL fsync has taken {means}."
+            ));
+        }
     }
+
     let waits = |member: &MemberSamples| member.on_host.as_ref().and_then(|host| host.cpu_wait) >= Some(0.25);
     if members().count() > 1 && members().all(waits) {
         remarks.push("All members spend much time waiting for a CPU. Check the load of their hosts.".to_owned());
     }
+
     remarks
 }
 

@@ -131,16 +131,12 @@ impl Borrowed {
         let chain = encode_pem(&certificate.certificates).into_bytes();
         let certificate = CopiedFile::new(CERTIFICATE, vec![format!("{host}:{}", certificate.path)], chain);
         let key = CopiedFile::new(KEY, vec![format!("{host}:{key_path}")], key);
-        if Tls::load(&TlsFiles {
-            ca: None,
-            cert: Some(certificate.path()),
-            key: Some(key.path()),
-            ..TlsFiles::default()
-        })
-        .is_err()
-        {
+
+        let files = TlsFiles { ca: None, cert: Some(certificate.path()), key: Some(key.path()), ..TlsFiles::default() };
+        if Tls::load(&files).is_err() {
             return false;
         }
+
         draft.tls.cert = Some(self.keep(host, certificate));
         draft.tls.key = Some(self.keep(host, key));
         true

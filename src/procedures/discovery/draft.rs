@@ -78,6 +78,7 @@ impl ClusterDraft {
             let space = if value.starts_with('\n') { "" } else { " " };
             let _ = writeln!(out, "    {key}:{space}{value}");
         };
+
         match (&self.statefulset, &self.discovery) {
             (Some(set), _) => line("kubernetes", format_statefulset(set)),
             (None, Some(found)) => {
@@ -97,6 +98,7 @@ impl ClusterDraft {
         for key in ["data_dir", "wal_dir"].into_iter().filter(|key| self.defaults.is_removed(key)) {
             line(key, "null".to_owned());
         }
+
         let elevate = (self.ssh_user.as_deref() == Some("root")).then(|| ("become", "none".to_owned()));
         let ssh = [
             self.ssh_config.clone().map(|file| ("config", file)),
@@ -109,27 +111,43 @@ impl ClusterDraft {
         if let Some(unit) = &self.unit {
             line("service", service(unit));
         }
+
         for comment in self.comment_lines() {
             let _ = writeln!(out, "    # {comment}");
         }
+
         if !self.hosts.is_empty() {
             out.push_str("    hosts:\n");
         }
         for host in &self.hosts {
-            let local = self.local.as_ref().filter(|local| local.name == host.name);
-            let shell = local.map(|local| match local.elevate {
-                Become::None => "ssh: {local: true}".to_owned(),
-                Become::Sudo => "ssh: {local: true, become: sudo}".to_owned(),
-            });
-            let keys = host.keys.iter().filter(|(key, _)| local.is_none() || *key != "ssh");
-            let keys = shell.into_iter().chain(keys.map(|(key, value)| format!("{key}: {}", format_scalar(value))));
-            let unit = host.unit.iter().map(|unit| format!("service: {}", service(unit)));
-            let keys: Vec<String> = keys.chain(unit).collect();
-            let unsure = host.unsure.as_ref();
-            let unsure = unsure.map_or_else(String::new, |reason| format!("      # {reason}"));
+            let keys = self.format_host_keys(host);
+            let unsure = host.unsure.as_ref().map_or_else(String::new, |reason| format!("      # {reason}"));
             let _ = writeln!(out, "      {}: {{{}}}{unsure}", format_scalar(&host.name), keys.join(", "));
         }
         out
+    }
+
+    /// The `key: value` entries of a host.
+    fn format_host_keys(&self, host: &HostLine) -> Vec<String> {
+        let mut keys = Vec::new();
+
+        let local = self.local.as_ref().filter(|local| local.name == host.name);
+        if let Some(local) = local {
+            keys.push(match local.elevate {
+                Become::None => "ssh: {local: true}".to_owned(),
+                Become::Sudo => "ssh: {local: true, become: sudo}".to_owned(),
+            });
+        }
+
+        for (key, value) in &host.keys {
+            if local.is_none() || *key != "ssh" {
+                keys.push(format!("{key}: {}", format_scalar(value)));
+            }
+        }
+        if let Some(unit) = &host.unit {
+            keys.push(format!("service: {}", service(unit)));
+        }
+        keys
     }
 
     fn list_tls_values(&self) -> Vec<(&'static str, String)> {

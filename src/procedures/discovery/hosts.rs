@@ -105,16 +105,23 @@ pub(crate) async fn locate(
     if let Some(seed) = seed {
         routes::name_seed(draft, observed, seed);
     }
+
     let aliases = SshAliases::read(find_ssh_config(draft)?.as_deref());
     for member in observed.members.iter().filter_map(|state| state.member.as_ref()) {
-        if !draft.other_names.contains_key(&member.id) {
-            let alias = aliases.find(&names_of(member, false), seed.map(|seed| seed.host.as_str())).await;
-            draft.other_names.extend(alias.filter(|alias| host_name(alias).is_ok()).map(|alias| (member.id, alias)));
+        if draft.other_names.contains_key(&member.id) {
+            continue;
+        }
+        let alias = aliases.find(&names_of(member, false), seed.map(|seed| seed.host.as_str())).await;
+        if let Some(alias) = alias
+            && host_name(&alias).is_ok()
+        {
+            draft.other_names.insert(member.id, alias);
         }
     }
+
     let found = find(draft, connector, observed, spares).await?;
     match seed {
-        Some(seed) if routes::resolve_on_seed(draft, connector, &found, (seed, &aliases)).await? => {
+        Some(seed) if routes::resolve_on_seed(draft, connector, &found, seed, &aliases).await? => {
             find(draft, connector, observed, spares).await
         }
         _ => Ok(found),
@@ -141,9 +148,11 @@ pub(crate) async fn find(
     for one in &mut wanted {
         one.add_other_name(draft);
     }
+
     let names: Vec<String> = wanted.iter().flat_map(|one| one.names.clone()).collect();
     let cluster = with_hosts(draft, &names)?;
     let states = inspect(&cluster, connector, &names).await?;
+
     let mut service = names.iter().cloned().zip(states);
     let mut found: Vec<FoundHost> = Vec::new();
     for one in wanted {
@@ -152,6 +161,7 @@ pub(crate) async fn find(
         let next = from_responses(one, responses, &is_free);
         found.push(next);
     }
+
     if let Some(host) = names.first().and_then(|name| cluster.host(name)) {
         choose_services(draft, connector, &host.service, &mut found).await?;
     }
@@ -170,7 +180,10 @@ async fn choose_services(
     for (one, choice) in found.iter_mut().zip(choices) {
         match choice {
             Choice::Keep => {}
-            Choice::Unmanaged => (one.service, one.is_unmanaged) = (None, true),
+            Choice::Unmanaged => {
+                one.service = None;
+                one.is_unmanaged = true;
+            }
             Choice::Use(service) => {
                 let keys = one.ssh.iter().map(|ssh| ("ssh", ssh.clone())).collect();
                 others.push(HostLine { name: one.name.clone(), keys, unit: Some(service), unsure: None });
@@ -180,10 +193,12 @@ async fn choose_services(
     if others.is_empty() {
         return Ok(());
     }
+
     let units = others.iter().filter_map(|host| Some((host.name.clone(), host.unit.clone()?))).collect();
     // Spare hosts alone do not decide for the cluster.
     let has_members = found.iter().any(|one| one.member.is_some());
     draft.take_units(units, if has_members { found.len() } else { usize::MAX });
+
     let is_changed = |one: &&mut FoundHost| one.service.is_some() && others.iter().any(|host| host.name == one.name);
     let changed: Vec<&mut FoundHost> = found.iter_mut().filter(is_changed).collect();
     let names: Vec<String> = changed.iter().map(|one| one.name.clone()).collect();
@@ -214,14 +229,18 @@ fn from_responses(
         certificate,
         is_unmanaged: false,
     };
+
     for (place, (ssh, response)) in responses.into_iter().enumerate() {
         match response {
             Ok(service) => {
-                (found.ssh, found.service, found.no_sudo) = (Ok(ssh), Some(service), None);
+                found.ssh = Ok(ssh);
+                found.service = Some(service);
+                found.no_sudo = None;
                 break;
             }
             Err(error) if error.fault == Fault::Sudo && found.no_sudo.is_none() => {
-                (found.ssh, found.no_sudo) = (Ok(ssh), Some(error));
+                found.ssh = Ok(ssh);
+                found.no_sudo = Some(error);
             }
             Err(error) if place == 0 => found.ssh = Err(error),
             // An unknown name says little if another name or an address failed for a reason of its own.
@@ -331,6 +350,7 @@ fn line(
             keys.push(("peer_url", at.url()));
         }
     }
+
     let unsure = match &found.service {
         _ if found.is_unmanaged => Some("etcd runs in no unit or container of its own".to_owned()),
         Some(service) if !service.exists => Some("no etcd unit found".to_owned()),
@@ -338,13 +358,12 @@ fn line(
         _ if lacks_tls => Some("advertises no https:// client URL; set client_url to allow http://".to_owned()),
         _ => None,
     };
+
     let unit = units.get(&found.name).cloned();
-    (!keys.is_empty() || unit.is_some() || unsure.is_some()).then(|| HostLine {
-        name: found.name.clone(),
-        keys,
-        unit,
-        unsure,
-    })
+    if keys.is_empty() && unit.is_none() && unsure.is_none() {
+        return None;
+    }
+    Some(HostLine { name: found.name.clone(), keys, unit, unsure })
 }
 
 #[cfg(test)]

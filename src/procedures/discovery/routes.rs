@@ -64,13 +64,15 @@ pub(super) async fn resolve_on_seed(
     draft: &mut ClusterDraft,
     connector: &dyn Connect,
     found: &[FoundHost],
-    (seed, aliases): (&Seed, &SshAliases),
+    seed: &Seed,
+    aliases: &SshAliases,
 ) -> Result<bool, DiscoveryError> {
     let unknown = found.iter().filter(|one| one.lacks_ssh_name());
     let unknown: Vec<&Member> = unknown.filter_map(|one| one.member.as_ref()).collect();
     if unknown.is_empty() {
         return Ok(false);
     }
+
     let transport = connector.connect(&hosts::with_hosts(draft, std::slice::from_ref(&seed.host))?)?;
     let peer_urls = unknown.iter().flat_map(|member| member.peer_urls.clone()).collect();
     let query = op::InspectWithLinks { peer_urls, ..Default::default() };
@@ -78,6 +80,7 @@ pub(super) async fn resolve_on_seed(
         .await
         .map(|service| service.peer_links)
         .unwrap_or_default();
+
     let mut has_new = false;
     for member in unknown {
         let own = links.iter().filter(|link| member.peer_urls.contains(&link.url));
@@ -142,6 +145,7 @@ impl Survey<'_> {
         let lost = self.found.iter().filter_map(|one| Some((one, row(one)?)));
         let lost: Vec<_> =
             lost.filter(|(_, state)| !works_as_advertised(draft, self.observed, state, &policy)).collect();
+
         for (one, _) in &lost {
             if let (Ok(ssh), Some(service), true) = (&one.ssh, one.service.as_deref(), borrowed.has_ca(draft)) {
                 let files = HostFiles::of(draft, self.connector, ssh)?;
@@ -151,6 +155,7 @@ impl Survey<'_> {
                 }
             }
         }
+
         let draft = &*draft;
         let outcomes = join_all(lost.iter().map(|(one, state)| self.outcome(draft, one, state, &policy))).await;
         let mut routes = Routes::default();
@@ -178,6 +183,7 @@ impl Survey<'_> {
     ) -> Result<Outcome, DiscoveryError> {
         let Some(member) = &one.member else { return Ok(Outcome::Unchanged) };
         let Some(picked) = policy.pick(&member.client_urls).and_then(parse_url) else { return Ok(Outcome::Unchanged) };
+
         let others = addresses(&member.client_urls).into_iter().filter(|at| at.is_https == picked.is_https);
         let known = Addresses {
             name: &one.name,
@@ -188,10 +194,12 @@ impl Survey<'_> {
             has_others: members(self.observed).count() > 1,
         };
         let prober = Prober { draft, connector: self.connector, ssh: known.ssh, member: Some(member.id) };
+
         let is_stopped = known.service.is_some_and(|service| is_down(service, state.cause.as_ref()));
         if is_stopped && !self.observed.member_list_known && state.cause.as_ref().is_some_and(is_filtered) {
             return Ok(Outcome::Changed(Access { url: state.endpoint.clone(), through_ssh: true }));
         }
+
         // With several members, the URL that responded may be a load balancer's.
         let responded = state.raft_term.map(|_| Access { url: state.endpoint.clone(), through_ssh: draft.through_ssh });
         let mut access = responded.clone().filter(|_| !known.has_others);
@@ -207,11 +215,13 @@ impl Survey<'_> {
                 }
             }
         }
+
         // With a URL for each member, as with port forwards, none of them is a load balancer.
         let has_url_for_each = self.observed.members.iter().all(|other| other.standing != MemberHealth::Unreachable);
         if access.is_none() && responded.is_some() && !has_url_for_each && !draft.through_ssh {
             return Ok(Outcome::Shared(state.endpoint.clone()));
         }
+
         // Several hosts cannot share a loopback URL, and on this machine it would lead to another etcd.
         let fallback = || Access { url: known.on_loopback(&picked).url(), through_ssh: true };
         let access =
@@ -239,6 +249,7 @@ impl Routes {
         if self.changed.is_empty() && self.shared.is_empty() {
             return;
         }
+
         let mut endpoints: Vec<String> = self.shared.iter().cloned().collect();
         for (one, member) in found.iter().filter_map(|one| Some((one, one.member.as_ref()?))) {
             if !self.shared.is_empty() && self.unrouted.contains(&one.name) {
@@ -251,6 +262,7 @@ impl Routes {
                 endpoints.extend(policy.pick(&member.client_urls).map(|url| url.trim_end_matches('/').to_owned()));
                 continue;
             };
+
             endpoints.push(access.url.clone());
             let needs_tunnel = access.through_ssh != draft.through_ssh;
             let keys = &mut find_or_add_host(draft, &one.name).keys;
@@ -264,6 +276,7 @@ impl Routes {
                 keys.push(("api", "ssh".to_owned()));
             }
         }
+
         draft.endpoints = endpoints;
     }
 }

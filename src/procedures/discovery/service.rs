@@ -44,6 +44,7 @@ pub(super) fn of_all(listed: &Service, found: &[FoundHost]) -> Vec<Choice> {
         Some(Choice::Use(service)) => Some((one.name.as_str(), service)),
         _ => None,
     });
+
     let stopped = |one: &FoundHost| match (one.service.as_deref(), other) {
         (None, Some((name, service))) if !is_confirmed => {
             Choice::Use(Identity::default().counterpart(service, name, &one.name))
@@ -66,6 +67,7 @@ pub(super) fn of_all(listed: &Service, found: &[FoundHost]) -> Vec<Choice> {
         (Some(_), None) if one.member.is_none() && !listed.assumed => Choice::Keep,
         (Some(service), None) => of_stopped(service, is_confirmed || one.member.is_none()),
     };
+
     found.iter().zip(&running).map(|(one, choice)| choice.clone().unwrap_or_else(|| stopped(one))).collect()
 }
 

@@ -76,12 +76,24 @@ impl<R: AsyncFn(&str, u64) -> Option<Vec<u8>>> Search<'_, R> {
     /// The paths under which the host may have a file that etcd calls `path`.
     fn places(&self, path: &str) -> Vec<String> {
         let is_absolute = path.starts_with('/');
-        let mounted = self.service.config.mounts().and_then(|container| container.outside(path));
-        let process = self.service.main_pid.filter(|_| !path.starts_with("/proc/"));
-        let of_process = process
-            .map(|pid| if is_absolute { format!("/proc/{pid}/root{path}") } else { format!("/proc/{pid}/cwd/{path}") });
-        let mut places: Vec<String> =
-            is_absolute.then(|| path.to_owned()).into_iter().chain(mounted).chain(of_process).collect();
+
+        let mut places = Vec::new();
+        if is_absolute {
+            places.push(path.to_owned());
+        }
+        if let Some(mounted) = self.service.config.mounts().and_then(|container| container.outside(path)) {
+            places.push(mounted);
+        }
+        if let Some(pid) = self.service.main_pid
+            && !path.starts_with("/proc/")
+        {
+            places.push(if is_absolute {
+                format!("/proc/{pid}/root{path}")
+            } else {
+                format!("/proc/{pid}/cwd/{path}")
+            });
+        }
+
         places.dedup();
         places
     }
@@ -135,6 +147,7 @@ impl<R: AsyncFn(&str, u64) -> Option<Vec<u8>>> Search<'_, R> {
                 return Some(Trust { file, is_server: false });
             }
         }
+
         let server = server?;
         // Of a file that is not etcd's own, only the server's CA is trusted.
         let issuers = |mut file: CertificateFile| {
@@ -147,6 +160,7 @@ impl<R: AsyncFn(&str, u64) -> Option<Vec<u8>>> Search<'_, R> {
                 return Some(trust);
             }
         }
+
         let own = CertificateFile { path: server.path.clone(), certificates: server.certificates[..1].to_vec() };
         issuers(server.clone()).or(Some(Trust { file: own, is_server: true }))
     }
@@ -157,6 +171,7 @@ impl<R: AsyncFn(&str, u64) -> Option<Vec<u8>>> Search<'_, R> {
             Some(path) => self.certificates(&path).await,
             None => None,
         };
+
         let pair =
             |owner, paths: Option<(String, String)>| paths.map(|(certificate, key)| Pair { owner, certificate, key });
         let of_etcdctl = self
@@ -175,6 +190,7 @@ impl<R: AsyncFn(&str, u64) -> Option<Vec<u8>>> Search<'_, R> {
         let of_etcd = of_etcd.map(|(owner, of, part)| {
             pair(owner, self.setting(of, &format!("{part}cert-file")).zip(self.setting(of, &format!("{part}key-file"))))
         });
+
         let mut pairs: Vec<Pair> = Vec::new();
         for mut next in [pair(Owner::Client, of_etcdctl)].into_iter().chain(usual).chain(of_etcd).flatten() {
             // Installers also point etcdctl at the member's own certificate.
@@ -187,6 +203,7 @@ impl<R: AsyncFn(&str, u64) -> Option<Vec<u8>>> Search<'_, R> {
                 pairs.push(next);
             }
         }
+
         pairs.sort_by_key(|pair| pair.owner as u8);
         (pairs, trusted)
     }

@@ -224,7 +224,9 @@ fn complete_from_settings(mut access: Access, template: &PodTemplate, files: &Fi
     let find = |variable: &str| files.select(&template.find_mounted_keys(template.variable(variable)?));
 
     let password = files.select(&template.find_variable_keys(ROOT_PASSWORD)).or_else(|| find(ROOT_PASSWORD_FILE));
-    if let Some(password) = password.filter(|_| access.auth.user.is_none()) {
+    if let Some(password) = password
+        && access.auth.user.is_none()
+    {
         access.auth = AuthUser { user: Some("root".to_owned()), password_file: Some(password.to_path()) };
     }
 
@@ -244,7 +246,9 @@ fn complete_from_settings(mut access: Access, template: &PodTemplate, files: &Fi
     let of_server = find("ETCD_CERT_FILE").zip(find("ETCD_KEY_FILE"));
     let of_server = of_server.filter(|_| template.setting("trusted-ca-file").is_some());
     let pair = find("ETCDCTL_CERT").zip(find("ETCDCTL_KEY")).or(of_server);
-    if let Some((cert, key)) = pair.filter(|_| access.tls.cert.is_none()) {
+    if let Some((cert, key)) = pair
+        && access.tls.cert.is_none()
+    {
         access.tls.cert = Some(cert.to_path());
         access.tls.key = Some(key.to_path());
     }

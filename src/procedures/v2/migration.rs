@@ -66,6 +66,7 @@ impl<'a> Migration<'a> {
     async fn read_store(self) -> Result<V2Store, CallError> {
         // Afterwards the member has applied every committed v2 request. A v2 quorum read would add one to the WAL.
         self.v3.request(&EtcdOp::LinearizableRead).await?;
+
         let sources = V2Sources {
             endpoints: vec![self.op.endpoint.clone()],
             hosts: vec![self.op.host.clone()],
@@ -75,6 +76,7 @@ impl<'a> Migration<'a> {
         if let Some(error) = content.disk_error {
             return Err(error);
         }
+
         // In this order, each directory comes before its children.
         let roots = [vec![V2Name::new(V2Kind::Key, "")], std::mem::take(&mut content.disk.hidden)].concat();
         let mut store = V2Store { content, ..V2Store::default() };
@@ -87,6 +89,7 @@ impl<'a> Migration<'a> {
                     .map_err(|_| self.error(Fault::Refused, "the listing is invalid or nested too deeply"))?;
             }
         }
+
         store.nodes.retain(|path, _| path.starts_with(&self.op.prefix));
         Ok(store)
     }
@@ -209,6 +212,7 @@ impl<'a> Migration<'a> {
             names.extend(content.names().chain(&content.disk.names).cloned());
         }
         names.retain(|name| !name.name.is_empty());
+
         let (keys, accounts): (Vec<V2Name>, Vec<V2Name>) = names.into_iter().partition(|name| name.kind == V2Kind::Key);
         // Authentication protects the keys until they are gone. The root user cannot be deleted while it is enabled.
         self.send_recursive("DELETE", &keys).await?;
@@ -216,6 +220,7 @@ impl<'a> Migration<'a> {
             self.send("DELETE", HttpRequest::get(&self.op.endpoint, "/v2/auth/enable")).await?;
             self.send_recursive("DELETE", &accounts).await?;
         }
+
         // The WAL marks an entry as committed only with the next one.
         self.v3.request(&EtcdOp::TestWrite).await?;
         self.check_no_writes(&self.read_store().await?.content.names().collect())?;

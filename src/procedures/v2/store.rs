@@ -128,12 +128,14 @@ impl V2Store {
                 }
                 continue;
             };
+
             counts.keys += 1;
             counts.hidden += u64::from(path.contains("/_"));
             counts.expiring += u64::from(node.expiry.is_some());
             if [path, value].iter().any(|text| text.contains(char::REPLACEMENT_CHARACTER)) {
                 report.not_utf8.add(&escape_key(path.as_bytes()));
             }
+
             if let Some(scope) = path.strip_suffix("/config")
                 && self.nodes.contains_key(&format!("{scope}/initialize"))
             {

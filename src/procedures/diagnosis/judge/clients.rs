@@ -64,10 +64,12 @@ pub(super) fn heavy(case: &Case<'_>, index: usize) -> Option<Finding> {
     // A snapshot counts as bytes sent to a client.
     let mut loads = loads.into_iter().filter(|load| *load != Load::Reads || !case.has(index, &[Cause::Maintenance]));
     let (load, rate) = loads.find_map(|load| Some((load, unusual_rate(case, index, load)?)))?;
-    let logged = (load == Load::Reads).then(|| largest_read(case, member)).flatten();
+
+    let logged = if load == Load::Reads { largest_read(case, member) } else { None };
     let (logged_prefix, logged_client) = logged.unzip();
     let address = busiest_address(member, load).or(logged_client.flatten());
     let prefix = if load == Load::Writes { case.samples.written_prefix.as_deref() } else { logged_prefix };
+
     let client = address.map_or_else(|| "a client".to_owned(), |address| format!("the client at {address}"));
     let under = match prefix {
         Some("") | None => String::new(),
@@ -79,6 +81,7 @@ pub(super) fn heavy(case: &Case<'_>, index: usize) -> Option<Finding> {
         Load::Logins => format!("logs in {rate:.0} times a second"),
         Load::Calls => format!("sends {} requests a second", format_thousands(to_integer(rate))),
     };
+
     let mut finding =
         Finding::new(Cause::HeavyClient, index, format!("{} is overloaded because {client} {does}.", member.name));
     if prefix.is_some_and(|prefix| prefix.starts_with("/registry/")) {
@@ -87,6 +90,7 @@ pub(super) fn heavy(case: &Case<'_>, index: usize) -> Option<Finding> {
     if address.is_none() {
         finding.evidence.push("The address of the client is unknown.".to_owned());
     }
+
     let unknown = |reason: &str| prefix.is_none().then(|| format!("The key prefix is unknown. {reason}"));
     Some(match load {
         Load::Reads => finding

@@ -56,6 +56,7 @@ pub(super) fn all_slow(case: &Case<'_>) -> Option<Finding> {
     if case.has_any(&[Cause::HeavyClient, Cause::Maintenance]) {
         return None;
     }
+
     let fsyncs = |index: usize| {
         let member = case.member(index);
         member
@@ -65,12 +66,14 @@ pub(super) fn all_slow(case: &Case<'_>) -> Option<Finding> {
     };
     let members: Vec<usize> =
         case.all().filter(|index| !case.is_explained(*index) && fsyncs(*index).is_some()).collect();
+
     let slow_mean = |index: &usize| {
         let delay = Latency::of(&case.member(*index).pings).map_or(0.0, |pings| pings.median - pings.fastest);
         let mean = fsyncs(*index).filter(|fsyncs| is_enough(*fsyncs))?.mean_ms();
         mean.filter(|mean| *mean >= VERY_SLOW_MS && *mean >= 3.0 * delay)
     };
     let fastest = members.iter().map(slow_mean).collect::<Option<Vec<f64>>>()?.into_iter().reduce(f64::min)?;
+
     if let [only] = members[..] {
         return Some(slow(case, only, format!("A WAL fsync takes {} on average.", milliseconds(fastest))));
     }
@@ -94,6 +97,7 @@ pub(super) fn hung(case: &Case<'_>, index: usize) -> Option<Finding> {
     if case.is_explained(index) || !has_responded(&member.pings) {
         return None;
     }
+
     let ends_stuck = |probes: &[Probe]| probes.last().is_some_and(|probe| probe.outcome == Outcome::TimedOut);
     let is_stuck = |probes: &[Probe]| ends_stuck(probes) && !has_responded(probes);
     let blocked = member.on_host.as_ref().map(|host| host.blocked).filter(|share| *share >= 0.8);
@@ -108,6 +112,7 @@ pub(super) fn hung(case: &Case<'_>, index: usize) -> Option<Finding> {
     if !is_hung {
         return None;
     }
+
     let name = &member.name;
     let stop = match &member.host {
         Some(host) => Hint::when("If the disk does not recover, stop the member", etcdops("stop").arg(host)),

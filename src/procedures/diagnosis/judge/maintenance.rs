@@ -14,6 +14,7 @@ pub(super) fn running(case: &Case<'_>, index: usize) -> Option<Finding> {
     let paused_ms = member.growth("etcd_debugging_mvcc_db_compaction_pause_duration_milliseconds_sum").unwrap_or(0.0);
     let is_set =
         |name: &str| member.scrapes().any(|metrics| metrics.value(name).unwrap_or(0.0) + metrics.total(name, "") > 0.0);
+
     let (work, effect) = if is_set("etcd_disk_defrag_inflight") || serves(member, "Defragment") || logged_defrag(member)
     {
         ("defragmenting its database", "A member serves no requests while it defragments.".to_owned())
@@ -36,6 +37,7 @@ pub(super) fn running(case: &Case<'_>, index: usize) -> Option<Finding> {
     } else {
         return None;
     };
+
     let summary = format!("Maintenance is in progress: {} is {work}.", member.name);
     let advice = Hint::when("Wait until the maintenance has finished, then sample again", etcdops("diagnose"));
     Some(Finding::new(Cause::Maintenance, index, summary).shown_by([effect]).advise(advice))

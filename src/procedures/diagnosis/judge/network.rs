@@ -38,7 +38,7 @@ pub(super) fn lossy(case: &Case<'_>) -> Vec<Finding> {
     if found.len() == 1 && case.all().any(|index| suspects.iter().all(|link| link.ends.contains(&index))) {
         found = suspects;
     }
-    blame(case, &found, (Cause::LinkLossy, "loses packets"), evidence)
+    blame(case, &found, Cause::LinkLossy, "loses packets", evidence)
 }
 
 /// Links with a long round-trip time.
@@ -55,7 +55,7 @@ pub(super) fn distant(case: &Case<'_>) -> Vec<Finding> {
         by_kernel.filter(|ms| *ms >= SLOW_MS).or(by_etcd).filter(|_| is_open)
     };
     let evidence = |ms: f64| format!("A round trip between members takes up to {}.", milliseconds(ms));
-    blame(case, &links(case, rtt), (Cause::LinkSlow, "is slow"), evidence)
+    blame(case, &links(case, rtt), Cause::LinkSlow, "is slow", evidence)
 }
 
 /// Members that both run, and have had no connection to each other throughout the window.
@@ -68,7 +68,7 @@ pub(super) fn disconnected(case: &Case<'_>) -> Vec<Finding> {
             !case.is_explained(from) && !case.is_explained(to) && other.range("etcd_server_has_leader").is_some();
         own.range(&series).map(|(_, most)| most).filter(|most| is_open && *most < 1.0)
     };
-    blame(case, &links(case, down), (Cause::LinkDown, "is down"), |_| "etcd reports the peer as inactive.".to_owned())
+    blame(case, &links(case, down), Cause::LinkDown, "is down", |_| "etcd reports the peer as inactive.".to_owned())
 }
 
 /// A member that runs without a leader while another one serves reads.
@@ -176,16 +176,19 @@ fn links(case: &Case<'_>, fault: impl Fn(usize, usize) -> Option<f64>) -> Vec<Li
 fn blame(
     case: &Case<'_>,
     links: &[Link],
-    (fault, predicate): (Cause, &str),
+    fault: Cause,
+    predicate: &str,
     evidence: impl Fn(f64) -> String,
 ) -> Vec<Finding> {
     let advice = |place: &str| if fault == Cause::LinkDown { test_links() } else { check_path(place) };
+
     let common = case.all().find(|index| links.len() >= 2 && links.iter().all(|link| link.ends.contains(index)));
     if let Some(index) = common {
         let worst = links.iter().map(|link| link.figure).fold(0.0, f64::max);
         let summary = case.because(index, "the network link of ", predicate);
         return vec![Finding::new(fault, index, summary).shown_by([evidence(worst)]).advise(advice(case.name(index)))];
     }
+
     let pair = |link: &Link| {
         let ends = link.ends.map(|end| case.name(end)).join(" and ");
         let summary = format!("The network link between {ends} {predicate}.");

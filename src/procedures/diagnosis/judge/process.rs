@@ -21,6 +21,7 @@ pub(super) fn held_back(case: &Case<'_>, index: usize) -> Option<Finding> {
         let summary = case.because(index, "", "is starved of CPU");
         Finding::new(Cause::CpuStarved, index, summary).shown_by([evidence]).shown_by(stalls(case, index))
     };
+
     if host.stopped >= 0.1 {
         let summary = case.because(index, "the etcd process of ", "is paused");
         let evidence = format!("A signal kept the process stopped for {} of the time.", percent(host.stopped));
@@ -32,6 +33,7 @@ pub(super) fn held_back(case: &Case<'_>, index: usize) -> Option<Finding> {
         let evidence = format!("A CPU limit throttled etcd in {} of the scheduling periods.", percent(share));
         return Some(starved(evidence).advise(RAISE_LIMIT));
     }
+
     if case.is_explained(index) || stalls(case, index).is_none() && !is_sluggish(case, index) {
         return None;
     }
@@ -41,6 +43,7 @@ pub(super) fn held_back(case: &Case<'_>, index: usize) -> Option<Finding> {
         let evidence = format!("The hypervisor took {} of the host's CPU time.", percent(share));
         return Some(starved(evidence).advise(format!("Give the virtual machine of {name} dedicated CPUs.")));
     }
+
     let elsewhere = case.best_other(index, |member| member.on_host.as_ref()?.cpu_wait);
     let wait = host.cpu_wait.filter(|wait| *wait >= 0.5 && stands_out(*wait, elsewhere))?;
     let evidence = format!("The threads of etcd waited {} for a CPU.", milliseconds(wait * host.seconds * 1000.0));
@@ -98,6 +101,7 @@ pub(super) fn silent(case: &Case<'_>, index: usize) -> Option<Finding> {
     if case.is_explained(index) {
         return None;
     }
+
     let check = Hint::when("Check the member", etcdops("health"));
     if member.has_restarted() {
         return Some(Finding::new(Cause::Unknown, index, format!("{name} restarted during the sample.")).advise(check));
@@ -109,6 +113,7 @@ pub(super) fn silent(case: &Case<'_>, index: usize) -> Option<Finding> {
         let summary = format!("This machine cannot connect to {name}: {}.", reason.trim_end_matches('.'));
         return Some(Finding::new(Cause::Unknown, index, summary).advise(check));
     }
+
     let accepts = member.pings.iter().any(|probe| probe.outcome == Outcome::TimedOut);
     let (state, evidence) = if accepts && (member.peer_port_responds || member.responds()) {
         (

@@ -69,6 +69,7 @@ pub(super) fn list_warnings(report: &V2Report, is_drop: bool) -> Vec<String> {
     let not_utf8 = ("Bytes that are not UTF-8 cannot be copied, and become U+FFFD", &report.not_utf8);
     let found = samples.into_iter().chain([not_utf8]).filter(|(_, keys)| keys.count > 0);
     let mut warnings: Vec<String> = found.map(|(text, keys)| format!("{text}: {keys}.")).collect();
+
     if !report.mark.accounts.is_empty() {
         let text = if is_drop {
             "v2 authentication is turned off. Any client can use the v2 API until `upgrade` disables it."
@@ -77,16 +78,19 @@ pub(super) fn list_warnings(report: &V2Report, is_drop: bool) -> Vec<String> {
         };
         warnings.push(text.to_owned());
     }
+
     for (scope, _) in report.patroni.iter().filter(|(_, is_paused)| !**is_paused) {
         warnings.push(format!(
             "The Patroni cluster in {scope} is not paused. If it still uses v2, pause it and stop Patroni first."
         ));
     }
+
     if is_drop && report.by_top_level.values().any(|counts| counts.expiring > 0) {
         warnings.push("Some keys have a TTL, so a client may still be using the v2 API.".to_owned());
     } else if !is_drop && report.missing.count > 0 {
         warnings.push("Stop all v2 writers first. The run fails if a selected key is written.".to_owned());
     }
+
     warnings
 }
 

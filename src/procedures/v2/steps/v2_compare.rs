@@ -77,6 +77,7 @@ impl V2Compare {
             let place = self.host.as_deref().unwrap_or("any host of the inventory");
             return Err(refuse(format!("no healthy voter runs on {place}"), "check the cluster: etcdops health"));
         }
+
         let apis: Vec<_> = members.iter().map(|state| observations.v2_api(&state.endpoint)).collect();
         if let Some((state, _)) = members.iter().zip(&apis).find(|(_, api)| api.is_ok_and(V2Api::is_enabled)) {
             return Ok(Some(V2Op {
@@ -86,6 +87,7 @@ impl V2Compare {
                 task: V2Task::Compare,
             }));
         }
+
         apis.into_iter().try_for_each(|api| api.map(drop).map_err(explain_error))?;
         let content = query_content(observed, observations)?;
         if let Some(error) = content.and_then(|content| content.disk_error.as_ref()) {
@@ -101,7 +103,9 @@ impl V2Compare {
         if self.drop && report.content.api == V2Api::Denied {
             return Err(refuse("the v2 API denies access to users and roles", LOGIN_HINT));
         }
-        if let Some(prefix) = self.prefix.as_ref().filter(|_| report.by_top_level.is_empty()) {
+        if let Some(prefix) = &self.prefix
+            && report.by_top_level.is_empty()
+        {
             let found = report.content.describe().unwrap_or_else(|| "has no v2 data".to_owned());
             let reason = format!("no v2 key starts with {prefix}\nThe cluster {found}.");
             return Err(refuse(reason, "list the content: etcdops migrate-v2 --plan"));
@@ -135,14 +139,20 @@ impl Action for V2Compare {
             let reason = "--drop deletes all v2 data, and cannot be combined with --prefix or --partial";
             return Err(refuse(reason, "see what it deletes: etcdops migrate-v2 --drop --plan"));
         }
+
         let observed = observations.cluster()?;
         let source = self.choose_source(observed, observations)?;
         // etcd 3.6 crashes when it applies a v2 request.
         let newest = observed.members.iter().filter_map(|state| state.version).max();
-        if let Some(version) = newest.filter(|version| self.drop && source.is_some() && !version.has_v2_api()) {
+        if let Some(version) = newest
+            && self.drop
+            && source.is_some()
+            && !version.has_v2_api()
+        {
             let reason = format!("a member already runs etcd {version}, which cannot apply v2 requests");
             return Err(refuse(reason, "return it to 3.5 first: etcdops downgrade --to 3.5"));
         }
+
         let host = source.as_ref().map(|op| op.host.clone());
         let report = match source {
             Some(op) => observations.read(&Query::V2Report(Box::new(op))).map_err(explain_error)?,
@@ -155,21 +165,25 @@ impl Action for V2Compare {
             return Err(refuse(format!("the data directory of {host} is damaged: {damage}"), OTHER_HOST_HINT));
         }
         self.check_report(report)?;
-        let others = match host.as_ref().filter(|_| self.drop) {
-            Some(host) => OtherMembers::compare(observed, observations, host, &report.content)?,
-            None => OtherMembers::default(),
+
+        let others = match &host {
+            Some(host) if self.drop => OtherMembers::compare(observed, observations, host, &report.content)?,
+            _ => OtherMembers::default(),
         };
 
         let extra = others.describe();
         let listing = briefing::list_content(report, extra.as_deref());
         let has_data = !listing.is_empty();
         let mut warnings = briefing::list_warnings(report, self.drop);
-        warnings.extend(host.iter().flat_map(|host| others.list_warnings(host)));
+        if let Some(host) = &host {
+            warnings.extend(others.list_warnings(host));
+        }
         let next_steps = match host.as_ref().filter(|_| has_data) {
             Some(host) if self.drop => briefing::list_steps_after_drop(host, context),
             Some(_) => briefing::list_steps_after_copy(report),
             None => Vec::new(),
         };
+
         Ok(json!({
             "host": host,
             "mark": report.mark,
