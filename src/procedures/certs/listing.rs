@@ -112,7 +112,7 @@ impl Overview {
         // In a server's file, the certificates after the first are its issuers.
         let is_bundle = setting.ends_with("ca-file") || setting == "ca";
         let mut listed = decode_pem(&file.pem);
-        if let Some(first) = listed.first().filter(|_| !is_bundle) {
+        if !is_bundle && let Some(first) = listed.first() {
             listed = build_chain(first, &listed);
         }
 

@@ -95,7 +95,6 @@ fn advice(name: &str, members: &[Inspected<'_>], db_size: u64) -> Option<Hint> {
 mod tests {
     use super::*;
     use crate::cluster::observed::MemberState;
-    use crate::cluster::version::Version;
     use crate::findings::Report;
     use crate::host::settings::{Setting, SettingFrom};
     use crate::observe::sample;

@@ -14,18 +14,21 @@ pub fn sentence(cluster: &str, observed: &Observed) -> String {
     if !observed.member_list_known {
         return format!("The state of {cluster} is unknown: no member responds.");
     }
+
     let model = observed.model();
     let voters = model.voter_count();
     let healthy = count_up(observed);
     let has_quorum = model.has_quorum() || observed.quorum_verified;
     let quorum =
         Quorum { voters, healthy, needed: quorum_size(voters), tolerates: healthy.saturating_sub(quorum_size(voters)) };
+
     if is_healthy(observed) {
         return format!("{cluster} is healthy: {}.", members_up(observed, quorum));
     }
-    if let Some(alarm) = alarm(observed).filter(|_| has_quorum) {
+    if has_quorum && let Some(alarm) = alarm(observed) {
         return format!("{cluster} refuses all writes (alarm {alarm}): {}.", members_up(observed, quorum));
     }
+
     let verdict = match (is_unverified(observed), has_quorum) {
         (true, _) => ClusterVerdict::Unknown,
         (false, true) => ClusterVerdict::Degraded,

@@ -84,13 +84,17 @@ impl BackupStore {
     ) -> Result<StoredBackup, CallError> {
         let all = backup_list::list(&self.dir)?;
         let twin = same_content(&all, &own.manifest);
-        if let Some(twin) = twin.filter(|_| add.reuse) {
+        if let Some(twin) = twin
+            && add.reuse
+        {
             return Ok(twin.clone());
         }
+
         let name = free(&self.dir, &add.name);
         if !backup_list::is_name(&add.name) || name != add.name && !add.reuse {
             return Err(refused(what, self.taken(&add.name, twin)));
         }
+
         let draft = self.begin_draft(&name, what)?;
         own.manifest.name = name;
         self.duplicate(own, draft, what, watch)

@@ -21,10 +21,14 @@ impl BackupStore {
             ..BackupContent::default()
         };
         let found = Inspected { content, ..Inspected::unread(Form::Database, data_dir.db_size, String::new()) };
+
         let name = format!("database-{host}");
         let mut manifest = self.new_manifest(&name, How::Cold, None, SNAPSHOT, found);
-        (manifest.source.cluster_id, manifest.source.member_id) = (data_dir.cluster, data_dir.member);
-        (manifest.source.host, manifest.source.version) = (Some(host.to_owned()), data_dir.version);
+        manifest.source.cluster_id = data_dir.cluster;
+        manifest.source.member_id = data_dir.member;
+        manifest.source.host = Some(host.to_owned());
+        manifest.source.version = data_dir.version;
+
         let path = self.dir.join(name).join(SNAPSHOT).display().to_string();
         StoredBackup { is_forecast: true, ..StoredBackup::new(manifest, path) }
     }

@@ -69,7 +69,8 @@ impl Command {
     }
 
     fn add(&mut self, change: &Change, labels: Option<BTreeSet<(String, String)>>) {
-        (self.latest, self.last) = (change.first, change.clone());
+        self.latest = change.first;
+        self.last = change.clone();
         if let Some(labels) = labels {
             self.labels = if self.readable == 0 { labels } else { &self.labels & &labels };
             self.readable += 1;

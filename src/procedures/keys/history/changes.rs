@@ -160,12 +160,16 @@ struct KeyWalk {
 impl KeyWalk {
     fn delete(&mut self, revision: Revision, out: &mut Output) -> Result<(), Damage> {
         if let Some(pending) = self.pending.as_mut().filter(|pending| pending.is_terminating) {
-            (pending.is_terminating, pending.is_uncertain) = (false, false);
-            (pending.change.last, pending.change.after) = (revision.main, None);
+            pending.is_terminating = false;
+            pending.is_uncertain = false;
+            pending.change.last = revision.main;
+            pending.change.after = None;
         } else if self.previous.is_some() {
             self.begin(ChangeKind::Deleted, revision, None, out)?;
         }
-        (self.previous, self.at_cut) = (None, None);
+
+        self.previous = None;
+        self.at_cut = None;
         Ok(())
     }
 

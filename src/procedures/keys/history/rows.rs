@@ -109,12 +109,16 @@ impl Members {
             if self.transaction.is_some_and(|revision| revision != change.first) {
                 continue;
             }
+
             while self.transaction.is_none()
                 && let Some(later) = self.changes.next_if(|next| next.place.row == row && next.key == change.key)?
             {
-                (change.last, change.after) = (later.last, later.after);
-                (change.next, change.is_undone) = (later.next, later.is_undone);
+                change.last = later.last;
+                change.after = later.after;
+                change.next = later.next;
+                change.is_undone = later.is_undone;
             }
+
             if self.only.is_none_or(|only| only == row) {
                 return Ok(Some(change));
             }

@@ -80,7 +80,9 @@ impl Names {
     }
 
     pub(super) fn add(&mut self, key: &[u8]) {
-        self.first.extend((self.first.len() < self.limit).then(|| escape_key(key)));
+        if self.first.len() < self.limit {
+            self.first.push(escape_key(key));
+        }
         self.count += 1;
     }
 

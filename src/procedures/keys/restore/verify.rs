@@ -70,8 +70,9 @@ fn next_expected(
     while expected.len() < MAX_TXN_OPS {
         let place = list.place();
         let Some(difference) = list.next_difference()? else { break };
-        if let Some(revision) =
-            difference.revision().filter(|_| difference.object.verify && !unwritten.contains(&place))
+        if let Some(revision) = difference.revision()
+            && difference.object.verify
+            && !unwritten.contains(&place)
         {
             let value = values.at(revision, &difference.key).map_err(|damage| refused(WHAT, damage))?;
             expected.insert(difference.key.clone(), (difference, uid_of(&value)));

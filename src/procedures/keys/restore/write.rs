@@ -260,9 +260,12 @@ fn remaining(
 }
 
 fn skip(listed: &ListedWrite, progress: &mut WrittenKeys) {
+    if listed.object.verify {
+        progress.unwritten.push(listed.place);
+    }
+
     let restored = &mut progress.restored;
     let key = escape_key(&listed.write.key);
-    progress.unwritten.extend(listed.object.verify.then_some(listed.place));
     match listed.object.on_change {
         OnChange::Stop => restored.stopped_at = Some(key.clone()),
         // The second write of the key reports it.
@@ -273,6 +276,7 @@ fn skip(listed: &ListedWrite, progress: &mut WrittenKeys) {
         }
         OnChange::Skip | OnChange::Overwrite => {}
     }
+
     restored.changed_since += 1;
     if restored.names.len() < MAX_REPORTED_KEYS {
         restored.names.push(key);

@@ -112,6 +112,7 @@ impl UpgradePath {
                     }
                     found.push(to.version());
                 }
+
                 if found.is_empty() {
                     return Err(format!(
                         "{dir} has no `etcd` binary and no subdirectory named after a version, such as {}",
@@ -129,6 +130,7 @@ impl UpgradePath {
                             "apt does not offer a package {name} on {host}. To refresh the package lists, run there: apt-get update"
                         ));
                     }
+
                     common = Some(match common {
                         None => offered,
                         Some(common) => common.into_iter().filter(|version| offered.contains(version)).collect(),

@@ -107,7 +107,8 @@ impl Owners {
     pub(super) fn add_new(&mut self, key: &[u8], value: &Value) {
         let Some(index) = self.identify(key, value) else { return };
         let owner = &mut self.all[index];
-        (owner.key, owner.state) = (Some(key.to_vec()), State::New);
+        owner.key = Some(key.to_vec());
+        owner.state = State::New;
         match value {
             Value::Object(object) => owner.parents = parents_of(object),
             _ => owner.is_encrypted = true,

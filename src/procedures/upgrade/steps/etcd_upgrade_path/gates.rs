@@ -177,10 +177,14 @@ impl VersionPath<'_> {
     fn check_data(&self, data_dirs: &[&DataDirState]) -> Result<(), String> {
         let goal = self.steps.last().map_or(self.from, WantedVersion::version);
         let reaches = |version: Version| self.from < version && goal >= version;
+
         let wrongly_removed = data_dirs.iter().flat_map(|data_dir| &data_dir.wrongly_removed).next();
-        if let Some(id) = wrongly_removed.filter(|_| reaches(V3_6)) {
+        if let Some(id) = wrongly_removed
+            && reaches(V3_6)
+        {
             return Err(why_wrong(*id));
         }
+
         if reaches(V3_5) && data_dirs.iter().any(|data_dir| data_dir.auth_enabled) {
             return Err(
                 "authentication is on, and members of 3.4 and 3.5 cannot work together with it. Turn it off for the upgrade, while only trusted \
