@@ -93,30 +93,34 @@ pub enum ConfirmationError {
 
 /// The questions for the rest of a plan: one for the plan itself, and then those of its `confirm` steps.
 pub fn list_questions(plan: &Plan, state: &State) -> Vec<Question> {
-    let open = plan.pending_steps(|path| state.is_done(path));
-    if open.iter().all(|(_, step)| step.risk == Risk::ReadOnly) {
+    let pending = plan.pending_steps(|path| state.is_done(path));
+    if pending.iter().all(|(_, step)| step.risk == Risk::ReadOnly) {
         return Vec::new();
     }
-    let (text, kind) = if needs_cluster_name(plan, &open) {
+
+    let (text, kind) = if needs_cluster_name(plan, &pending) {
         ("Type the cluster name to proceed", QuestionKind::TypedPlan(plan.cluster.name.clone()))
     } else if plan.only_adds_backup() {
         return Vec::new();
     } else {
         ("Proceed?", QuestionKind::Plan)
     };
-    let confirms = open.iter().flat_map(|(_, step)| &step.calls).filter_map(parse_confirm_step);
-    std::iter::once(Question { text: text.to_owned(), detail: Vec::new(), kind }).chain(confirms).collect()
+
+    let mut questions = vec![Question { text: text.to_owned(), detail: Vec::new(), kind }];
+    questions.extend(pending.iter().flat_map(|(_, step)| &step.calls).filter_map(parse_confirm_step));
+    questions
 }
 
 /// Whether the plan loses writes, causes an outage, or relies on `--dead` or `--accept`.
-fn needs_cluster_name(plan: &Plan, open: &[PendingStep<'_>]) -> bool {
-    matches!(plan.data_loss(open), DataLoss::Lost(_))
-        || open.iter().any(|(_, step)| step.outage.is_some())
-        // The model predicts no outage if no member responds, for example to a wrong password.
-        || plan.summary.downtime.is_some() && open.iter().any(|(_, step)| step.allow.contains(&Allow::QuorumLoss))
-        || !plan.dead.is_empty()
-        || !plan.accepted.is_empty()
-        || plan.requires.iter().any(|check| check.accepted)
+fn needs_cluster_name(plan: &Plan, pending: &[PendingStep<'_>]) -> bool {
+    let loses_writes = matches!(plan.data_loss(pending), DataLoss::Lost(_));
+    let causes_outage = pending.iter().any(|(_, step)| step.outage.is_some());
+    // The model predicts no outage if no member responds, for example to a wrong password.
+    let may_cause_outage =
+        plan.summary.downtime.is_some() && pending.iter().any(|(_, step)| step.allow.contains(&Allow::QuorumLoss));
+    let overrides_check = !plan.accepted.is_empty() || plan.requires.iter().any(|check| check.accepted);
+
+    loses_writes || causes_outage || may_cause_outage || overrides_check || !plan.dead.is_empty()
 }
 
 /// The question of a `confirm` action.
@@ -136,11 +140,14 @@ pub async fn confirm_plan<'p>(
     yes: bool,
 ) -> Result<Confirmation<'p>, ConfirmationError> {
     let questions = list_questions(plan, state);
-    let how = match (questions.is_empty(), yes) {
-        (is_unasked, true) if !is_unasked || plan.only_adds_backup() => "--yes",
-        (true, _) => "nothing is changed",
-        (false, _) => "asked",
+    let how = if yes && (!questions.is_empty() || plan.only_adds_backup()) {
+        "--yes"
+    } else if questions.is_empty() {
+        "nothing is changed"
+    } else {
+        "asked"
     };
+
     if !yes {
         for question in questions {
             match ask.ask(&question).await {
@@ -151,5 +158,6 @@ pub async fn confirm_plan<'p>(
             }
         }
     }
+
     Ok(Confirmation { plan, hash: plan.hash(), how: how.to_owned(), acknowledged: None })
 }

@@ -25,7 +25,7 @@ use super::executor::{CallExecutor, add_duration};
 use super::interrupt::Interrupt;
 use super::lock::{self, LockLost, LockedHosts};
 use super::next::{Next, choose_next};
-use super::recorder::Recorder;
+use super::recorder::{JournalTail, Recorder};
 use super::verify::OutageTracker;
 use super::watchdog::FailedHosts;
 use super::{left_behind, summary};
@@ -45,9 +45,9 @@ pub struct Driver<'a, 'r> {
     pub(super) promises: Promises,
     pub(super) outage: OutageTracker,
     pub(super) failed_hosts: FailedHosts,
-    /// The first sequence number and the lines that each host's journal copy still lacks. The mutex is held while
-    /// sending, so that records arrive in order.
-    unsent_records: tokio::sync::Mutex<BTreeMap<String, (u64, String)>>,
+    /// The records that each host's journal copy still lacks. The mutex is held while sending, so that records arrive
+    /// in order.
+    unsent_records: tokio::sync::Mutex<BTreeMap<String, JournalTail>>,
     cache: cache::QueryCache,
 }
 
@@ -55,7 +55,8 @@ impl<'a, 'r> Driver<'a, 'r> {
     pub fn new(
         confirmation: &Confirmation<'a>,
         recorder: &'a Recorder<'r>,
-        (operator, interrupt): (&Operator, &'a Interrupt),
+        operator: &Operator,
+        interrupt: &'a Interrupt,
         locked: LockedHosts,
     ) -> Self {
         Self {
@@ -78,7 +79,8 @@ impl<'a, 'r> Driver<'a, 'r> {
     /// Runs the remaining steps.
     pub async fn run(&self) -> RunResult {
         // Copy the journal before the first change, so that another bastion can resume the run.
-        self.copy_journal(false).await;
+        self.copy_journal().await;
+
         let end = self.run_interruptible(async {
             self.recheck_holds().await?;
             self.recheck_services().await?;
@@ -107,72 +109,80 @@ impl<'a, 'r> Driver<'a, 'r> {
         }
     }
 
-    async fn finish(&self, end: Result<RunOutcome, Halt>) -> RunResult {
+    async fn finish(&self, mut end: Result<RunOutcome, Halt>) -> RunResult {
         // The run may look finished because another process has continued it meanwhile.
-        let lost = match &end {
-            Ok(_) => self.check_lock().await,
-            Err(_) => None,
-        };
-        let end = match &lost {
-            Some(LockLost::Adopted(reason)) => Err(Halt::TakenOver(reason.clone())),
-            _ => end,
-        };
+        let lost = if end.is_ok() { self.check_lock().await } else { None };
+        if let Some(LockLost::Adopted(reason)) = &lost {
+            end = Err(Halt::TakenOver(reason.clone()));
+        }
         let is_taken_over = matches!(end, Err(Halt::TakenOver(_)));
+
         let ending = match end {
             Ok(outcome) => self.report_outcome(outcome),
             Err(halt) => self.handle_halt(halt).await,
         };
+
         let ending = match ending.outcome {
             RunOutcome::Done | RunOutcome::Refused => self.unlock(ending, is_taken_over).await,
             _ if is_taken_over => ending,
             _ if ending.is_auto_abandoned => self.unlock(ending, false).await,
             _ => self.unlock_unless_unfinished(ending).await,
         };
+
         self.recorder.record_end(&ending);
         if ending.is_auto_abandoned {
-            let _resume_would_stop_again =
-                self.recorder.record(EventKind::Abandoned { operator: self.operator.clone() });
+            // If this record is lost, a resume stops at the same check.
+            let _ = self.recorder.record(EventKind::Abandoned { operator: self.operator.clone() });
         }
+
         // After a takeover, the journal copies on the hosts belong to the other process.
-        if !is_taken_over && !matches!(lost, Some(LockLost::Gone(_))) {
-            self.copy_journal(false).await;
+        let owns_journal_copies = !is_taken_over && !matches!(lost, Some(LockLost::Gone(_)));
+        if owns_journal_copies {
+            self.copy_journal().await;
         }
         ending
     }
 
     /// Unlocks the hosts if the failed run holds nothing, so that it does not block a repair. `resume` locks them
     /// again. Otherwise keeps the lock and explains why.
-    async fn unlock_unless_unfinished(&self, ending: RunResult) -> RunResult {
-        let unfinished = self.recorder.with_state(|state| left_behind::list_blockers(self.plan, state));
-        if unfinished.is_empty() && ending.outcome != RunOutcome::InDoubt {
+    async fn unlock_unless_unfinished(&self, mut ending: RunResult) -> RunResult {
+        let blockers = self.recorder.with_state(|state| left_behind::list_blockers(self.plan, state));
+        let is_in_doubt = ending.outcome == RunOutcome::InDoubt;
+        if blockers.is_empty() && !is_in_doubt {
             return self.unlock(ending, false).await;
         }
         if self.locked.hosts.is_empty() {
             return ending;
         }
+
         // A pause already lists its holds, and an in-doubt result its calls and any unrecorded cleanup.
-        let held = unfinished.into_iter().filter(|_| ending.outcome != RunOutcome::InDoubt && !ending.is_paused);
-        let held: Vec<String> = held.collect();
-        let ending = ending.causes(held).causes(["The hosts stay locked until this run is resumed or abandoned."]);
-        ending.with_abandon_hint(&self.plan.run)
+        if !is_in_doubt && !ending.is_paused {
+            ending.causes.extend(blockers);
+        }
+        ending
+            .causes(["The hosts stay locked until this run is resumed or abandoned."])
+            .with_abandon_hint(&self.plan.run)
     }
 
     /// Removes the markers. This happens before the end is recorded, so that a finished run never blocks the next one.
     /// After a takeover, only markers that certainly belong to this process are removed.
     async fn unlock(&self, ending: RunResult, is_taken_over: bool) -> RunResult {
         let mut markers = self.locked.markers_to_clear(&self.attempt);
-        markers.retain(|(_, attempt)| attempt.is_some() || !is_taken_over);
-        let left = lock::clear_markers(&self.plan.run, self.transport, &markers).await;
-        if left.is_empty() {
+        if is_taken_over {
+            markers.retain(|(_, attempt)| attempt.is_some());
+        }
+
+        let still_locked = lock::clear_markers(&self.plan.run, self.transport, &markers).await;
+        if still_locked.is_empty() {
             return ending;
         }
+
         let began = self.recorder.with_state(|state| state.changes_began);
-        let ending = lock::report_remaining_markers(ending, self.plan, &left, began);
-        let outcome = match ending.outcome {
-            RunOutcome::Done => RunOutcome::DoneUncleanly,
-            other => other,
-        };
-        RunResult { outcome, ..ending }
+        let mut ending = lock::report_remaining_markers(ending, self.plan, &still_locked, began);
+        if ending.outcome == RunOutcome::Done {
+            ending.outcome = RunOutcome::DoneUncleanly;
+        }
+        ending
     }
 
     async fn run_steps(&self) -> Result<RunOutcome, Halt> {
@@ -180,8 +190,10 @@ impl<'a, 'r> Driver<'a, 'r> {
             if self.interrupt.is_stop_requested() && !self.recorder.with_state(|state| state.stopping) {
                 self.recorder.record(EventKind::Interrupted { how: "after the current step".to_owned() })?;
             }
+
             let next = self.recorder.with_state(|state| choose_next(self.plan, state));
-            let end = match (self.recorder.with_state(|state| self.due_checkpoint(state, next)), next) {
+            let checkpoint = self.recorder.with_state(|state| self.due_checkpoint(state, next));
+            let end = match (checkpoint, next) {
                 (Some(checkpoint), _) => Box::pin(self.verify(checkpoint)).await,
                 (None, Next::Step(index)) => {
                     self.record_cold_start(index).await?;
@@ -189,9 +201,11 @@ impl<'a, 'r> Driver<'a, 'r> {
                 }
                 (None, Next::End(outcome)) => return Ok(outcome),
             };
+
             match end {
-                Err(Halt::Interrupted) => {}
-                other => other?,
+                // After the first Ctrl-C the loop continues, so that holds are released.
+                Ok(()) | Err(Halt::Interrupted) => {}
+                Err(halt) => return Err(halt),
             }
         }
     }
@@ -199,28 +213,13 @@ impl<'a, 'r> Driver<'a, 'r> {
     async fn run_step(&self, step: &PlannedStep) -> Result<(), Halt> {
         let refusal = Box::pin(self.check_loss(step)).await?;
         self.recorder.record(EventKind::StepStarted { step: step.path.clone() })?;
+
         let limit = step.at_once.map_or(step.calls.len(), |limit| limit as usize).max(1);
-        let ends: Vec<Result<Outcome, Halt>> =
-            futures_util::stream::iter(step.calls.iter().map(|call| self.run_call(step, call, refusal.as_ref())))
-                .buffer_unordered(limit)
-                .collect()
-                .await;
-        let mut worst = Outcome::Done;
-        let mut halt: Option<Halt> = None;
-        for end in ends {
-            match end {
-                Ok(outcome) => worst = worst.max(outcome),
-                Err(found) if halt.as_ref().is_some_and(|known| known.priority() >= found.priority()) => {}
-                Err(found) => halt = Some(found),
-            }
-        }
-        match halt {
-            // A failed call is more important than calls that were not started.
-            Some(Halt::Interrupted) if worst != Outcome::Done => {}
-            Some(halt) => return Err(halt),
-            None => {}
-        }
-        self.recorder.record(EventKind::StepEnded { step: step.path.clone(), outcome: worst })?;
+        let calls = step.calls.iter().map(|call| self.run_call(step, call, refusal.as_ref()));
+        let ends = futures_util::stream::iter(calls).buffer_unordered(limit).collect::<Vec<_>>().await;
+
+        let outcome = combine_call_ends(ends)?;
+        self.recorder.record(EventKind::StepEnded { step: step.path.clone(), outcome })?;
         Ok(())
     }
 
@@ -231,25 +230,23 @@ impl<'a, 'r> Driver<'a, 'r> {
         call: &PlannedCall,
         refusal: Option<&CallEnd>,
     ) -> Result<Outcome, Halt> {
-        let host = call.host.clone();
-        let known = self.recorder.with_state(|state| state.call(&step.path, host.as_deref())?.end.clone());
-        let end = match known {
-            Some(end @ CallEnd::Done { .. }) => end,
-            _ => {
-                let end = match (refusal, CallExecutor::new(self, step, call)) {
-                    (Some(refusal), _) => refusal.clone(),
-                    (None, Ok(executor)) => Box::pin(executor.execute()).await?,
-                    (None, Err(reason)) => CallEnd::failed(reason, None),
-                };
-                self.recorder.record(EventKind::CallEnded { step: step.path.clone(), host, end: end.clone() })?;
-                end
-            }
+        if self.recorder.with_state(|state| state.is_call_done(&step.path, call)) {
+            return Ok(Outcome::Done);
+        }
+
+        let end = match (refusal, CallExecutor::new(self, step, call)) {
+            (Some(refusal), _) => refusal.clone(),
+            (None, Ok(executor)) => Box::pin(executor.execute()).await?,
+            (None, Err(reason)) => CallEnd::failed(reason, None),
         };
-        Ok(match end {
+        let outcome = match end {
             CallEnd::Done { .. } => Outcome::Done,
             CallEnd::Failed { .. } => Outcome::Failed,
             CallEnd::InDoubt { .. } => Outcome::InDoubt,
-        })
+        };
+
+        self.recorder.record(EventKind::CallEnded { step: step.path.clone(), host: call.host.clone(), end })?;
+        Ok(outcome)
     }
 
     pub(super) async fn perform(&self, call: &Call, watch: &dyn ProgressSink) -> Result<Reply, CallError> {
@@ -267,41 +264,97 @@ impl<'a, 'r> Driver<'a, 'r> {
         lock::detect_lost_lock(self.plan, &self.attempt, self.transport, &self.locked.hosts).await
     }
 
-    /// Copies new records to the hosts, so that another bastion can resume the run. Returns whether all hosts are up to
-    /// date. With `before_change`, a host rejects the records unless this process still holds its lock.
-    pub(super) async fn copy_journal(&self, before_change: bool) -> bool {
+    /// Returns the reason if another process has resumed, finished or abandoned this run.
+    async fn detect_takeover(&self) -> Option<String> {
+        match self.check_lock().await? {
+            LockLost::Adopted(reason) | LockLost::Gone(reason) => Some(reason),
+            LockLost::OtherRun(_) => None,
+        }
+    }
+
+    /// Copies new records to the hosts, so that another bastion can resume the run.
+    async fn copy_journal(&self) {
+        self.send_records(false).await;
+    }
+
+    /// Like `copy_journal`, but a host rejects the records unless this process still holds its lock. Returns whether
+    /// all hosts are up to date.
+    pub(super) async fn copy_journal_before_change(&self) -> bool {
+        self.send_records(true).await
+    }
+
+    /// Like `copy_journal_before_change`, but only a takeover keeps the revert from being made.
+    pub(super) async fn copy_journal_before_revert(&self) -> Result<(), Halt> {
+        if self.copy_journal_before_change().await {
+            return Ok(());
+        }
+
+        match self.detect_takeover().await {
+            Some(reason) => Err(Halt::TakenOver(reason)),
+            None => Ok(()),
+        }
+    }
+
+    /// Returns whether all hosts are up to date.
+    async fn send_records(&self, requires_marker: bool) -> bool {
         if self.locked.hosts.is_empty() {
             return true;
         }
-        let mut missing = self.unsent_records.lock().await;
-        let Some((from_seq, text)) = self.recorder.take_uncopied() else {
-            return missing.is_empty();
+
+        let mut unsent = self.unsent_records.lock().await;
+        let Some(new) = self.recorder.take_uncopied() else {
+            return unsent.is_empty();
         };
         for host in &self.locked.hosts {
-            let part = missing.entry(host.clone()).or_insert_with(|| (from_seq, String::new()));
-            part.1.push_str(&text);
+            let tail =
+                unsent.entry(host.clone()).or_insert(JournalTail { from_seq: new.from_seq, text: String::new() });
+            tail.text.push_str(&new.text);
         }
+
         let summary = Arc::new(self.recorder.with_state(|state| summary::summarize_run(self.plan, state)));
-        let copies = missing.iter().map(|(host, (from_seq, text))| {
+        let copies = unsent.iter().map(|(host, tail)| {
             let op = op::AppendJournal {
                 run: self.plan.run.clone(),
                 attempt: Some(self.attempt.clone()),
-                requires_marker: before_change,
-                from_seq: *from_seq,
-                text: text.clone(),
+                requires_marker,
+                from_seq: tail.from_seq,
+                text: tail.text.clone(),
                 summary: Arc::clone(&summary),
             };
             lock::call_host(self.transport, host, op.into())
         });
-        let mut ends = futures_util::future::join_all(copies).await.into_iter();
-        missing.retain(|_, _| match ends.next() {
-            Some(Err(error)) if error.fault != Fault::Unsupported => {
+        let replies = futures_util::future::join_all(copies).await;
+
+        // A host that has failed keeps its records for the next copy.
+        for ((host, tail), reply) in std::mem::take(&mut *unsent).into_iter().zip(replies) {
+            if let Err(error) = reply
+                && error.fault != Fault::Unsupported
+            {
                 let text = format!("Failed to copy the journal to {}: {}", error.target, error.message);
                 self.recorder.show(EventKind::Message { text });
-                true
+                unsent.insert(host, tail);
             }
-            _ => false,
-        });
-        missing.is_empty()
+        }
+        unsent.is_empty()
+    }
+}
+
+/// The worst outcome of a step's calls, or their most important reason to halt.
+fn combine_call_ends(ends: Vec<Result<Outcome, Halt>>) -> Result<Outcome, Halt> {
+    let mut worst = Outcome::Done;
+    let mut halt: Option<Halt> = None;
+    for end in ends {
+        match end {
+            Ok(outcome) => worst = worst.max(outcome),
+            Err(found) if halt.as_ref().is_some_and(|known| known.priority() >= found.priority()) => {}
+            Err(found) => halt = Some(found),
+        }
+    }
+
+    match halt {
+        // A failed call is more important than calls that were not started.
+        Some(Halt::Interrupted) if worst != Outcome::Done => Ok(worst),
+        Some(halt) => Err(halt),
+        None => Ok(worst),
     }
 }

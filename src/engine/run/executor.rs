@@ -23,9 +23,10 @@ use crate::engine::plan::types::{PlannedCall, PlannedStep};
 use crate::engine::registry;
 use crate::op::host::Tag;
 use crate::op::{CHECK_CONNECTIONS_HINT, Call, CallError, CallTarget, Observations, Query};
-use crate::step::{Action, Invocation, NotDone, Probe, StepContext, deferred};
+use crate::step::{Action, Invocation, NotDone, Probe, Risk, StepContext, deferred};
 
-use self::guards::{PrefetchedGuards, to_guard_failure};
+use self::conditions::CheckFailure;
+use self::guards::{PrefetchedGuards, ProbeRound, to_guard_failure};
 pub(super) use self::release::{detect_lost_hold, probe_call, release_hold};
 use self::reply::check_exit_status;
 use self::retry::is_change_on_host;
@@ -48,7 +49,7 @@ pub(super) struct CallExecutor<'d, 'a, 'r> {
     /// The failure of the last call, until the probe has shown whether it took effect.
     failure: Option<CallError>,
     /// The last call was refused: it cannot take effect later.
-    refused: bool,
+    was_refused: bool,
     /// The last call got no reply and may still be running on the host. An earlier process may have made it.
     is_reply_lost: bool,
     poll_interval: Duration,
@@ -79,11 +80,13 @@ impl<'d, 'a, 'r> CallExecutor<'d, 'a, 'r> {
             .recorder
             .with_state(|state| deferred::resolve_slots(&call.action.with, &|slot| state.output(slot)))?;
         let action = registry::build_action(&Invocation { name: call.action.name.clone(), with })?;
+
         let deadline = driver.deadline(step.within.unwrap_or_else(|| action.default_timeout()));
         let is_reply_lost = driver.recorder.with_state(|state| {
             let call_state = state.call(&step.path, call.host.as_deref());
             call_state.is_some_and(CallState::is_in_doubt)
         });
+
         Ok(Self {
             driver,
             step,
@@ -91,7 +94,7 @@ impl<'d, 'a, 'r> CallExecutor<'d, 'a, 'r> {
             action,
             last_call: None,
             failure: None,
-            refused: false,
+            was_refused: false,
             is_reply_lost,
             poll_interval: MIN_POLL_INTERVAL,
             deadline,
@@ -106,6 +109,7 @@ impl<'d, 'a, 'r> CallExecutor<'d, 'a, 'r> {
     /// Makes the call, and waits for its end and the step's expectations.
     pub(super) async fn execute(mut self) -> Result<CallEnd, Halt> {
         let mut end = self.run_to_end().await?;
+
         // Lost quorum may be the root cause, because it makes guards fail and new members exit.
         if let CallEnd::Failed { why: reason, hint, external } = &mut end {
             if let Some(lost) = self.watchdog.explain_lost_quorum().await {
@@ -129,6 +133,7 @@ impl<'d, 'a, 'r> CallExecutor<'d, 'a, 'r> {
             if self.with_call_state(|call_state| call_state.reverting) {
                 return Box::pin(self.revert()).await;
             }
+
             match self.poll_once().await? {
                 Flow::Continue => self.pause().await?,
                 Flow::End(CallEnd::Done { output, already }) => {
@@ -144,8 +149,8 @@ impl<'d, 'a, 'r> CallExecutor<'d, 'a, 'r> {
     }
 
     fn context(&self) -> StepContext<'d> {
-        let (attempts, last_attempt) =
-            self.with_call_state(|call_state| (call_state.attempts, call_state.last_attempt()));
+        let attempts = self.with_call_state(|call_state| call_state.attempts);
+        let last_attempt = self.with_call_state(CallState::last_attempt);
         StepContext { attempts, last_attempt, ..self.driver.plan.context(self.step, self.call) }
     }
 
@@ -166,7 +171,8 @@ impl<'d, 'a, 'r> CallExecutor<'d, 'a, 'r> {
         let context = self.context();
         let probe = self.action.probe(&context, before, observations);
         if probe.is_err() {
-            let _asked = (
+            // Only the queries that these note are needed here.
+            let _ = (
                 self.action.next_call(&context, observations),
                 self.action.capture_before(&context, observations),
                 self.service_to_start(observations),
@@ -177,39 +183,51 @@ impl<'d, 'a, 'r> CallExecutor<'d, 'a, 'r> {
 
     async fn poll_once(&mut self) -> Result<Flow, Halt> {
         let call_state = self.call_state();
-        if call_state.attempts == 0 && self.last_call.is_none() && self.is_already_done().await? {
+        if self.is_before_first_call(&call_state) && self.is_already_done().await? {
             return Ok(Flow::End(CallEnd::Done { output: Value::Null, already: true }));
         }
-        let (probe, observations, early_guards) = self.probe_with_guards(&call_state).await?;
+
+        let ProbeRound { probe, observations, guards } = self.probe_with_guards(&call_state).await?;
         if !matches!(probe, Err(NotDone::Unknown(_))) {
             self.unknown_since = None;
         }
+
         let flow = match probe {
             Ok(output) => {
-                let already = call_state.attempts == 0 && self.action.risk() > crate::step::Risk::ReadOnly;
-                Ok(Flow::End(CallEnd::Done { output, already }))
+                let already = call_state.attempts == 0 && self.action.risk() > Risk::ReadOnly;
+                Flow::End(CallEnd::Done { output, already })
             }
-            Err(NotDone::Conflict(reason)) => Ok(Flow::End(CallEnd::failed(reason, None))),
-            Err(NotDone::Interference(why)) => Ok(Flow::End(CallEnd::Failed { why, hint: None, external: true })),
-            Err(NotDone::Refused { reason, hint }) => Ok(Flow::End(CallEnd::failed(reason, Some(hint)))),
-            Err(NotDone::Unknown(reason)) => Ok(self.handle_unknown(reason, &call_state, &observations)),
-            Err(NotDone::NotYet(saw)) => self.handle_not_yet(saw, &call_state, &observations, early_guards).await,
-        }?;
+            Err(NotDone::Conflict(reason)) => Flow::End(CallEnd::failed(reason, None)),
+            Err(NotDone::Interference(why)) => Flow::End(CallEnd::Failed { why, hint: None, external: true }),
+            Err(NotDone::Refused { reason, hint }) => Flow::End(CallEnd::failed(reason, Some(hint))),
+            Err(NotDone::Unknown(reason)) => self.handle_unknown(reason, &call_state, &observations),
+            Err(NotDone::NotYet(saw)) => self.handle_not_yet(saw, &call_state, &observations, guards).await?,
+        };
+
         // A call that was just made is probed first.
-        if matches!(flow, Flow::Continue) && !self.poll_interval.is_zero() {
-            return Ok(self.check_dead_end(&observations).await.map_or(flow, Flow::End));
+        let has_just_called = self.poll_interval.is_zero();
+        if matches!(flow, Flow::Continue)
+            && !has_just_called
+            && let Some(end) = self.check_dead_end(&observations).await
+        {
+            return Ok(Flow::End(end));
         }
         Ok(flow)
+    }
+
+    fn is_before_first_call(&self, call_state: &CallState) -> bool {
+        call_state.attempts == 0 && self.last_call.is_none()
     }
 
     /// Ends the call if its host has died, or if its probe depends on a cluster that has lost quorum.
     async fn check_dead_end(&mut self, observations: &Observations) -> Option<CallEnd> {
         let quorum = observations.has(&Query::Cluster) && self.step.keeps_quorum() && !self.step.releases_hold();
-        let host =
-            self.call.host.clone().filter(|_| observations.all().any(|(query, _)| observations.has_failed(query)));
+        let has_failed_query = observations.all().any(|(query, _)| observations.has_failed(query));
+        let host = if has_failed_query { self.call.host.clone() } else { None };
         let needs = Dependencies { host, quorum, ..Dependencies::default() };
+
         let DeadEnd { reason, hint } = self.watchdog.check(|_| needs).await?;
-        let is_in_doubt = self.with_call_state(CallState::is_in_doubt) && !self.refused;
+        let is_in_doubt = self.with_call_state(CallState::is_in_doubt) && !self.was_refused;
         Some(if is_in_doubt { CallEnd::InDoubt { why: reason } } else { CallEnd::failed(reason, Some(hint)) })
     }
 
@@ -225,6 +243,7 @@ impl<'d, 'a, 'r> CallExecutor<'d, 'a, 'r> {
             }
             reason = format!("no response for {STALL_TIMEOUT}: {reason}");
         }
+
         if call_state.is_in_doubt() {
             return Flow::End(CallEnd::InDoubt { why: reason });
         }
@@ -237,7 +256,7 @@ impl<'d, 'a, 'r> CallExecutor<'d, 'a, 'r> {
         saw: String,
         call_state: &CallState,
         observations: &Observations,
-        early_guards: Option<PrefetchedGuards<'d>>,
+        prefetched: Option<PrefetchedGuards<'d>>,
     ) -> Result<Flow, Halt> {
         if self.action.is_in_progress(&self.context(), observations) {
             return Ok(self.wait_for_effect(&saw));
@@ -245,24 +264,36 @@ impl<'d, 'a, 'r> CallExecutor<'d, 'a, 'r> {
         if let Some(error) = self.failure.take() {
             return Ok(self.handle_failure(&error, &saw, observations));
         }
-        let effect_window = self.action.settle_time().0;
-        if self.last_call.is_none()
-            && !self.refused
-            && call_state.is_in_doubt()
-            && call_state.started_at.is_some_and(|at| self.driver.transport.now() < add_duration(at, effect_window))
-        {
+        if self.may_earlier_attempt_take_effect(call_state) {
             self.show_waiting(&format!("{saw}; an earlier attempt may still take effect"));
             return Ok(Flow::Continue);
         }
-        let next = self.action.next_call(&self.context(), observations);
-        match next.filter(|next| self.last_call.as_ref() != Some(next)) {
-            Some(call) if self.is_reply_lost && is_change_on_host(&call) => {
-                let reason = format!("{saw}; an earlier attempt may still be running on {}", self.target_name());
-                Ok(self.handle_unknown(reason, call_state, observations))
-            }
-            Some(call) => self.start_call(call, call_state, observations, early_guards).await,
-            None => Ok(self.wait_for_effect(&saw)),
+
+        let Some(call) = self.action.next_call(&self.context(), observations) else {
+            return Ok(self.wait_for_effect(&saw));
+        };
+        if self.last_call.as_ref() == Some(&call) {
+            return Ok(self.wait_for_effect(&saw));
         }
+
+        // Two changes on one host must never overlap.
+        if self.is_reply_lost && is_change_on_host(&call) {
+            let reason = format!("{saw}; an earlier attempt may still be running on {}", self.target_name());
+            return Ok(self.handle_unknown(reason, call_state, observations));
+        }
+
+        self.start_call(call, call_state, observations, prefetched).await
+    }
+
+    /// Whether an attempt with an unknown outcome is still within the action's settle time. Another attempt could then
+    /// make the change twice.
+    fn may_earlier_attempt_take_effect(&self, call_state: &CallState) -> bool {
+        if self.last_call.is_some() || self.was_refused || !call_state.is_in_doubt() {
+            return false;
+        }
+
+        let settle_time = self.action.settle_time().0;
+        call_state.started_at.is_some_and(|at| self.driver.transport.now() < add_duration(at, settle_time))
     }
 
     /// Repeats the probe without a call, until the step's timeout.
@@ -274,55 +305,80 @@ impl<'d, 'a, 'r> CallExecutor<'d, 'a, 'r> {
         Flow::Continue
     }
 
+    /// Checks the guards, records the attempt and makes the call.
     async fn start_call(
         &mut self,
         call: Call,
         call_state: &CallState,
         observations: &Observations,
-        early_guards: Option<PrefetchedGuards<'d>>,
+        prefetched: Option<PrefetchedGuards<'d>>,
     ) -> Result<Flow, Halt> {
         if self.should_stop() {
             return Err(Halt::Interrupted);
         }
-        let mut refusal = self.check_settings(observations);
-        if refusal.is_none() {
-            refusal = self.check_data(observations).await?;
-        }
-        if refusal.is_none() {
-            refusal = self.wait_for_guards(early_guards).await?;
-        }
-        if let Some(refusal) = refusal {
+        if let Some(refusal) = self.find_refusal(observations, prefetched).await? {
             return Ok(Flow::End(to_guard_failure(refusal)));
         }
+
         let attempt = call_state.last_attempt() + 1;
-        let before =
-            call_state.before.clone().unwrap_or_else(|| self.action.capture_before(&self.context(), observations));
-        let step = self.step.path.clone();
-        let host = self.call.host.clone();
-        self.driver.recorder.record(EventKind::CallStarted { step, host, attempt, before })?;
+        let before = match &call_state.before {
+            Some(before) => before.clone(),
+            None => self.action.capture_before(&self.context(), observations),
+        };
+        self.record_attempt(attempt, before)?;
         if let Some(end) = self.record_on_hosts().await? {
             return Ok(Flow::End(end));
         }
+
+        Ok(self.send_call(call, attempt).await)
+    }
+
+    /// The first safety check that forbids the call.
+    async fn find_refusal(
+        &mut self,
+        observations: &Observations,
+        prefetched: Option<PrefetchedGuards<'d>>,
+    ) -> Result<Option<CheckFailure>, Halt> {
+        if let Some(refusal) = self.check_settings(observations) {
+            return Ok(Some(refusal));
+        }
+        if let Some(refusal) = self.check_data(observations).await? {
+            return Ok(Some(refusal));
+        }
+        self.wait_for_guards(prefetched).await
+    }
+
+    fn record_attempt(&self, attempt: u32, before: Value) -> Result<(), Halt> {
+        let step = self.step.path.clone();
+        let host = self.call.host.clone();
+        Ok(self.driver.recorder.record(EventKind::CallStarted { step, host, attempt, before })?)
+    }
+
+    /// Makes a call whose attempt is already recorded.
+    async fn send_call(&mut self, call: Call, attempt: u32) -> Flow {
         let tagged = self.add_tag(call.clone(), attempt);
-        // Retries do not extend the deadline, or they could go on forever. The deadline is reset after a new call
-        // returns, because the call has its own timeout and must not shorten the wait for its effect.
+
+        // Retries do not extend the deadline, or they could go on forever.
         let is_new = !self.sent_calls.contains(&call);
         if is_new {
             self.sent_calls.push(call.clone());
             self.deadline = self.new_deadline();
         }
         self.last_call = Some(call);
-        self.refused = false;
+        self.was_refused = false;
         self.poll_interval = MIN_POLL_INTERVAL;
+
         let reply = self.driver.perform(&tagged, self).await;
+        // The call has its own timeout, and must not shorten the wait for its effect.
         if is_new {
             self.deadline = self.new_deadline();
         }
-        let is_checked = self.action.has_observable_effect(&self.context());
+
+        let is_observable = self.action.has_observable_effect(&self.context());
         match check_exit_status(reply, &tagged, &self.call.describe, &self.target_name()) {
             Ok(reply) => {
-                if let Some(output) = self.action.output_from_reply(&reply).filter(|_| !is_checked) {
-                    return Ok(Flow::End(CallEnd::Done { output, already: false }));
+                if !is_observable && let Some(output) = self.action.output_from_reply(&reply) {
+                    return Flow::End(CallEnd::Done { output, already: false });
                 }
             }
             Err(error) => {
@@ -330,9 +386,10 @@ impl<'d, 'a, 'r> CallExecutor<'d, 'a, 'r> {
                 self.failure = Some(error);
             }
         }
+
         // Probe again immediately, because the probe decides the outcome, not the reply.
         self.poll_interval = Duration::ZERO;
-        Ok(Flow::Continue)
+        Flow::Continue
     }
 
     /// Tags a change on a host, so that `wait_for_detached_call` can find it while it runs.
@@ -366,6 +423,7 @@ impl<'d, 'a, 'r> CallExecutor<'d, 'a, 'r> {
         if self.should_stop() {
             return Err(Halt::Interrupted);
         }
+
         let pause = self.poll_interval;
         // Back off slowly, so that polling adds at most about a fifth to the wait.
         self.poll_interval = (pause * 5 / 4).clamp(MIN_POLL_INTERVAL, MAX_POLL_INTERVAL);

@@ -8,60 +8,78 @@ use crate::cluster::observed::Observed;
 /// `down`: hosts whose member may have been stopped by another call of the same step.
 pub fn find_mismatch(model: &Model, observed: &Observed, down: &[String]) -> Option<String> {
     if !observed.member_list_known {
-        return mark_down(model, down).has_quorum().then(|| "no member returns the member list".to_owned());
+        let expects_quorum = mark_down(model, down).has_quorum();
+        return expects_quorum.then(|| "no member returns the member list".to_owned());
     }
     if let (Some(planned), Some(found)) = (model.cluster_id, observed.cluster_id)
         && planned != found
     {
         return Some(format!("the cluster ID is {found}, but the plan expects {planned}"));
     }
+
     let now = observed.model();
+    compare_members(model, &now).or_else(|| compare_healthy_voters(model, &now, down))
+}
+
+fn compare_members(model: &Model, now: &Model) -> Option<String> {
     for planned in &model.members {
         let found = now.members.iter().find(|found| match planned.id {
             Some(id) => found.id == Some(id),
             None => found.peer_urls == planned.peer_urls,
         });
-        match found {
-            None => return Some(format!("{} is no longer a member", planned.name)),
-            Some(found) if found.learner != planned.learner => {
-                let is = if found.learner { "a learner" } else { "a voter" };
-                return Some(format!("{} is {is}, which the plan does not expect", planned.name));
-            }
-            Some(_) => {}
+        let Some(found) = found else {
+            return Some(format!("{} is no longer a member", planned.name));
+        };
+
+        if found.learner != planned.learner {
+            let is = if found.learner { "a learner" } else { "a voter" };
+            return Some(format!("{} is {is}, which the plan does not expect", planned.name));
         }
     }
+
     if now.members.len() != model.members.len() {
         return Some(format!("{} members, the plan expects {}", now.members.len(), model.members.len()));
     }
-    // Only voters that this step has stopped may be down in addition to the planned number.
-    let is_stopped_by_step = |member: &&ModelMember| {
-        // The host of an unreachable member may be known only from the model.
-        let planned = model.members.iter().find(|planned| planned.id == member.id);
-        let host = member.host.as_ref().or_else(|| planned?.host.as_ref());
-        host.is_some_and(|host| down.contains(host))
-    };
-    let taken = now.voters().filter(|member| !member.up).filter(is_stopped_by_step).count();
-    let expected = model.healthy_voters().saturating_sub(taken);
+    None
+}
+
+/// Only voters that this step has stopped may be down in addition to the planned number.
+fn compare_healthy_voters(model: &Model, now: &Model, down: &[String]) -> Option<String> {
     // Without quorum, even running voters report as unhealthy.
-    if model.has_quorum() && now.healthy_voters() < expected {
+    if !model.has_quorum() {
+        return None;
+    }
+
+    let is_stopped_by_step = |member: &ModelMember| find_host(member, model).is_some_and(|host| down.contains(host));
+    let stopped = now.voters().filter(|member| !member.up && is_stopped_by_step(member)).count();
+    let expected = model.healthy_voters().saturating_sub(stopped);
+    if now.healthy_voters() < expected {
         return Some(format!("{} healthy voters, the plan expects at least {expected}", now.healthy_voters()));
     }
     None
+}
+
+/// The host of an unreachable member may be known only from the model.
+fn find_host<'m>(member: &'m ModelMember, model: &'m Model) -> Option<&'m String> {
+    let planned = model.members.iter().find(|planned| planned.id == member.id);
+    member.host.as_ref().or_else(|| planned?.host.as_ref())
 }
 
 /// Returns an error message if stopping this host would lose quorum. Counting healthy voters is not enough, because
 /// different ones may be up than planned.
 pub fn check_quorum_loss(observed: &Observed, host: &str) -> Option<String> {
     let now = observed.model();
-    let then = mark_down(&now, &[host.to_owned()]);
-    (now.has_quorum() && !then.has_quorum()).then(|| {
-        format!(
-            "quorum would be lost without {host} ({} of {} voters up, {} needed)",
-            now.healthy_voters(),
-            now.voter_count(),
-            now.quorum_size()
-        )
-    })
+    let after_stop = mark_down(&now, &[host.to_owned()]);
+    if !now.has_quorum() || after_stop.has_quorum() {
+        return None;
+    }
+
+    Some(format!(
+        "quorum would be lost without {host} ({} of {} voters up, {} needed)",
+        now.healthy_voters(),
+        now.voter_count(),
+        now.quorum_size()
+    ))
 }
 
 /// Returns an error message if members are missing or the cluster ID has changed. An unknown member list is not an
@@ -75,20 +93,21 @@ pub fn describe_removed_members(model: &Model, observed: &Observed) -> Option<St
     {
         return Some(format!("the members formed a separate cluster with ID {found} instead of {planned}"));
     }
-    let listed = |member: &&ModelMember| member.id.is_none_or(|id| observed.by_id(id).is_some());
-    let gone: Vec<&str> =
-        model.members.iter().filter(|member| !listed(member)).map(|member| member.name.as_str()).collect();
+
+    let is_gone = |member: &&ModelMember| member.id.is_some_and(|id| observed.by_id(id).is_none());
+    let gone: Vec<&str> = model.members.iter().filter(is_gone).map(|member| member.name.as_str()).collect();
     (!gone.is_empty()).then(|| format!("{} is no longer a member", gone.join(", ")))
 }
 
 /// Whether a step that removes members has removed some of them, and no other member is missing.
 pub fn is_removal_in_progress(before: &Model, after: &Model, observed: &Observed) -> bool {
     let now = observed.model();
-    let all_in = |some: &Model, model: &Model| {
-        let there = |member: &ModelMember| model.members.iter().any(|known| known.id == member.id);
-        some.members.iter().all(there)
-    };
-    now.members.len() < before.members.len() && all_in(&now, before) && all_in(after, &now)
+    now.members.len() < before.members.len() && has_all_members(before, &now) && has_all_members(&now, after)
+}
+
+/// Whether `model` has every member of `subset`.
+fn has_all_members(model: &Model, subset: &Model) -> bool {
+    subset.members.iter().all(|member| model.members.iter().any(|known| known.id == member.id))
 }
 
 /// The model with the members on these hosts down.

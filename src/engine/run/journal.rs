@@ -15,19 +15,25 @@ use crate::engine::event::{Event, FORMAT};
 
 /// An event with its line in the journal. Clones share both.
 #[derive(Clone, Debug)]
-pub struct Record(Arc<(Event, String)>);
+pub struct Record(Arc<SerializedEvent>);
+
+#[derive(Debug)]
+struct SerializedEvent {
+    event: Event,
+    line: String,
+}
 
 impl Record {
     /// # Errors
     /// Fails if the event cannot be serialized.
     pub fn from_event(event: Event) -> Result<Self, JournalError> {
         let line = serde_json::to_string(&event).map_err(|error| JournalError::Other(error.to_string()))?;
-        Ok(Self(Arc::new((event, line))))
+        Ok(Self(Arc::new(SerializedEvent { event, line })))
     }
 
     /// Without the line break.
     pub fn line(&self) -> &str {
-        &self.0.1
+        &self.0.line
     }
 }
 
@@ -35,7 +41,7 @@ impl Deref for Record {
     type Target = Event;
 
     fn deref(&self) -> &Event {
-        &self.0.0
+        &self.0.event
     }
 }
 
@@ -100,13 +106,19 @@ fn drop_torn_line(path: &Path) -> Result<(), JournalError> {
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(()),
         Err(error) => return Err(read(error)),
     };
-    let intact_len = text.iter().rposition(|byte| *byte == b'\n').map_or(0, |end| end + 1);
+
+    let intact_len = complete_lines_len(&text);
     if intact_len < text.len() {
         let file = fs::OpenOptions::new().write(true).open(path).map_err(read)?;
         file.set_len(intact_len as u64).map_err(read)?;
         file.sync_all().map_err(read)?;
     }
     Ok(())
+}
+
+/// The length up to and including the last line break.
+fn complete_lines_len(bytes: &[u8]) -> usize {
+    bytes.iter().rposition(|byte| *byte == b'\n').map_or(0, |end| end + 1)
 }
 
 /// Larger journals are not read. For scale, a hundred steps on nine hosts take about 1 MiB.
@@ -140,6 +152,7 @@ fn read_format_version(line: &str) -> Result<u32, String> {
     struct MadeBy {
         made_by: Option<String>,
     }
+
     // If even this part is missing, reading the whole record will fail with a better message.
     let Some(created) = serde_json::from_str::<FirstRecord>(line).ok().and_then(|first| first.kind.created) else {
         return Ok(1);
@@ -150,12 +163,14 @@ fn read_format_version(line: &str) -> Result<u32, String> {
 /// All records of a journal. An incomplete last line is ignored; any other damage is an error with its line number.
 pub fn parse(path: &Path, bytes: &[u8]) -> Result<Vec<Event>, JournalError> {
     let damaged = |line: usize, reason: String| JournalError::Damaged { path: path.to_owned(), line, reason };
-    let end = bytes.iter().rposition(|byte| *byte == b'\n').map_or(0, |end| end + 1);
-    let text = std::str::from_utf8(&bytes[..end]).map_err(|error| damaged(0, error.to_string()))?;
-    let mut events: Vec<Event> = Vec::new();
+    let complete = &bytes[..complete_lines_len(bytes)];
+    let text = std::str::from_utf8(complete).map_err(|error| damaged(0, error.to_string()))?;
+
     if let Some(first) = text.lines().next() {
         read_format_version(first).map_err(|reason| JournalError::Newer { path: path.to_owned(), reason })?;
     }
+
+    let mut events: Vec<Event> = Vec::new();
     for (index, line) in text.lines().enumerate() {
         let event: Event = serde_json::from_str(line).map_err(|error| damaged(index + 1, error.to_string()))?;
         let last = events.last().map_or(0, |last| last.seq);

@@ -32,16 +32,17 @@ pub fn trim_partial_line(text: &str) -> &str {
 
 /// Returns the longest copy that extends the copy on `host`, and the hosts whose copies diverge from it.
 pub fn find_longest_copy<'t>(host: &str, copies: &'t [(String, String)]) -> Option<(&'t str, Vec<&'t str>)> {
-    let named = copies.iter().find(|(name, _)| name == host)?;
-    let mut best: &str = &named.1;
+    let (_, named) = copies.iter().find(|(name, _)| name == host)?;
+
+    let mut longest: &str = named;
     for (_, copy) in copies {
-        if compare_journals(best, copy) == Relation::Behind {
-            best = copy;
+        if compare_journals(longest, copy) == Relation::Behind {
+            longest = copy;
         }
     }
-    let forks = |copy: &str| matches!(compare_journals(best, copy), Relation::Diverged(_));
-    let others = copies.iter().filter(|(_, copy)| forks(copy));
-    Some((trim_partial_line(best), others.map(|(name, _)| name.as_str()).collect()))
+
+    let diverged = copies.iter().filter(|(_, copy)| matches!(compare_journals(longest, copy), Relation::Diverged(_)));
+    Some((trim_partial_line(longest), diverged.map(|(name, _)| name.as_str()).collect()))
 }
 
 #[cfg(test)]

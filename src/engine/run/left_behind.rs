@@ -95,12 +95,12 @@ fn is_skipped_freeze(plan: &Plan, call: &PlannedCall) -> bool {
 
 /// The fencing calls that an unfinished run has started, on hosts where it has not started etcd since.
 fn find_active_fences<'a>(plan: &'a Plan, state: &State) -> Vec<StepCall<'a>> {
-    let mut found: Vec<StepCall<'_>> = Vec::new();
     if state.abandoned || state.ended == Some(RunOutcome::Done) {
-        return found;
+        return Vec::new();
     }
-    let on_hosts = plan.calls().filter(|(_, call)| call.host.is_some());
-    for (step, call) in on_hosts.filter(|(step, call)| state.is_call_started(&step.path, call)) {
+
+    let mut found: Vec<StepCall<'_>> = Vec::new();
+    for (step, call) in state.started_calls(plan).filter(|(_, call)| call.host.is_some()) {
         match call.effects().service {
             Some(ServiceEffect::Stops { fence: true, .. }) => found.push((step, call)),
             Some(ServiceEffect::Starts { .. } | ServiceEffect::StartsAlone) => {
@@ -122,19 +122,21 @@ pub fn fenced_hosts<'a>(plan: &'a Plan, state: &State) -> BTreeSet<&'a str> {
 /// The configuration files that a run may have changed, keyed by host and path. The value is the diff, or `None` if
 /// other changes depend on it, so that restoring the old file may be unsafe.
 pub fn changed_settings<'a>(plan: &'a Plan, state: &'a State) -> BTreeMap<(&'a str, &'a str), Option<&'a str>> {
-    let begun = || plan.calls().filter(|(step, call)| state.is_call_started(&step.path, call));
-    let members_changed = begun().any(|(_, call)| call.effects().changes_member_list());
+    let members_changed = state.started_calls(plan).any(|(_, call)| call.effects().changes_member_list());
+
     let mut found = BTreeMap::new();
-    for (step, call) in begun() {
+    for (step, call) in state.started_calls(plan) {
         let Some(SettingsEffect::Configures { is_self_contained }) = call.effects().settings else { continue };
-        let (Some(host), Some(made)) = (call.host.as_deref(), state.call(&step.path, call.host.as_deref())) else {
-            continue;
-        };
+        let Some(host) = call.host.as_deref() else { continue };
+        let Some(recorded) = state.call(&step.path, Some(host)) else { continue };
         // If the call has not finished, use the files that it was about to write.
-        let Some(output) = made.output().or(made.before.as_ref()) else { continue };
-        let change = output["diff"].as_str().filter(|_| is_self_contained && !members_changed);
+        let Some(output) = recorded.output().or(recorded.before.as_ref()) else { continue };
+
+        let can_restore = is_self_contained && !members_changed;
+        let diff = if can_restore { output["diff"].as_str() } else { None };
         for path in output["files"].as_array().into_iter().flatten().filter_map(Value::as_str) {
-            found.entry((host, path)).and_modify(|first| *first = None).or_insert(change);
+            // No single diff describes a file that was changed twice.
+            found.entry((host, path)).and_modify(|first| *first = None).or_insert(diff);
         }
     }
     found
@@ -146,13 +148,22 @@ pub fn list_blockers(plan: &Plan, state: &State) -> Vec<String> {
     if !state.changes_began || state.abandoned || state.ended == Some(RunOutcome::Done) {
         return Vec::new();
     }
+
     // Other holds may end earlier, because their hosts have a timer.
     let (freezes, others): (Vec<_>, Vec<_>) =
         find_leftovers(plan, state).into_iter().partition(|leftover| leftover.call.effects().freezes());
     let mut found = describe_together(&others);
-    found.extend(describe_together(&freezes).into_iter().map(|text| format!("{text} until the run is resumed")));
-    found.extend(describe_calls_in_doubt(plan, state).into_iter().map(|call| format!("outcome unknown: {call}")));
-    found.extend(pause::find_instruction(plan, state).map(|text| format!("waiting for a manual step: {text}")));
+    for text in describe_together(&freezes) {
+        found.push(format!("{text} until the run is resumed"));
+    }
+
+    for call in describe_calls_in_doubt(plan, state) {
+        found.push(format!("outcome unknown: {call}"));
+    }
+    if let Some(text) = pause::find_instruction(plan, state) {
+        found.push(format!("waiting for a manual step: {text}"));
+    }
+
     if found.is_empty() && has_replaced_cluster(plan, state) {
         found.push("the cluster is only partly recovered".to_owned());
     }
@@ -186,23 +197,30 @@ pub fn will_replace_cluster(plan: &Plan, state: &State) -> bool {
 /// Whether a recovery has yet to replace the cluster and expects no member to serve, because it started without quorum
 /// or has stopped all members.
 pub fn expects_cluster_down(plan: &Plan, state: &State) -> bool {
-    let mut stopped = plan.calls().filter(|(_, call)| call.effects().fences_member()).peekable();
-    let all_stopped = stopped.peek().is_some() && stopped.all(|(step, call)| state.is_call_done(&step.path, call));
-    will_replace_cluster(plan, state) && (all_stopped || !plan.baseline.model.has_quorum())
+    let fences: Vec<StepCall<'_>> = plan.calls().filter(|(_, call)| call.effects().fences_member()).collect();
+    let has_stopped_all = !fences.is_empty() && fences.iter().all(|(step, call)| state.is_call_done(&step.path, call));
+
+    will_replace_cluster(plan, state) && (has_stopped_all || !plan.baseline.model.has_quorum())
 }
 
 /// What takes up space on hosts: the run's own files, and old data that was moved aside.
 pub fn describe_leftover_data(plan: &Plan, state: &State) -> Vec<String> {
-    let files = find_leftover_files(plan, state).into_iter();
-    let files = files.map(|(host, path)| format!("{host}: {path}"));
-    let moves_aside = |call: &PlannedCall| {
-        let effects = call.effects();
-        matches!(effects.data, Some(DataEffect::Restores { .. }))
-            || matches!(effects.files, Some(FileEffect::MovesAside(_)))
-    };
-    let moved = plan.calls().filter(|(step, call)| moves_aside(call) && state.is_call_started(&step.path, call));
-    let moved = moved.map(|(_, call)| describe_with_host(call));
-    files.chain(moved).collect()
+    let mut lines = Vec::new();
+    for (host, path) in find_leftover_files(plan, state) {
+        lines.push(format!("{host}: {path}"));
+    }
+    for (_, call) in state.started_calls(plan) {
+        if moves_data_aside(call) {
+            lines.push(describe_with_host(call));
+        }
+    }
+    lines
+}
+
+fn moves_data_aside(call: &PlannedCall) -> bool {
+    let effects = call.effects();
+    matches!(effects.data, Some(DataEffect::Restores { .. }))
+        || matches!(effects.files, Some(FileEffect::MovesAside(_)))
 }
 
 /// The host and path of each temporary file that the run has not removed. Each may be as large as the database.
@@ -214,6 +232,7 @@ pub fn find_leftover_files(plan: &Plan, state: &State) -> Vec<(String, String)> 
         let Some(output) = state.call(&step.path, Some(host)).and_then(CallState::output) else {
             continue;
         };
+
         let own_file = output["path"].as_str().filter(|path| path.contains(&own));
         let effects = call.effects();
         let (path, is_gone) = match &effects.data {
@@ -260,11 +279,10 @@ fn describe_calls_in_doubt(plan: &Plan, state: &State) -> Vec<String> {
 }
 
 pub fn describe_with_host(call: &PlannedCall) -> String {
-    prefix_host(call.host.as_deref(), &call.describe)
-}
-
-fn prefix_host(host: Option<&str>, what: &str) -> String {
-    host.map_or_else(|| what.to_owned(), |host| format!("{host}: {what}"))
+    match &call.host {
+        Some(host) => format!("{host}: {}", call.describe),
+        None => call.describe.clone(),
+    }
 }
 
 #[cfg(test)]

@@ -37,6 +37,14 @@ pub enum LockError {
     Failed { host: String, error: CallError, hint: String },
 }
 
+/// A failed attempt to lock the hosts, after its markers were removed again.
+#[derive(Debug)]
+pub struct LockFailure {
+    pub error: LockError,
+    /// The hosts that may still have the marker.
+    pub still_locked: Vec<String>,
+}
+
 /// The locked hosts, and the unreachable ones.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct LockedHosts {
@@ -50,6 +58,20 @@ pub struct LockedHosts {
 pub type MarkerRef = (String, Option<RunAttempt>);
 
 impl LockedHosts {
+    fn add(&mut self, host: &str, state: MarkerState) {
+        match state {
+            MarkerState::Own => self.hosts.push(host.to_owned()),
+            MarkerState::Earlier => self.maybe_marked.push(host.to_owned()),
+            MarkerState::NotWritten => {}
+            MarkerState::Unreachable { maybe_written } => {
+                self.unreachable.push(host.to_owned());
+                if maybe_written {
+                    self.maybe_marked.push(host.to_owned());
+                }
+            }
+        }
+    }
+
     /// `earlier`: the hosts on which an earlier process of the run has set its marker.
     pub(super) fn add_earlier_markers(&mut self, earlier: &BTreeSet<String>) {
         for host in self.unreachable.iter().filter(|host| earlier.contains(*host)) {
@@ -70,15 +92,12 @@ impl LockedHosts {
 ///
 /// With `adopt`, a resumed run takes over the markers of its earlier processes. Without it, such a marker means that
 /// someone else is running the same plan.
-///
-/// # Errors
-/// The reason, and the hosts that may still have the marker.
 pub async fn lock_hosts(
     plan: &Plan,
     operator: &Operator,
     adopt: bool,
     transport: &dyn Transport,
-) -> Result<LockedHosts, (LockError, Vec<String>)> {
+) -> Result<LockedHosts, LockFailure> {
     let marker = Marker {
         run: plan.run.clone(),
         who: operator.who.clone(),
@@ -89,60 +108,67 @@ pub async fn lock_hosts(
         doing: plan.title.clone(),
         unit: None,
     };
-    let mut names: Vec<&str> = plan.cluster.hosts.iter().map(|host| host.name.as_str()).collect();
-    names.sort_unstable();
+    let writer = MarkerWriter { plan, marker, adopt, transport };
+
     // All pods share one Lease, so a failure to lock any of them is a failure to lock the cluster.
+    let names = sorted_host_names(plan);
     let needed = if plan.cluster.statefulset.is_some() { names.clone() } else { plan.hosts() };
-    let is_dead = |host: &str| plan.dead.iter().any(|dead| dead == host);
+
     // Dead hosts are skipped, and unresponsive hosts must not delay the others.
-    let is_away = |host: &&str| (is_dead(host) || is_unresponsive(plan, transport, host)) && !needed.contains(host);
-    let (away, present): (Vec<&str>, Vec<&str>) = names.into_iter().partition(is_away);
-    let (dead, unresponsive): (Vec<&str>, Vec<&str>) = away.into_iter().partition(|host| is_dead(host));
-    let locking = Locker { plan, marker, adopt, transport };
-    let in_order = async {
-        let mut results = Vec::new();
-        for host in present {
-            let result = locking.lock(host, needed.contains(&host)).await;
-            let failed = result.1.is_some();
-            results.push(result);
-            if failed {
-                break;
-            }
+    let mut locked = LockedHosts::default();
+    let mut in_order = Vec::new();
+    let mut in_parallel = Vec::new();
+    for host in names {
+        let is_optional = !needed.contains(&host);
+        if is_optional && plan.dead.iter().any(|dead| dead == host) {
+            locked.unreachable.push(host.to_owned());
+        } else if is_optional && is_unresponsive(plan, transport, host) {
+            in_parallel.push(host);
+        } else {
+            in_order.push(host);
         }
-        results
-    };
-    let in_parallel = join_all(unresponsive.iter().map(|host| locking.lock(host, false)));
-    let (in_order, in_parallel) = tokio::join!(in_order, in_parallel);
-    let mut locked =
-        LockedHosts { unreachable: dead.into_iter().map(str::to_owned).collect(), ..LockedHosts::default() };
-    let mut failure = None;
-    for (part, error) in in_order.into_iter().chain(in_parallel) {
-        locked.hosts.extend(part.hosts);
-        locked.unreachable.extend(part.unreachable);
-        locked.maybe_marked.extend(part.maybe_marked);
-        failure = failure.or(error);
+    }
+
+    let (ordered_results, parallel_results) = tokio::join!(
+        writer.lock_in_order(&in_order, &needed),
+        join_all(in_parallel.iter().map(|host| writer.lock(host, false)))
+    );
+
+    let mut first_error = None;
+    for HostLock { host, state, error } in ordered_results.into_iter().chain(parallel_results) {
+        locked.add(host, state);
+        first_error = first_error.or(error);
     }
     locked.hosts.sort_unstable();
     locked.unreachable.sort_unstable();
-    match failure {
-        Some(error) => {
-            let left = locked.markers_to_clear(&operator.attempt());
-            Err((error, clear_markers(&plan.run, transport, &left).await))
-        }
-        None => Ok(locked),
+
+    if let Some(error) = first_error {
+        let markers = locked.markers_to_clear(&operator.attempt());
+        return Err(LockFailure { error, still_locked: clear_markers(&plan.run, transport, &markers).await });
     }
+    Ok(locked)
+}
+
+fn sorted_host_names(plan: &Plan) -> Vec<&str> {
+    let mut names: Vec<&str> = plan.cluster.hosts.iter().map(|host| host.name.as_str()).collect();
+    names.sort_unstable();
+    names
 }
 
 /// Returns the first lock of another run, in host name order. Unreachable hosts are ignored.
 pub(super) async fn find_other_run(plan: &Plan, transport: &dyn Transport) -> Option<LockError> {
-    let mut names: Vec<&str> = plan.cluster.hosts.iter().map(|host| host.name.as_str()).collect();
-    names.sort_unstable();
+    let mut names = sorted_host_names(plan);
     names.retain(|host| !is_unresponsive(plan, transport, host));
     let markers = join_all(names.iter().map(|host| read_marker(transport, host))).await;
-    names.into_iter().zip(markers).find_map(|(host, marker)| {
-        let marker = marker.ok()?.filter(|marker| marker.run != plan.run)?;
-        Some(LockError::HeldByOtherRun { host: host.to_owned(), marker: Box::new(marker) })
-    })
+
+    for (host, marker) in names.into_iter().zip(markers) {
+        if let Ok(Some(marker)) = marker
+            && marker.run != plan.run
+        {
+            return Some(LockError::HeldByOtherRun { host: host.to_owned(), marker: Box::new(marker) });
+        }
+    }
+    None
 }
 
 /// Whether the host's client port has not responded for a while, in which case SSH probably fails too.
@@ -151,61 +177,96 @@ pub(super) fn is_unresponsive(plan: &Plan, transport: &dyn Transport, host: &str
     url.is_some_and(|url| transport.silent_for(url) >= SILENCE_THRESHOLD)
 }
 
-struct Locker<'a> {
+/// The result of locking one host.
+struct HostLock<'h> {
+    host: &'h str,
+    /// Also set after an error, so that the marker can be removed.
+    state: MarkerState,
+    error: Option<LockError>,
+}
+
+/// Whether a host has a marker of this run.
+#[derive(Clone, Copy)]
+enum MarkerState {
+    /// This process has written the marker. After an error, it may have.
+    Own,
+    /// An earlier process of the run has written the marker.
+    Earlier,
+    NotWritten,
+    Unreachable {
+        maybe_written: bool,
+    },
+}
+
+struct MarkerWriter<'a> {
     plan: &'a Plan,
     marker: Marker,
     adopt: bool,
     transport: &'a dyn Transport,
 }
 
-impl Locker<'_> {
-    /// Locks one host. On failure, the first value still says whether the host may have a marker of this run. `needed`
-    /// is true if the plan has steps on the host.
-    async fn lock(&self, host: &str, needed: bool) -> (LockedHosts, Option<LockError>) {
-        let name = || vec![host.to_owned()];
-        let ours = LockedHosts { hosts: name(), ..LockedHosts::default() };
+impl MarkerWriter<'_> {
+    /// Stops at the first error. `needed` lists the hosts on which the plan has steps.
+    async fn lock_in_order<'h>(&self, hosts: &[&'h str], needed: &[&str]) -> Vec<HostLock<'h>> {
+        let mut results = Vec::new();
+        for &host in hosts {
+            let result = self.lock(host, needed.contains(&host)).await;
+            let has_failed = result.error.is_some();
+            results.push(result);
+            if has_failed {
+                break;
+            }
+        }
+        results
+    }
+
+    /// Locks one host. `needed` is true if the plan has steps on the host.
+    async fn lock<'h>(&self, host: &'h str, needed: bool) -> HostLock<'h> {
+        let accept = |state| HostLock { host, state, error: None };
+        let refuse = |state, error| HostLock { host, state, error: Some(error) };
+
         let unit = self.plan.cluster.host(host).map(|host| host.service.unit.clone());
         let op = op::WriteMarker { marker: Marker { unit, ..self.marker.clone() }, adopt: self.adopt };
         let Err(failed) = call_host(self.transport, host, op.into()).await else {
-            return (ours, None);
+            return accept(MarkerState::Own);
         };
+
         let never_arrived = matches!(failed.fault, Fault::Dns | Fault::Connect | Fault::Timeout) && !failed.maybe_done;
         if never_arrived && !needed {
-            return (LockedHosts { unreachable: name(), ..LockedHosts::default() }, None);
+            return accept(MarkerState::Unreachable { maybe_written: false });
         }
+
         match read_marker(self.transport, host).await {
-            Ok(Some(other))
-                if other.run != self.plan.run || !self.adopt && other.attempt() != self.marker.attempt() =>
-            {
-                let host = host.to_owned();
-                let marker = Box::new(other);
-                (LockedHosts::default(), Some(LockError::HeldByOtherRun { host, marker }))
+            Ok(Some(other)) if self.is_held_by_other(&other) => {
+                let error = LockError::HeldByOtherRun { host: host.to_owned(), marker: Box::new(other) };
+                refuse(MarkerState::NotWritten, error)
             }
             // The marker was written, and only the reply was lost.
-            Ok(Some(own)) if own.attempt() == self.marker.attempt() => (ours, None),
+            Ok(Some(own)) if own.attempt() == self.marker.attempt() => accept(MarkerState::Own),
             // A newer version of etcdops has written the marker.
             Err(unread) if unread.fault == Fault::InvalidResponse => {
-                (LockedHosts::default(), Some(LockError::Unreadable { host: host.to_owned(), reason: unread.message }))
+                let error = LockError::Unreadable { host: host.to_owned(), reason: unread.message };
+                refuse(MarkerState::NotWritten, error)
             }
             // The host stopped responding, possibly after writing the marker.
-            Err(_) if !needed => {
-                let maybe_marked = if failed.maybe_done { name() } else { Vec::new() };
-                (LockedHosts { unreachable: name(), maybe_marked, ..LockedHosts::default() }, None)
-            }
+            Err(_) if !needed => accept(MarkerState::Unreachable { maybe_written: failed.maybe_done }),
             found => {
-                let is_earlier = matches!(found, Ok(Some(_)));
-                // An earlier process of the run has set that marker.
-                let part = if is_earlier {
-                    LockedHosts { maybe_marked: name(), ..LockedHosts::default() }
-                } else if failed.is_kubectl_access() {
-                    LockedHosts::default()
-                } else {
-                    ours
+                let state = match found {
+                    Ok(Some(_)) => MarkerState::Earlier,
+                    _ if failed.is_kubectl_access() => MarkerState::NotWritten,
+                    _ => MarkerState::Own,
                 };
                 let hint = self.failure_hint(host, needed, &failed);
-                (part, Some(LockError::Failed { host: host.to_owned(), error: failed, hint }))
+                refuse(state, LockError::Failed { host: host.to_owned(), error: failed, hint })
             }
         }
+    }
+
+    /// Whether the marker belongs to another run, or to another process that is running the same plan.
+    fn is_held_by_other(&self, marker: &Marker) -> bool {
+        let is_other_run = marker.run != self.plan.run;
+        let is_other_process = marker.attempt() != self.marker.attempt();
+        is_other_run || (is_other_process && !self.adopt)
     }
 
     fn failure_hint(&self, host: &str, needed: bool, error: &CallError) -> String {
@@ -218,6 +279,7 @@ impl Locker<'_> {
         if !matches!(error.fault, Fault::Connect | Fault::Timeout) {
             return "fix the cause, because the run has steps on that host".to_owned();
         }
+
         let abandon_hint = if self.adopt {
             format!("if it is gone for good, abandon the run: etcdops runs abandon {}\n", self.plan.run)
         } else {
@@ -279,12 +341,15 @@ pub(super) async fn detect_lost_lock(
     hosts: &[String],
 ) -> Option<LockLost> {
     let markers = join_all(hosts.iter().map(|host| read_marker(transport, host))).await;
-    let reasons = hosts
-        .iter()
-        .zip(markers)
-        .filter_map(|(host, marker)| LockLost::from_marker(plan, attempt, host, marker.ok()?.as_ref()));
+
+    let mut reasons = Vec::new();
+    for (host, marker) in hosts.iter().zip(markers) {
+        let Ok(marker) = marker else { continue };
+        reasons.extend(LockLost::from_marker(plan, attempt, host, marker.as_ref()));
+    }
+
     // Reverse to prefer the first host, because `max_by_key` returns the last maximum.
-    reasons.rev().max_by_key(LockLost::priority)
+    reasons.into_iter().rev().max_by_key(LockLost::priority)
 }
 
 /// Adds the hosts that could not be unlocked to the result. `began` is true if the run has changed anything.
@@ -292,38 +357,45 @@ pub(super) fn report_remaining_markers(ending: RunResult, plan: &Plan, hosts: &[
     if hosts.is_empty() {
         return ending;
     }
+
     let run = &plan.run;
     let hosts = hosts.join(", ");
-    let ending = match ending.outcome {
+    let mut ending = match ending.outcome {
         RunOutcome::Done => RunResult::new(ending.outcome, format!("the run is done, but failed to unlock {hosts}")),
         _ => ending.causes([format!("Failed to unlock {hosts}.")]),
     };
+
     if !began {
         return ending.hints([format!("to remove the lock once it is reachable: etcdops runs abandon {run}")]);
     }
-    let resume =
-        ending.hints.is_empty().then(|| format!("to remove the lock once it is reachable: etcdops resume {run}"));
-    ending.hints(resume).with_abandon_hint(run)
+    if ending.hints.is_empty() {
+        ending.hints.push(format!("to remove the lock once it is reachable: etcdops resume {run}"));
+    }
+    ending.with_abandon_hint(run)
 }
 
 /// Removes the markers of one run and keeps those of others. Returns the hosts that may still have one.
-pub async fn clear_markers(run: &RunId, transport: &dyn Transport, left: &[MarkerRef]) -> Vec<String> {
-    let mut left = left.to_vec();
+pub async fn clear_markers(run: &RunId, transport: &dyn Transport, markers: &[MarkerRef]) -> Vec<String> {
+    let mut remaining = markers.to_vec();
     for attempt in 0..CLEAR_ATTEMPTS {
         if attempt > 0 {
             transport.pause(Duration::from_secs(1)).await;
         }
-        let clears = left.iter().map(|(host, owner)| {
+
+        let calls = remaining.iter().map(|(host, owner)| {
             let op = op::ClearMarker { run: run.clone(), attempt: owner.clone() };
             call_host(transport, host, op.into())
         });
-        let cleared = join_all(clears).await;
-        left = left.into_iter().zip(cleared).filter_map(|(left, cleared)| cleared.is_err().then_some(left)).collect();
-        if left.is_empty() {
+        let replies = join_all(calls).await;
+
+        let failed = remaining.into_iter().zip(replies).filter(|(_, reply)| reply.is_err());
+        remaining = failed.map(|(marker, _)| marker).collect();
+        if remaining.is_empty() {
             break;
         }
     }
-    left.into_iter().map(|(host, _)| host).collect()
+
+    remaining.into_iter().map(|(host, _)| host).collect()
 }
 
 pub(super) async fn call_host(transport: &dyn Transport, host: &str, op: HostOp) -> Result<Reply, CallError> {

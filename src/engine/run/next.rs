@@ -15,40 +15,59 @@ pub enum Next {
 }
 
 pub fn choose_next(plan: &Plan, state: &State) -> Next {
-    let worst = plan.steps.iter().filter_map(|step| state.steps.get(&step.path)).max();
-    let worst =
-        worst.copied().max((!state.broken_promises.is_empty()).then_some(Outcome::Failed)).unwrap_or(Outcome::Done);
+    let worst = find_worst_outcome(plan, state);
     if worst != Outcome::Done || state.stopping {
-        if let Some(index) = find_due_release(plan, state) {
-            return Next::Step(index);
-        }
-        return Next::End(match worst {
-            Outcome::InDoubt => RunOutcome::InDoubt,
-            Outcome::Failed if only_releases_failed(plan, state) => RunOutcome::DoneUncleanly,
-            Outcome::Failed if state.changes_began => RunOutcome::Failed,
-            Outcome::Done if state.changes_began => RunOutcome::Stopped,
-            Outcome::Done | Outcome::Failed => RunOutcome::Refused,
-        });
+        return match find_due_release(plan, state) {
+            Some(index) => Next::Step(index),
+            None => Next::End(classify_early_end(plan, state, worst)),
+        };
     }
+
     // A release that an earlier process started may still take effect, so finish it before reacquiring the hold.
-    let mut released_early = find_early_releases(plan, state).into_iter();
-    if let Some(hold) = released_early.find(|hold| !state.is_done(&plan.steps[hold.release].path)) {
-        return Next::Step(hold.release);
+    for hold in find_early_releases(plan, state) {
+        if !state.is_done(&plan.steps[hold.release].path) {
+            return Next::Step(hold.release);
+        }
     }
+
     match plan.steps.iter().position(|step| !state.is_done(&step.path)) {
         Some(index) => Next::Step(index),
         None => Next::End(RunOutcome::Done),
     }
 }
 
+/// The worst outcome of any step. A broken promise counts as a failure.
+fn find_worst_outcome(plan: &Plan, state: &State) -> Outcome {
+    let outcomes = plan.steps.iter().filter_map(|step| state.steps.get(&step.path).copied());
+    let worst = outcomes.max().unwrap_or(Outcome::Done);
+
+    if state.broken_promises.is_empty() { worst } else { worst.max(Outcome::Failed) }
+}
+
+/// The outcome of a run that has failed or was interrupted.
+fn classify_early_end(plan: &Plan, state: &State, worst: Outcome) -> RunOutcome {
+    match worst {
+        Outcome::InDoubt => RunOutcome::InDoubt,
+        Outcome::Failed if only_releases_failed(plan, state) => RunOutcome::DoneUncleanly,
+        Outcome::Failed if state.changes_began => RunOutcome::Failed,
+        Outcome::Done if state.changes_began => RunOutcome::Stopped,
+        Outcome::Done | Outcome::Failed => RunOutcome::Refused,
+    }
+}
+
 /// The index of the innermost pending release that must run even after a failure.
 fn find_due_release(plan: &Plan, state: &State) -> Option<usize> {
-    let needs_release = |hold: &Hold| {
-        let has_ended = state.steps.contains_key(&plan.steps[hold.release].path);
-        let is_due = hold.release_when == ReleaseWhen::Always || reverted::should_release(plan, state, hold);
-        is_due && state.has_started_call(&plan.steps[hold.acquire]) && !has_ended
-    };
-    plan.holds().find(needs_release).map(|hold| hold.release)
+    plan.holds().find(|hold| is_release_due(plan, state, hold)).map(|hold| hold.release)
+}
+
+fn is_release_due(plan: &Plan, state: &State, hold: &Hold) -> bool {
+    let may_be_held = state.has_started_call(&plan.steps[hold.acquire]);
+    let was_release_tried = state.steps.contains_key(&plan.steps[hold.release].path);
+    if !may_be_held || was_release_tried {
+        return false;
+    }
+
+    hold.release_when == ReleaseWhen::Always || reverted::should_release(plan, state, hold)
 }
 
 /// All pending releases that must run even after a failure, innermost first.

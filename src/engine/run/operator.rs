@@ -72,7 +72,10 @@ fn read_stat(pid: u32) -> Option<String> {
 fn parse_start_time(stat: &str) -> Option<u64> {
     let mut after_name = stat[stat.rfind(')')? + 1..].split_whitespace();
     let state = after_name.next()?;
-    (!matches!(state, "Z" | "X" | "x")).then(|| after_name.nth(18)?.parse().ok())?
+    if matches!(state, "Z" | "X" | "x") {
+        return None;
+    }
+    after_name.nth(18)?.parse().ok()
 }
 
 #[cfg(test)]

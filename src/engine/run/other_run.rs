@@ -11,7 +11,7 @@ use crate::base::hint::{Command, Hint, etcdops};
 use crate::base::id::RunId;
 use crate::base::quote::quote;
 use crate::cluster::runs::summary::RunSummary;
-use crate::engine::event::{Event, EventKind, RunOutcome};
+use crate::engine::event::{EventKind, RunOutcome};
 use crate::op::host::Marker;
 use crate::op::{self};
 use crate::transport::{Transport, query_host};
@@ -62,31 +62,26 @@ impl OtherRun {
     /// Looks up the run of a marker. Uses the local journal `own` if it is current, and otherwise the copies on
     /// `hosts`, which must start with the marker's host.
     pub async fn find(marker: &Marker, own: Option<StoredRun>, hosts: &[&str], transport: &dyn Transport) -> Self {
-        let run = marker.run.clone();
         // The local journal is outdated if another account or machine has resumed the run.
-        let has_set_marker = |event: &Event| match &event.kind {
-            EventKind::Created { operator, .. } | EventKind::Resumed { operator, .. } => {
-                operator.attempt() == marker.attempt()
-            }
-            _ => false,
-        };
-        let is_current = |stored: &StoredRun| stored.events.iter().any(has_set_marker);
-        if let Some(stored) = own.as_ref().filter(|stored| is_current(stored)) {
+        if let Some(stored) = &own
+            && has_written_marker(stored, marker)
+        {
             return Self::from_stored(stored);
         }
-        let found = fetch_journal_copies(&run, hosts, transport).await;
+
+        let run = marker.run.clone();
+        let copies = fetch_journal_copies(&run, hosts, transport).await;
+
         // With `--from` the longest copy counts, whichever host is named.
-        let longest = found.iter().max_by_key(|(_, stored)| stored.state.last_seq);
-        let (progress, from) = match (found.first(), longest) {
-            // The copies may lack the last records.
-            (Some((host, _)), Some((_, stored))) => match classify_progress(&stored.summary()) {
-                RunProgress::Finished if !stored.state.has_ended() => (RunProgress::Elsewhere, Some(*host)),
-                progress => (progress, Some(*host)),
-            },
-            _ if own.is_some() => (RunProgress::Elsewhere, None),
-            _ => (RunProgress::Unrecorded, hosts.first().copied()),
-        };
-        Self { run, progress, from: from.map(str::to_owned) }
+        let longest = copies.iter().max_by_key(|copy| copy.stored.state.last_seq);
+        if let (Some(first), Some(longest)) = (copies.first(), longest) {
+            return Self { run, progress: classify_copy(&longest.stored), from: Some(first.host.to_owned()) };
+        }
+
+        if own.is_some() {
+            return Self { run, progress: RunProgress::Elsewhere, from: None };
+        }
+        Self { run, progress: RunProgress::Unrecorded, from: hosts.first().copied().map(str::to_owned) }
     }
 
     /// Whether the local journal shows that the run's marker is stale.
@@ -132,6 +127,24 @@ impl OtherRun {
     }
 }
 
+/// Whether the journal has a record of the process that wrote the marker.
+fn has_written_marker(stored: &StoredRun, marker: &Marker) -> bool {
+    stored.events.iter().any(|event| match &event.kind {
+        EventKind::Created { operator, .. } | EventKind::Resumed { operator, .. } => {
+            operator.attempt() == marker.attempt()
+        }
+        _ => false,
+    })
+}
+
+/// A host's copy may lack the last records, so it shows a finished run only if it has the run's end.
+fn classify_copy(copy: &StoredRun) -> RunProgress {
+    match classify_progress(&copy.summary()) {
+        RunProgress::Finished if !copy.state.has_ended() => RunProgress::Elsewhere,
+        progress => progress,
+    }
+}
+
 fn classify_progress(summary: &RunSummary) -> RunProgress {
     let state = &summary.progress;
     let mut holds = state.holds.clone();
@@ -145,13 +158,14 @@ fn classify_progress(summary: &RunSummary) -> RunProgress {
             Some(false) => {}
         }
     }
+
+    if !holds.is_empty() {
+        return RunProgress::Unfinished(holds);
+    }
+
     // A reverted stop can be resumed, but that must not be recommended: it would cost the quorum again.
     let is_over = summary.is_closed() || !state.changes_began || state.reverted_stop;
-    match (holds.is_empty(), is_over) {
-        (false, _) => RunProgress::Unfinished(holds),
-        (true, true) => RunProgress::Finished,
-        (true, false) => RunProgress::Resumable,
-    }
+    if is_over { RunProgress::Finished } else { RunProgress::Resumable }
 }
 
 /// An earlier run of a saved plan, which prevents running the plan again.
@@ -168,7 +182,11 @@ impl EarlierRun {
         let run = &stored.id;
         let state = &stored.state;
         let who = state.operator.as_ref().map(|by| format!(" by {}", by.who)).unwrap_or_default();
-        let show = from.map_or_else(|| format!("etcdops runs show {run}"), |_| "etcdops health".to_owned());
+        let show = match from {
+            Some(_) => "etcdops health".to_owned(),
+            None => format!("etcdops runs show {run}"),
+        };
+
         let (how, hint) = match state.ended {
             _ if state.abandoned => ("was already started and abandoned", show),
             Some(RunOutcome::Refused) => return None,
@@ -184,31 +202,39 @@ impl EarlierRun {
     /// Searches the journal copies on these hosts, because another account or machine may have run the plan.
     pub async fn find_on_hosts(run: &RunId, hosts: &[&str], transport: &dyn Transport) -> Option<Self> {
         let copies = fetch_journal_copies(run, hosts, transport).await;
-        copies.iter().find_map(|(host, stored)| Self::from_stored(stored, Some(host)))
+        copies.iter().find_map(|copy| Self::from_stored(&copy.stored, Some(copy.host)))
     }
 }
 
-/// Unreachable hosts are skipped.
-async fn fetch_journal_copies<'h>(
-    run: &RunId,
-    hosts: &[&'h str],
-    transport: &dyn Transport,
-) -> Vec<(&'h str, StoredRun)> {
-    let queries = hosts.iter().map(async |host| {
-        let text =
-            query_host(host, op::ReadJournal { run: run.clone() }, transport, lock::MARKER_TIMEOUT).await.ok()??;
-        Some((*host, Store::parse_journal(&text).ok()?))
-    });
-    join_all(queries).await.into_iter().flatten().collect()
+/// A run according to the copy of its journal on a host.
+struct JournalCopy<'h> {
+    host: &'h str,
+    stored: StoredRun,
 }
 
-pub(super) async fn find_lock_holder((host, marker): (&str, &Marker), recorder: &Recorder<'_>) -> OtherRun {
+/// Unreachable hosts are skipped.
+async fn fetch_journal_copies<'h>(run: &RunId, hosts: &[&'h str], transport: &dyn Transport) -> Vec<JournalCopy<'h>> {
+    let copies = join_all(hosts.iter().map(|&host| fetch_journal_copy(run, host, transport))).await;
+    copies.into_iter().flatten().collect()
+}
+
+async fn fetch_journal_copy<'h>(run: &RunId, host: &'h str, transport: &dyn Transport) -> Option<JournalCopy<'h>> {
+    let text = query_host(host, op::ReadJournal { run: run.clone() }, transport, lock::MARKER_TIMEOUT).await.ok()??;
+    Some(JournalCopy { host, stored: Store::parse_journal(&text).ok()? })
+}
+
+pub(super) async fn find_lock_holder(host: &str, marker: &Marker, recorder: &Recorder<'_>) -> OtherRun {
     let plan = recorder.plan;
     let transport = recorder.transport;
-    let others = plan.cluster.hosts.iter().map(|other| other.name.as_str());
-    let others = others.filter(|other| *other != host && !plan.dead.iter().any(|dead| dead == other));
-    let others = others.filter(|other| !lock::is_unresponsive(plan, transport, other));
-    let hosts: Vec<&str> = std::iter::once(host).chain(others).collect();
+
+    let mut hosts = vec![host];
+    for other in &plan.cluster.hosts {
+        let name = &other.name;
+        if name != host && !plan.dead.contains(name) && !lock::is_unresponsive(plan, transport, name) {
+            hosts.push(name);
+        }
+    }
+
     OtherRun::find(marker, recorder.load_other_run(&marker.run), &hosts, transport).await
 }
 
@@ -217,7 +243,7 @@ pub(super) async fn explain_lock_error(error: &LockError, recorder: &Recorder<'_
     let ending = RunResult::new(RunOutcome::Refused, error.to_string());
     match error {
         LockError::HeldByOtherRun { host, marker } => {
-            let other = find_lock_holder((host, marker), recorder).await;
+            let other = find_lock_holder(host, marker, recorder).await;
             let ending = ending.causes([format!("That run {}.", other.describe_state())]);
             ending.hints(other.hint().lines().map(|line| line.to_string()))
         }

@@ -49,23 +49,27 @@ pub fn prepare_plan<'a>(request: &'a Request<'a>, transport: &'a dyn Transport) 
             scheduler.start_queries(list_named_host_queries(request));
             scheduler.start_queries(list_prefetch_queries(request));
         }
+
         for _ in 0..MAX_ROUNDS {
-            if let Some(refusal) =
-                known.peek(&Query::Cluster).and_then(|observed| refuse_hidden_cluster(request, observed))
+            if let Some(observed) = known.peek(&Query::Cluster)
+                && let Some(refusal) = refuse_hidden_cluster(request, observed)
             {
                 return Err(vec![refusal]);
             }
+
             let missing = match build_plan(request, &known) {
                 BuildResult::Plan(plan) => return Ok(plan),
                 BuildResult::Refused(refusals) => return Err(refusals),
                 BuildResult::Missing(missing) => missing,
             };
+
             scheduler.start_queries(missing);
             scheduler.start_speculative_queries(&known);
             if !scheduler.wait_for_responses(&mut known).await {
                 break;
             }
         }
+
         let reason = "planning does not finish because a fact depends on itself".to_owned();
         Err(vec![Refusal::at("", reason)])
     })
@@ -77,12 +81,14 @@ fn refuse_hidden_cluster(request: &Request<'_>, observed: &Observed) -> Option<R
     if let Some(proxy) = observed.hidden_by_proxy() {
         return Some(refusal(proxy, USE_MEMBERS));
     }
-    let is_needed = |state: &&MemberState| {
-        state.symptom() == Some(Symptom::ForwardingDisabled)
-            && (!observed.member_list_known
-                || request.parameter_values().any(|word| state.host.as_deref() == Some(word)))
-    };
-    let cause = observed.members.iter().find(is_needed)?.cause.as_ref()?;
+
+    let is_blocked = |state: &MemberState| state.symptom() == Some(Symptom::ForwardingDisabled);
+    let is_requested = |state: &MemberState| request.parameter_values().any(|word| state.host.as_deref() == Some(word));
+    let hidden = observed
+        .members
+        .iter()
+        .find(|state| is_blocked(state) && (!observed.member_list_known || is_requested(state)))?;
+    let cause = hidden.cause.as_ref()?;
     Some(refusal(cause.message.clone(), ALLOW_FORWARDING_HINT))
 }
 
@@ -127,27 +133,41 @@ impl<'a> QueryScheduler<'a> {
     }
 
     /// Starts the queries that have not been started yet.
-    ///
-    /// Peer port tests start as one batch, because the listener and its clients must run at the same time. Batches
-    /// never overlap, because a port has only one listener. A later batch restarts the listeners that it needs.
     fn start_queries(&mut self, queries: Vec<Query>) {
+        let new = queries.into_iter().filter(|query| !self.started.contains(query));
+        let (peer_tests, others): (Vec<Query>, Vec<Query>) = new.partition(is_peer_test);
+
+        for query in others {
+            self.start_query(query);
+        }
+        self.start_peer_tests(peer_tests);
+    }
+
+    fn start_query(&mut self, query: Query) {
         let cluster = self.request.cluster;
         let transport = self.transport;
         let time_limit = self.time_limit;
-        let new = queries.into_iter().filter(|query| !self.started.contains(query));
-        let (peer_tests, single): (Vec<Query>, Vec<Query>) = new.partition(is_peer_test);
-        self.started.extend(single.iter().cloned());
-        for query in single {
-            self.pending.push(Box::pin(async move {
-                let observation = query_until_stable(&query, cluster, transport, time_limit).await;
-                QueryBatch::Results(vec![(query, observation)])
-            }));
-        }
+
+        self.started.push(query.clone());
+        self.pending.push(Box::pin(async move {
+            let observation = query_until_stable(&query, cluster, transport, time_limit).await;
+            QueryBatch::Results(vec![(query, observation)])
+        }));
+    }
+
+    /// Peer port tests start as one batch, because the listener and its clients must run at the same time. Batches
+    /// never overlap, because a port has only one listener. A later batch restarts the listeners that it needs.
+    fn start_peer_tests(&mut self, peer_tests: Vec<Query>) {
         if peer_tests.is_empty() || self.is_testing_peers {
             return;
         }
-        self.is_testing_peers = true;
+
+        let cluster = self.request.cluster;
+        let transport = self.transport;
+        let time_limit = self.time_limit;
         let with_listeners = [peer_tests.clone(), listeners_to_restart(&peer_tests, &self.started)].concat();
+
+        self.is_testing_peers = true;
         self.started.extend(peer_tests.iter().cloned());
         self.pending.push(Box::pin(async move {
             let observations = query_in_parallel(&with_listeners, cluster, transport, time_limit).await;
@@ -158,39 +178,43 @@ impl<'a> QueryScheduler<'a> {
     /// Assumes that slow hosts are down, and starts the queries that the plan would need in that case. The final plan
     /// uses only real responses.
     fn start_speculative_queries(&mut self, known: &Observations) {
-        let late =
+        let is_late =
             |query: &&Query| matches!(query, Query::Host { op: HostOp::InspectService(_), .. }) && !known.has(query);
-        let late: Vec<&Query> = self.started.iter().filter(late).collect();
+        let late: Vec<&Query> = self.started.iter().filter(is_late).collect();
         // Without quorum, the cluster query waits seconds for a dead host.
-        if late.is_empty() && (self.request.dead.is_empty() || known.has(&Query::Cluster)) {
+        let waits_for_dead_host = !self.request.dead.is_empty() && !known.has(&Query::Cluster);
+        if late.is_empty() && !waits_for_dead_host {
             return;
         }
+
         let guess = match &self.guess {
             _ if known.has(&Query::Cluster) => None,
             Some(guess) => Some((Query::Cluster, guess.clone())),
             None => return self.begin_guess(known),
         };
-        let down = late.into_iter().map(|query| {
+        let timeouts = late.into_iter().map(|query| {
             let error = CallError::new(Fault::Timeout, "inspect the unit", "the host", "no response yet");
             (query.clone(), Observation::Failed(error))
         });
-        if let BuildResult::Missing(missing) =
-            build_plan(self.request, &known.all().cloned().chain(down).chain(guess).collect())
-        {
+        let assumed: Observations = known.all().cloned().chain(timeouts).chain(guess).collect();
+
+        if let BuildResult::Missing(missing) = build_plan(self.request, &assumed) {
             self.start_queries(missing);
         }
     }
 
     /// Does nothing before the first response, because no host can be called slow until then.
     fn begin_guess(&mut self, known: &Observations) {
-        if !self.has_begun_guess && !known.is_empty() {
-            self.has_begun_guess = true;
-            let cluster = self.request.cluster;
-            let transport = self.transport;
-            self.pending.push(Box::pin(async move {
-                QueryBatch::Guess(Box::new(observe::observe(cluster, transport, GUESS_TIMEOUT, Depth::Brief).await))
-            }));
+        if self.has_begun_guess || known.is_empty() {
+            return;
         }
+
+        let cluster = self.request.cluster;
+        let transport = self.transport;
+        self.has_begun_guess = true;
+        self.pending.push(Box::pin(async move {
+            QueryBatch::Guess(Box::new(observe::observe(cluster, transport, GUESS_TIMEOUT, Depth::Brief).await))
+        }));
     }
 
     /// Waits for one response, and for any others within `BATCH_WINDOW`. Returns false if no query is pending.
@@ -199,12 +223,13 @@ impl<'a> QueryScheduler<'a> {
             return false;
         };
         self.store_batch(first, known);
-        let mut late = self.transport.pause(BATCH_WINDOW);
+
+        let mut window = self.transport.pause(BATCH_WINDOW);
         loop {
-            match select(self.pending.next(), late).await {
-                Either::Left((Some(batch), pause)) => {
+            match select(self.pending.next(), window).await {
+                Either::Left((Some(batch), rest_of_window)) => {
                     self.store_batch(batch, known);
-                    late = pause;
+                    window = rest_of_window;
                 }
                 Either::Left((None, _)) | Either::Right(_) => return true,
             }
@@ -215,7 +240,9 @@ impl<'a> QueryScheduler<'a> {
         match batch {
             QueryBatch::Results(result) => {
                 for (query, observation) in result {
-                    self.is_testing_peers &= !is_peer_test(&query);
+                    if is_peer_test(&query) {
+                        self.is_testing_peers = false;
+                    }
                     known.add(query, observation);
                 }
             }
@@ -253,8 +280,12 @@ async fn query_until_stable(
     loop {
         let observation =
             super::queries::dispatch_query(query, cluster, transport, query_timeout(query, time_limit)).await;
-        let unsettled = matches!(&observation, Observation::Cluster(observed) if is_electing(observed) || has_slow_voters(observed));
-        if !unsettled || until.as_ref().is_ok_and(|until| transport.now() >= *until) {
+
+        let is_transient = match &observation {
+            Observation::Cluster(observed) => is_electing(observed) || has_slow_voters(observed),
+            _ => false,
+        };
+        if !is_transient || until.as_ref().is_ok_and(|until| transport.now() >= *until) {
             return observation;
         }
         transport.pause(POLL_INTERVAL).await;
@@ -279,10 +310,12 @@ pub async fn detect_drift(plan: &Plan, transport: &dyn Transport) -> Vec<String>
     let hosts: Vec<String> = plan.baseline.services.keys().cloned().collect();
     let mut queries = vec![Query::Cluster];
     queries.extend(hosts.iter().map(|host| Query::service(host)));
+
     let limit = base_timeout(&plan.cluster);
     let observations =
         join_all(queries.iter().map(|one| query_until_stable(one, &plan.cluster, transport, limit))).await;
     let known: Observations = queries.into_iter().zip(observations).collect();
+
     let now = match known.cluster() {
         Ok(observed) => drift::capture_baseline(observed, &known, &hosts),
         Err(_) => Baseline::default(),

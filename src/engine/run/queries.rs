@@ -36,11 +36,13 @@ pub(super) async fn dispatch_in_parallel(
     if !queries.iter().any(is_health) {
         return observe::parallel::query_in_parallel(queries, cluster, transport, limit).await;
     }
+
     let (health, others): (Vec<Query>, Vec<Query>) = queries.iter().cloned().partition(is_health);
     let (health, others) = tokio::join!(
         join_all(health.iter().map(|query| dispatch_query(query, cluster, transport, limit))),
         Box::pin(observe::parallel::query_in_parallel(&others, cluster, transport, limit))
     );
+
     let mut health = health.into_iter();
     let mut others = others.into_iter();
     queries.iter().filter_map(|query| if is_health(query) { health.next() } else { others.next() }).collect()

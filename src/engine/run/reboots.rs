@@ -2,11 +2,12 @@
 
 use std::time::Duration;
 
-use jiff::SignedDuration;
+use jiff::{SignedDuration, Timestamp};
 
 use super::interrupt::Interrupt;
 use super::recorder::Recorder;
 use crate::engine::event::EventKind;
+use crate::engine::plan::types::PlannedStep;
 use crate::observe;
 use crate::op::host::BOOT_ID;
 use crate::op::query::HOST_QUERY_TIMEOUT;
@@ -22,15 +23,8 @@ pub(super) async fn wait_for_hosts(recorder: &Recorder<'_>, interrupt: &Interrup
     let transport = recorder.transport;
     for (step, call) in plan.calls().filter(|(_, call)| call.effects().reboots()) {
         let Some(host) = call.host.as_deref() else { continue };
-        let begun = recorder.with_state(|state| {
-            let call_state = state.call(&step.path, Some(host)).filter(|call| call.is_in_doubt());
-            call_state.and_then(|call| call.started_at)
-        });
-        let timeout = step.within.unwrap_or_else(|| HostReboot { starts_etcd: true }.default_timeout());
-        let timeout = SignedDuration::try_from(timeout.0).unwrap_or_default();
-        let Some(until) = begun.and_then(|begun| begun.checked_add(timeout).ok()) else {
-            continue;
-        };
+        let Some(until) = find_reboot_deadline(recorder, step, host) else { continue };
+
         while transport.now() < until && !interrupt.is_stop_requested() {
             let observation =
                 observe::execute_query(&Query::stat(host, BOOT_ID), &plan.cluster, transport, HOST_QUERY_TIMEOUT).await;
@@ -43,4 +37,13 @@ pub(super) async fn wait_for_hosts(recorder: &Recorder<'_>, interrupt: &Interrup
             transport.pause(PAUSE).await;
         }
     }
+}
+
+/// Returns `None` unless the step has started a reboot of this host whose outcome is unknown.
+fn find_reboot_deadline(recorder: &Recorder<'_>, step: &PlannedStep, host: &str) -> Option<Timestamp> {
+    let started_at = recorder
+        .with_state(|state| state.call(&step.path, Some(host)).filter(|call| call.is_in_doubt())?.started_at)?;
+
+    let timeout = step.within.unwrap_or_else(|| HostReboot { starts_etcd: true }.default_timeout());
+    started_at.checked_add(SignedDuration::try_from(timeout.0).unwrap_or_default()).ok()
 }

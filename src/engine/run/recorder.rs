@@ -27,6 +27,14 @@ struct Inner<'a> {
     uncopied: Vec<Record>,
 }
 
+/// The last records of a journal.
+pub(super) struct JournalTail {
+    /// The sequence number of the first record.
+    pub(super) from_seq: u64,
+    /// One line for each record.
+    pub(super) text: String,
+}
+
 impl<'a> Recorder<'a> {
     pub fn new(
         plan: &'a Plan,
@@ -45,6 +53,7 @@ impl<'a> Recorder<'a> {
             self.show(kind);
             return Ok(());
         }
+
         let mut inner = self.lock();
         let record = Record::from_event(Event { seq: inner.state.last_seq + 1, at: self.transport.now(), kind })?;
         inner.journal.append(&record)?;
@@ -80,16 +89,17 @@ impl<'a> Recorder<'a> {
         read(&self.lock().state)
     }
 
-    /// The first record's number and the text of everything not yet copied to the hosts.
-    pub fn take_uncopied(&self) -> Option<(u64, String)> {
+    /// Takes the records that were not yet copied to the hosts.
+    pub(super) fn take_uncopied(&self) -> Option<JournalTail> {
         let mut inner = self.lock();
         if inner.uncopied.is_empty() {
             return None;
         }
+
         let records = std::mem::take(&mut inner.uncopied);
-        let first = inner.state.last_seq + 1 - records.len() as u64;
-        let lines: Vec<&str> = records.iter().flat_map(|record| [record.line(), "\n"]).collect();
-        Some((first, lines.concat()))
+        let from_seq = inner.state.last_seq + 1 - records.len() as u64;
+        let text = records.iter().flat_map(|record| [record.line(), "\n"]).collect();
+        Some(JournalTail { from_seq, text })
     }
 
     /// Queues the most recent records to be copied to the hosts again.

@@ -39,29 +39,41 @@ fn is_freeze(call: &PlannedCall) -> bool {
 }
 
 /// Returns the last change on the host before the stop, if it is a freeze that no hold releases.
-pub(super) fn find_lasting_freeze<'p>(plan: &'p Plan, stop: &str, host: Option<&str>) -> Option<StepCall<'p>> {
-    let earlier = plan.calls().take_while(|(step, _)| step.path != stop);
-    let last = earlier.filter(|(step, call)| step.risk > Risk::ReadOnly && call.host.as_deref() == host).last();
-    last.filter(|(step, call)| step.hold.is_none() && is_freeze(call))
+pub(super) fn find_lasting_freeze<'p>(plan: &'p Plan, stop_path: &str, host: Option<&str>) -> Option<StepCall<'p>> {
+    let earlier = plan.calls().take_while(|(step, _)| step.path != stop_path);
+    let changes = earlier.filter(|(step, call)| step.risk > Risk::ReadOnly && call.host.as_deref() == host);
+    let (step, call) = changes.last()?;
+
+    (step.hold.is_none() && is_freeze(call)).then_some((step, call))
 }
 
 /// The calls that are made again before the next attempt of a reverted stop: its member may have become the leader,
 /// and its host was thawed.
-pub(super) fn find_calls_to_repeat<'p>(plan: &'p Plan, stop: &str, host: Option<&str>) -> Vec<StepCall<'p>> {
-    let earlier: Vec<StepCall<'p>> = plan.calls().take_while(|(step, _)| step.path != stop).collect();
+pub(super) fn find_calls_to_repeat<'p>(plan: &'p Plan, stop_path: &str, host: Option<&str>) -> Vec<StepCall<'p>> {
+    let earlier: Vec<StepCall<'p>> = plan.calls().take_while(|(step, _)| step.path != stop_path).collect();
     let mut since_last_stop = earlier.into_iter().rev().take_while(|(_, call)| !call.takes_member_down);
     let leader_move = since_last_stop.find(|(_, call)| call.effects().former_leader().is_some());
-    leader_move.into_iter().chain(find_lasting_freeze(plan, stop, host)).collect()
+
+    leader_move.into_iter().chain(find_lasting_freeze(plan, stop_path, host)).collect()
 }
 
 /// Whether the hold is a freeze that protects nothing any more, because the first change inside it was reverted.
 pub(super) fn should_release(plan: &Plan, state: &State, hold: &Hold) -> bool {
-    let lasts = |step: &&PlannedStep| {
-        step.risk > Risk::ReadOnly && step.has_effect(|effects| effects.former_leader().is_none())
+    if !plan.steps[hold.acquire].calls.iter().all(is_freeze) {
+        return false;
+    }
+
+    let inside = &plan.steps[hold.acquire + 1..hold.release];
+    let Some(first_change) = inside.iter().find(|step| is_lasting_change(step)) else {
+        return false;
     };
-    let is_reverted = |step: &PlannedStep| {
-        step.calls.iter().all(|call| state.call(&step.path, call.host.as_deref()).is_some_and(CallState::is_reverted))
-    };
-    plan.steps[hold.acquire].calls.iter().all(is_freeze)
-        && plan.steps[hold.acquire + 1..hold.release].iter().find(lasts).is_some_and(is_reverted)
+    first_change
+        .calls
+        .iter()
+        .all(|call| state.call(&first_change.path, call.host.as_deref()).is_some_and(CallState::is_reverted))
+}
+
+/// Whether the step changes more than the leader.
+fn is_lasting_change(step: &PlannedStep) -> bool {
+    step.risk > Risk::ReadOnly && step.has_effect(|effects| effects.former_leader().is_none())
 }

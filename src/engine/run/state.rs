@@ -62,47 +62,66 @@ pub(super) fn find_early_releases(plan: &Plan, state: &State) -> Vec<Hold> {
 
 /// The open holds that an earlier process acquired. A reboot or an unrecorded release may have undone them.
 pub(super) fn find_holds_to_recheck(plan: &Plan, state: &State) -> Vec<Hold> {
-    let is_taken = |hold: &Hold| {
+    let is_in_effect = |hold: &Hold| {
         let acquire = &plan.steps[hold.acquire].path;
         let release = &plan.steps[hold.release].path;
         state.has_finished_call(acquire) && !state.has_started(release)
     };
-    open_holds(plan, state).filter(is_taken).collect()
+    open_holds(plan, state).filter(is_in_effect).collect()
 }
 
 fn is_reboot(plan: &Plan, step: &str) -> bool {
     plan.calls().any(|(planned, call)| planned.path == step && call.effects().reboots())
 }
 
-/// The last finished start or stop of etcd on each host, if the remaining steps build on it. Holds are checked separately.
+/// The last finished start or stop of etcd on each host, if the remaining steps build on it. Holds are checked
+/// separately.
 pub(super) fn find_service_calls_to_recheck<'p>(plan: &'p Plan, state: &State) -> Vec<StepCall<'p>> {
-    let mut last: BTreeMap<&str, StepCall<'_>> = BTreeMap::new();
     if plan.steps.iter().all(|step| state.is_done(&step.path)) {
         return Vec::new();
     }
+
+    let mut last: BTreeMap<&str, StepCall<'_>> = BTreeMap::new();
     for (step, call) in plan.calls().filter(|(step, call)| state.is_call_done(&step.path, call)) {
         let Some(host) = call.host.as_deref() else { continue };
         match call.effects().service {
-            Some(ServiceEffect::Starts { .. } | ServiceEffect::Restarts) => drop(last.insert(host, (step, call))),
-            Some(ServiceEffect::Stops { .. }) if must_stay_stopped(plan, state, (step, call)) => {
+            Some(ServiceEffect::Starts { .. } | ServiceEffect::Restarts) => {
                 last.insert(host, (step, call));
             }
-            Some(ServiceEffect::Stops { .. }) => drop(last.remove(host)),
-            _ if call.starts_member() => last.retain(|on, (_, known)| *on != host || known.starts_member()),
-            _ => {}
+            Some(ServiceEffect::Stops { .. }) => {
+                if must_stay_stopped(plan, state, step, call) {
+                    last.insert(host, (step, call));
+                } else {
+                    last.remove(host);
+                }
+            }
+            // Any other call that starts the member is not repeated, but it ends an earlier stop.
+            _ => {
+                let was_stopped = last.get(host).is_some_and(|(_, earlier)| !earlier.starts_member());
+                if was_stopped && call.starts_member() {
+                    last.remove(host);
+                }
+            }
         }
     }
     last.into_values().collect()
 }
 
-/// Whether steps remain that need etcd to be stopped on the host. A fenced etcd is not stopped again: an operator who lifts the fence has decided
-/// against this run.
-fn must_stay_stopped(plan: &Plan, state: &State, (stop, stopped): StepCall<'_>) -> bool {
-    let later = plan.steps.iter().skip_while(|step| step.path != stop.path).skip(1);
-    let mut open = later.filter(|step| !step.releases_hold()).flat_map(PlannedStep::with_calls);
-    let next = open.find(|(step, call)| call.host == stopped.host && !state.is_call_done(&step.path, call));
-    let is_fenced = stopped.effects().fences_member();
-    stop.hold.is_none() && !is_fenced && next.is_some_and(|(_, call)| !call.starts_member())
+/// Whether steps remain that need etcd to be stopped on the host.
+fn must_stay_stopped(plan: &Plan, state: &State, stop_step: &PlannedStep, stop_call: &PlannedCall) -> bool {
+    // Holds are checked separately.
+    if stop_step.hold.is_some() {
+        return false;
+    }
+    // A fenced etcd is not stopped again: an operator who lifts the fence has decided against this run.
+    if stop_call.effects().fences_member() {
+        return false;
+    }
+
+    let later_steps = plan.steps.iter().skip_while(|step| step.path != stop_step.path).skip(1);
+    let mut later_calls = later_steps.filter(|step| !step.releases_hold()).flat_map(PlannedStep::with_calls);
+    let next = later_calls.find(|(step, call)| call.host == stop_call.host && !state.is_call_done(&step.path, call));
+    next.is_some_and(|(_, call)| !call.starts_member())
 }
 
 /// A run, as its journal describes it.
@@ -165,9 +184,12 @@ impl State {
         if event.kind.is_transient() {
             return;
         }
+
+        let first_at = self.time_range.map_or(event.at, |(first, _)| first);
+        self.time_range = Some((first_at, event.at));
         self.last_seq = event.seq;
-        self.time_range = Some((self.time_range.map_or(event.at, |(first, _)| first), event.at));
         self.phase = self.phase.after(&event.kind);
+
         match &event.kind {
             EventKind::Created { operator, .. } => self.operator = Some(operator.clone()),
             EventKind::Locked { hosts, .. } => self.locked.extend(hosts.iter().cloned()),
@@ -229,13 +251,32 @@ impl State {
         self.broken_promises.clear();
         self.is_verification_outdated = true;
         self.steps.retain(|_, outcome| *outcome == Outcome::Done);
-        let stops = self.calls.iter().filter(|(_, call)| call.is_reverted());
-        let again = stops.flat_map(|((step, host), _)| reverted::find_calls_to_repeat(plan, step, host.as_deref()));
-        for (step, call) in again.collect::<Vec<_>>() {
+
+        for (step, call) in self.find_calls_before_reverted_stops(plan) {
             self.undo(&step.path, call.host.as_deref());
         }
+        self.reset_unfinished_calls(plan);
+        self.reset_released_holds(plan);
+    }
+
+    /// The calls that must be made again before the reverted stops are retried.
+    fn find_calls_before_reverted_stops<'p>(&self, plan: &'p Plan) -> Vec<StepCall<'p>> {
+        let mut found = Vec::new();
+        for ((step, host), call) in &self.calls {
+            if call.is_reverted() {
+                found.extend(reverted::find_calls_to_repeat(plan, step, host.as_deref()));
+            }
+        }
+        found
+    }
+
+    fn reset_unfinished_calls(&mut self, plan: &Plan) {
         for ((step, _), call) in &mut self.calls {
-            call.reverting &= !call.is_reverted();
+            // A finished revert is followed by a new attempt. An unfinished one continues.
+            if call.is_reverted() {
+                call.reverting = false;
+            }
+
             // A failed call starts over with a new `before`. A reboot that timed out keeps the old one, so that the
             // probe recognizes the finished reboot and does not repeat it.
             if matches!(call.end, Some(CallEnd::Failed { .. })) && !is_reboot(plan, step) {
@@ -245,7 +286,6 @@ impl State {
                 call.end = None;
             }
         }
-        self.reset_released_holds(plan);
     }
 
     /// The state that a resume would start from, for the confirmation prompt. `undone` lists the calls to repeat.
@@ -269,6 +309,7 @@ impl State {
     /// Marks a reverted call and the later `wait` steps as pending again.
     fn undo_with_waits(&mut self, plan: &Plan, reverted: &str, host: &str) {
         self.undo(reverted, Some(host));
+
         let later = plan.calls().skip_while(|(step, _)| step.path != reverted);
         for (step, call) in later.filter(|(_, call)| call.effects().only_waits()) {
             self.undo(&step.path, call.host.as_deref());
@@ -349,6 +390,17 @@ impl State {
     pub(super) fn is_call_started(&self, step: &str, call: &PlannedCall) -> bool {
         let call = self.call(step, call.host.as_deref());
         call.is_some_and(|call| call.attempts > 0)
+    }
+
+    /// The calls that have been started, in the order of the plan.
+    pub(super) fn started_calls<'p>(&self, plan: &'p Plan) -> impl Iterator<Item = StepCall<'p>> {
+        plan.calls().filter(|(step, call)| self.is_call_started(&step.path, call))
+    }
+
+    /// Like `is_call_started`, but also counts the attempts before the call was reset.
+    pub(super) fn was_ever_attempted(&self, step: &str, call: &PlannedCall) -> bool {
+        let call = self.call(step, call.host.as_deref());
+        call.is_some_and(|call| call.last_attempt() > 0)
     }
 
     /// The value of a deferred slot.

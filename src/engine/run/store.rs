@@ -87,6 +87,7 @@ impl Store {
         let dir = self.run_dir(run);
         let path = self.journal_path(run);
         files::create_private_dir(&dir)?;
+
         let lock = std::fs::File::open(&dir).map_err(|source| JournalError::Read { path: dir, source })?;
         // On a file system without locks only the markers on the hosts protect the run.
         let mut tries = 0;
@@ -97,9 +98,11 @@ impl Store {
             tries += 1;
             std::thread::sleep(LOCK_RETRY_INTERVAL);
         }
+
         if std::fs::metadata(&path).map_or(0, |record| record.len()) != expected_len {
             return Err(StoreError::JournalChanged(run.clone()));
         }
+
         if let Some(copy) = copy {
             files::write_private(&path, copy.as_bytes())?;
         }
@@ -118,26 +121,43 @@ impl Store {
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(Vec::new()),
             Err(error) => return Err(failed(error)),
         };
-        let runs = entries.filter_map(Result::ok).filter_map(|entry| entry.file_name().to_str()?.parse::<RunId>().ok());
-        let began = |run: &RunId| {
-            let stamp = FileStamp::read(&self.journal_path(run))?;
-            index.get(run, stamp).map_or_else(|| self.read_start_time(run), |known| Some(known.summary.began))
-        };
+
+        let mut runs = Vec::new();
+        for entry in entries.filter_map(Result::ok) {
+            if let Some(name) = entry.file_name().to_str()
+                && let Ok(run) = name.parse::<RunId>()
+                && let Some(began) = self.find_start_time(&run, index)
+            {
+                runs.push((began, run));
+            }
+        }
+
         // Do not sort by ID. It contains the time of planning, and a plan may be run much later.
-        let mut runs: Vec<(jiff::Timestamp, RunId)> = runs.filter_map(|run| Some((began(&run)?, run))).collect();
         runs.sort_by(|one, other| other.cmp(one));
         Ok(runs.into_iter().map(|(_, run)| run).collect())
+    }
+
+    fn find_start_time(&self, run: &RunId, index: &Index) -> Option<jiff::Timestamp> {
+        let stamp = FileStamp::read(&self.journal_path(run))?;
+        match index.get(run, stamp) {
+            Some(known) => Some(known.summary.began),
+            None => self.read_start_time(run),
+        }
     }
 
     /// The time of the first record. `None`: it is missing or incomplete, so the run has done nothing.
     fn read_start_time(&self, run: &RunId) -> Option<jiff::Timestamp> {
         let mut first = Vec::new();
         let journal = std::fs::File::open(self.journal_path(run)).ok()?;
-        let is_complete = BufReader::new(journal).read_until(b'\n', &mut first).is_ok() && first.ends_with(b"\n");
+        BufReader::new(journal).read_until(b'\n', &mut first).ok()?;
+        if !first.ends_with(b"\n") {
+            return None;
+        }
+
         // Parsing the whole line would parse the plan, which is nearly all of it.
         let head = String::from_utf8_lossy(&first[..first.len().min(TIMESTAMP_PREFIX_BYTES)]);
         let at = head.split_once("\"at\":\"").and_then(|(_, rest)| rest.split('"').next());
-        is_complete.then(|| at.and_then(|at| at.parse().ok()).unwrap_or(jiff::Timestamp::MIN))
+        Some(at.and_then(|at| at.parse().ok()).unwrap_or(jiff::Timestamp::MIN))
     }
 
     /// The summary of each run, newest first, or why its journal cannot be read. Summaries of runs that have ended are cached.
@@ -151,6 +171,7 @@ impl Store {
                 listed.push((run, Ok(summary)));
                 continue;
             }
+
             let stored = self.load(&run);
             if let (Ok(stored), Some(stamp)) = (&stored, stamp)
                 && stored.state.has_ended()
@@ -159,6 +180,7 @@ impl Store {
             }
             listed.push((run, stored.map(|stored| stored.summary())));
         }
+
         let existing: BTreeSet<&RunId> = listed.iter().map(|(run, _)| run).collect();
         index.save(&self.dir, |run| existing.contains(run));
         Ok(listed)
@@ -170,9 +192,11 @@ impl Store {
         let Ok(lock) = std::fs::File::open(&dir) else {
             return false;
         };
-        let is_free = !matches!(lock.try_lock(), Err(TryLockError::WouldBlock));
-        is_free
-            && ownership::delete(&self.journal_path(run), Kind::RunFile).is_ok()
+        if matches!(lock.try_lock(), Err(TryLockError::WouldBlock)) {
+            return false;
+        }
+
+        ownership::delete(&self.journal_path(run), Kind::RunFile).is_ok()
             && ownership::delete_empty_directory(&dir).is_ok()
     }
 
@@ -214,6 +238,7 @@ fn parse_run(path: &Path, bytes: &[u8]) -> Result<StoredRun, StoreError> {
         let reason = "the journal does not begin with its plan".to_owned();
         return Err(JournalError::Damaged { path: path.to_owned(), line: 1, reason }.into());
     };
+
     let plan = plan.as_ref().clone();
     let state = State::try_from_events(&plan, &events).map_err(|(record, reason)| JournalError::Damaged {
         path: path.to_owned(),

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use serde_json::Value;
 
 use super::left_behind;
-use super::state::State;
+use super::state::{CallState, State};
 use crate::base::hint::etcdops;
 use crate::cluster::member::{Id, Member};
 use crate::cluster::runs::summary::{
@@ -17,9 +17,15 @@ use crate::step::effects::{DataEffect, Replacement, ServiceEffect};
 
 pub fn summarize_run(plan: &Plan, state: &State) -> RunSummary {
     let (began, last) = state.time_range.unwrap_or_default();
+
     // A recovery does not depend on the members that were up.
-    let is_recovery = plan.is_recovery();
-    let needed = plan.baseline.model.members.iter().filter(|member| member.up && !is_recovery);
+    let needed_hosts = if plan.is_recovery() {
+        Vec::new()
+    } else {
+        let up = plan.baseline.model.members.iter().filter(|member| member.up);
+        up.filter_map(|member| member.host.clone()).collect()
+    };
+
     RunSummary {
         schema: SCHEMA.to_owned(),
         run: plan.run.clone(),
@@ -34,7 +40,7 @@ pub fn summarize_run(plan: &Plan, state: &State) -> RunSummary {
         operator: state.operator.clone().unwrap_or_default(),
         locks_hosts: plan.locks_hosts(),
         hosts: plan.hosts().into_iter().map(str::to_owned).collect(),
-        needed_hosts: needed.filter_map(|member| member.host.clone()).collect(),
+        needed_hosts,
         progress: Progress {
             ended: state.ended,
             abandoned: state.abandoned,
@@ -50,46 +56,67 @@ pub fn summarize_run(plan: &Plan, state: &State) -> RunSummary {
     }
 }
 
-/// A call that is done, with its output.
-type FinishedCall<'a> = (&'a PlannedCall, &'a Value);
+/// A call that is done.
+struct FinishedCall<'a> {
+    call: &'a PlannedCall,
+    output: &'a Value,
+}
 
 fn collect_changes(plan: &Plan, state: &State) -> Changes {
-    let finished: Vec<FinishedCall<'_>> = plan
-        .calls()
-        .filter_map(|(step, call)| Some((call, state.call(&step.path, call.host.as_deref())?.output()?)))
-        .collect();
-    let begun: Vec<StepCall<'_>> =
-        plan.calls().filter(|(step, call)| state.is_call_started(&step.path, call)).collect();
-    let done_on = |is_wanted: &dyn Fn(&PlannedCall) -> bool| -> Vec<String> {
-        let done = finished.iter().filter(|(call, _)| is_wanted(call));
-        let mut hosts: Vec<String> = done.filter_map(|(call, _)| call.host.clone()).collect();
-        hosts.sort_unstable();
-        hosts.dedup();
-        hosts
-    };
-    let mut effects = collect_effects(plan, &begun);
+    let started: Vec<StepCall<'_>> = state.started_calls(plan).collect();
+    let finished = list_finished_calls(plan, state);
+
+    let mut effects = collect_effects(plan, &started);
     if is_half_replaced(plan, state) {
         effects.retain(|effect| *effect != Effect::ReplacesData);
     }
-    let adds_members = plan.has_effect(Effects::adds_member);
-    let makes_members = adds_members || effects.iter().any(Effect::rewrites_history);
-    let restored = plan.parameters.get("backup").and_then(Value::as_str);
-    Changes {
-        restored: restored.filter(|_| effects.contains(&Effect::ReplacesData)).map(str::to_owned),
-        backup: finished.iter().rev().find_map(extract_backup),
-        unfenced: [
-            list_dead_hosts(plan, state),
-            begun.iter().filter_map(|(_, call)| find_unfenced_removal(plan, call)).collect(),
-        ]
-        .concat(),
-        joined: done_on(&|call| makes_members && call.starts_member()),
-        settled: [done_on(&is_fence), find_confirmed_removals(plan, state)].concat(),
-        departed: done_on(&|call| {
-            let is_disabled = matches!(call.effects().service, Some(ServiceEffect::Stops { disable: true, .. }));
-            call.effects().fences_side() || is_fence(call) && (is_disabled || is_abandoned(plan, call))
-        }),
-        effects,
+
+    let restored = if effects.contains(&Effect::ReplacesData) {
+        plan.parameters.get("backup").and_then(Value::as_str).map(str::to_owned)
+    } else {
+        None
+    };
+    let backup = finished.iter().rev().find_map(extract_backup);
+
+    let mut unfenced = list_dead_hosts(plan, state);
+    unfenced.extend(started.iter().filter_map(|(_, call)| find_unfenced_removal(plan, call)));
+
+    let makes_members = plan.has_effect(Effects::adds_member) || effects.iter().any(Effect::rewrites_history);
+    let joined = if makes_members { list_hosts(&finished, PlannedCall::starts_member) } else { Vec::new() };
+    let departed = list_hosts(&finished, |call| is_departure(plan, call));
+
+    let mut settled = list_hosts(&finished, is_fence);
+    settled.extend(find_confirmed_removal(plan, state));
+
+    Changes { effects, restored, backup, unfenced, joined, settled, departed }
+}
+
+fn list_finished_calls<'a>(plan: &'a Plan, state: &'a State) -> Vec<FinishedCall<'a>> {
+    let mut finished = Vec::new();
+    for (step, call) in plan.calls() {
+        if let Some(output) = state.call(&step.path, call.host.as_deref()).and_then(CallState::output) {
+            finished.push(FinishedCall { call, output });
+        }
     }
+    finished
+}
+
+/// The hosts of the matching calls, sorted and without duplicates.
+fn list_hosts(finished: &[FinishedCall<'_>], is_wanted: impl Fn(&PlannedCall) -> bool) -> Vec<String> {
+    let calls = finished.iter().map(|finished| finished.call).filter(|call| is_wanted(call));
+    let hosts: BTreeSet<String> = calls.filter_map(|call| call.host.clone()).collect();
+    hosts.into_iter().collect()
+}
+
+/// Whether the call fences a host that is not meant to return to the cluster.
+fn is_departure(plan: &Plan, call: &PlannedCall) -> bool {
+    let effects = call.effects();
+    if effects.fences_side() {
+        return true;
+    }
+
+    let disables_unit = matches!(effects.service, Some(ServiceEffect::Stops { disable: true, .. }));
+    effects.fences_member() && (disables_unit || is_abandoned(plan, call))
 }
 
 /// The effects of these calls of one run.
@@ -123,7 +150,7 @@ fn is_half_replaced(plan: &Plan, state: &State) -> bool {
     open.any(|step| step.with_calls().any(|call| to_effect(plan, call, false) == Some(Effect::ReplacesData)))
 }
 
-fn extract_backup((call, output): &FinishedCall<'_>) -> Option<RunBackup> {
+fn extract_backup(FinishedCall { call, output }: &FinishedCall<'_>) -> Option<RunBackup> {
     if !call.effects().takes_snapshot() || output["suspect"] == true {
         return None;
     }
@@ -132,11 +159,13 @@ fn extract_backup((call, output): &FinishedCall<'_>) -> Option<RunBackup> {
 
 /// Whether a recovery leaves the call's host out on purpose.
 fn is_abandoned(plan: &Plan, call: &PlannedCall) -> bool {
-    let is_listed = |parameter: &str| {
-        let hosts = plan.parameters.get(parameter)?.as_array()?;
-        Some(hosts.iter().any(|host| host.as_str() == call.host.as_deref()))
-    };
-    is_listed("without") == Some(true) || plan.parameters.contains_key("backup") && is_listed("members") == Some(false)
+    let lists_host = |hosts: &Vec<Value>| hosts.iter().any(|host| host.as_str() == call.host.as_deref());
+    let without = plan.parameters.get("without").and_then(Value::as_array);
+    let members = plan.parameters.get("members").and_then(Value::as_array);
+
+    let is_excluded = without.is_some_and(lists_host);
+    let is_not_restored = plan.parameters.contains_key("backup") && members.is_some_and(|hosts| !lists_host(hosts));
+    is_excluded || is_not_restored
 }
 
 fn is_fence(call: &PlannedCall) -> bool {
@@ -149,46 +178,65 @@ fn list_dead_hosts(plan: &Plan, state: &State) -> Vec<UnfencedHost> {
     if !is_under_way && !left_behind::has_replaced_cluster(plan, state) {
         return Vec::new();
     }
-    // If no member responded, the member list from the data directories is only in the parameters of these checks.
-    let checks = plan
-        .requires
-        .iter()
-        .map(|check| &check.condition)
-        .filter(|check| ["dead", "newest"].contains(&check.name.as_str()));
-    let known: Vec<Member> = checks
-        .filter_map(|check| serde_json::from_value::<Vec<Member>>(check.with["members"].clone()).ok())
-        .flatten()
-        .collect();
-    let unfenced = |host: &String| {
-        let is_there = |member: &&Member| plan.cluster.host_of_member(member).is_some_and(|home| home.name == *host);
-        let mut members: BTreeSet<Id> = known.iter().filter(is_there).map(|member| member.id).collect();
-        members.extend(plan.baseline.model.on_host(host).and_then(|member| member.id));
-        UnfencedHost { host: host.clone(), members: members.into_iter().collect(), removed: false }
-    };
-    plan.dead.iter().map(unfenced).collect()
+
+    let known = list_members_on_disk(plan);
+    plan.dead.iter().map(|host| describe_dead_host(plan, host, &known)).collect()
+}
+
+/// If no member responded, the member list from the data directories is only in the parameters of these checks.
+fn list_members_on_disk(plan: &Plan) -> Vec<Member> {
+    let mut members = Vec::new();
+    for check in &plan.requires {
+        let condition = &check.condition;
+        if ["dead", "newest"].contains(&condition.name.as_str())
+            && let Ok(listed) = serde_json::from_value::<Vec<Member>>(condition.with["members"].clone())
+        {
+            members.extend(listed);
+        }
+    }
+    members
+}
+
+fn describe_dead_host(plan: &Plan, host: &str, known: &[Member]) -> UnfencedHost {
+    let is_on_host = |member: &&Member| plan.cluster.host_of_member(member).is_some_and(|home| home.name == host);
+    let mut members: BTreeSet<Id> = known.iter().filter(is_on_host).map(|member| member.id).collect();
+    members.extend(plan.baseline.model.on_host(host).and_then(|member| member.id));
+
+    UnfencedHost { host: host.to_owned(), members: members.into_iter().collect(), removed: false }
 }
 
 /// The host of the member that the call removes, if that host was unreachable and is not declared dead.
 fn find_unfenced_removal(plan: &Plan, call: &PlannedCall) -> Option<UnfencedHost> {
     let member = plan.baseline.model.find(call.effects().removed_member()?).ok()??;
     let host = member.host.as_ref()?;
+
     let is_fenced = plan.calls().any(|(_, call)| is_fence(call) && call.host.as_ref() == Some(host));
-    let is_known = is_fenced || plan.dead.contains(host) || was_inspected(plan, host);
-    (!is_known).then(|| UnfencedHost { host: host.clone(), members: member.id.into_iter().collect(), removed: true })
+    if is_fenced || plan.dead.contains(host) || was_inspected(plan, host) {
+        return None;
+    }
+    Some(UnfencedHost { host: host.clone(), members: member.id.into_iter().collect(), removed: true })
 }
 
 /// Returns the removed member's host if the run finished, and the host was inspected or declared dead.
-fn find_confirmed_removals(plan: &Plan, state: &State) -> Vec<String> {
+fn find_confirmed_removal(plan: &Plan, state: &State) -> Option<String> {
     let is_removal = matches!(plan.runbook.as_str(), "remove-member" | "replace-member");
-    let named = plan.parameters.get("member").and_then(Value::as_str);
-    let named = named.filter(|_| is_removal && state.ended == Some(RunOutcome::Done)).map(str::to_owned);
-    named.filter(|host| plan.dead.contains(host) || was_inspected(plan, host)).into_iter().collect()
+    if !is_removal || state.ended != Some(RunOutcome::Done) {
+        return None;
+    }
+
+    let host = plan.parameters.get("member")?.as_str()?.to_owned();
+    let is_confirmed = plan.dead.contains(&host) || was_inspected(plan, &host);
+    is_confirmed.then_some(host)
 }
 
 /// Whether the planner inspected the host of a removed member. If it could not, built-in runbooks suggest
 /// `remove-member` as a next step. Journals of released versions record this in no other way.
 fn was_inspected(plan: &Plan, host: &str) -> bool {
+    if plan.baseline.services.contains_key(host) {
+        return true;
+    }
+
     let later = etcdops("remove-member").arg(host).to_string();
     let is_left_for_later = plan.summary.next_steps.iter().any(|step| step.command.as_ref() == Some(&later));
-    plan.baseline.services.contains_key(host) || plan.has_complete_summary() && !is_left_for_later
+    plan.has_complete_summary() && !is_left_for_later
 }

@@ -44,21 +44,8 @@ impl State {
     /// # Errors
     /// Returns the reason why the event is invalid here.
     pub fn validate_event(&self, plan: &Plan, kind: &EventKind) -> Result<(), String> {
-        let created = matches!(kind, EventKind::Created { .. });
-        if created != (self.phase == Phase::New) {
-            return Err(if created {
-                "the run is created a second time".to_owned()
-            } else {
-                "the journal does not begin with its plan".to_owned()
-            });
-        }
-        if self.abandoned {
-            return Err("the run was abandoned before".to_owned());
-        }
-        let may_follow_end = matches!(kind, EventKind::Resumed { .. } | EventKind::Abandoned { .. });
-        if self.phase == Phase::Ended && !may_follow_end {
-            return Err("the run had ended before and was not resumed".to_owned());
-        }
+        self.validate_phase(kind)?;
+
         match kind {
             EventKind::Confirmed { .. } if self.phase != Phase::Unconfirmed => {
                 Err("the plan was already confirmed".to_owned())
@@ -66,29 +53,51 @@ impl State {
             EventKind::Locked { hosts, .. } => self.validate_lock(plan, hosts),
             EventKind::StepStarted { step } => self.validate_step_start(plan, step),
             EventKind::CallStarted { step, host, attempt, .. } => {
-                let last = self.validate_open_call(plan, (step, host.as_deref()))?;
-                if *attempt == last + 1 {
-                    return Ok(());
+                let last = self.validate_open_call(plan, step, host.as_deref())?;
+                if *attempt != last + 1 {
+                    return Err(format!("attempt {attempt} of step {step} follows attempt {last}"));
                 }
-                Err(format!("attempt {attempt} of step {step} follows attempt {last}"))
+                Ok(())
             }
-            EventKind::CallEnded { step, host, .. } => self.validate_open_call(plan, (step, host.as_deref())).map(drop),
-            EventKind::Paused { step, .. } => self.validate_open_call(plan, (step, None)).map(drop),
+            EventKind::CallEnded { step, host, .. } => self.validate_open_call(plan, step, host.as_deref()).map(drop),
+            EventKind::Paused { step, .. } => self.validate_open_call(plan, step, None).map(drop),
             EventKind::StepEnded { step, outcome } => self.validate_step_end(plan, step, *outcome),
             EventKind::HoldLost { step, host, .. } => self.validate_hold_lost(step, host.as_deref()),
             EventKind::Verified { step, .. } | EventKind::Reverting { step, .. } if !self.is_done(step) => {
                 Err(format!("step {step} is verified or reverted although it is not done"))
             }
-            EventKind::Ended { outcome: RunOutcome::Done, .. } if !self.broken_promises.is_empty() => {
-                Err("the run cannot be done: a promise is broken".to_owned())
-            }
-            EventKind::Ended { outcome: RunOutcome::Done, .. } => {
-                match plan.steps.iter().find(|step| !self.is_done(&step.path)) {
-                    Some(step) => Err(format!("the run cannot be done: step {} is not", step.path)),
-                    None => Ok(()),
-                }
-            }
+            EventKind::Ended { outcome: RunOutcome::Done, .. } => self.validate_done(plan),
             _ => Ok(()),
+        }
+    }
+
+    /// Checks that the run is created first and only once, and that it continues after its end only if it is resumed.
+    fn validate_phase(&self, kind: &EventKind) -> Result<(), String> {
+        let is_creation = matches!(kind, EventKind::Created { .. });
+        if is_creation && self.phase != Phase::New {
+            return Err("the run is created a second time".to_owned());
+        }
+        if !is_creation && self.phase == Phase::New {
+            return Err("the journal does not begin with its plan".to_owned());
+        }
+
+        if self.abandoned {
+            return Err("the run was abandoned before".to_owned());
+        }
+        let may_follow_end = matches!(kind, EventKind::Resumed { .. } | EventKind::Abandoned { .. });
+        if self.phase == Phase::Ended && !may_follow_end {
+            return Err("the run had ended before and was not resumed".to_owned());
+        }
+        Ok(())
+    }
+
+    fn validate_done(&self, plan: &Plan) -> Result<(), String> {
+        if !self.broken_promises.is_empty() {
+            return Err("the run cannot be done: a promise is broken".to_owned());
+        }
+        match plan.steps.iter().find(|step| !self.is_done(&step.path)) {
+            Some(step) => Err(format!("the run cannot be done: step {} is not", step.path)),
+            None => Ok(()),
         }
     }
 
@@ -107,35 +116,44 @@ impl State {
             return Err(format!("step {path} begins without confirmation"));
         }
         // An interrupted step has no record of its end.
-        if let Some(open) = self.current_step.as_ref().filter(|_| !self.stopping) {
+        if let Some(open) = &self.current_step
+            && !self.stopping
+        {
             return Err(format!("step {path} begins before step {open} has ended"));
         }
+
         let (index, _) = find_step(plan, path)?;
         if self.is_done(path) {
             return Err(format!("step {path} begins again although it is done"));
         }
-        let before = plan.steps[..index].iter().find(|step| !self.is_done(&step.path));
+
+        // A hold may be released out of order, after a failure or an interrupt.
         let has_begun = |index: usize| self.has_started(&plan.steps[index].path);
-        let may_release =
-            plan.holds().any(|hold| hold.release == index && (has_begun(hold.acquire) || has_begun(index)));
-        match before {
-            _ if may_release => Ok(()),
-            Some(before) => Err(format!("step {path} begins although step {} is not done", before.path)),
-            None if self.stopping => Err(format!("step {path} begins after the run was interrupted")),
-            None => Ok(()),
+        if plan.holds().any(|hold| hold.release == index && (has_begun(hold.acquire) || has_begun(index))) {
+            return Ok(());
         }
+
+        if let Some(earlier) = plan.steps[..index].iter().find(|step| !self.is_done(&step.path)) {
+            return Err(format!("step {path} begins although step {} is not done", earlier.path));
+        }
+        if self.stopping {
+            return Err(format!("step {path} begins after the run was interrupted"));
+        }
+        Ok(())
     }
 
     /// Checks that the call belongs to the current step and is not done. Returns the number of its last attempt.
-    fn validate_open_call(&self, plan: &Plan, (path, host): (&str, Option<&str>)) -> Result<u32, String> {
+    fn validate_open_call(&self, plan: &Plan, path: &str, host: Option<&str>) -> Result<u32, String> {
         let place = host.map_or_else(String::new, |host| format!(" on {host}"));
         if self.current_step.as_deref() != Some(path) {
             return Err(format!("a call of step {path}{place}, which is not under way"));
         }
+
         let (_, step) = find_step(plan, path)?;
         if !step.calls.iter().any(|call| call.host.as_deref() == host) {
             return Err(format!("the plan has no call{place} in step {path}"));
         }
+
         let call_state = self.call(path, host);
         if call_state.is_some_and(|call| matches!(call.end, Some(CallEnd::Done { .. }))) {
             return Err(format!("step {path}{place} was done before"));
@@ -147,6 +165,7 @@ impl State {
         if self.current_step.as_deref() != Some(path) {
             return Err(format!("step {path} ends without having begun"));
         }
+
         let (_, step) = find_step(plan, path)?;
         let all_done = step.calls.iter().all(|call| self.is_call_done(path, call));
         if all_done != (outcome == Outcome::Done) {

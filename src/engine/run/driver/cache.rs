@@ -18,23 +18,49 @@ const MAX_AGE_SINCE_REQUEST: SignedDuration = SignedDuration::from_secs(1);
 
 #[derive(Default)]
 pub(super) struct QueryCache {
-    /// The service state of each host, with the time at which it expires.
-    units: Mutex<BTreeMap<String, (Timestamp, Observation)>>,
-    /// The step path and result of the last lock check. The calls of a step start together and share one check.
-    lock_check: tokio::sync::Mutex<Option<(String, Option<LockLost>)>>,
+    /// The service state of each host.
+    services: Mutex<BTreeMap<String, CachedService>>,
+    /// The calls of a step start together and share one check.
+    last_lock_check: tokio::sync::Mutex<Option<LockCheck>>,
+}
+
+struct CachedService {
+    observation: Observation,
+    expires: Timestamp,
+}
+
+struct LockCheck {
+    step: String,
+    lost: Option<LockLost>,
 }
 
 impl QueryCache {
-    fn units(&self) -> MutexGuard<'_, BTreeMap<String, (Timestamp, Observation)>> {
-        self.units.lock().unwrap_or_else(PoisonError::into_inner)
+    fn services(&self) -> MutexGuard<'_, BTreeMap<String, CachedService>> {
+        self.services.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn get(&self, query: &Query, now: Timestamp) -> Option<Observation> {
+        let services = self.services();
+        let cached = services.get(inspected_host(query)?)?;
+        (now <= cached.expires).then(|| cached.observation.clone())
+    }
+
+    /// Keeps the observation only if it is a service state.
+    fn store(&self, query: &Query, observation: &Observation, expires: Timestamp) {
+        if let Some(host) = inspected_host(query)
+            && !matches!(observation, Observation::Failed(_))
+        {
+            self.services().insert(host.clone(), CachedService { observation: observation.clone(), expires });
+        }
     }
 
     /// Forgets the observations that a call may have made outdated.
     pub(super) fn invalidate(&self, call: &Call) {
-        let mut units = self.units();
-        match &call.to {
-            CallTarget::Host { host, .. } => drop(units.remove(host)),
-            _ => units.clear(),
+        let mut services = self.services();
+        if let CallTarget::Host { host, .. } = &call.to {
+            services.remove(host);
+        } else {
+            services.clear();
         }
     }
 }
@@ -53,19 +79,23 @@ impl Driver<'_, '_> {
         let cluster = &self.plan.cluster;
         let began = self.transport.now();
         let observations = dispatch_in_parallel(queries, cluster, self.transport, cluster.call_timeout).await;
+
         let expires = (self.transport.now() + MAX_AGE).min(began + MAX_AGE_SINCE_REQUEST);
-        let units = queries
-            .iter()
-            .zip(&observations)
-            .filter_map(|(query, observation)| Some((inspected_host(query)?, observation)));
-        let succeeded = units.filter(|(_, observation)| !matches!(observation, Observation::Failed(_)));
-        self.cache.units().extend(succeeded.map(|(host, observation)| (host.clone(), (expires, observation.clone()))));
+        for (query, observation) in queries.iter().zip(&observations) {
+            self.cache.store(query, observation, expires);
+        }
         observations
     }
 
     /// Runs every query that `read` requests, and returns its result with the observations.
     pub(in crate::engine::run) async fn observe<T>(&self, read: impl Fn(&Observations) -> T) -> (T, Observations) {
         self.observe_missing(Observations::default(), read).await
+    }
+
+    /// Like `observe`, but returns only the result.
+    pub(in crate::engine::run) async fn evaluate<T>(&self, read: impl Fn(&Observations) -> T) -> T {
+        let (result, _) = self.observe(read).await;
+        result
     }
 
     /// Like `observe`, but reuses cached service states.
@@ -92,34 +122,40 @@ impl Driver<'_, '_> {
             }
 
             let responses = self.run_queries(&missing).await;
-            std::iter::zip(missing, responses).for_each(|(query, observation)| observations.add(query, observation));
+            for (query, observation) in missing.into_iter().zip(responses) {
+                observations.add(query, observation);
+            }
         }
     }
 
     /// Like `run_queries`, but reuses cached service states.
     pub(in crate::engine::run) async fn run_queries_cached(&self, queries: &[Query]) -> Vec<Observation> {
         let now = self.transport.now();
-        let cached: Vec<Option<Observation>> = {
-            let units = self.cache.units();
-            let fresh = |(expires, _): &&(Timestamp, Observation)| now <= *expires;
-            let known = |query: &Query| {
-                units.get(inspected_host(query)?).filter(fresh).map(|(_, observation)| observation.clone())
-            };
-            queries.iter().map(known).collect()
-        };
-        let unknown = queries.iter().zip(&cached).filter(|(_, known)| known.is_none());
-        let unknown: Vec<Query> = unknown.map(|(query, _)| query.clone()).collect();
-        let mut observations = self.run_queries(&unknown).await.into_iter();
-        cached.into_iter().filter_map(|known| known.or_else(|| observations.next())).collect()
+        let cached: Vec<Option<Observation>> = queries.iter().map(|query| self.cache.get(query, now)).collect();
+
+        let mut uncached = Vec::new();
+        for (query, known) in queries.iter().zip(&cached) {
+            if known.is_none() {
+                uncached.push(query.clone());
+            }
+        }
+
+        // Fill the gaps, so that the observations are in the order of the queries.
+        let mut responses = self.run_queries(&uncached).await.into_iter();
+        cached.into_iter().filter_map(|known| known.or_else(|| responses.next())).collect()
     }
 
     /// Like `check_lock`, but all calls of a step share the result.
     pub(in crate::engine::run) async fn check_lock_once(&self, step: &str) -> Option<LockLost> {
-        let mut known = self.cache.lock_check.lock().await;
-        if let Some((_, lost)) = known.as_ref().filter(|(of, _)| of == step) {
-            return lost.clone();
+        let mut last_check = self.cache.last_lock_check.lock().await;
+        if let Some(check) = last_check.as_ref()
+            && check.step == step
+        {
+            return check.lost.clone();
         }
+
         let lost = self.check_lock().await;
-        known.insert((step.to_owned(), lost)).1.clone()
+        *last_check = Some(LockCheck { step: step.to_owned(), lost: lost.clone() });
+        lost
     }
 }

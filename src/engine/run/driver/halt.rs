@@ -6,14 +6,14 @@ use crate::base::hint::Hint;
 use crate::base::id::RunId;
 use crate::engine::event::{CallEnd, EventKind, Outcome, RunOutcome};
 use crate::engine::plan::promises::{Promise, UnmetPromise};
-use crate::engine::plan::types::{PlannedCall, PlannedStep};
+use crate::engine::plan::types::{Plan, PlannedCall, PlannedStep};
 use crate::engine::registry;
 use crate::engine::run::executor;
 use crate::engine::run::journal::JournalError;
 use crate::engine::run::lock::LockLost;
 use crate::engine::run::next::list_due_releases;
 use crate::engine::run::pause::Pause;
-use crate::engine::run::state::CallState;
+use crate::engine::run::state::{CallState, State};
 use crate::step::{Brief, Risk};
 
 /// Why a run stops in the middle of a step.
@@ -142,9 +142,11 @@ impl Driver<'_, '_> {
                 if !began {
                     return RunResult::new(RunOutcome::Refused, error.to_string()).unchanged().causes(cleanup);
                 }
-                let ending = RunResult::new(RunOutcome::InDoubt, error.to_string());
-                let ending = ending.causes(["The run stopped making changes."]).causes(cleanup);
-                ending.hints(self.resume_hints("make the journal writable, then run"))
+
+                RunResult::new(RunOutcome::InDoubt, error.to_string())
+                    .causes(["The run stopped making changes."])
+                    .causes(cleanup)
+                    .hints(self.resume_hints("make the journal writable, then run"))
             }
             Halt::LossExceeded(excess) => Box::pin(self.roll_back_and_abandon(excess)).await,
             Halt::TakenOver(reason) => self.report_takeover(&reason),
@@ -187,9 +189,15 @@ impl Driver<'_, '_> {
     /// The temporary changes that were not reverted: etcd may be down because of them until the run is resumed.
     fn describe_pending_releases(&self) -> Vec<String> {
         self.recorder.with_state(|state| {
-            let steps = list_due_releases(self.plan, state).into_iter();
-            let calls = steps.flat_map(|step| step.calls.iter().filter(|call| !state.is_call_done(&step.path, call)));
-            calls.map(|call| format!("Pending cleanup: {}", describe_call(call))).collect()
+            let mut lines = Vec::new();
+            for step in list_due_releases(self.plan, state) {
+                for call in &step.calls {
+                    if !state.is_call_done(&step.path, call) {
+                        lines.push(format!("Pending cleanup: {}", describe_call(call)));
+                    }
+                }
+            }
+            lines
         })
     }
 
@@ -198,6 +206,7 @@ impl Driver<'_, '_> {
         if let Some(LockLost::Adopted(reason)) = self.check_lock().await {
             return vec![format!("Cleanup was skipped: {reason}")];
         }
+
         let state = self.recorder.state();
         let mut lines = Vec::new();
         for step in list_due_releases(self.plan, &state) {
@@ -242,24 +251,7 @@ impl Driver<'_, '_> {
     /// The calls that failed or are in doubt, in the order of the plan, each with its cause and its own hint.
     fn failed_calls(&self) -> Vec<FailedCall<'_>> {
         self.recorder.with_state(|state| {
-            let failures = self.plan.calls().filter_map(|(step, call)| {
-                let found = state.call(&step.path, call.host.as_deref())?;
-                let (reason, hint) = match &found.end {
-                    Some(CallEnd::Failed { why: reason, hint, .. }) => (Some(reason), hint.as_ref()),
-                    Some(CallEnd::InDoubt { why: reason }) => (Some(reason), None),
-                    None if found.is_in_doubt() => (None, None),
-                    _ => return None,
-                };
-                let named = |text: &String| self.plan.replace_member_ids(text);
-                Some(FailedCall {
-                    call,
-                    reason: reason.map(named),
-                    hint: hint.map(named),
-                    in_doubt: found.is_in_doubt(),
-                    is_unattempted_change: step.risk > Risk::ReadOnly && found.last_attempt() == 0,
-                })
-            });
-            failures.collect()
+            self.plan.calls().filter_map(|(step, call)| FailedCall::find(self.plan, state, step, call)).collect()
         })
     }
 
@@ -268,39 +260,58 @@ impl Driver<'_, '_> {
         let failures = self.failed_calls();
         let broken = self.recorder.with_state(|state| state.broken_promises.clone());
         if !broken.is_empty() {
-            let flags = if broken.iter().any(|one| one.promise == Promise::Data) { " --deep" } else { "" };
-            return RunResult {
-                broke_promise: true,
-                ..RunResult::new(outcome, "the cluster is not as the plan promised")
-            }
-            .causes(describe_broken_promises(&broken))
-            .causes(failures.iter().map(|failure| self.plan.replace_member_ids(&failure.line())))
-            .hints([format!("find the cause: etcdops health{flags}")]);
+            return self.report_broken_promises(outcome, &broken, &failures);
         }
         let Some((first, others)) = failures.split_first() else {
             return RunResult::new(outcome, "a step failed");
         };
+
         // A step that only waits has no action to name, so its cause is the headline.
-        let ending = match &first.reason {
+        let mut ending = match &first.reason {
             Some(reason) if first.call.effects().only_waits() && first.call.host.is_none() => {
                 RunResult::new(outcome, reason)
             }
             reason => RunResult::new(outcome, self.plan.replace_member_ids(&first.headline())).causes(reason.clone()),
         };
+
         // A refused run says that nothing at all was changed.
-        let unchanged_host =
-            first.call.host.as_ref().filter(|_| first.is_unattempted_change && outcome != RunOutcome::Refused);
-        let ending = ending.causes(unchanged_host.map(|host| format!("This step changed nothing on {host}.")));
-        let ending = ending.causes(describe_broken_promises(self.outage.take().as_slice()));
+        if let Some(host) = &first.call.host
+            && first.is_unattempted_change
+            && outcome != RunOutcome::Refused
+        {
+            ending.causes.push(format!("This step changed nothing on {host}."));
+        }
+
         ending
-            .causes(others.iter().map(|other| self.plan.replace_member_ids(&other.line())))
+            .causes(describe_broken_promises(self.outage.take().as_slice()))
+            .causes(self.describe_failures(others))
             .hints(collect_hints(&failures))
+    }
+
+    fn report_broken_promises(
+        &self,
+        outcome: RunOutcome,
+        broken: &[UnmetPromise],
+        failures: &[FailedCall<'_>],
+    ) -> RunResult {
+        let flags = if broken.iter().any(|one| one.promise == Promise::Data) { " --deep" } else { "" };
+
+        let mut ending = RunResult::new(outcome, "the cluster is not as the plan promised");
+        ending.broke_promise = true;
+        ending
+            .causes(describe_broken_promises(broken))
+            .causes(self.describe_failures(failures))
+            .hints([format!("find the cause: etcdops health{flags}")])
+    }
+
+    fn describe_failures(&self, failures: &[FailedCall<'_>]) -> Vec<String> {
+        failures.iter().map(|failure| self.plan.replace_member_ids(&failure.line())).collect()
     }
 
     fn report_in_doubt(&self, headline: &str) -> RunResult {
         let failures = self.failed_calls();
         RunResult::new(RunOutcome::InDoubt, headline)
-            .causes(failures.iter().map(|failure| self.plan.replace_member_ids(&failure.line())))
+            .causes(self.describe_failures(&failures))
             .hints(collect_hints(&failures))
             .hints([format!("review the run: etcdops runs show {}", self.plan.run)])
             .hints(self.resume_hints("check the step and continue"))
@@ -308,11 +319,15 @@ impl Driver<'_, '_> {
 
     /// The runbook's advice for the first failed step, unless another host is at fault.
     fn stuck_hint(&self) -> Option<String> {
-        let failed = |step: &&PlannedStep| {
-            let end = self.recorder.with_state(|state| state.steps.get(&step.path).copied());
-            end.is_some_and(|end| end != Outcome::Done)
-        };
-        self.plan.steps.iter().find(failed).filter(|step| !self.failed_hosts.are_unrelated_to(step))?.if_stuck.clone()
+        let failed_step = self.plan.steps.iter().find(|step| self.has_step_failed(step))?;
+        if self.failed_hosts.are_unrelated_to(failed_step) {
+            return None;
+        }
+        failed_step.if_stuck.clone()
+    }
+
+    fn has_step_failed(&self, step: &PlannedStep) -> bool {
+        self.recorder.with_state(|state| state.steps.get(&step.path).is_some_and(|end| *end != Outcome::Done))
     }
 }
 
@@ -326,7 +341,26 @@ struct FailedCall<'p> {
     is_unattempted_change: bool,
 }
 
-impl FailedCall<'_> {
+impl<'p> FailedCall<'p> {
+    /// Returns `None` if the call is done or has not started.
+    fn find(plan: &Plan, state: &State, step: &PlannedStep, call: &'p PlannedCall) -> Option<Self> {
+        let recorded = state.call(&step.path, call.host.as_deref())?;
+        let (reason, hint) = match &recorded.end {
+            Some(CallEnd::Failed { why: reason, hint, .. }) => (Some(reason), hint.as_ref()),
+            Some(CallEnd::InDoubt { why: reason }) => (Some(reason), None),
+            None if recorded.is_in_doubt() => (None, None),
+            _ => return None,
+        };
+
+        Some(Self {
+            call,
+            reason: reason.map(|text| plan.replace_member_ids(text)),
+            hint: hint.map(|text| plan.replace_member_ids(text)),
+            in_doubt: recorded.is_in_doubt(),
+            is_unattempted_change: step.risk > Risk::ReadOnly && recorded.last_attempt() == 0,
+        })
+    }
+
     fn headline(&self) -> String {
         match (&self.call.host, self.call.effects().only_waits()) {
             _ if self.in_doubt => format!("tried to {}, outcome unknown", describe_call(self.call)),
@@ -337,7 +371,10 @@ impl FailedCall<'_> {
     }
 
     fn line(&self) -> String {
-        self.reason.as_ref().map_or_else(|| self.headline(), |reason| format!("{}: {reason}", self.headline()))
+        match &self.reason {
+            Some(reason) => format!("{}: {reason}", self.headline()),
+            None => self.headline(),
+        }
     }
 }
 

@@ -27,16 +27,22 @@ pub async fn find_undone_service_calls<'p>(
     let queries: Vec<Query> =
         candidates.iter().filter_map(|(_, call)| call.host.as_deref().map(Query::service)).collect();
     let observations = query_in_parallel(&queries, &plan.cluster, transport, plan.cluster.call_timeout).await;
+
     let mut undone = Vec::new();
     for ((step, call), observation) in candidates.into_iter().zip(observations) {
         let Observation::Host(HostResponse::Service(service)) = observation else { continue };
         let saw = format!("its unit is {}", service.active);
+
         if call.starts_member() {
-            undone.extend(service.is_verified_stopped().then_some((step, call, saw)));
+            if service.is_verified_stopped() {
+                undone.push((step, call, saw));
+            }
         } else if service.is_active() {
             // The member may have become the leader again.
-            let again = format!("etcd is running again on {}", call.host.as_deref().unwrap_or_default());
-            undone.extend(find_leader_move(plan, state, (step, call)).map(|(step, call)| (step, call, again)));
+            if let Some((move_step, move_call)) = find_leader_move(plan, state, step, call) {
+                let reason = format!("etcd is running again on {}", call.host.as_deref().unwrap_or_default());
+                undone.push((move_step, move_call, reason));
+            }
             undone.push((step, call, saw));
         }
     }
@@ -44,12 +50,26 @@ pub async fn find_undone_service_calls<'p>(
 }
 
 /// The move of leadership away from this host's member, right before its stop.
-fn find_leader_move<'p>(plan: &'p Plan, state: &State, (stop, stopped): StepCall<'_>) -> Option<StepCall<'p>> {
-    let earlier = plan.steps.iter().take_while(|earlier| earlier.path != stop.path);
+fn find_leader_move<'p>(
+    plan: &'p Plan,
+    state: &State,
+    stop_step: &PlannedStep,
+    stop_call: &PlannedCall,
+) -> Option<StepCall<'p>> {
+    let earlier = plan.steps.iter().take_while(|earlier| earlier.path != stop_step.path);
     let moves = earlier.flat_map(PlannedStep::with_calls).filter(|(_, call)| call.effects().former_leader().is_some());
-    let last = moves.last()?;
-    let from = plan.baseline.model.find_preferring_host(last.1.effects().former_leader()?).ok()??;
-    (from.host == stopped.host && state.is_call_done(&last.0.path, last.1)).then_some(last)
+    let (step, call) = moves.last()?;
+
+    let former_leader = plan.baseline.model.find_preferring_host(call.effects().former_leader()?).ok()??;
+    let was_moved_away = former_leader.host == stop_call.host && state.is_call_done(&step.path, call);
+    was_moved_away.then_some((step, call))
+}
+
+/// Whether the step puts restored data in place, and none of its calls has begun.
+fn is_pending_restore(state: &State, step: &PlannedStep) -> bool {
+    let restores = step.has_effect(|effects| effects.replacement() == Some(Replacement::Restore));
+    let has_begun = step.calls.iter().any(|call| state.call(&step.path, call.host.as_deref()).is_some());
+    restores && !has_begun
 }
 
 /// Whether the call helps to turn a backup into a data directory.
@@ -63,23 +83,25 @@ impl Driver<'_, '_> {
         for hold in self.recorder.with_state(|state| find_holds_to_recheck(self.plan, state)) {
             let acquire = &self.plan.steps[hold.acquire];
             let release = &self.plan.steps[hold.release];
-            let done = |acquire_call: &&PlannedCall| {
-                self.recorder.with_state(|state| state.is_call_done(&acquire.path, acquire_call))
-            };
-            let pairs = acquire.calls.iter().filter(done).filter_map(|acquire_call| {
-                let release_call = release.calls.iter().find(|release_call| release_call.host == acquire_call.host)?;
-                Some(async move {
-                    Some((
-                        acquire_call,
-                        executor::detect_lost_hold(self, (acquire, acquire_call), (release, release_call)).await?,
-                    ))
-                })
-            });
-            for (acquire_call, saw) in join_all(pairs).await.into_iter().flatten() {
-                self.schedule_repeat(acquire, acquire_call, &saw)?;
+
+            let checks = acquire.calls.iter().map(|call| self.recheck_hold(acquire, call, release));
+            for (call, lost) in acquire.calls.iter().zip(join_all(checks).await) {
+                if let Some(saw) = lost {
+                    self.schedule_repeat(acquire, call, &saw)?;
+                }
             }
         }
         Ok(())
+    }
+
+    /// Returns the observed state if the call has acquired its hold, and the hold was undone since.
+    async fn recheck_hold(&self, acquire: &PlannedStep, call: &PlannedCall, release: &PlannedStep) -> Option<String> {
+        if !self.recorder.with_state(|state| state.is_call_done(&acquire.path, call)) {
+            return None;
+        }
+
+        let release_call = release.calls.iter().find(|release_call| release_call.host == call.host)?;
+        executor::detect_lost_hold(self, (acquire, call), (release, release_call)).await
     }
 
     /// Schedules the starts and stops that were undone to be repeated.
@@ -94,34 +116,29 @@ impl Driver<'_, '_> {
     /// removed by then, so all preparing steps are repeated. Their probes skip finished work.
     pub(super) async fn recheck_restores(&self) -> Result<(), Halt> {
         let steps = &self.plan.steps;
-        let last = self.recorder.with_state(|state| {
-            let is_open_swap = |step: &PlannedStep| {
-                let begun = |call: &PlannedCall| state.call(&step.path, call.host.as_deref()).is_some();
-                step.has_effect(|effects| effects.replacement() == Some(Replacement::Restore))
-                    && !step.calls.iter().any(begun)
-            };
-            steps.iter().position(is_open_swap)
-        });
-        let Some(last) = last else { return Ok(()) };
-        let prepared = |is_wanted: fn(&Effects) -> bool| -> Vec<StepCall<'_>> {
-            let calls = steps[..last].iter().flat_map(PlannedStep::with_calls);
-            let named = calls.filter(|(_, call)| is_wanted(call.effects()));
-            self.recorder
-                .with_state(|state| named.filter(|(step, call)| state.is_call_done(&step.path, call)).collect())
-        };
-        let probes = prepared(|effects| effects.staging_dir().is_some())
-            .into_iter()
-            .map(|(step, call)| executor::probe_call(self, step, call));
-        let gone = join_all(probes).await.into_iter().find_map(|probe| match probe {
+        let restore = self.recorder.with_state(|state| steps.iter().position(|step| is_pending_restore(state, step)));
+        let Some(restore) = restore else { return Ok(()) };
+        let earlier = &steps[..restore];
+
+        let staging_calls = self.find_finished_calls(earlier, |effects| effects.staging_dir().is_some());
+        let probes = staging_calls.into_iter().map(|(step, call)| executor::probe_call(self, step, call));
+        let missing = join_all(probes).await.into_iter().find_map(|probe| match probe {
             Some(Err(NotDone::NotYet(saw))) => Some(saw),
             _ => None,
         });
-        if let Some(saw) = gone {
-            for (step, call) in prepared(prepares_restore) {
-                self.schedule_repeat(step, call, &saw)?;
-            }
+        let Some(saw) = missing else { return Ok(()) };
+
+        for (step, call) in self.find_finished_calls(earlier, prepares_restore) {
+            self.schedule_repeat(step, call, &saw)?;
         }
         Ok(())
+    }
+
+    fn find_finished_calls<'p>(&self, steps: &'p [PlannedStep], is_wanted: fn(&Effects) -> bool) -> Vec<StepCall<'p>> {
+        let calls = steps.iter().flat_map(PlannedStep::with_calls);
+        self.recorder.with_state(|state| {
+            calls.filter(|(step, call)| is_wanted(call.effects()) && state.is_call_done(&step.path, call)).collect()
+        })
     }
 
     fn schedule_repeat(&self, step: &PlannedStep, call: &PlannedCall, saw: &str) -> Result<(), Halt> {

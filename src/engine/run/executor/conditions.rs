@@ -10,7 +10,7 @@ use crate::base::duration::Span;
 use crate::engine::event::CallEnd;
 use crate::engine::registry;
 use crate::engine::run::driver::Halt;
-use crate::engine::run::state::read_slot;
+use crate::engine::run::state::{State, read_slot};
 use crate::op::{Observations, Query};
 use crate::step::condition::{Condition, Unmet};
 use crate::step::deferred::{self, Slot};
@@ -47,7 +47,10 @@ impl From<Unmet> for CheckFailure {
 impl CallExecutor<'_, '_, '_> {
     /// Whether the step's `done_when` holds, so that there is nothing to do.
     pub(super) async fn is_already_done(&self) -> Result<bool, Halt> {
-        Ok(!self.call.done_when.is_empty() && self.check_conditions(&self.call.done_when).await?.is_ok())
+        if self.call.done_when.is_empty() {
+            return Ok(false);
+        }
+        Ok(self.check_conditions(&self.call.done_when).await?.is_ok())
     }
 
     /// Polls the `expect` conditions until they have held often enough in a row, or the [`WaitTracker`] ends the wait.
@@ -56,9 +59,11 @@ impl CallExecutor<'_, '_, '_> {
         let mut tracker = WaitTracker::new(within, self.driver.transport.now());
         self.output = output;
         self.poll_interval = STABLE_POLL_INTERVAL;
+
         let context = self.context();
         let conditions = Conditions(self.bind_conditions(&self.call.expect)?);
         let needed = conditions.0.iter().map(|condition| condition.required_polls()).max().unwrap_or(0);
+
         let mut in_a_row = 0;
         let mut earlier = None;
         let mut found = Vec::new();
@@ -66,42 +71,49 @@ impl CallExecutor<'_, '_, '_> {
             if earlier.is_some() {
                 self.pause().await?;
             }
-            let judge = |observations: &Observations| conditions.evaluate(&context, observations, earlier.as_ref());
+
+            let evaluate = |observations: &Observations| conditions.evaluate(&context, observations, earlier.as_ref());
             let (verdict, observations) = if earlier.is_some() {
-                self.driver.observe(judge).await
+                self.driver.observe(evaluate).await
             } else {
                 // Fresh observations of the step before are reused.
-                self.driver.observe_cached(judge).await
+                self.driver.observe_cached(evaluate).await
             };
-            if let Some(broken) =
-                observations.peek(&Query::Cluster).and_then(|now| self.driver.detect_wrong_cluster(self.step, now))
-            {
-                let reason =
-                    format!("the plan promised {}, but {}", broken.promised, broken.found.trim_end_matches('.'));
-                let hint = "check which data directory etcd uses there: etcdops config check".to_owned();
-                return Ok(CallEnd::failed(reason, Some(hint)));
+            if let Some(failure) = self.check_cluster_id(&observations) {
+                return Ok(failure);
             }
+
             match verdict {
-                Err(CheckFailure { message: reason, .. }) => {
-                    in_a_row = 0;
-                    match self.check_progress(&mut tracker, &conditions, &observations, earlier.as_ref(), &reason).await
-                    {
-                        Ok(progress) => self.show_waiting(&progress),
-                        Err(CheckFailure { message, hint }) => return Ok(CallEnd::failed(message, hint)),
-                    }
-                }
                 Ok(saw) => {
                     found = saw;
                     in_a_row += 1;
                     self.poll_interval = STABLE_POLL_INTERVAL;
                 }
+                Err(CheckFailure { message: saw, .. }) => {
+                    in_a_row = 0;
+                    match self.check_progress(&mut tracker, &conditions, &observations, earlier.as_ref(), &saw).await {
+                        Ok(progress) => self.show_waiting(&progress),
+                        Err(CheckFailure { message, hint }) => return Ok(CallEnd::failed(message, hint)),
+                    }
+                }
             }
             earlier = Some(observations);
         }
+
         // A step that only waits reports what its conditions saw.
         let has_message = self.call.effects().only_waits() && !found.is_empty();
         let output = if has_message { json!({ SUMMARY_KEY: found.join("; ") }) } else { self.output.take() };
         Ok(CallEnd::Done { output, already })
+    }
+
+    /// Fails the call if a member serves a different cluster than the recovered one.
+    fn check_cluster_id(&self, observations: &Observations) -> Option<CallEnd> {
+        let observed = observations.peek(&Query::Cluster)?;
+        let broken = self.driver.detect_wrong_cluster(self.step, observed)?;
+
+        let reason = format!("the plan promised {}, but {}", broken.promised, broken.found.trim_end_matches('.'));
+        let hint = "check which data directory etcd uses there: etcdops config check".to_owned();
+        Some(CallEnd::failed(reason, Some(hint)))
     }
 
     pub(super) fn bind_conditions(&self, list: &[Invocation]) -> Result<Vec<Box<dyn Condition>>, Halt> {
@@ -109,23 +121,28 @@ impl CallExecutor<'_, '_, '_> {
     }
 
     pub(super) fn bind_condition(&self, named: &Invocation) -> Result<Box<dyn Condition>, Halt> {
-        let own = |slot: &Slot| {
-            let is_own = slot.step == self.step.path && slot.host == self.call.host;
-            read_slot(&self.output, slot).filter(|_| is_own)
-        };
-        let filled = self
+        let resolved = self
             .driver
             .recorder
-            .with_state(|state| deferred::resolve_slots(&named.with, &|slot| own(slot).or_else(|| state.output(slot))));
-        let with = filled.map_err(Halt::Bug)?;
+            .with_state(|state| deferred::resolve_slots(&named.with, &|slot| self.find_slot_value(state, slot)));
+        let with = resolved.map_err(Halt::Bug)?;
         registry::build_condition(&Invocation { name: named.name.clone(), with }).map_err(Halt::Bug)
+    }
+
+    /// Prefers the call's own output, which is not recorded until its expectations hold.
+    fn find_slot_value(&self, state: &State, slot: &Slot) -> Option<Value> {
+        let is_own = slot.step == self.step.path && slot.host == self.call.host;
+        if is_own && let Some(value) = read_slot(&self.output, slot) {
+            return Some(value);
+        }
+        state.output(slot)
     }
 
     /// Evaluates the conditions with fresh observations.
     pub(super) async fn check_conditions(&self, list: &[Invocation]) -> Result<Verdicts, Halt> {
         let context = self.context();
         let conditions = Conditions(self.bind_conditions(list)?);
-        Ok(self.driver.observe(|observations| conditions.evaluate(&context, observations, None)).await.0)
+        Ok(self.driver.evaluate(|observations| conditions.evaluate(&context, observations, None)).await)
     }
 }
 

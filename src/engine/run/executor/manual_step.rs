@@ -15,6 +15,7 @@ impl CallExecutor<'_, '_, '_> {
         if !was_shown && self.is_already_done().await? {
             return Ok(CallEnd::Done { output: json!({}), already: true });
         }
+
         if self.should_stop() {
             return Err(Halt::Interrupted);
         }
@@ -23,7 +24,8 @@ impl CallExecutor<'_, '_, '_> {
         }
 
         // Nobody can have followed an instruction that was never shown.
-        if !was_shown || self.driver.acknowledged.as_ref() != Some(path) {
+        let is_acknowledged = was_shown && self.driver.acknowledged.as_ref() == Some(path);
+        if !is_acknowledged {
             let paused = EventKind::Paused { step: path.clone(), instruction: instruction.to_owned() };
             self.driver.recorder.record(paused)?;
             return Err(Halt::Paused);

@@ -14,13 +14,19 @@ pub(in crate::engine::run) async fn detect_lost_hold(
 ) -> Option<String> {
     let acquire = CallExecutor::new(driver, acquire, acquire_call).ok()?;
     let release = CallExecutor::new(driver, release, release_call).ok()?;
-    if release.probe().await.is_err() {
+
+    let is_released = release.probe().await.is_ok();
+    if !is_released {
         return None;
     }
     let Err(NotDone::NotYet(saw)) = acquire.probe().await else {
         return None;
     };
-    (!acquire_call.takes_member_down || acquire.find_model_mismatch().await.is_none()).then_some(saw)
+
+    if acquire_call.takes_member_down && acquire.find_model_mismatch().await.is_some() {
+        return None;
+    }
+    Some(saw)
 }
 
 /// Probes the outcome of an earlier call.
@@ -41,6 +47,7 @@ pub(in crate::engine::run) async fn release_hold(
     let Ok(executor) = CallExecutor::new(driver, step, call) else {
         return false;
     };
+
     let context = executor.context();
     while executor.has_time() {
         let (probe, observations) =
@@ -48,8 +55,10 @@ pub(in crate::engine::run) async fn release_hold(
         if probe.is_ok() {
             return true;
         }
+
         if let Some(next) = executor.action.next_call(&context, &observations) {
-            let _replied = driver.transport.perform(&next, &executor).await;
+            // The next probe decides the outcome, not the reply.
+            let _ = driver.transport.perform(&next, &executor).await;
         }
         driver.transport.pause(MAX_POLL_INTERVAL).await;
     }
@@ -60,6 +69,6 @@ impl CallExecutor<'_, '_, '_> {
     async fn probe(&self) -> Probe {
         let context = self.context();
         let before = self.call_state().before;
-        self.driver.observe(|observations| self.action.probe(&context, before.as_ref(), observations)).await.0
+        self.driver.evaluate(|observations| self.action.probe(&context, before.as_ref(), observations)).await
     }
 }

@@ -16,9 +16,10 @@ impl CallExecutor<'_, '_, '_> {
         let can_retry = error.maybe_done || self.action.is_temporary(error);
         if can_retry && self.has_time() {
             self.show_waiting(&format!("{error}; {saw}"));
+
             // A call that may still take effect is repeated only after some time, unless repeating it does no harm.
-            self.refused = !error.maybe_done;
-            if self.refused || self.action.is_repeatable() {
+            self.was_refused = !error.maybe_done;
+            if self.was_refused || self.action.is_repeatable() {
                 self.poll_interval = self.retry_delay(error);
                 self.last_call = None;
             } else {
@@ -26,22 +27,25 @@ impl CallExecutor<'_, '_, '_> {
             }
             return Flow::Continue;
         }
+
         if error.maybe_done {
             return Flow::End(CallEnd::InDoubt { why: error.to_string() });
         }
-        let left = self.action.describe_leftovers(&self.context(), error, observations);
-        Flow::End(CallEnd::failed(error.to_string(), left.or_else(|| error.next_step())))
+
+        let leftovers = self.action.describe_leftovers(&self.context(), error, observations);
+        Flow::End(CallEnd::failed(error.to_string(), leftovers.or_else(|| error.next_step())))
     }
 
     /// If the error is known to clear at a certain time, waits until then and retries quickly afterwards.
     fn retry_delay(&self, error: &CallError) -> Duration {
-        let passes = self.action.retry_delay_after_start(error).zip(self.last_start());
-        let Some(due) = passes.map(|(after, started)| add_duration(started, after.0)) else {
+        let (Some(delay), Some(started)) = (self.action.retry_delay_after_start(error), self.last_start()) else {
             return MAX_POLL_INTERVAL;
         };
+
+        let clears_at = add_duration(started, delay.0);
         let now = self.driver.transport.now();
-        let between = now.duration_since(due).unsigned_abs();
-        if now < due { between } else { (between / 4).clamp(MIN_POLL_INTERVAL, MAX_POLL_INTERVAL) }
+        let distance = now.duration_since(clears_at).unsigned_abs();
+        if now < clears_at { distance } else { (distance / 4).clamp(MIN_POLL_INTERVAL, MAX_POLL_INTERVAL) }
     }
 
     /// The time of this run's last call that starts a member.
@@ -72,13 +76,14 @@ impl CallExecutor<'_, '_, '_> {
     /// Waits for a change that is still running on the host after its reply was lost, so that changes never overlap.
     /// Returns `Some` on timeout.
     pub(super) async fn wait_for_detached_call(&mut self) -> Result<Option<CallEnd>, Halt> {
-        let Some(host) = self.call.host.as_ref().filter(|_| self.is_reply_lost) else {
+        if !self.is_reply_lost {
             return Ok(None);
-        };
-        let query = Query::Host {
-            host: host.clone(),
-            op: op::Detached { tag: self.tag(self.call_state().last_attempt()) }.into(),
-        };
+        }
+        let Some(host) = &self.call.host else { return Ok(None) };
+
+        let tag = self.tag(self.call_state().last_attempt());
+        let query = Query::Host { host: host.clone(), op: op::Detached { tag }.into() };
+
         loop {
             let observations = self.driver.run_queries(std::slice::from_ref(&query)).await;
             let seconds = match observations.first() {
@@ -90,6 +95,7 @@ impl CallExecutor<'_, '_, '_> {
                     return Ok(None);
                 }
             };
+
             let reason = format!("an earlier attempt is still running on {host} after {seconds}s");
             if !self.has_time() {
                 return Ok(Some(CallEnd::InDoubt { why: reason }));

@@ -6,7 +6,6 @@ use crate::base::quote::quote;
 use crate::cluster::model::Model;
 use crate::engine::event::{CallEnd, EventKind};
 use crate::engine::run::driver::Halt;
-use crate::engine::run::lock::LockLost;
 use crate::engine::run::reverted;
 use crate::op::{self, Call, CallError, Observations};
 use crate::step::actions::service_start::ServiceStart;
@@ -20,18 +19,44 @@ pub(in crate::engine::run) const ELECTION_WAIT: Span = Span::seconds(15);
 const QUORUM_RETURN_TIMEOUT: Span = Span::seconds(120);
 const THAW_ATTEMPTS: usize = 3;
 
+/// What one poll shows about the quorum.
+#[derive(Clone, Copy)]
+enum QuorumEvidence {
+    Missing,
+    /// Enough voters report that they are healthy.
+    Reported,
+    /// A linearizable read has succeeded.
+    Verified,
+}
+
+impl QuorumEvidence {
+    fn read(observations: &Observations) -> Self {
+        match observations.cluster() {
+            Ok(observed) if observed.quorum_verified => Self::Verified,
+            Ok(observed) if observed.model().has_quorum() => Self::Reported,
+            _ => Self::Missing,
+        }
+    }
+}
+
 impl CallExecutor<'_, '_, '_> {
     /// Verifies the quorum after a stop. Returns the call's failure if quorum was lost.
     pub(super) async fn revert_if_quorum_lost(&self) -> Result<Option<CallEnd>, Halt> {
-        if self.call_state().attempts == 0 || !self.promises_quorum() || self.await_quorum(ELECTION_WAIT).await {
+        let was_attempted = self.call_state().attempts > 0;
+        if !was_attempted || !self.promises_quorum() {
             return Ok(None);
         }
+        if self.await_quorum(ELECTION_WAIT).await {
+            return Ok(None);
+        }
+
         let host = self.target_name();
-        if let (Some(reason), _) = self.driver.observe(|observations| find_start_hazard(&host, observations)).await {
+        if let Some(reason) = self.driver.evaluate(|observations| find_start_hazard(&host, observations)).await {
             let reason =
                 format!("The cluster lost quorum when {host} stopped. It is not safe to start {host}: {reason}");
             return Ok(Some(to_failure(reason)));
         }
+
         let text = format!("The cluster lost quorum when {host} stopped. Starting etcd on {host} again.");
         self.driver.recorder.record(EventKind::Message { text })?;
         self.revert().await.map(Some)
@@ -42,13 +67,15 @@ impl CallExecutor<'_, '_, '_> {
         if let Some(end) = self.start_again().await? {
             return Ok(end);
         }
-        let host = self.target_name();
+
         let thawed = self.thaw().await?;
         let outcome = if self.await_quorum(QUORUM_RETURN_TIMEOUT).await {
             "Quorum is restored.".to_owned()
         } else {
             format!("Quorum has not returned after {QUORUM_RETURN_TIMEOUT}.")
         };
+
+        let host = self.target_name();
         let reason = format!("The cluster lost quorum when {host} stopped, so etcd was started there again. {outcome}");
         Ok(match thawed {
             Ok(()) => to_failure(reason),
@@ -59,37 +86,41 @@ impl CallExecutor<'_, '_, '_> {
         })
     }
 
-    /// The call leaves a healthy voter stopped, and the operator expects the cluster to keep serving. A member that is
-    /// fenced or known to be damaged is never started.
+    /// Whether the call leaves a healthy voter stopped, and the operator expects the cluster to keep serving.
     fn promises_quorum(&self) -> bool {
         let (Some(before), Some(after)) = (&self.step.model_before, &self.step.model_after) else {
             return false;
         };
-        let votes =
-            |model: &Model| model.on_host(&self.target_name()).is_some_and(|member| member.up && !member.learner);
+
+        let host = self.target_name();
+        let is_healthy_voter = |model: &Model| model.on_host(&host).is_some_and(|member| member.up && !member.learner);
+        let stops_voter = self.call.takes_member_down && is_healthy_voter(before) && !is_healthy_voter(after);
+        if !stops_voter || !after.has_quorum() {
+            return false;
+        }
+
+        // A member that is fenced or known to be damaged is never started.
         let with = &self.call.action.with;
-        self.call.takes_member_down
-            && votes(before)
-            && !votes(after)
-            && after.has_quorum()
-            && with["fence"] != true
-            && with["keep_stopped"] != true
-            && self.guarded_call().is_some_and(|guarded| !guarded.is_outage_confirmed())
+        if with["fence"] == true || with["keep_stopped"] == true {
+            return false;
+        }
+
+        self.guarded_call().is_some_and(|guarded| !guarded.is_outage_confirmed())
     }
 
+    /// Returns whether the cluster has quorum within this time.
     async fn await_quorum(&self, within: Span) -> bool {
         let until = self.driver.deadline(within);
-        let mut claimed = false;
+        let mut previous = QuorumEvidence::Missing;
         loop {
-            let read = |observations: &Observations| {
-                observations.cluster().ok().map(|now| (now.quorum_verified, now.model().has_quorum()))
-            };
-            let (verified, claims) = self.driver.observe(read).await.0.unwrap_or_default();
-            // The credentials may not allow a read. One poll is not enough then, because members notice a loss late.
-            if verified || claimed && claims {
-                return true;
+            let evidence = self.driver.evaluate(QuorumEvidence::read).await;
+            match (previous, evidence) {
+                // The credentials may not allow a read. One poll is not enough then, because members notice a loss
+                // late.
+                (_, QuorumEvidence::Verified) | (QuorumEvidence::Reported, QuorumEvidence::Reported) => return true,
+                _ => previous = evidence,
             }
-            claimed = claims;
+
             if self.driver.transport.now() >= until {
                 return false;
             }
@@ -103,7 +134,9 @@ impl CallExecutor<'_, '_, '_> {
         let was_enabled = self.call_state().before.is_some_and(|before| before["enabled"] == true);
         let start = ServiceStart { unfence: false, enable: was_enabled };
         let lost = format!("The cluster lost quorum when {} stopped, and etcd did not start again", self.target_name());
+
         let until = self.driver.deadline(start.default_timeout());
+        // Set once the start was accepted, so that it is not requested again.
         let mut before = None;
         loop {
             let context = self.context();
@@ -119,7 +152,10 @@ impl CallExecutor<'_, '_, '_> {
             if self.driver.transport.now() >= until {
                 return Ok(Some(CallEnd::InDoubt { why: format!("{lost}: {reason}") }));
             }
-            if let Some(call) = start.next_call(&context, &observations).filter(|_| before.is_none()) {
+
+            if let Some(call) = start.next_call(&context, &observations)
+                && before.is_none()
+            {
                 match self.perform_revert(call).await? {
                     Ok(()) => {
                         before = Some(start.capture_before(&context, &observations));
@@ -128,21 +164,25 @@ impl CallExecutor<'_, '_, '_> {
                     Err(error) => reason = error.to_string(),
                 }
             }
+
             self.show_waiting(&reason);
             self.driver.transport.pause(MAX_POLL_INTERVAL).await;
         }
     }
 
+    /// Ends the freeze that preceded the stop, unless a hold releases it.
     async fn thaw(&self) -> Result<Result<(), CallError>, Halt> {
+        if reverted::find_lasting_freeze(self.driver.plan, &self.step.path, self.call.host.as_deref()).is_none() {
+            return Ok(Ok(()));
+        }
+
         let mut result = Ok(());
-        if reverted::find_lasting_freeze(self.driver.plan, &self.step.path, self.call.host.as_deref()).is_some() {
-            for _ in 0..THAW_ATTEMPTS {
-                result = self.perform_revert(observation::host_call(&self.context(), op::Thaw)).await?;
-                if result.is_ok() {
-                    break;
-                }
-                self.driver.transport.pause(MAX_POLL_INTERVAL).await;
+        for _ in 0..THAW_ATTEMPTS {
+            result = self.perform_revert(observation::host_call(&self.context(), op::Thaw)).await?;
+            if result.is_ok() {
+                break;
             }
+            self.driver.transport.pause(MAX_POLL_INTERVAL).await;
         }
         Ok(result)
     }
@@ -151,29 +191,28 @@ impl CallExecutor<'_, '_, '_> {
     /// down.
     async fn perform_revert(&self, call: Call) -> Result<Result<(), CallError>, Halt> {
         let attempt = self.call_state().last_attempt() + 1;
-        let step = self.step.path.clone();
-        let host = self.call.host.clone();
-        self.driver.recorder.record(EventKind::CallStarted { step, host, attempt, before: reverted::revert_mark() })?;
-        if !self.driver.copy_journal(true).await
-            && let Some(LockLost::Adopted(reason) | LockLost::Gone(reason)) = self.driver.check_lock().await
-        {
-            return Err(Halt::TakenOver(reason));
-        }
+        self.record_attempt(attempt, reverted::revert_mark())?;
+        self.driver.copy_journal_before_revert().await?;
+
         Ok(self.driver.perform(&self.add_tag(call, attempt), self).await.map(drop))
     }
 }
 
 /// Why a start could do more harm than the outage, such as a setting that would force a new cluster.
 pub(in crate::engine::run) fn find_start_hazard(host: &str, observations: &Observations) -> Option<String> {
+    // Both are requested before any return, so that they run in one round.
     let service = observations.service(host);
     let observed = observations.cluster();
     let service = match service {
         Ok(service) => service,
         Err(error) => return Some(format!("its configuration was not checked ({error})")),
     };
-    let fault = next_start::find_start_blocker(service, &next_start::known_cluster(observed.ok(), host), false);
-    let empty = || missing_data_dir(service, false).map(|directory| format!("it has no data in {directory}"));
-    fault.map(|fault| fault.to_string()).or_else(empty)
+
+    let cluster = next_start::known_cluster(observed.ok(), host);
+    if let Some(blocker) = next_start::find_start_blocker(service, &cluster, false) {
+        return Some(blocker.to_string());
+    }
+    missing_data_dir(service, false).map(|directory| format!("it has no data in {directory}"))
 }
 
 fn to_failure(reason: String) -> CallEnd {

@@ -13,6 +13,7 @@ use crate::cluster::model::Model;
 use crate::engine::registry;
 use crate::engine::run::watchdog::{DeadEnd, Dependencies};
 use crate::op::{Observations, Query};
+use crate::step::StepContext;
 use crate::step::condition::WaitProgress;
 use crate::step::condition::progress::{Obstacle, Outlook};
 
@@ -38,12 +39,17 @@ pub(super) struct WaitTracker {
     last_progress_at: Timestamp,
     /// Since when an obstacle keeps the expected state from being reached.
     blocked_since: Option<Timestamp>,
-    /// The results of the last progress queries, and when they ran.
-    progress_observations: (Observations, Timestamp),
+    /// The results of the last progress queries.
+    progress_observations: Observations,
+    progress_queried_at: Timestamp,
 }
 
-/// The unmet conditions: the index of each, and its progress if it reports any.
-type UnmetConditions = Vec<(usize, Option<WaitProgress>)>;
+struct UnmetCondition {
+    /// The position in the call's `expect` list.
+    index: usize,
+    /// `None` if the condition reports no progress.
+    progress: Option<WaitProgress>,
+}
 
 /// Why a wait ends without the expected state.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -65,6 +71,7 @@ impl WaitFailure {
                 format!("still not finished after {MAX_TIMEOUT_FACTOR} times the timeout of {within} while waiting")
             }
         };
+
         let reason = match obstacle {
             Some(obstacle) if self == Self::Blocked => obstacle.text.clone(),
             Some(obstacle) => format!("{saw}. {}", obstacle.text),
@@ -75,9 +82,33 @@ impl WaitFailure {
     }
 }
 
-fn worst_obstacle(reports: &UnmetConditions) -> Option<&Obstacle> {
-    let obstacles = reports.iter().filter_map(|(_, progress)| progress.as_ref()?.obstacle.as_ref());
+fn worst_obstacle(unmet: &[UnmetCondition]) -> Option<&Obstacle> {
+    let obstacles = unmet.iter().filter_map(|condition| condition.progress.as_ref()?.obstacle.as_ref());
     obstacles.max_by_key(|obstacle| obstacle.outlook)
+}
+
+/// The longest stall timeout of the conditions. Returns `None` if any has none, so that the whole time limit applies.
+fn longest_stall_timeout(unmet: &[UnmetCondition]) -> Option<Span> {
+    let mut longest = Span::default();
+    for condition in unmet {
+        longest = longest.max(condition.progress.as_ref()?.stall_timeout?);
+    }
+    Some(longest)
+}
+
+/// The status line of a wait that continues.
+fn describe_progress(saw: &str, unmet: &[UnmetCondition]) -> String {
+    if let Some(obstacle) = worst_obstacle(unmet)
+        && obstacle.outlook != Outlook::Unknown
+    {
+        return obstacle.text.clone();
+    }
+
+    let mut line = saw.to_owned();
+    for message in unmet.iter().filter_map(|condition| condition.progress.as_ref()?.message.as_ref()) {
+        line.push_str(&format!("; {message}"));
+    }
+    line
 }
 
 impl WaitTracker {
@@ -88,46 +119,60 @@ impl WaitTracker {
             highest: BTreeMap::new(),
             last_progress_at: now,
             blocked_since: None,
-            progress_observations: (Observations::default(), now),
+            progress_observations: Observations::default(),
+            progress_queried_at: now,
         }
     }
 
     /// Returns `Some` if the wait must end.
-    fn check_deadlines(&mut self, now: Timestamp, reports: &UnmetConditions) -> Option<WaitFailure> {
-        self.record_progress(now, reports);
-        let outlook = worst_obstacle(reports).map(|obstacle| obstacle.outlook);
-        let is_blocked = outlook >= Some(Outlook::Stuck);
-        self.blocked_since = is_blocked.then(|| self.blocked_since.unwrap_or(now));
-        let deadline = self.blocked_since.map(|since| match outlook {
-            Some(Outlook::CannotRun) => add_duration(since, FATAL_EXIT_GRACE),
-            Some(Outlook::Exited) => add_duration(since, EXIT_GRACE),
-            _ => add_duration(since.max(self.last_progress_at), STUCK_TIMEOUT),
-        });
-        if deadline.is_some_and(|deadline| now >= deadline) {
-            return Some(WaitFailure::Blocked);
-        }
-        let within = self.timeout;
-        // If a condition reports no progress, the whole time limit applies.
-        let mut all = reports.iter().map(|(_, progress)| progress.as_ref());
-        let silence = all.try_fold(Span::default(), |most, one| Some(most.max(one?.stall_timeout?)));
-        let no_growth_for = |length: Span| now >= add_duration(self.last_progress_at, length.0);
-        if now < add_duration(self.began, within.0) {
-            silence.filter(|silence| no_growth_for(*silence)).map(WaitFailure::NoProgress)
-        } else if no_growth_for(silence.unwrap_or(STALL_TIMEOUT).min(within)) {
-            Some(WaitFailure::Timeout(within))
+    fn check_deadlines(&mut self, now: Timestamp, unmet: &[UnmetCondition]) -> Option<WaitFailure> {
+        self.record_progress(now, unmet);
+
+        let outlook = worst_obstacle(unmet).map(|obstacle| obstacle.outlook);
+        if outlook >= Some(Outlook::Stuck) {
+            let since = *self.blocked_since.get_or_insert(now);
+            let deadline = match outlook {
+                Some(Outlook::CannotRun) => add_duration(since, FATAL_EXIT_GRACE),
+                Some(Outlook::Exited) => add_duration(since, EXIT_GRACE),
+                _ => add_duration(since.max(self.last_progress_at), STUCK_TIMEOUT),
+            };
+            if now >= deadline {
+                return Some(WaitFailure::Blocked);
+            }
         } else {
-            (now >= add_duration(self.began, within.0.saturating_mul(MAX_TIMEOUT_FACTOR)))
-                .then_some(WaitFailure::TooSlow(within))
+            self.blocked_since = None;
         }
+
+        self.check_timeout(now, longest_stall_timeout(unmet))
     }
 
-    fn record_progress(&mut self, now: Timestamp, reports: &UnmetConditions) {
-        for (condition, progress) in reports {
-            let measures = progress.iter().flat_map(|progress| &progress.counters);
-            for (index, measure) in measures.enumerate() {
-                let highest = self.highest.entry((*condition, index)).or_default();
-                if let Some(measure) = measure.filter(|measure| measure > highest) {
-                    *highest = measure;
+    fn check_timeout(&self, now: Timestamp, stall_timeout: Option<Span>) -> Option<WaitFailure> {
+        let timeout = self.timeout;
+        let has_stalled_for = |length: Span| now >= add_duration(self.last_progress_at, length.0);
+
+        // Before the timeout, only a stall ends the wait.
+        if now < add_duration(self.began, timeout.0) {
+            let stall_timeout = stall_timeout?;
+            return has_stalled_for(stall_timeout).then_some(WaitFailure::NoProgress(stall_timeout));
+        }
+
+        // After it, the wait continues while there is progress, up to a hard limit.
+        if has_stalled_for(stall_timeout.unwrap_or(STALL_TIMEOUT).min(timeout)) {
+            return Some(WaitFailure::Timeout(timeout));
+        }
+        let hard_limit = add_duration(self.began, timeout.0.saturating_mul(MAX_TIMEOUT_FACTOR));
+        (now >= hard_limit).then_some(WaitFailure::TooSlow(timeout))
+    }
+
+    fn record_progress(&mut self, now: Timestamp, unmet: &[UnmetCondition]) {
+        for condition in unmet {
+            let Some(progress) = &condition.progress else { continue };
+            for (index, counter) in progress.counters.iter().enumerate() {
+                let highest = self.highest.entry((condition.index, index)).or_default();
+                if let Some(value) = *counter
+                    && value > *highest
+                {
+                    *highest = value;
                     self.last_progress_at = now;
                 }
             }
@@ -148,42 +193,53 @@ impl CallExecutor<'_, '_, '_> {
     ) -> Result<String, CheckFailure> {
         let now = self.driver.transport.now();
         let context = self.context();
+
         // Most waits end within seconds and need no progress queries.
-        if now >= add_duration(tracker.progress_observations.1, PROGRESS_INTERVAL) {
-            let watch = |watched: &Observations| {
-                conditions.0.iter().for_each(|one| drop(one.progress(&context, observations, watched)));
+        if now >= add_duration(tracker.progress_queried_at, PROGRESS_INTERVAL) {
+            let request_progress = |watched: &Observations| {
+                for condition in &conditions.0 {
+                    drop(condition.progress(&context, observations, watched));
+                }
             };
-            tracker.progress_observations = (self.driver.observe(watch).await.1, now);
+            let ((), watched) = self.driver.observe(request_progress).await;
+            tracker.progress_observations = watched;
+            tracker.progress_queried_at = now;
         }
-        let unmet =
-            conditions.0.iter().enumerate().filter(|(_, one)| one.evaluate(&context, observations, earlier).is_err());
-        let reports: UnmetConditions = unmet
-            .map(|(index, one)| (index, one.progress(&context, observations, &tracker.progress_observations.0)))
-            .collect();
+
+        let mut unmet = Vec::new();
+        for (index, condition) in conditions.0.iter().enumerate() {
+            if condition.evaluate(&context, observations, earlier).is_err() {
+                let progress = condition.progress(&context, observations, &tracker.progress_observations);
+                unmet.push(UnmetCondition { index, progress });
+            }
+        }
+
         let needs = |model: &Model| Dependencies {
             host: self.call.host.clone().filter(|host| observations.has_failed(&Query::service(host))),
-            members: reports
-                .iter()
-                .flat_map(|(index, _)| conditions.0[*index].awaited_hosts(&context, model))
-                .collect(),
+            members: unmet.iter().flat_map(|one| conditions.0[one.index].awaited_hosts(&context, model)).collect(),
             quorum: observations.has(&Query::Cluster),
         };
-        let dead_end = self.watchdog.check(needs).await;
-        let dead_end =
-            dead_end.map(|DeadEnd { reason, hint }| Obstacle { text: reason, hint, outlook: Outlook::CannotRun });
-        let obstacle = dead_end.as_ref().or_else(|| worst_obstacle(&reports));
-        let end = if dead_end.is_some() { Some(WaitFailure::Blocked) } else { tracker.check_deadlines(now, &reports) };
-        if let Some(end) = end {
-            // Use the plan's wording, which names a new member by its host rather than its ID.
-            let planned = |index: usize| registry::build_condition(self.call.expect.get(index)?).ok();
-            let goal = |index: usize| planned(index).as_ref().unwrap_or(&conditions.0[index]).describe(&context);
-            let goals: Vec<String> = reports.iter().map(|(index, _)| goal(*index)).collect();
-            return Err(end.to_check_failure(&goals.join(" and "), saw, obstacle));
+        if let Some(DeadEnd { reason, hint }) = self.watchdog.check(needs).await {
+            let obstacle = Obstacle { text: reason, hint, outlook: Outlook::CannotRun };
+            let goal = self.describe_goal(conditions, &unmet, &context);
+            return Err(WaitFailure::Blocked.to_check_failure(&goal, saw, Some(&obstacle)));
         }
-        if let Some(known) = obstacle.filter(|obstacle| obstacle.outlook != Outlook::Unknown) {
-            return Ok(known.text.clone());
+
+        if let Some(failure) = tracker.check_deadlines(now, &unmet) {
+            let goal = self.describe_goal(conditions, &unmet, &context);
+            return Err(failure.to_check_failure(&goal, saw, worst_obstacle(&unmet)));
         }
-        let messages = reports.iter().filter_map(|(_, one)| Some(format!("; {}", one.as_ref()?.message.as_ref()?)));
-        Ok(format!("{saw}{}", messages.collect::<String>()))
+
+        Ok(describe_progress(saw, &unmet))
+    }
+
+    /// Prefers the plan's wording, which names a new member by its host rather than its ID.
+    fn describe_goal(&self, conditions: &Conditions, unmet: &[UnmetCondition], context: &StepContext<'_>) -> String {
+        let mut goals = Vec::new();
+        for &UnmetCondition { index, .. } in unmet {
+            let planned = self.call.expect.get(index).and_then(|named| registry::build_condition(named).ok());
+            goals.push(planned.as_ref().unwrap_or(&conditions.0[index]).describe(context));
+        }
+        goals.join(" and ")
     }
 }

@@ -36,46 +36,56 @@ impl Driver<'_, '_> {
                 self.read_initial_cluster().await
             }
         };
-        let (before, (api_servers, _)) =
-            tokio::join!(cluster, self.observe(|observations| self.api_servers(observations)));
-        let with = |wanted: fn(&Readiness) -> bool| api_servers.iter().filter(move |(_, found)| wanted(found));
-        InitialState {
-            api_servers: with(|found| *found == Readiness::Ready).map(|(api, _)| api.clone()).collect(),
-            unknown_api_servers: with(|found| matches!(found, Readiness::Unverified(_)))
-                .map(|(api, _)| api.host.clone())
-                .collect(),
-            ..before
+        let (mut before, api_servers) =
+            tokio::join!(cluster, self.evaluate(|observations| self.api_servers(observations)));
+
+        for (api_server, readiness) in api_servers {
+            match readiness {
+                Readiness::Ready => before.api_servers.push(api_server),
+                Readiness::Unverified(_) => before.unknown_api_servers.push(api_server.host),
+                Readiness::NotReady(_) => {}
+            }
         }
+        before
     }
 
     async fn read_initial_cluster(&self) -> InitialState {
         let (evidence, alarms) = self.cluster_and_alarms().await;
-        let revision = judge::common_revision(&evidence.observed);
-        let imminent = judge::find_members_over_quota(&evidence).next().map(|_| judge::NOSPACE.to_owned());
-        let kinds =
-            alarms.as_ref().map(|alarms| alarms.iter().map(|alarm| alarm.kind.clone()).chain(imminent).collect());
-        let before = InitialState { revision, alarms: kinds, ..InitialState::default() };
+        let observed = &evidence.observed;
+        let mut before = InitialState {
+            revision: judge::common_revision(observed),
+            alarms: alarms.as_deref().map(|alarms| list_alarm_kinds(alarms, &evidence)),
+            ..InitialState::default()
+        };
         if !self.promises.changes_members() {
             return before;
         }
-        let writes = self.test_initial_writes(&evidence, alarms.as_deref());
-        let (compared, streams, failed_writes) =
-            tokio::join!(self.compare_hashes(&evidence), self.read_peer_streams(&evidence, false), writes);
-        let hashes_agree = match compared {
+
+        let (comparison, streams, failed_writes) = tokio::join!(
+            self.compare_hashes(&evidence),
+            self.read_peer_streams(&evidence, false),
+            self.test_initial_writes(&evidence, alarms.as_deref())
+        );
+        before.hashes_agree = match comparison {
             Some(found) if found.differs() => Some(false),
             Some(found) if !found.unknown.is_empty() => None,
-            _ => judge::is_serving(&evidence.observed).then_some(true),
-        };
-        let has_outage = !self.plan.steps.iter().all(PlannedStep::keeps_quorum);
-        let needs_content = has_outage && self.promises.data == ExpectedData::Kept && hashes_agree != Some(false);
-        let source = judge::healthy_voters(&evidence.observed).next().zip(revision).filter(|_| needs_content);
-        let (content, content_error) = match source {
-            Some((member, revision)) => self.read_initial_content(member, revision).await,
-            None => (None, None),
+            _ => judge::is_serving(observed).then_some(true),
         };
         let down = streams.into_iter().filter(|stream| stream.state.is_down());
-        let links_down = down.map(|stream| (stream.from, stream.to)).collect();
-        InitialState { content, content_error, failed_writes, hashes_agree, links_down, ..before }
+        before.links_down = down.map(|stream| (stream.from, stream.to)).collect();
+        before.failed_writes = failed_writes;
+
+        // After an outage, no other member can vouch for the data.
+        let has_outage = !self.plan.steps.iter().all(PlannedStep::keeps_quorum);
+        let needs_content =
+            has_outage && self.promises.data == ExpectedData::Kept && before.hashes_agree != Some(false);
+        if needs_content
+            && let Some(member) = judge::healthy_voters(observed).next()
+            && let Some(revision) = before.revision
+        {
+            self.read_initial_content(member, revision, &mut before).await;
+        }
+        before
     }
 
     /// The intact data directories on the hosts of this step. `None`: there are none, or they cannot be read.
@@ -84,54 +94,76 @@ impl Driver<'_, '_> {
         let read =
             join_all(hosts.map(|host| query_host(host, op::ReadCurrentData, self.transport, READ_TIMEOUT))).await;
         let data_dirs: Vec<DataDirState> = read.into_iter().flatten().filter(DataDirState::is_intact).collect();
-        let cluster_id =
-            data_dirs.first()?.cluster.filter(|id| data_dirs.iter().all(|data_dir| data_dir.cluster == Some(*id)));
-        Some(OnDiskState { cluster_id, revision: data_dirs.iter().map(|data_dir| data_dir.revision).min()? })
+
+        let first_id = data_dirs.first()?.cluster;
+        let cluster_id = if data_dirs.iter().all(|data_dir| data_dir.cluster == first_id) { first_id } else { None };
+        let revision = data_dirs.iter().map(|data_dir| data_dir.revision).min()?;
+        Some(OnDiskState { cluster_id, revision })
     }
 
     /// The API servers that use this cluster.
     fn api_servers(&self, observations: &Observations) -> Vec<(ApiServer, Readiness)> {
+        if !self.promises.changes_members() {
+            return Vec::new();
+        }
+
         let cluster = &self.plan.cluster;
         let may_have_one =
             |name: &&String| cluster.host(name).is_some_and(|host| host.service.kind != ServiceKind::Process);
-        let hosts = self.locked.hosts.iter().filter(may_have_one).filter(|_| self.promises.changes_members());
+        let hosts = self.locked.hosts.iter().filter(may_have_one);
         // Wait for these responses, because a host without an API server need not be inspected.
         let planes = observations.try_evaluate(|_| observations.query_hosts(hosts, &READYZ)).unwrap_or_default();
-        let found = planes.into_iter().filter_map(|(host, plane)| {
+
+        let mut found = Vec::new();
+        for (host, plane) in planes {
             let readiness = match plane {
-                Ok(plane) => plane.readiness.clone().filter(|found| *found != Readiness::ABSENT)?,
+                Ok(plane) => plane.readiness.clone().unwrap_or(Readiness::ABSENT),
                 Err(_) => Readiness::Unverified("the query failed"),
             };
-            observations.service(host).ok()?;
-            Some((ApiServer::find_on_host(cluster, host, observations)?, readiness))
-        });
-        found.collect()
+            if readiness != Readiness::ABSENT
+                && observations.service(host).is_ok()
+                && let Some(api_server) = ApiServer::find_on_host(cluster, host, observations)
+            {
+                found.push((api_server, readiness));
+            }
+        }
+        found
     }
 
     /// The members with their metrics, and the alarms if they are known.
     pub(super) async fn cluster_and_alarms(&self) -> (Evidence, Option<Vec<Alarm>>) {
         let cluster = &self.plan.cluster;
         let evidence = observe_with_metrics(cluster, self.transport, cluster.call_timeout, Depth::Brief, true).await;
-        let observed = &evidence.observed;
-        let alarms = if observed.members.iter().any(|state| state.member.is_some() && state.alarms.is_some()) {
-            Some(evidence.alarms.clone())
-        } else if let Some(member) = judge::healthy_voters(observed).next().filter(|_| observed.quorum_verified)
-            // etcd 3.3 has no alarms in its status.
-            && let Ok(EtcdResponse::Alarms(listed)) = self.query_member(member, EtcdOp::AlarmList).await
-        {
-            Some(listed.into_iter().map(|(by, kind)| Alarm { kind, raised_by: Some(by) }).collect())
-        } else {
-            None
-        };
+        let alarms = self.read_alarms(&evidence).await;
         (evidence, alarms)
+    }
+
+    async fn read_alarms(&self, evidence: &Evidence) -> Option<Vec<Alarm>> {
+        let observed = &evidence.observed;
+        if observed.members.iter().any(|state| state.member.is_some() && state.alarms.is_some()) {
+            return Some(evidence.alarms.clone());
+        }
+
+        // etcd 3.3 has no alarms in its status, so they must be listed through the quorum.
+        if !observed.quorum_verified {
+            return None;
+        }
+        let member = judge::healthy_voters(observed).next()?;
+        let Ok(EtcdResponse::Alarms(listed)) = self.query_member(member, EtcdOp::AlarmList).await else {
+            return None;
+        };
+        Some(listed.into_iter().map(|(by, kind)| Alarm { kind, raised_by: Some(by) }).collect())
     }
 
     pub(super) async fn data_issues(&self, expected: &ExpectedState<'_>, evidence: &Evidence) -> Vec<Issue> {
         if !expected.is_thorough {
             return Vec::new();
         }
-        let mut issues: Vec<Issue> =
-            self.compare_hashes(evidence).await.and_then(|found| expected.check_hashes(&found)).into_iter().collect();
+
+        let mut issues = Vec::new();
+        if let Some(comparison) = self.compare_hashes(evidence).await {
+            issues.extend(expected.check_hashes(&comparison));
+        }
         issues.extend(self.content_issues(expected, &evidence.observed).await);
         issues
     }
@@ -145,19 +177,19 @@ impl Driver<'_, '_> {
     }
 
     pub(super) async fn client_issues(&self, expected: &ExpectedState<'_>) -> Vec<Issue> {
-        let judged = |observations: &Observations| -> Vec<Issue> {
+        self.evaluate(|observations| {
             let planes = observations.query_hosts(expected.api_servers(), &READYZ).into_iter();
             planes.filter_map(|(host, plane)| judge::check_api_server(host, plane)).collect()
-        };
-        self.observe(judged).await.0
+        })
+        .await
     }
 
     pub(super) async fn unit_issues(&self, expected: &ExpectedState<'_>) -> Vec<Issue> {
-        let judged = |observations: &Observations| -> Vec<Issue> {
+        self.evaluate(|observations| {
             let units = observations.query_hosts(&expected.started, &op::InspectService).into_iter();
             units.filter_map(|(host, unit)| expected.check_unit(host, unit.ok()?)).collect()
-        };
-        self.observe(judged).await.0
+        })
+        .await
     }
 
     async fn compare_hashes(&self, evidence: &Evidence) -> Option<Comparison> {
@@ -178,4 +210,13 @@ impl Driver<'_, '_> {
             _ => Err(CallError::new(op::Fault::InvalidResponse, what, &member.endpoint, "unexpected reply")),
         }
     }
+}
+
+/// The kinds of these alarms, and NOSPACE if the next write would raise it.
+fn list_alarm_kinds(alarms: &[Alarm], evidence: &Evidence) -> Vec<String> {
+    let mut kinds: Vec<String> = alarms.iter().map(|alarm| alarm.kind.clone()).collect();
+    if judge::find_members_over_quota(evidence).next().is_some() {
+        kinds.push(judge::NOSPACE.to_owned());
+    }
+    kinds
 }

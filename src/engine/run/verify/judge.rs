@@ -70,6 +70,10 @@ impl Issue {
         self.suspects.push(suspect.to_owned());
         self
     }
+
+    pub(super) fn is_broken(&self) -> bool {
+        self.severity == Severity::Broken
+    }
 }
 
 /// The cluster as the plan promises it at one checkpoint.
@@ -94,8 +98,10 @@ impl<'p> ExpectedState<'p> {
     ) -> Self {
         let model =
             if promises.data == ExpectedData::Swapped { Model::default() } else { plan.model_after(checkpoint.after) };
+
         let calls = checkpoint.change.iter().flat_map(|change| &plan.steps[*change].calls);
         let started = calls.filter(|call| call.starts_member()).filter_map(|call| call.host.as_deref()).collect();
+
         Self { plan, promises, checkpoint, before, model, started, is_thorough: checkpoint.change.is_some() }
     }
 
@@ -122,9 +128,11 @@ impl<'p> ExpectedState<'p> {
     fn must_serve(&self) -> bool {
         // Restarting a member to release a hold, as after an offline backup, cannot restore a missing quorum.
         let mut lasting = self.plan.steps.iter().filter(|step| !step.releases_hold());
-        let may_serve = self.plan.baseline.model.has_quorum()
-            || lasting.any(|step| step.calls.iter().any(PlannedCall::starts_member));
-        self.model.has_quorum() && may_serve || self.model.is_quorum_unreachable() && self.model.stopped.is_empty()
+        let starts_member = lasting.any(|step| step.calls.iter().any(PlannedCall::starts_member));
+        let expects_quorum = self.model.has_quorum() && (self.plan.baseline.model.has_quorum() || starts_member);
+
+        let keeps_unreachable_quorum = self.model.is_quorum_unreachable() && self.model.stopped.is_empty();
+        expects_quorum || keeps_unreachable_quorum
     }
 
     /// Whether a later step has such an effect.
@@ -156,31 +164,34 @@ impl<'p> ExpectedState<'p> {
         target_index: Option<u64>,
     ) -> Vec<Issue> {
         let observed = &evidence.observed;
-        let mut issues = self.check_cluster_ids(observed);
-        if !issues.is_empty() {
-            return issues;
+        let foreign_members = self.check_cluster_ids(observed);
+        if !foreign_members.is_empty() {
+            return foreign_members;
         }
+
         if !is_serving(observed) {
+            if !self.must_serve() {
+                return Vec::new();
+            }
             let timeout = if self.started.is_empty() { SETTLE_GRACE } else { START_GRACE };
             let found = if observed.member_list_known { "The cluster has no leader." } else { "No member responds." };
-            issues.extend(self.must_serve().then(|| Issue::broken(Promise::Availability, timeout, found.to_owned())));
-            return issues;
+            return vec![Issue::broken(Promise::Availability, timeout, found.to_owned())];
         }
+
         // `check_cluster_ids` misses members whose host is unknown.
-        if let Some((found, promised)) = observed.cluster_id.zip(self.cluster_id()).filter(|(one, other)| one != other)
+        if let (Some(found), Some(promised)) = (observed.cluster_id, self.cluster_id())
+            && found != promised
         {
-            return vec![Issue::broken(
-                Promise::Data,
-                SETTLE_GRACE,
-                format!("The cluster ID is {found} instead of {promised}."),
-            )];
+            let found = format!("The cluster ID is {found} instead of {promised}.");
+            return vec![Issue::broken(Promise::Data, SETTLE_GRACE, found)];
         }
-        issues.extend(self.check_members(observed, target_index));
+
+        let mut issues = self.check_members(observed, target_index);
         issues.extend(self.check_revision(observed));
         issues.extend(self.check_alarms(evidence, alarms));
-        issues.extend(self.before.unknown_api_servers.iter().map(|host| {
-            Issue::unverified(Promise::Clients, NO_GRACE, format!("/readyz cannot be queried on {host}."))
-        }));
+        for host in &self.before.unknown_api_servers {
+            issues.push(Issue::unverified(Promise::Clients, NO_GRACE, format!("/readyz cannot be queried on {host}.")));
+        }
         issues
     }
 
@@ -195,17 +206,18 @@ impl<'p> ExpectedState<'p> {
 
     /// The members that serve another cluster than the promised one.
     pub(super) fn check_cluster_ids(&self, observed: &Observed) -> Vec<Issue> {
-        let promised = self.cluster_id();
-        let foreign = observed.members.iter().filter_map(|state| {
-            let host = state.host.as_deref()?;
-            let found = state.cluster_id?;
-            let promised = promised?;
-            (found != promised && self.model.on_host(host)?.up).then(|| {
+        let Some(promised) = self.cluster_id() else { return Vec::new() };
+
+        let mut issues = Vec::new();
+        for state in &observed.members {
+            let (Some(host), Some(found)) = (state.host.as_deref(), state.cluster_id) else { continue };
+            let should_be_up = self.model.on_host(host).is_some_and(|member| member.up);
+            if should_be_up && found != promised {
                 let found = format!("{host} serves cluster {found} instead of {promised}.");
-                Issue::broken(Promise::Data, NO_GRACE, found).with_suspect(host)
-            })
-        });
-        foreign.collect()
+                issues.push(Issue::broken(Promise::Data, NO_GRACE, found).with_suspect(host));
+            }
+        }
+        issues
     }
 
     fn check_members(&self, observed: &Observed, target_index: Option<u64>) -> Vec<Issue> {
@@ -213,15 +225,14 @@ impl<'p> ExpectedState<'p> {
             return Vec::new();
         }
         if !observed.member_list_known {
-            return vec![Issue::unverified(
-                Promise::Quorum,
-                RETRY_GRACE,
-                "No member returns the member list.".to_owned(),
-            )];
+            let found = "No member returns the member list.".to_owned();
+            return vec![Issue::unverified(Promise::Quorum, RETRY_GRACE, found)];
         }
+
         let up = self.model.members.iter().filter(|member| member.up);
         let mut issues: Vec<Issue> =
             up.filter_map(|member| self.check_member(member, observed, target_index)).collect();
+
         let voters = observed.model().voter_count();
         if voters != self.model.voter_count() {
             issues.push(Issue::broken(Promise::Quorum, SETTLE_GRACE, format!("The number of voters is {voters}.")));
@@ -232,35 +243,38 @@ impl<'p> ExpectedState<'p> {
     fn check_member(&self, planned: &ModelMember, observed: &Observed, target_index: Option<u64>) -> Option<Issue> {
         let name = planned.host.as_deref().unwrap_or(&planned.name);
         let broken = |timeout: Span, found: String| Issue::broken(Promise::Quorum, timeout, found).with_suspect(name);
-        let has_urls = |state: &&MemberState| {
-            state.member.as_ref().is_some_and(|found| same_urls(&found.peer_urls, &planned.peer_urls))
-        };
-        let state = planned.id.map_or_else(|| observed.members.iter().find(has_urls), |id| observed.by_id(id));
-        let Some(state) = state else {
+
+        let Some(state) = find_member_state(planned, observed) else {
             return Some(broken(SETTLE_GRACE, format!("{name} is not a member.")));
         };
-        let is_started = self.started.contains(&name);
+
         // A load balancer may lead to another member than it did during planning.
+        let is_started = self.started.contains(&name);
         if state.is_up_for_peers() && !is_started && !self.model.out_of_reach.is_empty() {
             return None;
         }
+
         if state.standing != MemberHealth::Healthy {
             let may_be_loading = is_started && state.symptom() != Some(Symptom::ConnectionRefused);
+            let timeout = if may_be_loading { START_GRACE } else { SETTLE_GRACE };
             let cause = state.cause.as_ref().map(|cause| format!(" ({})", cause.message)).unwrap_or_default();
-            return Some(broken(
-                if may_be_loading { START_GRACE } else { SETTLE_GRACE },
-                format!("{name} is not healthy{cause}."),
-            ));
+            return Some(broken(timeout, format!("{name} is not healthy{cause}.")));
         }
+
         let applied = state.raft_applied_index.or(state.raft_index)?;
         let target_index = target_index?;
-        (is_started && applied < target_index)
-            .then(|| broken(START_GRACE, format!("{name} has applied {applied} of {target_index} entries.")))
+        if is_started && applied < target_index {
+            return Some(broken(START_GRACE, format!("{name} has applied {applied} of {target_index} entries.")));
+        }
+        None
     }
 
     /// The issue if a started member serves, but its unit does not become active.
     pub(super) fn check_unit(&self, host: &str, unit: &ServiceState) -> Option<Issue> {
-        self.model.on_host(host).filter(|member| member.up && unit.awaits_readiness())?;
+        if !self.model.on_host(host)?.up || !unit.awaits_readiness() {
+            return None;
+        }
+
         let found =
             format!("The unit on {host} is still activating, because systemd is not notified that etcd is ready.");
         // A recovery continues, because the member serves and the cluster still needs the others.
@@ -272,8 +286,10 @@ impl<'p> ExpectedState<'p> {
         })
     }
 
+    /// Checks that no healthy voter is behind the revision that the plan promises.
     fn check_revision(&self, observed: &Observed) -> Option<Issue> {
         let unverified = |found: &str| Some(Issue::unverified(Promise::Data, NO_GRACE, found.to_owned()));
+
         let on_disk = self.before.on_disk.map(|data| data.revision);
         let floor = match self.promises.data {
             ExpectedData::Kept | ExpectedData::Swapped => self.before.revision.max(on_disk),
@@ -284,36 +300,42 @@ impl<'p> ExpectedState<'p> {
             ExpectedData::Reduced if self.promises.cold_start.is_some() => on_disk,
             ExpectedData::Reduced | ExpectedData::Bootstrapped => return None,
         };
-        // The data directories may have lost writes while the cluster was down.
-        let recorded = observed
-            .recorded_revision
-            .filter(|_| self.promises.data == ExpectedData::Kept && self.before.revision.is_none());
-        let Some((found, member)) =
-            healthy_voters(observed).filter_map(|state| Some((state.revision?, host_or_endpoint(state)))).min()
-        else {
+
+        let revisions = healthy_voters(observed).filter_map(|state| Some((state.revision?, host_or_endpoint(state))));
+        let Some((found, member)) = revisions.min() else {
             return unverified("No member reports its revision.");
         };
-        match (floor, recorded) {
-            (Some(floor), _) if found < floor => {
-                // Wait for a lagging member to catch up. If the whole cluster is behind, fail now, before new writes
-                // hide the loss.
-                let timeout = if observed.read_revision.is_some_and(|read| read < floor)
-                    && observed.highest_revision() < Some(floor)
-                {
-                    NO_GRACE
-                } else {
-                    SETTLE_GRACE
-                };
-                let found = format!("{member} is at revision {found} instead of {floor} or later.");
-                Some(Issue::broken(Promise::Data, timeout, found).with_suspect(&member))
-            }
-            (_, Some(recorded)) if observed.highest_revision() < Some(recorded) => {
-                unverified(&format!("{member} is at revision {found}, but the cluster was last seen at {recorded}."))
-            }
-            (None, _) => unverified("The revision before the run is unknown."),
-            (Some(_), _) if self.cluster_id().is_none() => unverified("The cluster ID before the run is unknown."),
-            (Some(_), _) => None,
+
+        if let Some(floor) = floor
+            && found < floor
+        {
+            // Wait for a lagging member to catch up. If the whole cluster is behind, fail now, before new writes hide
+            // the loss.
+            let is_cluster_behind =
+                observed.read_revision.is_some_and(|read| read < floor) && observed.highest_revision() < Some(floor);
+            let timeout = if is_cluster_behind { NO_GRACE } else { SETTLE_GRACE };
+            let found = format!("{member} is at revision {found} instead of {floor} or later.");
+            return Some(Issue::broken(Promise::Data, timeout, found).with_suspect(&member));
         }
+
+        // The data directories may have lost writes while the cluster was down.
+        let was_down = self.promises.data == ExpectedData::Kept && self.before.revision.is_none();
+        if was_down
+            && let Some(recorded) = observed.recorded_revision
+            && observed.highest_revision() < Some(recorded)
+        {
+            return unverified(&format!(
+                "{member} is at revision {found}, but the cluster was last seen at {recorded}."
+            ));
+        }
+
+        if floor.is_none() {
+            return unverified("The revision before the run is unknown.");
+        }
+        if self.cluster_id().is_none() {
+            return unverified("The cluster ID before the run is unknown.");
+        }
+        None
     }
 
     fn check_alarms(&self, evidence: &Evidence, alarms: Option<&[Alarm]>) -> Vec<Issue> {
@@ -321,46 +343,45 @@ impl<'p> ExpectedState<'p> {
             return Vec::new();
         }
         let Some(alarms) = alarms else {
-            return vec![Issue::unverified(
-                Promise::Availability,
-                RETRY_GRACE,
-                "No member reports its alarms.".to_owned(),
-            )];
+            let found = "No member reports its alarms.".to_owned();
+            return vec![Issue::unverified(Promise::Availability, RETRY_GRACE, found)];
         };
-        let is_new = |kind: &str| self.before.alarms.iter().flatten().all(|known| known != kind);
+
+        let mut issues = Vec::new();
+        for Alarm { kind, raised_by } in alarms {
+            if self.is_new_alarm(kind) || self.disarms(kind) {
+                let state = raised_by.and_then(|id| evidence.observed.by_id(id));
+                let member = state.map_or_else(|| "etcd".to_owned(), host_or_endpoint);
+                let found = format!("{member} raised the alarm {kind}, which stops all writes.");
+                issues.push(self.to_alarm_issue(&member, kind, found));
+            }
+        }
+
+        if self.is_new_alarm(NOSPACE) {
+            for OverQuota { member, size, quota } in find_members_over_quota(evidence) {
+                let size = format_bytes(size);
+                let quota = format_bytes(quota);
+                let found = format!("The database of {member} ({size}) exceeds its quota of {quota}.");
+                issues.push(self.to_alarm_issue(&member, NOSPACE, found));
+            }
+        }
+        issues
+    }
+
+    fn is_new_alarm(&self, kind: &str) -> bool {
+        self.before.alarms.iter().flatten().all(|known| known != kind)
+    }
+
+    fn to_alarm_issue(&self, member: &str, kind: &str, found: String) -> Issue {
         // An alarm is stored with the data, so it may be older than the run.
         let has_baseline = self.before.alarms.is_some()
             || matches!(self.promises.data, ExpectedData::Recovered { .. } | ExpectedData::Bootstrapped);
-        let severity = if has_baseline { Severity::Broken } else { Severity::Unverified };
-        let issue = |member: &str, kind: &str, found: String| Issue {
-            severity,
+
+        Issue {
+            severity: if has_baseline { Severity::Broken } else { Severity::Unverified },
             blocks_writes: kind == NOSPACE,
             ..Issue::broken(Promise::Availability, NO_GRACE, found).with_suspect(member)
-        };
-        let name = |id: Option<Id>| {
-            id.and_then(|id| evidence.observed.by_id(id)).map_or_else(|| "etcd".to_owned(), host_or_endpoint)
-        };
-        let raised = alarms.iter().filter(|alarm| is_new(&alarm.kind) || self.disarms(&alarm.kind)).map(
-            |Alarm { kind, raised_by }| {
-                issue(
-                    &name(*raised_by),
-                    kind,
-                    format!("{} raised the alarm {kind}, which stops all writes.", name(*raised_by)),
-                )
-            },
-        );
-        let full = find_members_over_quota(evidence).filter(|_| is_new(NOSPACE)).map(|(member, size, quota)| {
-            issue(
-                &member,
-                NOSPACE,
-                format!(
-                    "The database of {member} ({}) exceeds its quota of {}.",
-                    format_bytes(size),
-                    format_bytes(quota)
-                ),
-            )
-        });
-        raised.chain(full).collect()
+        }
     }
 
     /// Whether the plan disarms this kind of alarm for all members.
@@ -375,11 +396,16 @@ impl<'p> ExpectedState<'p> {
 
     /// Whether this host's member was down before the run, so that its data is not part of the baseline.
     fn was_down(&self, host: &str) -> bool {
-        let then = &self.plan.baseline.model;
+        if self.promises.replacement.is_some() {
+            return false;
+        }
+        let baseline = &self.plan.baseline.model;
+        if baseline.members.is_empty() {
+            return true;
+        }
+
         let id = self.model.on_host(host).and_then(|member| member.id);
-        let is_same_and_down = |member: &ModelMember| !member.up && !member.name.is_empty() && member.id == id;
-        self.promises.replacement.is_none()
-            && (then.members.is_empty() || then.on_host(host).is_some_and(is_same_and_down))
+        baseline.on_host(host).is_some_and(|member| member.id == id && !member.up && !member.name.is_empty())
     }
 
     /// Whether the plan only stops members. That cannot change the data of the others, but can reveal a difference.
@@ -388,24 +414,34 @@ impl<'p> ExpectedState<'p> {
         changes.flat_map(|step| &step.calls).all(|call| call.effects().stops_etcd())
     }
 
-    pub(super) fn check_hashes(&self, found: &Comparison) -> Option<Issue> {
-        if found.differs() {
-            let groups: Vec<String> = found.groups.iter().map(|group| and_list(&group.names)).collect();
+    pub(super) fn check_hashes(&self, comparison: &Comparison) -> Option<Issue> {
+        if comparison.differs() {
+            let groups: Vec<String> = comparison.groups.iter().map(|group| and_list(&group.names)).collect();
             let differ = format!("The data on {} differs from the data on {}", groups[1..].join(", "), groups[0]);
-            let known = found.groups.iter().filter(|group| !group.names.iter().all(|place| self.was_down(place)));
-            let is_new = self.before.hashes_agree != Some(false) && known.count() > 1 && !self.only_stops();
-            return Some(if is_new {
-                Issue::broken(Promise::Data, DIAL_GRACE, format!("{differ}."))
-            } else {
-                let older = format!("{differ}, probably since before the run. To compare them: etcdops health --deep");
-                Issue::unverified(Promise::Data, RETRY_GRACE, older)
-            });
+            if self.is_new_difference(comparison) {
+                return Some(Issue::broken(Promise::Data, DIAL_GRACE, format!("{differ}.")));
+            }
+            let older = format!("{differ}, probably since before the run. To compare them: etcdops health --deep");
+            return Some(Issue::unverified(Promise::Data, RETRY_GRACE, older));
         }
-        let compacted = found.matched_by_count.iter().map(|member| (member, "it has another compact revision"));
-        let (member, reason) =
-            found.unknown.iter().map(|(member, reason)| (member, reason.as_str())).chain(compacted).next()?;
+
+        let (member, reason) = match comparison.unknown.first() {
+            Some((member, reason)) => (member, reason.as_str()),
+            None => (comparison.matched_by_count.first()?, "it has another compact revision"),
+        };
         let timeout = if self.before.hashes_agree.is_some() { RETRY_GRACE } else { NO_GRACE };
         Some(Issue::unverified(Promise::Data, timeout, format!("The hash of {member} was not compared ({reason}).")))
+    }
+
+    /// Whether this run may have caused the members' data to differ.
+    fn is_new_difference(&self, comparison: &Comparison) -> bool {
+        if self.before.hashes_agree == Some(false) || self.only_stops() {
+            return false;
+        }
+
+        // The data of a member that was down may have differed all along.
+        let in_baseline = comparison.groups.iter().filter(|group| group.names.iter().any(|host| !self.was_down(host)));
+        in_baseline.count() > 1
     }
 
     /// The data that every voter must have.
@@ -427,11 +463,13 @@ impl<'p> ExpectedState<'p> {
         if self.before.links_down.iter().any(|(source, destination)| source == from && destination == to) {
             return None;
         }
+
         let is_new = self.started.iter().any(|host| host == from || host == to);
         let settling = |timeout: Span| Issue {
             severity: Severity::Settling,
             ..Issue::broken(Promise::Quorum, timeout, format!("etcd on {from} is connecting to {to}."))
         };
+
         match state {
             StreamState::Established => None,
             StreamState::Active => is_new.then(|| settling(RETRY_GRACE)),
@@ -452,15 +490,27 @@ impl<'p> ExpectedState<'p> {
         if self.is_followed_by(|effects| effects.dependents == Some(DependentEffect::StartsControlPlane)) {
             return Vec::new();
         }
+
         let up: Vec<String> =
             self.model.voters().filter(|voter| voter.up).filter_map(|voter| voter.host.clone()).collect();
         self.before.api_servers.iter().filter(|api| api.is_served_by(&up)).map(|api| api.host.as_str()).collect()
     }
 }
 
+/// A member that the plan adds has no ID yet, so it is found by its peer URLs.
+fn find_member_state<'o>(planned: &ModelMember, observed: &'o Observed) -> Option<&'o MemberState> {
+    if let Some(id) = planned.id {
+        return observed.by_id(id);
+    }
+    observed
+        .members
+        .iter()
+        .find(|state| state.member.as_ref().is_some_and(|found| same_urls(&found.peer_urls, &planned.peer_urls)))
+}
+
 /// Falls back to the members' status, because the credentials may not allow a quorum read.
 pub(super) fn is_serving(observed: &Observed) -> bool {
-    observed.quorum_verified || observed.leader.is_some() && observed.model().has_quorum()
+    observed.quorum_verified || (observed.leader.is_some() && observed.model().has_quorum())
 }
 
 pub(super) fn healthy_voters(observed: &Observed) -> impl Iterator<Item = &MemberState> {
@@ -469,20 +519,31 @@ pub(super) fn healthy_voters(observed: &Observed) -> impl Iterator<Item = &Membe
 
 /// A revision that all healthy voters have reached. Without quorum, all responding voters count.
 pub(super) fn common_revision(observed: &Observed) -> Option<u64> {
-    let responding =
-        || observed.members.iter().filter(|state| is_started_voter(state)).filter_map(|state| state.revision).min();
-    healthy_voters(observed).filter_map(|state| state.revision).min().or_else(responding)
+    if let Some(revision) = healthy_voters(observed).filter_map(|state| state.revision).min() {
+        return Some(revision);
+    }
+    observed.members.iter().filter(|state| is_started_voter(state)).filter_map(|state| state.revision).min()
 }
 
-/// The members that raise NOSPACE at the next write, each with its database size and its quota.
-pub(super) fn find_members_over_quota(evidence: &Evidence) -> impl Iterator<Item = (String, u64, u64)> {
-    evidence.observed.members.iter().filter(|state| state.member.is_some()).filter_map(|state| {
-        let metric =
-            evidence.metrics.get(&state.endpoint).and_then(|metrics| metrics.value("etcd_server_quota_backend_bytes"));
-        let size = state.db_size?;
-        let quota = metric.map(to_integer).or(state.db_quota)?;
-        (quota > 0 && size >= quota).then(|| (host_or_endpoint(state), size, quota))
-    })
+/// A member that raises NOSPACE at the next write.
+pub(super) struct OverQuota {
+    member: String,
+    size: u64,
+    quota: u64,
+}
+
+pub(super) fn find_members_over_quota(evidence: &Evidence) -> impl Iterator<Item = OverQuota> {
+    let members = evidence.observed.members.iter().filter(|state| state.member.is_some());
+    members.filter_map(|state| check_quota(evidence, state))
+}
+
+fn check_quota(evidence: &Evidence, state: &MemberState) -> Option<OverQuota> {
+    let metrics = evidence.metrics.get(&state.endpoint);
+    let metric = metrics.and_then(|metrics| metrics.value("etcd_server_quota_backend_bytes"));
+    let quota = metric.map(to_integer).or(state.db_quota)?;
+    let size = state.db_size?;
+
+    (quota > 0 && size >= quota).then(|| OverQuota { member: host_or_endpoint(state), size, quota })
 }
 
 pub(super) fn check_api_server(host: &str, plane: QueryResult<'_, ControlPlaneState>) -> Option<Issue> {
@@ -491,6 +552,7 @@ pub(super) fn check_api_server(host: &str, plane: QueryResult<'_, ControlPlaneSt
     };
     let broken =
         |reason: &str| Issue::broken(Promise::Clients, START_GRACE, format!("On {host}, {reason}.")).with_suspect(host);
+
     match plane.map(|plane| plane.readiness.as_ref().unwrap_or(&Readiness::ABSENT)) {
         Ok(Readiness::Ready) => None,
         Ok(Readiness::NotReady(reason)) => Some(broken(reason)),

@@ -37,10 +37,12 @@ impl Driver<'_, '_> {
         evidence: &Evidence,
         alarms: Option<&[Alarm]>,
     ) -> Option<Vec<(String, CallError)>> {
-        if alarms.is_some_and(|alarms| !alarms.is_empty()) || judge::find_members_over_quota(evidence).next().is_some()
-        {
+        let has_alarm = alarms.is_some_and(|alarms| !alarms.is_empty());
+        let is_over_quota = judge::find_members_over_quota(evidence).next().is_some();
+        if has_alarm || is_over_quota {
             return None;
         }
+
         Some(test_write::find_failures(&evidence.observed, self.transport, self.plan.cluster.call_timeout).await)
     }
 }
@@ -48,6 +50,7 @@ impl Driver<'_, '_> {
 fn classify_failure(host: &str, error: &CallError, before: &FailedWrites) -> Issue {
     let found = format!("A test write of 4 KiB through {host} failed ({}).", error.message);
     let is_final = test_write::exceeds_limit(error);
+
     if before.includes(host) {
         let timeout = if is_final { NO_GRACE } else { RETRY_GRACE };
         Issue::unverified(Promise::Availability, timeout, format!("{found} Writes also failed before the run."))
