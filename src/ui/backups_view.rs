@@ -31,6 +31,7 @@ pub fn table<'b>(ui: &Ui, backups: impl IntoIterator<Item = &'b StoredBackup>, n
         Column::Name("TYPE"),
         Column::Prose("VERIFIED"),
     ]);
+
     for backup in backups {
         let manifest = &backup.manifest;
         let content = &manifest.content;
@@ -49,6 +50,7 @@ pub fn table<'b>(ui: &Ui, backups: impl IntoIterator<Item = &'b StoredBackup>, n
             verified(manifest),
         ]);
     }
+
     let columns = ui.screen.data_columns;
     table.fitted(columns, &["ETCD", "REVISION", "TYPE"]).render(ui.paint(), columns)
 }
@@ -127,6 +129,7 @@ pub fn one(backup: &StoredBackup) -> String {
         .iter()
         .map(|member| format!("{} ({}) {}", member.name, member.id, member.peer_urls.join(",")))
         .collect();
+
     let mut lines = vec![
         ("backup", manifest.name.clone()),
         ("file", backup.path.clone()),
@@ -153,11 +156,11 @@ pub fn one(backup: &StoredBackup) -> String {
         ("alarms", if content.alarms.is_empty() { "none".to_owned() } else { content.alarms.join(", ") }),
         ("verified", describe_verification(manifest)),
     ];
+
     lines.extend(members.into_iter().map(|member| ("member", member)));
     if let Some(extracted) = &manifest.extracted {
         lines.push(("extracted from", extracted.from.clone()));
-        let none = || "nothing".to_owned();
-        lines.push(("missing", manifest.missing_parts().unwrap_or_else(none)));
+        lines.push(("missing", manifest.missing_parts().unwrap_or_else(|| "nothing".to_owned())));
     }
     if let Some(encrypted) = &manifest.encrypted {
         lines.extend(encrypted.to.iter().map(|key| ("encrypted to", key.clone())));
@@ -172,6 +175,7 @@ pub fn one(backup: &StoredBackup) -> String {
     if let Some(run) = &manifest.run {
         lines.push(("run", run.to_string()));
     }
+
     let lines: Vec<String> =
         lines.into_iter().map(|(name, value)| format!("{name:<16}{}", text::escape_line(&value))).collect();
     lines.join("\n")

@@ -20,12 +20,14 @@ pub fn table(overview: &Overview, now: Timestamp, soon: Timestamp, names: bool) 
     if names {
         columns.push(Column::Prose("NAMES"));
     }
+
     let mut table = Table::new(columns);
     for found in &overview.found {
         let end = found.certificate.not_after;
         let is_early = found.certificate.not_before > now;
         let tone = if end <= soon || is_early { Tone::Warning } else { Tone::Plain };
         let left = if is_early { "not valid yet".to_owned() } else { format_days_until(end, now) };
+
         let mut cells = vec![
             Cell::new(end.strftime("%Y-%m-%d").to_string()),
             Cell::toned(left.as_str(), tone),

@@ -33,12 +33,15 @@ impl ClusterFlags {
         }
 
         let hint = hint.map(str::to_owned, statefulset::prefer_manual);
-        let (refused, kept): (Vec<Hint>, Vec<Hint>) =
+        let (refused, mut kept): (Vec<Hint>, Vec<Hint>) =
             hint.lines().partition(|line| line.commands().any(statefulset::refuses));
+
         let manual = statefulset::manual_hint();
         let has_procedure = hint.commands().any(|command| command.name_and_args().contains(&"--manual"));
-        let needs_manual = !refused.is_empty() && !has_procedure && !kept.contains(&manual);
-        kept.into_iter().chain(needs_manual.then_some(manual)).collect()
+        if !refused.is_empty() && !has_procedure && !kept.contains(&manual) {
+            kept.push(manual);
+        }
+        kept.into_iter().collect()
     }
 
     /// A message with the flags in each of its commands. No line is dropped, because a message states facts.

@@ -37,6 +37,7 @@ pub fn screen(ui: &Ui, report: &Report) -> String {
     let paint = ui.paint();
     let width = ui.screen.prose_width();
     let prose = |sentence: &str| text::wrap("", &text::escape_line(sentence), width);
+
     let mut parts = vec![prose(&format!("Sampled {} for {}s.", report.cluster, report.seconds))];
     let summaries: Vec<String> = report.findings.iter().map(|finding| prose(&finding.summary)).collect();
     parts.push(if summaries.is_empty() {
@@ -45,6 +46,7 @@ pub fn screen(ui: &Ui, report: &Report) -> String {
         paint.bold(&summaries.join("\n"))
     });
     parts.push(table(report, paint, ui.screen.data_columns));
+
     let mut facts: Vec<String> = Vec::new();
     for finding in &report.findings {
         // With several findings, the evidence must say which one it belongs to.
@@ -52,12 +54,18 @@ pub fn screen(ui: &Ui, report: &Report) -> String {
         facts.extend(finding.evidence.iter().map(|evidence| prose(&format!("{label}{evidence}"))));
     }
     facts.extend(report.remarks.iter().map(|remark| prose(remark)));
-    parts.extend((!facts.is_empty()).then(|| facts.join("\n")));
+    if !facts.is_empty() {
+        parts.push(facts.join("\n"));
+    }
     parts.extend(not_checked_lines(ui, &report.not_checked.iter().map(Gap::phrase).collect::<Vec<_>>()));
-    let steps = report.next_steps.lines().zip(1..).map(|(step, number): (_, usize)| {
-        text::wrap(&format!("  {number}. "), &text::escape_line(&step.to_string()), width)
-    });
-    let steps: Vec<String> = steps.collect();
-    parts.extend((!steps.is_empty()).then(|| format!("Next steps:\n{}", steps.join("\n"))));
+
+    let mut steps = Vec::new();
+    for (index, step) in report.next_steps.lines().enumerate() {
+        steps.push(text::wrap(&format!("  {}. ", index + 1), &text::escape_line(&step.to_string()), width));
+    }
+    if !steps.is_empty() {
+        parts.push(format!("Next steps:\n{}", steps.join("\n")));
+    }
+
     parts.join("\n\n")
 }

@@ -61,6 +61,7 @@ pub fn text(ui: &Ui, rows: &[ClusterRow], now: jiff::Timestamp) -> String {
         table.row(cells(row, now));
     }
     let table = table.render(paint, None);
+
     let fit = |line: &str| match ui.screen.data_columns {
         Some(columns) => text::cut(line, columns),
         None => line.to_owned(),
@@ -68,6 +69,7 @@ pub fn text(ui: &Ui, rows: &[ClusterRow], now: jiff::Timestamp) -> String {
     let mut lines = vec![text::wrap("", &headline(rows), ui.screen.headline_width()), String::new()];
     lines.extend(table.lines().map(fit));
     lines.push(String::new());
+
     lines.extend(not_checked_lines(ui, &["hosts and peer connections (--all)".to_owned()]));
     if let Some(worst) = rows.first().filter(|row| row.rank() < 5) {
         let command = ui.cluster_flags().of_cluster(&worst.cluster).adapt(&etcdops("health").into());
@@ -140,20 +142,22 @@ pub fn json(ui: &Ui, rows: &[ClusterRow]) {
 
 /// A monitoring plugin's line about all clusters, and its exit code. `codes`: the exit codes of the single clusters.
 pub fn nagios_line(rows: &[ClusterRow], codes: &[u8]) -> (String, u8) {
-    let count = |code: u8| rows.iter().zip(codes).filter(|(_, of_row)| **of_row == code).count();
-    // A cluster that is known to be broken counts more than one that could not be asked.
+    // A cluster that is known to be broken counts more than one that could not be queried.
     let code = [2, 3, 1].into_iter().find(|code| codes.contains(code)).unwrap_or(0);
-    let unhealthy = rows.iter().zip(codes).filter(|(_, code)| **code != 0);
-    let states = unhealthy.map(|(row, _)| {
+
+    let mut states = Vec::new();
+    for (row, _) in rows.iter().zip(codes).filter(|(_, code)| **code != 0) {
         let health = &row.health;
         let problem = first_problem(row);
-        // Something else than the members needs attention.
+        // Something other than the members needs attention.
         let is_other = health.verdict == ClusterVerdict::Healthy && health.alert.is_none() && !problem.is_empty();
-        format!("{}: {}", row.cluster, if is_other { problem } else { health.state() })
-    });
-    let states = states.collect::<Vec<_>>().join("; ");
+        states.push(format!("{}: {}", row.cluster, if is_other { problem } else { health.state() }));
+    }
+    let states = states.join("; ");
     let states = if states.is_empty() { "all healthy" } else { &states };
     let states = escape_line(states).replace('|', " ");
+
+    let count = |code: u8| rows.iter().zip(codes).filter(|(_, of_row)| **of_row == code).count();
     let word = ["OK", "WARNING", "CRITICAL", "UNKNOWN"][usize::from(code)];
     let line = format!(
         "ETCD {word} - {}: {states} | clusters={};;;0 critical={};;;0 unknown={};;;0 warning={};;;0",

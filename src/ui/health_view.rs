@@ -271,24 +271,30 @@ fn url_cells(state: &MemberState) -> Vec<Cell> {
 
 /// A monitoring plugin's line: `ETCD OK - … | performance data`.
 pub fn nagios_line(cluster: &ClusterConfig, observed: &Observed, health: &Health, code: u8) -> String {
-    let word = ["OK", "WARNING", "CRITICAL", "UNKNOWN"][usize::from(code.min(3))];
-    let first = health.problems().first().map_or_else(String::new, |problem| {
-        let more = match health.problems().len() {
-            1 => String::new(),
-            several => format!(" (and {} more)", several - 1),
-        };
-        format!("; {}{more}", problem.text)
-    });
+    let quorum = health.quorum;
+    let mut text =
+        format!("{}: {}, {} of {} voters healthy", cluster.name, health.state(), quorum.healthy, quorum.voters);
+    if let Some((first, others)) = health.problems().split_first() {
+        text.push_str(&format!("; {}", first.text));
+        if !others.is_empty() {
+            text.push_str(&format!(" (and {} more)", others.len()));
+        }
+    }
+
     let gaps = unchecked::failure_phrases(health, observed);
-    let first = if gaps.is_empty() { first } else { format!("{first}; not checked: {}", gaps.join(", ")) };
+    if !gaps.is_empty() {
+        text.push_str(&format!("; not checked: {}", gaps.join(", ")));
+    }
+
     let mut ignored: Vec<String> = health.ignored_problems().iter().map(|problem| problem.code.to_string()).collect();
     ignored.dedup();
-    let first = if ignored.is_empty() { first } else { format!("{first}; ignored: {}", ignored.join(", ")) };
-    let quorum = health.quorum;
+    if !ignored.is_empty() {
+        text.push_str(&format!("; ignored: {}", ignored.join(", ")));
+    }
+
     // A bar or a line feed would end the text part.
-    let text =
-        format!("{}: {}, {} of {} voters healthy{first}", cluster.name, health.state(), quorum.healthy, quorum.voters)
-            .replace(['|', '\n', '\r'], " ");
+    let text = text.replace(['|', '\n', '\r'], " ");
+
     let mut data = vec![
         format!("voters={};;;0", quorum.voters),
         format!("healthy={};{}:;{}:;0;{}", quorum.healthy, quorum.voters, quorum.needed, quorum.voters),
@@ -301,5 +307,7 @@ pub fn nagios_line(cluster: &ClusterConfig, observed: &Observed, health: &Health
     if let Some(size) = observed.members.iter().filter_map(|state| state.db_size).max() {
         data.push(format!("db_size={size}B;;;0"));
     }
+
+    let word = ["OK", "WARNING", "CRITICAL", "UNKNOWN"][usize::from(code.min(3))];
     format!("ETCD {word} - {} | {}", text::escape_controls(&text), data.join(" "))
 }

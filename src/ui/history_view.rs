@@ -32,20 +32,23 @@ impl HistoryView<'_> {
             ui.json(&self.json(ui));
             return;
         }
-        let oldest = *self.query.revisions.start();
+
         if self.history.rows.is_empty() {
             self.show_nothing(ui);
         } else {
             ui.data(&self.table().render(ui.paint(), ui.screen.data_columns));
             self.show_commands(ui);
         }
+
         for row in self.history.rows.iter().filter(|row| row.partial) {
             let name = row.subject.as_ref().map_or_else(|| scope(row), |subject| subject.name.clone());
             ui.warn(&format!(
                 "the deletion of {name} began in compacted history. A complete undo needs an older backup."
             ));
         }
+
         self.show_omissions(ui);
+        let oldest = *self.query.revisions.start();
         if oldest > 1 {
             ui.info(&format!("\nThe history before revision {oldest} has been compacted."));
         }
@@ -127,39 +130,41 @@ impl HistoryView<'_> {
     }
 
     fn json(&self, ui: &Ui) -> Value {
-        let change = |row: &Row| {
-            let (key, prefix, namespace) = match &row.scope {
-                Scope::Key(key) => (Some(escape_invalid_utf8(key)), None, None),
-                Scope::Prefix(prefix) => (None, Some(escape_invalid_utf8(prefix)), None),
-                Scope::Namespace(name) => (None, None, Some(name)),
-            };
-            let undo = ui.cluster_flags().adapt(&self.undo(row).into()).commands().next().map(Command::argv);
-            json!({
-                "kind": row.kind(),
-                "description": description(row),
-                "state": row.state,
-                "routine": row.is_routine,
-                "keys": row.keys(),
-                "first_revision": row.first,
-                "last_revision": row.last,
-                "approximate_time": row.time.map(rfc3339),
-                "key": key,
-                "prefix": prefix,
-                "namespace": namespace,
-                "leased": row.leased,
-                "partial": row.partial,
-                "undo_revision": row.first.saturating_sub(1).max(*self.query.revisions.start()),
-                "undo": undo,
-            })
-        };
         json!({
             "schema": SCHEMA,
             "backup": self.backup,
             "oldest_revision": self.query.revisions.start(),
             "revision": self.query.revisions.end(),
-            "changes": self.history.rows.iter().map(change).collect::<Vec<_>>(),
+            "changes": self.history.rows.iter().map(|row| self.change_json(ui, row)).collect::<Vec<_>>(),
             "omitted": self.history.omitted + self.history.hidden,
             "older_backup": self.older,
+        })
+    }
+
+    fn change_json(&self, ui: &Ui, row: &Row) -> Value {
+        let (key, prefix, namespace) = match &row.scope {
+            Scope::Key(key) => (Some(escape_invalid_utf8(key)), None, None),
+            Scope::Prefix(prefix) => (None, Some(escape_invalid_utf8(prefix)), None),
+            Scope::Namespace(name) => (None, None, Some(name)),
+        };
+        let undo = ui.cluster_flags().adapt(&self.undo(row).into()).commands().next().map(Command::argv);
+
+        json!({
+            "kind": row.kind(),
+            "description": description(row),
+            "state": row.state,
+            "routine": row.is_routine,
+            "keys": row.keys(),
+            "first_revision": row.first,
+            "last_revision": row.last,
+            "approximate_time": row.time.map(rfc3339),
+            "key": key,
+            "prefix": prefix,
+            "namespace": namespace,
+            "leased": row.leased,
+            "partial": row.partial,
+            "undo_revision": row.first.saturating_sub(1).max(*self.query.revisions.start()),
+            "undo": undo,
         })
     }
 }

@@ -124,6 +124,7 @@ fn read_only_views() {
     let cluster = hostile(&sample::cluster());
     let observed = observed();
     let health = health();
+
     for columns in [50, 100, 300] {
         let show = |view: &str, print: &dyn Fn(&Ui)| {
             let (ui, captured) = ui(columns);
@@ -168,16 +169,20 @@ fn backups_and_recovery() {
     };
     let choices =
         Choices { full: None, all: vec![choice(None), choice(Some(NAME))], recommended: Some(0), better: None };
+
     let mut kept = kept(NAME, jiff::Timestamp::UNIX_EPOCH);
     kept.manifest.cluster = NAME.to_owned();
+
     for columns in [50, 300] {
         let (ui, captured) = ui(columns);
         ui.data(&backups_view::table(&ui, [&kept], jiff::Timestamp::UNIX_EPOCH));
         ui.data(&backups_view::one(&kept));
         ui.json(&kept);
         is_harmless("backup", &captured.data());
+
         ui.data(&backups_view::fates(std::slice::from_ref(&fate)).render(ui.paint(), ui.screen.data_columns));
         is_harmless("backups", &captured.data());
+
         ui.data(&recover_view::render(&ui, &found, &choices, recover_view::Listing::Commands));
         recover_view::json(
             &ui,
@@ -194,6 +199,7 @@ fn backups_and_recovery() {
 fn plans_and_runs() {
     let plan = hostile(&sample::plan());
     let events = hostile(&sample::events());
+
     for columns in [50, 300] {
         let (ui, captured) = ui(columns);
         ui.data(&plan_view::render(&plan, &View::new(columns, Paint { on: true })));
@@ -202,16 +208,19 @@ fn plans_and_runs() {
             ui.data(&plan_view::short::render(&plan, &view, asked));
         }
         is_harmless("plan", &captured.data());
+
         let row = runs_view::unreadable(NAME, NAME);
         ui.data(&runs_view::table(&[row]).render(ui.paint(), ui.screen.data_columns));
         is_harmless("runs", &captured.data());
     }
+
     let renderers: [(&str, Make); 4] = [
         ("lines", |ui| Box::new(Lines::new(ui).from_record())),
         ("live", |ui| Box::new(Live::new(ui, Lines::new(ui)))),
         ("progress", |ui| Box::new(super::progress::Progress::new(ui))),
         ("JSON", |ui| Box::new(JsonEvents::new(ui))),
     ];
+
     for (view, renderer) in renderers {
         let (ui, captured) = ui(100);
         let mut renderer = renderer(&ui);
@@ -238,15 +247,18 @@ fn runbooks() {
         parameter.help = line.clone();
         parameter.default = Some(line.clone().into());
     }
+
     let (name, parameter) = runbook.parameters.pop_first().unwrap();
     runbook.parameters.insert(format!("{name} {line}"), parameter);
     let errors =
         parse_runbook(SourceFile::new(NAME, format!("title: {line}\nsteps: [{{id: \"{line}\"}}]\n"))).unwrap_err();
+
     entry.name = line.clone();
     entry.origin = RunbookOrigin::User(line.clone().into());
     entry.source.text = format!("# {line}\n{}", entry.source.text);
     let mut broken = entry.clone();
     broken.parsed = std::sync::Arc::new(Err(errors.clone()).into());
+
     for columns in [50, 100, 300] {
         for (view, rows) in
             [("runbooks", vec![RunbookRow::of(&entry)]), ("a broken runbook", vec![RunbookRow::of(&broken)])]
@@ -255,12 +267,15 @@ fn runbooks() {
             ui.runbooks(&rows);
             is_harmless(view, &captured.data());
         }
+
         let (ui, captured) = ui(columns);
         ui.runbook(&entry, &runbook);
         is_harmless("the text of a runbook", &captured.data());
         is_harmless("what a runbook is for", &captured.talk());
+
         ui.data(&render(&errors, &broken.source, true, Some(columns)));
         is_harmless("mistakes in a runbook", &captured.data());
+
         ui.error(ErrorView {
             what: "it cannot be read",
             causes: &[],
@@ -289,10 +304,12 @@ fn questions_and_talk() {
             ui.eprint(&tail);
             is_harmless("question", &captured.talk());
         }
+
         let (ui, captured) = ui(columns);
         ui.eprint(&rows(&options, columns).join("\n"));
         is_harmless("choice", &captured.talk());
     }
+
     let (ui, captured) = ui(80);
     let causes = [NAME.to_owned()];
     ui.error(ErrorView { what: NAME, causes: &causes, hint: Some(NAME), exhibit: None });

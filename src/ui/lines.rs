@@ -151,6 +151,7 @@ impl Lines {
                 _ => {}
             }
         }
+
         let before = if all_before { " (already done)" } else { "" };
         let (first, rest) = match text.as_slice() {
             [only] => only.split_once('\n').unwrap_or((only, "")),
@@ -158,6 +159,7 @@ impl Lines {
         };
         let first = if first.is_empty() || title.contains(first) { String::new() } else { format!(": {first}") };
         self.timed(at, &format!("{} {title}{first}{before}{took}", self.ui.paint().green("✓")));
+
         let several = if text.len() > 1 { text.as_slice() } else { &[] };
         for line in several.iter().flat_map(|words| words.lines()).chain(rest.lines()) {
             self.put(&format!("{UNDER_TIME}  "), line);
@@ -291,6 +293,7 @@ impl Lines {
             }
             _ => {}
         }
+
         for warning in event.kind.warnings() {
             self.timed(event.at, &escape_controls(&warning));
         }
@@ -335,7 +338,7 @@ impl Renderer for Lines {
             // On a terminal, live lines replace these two.
             EventKind::Waiting { step, host, text } => self.waiting(event.at, step, host.as_deref(), text),
             EventKind::Progress { step, host, done, total } => {
-                let text = self.transfers.describe(event.at, (step, host.as_deref()), *done, *total);
+                let text = self.transfers.describe(event.at, step, host.as_deref(), *done, *total);
                 self.waiting(event.at, step, host.as_deref(), &text);
             }
             EventKind::Output { host, line, .. } if self.ui.options.verbose > 0 => {

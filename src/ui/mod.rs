@@ -259,8 +259,9 @@ impl Ui {
     pub fn refresh(&self, text: impl Fn(&Self) -> String) {
         let now = Self::for_cluster(self.options, self.cluster_flags());
         let first = !std::mem::replace(&mut lock(&self.stdout).paged, true);
-        let size = (now.screen.data_rows, now.screen.data_width());
-        self.write_data(&page::page(&sanitize_for_terminal(&text(&now)), size, first), true);
+        let content = text(&now);
+        let page = page::page(&sanitize_for_terminal(&content), now.screen.data_rows, now.screen.data_width(), first);
+        self.write_data(&page, true);
     }
 
     /// Whether results were lost, for example because of a full disk.

@@ -22,12 +22,14 @@ pub fn object(object: &Object, columns: usize) -> String {
     fields.extend(metadata.owner_references.iter().map(|owner| ("owner", format!("{} {}", owner.kind, owner.name))));
     fields.extend(metadata.finalizers.iter().map(|finalizer| ("finalizer", finalizer.clone())));
     fields.extend(metadata.labels.iter().map(|(key, value)| ("label", format!("{key}={value}"))));
+
     // Annotations such as kubectl's last applied configuration repeat the data of a Secret.
     let is_secret = object.is("", "Secret");
     fields.extend(metadata.annotations.iter().map(|(key, value)| {
         let annotation = if is_secret { key.clone() } else { format!("{key}={value}") };
         ("annotation", text::cut(&text::escape_line(&annotation), columns.saturating_sub(NAMES)))
     }));
+
     fields.extend(object.cluster_ips().into_iter().map(|ip| ("cluster IP", ip)));
     let ports = object.node_ports().into_iter().chain(object.health_check_node_port());
     fields.extend(ports.map(|port| ("node port", port.to_string())));
@@ -35,6 +37,7 @@ pub fn object(object: &Object, columns: usize) -> String {
     fields.extend(object.claim_reference().map(|claim| ("claim", format!("{}/{}", claim.namespace, claim.name))));
     let data = object.data_sizes().into_iter();
     fields.extend(data.map(|(key, size)| ("data", format!("{key} ({})", text::format_bytes(size as u64)))));
+
     lines(&fields)
 }
 

@@ -8,7 +8,7 @@ const LINE_ENDS: &str = "\x1b[K\n";
 const TEXT_ENDS: &str = "\x1b[J";
 
 /// The page for a terminal of this size. `first`: no page was shown before.
-pub(super) fn page(text: &str, (rows, columns): (usize, usize), first: bool) -> String {
+pub(super) fn page(text: &str, rows: usize, columns: usize, first: bool) -> String {
     let before = "\n".repeat(if first { rows } else { 0 });
     let shown = fitted(text, rows, columns).replace('\n', LINE_ENDS);
     format!("{before}{TO_THE_TOP}{shown}{TEXT_ENDS}")
@@ -49,7 +49,7 @@ mod tests {
 
     #[test]
     fn earlier_output_scrolls_away_and_is_not_cleared() {
-        assert_eq!(page("x\ny", (3, 80), true), "\n\n\n\x1b[Hx\x1b[K\ny\x1b[J");
-        assert_eq!(page("x", (3, 80), false), "\x1b[Hx\x1b[J");
+        assert_eq!(page("x\ny", 3, 80, true), "\n\n\n\x1b[Hx\x1b[K\ny\x1b[J");
+        assert_eq!(page("x", 3, 80, false), "\x1b[Hx\x1b[J");
     }
 }

@@ -154,24 +154,27 @@ impl Progress {
             self.print(&self.wrapped("", &self.ui.with_cluster_flags(&note), 0));
             return;
         }
+
         let backup = Backup::made_by(call, output);
         if let Some(warning) = backup.as_ref().and_then(|backup| backup.warning.as_deref()) {
             self.warn(warning);
         }
+
         let Some(current) = &mut self.current else { return };
         // Next to "Added etcd-2", the size of a backup that is stored meanwhile would mislead.
         let steps = plan.steps.get(current.phase.steps.clone()).unwrap_or_default();
         if !steps.iter().any(|step| step.has_effect(Effects::adds_member)) {
             current.backup_size = backup.map(|backup| backup.size).or(current.backup_size);
         }
+
         if plan.summary.phases.is_empty() || step_output::is_for_operator(call, output) {
             let is_ambiguous = step.calls.len() > 1 || !host.is_some_and(|host| current.phase.done.contains(host));
             let lines = step_output::lines(plan, output, host.filter(|_| is_ambiguous));
             // What a script has printed is data.
             let is_data = printed(output).is_some();
-            current
-                .output
-                .extend(lines.into_iter().map(|line| if is_data { line } else { self.ui.with_cluster_flags(&line) }));
+            for line in lines {
+                current.output.push(if is_data { line } else { self.ui.with_cluster_flags(&line) });
+            }
         }
     }
 
@@ -266,6 +269,7 @@ impl Renderer for Progress {
     fn show(&mut self, event: &Event) {
         self.remember(event);
         let Some(plan) = self.plan.clone() else { return };
+
         let index_of = |path: &str| plan.steps.iter().position(|step| step.path == path);
         match &event.kind {
             EventKind::Confirmed { .. } => self.started(event.at, &plan),
@@ -297,7 +301,7 @@ impl Renderer for Progress {
                 self.ui.bars.transfer(host.as_deref().unwrap_or_default(), *done, *total);
             }
             EventKind::Progress { step, host, done, total } => {
-                let text = self.transfers.describe(event.at, (step, host.as_deref()), *done, *total);
+                let text = self.transfers.describe(event.at, step, host.as_deref(), *done, *total);
                 self.waiting(event.at, host.as_deref(), &text);
             }
             EventKind::Ended { outcome, .. } => self.ended(event.at, *outcome),
@@ -307,6 +311,7 @@ impl Renderer for Progress {
             EventKind::Verified { .. } => self.ui.bars.end(""),
             _ => {}
         }
+
         for warning in event.kind.warnings() {
             self.warn(&warning);
         }

@@ -80,9 +80,11 @@ impl Prompt {
         let Ok(terminal) = self.terminal() else {
             return OperatorAnswer::NoTerminal;
         };
+
         let offered = self.plan.as_ref().filter(|_| plan_key(&question.kind).is_some());
         let DrawnQuestion { above, tail } = shown(question, &self.ui, offered.is_some());
         self.ui.eprint(&above);
+
         let mut tries = 0;
         while tries < TRIES {
             let line = match self.line(&terminal, &tail).await {
@@ -94,6 +96,7 @@ impl Prompt {
                 self.ui.eprint(&format!("\n{plan}\n"));
                 continue;
             }
+
             tries += 1;
             match judge(&question.kind, &line) {
                 TypedAnswer::Agreed => return OperatorAnswer::Yes,
@@ -239,12 +242,14 @@ fn line_with(question: &Question, plan_key: Option<&str>) -> String {
 pub(super) fn shown(question: &Question, ui: &Ui, offers_plan: bool) -> DrawnQuestion {
     let width = ui.screen.talk_width();
     let paint = ui.paint_stderr();
+
     let sentence = paragraph("", &question.text, width);
     let mut lines: Vec<String> = sentence.lines().map(|line| paint.bold(line)).collect();
     lines.insert(0, String::new());
     for detail in &question.detail {
         lines.push(paragraph("  - ", detail, width));
     }
+
     let keys = "[y/N]";
     let tail = match &question.kind {
         QuestionKind::Plan | QuestionKind::TypedPlan(_) => {

@@ -27,6 +27,7 @@ fn data_dir_document((host, data_dir): &(String, Result<DataDirState, CallError>
     let read = data_dir.as_ref().ok();
     let data = read.filter(|data_dir| data_dir.has_data);
     let lines = |pick: fn(&DataDirState) -> &Vec<String>| read.map_or(&[][..], |data_dir| pick(data_dir).as_slice());
+
     json!({
         "host": host,
         "state": read.map_or("unreachable", state),

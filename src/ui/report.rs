@@ -80,18 +80,22 @@ fn parts(stored: &StoredRun) -> Vec<ReportPart> {
     let lost = or_text(lost(plan, &calls), ReportPart::List);
     parts.extend([ReportPart::Heading("Data loss and warnings"), lost]);
     parts.extend([ReportPart::Heading("Next steps"), or_text(remains(stored), ReportPart::Numbered)]);
+
     let (head, rows) = members(plan, &calls);
     if !rows.is_empty() {
         parts.extend([ReportPart::Heading("Members"), ReportPart::Table(head, rows)]);
     }
+
     if !calls.is_empty() {
         parts.push(ReportPart::Heading("Timeline"));
         parts.extend(timeline(plan, calls));
     }
+
     let messages = messages(stored);
     if !messages.is_empty() {
         parts.extend([ReportPart::Heading("Messages"), ReportPart::List(messages)]);
     }
+
     if !plan.requires.is_empty() {
         let rows = plan.requires.iter().map(|check| {
             let result = if check.accepted { "failed, overridden" } else { "passed" };
@@ -100,6 +104,7 @@ fn parts(stored: &StoredRun) -> Vec<ReportPart> {
         let table = ReportPart::Table(vec!["Check", "Found", "Result"], rows.collect());
         parts.extend([ReportPart::Heading("Safety checks"), table]);
     }
+
     let whole = plan_view::render(plan, &View::new(100, Paint::PLAIN));
     parts.extend([ReportPart::Heading("Plan"), ReportPart::Verbatim(whole)]);
     parts
@@ -138,6 +143,7 @@ fn facts(stored: &StoredRun) -> Vec<(&'static str, String)> {
     let plan = &stored.plan;
     let mut facts = vec![("Run", plan.run.to_string()), ("Cluster", plan.cluster.name.clone())];
     facts.push(("Runbook", format!("{} (etcdops {})", plan.runbook, plan.made_by)));
+
     let mut parameters = plan_view::parameters(plan);
     parameters.retain(|parameter| parameter.split_once('=').is_none_or(|(_, value)| !value.is_empty()));
     if !parameters.is_empty() {
@@ -146,6 +152,7 @@ fn facts(stored: &StoredRun) -> Vec<(&'static str, String)> {
     if !plan.dead.is_empty() {
         facts.push(("Declared dead", plan.dead.join(", ")));
     }
+
     for event in &stored.events {
         let at = event.at.strftime("%Y-%m-%d %H:%M:%S UTC");
         facts.push(match &event.kind {
@@ -200,23 +207,26 @@ fn lost(plan: &Plan, calls: &[CallRow]) -> Vec<String> {
 fn remains(stored: &StoredRun) -> Vec<String> {
     let plan = &stored.plan;
     let state = &stored.state;
-    let doubtful = left_behind::describe_unknown_outcomes(stored).into_iter();
-    let mut remains: Vec<String> =
-        doubtful.map(|call| format!("Check a step whose outcome is unknown: {call}")).collect();
-    remains.extend(
-        left_behind::describe_leftovers(plan, state)
-            .into_iter()
-            .map(|left| format!("Revert a temporary change: {left}")),
-    );
+
+    let mut remains = Vec::new();
+    for call in left_behind::describe_unknown_outcomes(stored) {
+        remains.push(format!("Check a step whose outcome is unknown: {call}"));
+    }
+    for leftover in left_behind::describe_leftovers(plan, state) {
+        remains.push(format!("Revert a temporary change: {leftover}"));
+    }
+
     if runs_view::standing(state).resumable() {
         remains.push(format!("Resume the run: etcdops resume {}", plan.run));
     }
     if state.ended == Some(RunOutcome::Done) {
         remains.extend(closing::next_step_texts(plan));
     }
+
     if !plan.summary.next_steps.is_empty() {
         return remains;
     }
+
     // Runbooks without declared next steps describe the remaining work in notes.
     remains.extend(plan.notes.iter().filter(|note| plan_view::short::is_worth_showing(note)).cloned());
     let changes = plan.steps.iter().skip_while(|step| step.risk == Risk::ReadOnly);
@@ -235,6 +245,7 @@ fn remains(stored: &StoredRun) -> Vec<String> {
 /// Each member before the run, and after the last step that was done.
 fn members(plan: &Plan, calls: &[CallRow]) -> (Vec<&'static str>, Vec<Vec<String>>) {
     let before = &plan.baseline.model;
+
     let is_done = |number: usize| {
         let mut own = calls.iter().filter(|call| call.number == number).peekable();
         own.peek().is_some() && own.all(|call| matches!(call.end, Some(CallEnd::Done { .. })))
@@ -242,35 +253,39 @@ fn members(plan: &Plan, calls: &[CallRow]) -> (Vec<&'static str>, Vec<Vec<String
     let done = plan.steps.iter().enumerate().filter(|(index, _)| is_done(index + 1));
     let after = done.filter_map(|(_, step)| step.model_after.as_ref()).next_back();
     let after = &after.unwrap_or(before).forecast();
+
     let mut names: Vec<&str> = before.members.iter().map(member_name).collect();
     for member in after.members.iter().map(member_name) {
         if !names.contains(&member) {
             names.push(member);
         }
     }
-    let state = |model: &Model, name: &str| {
-        let member = model.members.iter().find(|member| member_name(member) == name);
-        member.map_or_else(
-            || "not a member".to_owned(),
-            |member| {
-                let role = if member.learner { "learner" } else { "voter" };
-                let state = match (member.up, member.id) {
-                    (true, _) => "up",
-                    (false, Some(id)) if model.waiting.contains(&id) => "running without quorum",
-                    (false, _) if !model.has_quorum() => "not serving",
-                    (false, _) => "down",
-                };
-                format!("{role}, {state}")
-            },
-        )
-    };
-    let mut rows: Vec<Vec<String>> =
-        names.iter().map(|name| vec![(*name).to_owned(), state(before, name), state(after, name)]).collect();
+
+    let mut rows = Vec::new();
+    for name in names {
+        rows.push(vec![name.to_owned(), describe_member(before, name), describe_member(after, name)]);
+    }
+
     if !rows.is_empty() {
         let strip = |model: &Model| plan_view::short::strip(model, Paint::PLAIN);
         rows.push(vec!["quorum".to_owned(), strip(before), strip(after)]);
     }
     (vec!["Member", "Before", "After"], rows)
+}
+
+fn describe_member(model: &Model, name: &str) -> String {
+    let Some(member) = model.members.iter().find(|member| member_name(member) == name) else {
+        return "not a member".to_owned();
+    };
+
+    let role = if member.learner { "learner" } else { "voter" };
+    let state = match (member.up, member.id) {
+        (true, _) => "up",
+        (false, Some(id)) if model.waiting.contains(&id) => "running without quorum",
+        (false, _) if !model.has_quorum() => "not serving",
+        (false, _) => "down",
+    };
+    format!("{role}, {state}")
 }
 
 /// The member's name, or its host if it had not started when the plan was made.

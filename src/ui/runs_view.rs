@@ -172,6 +172,7 @@ pub fn table(rows: &[RunRow]) -> Table {
         Column::Prose("TITLE"),
         Column::Name("BY"),
     ]);
+
     for row in rows {
         let (word, tone) = row.state.label();
         let steps = match (row.steps_done, row.steps) {

@@ -33,6 +33,7 @@ pub(super) fn events() -> Vec<Event> {
     let on = Some("etcd-2");
     let waiting =
         |text: &str| EventKind::Waiting { step: start.to_owned(), host: on.map(str::to_owned), text: text.to_owned() };
+
     let kinds = vec![
         (
             0,
@@ -82,6 +83,7 @@ pub(super) fn events() -> Vec<Event> {
             },
         ),
     ];
+
     let began: jiff::Timestamp = "2026-11-20T13:04:00Z".parse().expect("it is a time");
     kinds
         .into_iter()

@@ -117,6 +117,7 @@ impl Table {
                 None => self.blocks(&shown, paint, columns),
             };
         }
+
         let mut inner = Inner::new();
         inner.load_style(presets::NOTHING);
         inner.set_content_arrangement(ContentArrangement::Disabled);
@@ -125,10 +126,12 @@ impl Table {
         } else {
             inner.force_no_tty();
         }
+
         inner.set_header(shown.iter().map(|&index| self.heading(index, paint)));
         for row in &self.rows {
             inner.add_row(shown.iter().map(|&index| cell(&row[index], self.columns[index], paint)));
         }
+
         if let Some(columns) = columns {
             inner.set_content_arrangement(ContentArrangement::Dynamic);
             inner.set_width(u16::try_from(columns).unwrap_or(u16::MAX));
@@ -145,6 +148,7 @@ impl Table {
                 ColumnConstraint::ContentWidth
             });
         }
+
         mark_trusted_colours(&inner.lines().map(|line| trim(&line)).collect::<Vec<_>>().join("\n"))
     }
 

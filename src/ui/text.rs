@@ -9,15 +9,15 @@ pub use crate::base::text::{width, wrap_text};
 pub fn wrap(head: &str, body: &str, columns: usize) -> String {
     let indent = " ".repeat(width(head));
     let available = columns.saturating_sub(width(head)).max(20);
+
     let mut lines = Vec::new();
     for paragraph in body.split('\n') {
-        let inner = paragraph.len() - paragraph.trim_start().len();
-        lines.extend(
-            fill_all(paragraph.trim(), available.saturating_sub(inner))
-                .into_iter()
-                .map(|line| format!("{}{line}", " ".repeat(inner))),
-        );
+        let inner_indent = paragraph.len() - paragraph.trim_start().len();
+        for line in fill_all(paragraph.trim(), available.saturating_sub(inner_indent)) {
+            lines.push(format!("{}{line}", " ".repeat(inner_indent)));
+        }
     }
+
     let mut text = String::new();
     for (number, line) in lines.iter().enumerate() {
         if number == 0 {

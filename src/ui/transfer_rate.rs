@@ -7,37 +7,50 @@ use jiff::Timestamp;
 use super::text::format_bytes;
 use crate::base::duration::Span;
 
-/// The time and byte count of the first event of each transfer, and its latest byte count, by step and host.
+/// The transfers by step and host.
 #[derive(Default)]
-pub(super) struct TransferRates(BTreeMap<(String, Option<String>), (Timestamp, u64, u64)>);
+pub(super) struct TransferRates(BTreeMap<(String, Option<String>), Transfer>);
+
+struct Transfer {
+    /// The time of the first event.
+    started: Timestamp,
+    /// The byte count of the first event.
+    first: u64,
+    latest: u64,
+}
 
 impl TransferRates {
     /// Returns a text such as `34% of 2.1 GiB, 12 MiB/s, 1m58s left`.
     pub(super) fn describe(
         &mut self,
         at: Timestamp,
-        (step, host): (&str, Option<&str>),
+        step: &str,
+        host: Option<&str>,
         done: u64,
         total: Option<u64>,
     ) -> String {
         let key = (step.to_owned(), host.map(str::to_owned));
-        let (started, first, latest) = self.0.entry(key).or_insert((at, done, done));
+        let transfer = self.0.entry(key).or_insert(Transfer { started: at, first: done, latest: done });
         // The transfer has started over.
-        if done < *latest {
-            (*started, *first) = (at, done);
+        if done < transfer.latest {
+            transfer.started = at;
+            transfer.first = done;
         }
-        *latest = done;
+        transfer.latest = done;
+
         let total = total.filter(|total| *total > 0);
         let mut parts = vec![match total {
             Some(total) => format!("{}% of {}", u128::from(done) * 100 / u128::from(total), format_bytes(total)),
             None => format_bytes(done),
         }];
-        let elapsed_ms = u64::try_from(at.duration_since(*started).as_millis()).unwrap_or_default();
-        if let Some(rate) = (done - *first).saturating_mul(1000).checked_div(elapsed_ms).filter(|rate| *rate > 0) {
+
+        let elapsed_ms = u64::try_from(at.duration_since(transfer.started).as_millis()).unwrap_or_default();
+        let rate = (done - transfer.first).saturating_mul(1000).checked_div(elapsed_ms).unwrap_or(0);
+        if rate > 0 {
             parts.push(format!("{}/s", format_bytes(rate)));
-            parts.extend(
-                total.map(|total| format!("{} left", Span::seconds(total.saturating_sub(done).div_ceil(rate)))),
-            );
+            if let Some(total) = total {
+                parts.push(format!("{} left", Span::seconds(total.saturating_sub(done).div_ceil(rate))));
+            }
         }
         parts.join(", ")
     }
@@ -52,7 +65,7 @@ mod tests {
         let mut rates = TransferRates::default();
         let mut describe = |second, mebibytes: u64| {
             let at = Timestamp::from_second(second).unwrap();
-            rates.describe(at, ("upload", Some("etcd-1")), mebibytes << 20, Some(1000 << 20))
+            rates.describe(at, "upload", Some("etcd-1"), mebibytes << 20, Some(1000 << 20))
         };
         assert_eq!(describe(0, 10), "1% of 1000 MiB");
         assert_eq!(describe(10, 210), "21% of 1000 MiB, 20 MiB/s, 40s left");

@@ -43,6 +43,7 @@ fn metrics(rows: &[ClusterRow], now: Timestamp) -> Vec<Metric> {
             .filter_map(|row| Some((labels(&[("cluster", &row.cluster)]), value(&row.health)?.to_string())))
             .collect(),
     };
+
     let by_member = |name, help, value: fn(&MemberState) -> Option<u64>| Metric {
         name,
         help,
@@ -55,6 +56,7 @@ fn metrics(rows: &[ClusterRow], now: Timestamp) -> Vec<Metric> {
             })
             .collect(),
     };
+
     vec![
         Metric {
             name: "etcdops_look_timestamp_seconds",

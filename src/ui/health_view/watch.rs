@@ -16,8 +16,10 @@ use crate::procedures::health::unchecked;
 use crate::procedures::health::verdict::Health;
 use crate::ui::{Ui, text};
 
-/// The number of events on the screen. More are shown if there is space.
-const EVENTS: (usize, usize) = (3, 6);
+/// The number of events for which rows are reserved.
+const MIN_EVENTS: usize = 3;
+/// The number of events that are shown if there is space.
+const MAX_EVENTS: usize = 6;
 
 /// The result of a complete check.
 pub struct Check {
@@ -50,6 +52,7 @@ pub fn render(ui: &Ui, frame: &Frame<'_>) -> String {
         let waited = frame.overdue.map_or(0, |overdue| overdue.waited.as_secs());
         return format!("Checking {} ({waited}s). Press q to quit.", frame.cluster.name);
     };
+
     let paint = ui.paint();
     let columns = ui.screen.prose_width();
     let mut parts = vec![format!(
@@ -61,10 +64,11 @@ pub fn render(ui: &Ui, frame: &Frame<'_>) -> String {
     )];
     parts.extend(check.run.iter().map(|title| text::wrap("Run in progress: ", &text::escape_line(title), columns)));
     parts.extend(not_checked_lines(ui, &unchecked::phrases(&check.health, &check.observed)));
+
     // Each part is followed by an empty row. That of the last part holds the cursor.
     let free =
         |parts: &[String]| ui.screen.data_rows.saturating_sub(parts.iter().map(|part| part.lines().count() + 1).sum());
-    let for_events = if frame.events.is_empty() { 0 } else { frame.events.len().min(EVENTS.0) + 2 };
+    let for_events = if frame.events.is_empty() { 0 } else { frame.events.len().min(MIN_EVENTS) + 2 };
     let problems = problem_lines(&problems(check), paint, columns);
     for (index, problem) in problems.iter().enumerate() {
         let left = problems.len() - index;
@@ -76,7 +80,8 @@ pub fn render(ui: &Ui, frame: &Frame<'_>) -> String {
         }
         parts.push(problem.clone());
     }
-    let count = free(&parts).saturating_sub(2).min(EVENTS.1).min(frame.events.len());
+
+    let count = free(&parts).saturating_sub(2).min(MAX_EVENTS).min(frame.events.len());
     if count > 0 {
         let line = |event: &Event| {
             text::cut(&format!("\n{}  {}", event.at.strftime("%H:%M:%S"), text::escape_line(&event.text)), columns)
@@ -84,6 +89,7 @@ pub fn render(ui: &Ui, frame: &Frame<'_>) -> String {
         let lines: String = frame.events[frame.events.len() - count..].iter().map(line).collect();
         parts.push(format!("{}{lines}", paint.dim("Events (UTC):")));
     }
+
     parts.join("\n\n")
 }
 

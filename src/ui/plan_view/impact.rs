@@ -131,6 +131,7 @@ fn quorum(now: &Model, open: &[PendingStep<'_>], paint: Paint) -> Option<String>
         moments.push(during(step, &before.forecast()));
         moments.push(after.forecast());
     }
+
     let last = moments.last().unwrap_or(now);
     let shown = |model: &Model, when: &str| format!("{} {when}", paint.tone(tone(model), &voters(model)));
     if now.voter_count() == 0 {
@@ -139,6 +140,7 @@ fn quorum(now: &Model, open: &[PendingStep<'_>], paint: Paint) -> Option<String>
     if last.is_served_elsewhere() {
         return Some("the other side keeps serving".to_owned());
     }
+
     // `None`, for no quorum, sorts first.
     let lowest = moments.iter().min_by_key(|model| model.fault_tolerance());
     let dip = lowest.filter(|lowest| lowest.fault_tolerance() < now.fault_tolerance().min(last.fault_tolerance()));

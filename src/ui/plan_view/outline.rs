@@ -96,6 +96,7 @@ fn groups<'p>(plan: &'p Plan, open: &[PendingStep<'p>]) -> Vec<StepGroup<'p>> {
     let changes = open.iter().filter(|(_, step)| step.risk > Risk::ReadOnly);
     let changes = changes.filter_map(|(index, step)| Some((*index, *step, step.calls.first()?)));
     let (major, minor): (Vec<_>, Vec<_>) = changes.partition(|(_, _, call)| !is_minor(call));
+
     let mut groups: Vec<StepGroup<'p>> = Vec::new();
     for (start, step, call) in if major.is_empty() { minor } else { major } {
         let hosts: Vec<&str> = step.calls.iter().filter_map(|call| place(plan, call)).collect();
@@ -109,6 +110,7 @@ fn groups<'p>(plan: &'p Plan, open: &[PendingStep<'p>]) -> Vec<StepGroup<'p>> {
             _ => groups.push(StepGroup { start, places: vec![hosts], descriptions: vec![words] }),
         }
     }
+
     let mut merged: Vec<StepGroup<'p>> = Vec::new();
     for group in groups {
         match merged.last_mut() {

@@ -17,23 +17,28 @@ const HOST: &str = "\u{1}";
 pub(super) fn list(plan: &Plan, open: &[PendingStep<'_>], asked: bool) -> Vec<String> {
     let calls = || open.iter().flat_map(|(_, step)| &step.calls);
     let mut all: Vec<String> = dead(plan).into_iter().collect();
-    let accepted = plan.requires.iter().filter(|check| check.accepted);
-    all.extend(
-        accepted.map(|check| format!("You override a failed check (--accept {}): {}", check.condition.name, check.saw)),
-    );
+    for check in plan.requires.iter().filter(|check| check.accepted) {
+        all.push(format!("You override a failed check (--accept {}): {}", check.condition.name, check.saw));
+    }
+
     all.extend(plan.summary.warnings.iter().cloned());
     all.extend(calls().filter_map(warning).map(|text| if asked { first_sentence(&text).to_owned() } else { text }));
     if !plan.has_complete_summary() {
         all.extend(destructive(plan, open));
     }
+
     // Without phases, the numbered list names the backups that are deleted.
     if !plan.summary.phases.is_empty() {
         let deletions = calls().filter(|call| call.effects().deletes_backups());
         all.extend(deletions.map(|call| format!("This run will {}", call.describe)));
     }
+
     let instructions = calls().filter_map(|call| call.effects().instruction());
     all.extend(instructions.map(|text| format!("The run waits for a manual step: {text}")));
-    all.extend(weaker_at_end(plan).filter(|_| !has_sequel(plan)));
+    if !has_sequel(plan) {
+        all.extend(weaker_at_end(plan));
+    }
+
     all.extend(early_notes(open));
     let notes = plan.notes.iter().filter(|note| is_worth_showing(note) && !note.ends_with(DECLARED_DEAD_SUFFIX));
     all.extend(notes.cloned());
@@ -71,6 +76,7 @@ fn destructive(plan: &Plan, open: &[PendingStep<'_>]) -> Vec<String> {
             }
             continue;
         }
+
         for call in &step.calls {
             let Some(loss) = call.loses.as_ref().filter(|loss| in_row != DataLoss::Lost((*loss).clone())) else {
                 continue;
@@ -85,6 +91,7 @@ fn destructive(plan: &Plan, open: &[PendingStep<'_>]) -> Vec<String> {
             }
         }
     }
+
     losses.iter().map(|(pattern, hosts)| pattern.replace(HOST, &hosts.join(", "))).collect()
 }
 

@@ -41,11 +41,13 @@ impl Terminal {
         let (Ok(open), Ok(mut interrupts)) = (OpenQuestion::new(self), signal(SignalKind::interrupt())) else {
             return Typed::End;
         };
-        let writer = QuestionWriter { closed: Arc::clone(&open.closed), dumb: self.dumb };
-        let (answer, answered) = oneshot::channel();
-        let (Ok(input), before) = (self.file.try_clone(), Arc::clone(&open.before)) else {
+        let Ok(input) = self.file.try_clone() else {
             return Typed::End;
         };
+
+        let writer = QuestionWriter { closed: Arc::clone(&open.closed), dumb: self.dumb };
+        let before = Arc::clone(&open.before);
+        let (answer, answered) = oneshot::channel();
         std::thread::spawn(move || {
             let answered = question(&Term::read_write_pair(input, writer));
             if answer.send(answered).is_err() {
@@ -53,6 +55,7 @@ impl Terminal {
                 before.restore();
             }
         });
+
         tokio::select! {
             ended = within(timeout, answered) => ended,
             _ = interrupts.recv() => Typed::End,

@@ -16,6 +16,7 @@ pub(super) fn render(ui: &Ui, found: &Findings) -> Vec<String> {
         columns.extend(std::iter::once(Column::Name("MEMBER")).chain(numbers));
     }
     let mut table = Table::new(columns);
+
     let mut data_dirs: Vec<_> = found.data_dirs.iter().collect();
     data_dirs.sort_by_key(|(host, _)| natural_order(host));
     let mut lines = Vec::new();
@@ -28,11 +29,16 @@ pub(super) fn render(ui: &Ui, found: &Findings) -> Vec<String> {
             Err(_) => row.push(Cell::toned("unreachable", Tone::Bad)),
         }
         table.row(row);
+
         let wrapped = |note: &String| text::wrap(&format!("{host}: "), note, ui.screen.prose_width());
         lines.extend(notes(data_dir.as_ref(), verbose).iter().map(wrapped));
     }
-    let table = table.render(ui.paint(), ui.screen.data_columns);
-    std::iter::once(table).chain((!lines.is_empty()).then(|| lines.join("\n"))).collect()
+
+    let mut parts = vec![table.render(ui.paint(), ui.screen.data_columns)];
+    if !lines.is_empty() {
+        parts.push(lines.join("\n"));
+    }
+    parts
 }
 
 /// Sorts `etcd-2` before `etcd-10`.
@@ -48,6 +54,7 @@ fn cells(data_dir: &DataDirState, verbose: bool) -> Vec<Cell> {
         (true, true) => ("intact", Tone::Good),
         (true, false) => ("corrupt", Tone::Bad),
     };
+
     let role = match data_dir.role {
         MemberRole::Voter => None,
         MemberRole::Learner => Some("learner"),
@@ -57,6 +64,7 @@ fn cells(data_dir: &DataDirState, verbose: bool) -> Vec<Cell> {
     let running = (data_dir.running && verbose).then_some("running");
     let labels = [Some(state), role.filter(|_| data_dir.has_data), running, data_dir.fenced.then_some("fenced")];
     let mut cells = vec![Cell::toned(labels.into_iter().flatten().collect::<Vec<_>>().join(", "), tone)];
+
     if data_dir.has_data {
         cells.push(Cell::new(revision(data_dir)));
     }

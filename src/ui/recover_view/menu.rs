@@ -43,6 +43,7 @@ pub fn render(ui: &Ui, found: &Findings, choices: &Choices, listing: Listing) ->
     let width = ui.screen.prose_width();
     let wrap = |line: &str| text::wrap("", &text::escape_line(line), width);
     let has_option = choices.offered().next().is_some();
+
     let mut lines: Vec<String> = Vec::new();
     let is_advised = choices.better.is_some() && has_option && listing == Listing::Menu;
     for choice in choices.full.iter().chain(&choices.all) {
@@ -61,15 +62,20 @@ pub fn render(ui: &Ui, found: &Findings, choices: &Choices, listing: Listing) ->
     if choices.all.is_empty() && choices.full.is_none() {
         lines.push(wrap("No reachable host and no backup has the old data."));
     }
+
     let mut parts = hosts::render(ui, found);
-    parts.extend((!lines.is_empty()).then(|| lines.join("\n")));
+    if !lines.is_empty() {
+        parts.push(lines.join("\n"));
+    }
     if has_option && listing == Listing::Menu {
         return parts.join("\n\n");
     }
+
     if has_option {
         let options = choices.offered().zip(1..).map(|(choice, number)| option(number, choice, choices, width));
         parts.push(format!("Options:\n{}", options.collect::<Vec<_>>().join("\n")));
     }
+
     let needs_no_data = choices.all.is_empty() && choices.full.as_ref().is_some_and(|full| full.loss.is_nothing());
     if choices.without_loss().is_none() && !needs_no_data {
         parts.push(wrap(

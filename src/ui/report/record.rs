@@ -19,21 +19,28 @@ pub fn render(stored: &StoredRun, ui: &Ui) -> String {
     let mut page = Page { ui, plan, lines: Vec::new() };
     let (state, tone) = runs_view::standing(&stored.state).label();
     page.lines.push(format!("{}: {}\n", paint.bold(&escape_controls(&plan.title)), paint.tone(tone, state)));
+
     let facts = facts(stored);
     let widest = facts.iter().map(|(name, _)| name.len()).max().unwrap_or_default();
     for (name, value) in &facts {
         page.add(&text::pad(name, widest + 2), value);
     }
+
     let calls = calls(stored);
     if plan.summary.phases.is_empty() {
         page.lines.push(String::new());
-        (0..plan.steps.len()).for_each(|index| page.step(index, &calls));
+        for index in 0..plan.steps.len() {
+            page.step(index, &calls);
+        }
     }
     for (phase, number) in plan.summary.phases.iter().zip(1..) {
         page.lines.push(String::new());
         page.add(&format!("{number}. "), &phase.title);
-        phase.steps.clone().for_each(|index| page.step(index, &calls));
+        for index in phase.steps.clone() {
+            page.step(index, &calls);
+        }
     }
+
     let messages = messages(stored);
     if !messages.is_empty() {
         page.lines.push(String::new());
@@ -41,6 +48,7 @@ pub fn render(stored: &StoredRun, ui: &Ui) -> String {
     for message in &messages {
         page.add("", message);
     }
+
     if stored.state.ended == Some(RunOutcome::Done) {
         page.lines.extend(closing::next_steps(plan, ui).map(|steps| format!("\n{steps}")));
     }
@@ -68,12 +76,14 @@ impl Page<'_> {
             self.add("  Note: ", &note);
             return;
         }
+
         let what = in_one_line(plan, step);
         let calls: Vec<&CallRow> = all.iter().filter(|call| call.number == index + 1).collect();
         let Some(first) = calls.first() else {
             self.add("  -           ", &format!("{what} (not run)"));
             return;
         };
+
         let (mark, result) = match calls.iter().find(|call| !call.is_good()) {
             Some(call) if matches!(call.end, Some(CallEnd::Failed { .. })) => {
                 (paint.red("✗"), call.outcome().to_owned())
@@ -84,6 +94,7 @@ impl Page<'_> {
             None => (paint.green("✓"), closing::duration(calls.iter().map(|call| call.took).max().unwrap_or_default())),
         };
         self.add(&format!("  {mark} {}  ", first.began.strftime("%H:%M:%S")), &format!("{what} ({result})"));
+
         for call in &calls {
             let host = call.host.as_deref().filter(|_| step.calls.len() > 1);
             let lines = match &call.end {
@@ -97,6 +108,7 @@ impl Page<'_> {
                 self.add(UNDER_STEP, line);
             }
         }
+
         if let Some(advice) = step.if_stuck.as_ref().filter(|_| calls.iter().any(|call| !call.is_good())) {
             self.add(UNDER_STEP, &self.ui.with_cluster_flags(advice));
         }

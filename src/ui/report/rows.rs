@@ -67,6 +67,7 @@ pub(super) fn calls(stored: &StoredRun) -> Vec<CallRow> {
     let (Some(first), Some(last)) = (stored.events.first(), stored.events.last()) else {
         return Vec::new();
     };
+
     let places: BTreeMap<&str, usize> = plan.steps.iter().zip(1..).map(|(step, at)| (step.path.as_str(), at)).collect();
     let mut found: Vec<CallRow> = Vec::new();
     let mut step_began = first.at;
@@ -80,6 +81,7 @@ pub(super) fn calls(stored: &StoredRun) -> Vec<CallRow> {
         let Some(&number) = places.get(step.as_str()) else {
             continue;
         };
+
         let known = found.iter().position(|call| call.number == number && call.host == *host);
         let place = known.unwrap_or_else(|| {
             found.push(CallRow {
@@ -95,6 +97,7 @@ pub(super) fn calls(stored: &StoredRun) -> Vec<CallRow> {
             });
             found.len() - 1
         });
+
         let call = &mut found[place];
         match &event.kind {
             EventKind::CallStarted { .. } => {
@@ -106,6 +109,7 @@ pub(super) fn calls(stored: &StoredRun) -> Vec<CallRow> {
         }
         call.took = since(call.began, event.at);
     }
+
     let whole = since(first.at, last.at).as_secs_f64().max(0.001);
     for call in &mut found {
         let begin = (since(first.at, call.began).as_secs_f64() / whole * 100.0).min(99.5);
