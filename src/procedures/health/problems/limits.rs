@@ -32,7 +32,8 @@ pub(super) fn certificates(members: &[MemberState], now: Timestamp) -> Vec<Check
         let ca = state.trusted_ca.as_ref().filter(|ca| ca.not_after == end).map(|ca| &ca.subject);
         // `chains` reports an expired CA.
         if ca.is_none() || end >= now {
-            let days = end.duration_since(now).as_hours().max(0) / 24;
+            // Rounding down keeps an expired certificate apart from one that is valid for a few more hours.
+            let days = end.duration_since(now).as_secs().div_euclid(24 * 60 * 60);
             by_day.entry((days, ca)).or_default().push((state, end));
         }
     }

@@ -96,6 +96,26 @@ fn certificates_that_end_on_one_day_are_one_warning() {
 }
 
 #[test]
+fn a_valid_certificate_is_not_reported_together_with_an_expired_one() {
+    let expiring = |number, end: &str| MemberState { certificate_not_after: end.parse().ok(), ..row(number) };
+    let ten_days_ago = expiring(1, "2026-11-10T12:00:00Z");
+    let an_hour_ago = expiring(2, "2026-11-20T11:00:00Z");
+    let in_eight_hours = expiring(3, "2026-11-20T20:00:00Z");
+
+    let health = judge(&evidence(true, vec![ten_days_ago, an_hour_ago, in_eight_hours]));
+
+    let reported: Vec<&str> = health.report.problems().map(|problem| problem.text.as_str()).collect();
+    assert_eq!(
+        reported,
+        [
+            "The server certificate of e1 expired 10 days ago (2026-11-10T12:00:00Z).",
+            "The server certificate of e2 expired 1 day ago (2026-11-20T11:00:00Z).",
+            "The server certificate of e3 expires today (2026-11-20T20:00:00Z).",
+        ]
+    );
+}
+
+#[test]
 fn shared_fault_is_reported_once() {
     let denied = |number| MemberState {
         standing: MemberHealth::Healthy,
