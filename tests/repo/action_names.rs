@@ -8,8 +8,14 @@ const ABOVE_REGISTRY: [&str; 8] =
     ["engine/runbook", "engine/plan", "engine/event", "engine/run", "ui", "session", "commands", "cli"];
 
 /// Other ways to recognize an action, or to read its parameters without their type.
-const FORBIDDEN: [&str; 5] =
-    ["action.with[", "action.with.get(", "action.name.as_str()", "action.name.starts_with(", "action.name == \""];
+const FORBIDDEN: [&str; 6] = [
+    "action.with[",
+    "action.with.get(",
+    "action.with;",
+    "action.name.as_str()",
+    "action.name.starts_with(",
+    "action.name == \"",
+];
 
 /// Keys of the inventory that are spelled like an action.
 const INVENTORY_KEYS: [(&str, &str); 2] =

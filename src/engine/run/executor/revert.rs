@@ -10,6 +10,7 @@ use crate::engine::run::reverted;
 use crate::op::{self, Call, CallError, Observations};
 use crate::step::actions::service_start::ServiceStart;
 use crate::step::checks::next_start;
+use crate::step::effects::ServiceEffect;
 use crate::step::explain::missing_data_dir;
 use crate::step::{Action, NotDone, observation};
 
@@ -100,8 +101,9 @@ impl CallExecutor<'_, '_, '_> {
         }
 
         // A member that is fenced or known to be damaged is never started.
-        let with = &self.call.action.with;
-        if with["fence"] == true || with["keep_stopped"] == true {
+        if let Some(ServiceEffect::Stops { fence, keep_stopped, .. }) = self.call.effects().service
+            && (fence || keep_stopped)
+        {
             return false;
         }
 
