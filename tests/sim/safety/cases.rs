@@ -9,6 +9,7 @@ mod repeated;
 use std::time::Duration;
 
 use crate::world::{InjectedFault, RunStatus, When, World};
+use etcdops::base::diff::diff_lines;
 use etcdops::engine::event::RunOutcome;
 use etcdops::engine::run::confirmation::{QuestionKind, list_questions};
 use etcdops::engine::run::driver::RunResult;
@@ -419,7 +420,8 @@ impl Sweep<'_> {
 
         let actual_state = world.state_summary();
         if actual_state != self.expected_state {
-            violations.push(format!("the final state differs:\n{}", diff_lines(&self.expected_state, &actual_state)));
+            let difference = diff_lines(&self.expected_state, &actual_state).join("\n");
+            violations.push(format!("the final state differs:\n{difference}"));
         }
 
         if !violations.is_empty() {
@@ -431,14 +433,4 @@ impl Sweep<'_> {
 /// Whether healing the fault reboots a host.
 fn causes_reboot(fault: InjectedFault) -> bool {
     matches!(fault, InjectedFault::HostDies(_) | InjectedFault::OtherVoterDies(_))
-}
-
-fn diff_lines(expected: &str, actual: &str) -> String {
-    let mut text = String::new();
-    for (a, b) in expected.lines().zip(actual.lines()) {
-        if a != b {
-            text.push_str(&format!("  - {a}\n  + {b}\n"));
-        }
-    }
-    text
 }
