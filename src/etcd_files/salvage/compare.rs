@@ -38,8 +38,9 @@ pub(super) fn compare_leniently(state: &KeyState, compare: &Compare) -> Holds {
     if !compare.end.is_empty() || compare.version.min(compare.created).min(compare.modified) < 0 {
         return Holds::Unknown;
     }
-    // No number is less than 0.
+
     let is_with_zero = (compare.version, compare.created, compare.modified) == (0, 0, 0);
+    // No number is less than 0.
     if compare.target < target::VALUE && compare.result == result::LESS && is_with_zero {
         return Holds::No;
     }

@@ -168,7 +168,8 @@ fn source(wanted: &Salvage, made: &SalvagedBackup) -> BackupSource {
 }
 
 /// Opens a data directory or a database without copying it, which a failing disk may not allow. Files that cannot be
-/// opened count as missing. Returns `None` for a packed file, and for a directory that is not a data directory.
+/// opened count as missing. Returns `None` for a packed file, and for a directory that is not a data directory unless
+/// a separate WAL is given.
 fn open_in_place(from: &DamagedData, given: &Path) -> Result<Option<DamagedReplica>, String> {
     let metadata = std::fs::metadata(given).map_err(|error| format!("{}: {error}", from.data))?;
     let (database, default_wal_dir) = if metadata.is_dir() {
