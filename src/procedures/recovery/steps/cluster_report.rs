@@ -48,10 +48,12 @@ fn report(observed: &Observed, stores: &[(String, Result<StoreState, String>)]) 
     let members = describe_members(observed);
 
     let known: Vec<&StoreState> = stores.iter().filter_map(|(_, store)| store.as_ref().ok()).collect();
-    let equal = known.len() == stores.len() && known.windows(2).all(|pair| pair[0].hash == pair[1].hash);
+    // The list is empty if the query has failed. Nothing was compared then.
+    let is_complete = !stores.is_empty() && known.len() == stores.len();
+    let equal = is_complete && known.windows(2).all(|pair| pair[0].hash == pair[1].hash);
     let first = known.first().copied().copied().unwrap_or_default();
 
-    let held = if equal && !known.is_empty() {
+    let held = if equal {
         let keys = format_count(first.keys, "key", "keys");
         format!("each holds the same: hash {:08x}, revision {}, {keys}", first.hash, first.revision)
     } else {
@@ -104,5 +106,10 @@ mod tests {
         assert_eq!(report(&observed, &[of(1), of(2)])["equal"], json!(false));
         let failed = ("etcd-2".to_owned(), Err("no answer".to_owned()));
         assert_eq!(report(&observed, &[of(1), failed])["equal"], json!(false));
+    }
+
+    #[test]
+    fn members_are_not_called_equal_without_any_hash() {
+        assert_eq!(report(&Observed::default(), &[])["equal"], json!(false));
     }
 }
