@@ -2,6 +2,7 @@
 
 mod children;
 mod config;
+mod create_cluster;
 mod frame;
 mod overrides;
 mod oversized;

@@ -54,12 +54,17 @@ pub(super) async fn prepare(
             .hint("a new CA is created only if neither `tls.ca` nor `tls.cert` of the inventory exists"));
     }
 
+    let places: [&Path; 4] = [ca, &own, cert, key];
+    if let Some(there) = places.iter().find(|path| path.exists()) {
+        return Err(Failure::refused(format!("{} exists already", there.display())).cause("nothing was changed"));
+    }
+
     if args.act.is_dry_run() && args.act.plan_out.is_none() {
         context.ui.info(&format!("A new CA will be created in {}.", ca.display()));
         let made = generate(context, settings, args)?;
         return Ok(ClusterCa { certificate: made[0].1.clone(), key: own.display().to_string(), written: false });
     }
-    write(context, settings, args, [ca, &own, cert, key]).await
+    write(context, settings, args, places).await
 }
 
 /// The CA, its key, the client certificate, its key: whether each is secret, and its content.
@@ -79,10 +84,6 @@ async fn write(
     args: &CreateClusterArgs,
     places: [&Path; 4],
 ) -> Result<ClusterCa, Failure> {
-    if let Some(there) = places.iter().find(|path| path.exists()) {
-        return Err(Failure::refused(format!("{} exists already", there.display())).cause("nothing was changed"));
-    }
-
     let list: Vec<String> = places.iter().map(|path| path.display().to_string()).collect();
     let question = "Create a new CA on this machine?".to_owned();
     let detail = vec![

@@ -1,0 +1,28 @@
+//! What `etcdops create-cluster` refuses before it connects to a host.
+
+use crate::support::cli::Cli;
+
+const INVENTORY: &str = "\
+clusters:
+  new:
+    endpoints: [https://127.0.0.1:1]
+    tls: {ca: pki/ca.crt, cert: pki/client.crt, key: pki/client.key}
+    ssh: {local: true, become: none}
+    service: {kind: process, process_dir: nowhere}
+    hosts:
+      etcd-1: {client_url: 'https://127.0.0.1:1', peer_url: 'https://127.0.0.1:2'}
+";
+
+#[test]
+fn a_key_in_the_place_of_a_new_one_refuses_the_plan_like_the_run() {
+    let cli = Cli::new();
+    cli.write("etcdops.yaml", INVENTORY);
+    let key = cli.write("pki/ca.key", "an older key");
+
+    for mode in ["--plan", "--yes"] {
+        cli.run(["create-cluster", "--tls", mode]).stderr_contains(&["ca.key exists already"]).code(3);
+    }
+
+    assert_eq!(std::fs::read_to_string(key).unwrap(), "an older key");
+    assert!(!cli.work().join("pki/ca.crt").exists());
+}
