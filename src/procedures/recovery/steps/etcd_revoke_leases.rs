@@ -65,8 +65,9 @@ impl EtcdRevokeLeases {
         let base = u64::from(crc32c::crc32c(context.run.as_str().as_bytes())) << 30;
         let requests = self.revoke.known()?.requests(base, recovered);
         let count = requests.len() as u64;
-        let written = on_disk.wal_end.request.checked_sub(base).filter(|written| *written <= count).unwrap_or(0);
 
+        // The last request in the WAL shows how many are written. An ID outside the range is not from this run.
+        let written = on_disk.wal_end.request.checked_sub(base).filter(|written| *written <= count).unwrap_or(0);
         let is_settled = on_disk.term >= on_disk.last_term && (!self.alone || on_disk.commit == on_disk.last_index);
         if written == count && is_settled {
             return None;

@@ -130,6 +130,7 @@ struct MemberUnit<'a> {
     context: StepContext<'a>,
 }
 
+/// A requested restore, together with the state from which its roles and its data loss follow.
 struct Restoration<'a> {
     wanted: &'a RecoveryFromBackup,
     context: &'a StepContext<'a>,
@@ -268,7 +269,7 @@ impl Restoration<'_> {
         self.wanted.old_data_path.as_deref().unwrap_or_default()
     }
 
-    /// A backup that was just made from a host loses what that host's data lacks, unless the cluster still takes writes.
+    /// A backup that was just made from a host loses what that host's data lacks, unless the cluster is still serving.
     fn loss(&self) -> Loss {
         let known = &self.wanted.known;
         let of_backup = self.remains.backup_loss(self.context, known, self.backup);

@@ -204,6 +204,7 @@ impl RecoveryFromSurvivor {
     }
 }
 
+/// The roles of the hosts and the data loss, for a chosen survivor.
 struct Rebuild<'a> {
     wanted: &'a RecoveryFromSurvivor,
     context: &'a StepContext<'a>,
@@ -262,10 +263,10 @@ impl<'a> Rebuild<'a> {
         if self.wanted.grow { &self.members } else { &[] }
     }
 
-    /// Whether Kubernetes may have cached writes that the survivor lacks. A restore that follows deals with them itself.
+    /// Whether Kubernetes may have cached writes that the survivor lacks. If a restore follows, it handles the caches.
     fn has_stale_caches(&self) -> bool {
         let is_unread = self.data_dir.unread_reason.is_some();
-        let is_kubernetes = self.data_dir.kubernetes || is_unread && self.remains.suggests_kubernetes();
+        let is_kubernetes = self.data_dir.kubernetes || (is_unread && self.remains.suggests_kubernetes());
         is_kubernetes && !self.loss.is_nothing() && self.wanted.then.is_empty()
     }
 

@@ -230,8 +230,8 @@ fn list_voters<'a>(old: &OldData<'a>, data_dirs: &[(&'a str, &'a DataDirState)])
     voters
 }
 
-/// The voters that start before the others if leases are revoked. They form a quorum only together, so the first of them
-/// wins the election and commits its entries before any client is served.
+/// The voters that start before the others if leases are revoked. They form a quorum only together, so the first of
+/// them wins the election and commits its entries before any client is served.
 struct FirstVoters<'a> {
     hosts: Vec<&'a str>,
     /// The leased keys of the first host.
