@@ -31,7 +31,7 @@ use crate::session::{Context, Exit, Failure};
 use crate::ui::{Format, can_prompt};
 
 /// The time limit for reading and verifying a backup.
-const ADDING: Span = Span::seconds(3600);
+const ADD_BACKUP_TIMEOUT: Span = Span::seconds(3600);
 
 /// The arguments that `recover -h` shows. `--help` has all of them.
 pub const MAIN_ARGUMENTS: [&str; 6] = ["full", "from_backup", "from_survivor", "plan", "yes", "dead"];
@@ -135,6 +135,7 @@ pub async fn run(context: &Context, args: &RecoverArgs) -> Result<Exit, Failure>
     if matches!(method, Method::Guided | Method::Full) && context.ui.options.format == Format::Nagios {
         return Err(Failure::usage("`recover` has no nagios output").hint("etcdops health -o nagios"));
     }
+
     // `apply` runs a saved plan like any other.
     let takes_over = args.act.plan_out.is_none() && !args.act.manual;
     // The temporary cluster is deleted afterwards, so no result or advice applies to it.
@@ -145,17 +146,20 @@ pub async fn run(context: &Context, args: &RecoverArgs) -> Result<Exit, Failure>
         is_followed: is_rehearsal,
         ..args.act.clone()
     };
+
     let without_password = args.disable_auth.then(|| context.without_password());
     let context = without_password.as_ref().unwrap_or(context);
+
     loop {
         let (settings, transport) = &context.load_and_connect().await?;
         if let Some(set) = &settings.cluster.statefulset {
             return Box::pin(statefulset::run(context, args, set, settings, transport)).await;
         }
         args.check_without(&settings.cluster)?;
+
         let restorer = &Restorer { context, options, settings, transport, without: &args.without };
-        match carry_out(restorer, args, method.clone(), None).await {
-            Err(failure) if failure.needs_new_plan && !options.yes && !options.is_dry_run() && can_prompt() => {
+        match Box::pin(run_method(restorer, args, method.clone(), None)).await {
+            Err(failure) if failure.needs_new_plan && can_confirm_new_plan(options) => {
                 context.ui.warn(&format!("{}. {}", failure.message, failure.causes.join(" ")));
                 context.ui.eprint("\nPlanning again from the present state.\n");
             }
@@ -166,7 +170,18 @@ pub async fn run(context: &Context, args: &RecoverArgs) -> Result<Exit, Failure>
     }
 }
 
-/// What all parts of a recovery share. The one transport remembers the data that it has read, and the hosts that did not respond.
+fn can_confirm_new_plan(options: &ActOptions) -> bool {
+    !options.yes && !options.is_dry_run() && can_prompt()
+}
+
+/// A runbook with its parameters.
+struct RunbookCall {
+    runbook: &'static str,
+    parameters: Parameters,
+}
+
+/// What all parts of a recovery share. The one transport remembers the data that it has read, and the hosts that did
+/// not respond.
 #[derive(Clone, Copy)]
 struct Restorer<'a> {
     context: &'a Context,
@@ -184,20 +199,23 @@ impl Restorer<'_> {
 }
 
 /// `survey`: the one from which the menu has offered this method.
-async fn carry_out(
+async fn run_method(
     restorer: &Restorer<'_>,
     args: &RecoverArgs,
     method: Method,
     mut survey: Option<Survey>,
 ) -> Result<Exit, Failure> {
     let args = &mut args.clone();
-    if method.accepts(Flag::Members) && !args.without.is_empty() && args.members.is_empty() && args.host_map.is_empty()
-    {
+
+    // The hosts that `--without` leaves get the members, unless other flags name the hosts.
+    let names_hosts = !args.members.is_empty() || !args.host_map.is_empty();
+    if method.accepts(Flag::Members) && !args.without.is_empty() && !names_hosts {
         args.members = Survey::reuse(restorer, survey.take()).await?.planner(restorer).list_voter_hosts();
         if args.members.is_empty() {
             return Err(Failure::usage("--without leaves no host of a member").hint("name the new hosts with --hosts"));
         }
     }
+
     let mut parameters = args.shared_parameters();
     match method {
         Method::Guided => Box::pin(guided::run(restorer)).await,

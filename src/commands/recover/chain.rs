@@ -3,7 +3,7 @@
 use serde_json::json;
 
 use super::from_backup::Chosen;
-use super::{RecoverArgs, Restorer};
+use super::{RecoverArgs, Restorer, RunbookCall};
 use crate::base::humanize::and_list;
 use crate::base::quote::join;
 use crate::engine::plan::types::Plan;
@@ -20,6 +20,7 @@ use crate::ui::plan_view::chain::{Sequel, prepend_run};
 /// How far the operator has agreed to the restore.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Agreement {
+    /// The first plan has shown the restore.
     ToPreview,
     /// The first plan has announced the restore, which loses nothing more.
     ToAnnouncement,
@@ -63,25 +64,29 @@ impl<'a> Restore<'a> {
         options.is_dry_run() && (context.ui.is_json() || !self.restorer.only_previews())
     }
 
-    fn conversions(&self) -> [Option<Conversion>; 3] {
-        let logical = self.args.logical;
-        let disable_auth = self.args.disable_auth;
-        [
-            Some(Conversion::Extract),
-            logical.then_some(Conversion::Logical),
-            disable_auth.then_some(Conversion::DisableAuth),
-        ]
+    /// The conversions that the flags ask for, in order.
+    fn requested_conversions(&self) -> Vec<Conversion> {
+        let mut conversions = Vec::new();
+        if self.args.logical {
+            conversions.push(Conversion::Logical);
+        }
+        if self.args.disable_auth {
+            conversions.push(Conversion::DisableAuth);
+        }
+        conversions
     }
 
     /// Plans the restore with the backup that will be taken, so that it is refused before anything changes.
     pub(super) async fn preview(&self, mut expected: StoredBackup) -> Result<Box<Plan>, Failure> {
         let Restorer { context, options, settings, transport, .. } = *self.restorer;
-        for conversion in self.conversions().into_iter().flatten().skip(1) {
+        for conversion in self.requested_conversions() {
             expected = conversion.preview(&expected);
         }
+
         let mut parameters = self.parameters.clone();
         parameters.insert("backup".to_owned(), json!(expected.manifest.name));
         let preview = PreviewTransport::new(transport, expected);
+
         context.ui.status(Some("Checking that the members can be restored"));
         let planned = make_plan(context, options, settings, &preview, (self.runbook, &parameters)).await;
         context.ui.status(None);
@@ -89,22 +94,20 @@ impl<'a> Restore<'a> {
     }
 
     /// Shows the first run with the work that follows it, asks, and runs it.
-    pub(super) async fn begin(&self, first: (&str, &Parameters), sequel: Option<Sequel>) -> Result<Box<Plan>, Failure> {
+    pub(super) async fn begin(&self, first: &RunbookCall, sequel: Option<Sequel>) -> Result<Box<Plan>, Failure> {
         let Restorer { context, options, settings, transport, .. } = *self.restorer;
         let options = &ActOptions { is_followed: true, sequel: sequel.map(Box::new), ..options.clone() };
-        plan_and_run_on(context, options, settings, transport, first).await
+        plan_and_run_on(context, options, settings, transport, (first.runbook, &first.parameters)).await
     }
 
-    /// Shows the first run and the `preview` of the restore as one plan, asks about the restore, and runs the first run.
-    pub(super) async fn begin_with_preview(
-        &self,
-        first: (&str, &Parameters),
-        preview: &Plan,
-    ) -> Result<Box<Plan>, Failure> {
+    /// Shows the first run and the `preview` of the restore as one plan, asks about the restore, and runs the first
+    /// run.
+    pub(super) async fn begin_with_preview(&self, first: &RunbookCall, preview: &Plan) -> Result<Box<Plan>, Failure> {
         let Restorer { context, options, settings, transport, .. } = *self.restorer;
         let options = &ActOptions { is_followed: true, ..options.clone() };
+
         context.ui.status(Some("Checking the cluster and planning"));
-        let plan = make_plan(context, options, settings, transport, first).await?;
+        let plan = make_plan(context, options, settings, transport, (first.runbook, &first.parameters)).await?;
         context.ui.status(None);
 
         // The full form lists the steps of each run.
@@ -124,10 +127,10 @@ impl<'a> Restore<'a> {
     }
 
     /// Runs a runbook between the first run and the restore.
-    pub(super) async fn proceed(&self, next: (&str, &Parameters)) -> Result<Box<Plan>, Failure> {
+    pub(super) async fn proceed(&self, next: &RunbookCall) -> Result<Box<Plan>, Failure> {
         let Restorer { context, options, settings, transport, .. } = *self.restorer;
-        plan_and_run_on(context, &ActOptions { is_followed: true, ..options.confirmed() }, settings, transport, next)
-            .await
+        let options = &ActOptions { is_followed: true, ..options.confirmed() };
+        plan_and_run_on(context, options, settings, transport, (next.runbook, &next.parameters)).await
     }
 
     /// Ends a command that only shows plans. `rest` is the command for the runs whose plans it cannot show.
@@ -143,7 +146,10 @@ impl<'a> Restore<'a> {
         let missing = || Failure::new(Exit::Failed, "the backup that was just taken is not in the backup store");
         let mut stored = backup_list_of(cluster)?.backups.into_iter();
         let taken = stored.find(|backup| backup.manifest.run.as_ref() == Some(&plan.run)).ok_or_else(missing)?;
-        match self.restorer.convert(Chosen::Named(taken.manifest.name), self.conversions()).await? {
+
+        let mut conversions = vec![Conversion::Extract];
+        conversions.extend(self.requested_conversions());
+        match self.restorer.convert(Chosen::Named(taken.manifest.name), &conversions).await? {
             Chosen::Named(name) => backup_list_of(cluster)?.find(&name).cloned().ok_or_else(missing),
             Chosen::Newest | Chosen::Previewed(_) => Err(missing()),
         }
@@ -153,13 +159,15 @@ impl<'a> Restore<'a> {
     pub(super) async fn finish(
         &self,
         backup: &str,
-        (agreement, limit): (Agreement, LossLimit),
+        agreement: Agreement,
+        limit: LossLimit,
         done: &str,
     ) -> Result<Exit, Failure> {
         let Restorer { context, options, .. } = *self.restorer;
         let then = self.command(Some(backup));
         let text = format!("\nThe restore follows. If it is interrupted, continue with: {then}\n");
         context.ui.info(&context.ui.with_cluster_flags(&text));
+
         let options = &ActOptions {
             agreed_loss: Some(limit),
             is_confirmed: agreement != Agreement::Missing,
@@ -168,23 +176,28 @@ impl<'a> Restore<'a> {
         };
         let restorer = Restorer { options, ..*self.restorer };
         let ended = restorer.restore(Chosen::Named(backup.to_owned()), self.runbook, self.parameters.clone()).await;
-        ended.map_err(|failure| stopped_between_runs(failure, done, (&then, None)))
+        ended.map_err(|failure| stopped_between_runs(failure, done, &then, None))
     }
 }
 
-/// The failure of a later run. If that run did not begin, the command has stopped halfway, when `done` was done, and `then` continues. If it
-/// was interrupted, it is resumed first, followed by `after`.
-pub(super) fn stopped_between_runs(failure: Failure, done: &str, (then, after): (&str, Option<&str>)) -> Failure {
+/// Adds to the failure of a later run how to continue.
+///
+/// If that run did not begin, the command has stopped halfway: `done` describes the earlier runs, and `then` is the
+/// command that continues. If the run was interrupted, it is resumed first, followed by the command `after`.
+pub(super) fn stopped_between_runs(failure: Failure, done: &str, then: &str, after: Option<&str>) -> Failure {
     // The backup lacks the new writes, so restoring it is not an option.
     if failure.needs_new_plan {
         return Failure { exit: Exit::Stopped, ..failure };
     }
-    if !matches!(failure.exit, Exit::Usage | Exit::Refused | Exit::Declined) {
+
+    let has_begun = !matches!(failure.exit, Exit::Usage | Exit::Refused | Exit::Declined);
+    if has_begun {
         return match after {
             Some(after) => failure.cause(format!("when that run is done: {after}")),
             None => failure,
         };
     }
+
     let hint = match &failure.hint {
         Some(hint) => format!("{hint}; then: {then}"),
         None => then.to_owned(),
@@ -212,19 +225,17 @@ mod tests {
     #[test]
     fn a_later_run_that_did_not_begin_stops_the_command_halfway() {
         let refused = || Failure::refused("refused").cause("nothing was changed");
-        let halfway = ("etcdops backup", Some("etcdops recover"));
-        let told = stopped_between_runs(refused().hint("do this"), SURVIVES, halfway);
+        let told = stopped_between_runs(refused().hint("do this"), SURVIVES, "etcdops backup", Some("etcdops recover"));
         assert_eq!(told.exit, Exit::Stopped);
         assert_eq!(told.hint_text().as_deref(), Some("do this; then: etcdops backup"));
         assert!(told.causes[1].contains("the survivor is the only member"), "{told:?}");
-        let at_the_end = ("etcdops recover", None);
-        let told = stopped_between_runs(refused(), "backup b is taken", at_the_end);
+        let told = stopped_between_runs(refused(), "backup b is taken", "etcdops recover", None);
         assert_eq!(told.hint_text().as_deref(), Some("etcdops recover"));
         assert_eq!(told.causes[1], "the previous run is done: backup b is taken");
         let failed = || Failure::new(Exit::Failed, "a step failed").hint("etcdops resume R");
-        let told = stopped_between_runs(failed(), SURVIVES, halfway);
+        let told = stopped_between_runs(failed(), SURVIVES, "etcdops backup", Some("etcdops recover"));
         assert_eq!((told.exit, &told.hint), (Exit::Failed, &failed().hint));
         assert_eq!(told.causes, ["when that run is done: etcdops recover"]);
-        assert_eq!(stopped_between_runs(failed(), SURVIVES, at_the_end), failed());
+        assert_eq!(stopped_between_runs(failed(), SURVIVES, "etcdops recover", None), failed());
     }
 }

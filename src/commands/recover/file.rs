@@ -3,8 +3,9 @@
 use std::path::Path;
 
 use super::from_backup::Chosen;
-use super::{ADDING, Restorer};
+use super::{ADD_BACKUP_TIMEOUT, Restorer};
 use crate::base::quote::quote;
+use crate::etcd_files::StoredBackup;
 use crate::op::backup_store::Add;
 use crate::op::{BackupStoreOp, BackupStoreResponse, CallError};
 use crate::session::backups::import::{import_hint, name_after_file};
@@ -16,36 +17,44 @@ pub(super) async fn locate(restorer: &Restorer<'_>, file: &Path) -> Result<Chose
     let ui = &restorer.context.ui;
     let shown = file.display().to_string();
     let add = Add { name: name_after_file(file), from: shown.clone(), reuse: true, ..Add::default() };
+
     let name = if restorer.options.is_dry_run() {
-        let (backup, is_stored) = restorer.backup_store()?.preview(&add).map_err(|error| refused(file, &error))?;
-        let name = backup.manifest.name.clone();
-        if !is_stored && restorer.options.plan_out.is_some() {
-            return Err(Failure::refused(format!("cannot save the plan: {shown} is not in the backup store"))
-                .cause("nothing was changed")
-                .hint(format!(
-                    "etcdops backups add {} --name {name}, then repeat this command with --from-backup {name}",
-                    quote(&shown)
-                )));
-        } else if !is_stored {
-            ui.info(&format!("{shown} is not in the backup store yet. Without --plan it is added first, as {name}."));
-            return Ok(Chosen::Previewed(Box::new(backup)));
+        let (backup, is_stored) = restorer.backup_store()?.preview(&add).map_err(|error| refuse_file(file, &error))?;
+        if !is_stored {
+            return preview_unstored(restorer, &shown, backup);
         }
-        name
+        backup.manifest.name
     } else {
-        let asked = add.name.clone();
-        match call_backup_store(restorer.transport, BackupStoreOp::Add(add), ADDING)
-            .await
-            .map_err(|error| refused(file, &error))?
-        {
+        let requested_name = add.name.clone();
+        let added = call_backup_store(restorer.transport, BackupStoreOp::Add(add), ADD_BACKUP_TIMEOUT).await;
+        match added.map_err(|error| refuse_file(file, &error))? {
             BackupStoreResponse::Found(Some(backup)) => backup.manifest.name,
-            _ => asked,
+            _ => requested_name,
         }
     };
+
     ui.info(&format!("{shown} is in the backup store as {name}."));
     Ok(Chosen::Named(name))
 }
 
-fn refused(file: &Path, error: &CallError) -> Failure {
+/// A plan can be shown for a file that is not in the backup store, but it cannot be saved.
+fn preview_unstored(restorer: &Restorer<'_>, shown: &str, backup: StoredBackup) -> Result<Chosen, Failure> {
+    let name = &backup.manifest.name;
+    if restorer.options.plan_out.is_some() {
+        return Err(Failure::refused(format!("cannot save the plan: {shown} is not in the backup store"))
+            .cause("nothing was changed")
+            .hint(format!(
+                "etcdops backups add {} --name {name}, then repeat this command with --from-backup {name}",
+                quote(shown)
+            )));
+    }
+
+    let ui = &restorer.context.ui;
+    ui.info(&format!("{shown} is not in the backup store yet. Without --plan it is added first, as {name}."));
+    Ok(Chosen::Previewed(Box::new(backup)))
+}
+
+fn refuse_file(file: &Path, error: &CallError) -> Failure {
     let hint = "nothing was changed; list the backups with: etcdops backups list";
     let specific_hint = import_hint(file, error, "etcdops recover --from-backup");
     Failure::from_error(Exit::Refused, error).hint(specific_hint.unwrap_or(hint.to_owned()))

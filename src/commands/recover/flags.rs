@@ -14,35 +14,43 @@ use crate::session::refusal::check_hosts;
 impl RecoverArgs {
     /// The selected method. A flag that it would ignore is an error.
     pub(super) fn method(&self) -> Result<Method, Failure> {
+        let method = self.selected_method();
+        match self.flags().find(|flag| !method.accepts(*flag)) {
+            Some(flag) => Err(refuse_ignored_flag(flag)),
+            None => Ok(method),
+        }
+    }
+
+    fn selected_method(&self) -> Method {
+        // A flag without its optional value is parsed as an empty string.
         let named = |host: &String| Some(host.clone()).filter(|host| !host.is_empty());
-        let survivor = if self.then_restore { Method::SurvivorThenRestore } else { Method::Survivor };
-        let selected = [
-            self.full.then_some(Method::Full),
-            self.start.then_some(Method::Start),
-            self.put_back.clone().map(|hosts| Method::PutBack { hosts, of_cluster: None }),
-            self.from_survivor.as_ref().map(named).map(survivor),
-            self.from_backup.as_deref().map(RestoreSource::parse).map(Method::Backup),
-            self.from_copy.as_ref().map(named).map(Method::DataDir),
-            self.salvage.clone().map(Method::Salvage),
-        ];
-        let method = selected.into_iter().flatten().next().unwrap_or(Method::Guided);
-        let Some(flag) = self.flags().find(|flag| !method.accepts(*flag)) else { return Ok(method) };
-        let needed = match flag.needs().as_slice() {
-            [others @ .., last] if !others.is_empty() => format!("{} or {last}", others.join(", ")),
-            one => one.concat(),
-        };
-        Err(Failure::usage(format!("{} needs {needed}", flag.name())).hint(match flag {
-            Flag::DisableAuth => "to keep all data: etcdops recover --from-copy --disable-auth",
-            _ => "list the methods with: etcdops recover --plan",
-        }))
+
+        if self.full {
+            Method::Full
+        } else if self.start {
+            Method::Start
+        } else if let Some(hosts) = &self.put_back {
+            Method::PutBack { hosts: hosts.clone(), of_cluster: None }
+        } else if let Some(host) = &self.from_survivor {
+            if self.then_restore { Method::SurvivorThenRestore(named(host)) } else { Method::Survivor(named(host)) }
+        } else if let Some(source) = &self.from_backup {
+            Method::Backup(RestoreSource::parse(source))
+        } else if let Some(host) = &self.from_copy {
+            Method::DataDir(named(host))
+        } else if let Some(hosts) = &self.salvage {
+            Method::Salvage(hosts.clone())
+        } else {
+            Method::Guided
+        }
     }
 
     pub(super) fn check_without(&self, cluster: &ClusterConfig) -> Result<(), Failure> {
         check_hosts(Flag::Without.name(), &self.without, cluster)?;
+
         let survivor = self.from_survivor.as_slice();
-        for (flag, hosts) in
-            [("--dead", &self.act.dead[..]), ("--hosts", &self.members), ("--force-new-cluster", survivor)]
-        {
+        let conflicting =
+            [("--dead", &self.act.dead[..]), ("--hosts", &self.members), ("--force-new-cluster", survivor)];
+        for (flag, hosts) in conflicting {
             if let Some(host) = hosts.iter().find(|host| self.without.contains(host)) {
                 return Err(Failure::usage(format!("{host} cannot be in both --without and {flag}"))
                     .hint(format!("remove {host} from one of these flags")));
@@ -73,10 +81,15 @@ impl RecoverArgs {
     /// The flags that a command must repeat to continue a recovery of several runs. `hosts` are those that it restores.
     pub(super) fn repeated_flags(&self, hosts: &[String]) -> Vec<String> {
         let mut argv = Vec::new();
-        let mut add = |flag: &str, value: Option<String>| argv.extend(std::iter::once(flag.to_owned()).chain(value));
+        let mut add = |flag: &str, value: Option<String>| {
+            argv.push(flag.to_owned());
+            argv.extend(value);
+        };
+
         if !hosts.is_empty() {
             add(Flag::Members.name(), Some(hosts.join(",")));
         }
+
         for flag in self.flags() {
             match flag {
                 Flag::Revision | Flag::Members | Flag::HostMap | Flag::ThenRestore => {}
@@ -88,11 +101,13 @@ impl RecoverArgs {
                 _ => add(flag.name(), None),
             }
         }
+
         for (flag, values) in [("--dead", &self.act.dead), ("--accept", &self.act.accept)] {
             for value in values {
                 add(flag, Some(value.clone()));
             }
         }
+
         argv
     }
 
@@ -102,6 +117,7 @@ impl RecoverArgs {
         if let Some(host) = self.members.iter().find(|host| dead.contains(host)) {
             return Err(Failure::usage(format!("{host} cannot be in both --hosts and --dead")));
         }
+
         let mut hosts = match (self.members.as_slice(), self.host_map.as_slice()) {
             ([], []) => usual.to_vec(),
             ([], moves) => mapped_hosts(cluster, usual, moves)?,
@@ -114,16 +130,20 @@ impl RecoverArgs {
     /// The parameters of `recover-from-backup`, except for the backup.
     pub(super) fn restore_parameters(&self, hosts: &[String]) -> Result<Parameters, Failure> {
         let mut parameters = self.shared_parameters();
-        parameters.extend(non_empty_parameters([("members", json!((!hosts.is_empty()).then(|| hosts.join(","))))]));
+        if !hosts.is_empty() {
+            parameters.extend(non_empty_parameters([("members", json!(hosts.join(",")))]));
+        }
+
         if let Some(text) = &self.old_data_to {
             let place = text.split_once(':').filter(|(host, path)| !host.is_empty() && path.starts_with('/'));
-            let (host, path) = place.ok_or_else(|| {
-                Failure::usage(format!(
+            let Some((host, path)) = place else {
+                return Err(Failure::usage(format!(
                     "invalid --old-data-to {text}: expected HOST:PATH, with an inventory host and an absolute path"
-                ))
-            })?;
+                )));
+            };
             parameters.extend(non_empty_parameters([("old_data_on", json!(host)), ("old_data_path", json!(path))]));
         }
+
         Ok(parameters)
     }
 
@@ -133,6 +153,7 @@ impl RecoverArgs {
             return Err(Failure::usage("cannot disable authentication in a backup with v2 data")
                 .hint("to restore only the v3 data: etcdops backups extract NAME, then name the new backup"));
         }
+
         let is_unsupported =
             |flag| matches!(flag, Flag::BumpRevision | Flag::HostMap | Flag::OldDataTo | Flag::Without);
         if self.flags().any(is_unsupported) || self.members.len() > 1 {
@@ -143,6 +164,7 @@ impl RecoverArgs {
                 "omit --host-map, --without, --bump-revision and --old-data-to, and name at most one host with --hosts",
             ));
         }
+
         let mut parameters = self.lease_parameters();
         parameters.extend(non_empty_parameters([("host", json!(self.members.first()))]));
         Ok(parameters)
@@ -152,40 +174,80 @@ impl RecoverArgs {
     pub(super) fn shared_parameters(&self) -> Parameters {
         let mut parameters = self.lease_parameters();
         parameters.extend(non_empty_parameters([("without", json!(self.without))]));
-        parameters.extend(non_empty_parameters(match self.bump_revision {
-            None => self.no_bump_revision.then_some(("raise", json!(false))),
+
+        let bump = match self.bump_revision {
+            None if self.no_bump_revision => Some(("raise", json!(false))),
+            None => None,
+            // `--bump-revision` without a value.
             Some(0) => Some(("raise", json!(true))),
             Some(by) => Some(("bump", json!(by))),
-        }));
+        };
+        parameters.extend(non_empty_parameters(bump));
         parameters
     }
 
     pub(super) fn lease_parameters(&self) -> Parameters {
-        non_empty_parameters([(
-            "leases",
-            json!(self.revoke_leases.then_some("all").or(self.keep_leases.then_some("none"))),
-        )])
+        let to_revoke = if self.revoke_leases {
+            Some("all")
+        } else if self.keep_leases {
+            Some("none")
+        } else {
+            None
+        };
+        non_empty_parameters([("leases", json!(to_revoke))])
     }
 }
 
-/// The hosts in `usual`, or else all of the inventory, with NEW instead of each OLD.
-fn mapped_hosts(cluster: &ClusterConfig, usual: &[String], moves: &[String]) -> Result<Vec<String>, Failure> {
-    let mut pairs = Vec::new();
-    for text in moves {
+/// The error for a flag that the selected method does not accept.
+fn refuse_ignored_flag(flag: Flag) -> Failure {
+    let needed = match flag.needs().as_slice() {
+        [others @ .., last] if !others.is_empty() => format!("{} or {last}", others.join(", ")),
+        one => one.concat(),
+    };
+    let hint = match flag {
+        Flag::DisableAuth => "to keep all data: etcdops recover --from-copy --disable-auth",
+        _ => "list the methods with: etcdops recover --plan",
+    };
+    Failure::usage(format!("{} needs {needed}", flag.name())).hint(hint)
+}
+
+/// One value of `--host-map`.
+struct HostMove<'a> {
+    old: &'a str,
+    new: &'a str,
+}
+
+impl<'a> HostMove<'a> {
+    fn parse(text: &'a str, cluster: &ClusterConfig) -> Result<Self, Failure> {
         let pair = text.split_once('=').filter(|(old, new)| !old.is_empty() && !new.is_empty());
         let (old, new) = pair.ok_or_else(|| Failure::usage(format!("invalid --host-map {text}: expected OLD=NEW")))?;
+
         for host in [old, new] {
             if cluster.host(host).is_none() {
                 return Err(Failure::usage(format!("--host-map {text}: the inventory has no host {host}"))
                     .hint("etcdops config show"));
             }
         }
-        pairs.push((old, new));
+        Ok(Self { old, new })
     }
-    let target = |name: &str| pairs.iter().find(|(old, _)| *old == name).map(|(_, new)| *new);
-    let stays = |name: &&String| (usual.is_empty() || usual.contains(name)) && pairs.iter().all(|(_, new)| new != name);
-    let names = cluster.hosts.iter().map(|host| &host.name).filter(|name| target(name).is_some() || stays(name));
-    Ok(names.map(|name| target(name).unwrap_or(name).to_owned()).collect())
+}
+
+/// The hosts in `usual`, or else all of the inventory, with NEW instead of each OLD.
+fn mapped_hosts(cluster: &ClusterConfig, usual: &[String], host_map: &[String]) -> Result<Vec<String>, Failure> {
+    let moves: Vec<HostMove<'_>> =
+        host_map.iter().map(|text| HostMove::parse(text, cluster)).collect::<Result<_, _>>()?;
+
+    let mut hosts = Vec::new();
+    for name in cluster.hosts.iter().map(|host| &host.name) {
+        let is_usual = usual.is_empty() || usual.contains(name);
+        let is_target = moves.iter().any(|moved| moved.new == name);
+        if let Some(moved) = moves.iter().find(|moved| moved.old == name) {
+            hosts.push(moved.new.to_owned());
+        } else if is_usual && !is_target {
+            hosts.push(name.clone());
+        }
+    }
+    Ok(hosts)
 }
 
 #[cfg(test)]

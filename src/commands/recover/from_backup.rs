@@ -4,7 +4,7 @@ use std::path::Path;
 
 use serde_json::json;
 
-use super::{ADDING, RecoverArgs, Restorer, file, kubeadm_backup, off_site};
+use super::{ADD_BACKUP_TIMEOUT, RecoverArgs, Restorer, file, kubeadm_backup, off_site};
 use crate::etcd_files::lineage::ClusterFilter;
 use crate::etcd_files::{BackupList, StoredBackup};
 use crate::op::BackupStoreOp;
@@ -36,17 +36,26 @@ pub(super) async fn run(restorer: &Restorer<'_>, args: &RecoverArgs, source: &Re
     } else {
         other_stores::warn_of_newer(restorer.context, settings).await;
     }
+
     let chosen = match (source, args.revision) {
         (RestoreSource::Newest, Some(wanted)) => Chosen::Named(newest_with_revision(settings, wanted)?),
         _ => restorer.locate(source).await?,
     };
-    let first = args.revision.map_or(Conversion::Extract, Conversion::Rewind);
-    let mut chosen = restorer.convert(chosen, [Some(first), args.logical.then_some(Conversion::Logical)]).await?;
+
+    let mut conversions = vec![args.revision.map_or(Conversion::Extract, Conversion::Rewind)];
+    if args.logical {
+        conversions.push(Conversion::Logical);
+    }
+    let mut chosen = restorer.convert(chosen, &conversions).await?;
+
     if let Some(backup) = restorer.select_forced_start(&chosen)? {
         return restorer.restore(backup, "recover-from-v2-backup", args.v2_parameters()?).await;
     }
+
     let parameters = args.restore_parameters(&args.hosts(&settings.cluster, &[])?)?;
-    chosen = restorer.convert(chosen, [args.disable_auth.then_some(Conversion::DisableAuth)]).await?;
+    if args.disable_auth {
+        chosen = restorer.convert(chosen, &[Conversion::DisableAuth]).await?;
+    }
     restorer.restore(chosen, "recover-from-backup", parameters).await
 }
 
@@ -54,13 +63,16 @@ pub(super) async fn run(restorer: &Restorer<'_>, args: &RecoverArgs, source: &Re
 fn newest_with_revision(settings: &Settings, wanted: u64) -> Result<String, Failure> {
     let store = backup_list_of(&settings.cluster)?;
     let own = &lineage(&store, &settings.cluster);
+
     let newest = store.backups.iter().find(|StoredBackup { manifest, .. }| {
-        manifest.is_good() && !manifest.is_altered() && manifest.source.cluster_id.is_none_or(|id| own.includes(id))
+        let may_be_own = manifest.source.cluster_id.is_none_or(|id| own.includes(id));
+        manifest.is_good() && !manifest.is_altered() && may_be_own
     });
-    let newest = newest.ok_or_else(|| {
-        Failure::usage(format!("no verified backup of cluster {} found", settings.cluster.name))
-            .hint("to save the current history: etcdops history")
-    })?;
+    let Some(newest) = newest else {
+        return Err(Failure::usage(format!("no verified backup of cluster {} found", settings.cluster.name))
+            .hint("to save the current history: etcdops history"));
+    };
+
     Ok(revision::choose(&store, newest, wanted).manifest.name.clone())
 }
 
@@ -107,13 +119,9 @@ impl Restorer<'_> {
     }
 
     /// Applies those of the conversions that are needed, in order.
-    pub(super) async fn convert(
-        &self,
-        mut chosen: Chosen,
-        conversions: impl IntoIterator<Item = Option<Conversion>>,
-    ) -> Result<Chosen, Failure> {
+    pub(super) async fn convert(&self, mut chosen: Chosen, conversions: &[Conversion]) -> Result<Chosen, Failure> {
         let cluster = &self.settings.cluster.name;
-        for conversion in conversions.into_iter().flatten() {
+        for &conversion in conversions {
             let store = backup_list_of(&self.settings.cluster)?;
             let from = match (self.find(&chosen, &store), &chosen) {
                 (Some(from), _) => from,
@@ -125,13 +133,18 @@ impl Restorer<'_> {
                 }
             };
             if conversion.is_needed(&from.manifest) {
-                chosen = self.apply(conversion, from, &store).await?;
+                chosen = self.apply_conversion(conversion, from, &store).await?;
             }
         }
         Ok(chosen)
     }
 
-    async fn apply(&self, conversion: Conversion, from: &StoredBackup, store: &BackupList) -> Result<Chosen, Failure> {
+    async fn apply_conversion(
+        &self,
+        conversion: Conversion,
+        from: &StoredBackup,
+        store: &BackupList,
+    ) -> Result<Chosen, Failure> {
         let source = &from.manifest.name;
         match conversion {
             Conversion::Rewind(wanted) => revision::check(store, from, wanted, "--from-backup")?,
@@ -142,20 +155,24 @@ impl Restorer<'_> {
             }
             _ => {}
         }
+
         if let Some(known) = conversion.existing(store, &from.manifest) {
             return Ok(Chosen::Named(known.manifest.name.clone()));
         }
+
         let name = conversion.name(source);
         let content = conversion.describe(source);
         if self.only_previews() {
             self.context.ui.info(&format!("Without --plan, {content} is saved as {name} first."));
             return Ok(Chosen::Previewed(Box::new(conversion.preview(from))));
         }
+
         if !self.backup_store()?.holds(source) {
             return Err(Failure::refused(format!("cannot save {content}: it is not in the backup store"))
                 .cause("nothing was changed")
                 .hint("etcdops backups add FILE, then repeat this command with --from-backup NAME"));
         }
+
         self.context.ensure_key(self.settings, self.transport, Some(from)).await?;
         self.store(conversion.op(source), &format!("Saving {content}")).await?;
         self.context.ui.info(&format!("Saved {content} as {name}."));
@@ -165,7 +182,7 @@ impl Restorer<'_> {
     /// Runs an operation that adds a backup to the backup store, and shows `status` meanwhile.
     pub(super) async fn store(&self, op: BackupStoreOp, status: &str) -> Result<(), Failure> {
         self.context.ui.status(Some(status));
-        let ended = call_backup_store(self.transport, op, ADDING).await;
+        let ended = call_backup_store(self.transport, op, ADD_BACKUP_TIMEOUT).await;
         self.context.ui.status(None);
         ended.map(drop).map_err(|error| {
             Failure::from_error(Exit::Refused, &error)
@@ -179,6 +196,7 @@ impl Restorer<'_> {
     fn select_forced_start(&self, chosen: &Chosen) -> Result<Option<Chosen>, Failure> {
         let store = backup_list_of(&self.settings.cluster)?;
         let Some(StoredBackup { manifest, .. }) = self.find(chosen, &store) else { return Ok(None) };
+
         let needs_forced_start = manifest.forced_ids().is_some() && !manifest.is_cold();
         if !matches!(chosen, Chosen::Newest) {
             return Ok(needs_forced_start.then(|| chosen.clone()));
@@ -209,14 +227,19 @@ impl Restorer<'_> {
         if !options.is_dry_run() {
             context.ensure_key(settings, transport, self.find(&chosen, &backup_list_of(&settings.cluster)?)).await?;
         }
-        let (name, preview) = match chosen {
-            Chosen::Newest => (None, None),
-            Chosen::Named(name) => (Some(name), None),
+
+        let mut preview = None;
+        let name = match chosen {
+            Chosen::Newest => None,
+            Chosen::Named(name) => Some(name),
             Chosen::Previewed(backup) => {
-                (Some(backup.manifest.name.clone()), Some(PreviewTransport::new(transport, *backup)))
+                let name = backup.manifest.name.clone();
+                preview = Some(PreviewTransport::new(transport, *backup));
+                Some(name)
             }
         };
         parameters.extend(non_empty_parameters([("backup", json!(name))]));
+
         let transport: &dyn Transport = match &preview {
             Some(preview) => preview,
             None => transport,

@@ -1,18 +1,18 @@
-//! `recover --from-copy`: backs up the database of one host, with its WAL applied if that is intact, and restores all members from it.
+//! `recover --from-copy`: backs up the database of one host, with its WAL applied if that is intact, and restores all
+//! members from it.
 
 use serde_json::json;
 
 use super::chain::{Agreement, Restore, name_stopped_sources};
 use super::disable_auth::STOPPED;
-use super::{RecoverArgs, Restorer, survey};
+use super::{RecoverArgs, Restorer, RunbookCall, survey};
 use crate::engine::plan::types::Plan;
-use crate::etcd_files::StoredBackup;
+use crate::etcd_files::{Manifest, StoredBackup};
 use crate::op::data_dir::DataDirState;
 use crate::procedures::recovery::assess::text::MENU_HINT;
 use crate::procedures::recovery::assess::{Assessment, Loss, LossLimit, OtherLoss, ReplayBase, Restorable};
 use crate::procedures::recovery::planner::Findings;
 use crate::session::act::non_empty_parameters;
-use crate::session::act_options::Parameters;
 use crate::session::hosts::select_hosts;
 use crate::session::remembered::last_known;
 use crate::session::{Exit, Failure};
@@ -32,16 +32,23 @@ enum Capture {
 
 impl Capture {
     fn of(host: &str, restorable: &Restorable, assessment: &Assessment<'_>, is_manual: bool) -> Self {
+        if !restorable.replays_wal() {
+            return Self::Database;
+        }
+
         // Up to 3.4 an archive is a v2 backup, which is restored in another way.
         let has_v2_archive = restorable.data.version.is_some_and(|version| version.series() < (3, 5));
-        let hosts = match &restorable.base {
-            _ if !restorable.replays_wal() => return Self::Database,
-            ReplayBase::Own if is_manual && restorable.data.wal_span.is_none() && !has_v2_archive => {
-                return Self::Archive;
-            }
-            ReplayBase::Host(other) if other != host => vec![host.to_owned(), other.clone()],
-            _ => vec![host.to_owned()],
-        };
+        let can_etcd_apply_wal = restorable.base == ReplayBase::Own && restorable.data.wal_span.is_none();
+        if is_manual && can_etcd_apply_wal && !has_v2_archive {
+            return Self::Archive;
+        }
+
+        let mut hosts = vec![host.to_owned()];
+        if let ReplayBase::Host(other) = &restorable.base
+            && other != host
+        {
+            hosts.push(other.clone());
+        }
         Self::Replay {
             hosts,
             base: restorable.describe_base(),
@@ -50,6 +57,7 @@ impl Capture {
     }
 }
 
+/// The data directory that all members are restored from.
 pub(super) struct ChosenDataDir {
     pub(super) host: String,
     pub(super) data_dir: DataDirState,
@@ -81,53 +89,56 @@ impl ChosenDataDir {
         host: Option<&str>,
         shut_down: &[String],
     ) -> Result<Self, Failure> {
-        let named = host.map(|host| select_hosts(restorer.settings, &[host.to_owned()])).transpose()?;
-        let named = named.as_ref().and_then(|hosts| hosts.first());
-        let assessment = survey::assess(restorer, found, named.map(|host| host.name.as_str()));
+        let selected = host.map(|host| select_hosts(restorer.settings, &[host.to_owned()])).transpose()?;
+        let named = selected.as_ref().and_then(|hosts| hosts.first()).map(|host| host.name.as_str());
+        let assessment = survey::assess(restorer, found, named);
         let data_dirs = assessment.data_dirs();
-        let complete = assessment.database_after_shutdown(shut_down);
+
+        let flushed = assessment.database_after_shutdown(shut_down);
         let chosen = match named {
-            None => complete.or_else(|| assessment.data_dir_to_restore()),
-            Some(host) => data_dirs.read.iter().find(|(name, _)| *name == host.name).copied(),
+            Some(host) => data_dirs.on(host).map(|data_dir| (host, data_dir)),
+            None => flushed.or_else(|| assessment.data_dir_to_restore()),
         };
-        let Some(((host, on_disk), mut restorable)) =
-            chosen.zip(chosen.and_then(|(_, data_dir)| assessment.restorable(data_dir)))
-        else {
-            let place = named.map_or("no host has".to_owned(), |host| format!("{} does not have", host.name));
-            return Err(Failure::refused(format!("{place} an intact database; nothing was changed")).hint(MENU_HINT));
-        };
+        let (host, on_disk) = chosen.ok_or_else(|| refuse_without_database(named))?;
+        let mut restorable = assessment.restorable(on_disk).ok_or_else(|| refuse_without_database(named))?;
         if restorable.data.members.is_empty() {
             restorable.data.members = last_known(&restorer.settings.cluster.name).members;
             restorable.data.members.retain(|member| on_disk.voters.contains(&member.id));
         }
         let data_dir = &restorable.data;
-        let loss = assessment.restore_loss(on_disk);
-        let kept = assessment.highest_revision_for(data_dir.cluster).saturating_sub(loss.revisions);
-        if let Some(choice) =
-            assessment.history_choice((host, data_dir), &restorer.options.dead).filter(|_| named.is_none())
+
+        // Only the operator may choose between histories, which naming a host does.
+        if named.is_none()
+            && let Some(choice) = assessment.history_choice((host, data_dir), &restorer.options.dead)
         {
             return Err(Failure::refused(format!("cannot choose a database: {}", choice.saw))
                 .cause("nothing was changed")
                 .hint(choice.hint));
         }
-        let is_complete = complete.is_some_and(|(newest, _)| newest == host);
-        let alive = |wanted: fn(&DataDirState) -> bool| -> Vec<String> {
-            let hosts = data_dirs
-                .hosts(|host, data_dir| wanted(data_dir) && !restorer.options.dead.iter().any(|dead| dead == host));
+
+        let has_all_writes_in_database = flushed.is_some_and(|(flushed_host, _)| flushed_host == host);
+        let capture = if has_all_writes_in_database {
+            Capture::Database
+        } else {
+            Capture::of(host, &restorable, &assessment, restorer.options.manual)
+        };
+
+        let loss = assessment.restore_loss(on_disk);
+        let kept_revision = assessment.highest_revision_for(data_dir.cluster).saturating_sub(loss.revisions);
+
+        let is_dead = |host: &str| restorer.options.dead.iter().any(|dead| dead == host);
+        let live_hosts = |wanted: fn(&DataDirState) -> bool| -> Vec<String> {
+            let hosts = data_dirs.hosts(|host, data_dir| wanted(data_dir) && !is_dead(host));
             hosts.into_iter().map(str::to_owned).collect()
         };
         Ok(Self {
             host: host.to_owned(),
             data_dir: data_dir.clone(),
-            capture: if is_complete {
-                Capture::Database
-            } else {
-                Capture::of(host, &restorable, &assessment, restorer.options.manual)
-            },
-            promised_revision: if data_dir.wal_span.is_some() { kept } else { 0 },
+            capture,
+            promised_revision: if data_dir.wal_span.is_some() { kept_revision } else { 0 },
             members: data_dirs.voter_hosts(data_dir, &restorer.settings.cluster),
-            with_data: alive(|data_dir| data_dir.has_unit && (data_dir.has_data || data_dir.running)),
-            running: alive(|data_dir| data_dir.running),
+            with_data: live_hosts(|data_dir| data_dir.has_unit && (data_dir.has_data || data_dir.running)),
+            running: live_hosts(|data_dir| data_dir.running),
             loss,
         })
     }
@@ -139,18 +150,17 @@ impl ChosenDataDir {
             let lost =
                 if self.loss.is_nothing() { String::new() } else { format!(" It loses {}.", self.loss.summary()) };
             let notice = format!("This run only takes a backup. The restore of all members has its own plan.{lost}");
-            let (runbook, parameters) = self.backup(&notice);
-            restore.begin((runbook, &parameters), None).await?;
+            restore.begin(&self.backup_call(&notice), None).await?;
             return Ok(restore.name_rest(&restore.command(None)));
         }
 
         let preview = self.preview(&restore).await?;
-        let (runbook, parameters) = self.backup("");
-        let plan = restore.begin_with_preview((runbook, &parameters), &preview).await?;
+        let plan = restore.begin_with_preview(&self.backup_call(""), &preview).await?;
         if restore.args.act.is_dry_run() {
             return Ok(Exit::Done);
         }
-        self.finish(&restore, &plan, (Agreement::ToPreview, preview.loss)).await
+
+        self.finish(&restore, &plan, Agreement::ToPreview, preview.loss).await
     }
 
     pub(super) async fn preview(&self, restore: &Restore<'_>) -> Result<Box<Plan>, Failure> {
@@ -165,48 +175,56 @@ impl ChosenDataDir {
         Ok(expected)
     }
 
-    /// The runbook that backs up this data directory, and its parameters.
-    pub(super) fn backup(&self, notice: &str) -> (&'static str, Parameters) {
-        // A source that is started again could apply the writes of another history, or accept writes that the copy lacks.
+    /// The run that backs up this data directory.
+    pub(super) fn backup_call(&self, notice: &str) -> RunbookCall {
+        // A source that is started again could apply the writes of another history, or accept writes that the copy
+        // lacks.
         let keep_stopped = ("keep_stopped", json!(true));
+
         let Capture::Replay { hosts, base, etcd_hosts } = &self.capture else {
-            return (
-                if matches!(self.capture, Capture::Archive) { "backup-offline" } else { "backup-database" },
-                non_empty_parameters([("host", json!(self.host)), ("notice", json!(notice)), keep_stopped]),
-            );
+            let runbook = if matches!(self.capture, Capture::Archive) { "backup-offline" } else { "backup-database" };
+            let parameters =
+                non_empty_parameters([("host", json!(self.host)), ("notice", json!(notice)), keep_stopped]);
+            return RunbookCall { runbook, parameters };
         };
 
         let notice = format!("The WAL of {} is replayed onto {base}. {notice}", self.host);
-        let parameters = [
+        let parameters = non_empty_parameters([
             ("hosts", json!(hosts)),
             ("wal_of", json!(self.host)),
             ("etcd_hosts", json!(etcd_hosts)),
             ("notice", json!(notice.trim_end())),
             keep_stopped,
-        ];
-        ("salvage", non_empty_parameters(parameters))
+        ]);
+        RunbookCall { runbook: "salvage", parameters }
     }
 
-    /// Restores the backup that the run of `plan` has taken. If its WAL could not be replayed, the operator is asked again.
+    /// Whether this backup has all the writes that the plan has promised.
+    fn is_as_planned(&self, backup: &Manifest) -> bool {
+        let is_unplanned_estimate =
+            backup.has_estimated_writes() && !self.loss.other.contains(&OtherLoss::EstimatedReplay);
+        let has_promised_revision = backup.content.store_revision() >= self.promised_revision;
+        !backup.lacks_writes() && !is_unplanned_estimate && has_promised_revision
+    }
+
+    /// Restores the backup that the run of `plan` has taken. If its WAL could not be replayed, the operator is asked
+    /// again.
     pub(super) async fn finish(
         &self,
         restore: &Restore<'_>,
         plan: &Plan,
-        (agreement, limit): (Agreement, LossLimit),
+        agreement: Agreement,
+        limit: LossLimit,
     ) -> Result<Exit, Failure> {
         let args = restore.args;
         let manifest = restore.backup_of(plan).await?.manifest;
         let name = &manifest.name;
-        let is_unplanned_estimate =
-            manifest.has_estimated_writes() && !self.loss.other.contains(&OtherLoss::EstimatedReplay);
-        let is_complete = !manifest.lacks_writes()
-            && !is_unplanned_estimate
-            && manifest.content.store_revision() >= self.promised_revision;
         if let Some(reason) = manifest.replay_error() {
             restore.restorer.context.ui.warn(&format!("no etcd could apply the WAL of {}: {reason}", self.host));
         }
 
-        if args.act.yes && !is_complete {
+        let is_as_planned = self.is_as_planned(&manifest);
+        if args.act.yes && !is_as_planned {
             let failure = Failure::new(Exit::Stopped, format!("backup {name} may lack writes from the WAL"))
                 .cause("--yes does not cover a loss that was not in the plan. The backup was taken, and no data was replaced.")
                 .hint(restore.command(Some(name)));
@@ -214,7 +232,16 @@ impl ChosenDataDir {
         }
 
         let done = if args.disable_auth { STOPPED.to_owned() } else { format!("backup {name} was taken") };
-        let restored = restore.finish(name, (agreement.unless(!is_complete), limit), &done).await;
+        let restored = restore.finish(name, agreement.unless(!is_as_planned), limit, &done).await;
         restored.map_err(|failure| name_stopped_sources(failure, plan))
     }
+}
+
+/// `named`: the host that the operator has named.
+fn refuse_without_database(named: Option<&str>) -> Failure {
+    let place = match named {
+        Some(host) => format!("{host} does not have"),
+        None => "no host has".to_owned(),
+    };
+    Failure::refused(format!("{place} an intact database; nothing was changed")).hint(MENU_HINT)
 }

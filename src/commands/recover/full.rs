@@ -5,15 +5,16 @@ use serde_json::json;
 use super::chain::{Restore, stopped_between_runs};
 use super::from_copy::ChosenDataDir;
 use super::survey::{self, Survey};
-use super::{RecoverArgs, Restorer};
+use super::{RecoverArgs, Restorer, RunbookCall};
 use crate::base::humanize::format_count;
+use crate::etcd_files::StoredBackup;
 use crate::observe::{Depth, observe_with_evidence};
 use crate::procedures::backup::store::PreviewTransport;
 use crate::procedures::health::verdict::{Circumstances, ClusterVerdict, verdict};
 use crate::procedures::recovery::assess::FULL_RECOVERY;
 use crate::procedures::recovery::assess::text::list;
 use crate::procedures::recovery::method::{Flag, Method};
-use crate::procedures::recovery::planner::{Gap, Sequence};
+use crate::procedures::recovery::planner::{Gap, GapAdvice, Sequence};
 use crate::procedures::recovery::source::Conversion;
 use crate::session::act::{make_plan, non_empty_parameters};
 use crate::session::act_options::{ActOptions, Parameters};
@@ -30,43 +31,56 @@ pub(super) async fn run(restorer: &Restorer<'_>, args: &RecoverArgs, earlier: Op
     let mut survey = Survey::reuse(restorer, earlier).await?;
     survey::refuse_wrong_services(restorer, &survey.found)?;
     survey.refuse_unfinished_run(restorer).await?;
-    let Sequence { fence_first: fenced, save, .. } = plan(restorer, &survey)?;
+
+    let Sequence { fence_first: fenced, save, .. } = plan_sequence(restorer, &survey)?;
     if !fenced.is_empty() {
-        fence(restorer, &survey, &fenced, save.iter().any(|host| fenced.contains(host))).await?;
+        let is_superseded = save.iter().any(|host| fenced.contains(host));
+        fence_hosts(restorer, &survey, &fenced, is_superseded).await?;
         if options.is_dry_run() {
             context.ui.info("The rest of the recovery is planned once these hosts are fenced.");
             return Ok(Exit::Done);
         }
         survey = Survey::reuse(restorer, None).await?;
     }
+
     let again = survey.goal.command();
     let halfway = |failure| {
         if fenced.is_empty() {
             return failure;
         }
-        stopped_between_runs(failure, &format!("etcd is fenced on {}", list(&fenced)), (&again, None))
+        stopped_between_runs(failure, &format!("etcd is fenced on {}", list(&fenced)), &again, None)
     };
     let limited = &ActOptions { agreed_loss: Some(survey.found.loss_limit()), ..options.clone() };
+
+    // Each further round plans around the hosts that the guards have refused.
     loop {
-        let mut sequence = plan(restorer, &survey).map_err(halfway)?;
+        let mut sequence = plan_sequence(restorer, &survey).map_err(halfway)?;
+        // The first plan has promised to save the data of these hosts.
         sequence.save.retain(|host| !save.contains(host));
         sequence.save.extend(save.iter().cloned());
+
         if add_hosts(restorer, &survey, &sequence).await? {
             let (settings, transport) = &context.load_and_connect().await?;
             return Box::pin(run(&Restorer { settings, transport, ..*restorer }, args, None)).await;
         }
-        match carry_out(&Restorer { options: limited, ..*restorer }, args, &survey, &sequence).await {
-            Err(refusal) if refusal.exit == Exit::Refused && survey.found.add_refused_hosts(&refusal.unfit_hosts) => {
-                if !plan(restorer, &survey).is_ok_and(|other| other.gaps.is_empty()) {
-                    return Err(halfway(add_alternative(restorer, &survey, refusal)));
-                }
-            }
+
+        let refusal = match run_sequence(&Restorer { options: limited, ..*restorer }, args, &survey, &sequence).await {
+            Err(failure) if failure.exit == Exit::Refused => failure,
             ended => return ended.map_err(halfway),
+        };
+
+        let has_refused_new_host = survey.found.add_refused_hosts(&refusal.unfit_hosts);
+        if !has_refused_new_host {
+            return Err(halfway(refusal));
+        }
+        let can_reach_full_strength = plan_sequence(restorer, &survey).is_ok_and(|other| other.gaps.is_empty());
+        if !can_reach_full_strength {
+            return Err(halfway(add_alternative(restorer, &survey, refusal)));
         }
     }
 }
 
-fn plan(restorer: &Restorer<'_>, survey: &Survey) -> Result<Sequence, Failure> {
+fn plan_sequence(restorer: &Restorer<'_>, survey: &Survey) -> Result<Sequence, Failure> {
     survey.planner(restorer).plan_full().map_err(|impasse| {
         let reason = impasse.explain(&survey.goal);
         let failure = Failure::refused(format!("cannot recover {}: {}", restorer.settings.cluster.name, reason.saw));
@@ -78,14 +92,14 @@ fn plan(restorer: &Restorer<'_>, survey: &Survey) -> Result<Sequence, Failure> {
 fn add_alternative(restorer: &Restorer<'_>, survey: &Survey, refusal: Failure) -> Failure {
     let full = survey.planner(restorer).list_choices().full.filter(|full| full.without != survey.goal.without);
     let Some(full) = full else { return refusal };
-    let line = format!("or abandon {}: {}", list(&full.without), full.command);
-    let lines: Vec<String> = refusal.hint.iter().map(ToString::to_string).chain([line]).collect();
+
+    let mut lines: Vec<String> = refusal.hint.iter().map(ToString::to_string).collect();
+    lines.push(format!("or abandon {}: {}", list(&full.without), full.command));
     refusal.hint(lines.join("\n"))
 }
 
 /// Has the guards check the full recovery that the menu offers. Returns their refusal if it is the recommended one.
 pub(super) async fn check_offer(restorer: &Restorer<'_>, survey: &mut Survey) -> Option<Failure> {
-    let mut refusal = None;
     // Each host that the guards refuse changes the offer.
     while let Some(offer) = survey.planner(restorer).list_choices().full {
         let abandons_more = offer.without != survey.goal.without && offer.dead == survey.goal.dead;
@@ -95,50 +109,77 @@ pub(super) async fn check_offer(restorer: &Restorer<'_>, survey: &mut Survey) ->
 
         restorer.context.ui.status(Some("Checking the full recovery"));
         let refused_before = survey.found.refused_hosts.len();
-        let named = std::mem::replace(&mut survey.goal.without, offer.without);
-        refusal = Box::pin(check(restorer, survey)).await.err().filter(|_| offer.sound);
-        survey.goal.without = named;
+        let requested_without = std::mem::replace(&mut survey.goal.without, offer.without);
+        let checked = Box::pin(check_with_guards(restorer, survey)).await;
+        survey.goal.without = requested_without;
         restorer.context.ui.status(None);
 
-        if refusal.is_some() || survey.found.refused_hosts.len() == refused_before {
+        if offer.sound
+            && let Err(refusal) = checked
+        {
+            return Some(refusal);
+        }
+        if survey.found.refused_hosts.len() == refused_before {
             break;
         }
     }
-    refusal
+    None
 }
 
 /// Has the guards check the full recovery, and plans around the hosts that they refuse. Nothing is stored or changed.
-async fn check(restorer: &Restorer<'_>, survey: &mut Survey) -> Result<(), Failure> {
+async fn check_with_guards(restorer: &Restorer<'_>, survey: &mut Survey) -> Result<(), Failure> {
     let Restorer { context, options, settings, transport, .. } = *restorer;
-    while let Some(sequence) = survey.planner(restorer).plan_full().ok().filter(|sequence| !sequence.is_empty()) {
+    loop {
+        let Ok(sequence) = survey.planner(restorer).plan_full() else { return Ok(()) };
+        if sequence.is_empty() {
+            return Ok(());
+        }
         if !sequence.fence_first.is_empty() {
-            let (runbook, parameters) = select_fence_runbook(survey, &sequence.fence_first, "");
+            let RunbookCall { runbook, parameters } = select_fence_runbook(survey, &sequence.fence_first, "");
             return make_plan(context, options, settings, transport, (runbook, &parameters)).await.map(drop);
         }
+
         let mut parameters = collect_parameters(&RecoverArgs::default(), survey, &sequence);
-        let backup = match &sequence.method {
-            Some(Method::DataDir(Some(host))) => {
-                parameters.insert("copy_of".to_owned(), json!(host));
-                Some(ChosenDataDir::of(restorer, &survey.found, Some(host), &[])?.forecast(restorer)?)
-            }
-            Some(method @ Method::Backup(_)) => method.source().and_then(|name| survey.store.find(name)).map(|kept| {
-                if Conversion::Extract.is_needed(&kept.manifest) {
-                    Conversion::Extract.preview(kept)
-                } else {
-                    kept.clone()
-                }
-            }),
-            _ => None,
-        };
+        if let Some(Method::DataDir(Some(host))) = &sequence.method {
+            parameters.insert("copy_of".to_owned(), json!(host));
+        }
+        let backup = forecast_backup(restorer, survey, &sequence)?;
         parameters.extend(non_empty_parameters([("backup", json!(backup.as_ref().map(|kept| &kept.manifest.name)))]));
+
         let preview = backup.map(|kept| PreviewTransport::new(transport, kept));
-        let transport = preview.as_ref().map_or(transport as &dyn Transport, |preview| preview);
-        match make_plan(context, options, settings, transport, (FULL_RECOVERY, &parameters)).await {
-            Err(refusal) if survey.found.add_refused_hosts(&refusal.unfit_hosts) => {}
-            checked => return checked.map(drop),
+        let transport: &dyn Transport = match &preview {
+            Some(preview) => preview,
+            None => transport,
+        };
+        let Err(refusal) = make_plan(context, options, settings, transport, (FULL_RECOVERY, &parameters)).await else {
+            return Ok(());
+        };
+
+        let has_refused_new_host = survey.found.add_refused_hosts(&refusal.unfit_hosts);
+        if !has_refused_new_host {
+            return Err(refusal);
         }
     }
-    Ok(())
+}
+
+/// The backup that the sequence would restore, without taking or converting it.
+fn forecast_backup(
+    restorer: &Restorer<'_>,
+    survey: &Survey,
+    sequence: &Sequence,
+) -> Result<Option<StoredBackup>, Failure> {
+    match &sequence.method {
+        Some(Method::DataDir(Some(host))) => {
+            let chosen = ChosenDataDir::of(restorer, &survey.found, Some(host), &[])?;
+            Ok(Some(chosen.forecast(restorer)?))
+        }
+        Some(method @ Method::Backup(_)) => {
+            let Some(stored) = method.source().and_then(|name| survey.store.find(name)) else { return Ok(None) };
+            let must_extract = Conversion::Extract.is_needed(&stored.manifest);
+            Ok(Some(if must_extract { Conversion::Extract.preview(stored) } else { stored.clone() }))
+        }
+        _ => Ok(None),
+    }
 }
 
 fn collect_parameters(args: &RecoverArgs, survey: &Survey, sequence: &Sequence) -> Parameters {
@@ -151,7 +192,7 @@ fn collect_parameters(args: &RecoverArgs, survey: &Survey, sequence: &Sequence) 
 }
 
 /// Fences these hosts in a run of its own, because they respond in place of the cluster that the next plan is about.
-async fn fence(
+async fn fence_hosts(
     restorer: &Restorer<'_>,
     survey: &Survey,
     hosts: &[String],
@@ -166,7 +207,8 @@ async fn fence(
         ("serves a cluster that lacks the newest data", "The next plan recovers the newest data.")
     };
     restorer.context.ui.warn(&format!("etcd on {} {state}", list(hosts)));
-    let (runbook, parameters) = select_fence_runbook(survey, hosts, notice);
+
+    let RunbookCall { runbook, parameters } = select_fence_runbook(survey, hosts, notice);
     let sequel = Sequel {
         title: format!("Fence {}, then recover {}", list(hosts), restorer.settings.cluster.name),
         phases: vec!["Examine the hosts again, show the rest of the plan, and recover".to_owned()],
@@ -177,31 +219,36 @@ async fn fence(
     Restorer { options, ..*restorer }.act(runbook, &parameters).await
 }
 
-fn select_fence_runbook(survey: &Survey, hosts: &[String], notice: &str) -> (&'static str, Parameters) {
-    let mut sides = survey.found.evidence.observed.sides.iter();
-    let (runbook, parameter) = if sides.any(|side| side.places.iter().all(|place| !hosts.contains(place))) {
-        ("stop", ("fence", json!(true)))
+fn select_fence_runbook(survey: &Survey, hosts: &[String], notice: &str) -> RunbookCall {
+    let sides = &survey.found.evidence.observed.sides;
+    let is_other_side_serving = sides.iter().any(|side| side.places.iter().all(|place| !hosts.contains(place)));
+
+    if is_other_side_serving {
+        let parameters = non_empty_parameters([("hosts", json!(hosts)), ("fence", json!(true))]);
+        RunbookCall { runbook: "stop", parameters }
     } else {
-        ("fence-members", ("notice", json!(notice)))
-    };
-    (runbook, non_empty_parameters([("hosts", json!(hosts)), parameter]))
+        let parameters = non_empty_parameters([("hosts", json!(hosts)), ("notice", json!(notice))]);
+        RunbookCall { runbook: "fence-members", parameters }
+    }
 }
 
 /// Asks for the hosts that are missing, and adds them to the inventory. Returns whether there are new ones.
 async fn add_hosts(restorer: &Restorer<'_>, survey: &Survey, sequence: &Sequence) -> Result<bool, Failure> {
     let Restorer { context, options, settings, .. } = *restorer;
+    let [Gap::Hosts(missing)] = sequence.gaps.as_slice() else { return Ok(false) };
+
     // A new control-plane node joins through kubeadm.
-    let ([Gap::Hosts(missing)], []) = (sequence.gaps.as_slice(), survey.found.pod_hosts.as_slice()) else {
-        return Ok(false);
-    };
-    if !new_host::can_offer(settings, options) {
+    let is_kubeadm = !survey.found.pod_hosts.is_empty();
+    if is_kubeadm || !new_host::can_offer(settings, options) {
         return Ok(false);
     }
+
     let needed = format_count(*missing as u64, "more host", "more hosts");
     context.ui.eprint(&format!(
         "For {} members, {} needs {needed} with etcd installed.",
         sequence.size, settings.cluster.name
     ));
+
     let members = survey.found.known(survey.record.as_ref()).members;
     let mut added = 0;
     while added < *missing && new_host::prompt_for_host(context, settings, &members).await? {
@@ -210,7 +257,7 @@ async fn add_hosts(restorer: &Restorer<'_>, survey: &Survey, sequence: &Sequence
     Ok(added > 0)
 }
 
-async fn carry_out(
+async fn run_sequence(
     restorer: &Restorer<'_>,
     args: &RecoverArgs,
     survey: &Survey,
@@ -221,14 +268,16 @@ async fn carry_out(
     for flag in args.flags().filter(|flag| *flag != Flag::Without && !method.accepts(*flag)) {
         context.ui.warn(&format!("{} has no effect, because this recovery restores no backup", flag.name()));
     }
+
     if sequence.is_empty() {
         return report_no_work(restorer, survey, sequence);
     }
+
     let parameters = collect_parameters(args, survey, sequence);
     match method {
         Method::Backup(source) => {
             other_stores::refuse_if_newer(context, settings).await?;
-            let chosen = restorer.convert(restorer.locate(&source).await?, [Some(Conversion::Extract)]).await?;
+            let chosen = restorer.convert(restorer.locate(&source).await?, &[Conversion::Extract]).await?;
             restorer.restore(chosen, FULL_RECOVERY, parameters).await
         }
         Method::DataDir(host) => {
@@ -239,6 +288,7 @@ async fn carry_out(
         }
         _ => restorer.act(FULL_RECOVERY, &parameters).await,
     }?;
+
     if options.is_dry_run() { Ok(Exit::Done) } else { check_writes(restorer, sequence).await }
 }
 
@@ -249,6 +299,7 @@ async fn check_writes(restorer: &Restorer<'_>, sequence: &Sequence) -> Result<Ex
     if sequence.replaces_cluster() {
         return Ok(Exit::Done);
     }
+
     let cluster = &settings.cluster;
     let evidence = observe_with_evidence(cluster, transport, cluster.call_timeout, Depth::Thorough).await;
     let health = verdict(&evidence, cluster, Circumstances { now: context.now(), inventory: true, voters: None });
@@ -264,15 +315,16 @@ fn report_no_work(restorer: &Restorer<'_>, survey: &Survey, sequence: &Sequence)
     let ui = &restorer.context.ui;
     let name = &restorer.settings.cluster.name;
     if let Some(gap) = sequence.gaps.first() {
-        let (advice, command) = gap.advice(sequence.size, &survey.goal);
-        let failure = Failure::refused(format!(
-            "cannot bring {name} to {}",
-            format_count(sequence.size as u64, "member", "members")
-        ));
-        let failure = sequence.gaps.iter().map(Gap::describe).fold(failure, Failure::cause);
-        let failure = failure.cause("nothing was changed").hint(format!("{advice}: {command}"));
+        let GapAdvice { text, command } = gap.advice(sequence.size, &survey.goal);
+        let members = format_count(sequence.size as u64, "member", "members");
+        let mut failure = Failure::refused(format!("cannot bring {name} to {members}"));
+        for gap in &sequence.gaps {
+            failure = failure.cause(gap.describe());
+        }
+        let failure = failure.cause("nothing was changed").hint(format!("{text}: {command}"));
         return Err(add_alternative(restorer, survey, failure));
     }
+
     ui.info(&recover_view::nothing_to_recover(name, survey.health.verdict));
     if survey.health.verdict == ClusterVerdict::Healthy {
         return Ok(Exit::Done);

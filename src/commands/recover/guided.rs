@@ -1,7 +1,7 @@
 //! `etcdops recover` without a method flag: examines the cluster, lists the options with their losses, and prompts.
 
 use super::survey::{self, Survey};
-use super::{RecoverArgs, Restorer, carry_out, full};
+use super::{RecoverArgs, Restorer, full, run_method};
 use crate::findings::login::lost_password_hint;
 use crate::findings::problem::Severity;
 use crate::procedures::health::summary::predicate;
@@ -16,47 +16,68 @@ use crate::ui::can_prompt;
 use crate::ui::prompt::Prompt;
 use crate::ui::recover_view::{self, Listing};
 
+/// What the survey has found the cluster to be.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum ClusterState {
+    Down,
+    /// It serves older data than it had before.
+    RolledBack(RevisionDrop),
+    /// It needs a repair at most.
+    Serving,
+}
+
+impl ClusterState {
+    fn of(restorer: &Restorer<'_>, survey: &Survey) -> Self {
+        if needs_recovery(&survey.health, &survey.found) {
+            return Self::Down;
+        }
+        match survey.found.revision_drop(&restorer.settings.cluster, survey.record.as_ref()) {
+            Some(revision_drop) => Self::RolledBack(revision_drop),
+            None => Self::Serving,
+        }
+    }
+}
+
 pub(super) async fn run(restorer: &Restorer<'_>) -> Result<Exit, Failure> {
     let Restorer { context, options, settings, .. } = *restorer;
     let ui = &context.ui;
     let cluster = &settings.cluster;
     check_names(options, cluster)?;
+
     let mut survey = Survey::take(restorer, &[]).await?;
-    let is_down = needs_recovery(&survey.health, &survey.found);
-    let fallen = survey.found.revision_drop(cluster, survey.record.as_ref()).filter(|_| !is_down);
-    let choices = offer(restorer, &mut survey, is_down, fallen).await?;
+    let state = ClusterState::of(restorer, &survey);
+    let mut choices = list_choices(restorer, &mut survey, state).await?;
     if ui.is_json() {
         recover_view::json(ui, cluster, (survey.health.verdict, survey.health.quorum), &survey.found, &choices);
     }
-    // `--plan-out` and `--manual` need a choice, and `--yes` takes the one without loss.
-    let only_lists = options.plan
-        && options.plan_out.is_none()
-        && !options.manual
-        && !(options.yes && choices.without_loss().is_some());
+
+    let only_lists = only_lists_choices(options, &choices);
     let listing = if can_prompt() && !options.yes && !only_lists { Listing::Menu } else { Listing::Commands };
-    let offers_repair = listing == Listing::Menu && !ui.is_json();
-    if let Some(fallen) = fallen {
-        ui.warn(&format!(
-            "{} is serving, but its revision fell from {} to {}. It was wiped or restored from a backup.",
-            cluster.name, fallen.highest, fallen.now
-        ));
-    } else if !(is_down || offers_repair && choices.full.is_some()) {
+    let offers_repair = listing == Listing::Menu && !ui.is_json() && choices.full.is_some();
+    if state == ClusterState::Serving && !offers_repair {
         survey.health.add_backup_hints(&survey.found.evidence, &backup_list_of(cluster).unwrap_or_default());
         return Ok(report_no_recovery(restorer, &survey, &choices));
+    }
+
+    if let ClusterState::RolledBack(RevisionDrop { now, highest }) = state {
+        ui.warn(&format!(
+            "{} is serving, but its revision fell from {highest} to {now}. It was wiped or restored from a backup.",
+            cluster.name
+        ));
     } else if !ui.is_json() {
         ui.info(&format!("{} {}.", cluster.name, predicate(survey.health.verdict)));
     }
     if ui.is_json() {
         return Ok(Exit::Refused);
     }
+
     // A cluster that serves its own data needs none of the methods that regain quorum.
-    let choices = if is_down || fallen.is_some() {
-        choices
-    } else {
-        Choices { full: choices.full, better: choices.better, ..Choices::default() }
-    };
+    if state == ClusterState::Serving {
+        choices = Choices { full: choices.full, better: choices.better, ..Choices::default() };
+    }
     ui.info("");
     ui.data(&recover_view::render(ui, &survey.found, &choices, listing));
+
     survey.refuse_unfinished_run(restorer).await?;
     if only_lists {
         if choices.offered().next().is_some() {
@@ -64,63 +85,84 @@ pub(super) async fn run(restorer: &Restorer<'_>) -> Result<Exit, Failure> {
         }
         return Ok(Exit::Done);
     }
-    let Some(choice) = choose(context, options, &choices).await? else { return Ok(Exit::Refused) };
+
+    match choose(context, options, &choices).await? {
+        Some(choice) => run_choice(restorer, choice, survey).await,
+        None => Ok(Exit::Refused),
+    }
+}
+
+/// Whether the command ends after the list. `--plan-out` and `--manual` need a choice, and `--yes` takes the one
+/// without loss.
+fn only_lists_choices(options: &ActOptions, choices: &Choices) -> bool {
+    let needs_choice = options.plan_out.is_some() || options.manual;
+    let chooses_automatically = options.yes && choices.without_loss().is_some();
+    options.plan && !needs_choice && !chooses_automatically
+}
+
+/// Runs the method of this option with the flags that its command has.
+async fn run_choice(restorer: &Restorer<'_>, choice: &Choice, survey: Survey) -> Result<Exit, Failure> {
+    let Restorer { context, options, settings, .. } = *restorer;
     if options.yes && matches!(choice.method, Method::Backup(_)) {
         other_stores::refuse_if_newer(context, settings).await?;
     }
-    let mut act = ActOptions { agreed_loss: options.yes.then(|| survey.found.loss_limit()), ..options.clone() };
+
+    // With `--yes`, nobody confirms the plan, so it must not give up more than the survey has found.
+    let agreed_loss = options.yes.then(|| survey.found.loss_limit());
+    let mut act = ActOptions { agreed_loss, ..options.clone() };
     act.dead.extend(choice.dead.iter().filter(|host| !options.dead.contains(host)).cloned());
     act.accept.extend(choice.accept.iter().filter(|check| !options.accept.contains(check)).cloned());
+
     let args = RecoverArgs { act, without: choice.without.clone(), ..RecoverArgs::default() };
-    carry_out(
-        &Restorer { options: &args.act, without: &args.without, ..*restorer },
-        &args,
-        choice.method.clone(),
-        Some(survey),
-    )
-    .await
+    let restorer = Restorer { options: &args.act, without: &args.without, ..*restorer };
+    Box::pin(run_method(&restorer, &args, choice.method.clone(), Some(survey))).await
 }
 
 /// The options of the menu.
-async fn offer(
-    restorer: &Restorer<'_>,
-    survey: &mut Survey,
-    is_down: bool,
-    fallen: Option<RevisionDrop>,
-) -> Result<Choices, Failure> {
+async fn list_choices(restorer: &Restorer<'_>, survey: &mut Survey, state: ClusterState) -> Result<Choices, Failure> {
     let lock = survey.refuse_unfinished_run(restorer).await.err();
     let refusal = if lock.is_none() { full::check_offer(restorer, survey).await } else { None };
-    let context = restorer.context;
-    let cluster = &restorer.settings.cluster;
-    let found = &survey.found;
+
     let mut choices = survey.planner(restorer).list_choices();
     if let Some(refusal) = refusal {
-        let lines = [format!("The checks refuse a full recovery: {}", refusal.message)]
-            .into_iter()
-            .chain(refusal.causes)
-            .chain(refusal.hint.map(|hint| hint.to_string()));
+        let mut lines = vec![format!("The checks refuse a full recovery: {}", refusal.message)];
+        lines.extend(refusal.causes);
+        lines.extend(refusal.hint.map(|hint| hint.to_string()));
         // The methods that a full recovery begins with have the same guards.
-        choices.withdraw(&lines.collect::<Vec<_>>().join("\n"), |choice| choice.can_complete);
+        choices.withdraw(&lines.join("\n"), |choice| choice.can_complete);
     }
-    if is_down || fallen.is_some() {
-        survey::refuse_wrong_services(restorer, found)?;
-        let least = fallen.map_or(0, |fallen| fallen.now);
-        if let Some(backup) =
-            found.upgrade_backup(restorer.transport).await.filter(|(_, backup)| backup.data_dir.revision > least)
-        {
-            let known = found.known(survey.record.as_ref());
-            let store = backup_list_of(cluster).unwrap_or_default();
-            found.offer_upgrade_backup(&mut choices, &backup, cluster, (&known, &store), context.now());
-        }
+
+    if state != ClusterState::Serving {
+        survey::refuse_wrong_services(restorer, &survey.found)?;
+        add_upgrade_backup(restorer, survey, state, &mut choices).await;
     }
-    if let Some(lock) = lock.filter(|_| is_down || choices.full.is_some()) {
-        choices.withdraw(
-            &format!("No recovery can start, because {}.\n{}", lock.message, lock.hint.unwrap_or_default()),
-            |_| true,
-        );
+
+    if let Some(lock) = lock
+        && (state == ClusterState::Down || choices.full.is_some())
+    {
+        let reason = format!("No recovery can start, because {}.\n{}", lock.message, lock.hint.unwrap_or_default());
+        choices.withdraw(&reason, |_| true);
     }
-    add_cluster_flags(context, &mut choices);
+
+    add_cluster_flags(restorer.context, &mut choices);
     Ok(choices)
+}
+
+/// Offers the backup of the last `kubeadm upgrade`, if it has more than the cluster serves.
+async fn add_upgrade_backup(restorer: &Restorer<'_>, survey: &Survey, state: ClusterState, choices: &mut Choices) {
+    let Some(found) = survey.found.find_upgrade_backup(restorer.transport).await else { return };
+    let served_revision = match state {
+        ClusterState::RolledBack(revision_drop) => revision_drop.now,
+        ClusterState::Down | ClusterState::Serving => 0,
+    };
+    if found.backup.data_dir.revision <= served_revision {
+        return;
+    }
+
+    let cluster = &restorer.settings.cluster;
+    let known = survey.found.known(survey.record.as_ref());
+    let store = backup_list_of(cluster).unwrap_or_default();
+    survey.found.offer_upgrade_backup(choices, &found, cluster, &known, &store, restorer.context.now());
 }
 
 fn add_cluster_flags(context: &Context, choices: &mut Choices) {
@@ -131,23 +173,26 @@ fn add_cluster_flags(context: &Context, choices: &mut Choices) {
     }
 }
 
-/// A rejected login hides the leader, which is no sign that the quorum is lost.
 fn needs_recovery(health: &Health, found: &Findings) -> bool {
+    if !found.empty_clusters.is_empty() {
+        return true;
+    }
+
+    // A rejected login hides the leader, which is no sign that the quorum is lost.
     let is_locked_out = found.evidence.login_failure.is_some() && health.verdict == ClusterVerdict::Unknown;
-    health.may_need_recovery() && !is_locked_out || !found.empty_clusters.is_empty()
+    health.may_need_recovery() && !is_locked_out
 }
 
 fn report_no_recovery(restorer: &Restorer<'_>, survey: &Survey, choices: &Choices) -> Exit {
-    let context = restorer.context;
+    let ui = &restorer.context.ui;
     let cluster = &restorer.settings.cluster.name;
-    let repair = choices.full.as_ref();
-    let ui = &context.ui;
     let health = &survey.health;
-    let found = &survey.found;
-    let mut grave = health.report.problems().filter(|problem| problem.severity == Severity::Critical);
-    // The health checks may then describe the cluster that has to be fenced.
-    let is_misled = survey.planner(restorer).plan_full().is_ok_and(|sequence| !sequence.fence_first.is_empty());
-    if let Some(problem) = grave.next().filter(|_| !is_misled) {
+    let repair = choices.full.as_ref();
+
+    // If hosts must be fenced first, the health checks may describe the cluster that runs on them.
+    let must_fence_first = survey.planner(restorer).plan_full().is_ok_and(|sequence| !sequence.fence_first.is_empty());
+    let critical = health.report.problems().find(|problem| problem.severity == Severity::Critical);
+    if !must_fence_first && let Some(problem) = critical {
         ui.warn(&problem.text);
         ui.hint(&problem.hint);
         if let Some(repair) = repair.filter(|repair| repair.sound) {
@@ -155,6 +200,7 @@ fn report_no_recovery(restorer: &Restorer<'_>, survey: &Survey, choices: &Choice
         }
         return if health.verdict == ClusterVerdict::Unknown { Exit::Unknown } else { Exit::Degraded };
     }
+
     ui.info(&match repair {
         Some(_) => format!("{cluster} has quorum, but needs a repair."),
         None => recover_view::nothing_to_recover(cluster, health.verdict),
@@ -162,14 +208,17 @@ fn report_no_recovery(restorer: &Restorer<'_>, survey: &Survey, choices: &Choice
     if let Some(advice) = &choices.better {
         ui.info(advice);
     }
+
     // Without credentials no login fails, so a lost password does not show in the verdict.
-    if found.data_dirs.iter().any(|(_, data_dir)| data_dir.as_ref().is_ok_and(|data_dir| data_dir.auth_enabled)) {
+    if survey.found.readable_data_dirs().any(|(_, data_dir)| data_dir.auth_enabled) {
         ui.hint(&lost_password_hint());
     }
+
     if let Some(repair) = repair {
         ui.info(repair.detail.as_deref().unwrap_or_default());
         ui.hint(&repair.command);
     }
+
     if health.verdict == ClusterVerdict::Healthy {
         return Exit::Done;
     }
@@ -185,31 +234,42 @@ async fn choose<'a>(
     options: &ActOptions,
     choices: &'a Choices,
 ) -> Result<Option<&'a Choice>, Failure> {
-    let open: Vec<&Choice> = choices.offered().collect();
-    if open.is_empty() {
+    let offered: Vec<&Choice> = choices.offered().collect();
+    if offered.is_empty() {
         return Ok(None);
     }
-    // If a recovery without loss is possible, no other one is proposed.
-    let recommended = choices.preferred().map(|choice| choice.command.clone());
-    let first = recommended
-        .or_else(|| {
-            choices.better.as_ref().map(|_| "follow the advice above, or run one of the listed commands".to_owned())
-        })
-        .or_else(|| {
-            open.iter().find(|choice| matches!(choice.method, Method::Salvage(_))).map(|choice| choice.command.clone())
-        })
-        .unwrap_or_else(|| "run one of the listed commands".to_owned());
+
+    let hint = suggest_command(choices);
     if options.yes {
-        if let Some(choice) = choices.without_loss() {
-            return Ok(Some(choice));
-        }
-        return Err(
-            Failure::refused("--yes does not choose an option that may lose data; nothing was changed").hint(first)
-        );
+        return match choices.without_loss() {
+            Some(choice) => Ok(Some(choice)),
+            None => {
+                Err(Failure::refused("--yes does not choose an option that may lose data; nothing was changed")
+                    .hint(hint))
+            }
+        };
     }
+
     match Prompt::new(&context.ui).choose(recover_view::question(choices), &recover_view::menu_rows(choices)).await {
-        Err(_) => Err(Failure::refused("cannot prompt: stdin is not a terminal; nothing was changed").hint(first)),
+        Err(_) => Err(Failure::refused("cannot prompt: stdin is not a terminal; nothing was changed").hint(hint)),
         Ok(None) => Err(Failure::new(Exit::Declined, "declined; nothing was changed")),
-        Ok(Some(at)) => Ok(Some(open[at])),
+        Ok(Some(index)) => Ok(Some(offered[index])),
+    }
+}
+
+/// The hint if no option can be chosen.
+fn suggest_command(choices: &Choices) -> String {
+    if let Some(choice) = choices.preferred() {
+        return choice.command.clone();
+    }
+
+    // If a recovery without loss is possible, no other one is proposed.
+    if choices.better.is_some() {
+        return "follow the advice above, or run one of the listed commands".to_owned();
+    }
+
+    match choices.offered().find(|choice| matches!(choice.method, Method::Salvage(_))) {
+        Some(salvage) => salvage.command.clone(),
+        None => "run one of the listed commands".to_owned(),
     }
 }

@@ -1,7 +1,7 @@
 //! A backup that `kubeadm upgrade` left on a host.
 
 use super::from_backup::Chosen;
-use super::{ADDING, Restorer};
+use super::{ADD_BACKUP_TIMEOUT, Restorer};
 use crate::etcd_files::{BackupSource, Form};
 use crate::op::backup_store::Fetch;
 use crate::op::{self, BackupStoreOp};
@@ -19,25 +19,30 @@ pub(super) async fn locate(restorer: &Restorer<'_>, host: &str, path: &str) -> R
             .cause("nothing was changed")
             .hint("list the options: etcdops recover --plan")
     };
+
     if cluster.host(host).is_none() {
         return Err(refused(&format!("{} has no host {host}", cluster.name)));
     }
-    let found = query_host(host, op::UpgradeBackups { prefix: path.to_owned() }, transport, ADDING).await?;
+
+    let found = query_host(host, op::UpgradeBackups { prefix: path.to_owned() }, transport, ADD_BACKUP_TIMEOUT).await?;
     let Some(backup) = found.into_iter().find(|backup| backup.path == path) else {
         return Err(refused("it contains no etcd data that belongs to root"));
     };
     if !backup.is_usable() {
         return Err(refused(&format!("it is corrupt ({})", backup.data_dir.damage.join("; "))));
     }
+
     let name = backup.store_name(host);
     if backup_list_of(cluster)?.find(&name).is_none() {
         if restorer.only_previews() {
             ui.info(&format!("Without --plan, kubeadm's backup is fetched first, as {name}."));
             let mut kept = restorer.backup_store()?.expected_database(host, &backup.data_dir);
-            (kept.manifest.name, kept.manifest.taken) = (name, backup.taken);
+            kept.manifest.name = name;
+            kept.manifest.taken = backup.taken;
             return Ok(Chosen::Previewed(Box::new(kept)));
         }
-        let stat = query_host(host, op::Stat { path: backup.database.clone() }, transport, ADDING).await?;
+
+        let stat = query_host(host, op::Stat { path: backup.database.clone() }, transport, ADD_BACKUP_TIMEOUT).await?;
         let fetch = Fetch {
             keep_damaged: false,
             name: name.clone(),
@@ -57,6 +62,7 @@ pub(super) async fn locate(restorer: &Restorer<'_>, host: &str, path: &str) -> R
         };
         restorer.store(BackupStoreOp::Fetch(fetch), &format!("Fetching {host}:{path}")).await?;
     }
+
     ui.info(&format!("kubeadm's backup is in the backup store as {name}."));
     Ok(Chosen::Named(name))
 }

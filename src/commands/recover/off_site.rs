@@ -1,7 +1,7 @@
 //! Finds backups that exist only off-site, and downloads the chosen one before the recovery.
 
 use super::from_backup::Chosen;
-use super::{ADDING, Restorer};
+use super::{ADD_BACKUP_TIMEOUT, Restorer};
 use crate::etcd_files::off_site::newest_first;
 use crate::etcd_files::{BackupList, StoredBackup};
 use crate::op::{BackupStoreOp, BackupStoreResponse};
@@ -21,6 +21,7 @@ pub(super) async fn locate(restorer: &Restorer<'_>, wanted: Option<&str>) -> Res
     if cluster.backups.copies.is_empty() && !is_by_url {
         return Ok(None);
     }
+
     let all = with_copies(restorer, backup_list_of(cluster)?).await;
     let backup = match wanted {
         None => all.default_for_restore(&lineage(&all, cluster), context.now()),
@@ -28,11 +29,13 @@ pub(super) async fn locate(restorer: &Restorer<'_>, wanted: Option<&str>) -> Res
         Some(name) => all.find(name),
     };
     let Some(backup) = backup else { return Ok(None) };
+
     let name = backup.manifest.name.clone();
     if !is_url(&backup.path) {
         // The backup store has it, but under its name and not under a URL.
         return Ok(is_by_url.then_some(Chosen::Named(name)));
     }
+
     if options.manual || options.plan_out.is_some() {
         return Err(Failure::refused(format!("backup {name} is only in {}, and must be fetched first", backup.path))
             .cause("nothing was changed")
@@ -42,14 +45,17 @@ pub(super) async fn locate(restorer: &Restorer<'_>, wanted: Option<&str>) -> Res
         ui.info(&format!("Backup {name} is only in {}. Without --plan it is fetched first.", backup.path));
         return Ok(Some(Chosen::Previewed(Box::new(backup.clone()))));
     }
+
     let op = BackupStoreOp::Download { name: name.clone() };
-    let brought = call_backup_store_with_progress(transport, op, ADDING, &TransferProgress::new(ui)).await;
+    let downloaded =
+        call_backup_store_with_progress(transport, op, ADD_BACKUP_TIMEOUT, &TransferProgress::new(ui)).await;
     ui.status(None);
-    brought.map_err(|error| {
+    downloaded.map_err(|error| {
         Failure::from_error(Exit::Refused, &error)
             .cause("no host was changed")
             .hint("choose another backup: etcdops backups list")
     })?;
+
     ui.info(&format!("Fetched backup {name} from {}.", backup.path));
     Ok(Some(Chosen::Named(name)))
 }
@@ -61,30 +67,37 @@ pub(super) async fn with_copies(restorer: &Restorer<'_>, mut all: BackupList) ->
     if settings.cluster.backups.copies.is_empty() {
         return all;
     }
+
     let copies = match call_backup_store(transport, BackupStoreOp::OffSiteCopies, settings.query_timeout()).await {
         Ok(BackupStoreResponse::OffSiteCopies(copies)) => copies,
         _ => Vec::new(),
     };
+
     for place in copies {
         match place.found {
             Ok(found) => {
                 for backup in found.backups {
-                    let own = all.backups.iter_mut().find(|own| own.manifest.name == backup.manifest.name);
-                    match own {
-                        None => all.backups.push(backup),
-                        Some(own) if own.manifest.damage.is_some() => *own = backup,
-                        Some(_) => {}
-                    }
+                    add_copy(&mut all, backup);
                 }
             }
             Err(reason) => context.ui.warn(&format!("failed to list the off-site backups in {}: {reason}", place.to)),
         }
     }
+
     newest_first(&mut all.backups);
     all
 }
 
-/// The URL of a backup's directory, or of a file in it.
+/// A local backup of the same name takes precedence, unless it is damaged.
+fn add_copy(all: &mut BackupList, copy: StoredBackup) {
+    match all.backups.iter_mut().find(|local| local.manifest.name == copy.manifest.name) {
+        None => all.backups.push(copy),
+        Some(local) if local.manifest.damage.is_some() => *local = copy,
+        Some(_) => {}
+    }
+}
+
+/// Finds a backup by the URL of its directory, or of a file in it.
 fn by_url<'s>(backup_list: &'s BackupList, url: &str) -> Result<&'s StoredBackup, Failure> {
     // The cluster, whose directory has the backups, may be called like one of them.
     let mut parts = url.trim_end_matches('/').rsplit('/').take(2);

@@ -6,15 +6,19 @@ use crate::base::hint::{Command, Hint};
 use crate::procedures::recovery::method::Method;
 use crate::procedures::recovery::planner::Choices;
 use crate::session::act_options::ActOptions;
-use crate::session::{Exit, Failure};
+use crate::session::{Exit, Failure, signals};
 
 pub(super) async fn advise(restorer: &Restorer<'_>, method: &Method, failure: Failure) -> Failure {
     let has_failed = matches!(failure.exit, Exit::Failed | Exit::InDoubt);
     // A backup or a salvage is the operator's own choice of data, and the refusal of a full recovery is the planner's.
-    let is_unfit = failure.exit == Exit::Refused && matches!(method, Method::Start | Method::Survivor(_));
-    if !has_failed && !is_unfit || crate::session::signals::listen(&restorer.context.ui).is_abort_requested() {
+    let is_method_refused = failure.exit == Exit::Refused && matches!(method, Method::Start | Method::Survivor(_));
+    if !has_failed && !is_method_refused {
         return failure;
     }
+    if signals::listen(&restorer.context.ui).is_abort_requested() {
+        return failure;
+    }
+
     let Ok(survey) = survey_again(restorer).await else { return failure };
     // The survey cannot tell which host has responded, so its advice would repeat the refused flags.
     if failure.is_dead_host_alive && survey.goal.dead == restorer.options.dead {
@@ -22,24 +26,38 @@ pub(super) async fn advise(restorer: &Restorer<'_>, method: &Method, failure: Fa
     }
 
     let choices = survey.planner(restorer).list_choices();
-    let own: Vec<Hint> = failure.hint.iter().flat_map(Hint::lines).collect();
-    let lines: Vec<String> = if has_failed {
-        let own = own.iter().filter(|line| !line.commands().any(is_superseded)).map(Hint::to_string);
-        let next =
-            describe_next(&choices).unwrap_or_else(|| "plan again from the present state: etcdops recover".to_owned());
-        choices.better.clone().into_iter().chain([next]).chain(own).collect()
+    if has_failed {
+        advise_after_failed_run(failure, &choices)
+    } else if survey.found.evidence.observed.quorum_verified {
+        failure
     } else {
-        let refused: Vec<&str> = choices
-            .all
-            .iter()
-            .filter(|choice| choice.refused.is_some())
-            .map(|choice| choice.command.as_str())
-            .collect();
-        let Some(next) = describe_next(&choices).filter(|_| !survey.found.evidence.observed.quorum_verified) else {
-            return failure;
-        };
-        own.iter().map(Hint::to_string).filter(|line| !refused.contains(&line.as_str())).chain([next]).collect()
-    };
+        advise_after_refusal(failure, &choices)
+    }
+}
+
+/// Puts the new advice first, and keeps the hints of the run that still apply.
+fn advise_after_failed_run(failure: Failure, choices: &Choices) -> Failure {
+    let mut lines = Vec::from_iter(choices.better.clone());
+    lines.push(
+        describe_next(choices).unwrap_or_else(|| "plan again from the present state: etcdops recover".to_owned()),
+    );
+
+    for line in failure.hint.iter().flat_map(Hint::lines) {
+        if !line.commands().any(is_superseded) {
+            lines.push(line.to_string());
+        }
+    }
+    failure.hint(lines.join("\n"))
+}
+
+/// Drops the hints that name a method which would be refused too, and adds the recommendation.
+fn advise_after_refusal(failure: Failure, choices: &Choices) -> Failure {
+    let Some(next) = describe_next(choices) else { return failure };
+
+    let is_refused = |line: &str| choices.all.iter().any(|choice| choice.refused.is_some() && choice.command == line);
+    let mut lines: Vec<String> = failure.hint.iter().flat_map(Hint::lines).map(|line| line.to_string()).collect();
+    lines.retain(|line| !is_refused(line));
+    lines.push(next);
     failure.hint(lines.join("\n"))
 }
 
@@ -53,6 +71,7 @@ async fn survey_again(restorer: &Restorer<'_>) -> Result<Survey, Failure> {
     let declared = &restorer.options.dead;
     // Hosts that are declared dead are examined too, because a stopped etcd does not show that its host is back.
     let survey = Survey::take_quietly(restorer, &[]).await?;
+
     let responds = |host: &str| {
         let row = survey.found.evidence.observed.on_host(host);
         survey.found.services.contains_key(host) || row.is_some_and(|row| row.revision.is_some())
@@ -61,6 +80,7 @@ async fn survey_again(restorer: &Restorer<'_>) -> Result<Survey, Failure> {
     if dead == *declared {
         return Ok(survey);
     }
+
     let options = &ActOptions { dead, ..restorer.options.clone() };
     Box::pin(Survey::take_quietly(&Restorer { options, ..*restorer }, &options.dead)).await
 }

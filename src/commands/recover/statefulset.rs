@@ -31,8 +31,11 @@ pub(super) async fn run(
     let stored = backups::backup_list_of(cluster)?;
     let newest_backup = stored.default_for_restore(&lineage(&stored, cluster), context.now());
     let newest_backup = newest_backup.map(|backup| &backup.manifest);
+    if args.flags().next().is_some() {
+        return Err(unsupported_error(set));
+    }
+
     let choice = match &method {
-        _ if args.flags().next().is_some() => return Err(unsupported_error(set)),
         Method::Guided => Choice::Automatic,
         Method::Backup(RestoreSource::Newest) => {
             Choice::Backup(newest_backup.ok_or_else(|| backups::no_backups_error(&cluster.name))?)

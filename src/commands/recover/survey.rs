@@ -2,7 +2,7 @@
 
 use futures_util::future::join;
 
-use super::{ADDING, Restorer, off_site};
+use super::{ADD_BACKUP_TIMEOUT, Restorer, off_site};
 use crate::base::humanize::and_list;
 use crate::cluster::host::Host;
 use crate::cluster::inventory::Origin;
@@ -36,7 +36,7 @@ pub(super) struct Survey {
     /// The backup store with the off-site copies.
     pub(super) store: BackupList,
     pub(super) attempts: FailedRecoveries,
-    left: Vec<HostLeftovers>,
+    leftovers: Vec<HostLeftovers>,
     runs: KnownRuns,
 }
 
@@ -56,7 +56,7 @@ impl Survey {
     /// The menu's survey with the goal that was chosen there, or else a new one.
     pub(super) async fn reuse(restorer: &Restorer<'_>, earlier: Option<Self>) -> Result<Self, Failure> {
         match earlier {
-            Some(survey) => Ok(Self { goal: goal(restorer), ..survey }),
+            Some(survey) => Ok(Self { goal: derive_goal(restorer), ..survey }),
             None => Box::pin(Self::take(restorer, &restorer.options.dead)).await,
         }
     }
@@ -65,52 +65,44 @@ impl Survey {
         let Restorer { context, settings, transport, .. } = *restorer;
         let ui = &context.ui;
         let cluster = &settings.cluster;
-        let timeout = settings.query_timeout();
         if ui.screen.live {
             ui.status(Some(&recover_view::checking(&cluster.name)));
         }
+
+        let timeout = settings.query_timeout();
         let hosts: Vec<&Host> = cluster.hosts.iter().filter(|host| !dead.contains(&host.name)).collect();
         let query = || {
             join(planner::find_without(cluster, dead, transport, timeout), leftovers::ask(&hosts, transport, timeout))
         };
         let deadline = Deadline::start(transport, timeout);
-        let (mut found, mut left) = query().await;
+        let (mut found, mut leftovers) = query().await;
         if wait_for_slow_members(context, &found.evidence, dead, transport, deadline).await != WaitResult::Unchanged {
-            (found, left) = query().await;
+            (found, leftovers) = query().await;
         }
 
+        // Make sure that the findings are about this cluster.
         if let Some(proxy) = found.evidence.observed.hidden_by_proxy() {
             return Err(Failure::refused(format!("cannot recover {}: {proxy}", cluster.name)).hint(USE_MEMBERS));
         }
         found.ignore_empty_cluster(cluster, last_record(&cluster.name).as_ref());
         let runs =
-            LocalRuns::read(context).for_cluster(cluster).with_leftovers(cluster, &found.evidence.observed, &left);
+            LocalRuns::read(context).for_cluster(cluster).with_leftovers(cluster, &found.evidence.observed, &leftovers);
         remembered::apply_known_runs(context, settings, &found.evidence.current_state(cluster, context.now()), &runs);
         identify_hosts(restorer, &mut found, &runs)?;
-        let members = last_record(&cluster.name).map(|record| record.members).unwrap_or_default();
-        let voters = found.evidence.apply_last_known_members(cluster, &members);
-        let around = Circumstances { now: context.now(), inventory: settings.knows_hosts, voters };
-        found.evidence.state_before_loss = remembered::save_and_find_losses(
-            context,
-            settings,
-            &found.evidence.current_state(cluster, context.now()),
-            &runs,
-        );
-        let health = verdict(&found.evidence, cluster, around);
-        // An unreadable backup store does not rule out the other methods.
-        let stored = fetch_backup_list(transport, ADDING).await.unwrap_or_else(|error| {
-            ui.warn(&error.to_string());
-            BackupList::default()
-        });
-        let all = off_site::with_copies(restorer, stored).await;
+
+        let health = record_and_judge_health(restorer, &mut found, &runs);
+
+        let store = list_all_backups(restorer).await;
         let record = last_record(&cluster.name);
-        let mut backups = BackupFound::of(&all, cluster, &found.known(record.as_ref()), context.now());
-        found.read_backups(&all, &mut backups, transport).await;
+        let mut backups = BackupFound::of(&store, cluster, &found.known(record.as_ref()), context.now());
+        found.read_backups(&store, &mut backups, transport).await;
+
         let attempts = FailedRecoveries::read(context, cluster, &runs, transport).await;
         found.failed_attempts = attempts.list_failures();
         found.has_unfinished_recovery = takeover::list_unfinished(&runs).next().is_some();
+
         ui.status(None);
-        Ok(Self { found, health, backups, record, goal: goal(restorer), store: all, attempts, left, runs })
+        Ok(Self { found, health, backups, record, goal: derive_goal(restorer), store, attempts, leftovers, runs })
     }
 
     pub(super) fn planner<'a>(&'a self, restorer: &Restorer<'a>) -> Planner<'a> {
@@ -120,21 +112,54 @@ impl Survey {
 
     /// A run that has not ended blocks the recovery, unless it is a recovery that can be taken over.
     pub(super) async fn refuse_unfinished_run(&self, restorer: &Restorer<'_>) -> Result<(), Failure> {
-        runs::refuse_if_unfinished(
-            &runs::find_marked_runs(restorer.context, &self.left, &self.runs, restorer.transport).await,
-            restorer.options.takes_over,
-        )
+        let marked = runs::find_marked_runs(restorer.context, &self.leftovers, &self.runs, restorer.transport).await;
+        runs::refuse_if_unfinished(&marked, restorer.options.takes_over)
     }
 }
 
+/// Compares the findings with the last record, saves them as the new record, and returns the verdict.
+fn record_and_judge_health(restorer: &Restorer<'_>, found: &mut Findings, runs: &KnownRuns) -> Health {
+    let Restorer { context, settings, .. } = *restorer;
+    let cluster = &settings.cluster;
+
+    let members = last_record(&cluster.name).map(|record| record.members).unwrap_or_default();
+    let voters = found.evidence.apply_last_known_members(cluster, &members);
+    let circumstances = Circumstances { now: context.now(), inventory: settings.knows_hosts, voters };
+
+    let state_before_loss = remembered::save_and_find_losses(
+        context,
+        settings,
+        &found.evidence.current_state(cluster, context.now()),
+        runs,
+    );
+    found.evidence.state_before_loss = state_before_loss;
+
+    verdict(&found.evidence, cluster, circumstances)
+}
+
+/// The local and off-site backups. An unreadable backup store counts as empty, because it does not rule out the other
+/// methods.
+async fn list_all_backups(restorer: &Restorer<'_>) -> BackupList {
+    let stored = match fetch_backup_list(restorer.transport, ADD_BACKUP_TIMEOUT).await {
+        Ok(stored) => stored,
+        Err(error) => {
+            restorer.context.ui.warn(&error.to_string());
+            BackupList::default()
+        }
+    };
+    off_site::with_copies(restorer, stored).await
+}
+
 /// The goal of a full recovery. Without `want`, the inventory declares one member for each host under `endpoints`.
-fn goal(restorer: &Restorer<'_>) -> Goal {
+fn derive_goal(restorer: &Restorer<'_>) -> Goal {
     let settings = restorer.settings;
-    let cluster = &restorer.settings.cluster;
-    let is_listed = |host: &&Host| host.client_url.as_ref().is_some_and(|url| cluster.endpoints.contains(url));
+    let cluster = &settings.cluster;
+
     // Endpoints that are derived from the hosts include those of spare hosts.
     let is_derived = cluster.discovery.is_none() && matches!(settings.origins.of("endpoints"), Origin::Discovered(_));
+    let is_listed = |host: &&Host| host.client_url.as_ref().is_some_and(|url| cluster.endpoints.contains(url));
     let listed = if is_derived { 0 } else { cluster.hosts.iter().filter(is_listed).count() };
+
     Goal {
         dead: restorer.options.dead.clone(),
         without: restorer.without.to_vec(),
@@ -146,14 +171,17 @@ fn goal(restorer: &Restorer<'_>) -> Goal {
 pub(super) async fn read_data_dirs(restorer: &Restorer<'_>) -> Result<Findings, Failure> {
     let Restorer { context, options, settings, transport, .. } = *restorer;
     let cluster = &settings.cluster;
-    let (mut found, left) = join(
+    let (mut found, leftovers) = join(
         planner::find(cluster, transport, settings.query_timeout()),
         runs::query_leftovers(cluster, &options.dead, transport),
     )
     .await;
-    let runs = LocalRuns::read(context).for_cluster(cluster).with_leftovers(cluster, &found.evidence.observed, &left);
+
+    let runs =
+        LocalRuns::read(context).for_cluster(cluster).with_leftovers(cluster, &found.evidence.observed, &leftovers);
     identify_hosts(restorer, &mut found, &runs)?;
-    refuse_wrong_services(restorer, &found).map(|()| found)
+    refuse_wrong_services(restorer, &found)?;
+    Ok(found)
 }
 
 /// Adds what the runs say about the hosts, and keeps the data of other clusters out of the findings.
@@ -162,11 +190,14 @@ fn identify_hosts(restorer: &Restorer<'_>, found: &mut Findings, runs: &KnownRun
     let name = &settings.cluster.name;
     found.placement = runs.placement();
     refuse_other_cluster(settings, options, &found.evidence.observed, &found.placement)?;
+
     let mut hosts = found.exclude_other_clusters(&settings.cluster, last_record(name).as_ref());
+    // `refuse_wrong_services` reports these hosts.
     hosts.retain(|host| found.wrong_services.iter().all(|wrong| wrong.host != *host));
     if hosts.is_empty() || options.accept.iter().any(|guard| guard == IDENTITY) {
         return Ok(());
     }
+
     Err(Failure::refused(format!("cannot recover {name}: the etcd on {} belongs to another cluster", and_list(&hosts)))
         .cause("nothing was changed")
         .hint(format!(
@@ -186,9 +217,14 @@ pub(super) fn assess<'a>(restorer: &Restorer<'a>, found: &'a Findings, source: O
 
 /// Refuses findings that are based on the data directories of other services.
 pub(super) fn refuse_wrong_services(restorer: &Restorer<'_>, found: &Findings) -> Result<(), Failure> {
-    let is_moved = restorer.options.accept.iter().any(|name| name == SERVICE_MOVED);
-    let wrong = found.wrong_services.iter().filter(|one| !is_moved || one.wrong != Wrong::ServiceOfStopped);
-    let unknown: Vec<UnknownService> =
-        wrong.map(|one| UnknownService::from_misplaced(one, &restorer.settings.cluster.name)).collect();
+    let accepts_moved_service = restorer.options.accept.iter().any(|name| name == SERVICE_MOVED);
+
+    let mut unknown = Vec::new();
+    for misplaced in &found.wrong_services {
+        let is_accepted = accepts_moved_service && misplaced.wrong == Wrong::ServiceOfStopped;
+        if !is_accepted {
+            unknown.push(UnknownService::from_misplaced(misplaced, &restorer.settings.cluster.name));
+        }
+    }
     require_known("find the data directory", &unknown)
 }

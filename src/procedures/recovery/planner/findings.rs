@@ -264,7 +264,7 @@ impl Findings {
     }
 
     /// The data directories that were read, each with its host.
-    pub(super) fn readable_data_dirs(&self) -> impl Iterator<Item = (&str, &DataDirState)> {
+    pub fn readable_data_dirs(&self) -> impl Iterator<Item = (&str, &DataDirState)> {
         self.data_dirs.iter().filter_map(|(host, data_dir)| Some((host.as_str(), data_dir.as_ref().ok()?)))
     }
 

@@ -31,6 +31,8 @@ pub use self::obstacle::Obstacle;
 pub use self::revision_drop::RevisionDrop;
 pub use self::sequence::{Gap, Impasse, Sequence};
 use self::states::{Reach, Service, Situation};
+pub use self::text::GapAdvice;
+pub use self::upgrade_backups::HostUpgradeBackup;
 use super::assess::{Assessment, History, Loss};
 pub use super::assess::{Basis, HostFault};
 use super::method::Method;

@@ -167,7 +167,7 @@ impl Sequence {
             Some(_) => ("backup", None),
         };
 
-        let (advice, command) = self.gaps.first().map(|gap| gap.advice(self.size, goal)).unzip();
+        let advice = self.gaps.first().map(|gap| gap.advice(self.size, goal));
         let defragment = self.defragment && !self.has_members_down();
 
         vec![
@@ -190,8 +190,8 @@ impl Sequence {
             ("without", json!(self.without)),
             ("spares", json!(self.spares)),
             ("warnings", json!(self.warnings())),
-            ("advice", json!(advice)),
-            ("advice_command", json!(command)),
+            ("advice", json!(advice.as_ref().map(|advice| &advice.text))),
+            ("advice_command", json!(advice.as_ref().map(|advice| &advice.command))),
         ]
     }
 }

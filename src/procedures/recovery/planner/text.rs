@@ -127,6 +127,14 @@ impl Sequence {
     }
 }
 
+/// What closes a gap.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct GapAdvice {
+    /// A sentence that leads up to the command.
+    pub text: String,
+    pub command: String,
+}
+
 impl Gap {
     pub fn describe(&self) -> String {
         match self {
@@ -141,29 +149,39 @@ impl Gap {
         }
     }
 
-    /// What closes the gap, and the command for it. `size`: the full strength.
-    pub fn advice(&self, size: usize, goal: &Goal) -> (String, String) {
+    /// `size`: the number of voters at full strength.
+    pub fn advice(&self, size: usize, goal: &Goal) -> GapAdvice {
         let again = Goal { dead: Vec::new(), ..goal.clone() }.command();
         match self {
-            Self::Unreachable(hosts) => (
-                format!(
-                    "Start {} if you can. To declare {} dead",
-                    list(hosts),
-                    if hosts.len() == 1 { "it" } else { "them" }
-                ),
-                goal.with_dead(hosts).command(),
-            ),
-            Self::Unmanaged(hosts) => (format!("Restore access to {}", list(hosts)), "etcdops config check".to_owned()),
-            Self::CutOff(hosts) => (format!("Repair the peer connections of {}, then run", list(hosts)), again),
-            Self::DiskFull(hosts) => (format!("Free disk space on {}, then run", list(hosts)), again),
-            Self::Unhealthy(hosts) => (format!("Find the fault on {}", list(hosts)), "etcdops health".to_owned()),
-            Self::Faulty(faults) => (format!("Repair {}, then run", list_hosts(faults)), again),
+            Self::Unreachable(hosts) => {
+                let pronoun = if hosts.len() == 1 { "it" } else { "them" };
+                GapAdvice {
+                    text: format!("Start {} if you can. To declare {pronoun} dead", list(hosts)),
+                    command: goal.with_dead(hosts).command(),
+                }
+            }
+            Self::Unmanaged(hosts) => GapAdvice {
+                text: format!("Restore access to {}", list(hosts)),
+                command: "etcdops config check".to_owned(),
+            },
+            Self::CutOff(hosts) => {
+                GapAdvice { text: format!("Repair the peer connections of {}, then run", list(hosts)), command: again }
+            }
+            Self::DiskFull(hosts) => {
+                GapAdvice { text: format!("Free disk space on {}, then run", list(hosts)), command: again }
+            }
+            Self::Unhealthy(hosts) => {
+                GapAdvice { text: format!("Find the fault on {}", list(hosts)), command: "etcdops health".to_owned() }
+            }
+            Self::Faulty(faults) => {
+                GapAdvice { text: format!("Repair {}, then run", list_hosts(faults)), command: again }
+            }
             Self::Hosts(count) => {
                 let hosts = format_count(*count as u64, "host", "hosts");
-                (
-                    format!("Install etcd on {hosts}, list each under `hosts:` in the inventory, then run"),
-                    format!("etcdops converge --members {size}"),
-                )
+                GapAdvice {
+                    text: format!("Install etcd on {hosts}, list each under `hosts:` in the inventory, then run"),
+                    command: format!("etcdops converge --members {size}"),
+                }
             }
         }
     }

@@ -9,11 +9,11 @@ const PATH: &str = "/etc/kubernetes/tmp/kubeadm-backup-etcd-2026-03-01-10-00-00"
 fn with_upgrade_backup(findings: &Findings, known: &LastKnownState) -> Choices {
     let (taken, data_dir) =
         ("2026-03-01T10:00:00Z".parse().unwrap(), DataDirState { database_intact: true, ..member_data(1, 5, 5) });
-    let backup =
-        ("etcd-1".to_owned(), UpgradeBackup { path: PATH.to_owned(), database: String::new(), taken, data_dir });
+    let backup = UpgradeBackup { path: PATH.to_owned(), database: String::new(), taken, data_dir };
+    let backup = HostUpgradeBackup { host: "etcd-1".to_owned(), backup };
     let mut choices = findings.choices(&cluster(), &[], None);
     let now = "2026-11-20T00:00:00Z".parse().unwrap();
-    findings.offer_upgrade_backup(&mut choices, &backup, &cluster(), (known, &BackupList::default()), now);
+    findings.offer_upgrade_backup(&mut choices, &backup, &cluster(), known, &BackupList::default(), now);
     choices
 }
 
