@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::sync::Arc;
 
-use serde_json::{Value, json};
+use serde_json::{Map, Value, json};
 
 use crate::base::expr::{EngineValue, Expr, Template, strip_delimiters};
 use crate::cluster::host::Host;
@@ -14,15 +14,22 @@ use crate::step::deferred::{DEFERRED_KEY, Slot};
 
 use super::scope::ExpressionCache;
 
-/// The steps whose output expressions can read. Maps a step ID to the step's path and hosts.
+/// The steps whose output expressions can read, by step ID.
 #[derive(Clone, Debug, Default)]
 pub struct EarlierSteps {
-    steps: Arc<BTreeMap<String, (String, Vec<String>)>>,
+    steps: Arc<BTreeMap<String, EarlierStep>>,
+}
+
+#[derive(Clone, Debug)]
+struct EarlierStep {
+    path: String,
+    /// The hosts that each have an output. Empty for an action on the whole cluster.
+    hosts: Vec<String>,
 }
 
 impl EarlierSteps {
     pub fn add(&mut self, id: &str, path: &str, hosts: Vec<String>) {
-        Arc::make_mut(&mut self.steps).insert(id.to_owned(), (path.to_owned(), hosts));
+        Arc::make_mut(&mut self.steps).insert(id.to_owned(), EarlierStep { path: path.to_owned(), hosts });
     }
 
     /// The slot for `steps.ID.FIELD`, seen from a call on `host`.
@@ -31,8 +38,9 @@ impl EarlierSteps {
         let (Some("steps"), Some(id), Some(field)) = (parts.next(), parts.next(), parts.next()) else {
             return Err(format!("`{reference}` names no output: write steps.ID.FIELD"));
         };
-        let (path, hosts) = self.steps.get(id).ok_or_else(|| format!("earlier step `{id}` not found"))?;
-        let on = match (hosts.as_slice(), host) {
+        let step = self.steps.get(id).ok_or_else(|| format!("earlier step `{id}` not found"))?;
+
+        let output_host = match (step.hosts.as_slice(), host) {
             ([], _) => None,
             (hosts, Some(host)) if hosts.iter().any(|known| known == host) => Some(host.to_owned()),
             ([only], _) => Some(only.clone()),
@@ -40,7 +48,7 @@ impl EarlierSteps {
                 return Err(format!("step `{id}` has one output per host; use it in a step on the same hosts"));
             }
         };
-        Ok(Slot { step: path.clone(), host: on, field: field.to_owned() })
+        Ok(Slot { step: step.path.clone(), host: output_host, field: field.to_owned() })
     }
 }
 
@@ -99,6 +107,7 @@ impl<'a> Scope<'a> {
         let to_error = |reason: String| format!("`{text}`: {reason}");
         let expression = Expr::parse(strip_delimiters(text).0).map_err(|error| to_error(error.to_string()))?;
         let variables = self.collect_variables(&expression, 0).map_err(to_error)?;
+
         let value = match expression.lookup(&variables) {
             Some(value) if !value.is_object() && !value.is_array() => value.clone(),
             _ => expression.eval_with(&variables).map_err(|error| to_error(error.to_string()))?,
@@ -112,11 +121,13 @@ impl<'a> Scope<'a> {
     pub fn on_host(&self, name: &str, host: Option<&Host>) -> Self {
         let mut here = self.clone();
         here.current_host = Some(name.to_owned());
+
         if let Some(facts) = self.roots.get("facts") {
             let mut known = self.facts_by_host.borrow_mut();
             let own = known.entry(name.to_owned()).or_insert_with(|| select_host_facts(facts.value(), name).into());
             here.roots.insert("facts".to_owned(), own.clone());
         }
+
         if let Some(host) = host {
             here.roots.insert("host".to_owned(), self.cache.host(host));
         }
@@ -141,13 +152,19 @@ impl<'a> Scope<'a> {
         match value {
             Value::String(text) => self.eval_template(text, 0),
             Value::Array(items) => {
-                items.iter().map(|item| self.eval_value(item)).collect::<Result<_, _>>().map(Value::Array)
+                let mut evaluated = Vec::new();
+                for item in items {
+                    evaluated.push(self.eval_value(item)?);
+                }
+                Ok(Value::Array(evaluated))
             }
-            Value::Object(object) => object
-                .iter()
-                .map(|(key, inner)| Ok((key.clone(), self.eval_value(inner)?)))
-                .collect::<Result<_, String>>()
-                .map(Value::Object),
+            Value::Object(object) => {
+                let mut evaluated = Map::new();
+                for (key, inner) in object {
+                    evaluated.insert(key.clone(), self.eval_value(inner)?);
+                }
+                Ok(Value::Object(evaluated))
+            }
             plain => Ok(plain.clone()),
         }
     }
@@ -158,19 +175,24 @@ impl<'a> Scope<'a> {
         }
         let template = Template::parse(text).map_err(|error| format!("`{text}`: {error}"))?;
         let is_deferred = template.references().iter().any(|reference| self.let_names.is_deferred(reference));
+
         let mut rendered = String::new();
         let mut offset = 0;
+
         for (expression, start) in template.expressions() {
             let value = self.eval_interpolation(expression, depth)?;
             let open = start - "${{".len();
             let close = start + expression.as_str().len() + "}}".len();
+            // A template that is a single expression keeps the type of its value.
             if !is_deferred && open == 0 && close == text.len() {
                 return Ok(value);
             }
+
             rendered.push_str(&text[offset..open]);
             rendered.push_str(&value.as_str().map_or_else(|| value.to_string(), str::to_owned));
             offset = close;
         }
+
         rendered.push_str(&text[offset..]);
         Ok(if is_deferred { json!({ DEFERRED_KEY: rendered }) } else { Value::String(rendered) })
     }
@@ -184,10 +206,12 @@ impl<'a> Scope<'a> {
             }
             return Ok(Value::String(self.earlier.resolve_slot(written, self.host())?.text()));
         }
+
         if self.let_names.deferred.contains(written) {
-            let late = self.eval_template(&self.let_names.texts[written], depth + 1)?;
-            return Ok(late[DEFERRED_KEY].clone());
+            let deferred = self.eval_template(&self.let_names.texts[written], depth + 1)?;
+            return Ok(deferred[DEFERRED_KEY].clone());
         }
+
         let variables = self.collect_variables(expression, depth)?;
         let value = match expression.lookup(&variables).and_then(try_collapse_entities) {
             Some(value) => value,
@@ -206,11 +230,14 @@ impl<'a> Scope<'a> {
             if variables.iter().any(|(known, _)| *known == root) {
                 continue;
             }
+
             let value = match self.roots.get(root).cloned().or_else(|| self.cache.root(root)) {
                 Some(value) => Some(value),
                 None => self.eval_let(root, depth)?,
             };
-            variables.extend(value.map(|value| (root, value)));
+            if let Some(value) = value {
+                variables.push((root, value));
+            }
         }
         Ok(variables)
     }
@@ -219,13 +246,15 @@ impl<'a> Scope<'a> {
         let Some(text) = self.let_names.texts.get(name) else {
             return Ok(None);
         };
-        let known = self.let_values.borrow().get(&self.current_host).and_then(|values| values.get(name).cloned());
-        if known.is_some() {
-            return Ok(known);
+
+        let cached = self.let_values.borrow().get(&self.current_host).and_then(|values| values.get(name).cloned());
+        if cached.is_some() {
+            return Ok(cached);
         }
         if depth >= MAX_LET_DEPTH {
             return Err(format!("`let` names form a cycle: {name}"));
         }
+
         let value = EngineValue::from(self.eval_template(text, depth + 1)?);
         // Deferred values are not cached, because their slots depend on the steps planned so far.
         if !self.let_names.deferred.contains(name) {
@@ -248,19 +277,26 @@ impl LetNames {
     fn new(texts: &BTreeMap<String, String>) -> Self {
         let mut names = Self { texts: texts.clone(), deferred: BTreeSet::new() };
         // Iterate to a fixed point, because variables can refer to each other.
-        while let Some(late) = names.find_next_deferred() {
-            names.deferred.insert(late);
+        while let Some(name) = names.find_next_deferred() {
+            names.deferred.insert(name);
         }
         names
     }
 
     fn find_next_deferred(&self) -> Option<String> {
-        let reads_deferred = |text: &str| {
-            let template = Template::parse(text);
-            template.is_ok_and(|template| template.references().iter().any(|reference| self.is_deferred(reference)))
+        for (name, text) in &self.texts {
+            if !self.deferred.contains(name) && self.reads_deferred(text) {
+                return Some(name.clone());
+            }
+        }
+        None
+    }
+
+    fn reads_deferred(&self, text: &str) -> bool {
+        let Ok(template) = Template::parse(text) else {
+            return false;
         };
-        let mut others = self.texts.iter().filter(|(name, _)| !self.deferred.contains(*name));
-        others.find(|(_, text)| reads_deferred(text)).map(|(name, _)| name.clone())
+        template.references().iter().any(|reference| self.is_deferred(reference))
     }
 
     fn is_deferred(&self, reference: &str) -> bool {
@@ -275,17 +311,23 @@ fn first_segment(path: &str) -> &str {
 /// Returns `facts` with this host's entry of each `all` list merged into the top level of its fact.
 fn select_host_facts(facts: &Value, host: &str) -> Value {
     let mut facts = facts.clone();
-    for fact in facts.as_object_mut().into_iter().flat_map(|facts| facts.values_mut()) {
-        let all = fact.get("all").and_then(Value::as_array);
-        let own = all.and_then(|all| {
-            let own = |found: &&Value| found.get("host").and_then(Value::as_str) == Some(host);
-            all.iter().find(own).cloned()
-        });
-        if let (Some(Value::Object(own)), Value::Object(fact)) = (own, fact) {
-            fact.extend(own);
+    let Some(facts_by_name) = facts.as_object_mut() else {
+        return facts;
+    };
+
+    for fact in facts_by_name.values_mut() {
+        let output = find_host_output(fact, host).cloned();
+        if let (Some(Value::Object(output)), Value::Object(fact)) = (output, fact) {
+            fact.extend(output);
         }
     }
     facts
+}
+
+/// The host's entry in the `all` list of a fact.
+fn find_host_output<'v>(fact: &'v Value, host: &str) -> Option<&'v Value> {
+    let outputs = fact.get("all")?.as_array()?;
+    outputs.iter().find(|output| output.get("host").and_then(Value::as_str) == Some(host))
 }
 
 const MAX_LET_DEPTH: u8 = 16;

@@ -26,13 +26,16 @@ use std::rc::Rc;
 
 use serde_json::Value;
 
+use self::calls::BoundCall;
+use self::checks::UnsupportedHosts;
+use super::hosts::ResolvedCluster;
 use super::origin::Origin;
 use super::phases::{PhaseStart, build_phases};
 use super::request::{Refusal, Request};
 use super::summary::Summary;
 use super::targets::Targets;
 use crate::base::humanize::and_list;
-use crate::cluster::host::Host;
+use crate::cluster::host::{ClusterConfig, Host};
 use crate::cluster::member::Id;
 use crate::cluster::member_lookup;
 use crate::cluster::model::Model;
@@ -44,11 +47,11 @@ use crate::procedures::maintenance::steps::etcd_log_level;
 use crate::procedures::recovery::assess::LossLimit;
 use crate::step::actions::service_inspect::describe_failed_revert;
 use crate::step::effects::SettingsEffect;
-use crate::step::{Effects, Invocation, Risk, StepContext};
+use crate::step::{Effects, Risk, StepContext};
 
 use super::bind::{Roots, Scope};
 use super::scope::{ExpressionCache, NO_BACKUPS, ValueSources};
-use super::types::{CALL_TIMEOUT, CheckedCondition, Plan, PlannedStep, SCHEMA};
+use super::types::{CALL_TIMEOUT, CheckedCondition, Plan, PlannedCall, PlannedStep, SCHEMA};
 use super::{drift, hosts, parameters};
 use crate::engine::runbook::scope::collapse_entities;
 use crate::host::service::ServiceState;
@@ -63,30 +66,18 @@ pub enum BuildResult {
 }
 
 pub fn build_plan(request: &Request<'_>, observations: &Observations) -> BuildResult {
-    let (Ok(observed), Some(backups)) =
-        (observations.cluster(), observations.try_read(&Query::BackupStore(BackupStoreOp::List)))
-    else {
+    let observed = observations.cluster();
+    let backups = observations.try_read(&Query::BackupStore(BackupStoreOp::List));
+    let (Ok(observed), Some(backups)) = (observed, backups) else {
         return BuildResult::Missing(observations.take_missing());
     };
-    let (mut cluster, gone) = hosts::resolve_cluster(request, observed, observations);
+
+    let ResolvedCluster { mut cluster, retired_hosts } = hosts::resolve_cluster(request, observed, observations);
     let foreign_hosts = hosts::find_foreign_hosts(request, observed, observations);
     cluster.hosts.retain(|host| !foreign_hosts.contains(&host.name));
+    let notes = describe_skipped_hosts(&retired_hosts, &foreign_hosts);
     let inventory = request.cluster;
     let request = &Request { cluster: &cluster, ..*request };
-    let mut notes = Vec::new();
-    match gone.as_slice() {
-        [] => {}
-        [host] => notes.push(format!(
-            "{host} is unreachable and has no member, so it is skipped. If it is gone for good, remove it from the inventory."
-        )),
-        hosts => notes.push(format!(
-            "{} are unreachable and have no member, so they are skipped. If they are gone for good, remove them from the inventory.",
-            and_list(hosts)
-        )),
-    }
-    for host in foreign_hosts {
-        notes.push(format!("{host} has the data of another cluster, so it is skipped."));
-    }
 
     let mut builder = Builder { backups, notes: notes.clone(), ..Builder::new(request, observations, observed) };
     builder.build();
@@ -99,43 +90,44 @@ pub fn build_plan(request: &Request<'_>, observations: &Observations) -> BuildRe
     builder.blame_blocked_links();
     builder.check_restored_addresses();
     builder.request_service_states();
-    let mut unusable_hosts = builder.check_reach();
-    if unusable_hosts.is_empty() {
-        unusable_hosts = builder.check_requirements();
-    }
-    if unusable_hosts.is_empty() {
-        unusable_hosts = builder.check_misplaced(inventory);
-    }
-    if unusable_hosts.is_empty() {
-        unusable_hosts = builder.check_targets(inventory);
-    }
+    let unusable_hosts = builder.check_hosts(inventory);
     builder.dedup_host_refusals();
     if unusable_hosts.is_empty() {
         builder.check_root_role();
         builder.check_findings();
         builder.check_facts_have_sources();
     }
+
+    // A check skips what it could not read, so neither a plan nor a refusal is valid while a query is missing.
     let missing = observations.take_missing();
     if !missing.is_empty() {
         return BuildResult::Missing(missing);
     }
-    let causes: Vec<Refusal> = builder.refusals.iter().filter(|one| one.detail.causes_others).cloned().collect();
-    let mut refusals = match &builder.without_peer_url {
-        _ if !unusable_hosts.is_empty() => unusable_hosts,
-        _ if !causes.is_empty() => causes,
-        Some(host) => vec![hosts::missing_peer_url(request.cluster, host)],
-        None => std::mem::take(&mut builder.refusals),
-    };
+
+    let refusals = builder.select_refusals(unusable_hosts);
     if !refusals.is_empty() {
-        let failed_queries = builder.list_unmentioned_failures(&refusals);
-        for refusal in &mut refusals {
-            refusal.detail.failed_queries.clone_from(&failed_queries);
-            refusal.detail.title.clone_from(&builder.title);
-            refusal.detail.is_custom = !builder.origin.is_built_in();
-        }
-        return BuildResult::Refused(refusals);
+        return BuildResult::Refused(builder.add_refusal_details(refusals));
     }
     BuildResult::Plan(Box::new(builder.finish().without_temporary_losses()))
+}
+
+fn describe_skipped_hosts(retired_hosts: &[String], foreign_hosts: &[String]) -> Vec<String> {
+    let mut notes = Vec::new();
+    match retired_hosts {
+        [] => {}
+        [host] => notes.push(format!(
+            "{host} is unreachable and has no member, so it is skipped. If it is gone for good, remove it from the inventory."
+        )),
+        hosts => notes.push(format!(
+            "{} are unreachable and have no member, so they are skipped. If they are gone for good, remove them from the inventory.",
+            and_list(hosts)
+        )),
+    }
+
+    for host in foreign_hosts {
+        notes.push(format!("{host} has the data of another cluster, so it is skipped."));
+    }
+    notes
 }
 
 /// The queries for the runbook's facts that can start before the cluster responds.
@@ -163,8 +155,8 @@ struct Builder<'a> {
     notes: Vec<String>,
     accepted: BTreeSet<String>,
     refusals: Vec<Refusal>,
-    /// Maps the reason why a step is unsupported to its index in `refusals` and the affected hosts.
-    unsupported: BTreeMap<String, (usize, Vec<String>)>,
+    /// Maps the reason why a step is unsupported to the affected hosts.
+    unsupported: BTreeMap<String, UnsupportedHosts>,
     /// Maps each inaccessible host to its index in `refusals`.
     inaccessible: BTreeMap<String, usize>,
     /// The members that a step must contact, and that are unreachable.
@@ -181,8 +173,8 @@ struct Builder<'a> {
     include_stack: Vec<String>,
     /// The number of steps that were visited, counting each round of a loop.
     expanded_steps: usize,
-    /// The host and release action of each hold around the current step.
-    pending_releases: Vec<(Option<String>, Invocation)>,
+    /// The calls that release the holds around the current step.
+    pending_releases: Vec<BoundCall>,
     /// The `if_stuck` of the current step, or of the innermost group that has one.
     if_stuck: Option<String>,
     targets: Targets,
@@ -202,6 +194,35 @@ impl<'a> Builder<'a> {
         self.observations.try_read(&Query::service(host))
     }
 
+    /// Like [`Self::service`], but a failed query also gives `None`.
+    fn inspected_service(&self, host: &str) -> Option<&'a ServiceState> {
+        self.service(host)?.ok()
+    }
+
+    /// Like [`Self::inspected_service`], but does not request a missing query.
+    fn peek_service(&self, host: &str) -> Option<&'a ServiceState> {
+        self.observations.peek(&Query::service(host))
+    }
+
+    /// The calls that are planned so far.
+    fn planned_calls(&self) -> impl Iterator<Item = &PlannedCall> {
+        self.steps.iter().flat_map(|step| &step.calls)
+    }
+
+    /// The calls of the steps that change something.
+    fn changing_calls(&self) -> impl Iterator<Item = &PlannedCall> {
+        self.steps.iter().filter(|step| step.risk > Risk::ReadOnly).flat_map(|step| &step.calls)
+    }
+
+    fn has_usage_error(&self) -> bool {
+        self.refusals.iter().any(|refusal| refusal.is_usage_error)
+    }
+
+    /// Whether the plan is refused regardless of `--accept`.
+    fn has_final_refusal(&self) -> bool {
+        self.refusals.iter().any(|refusal| refusal.accept.is_none())
+    }
+
     /// A host that is declared dead is not contacted, because that would only wait for a timeout.
     fn is_unreachable(&self, host: &str) -> bool {
         self.request.is_dead(host) || matches!(self.service(host), Some(Err(_)))
@@ -209,6 +230,10 @@ impl<'a> Builder<'a> {
 
     fn new(request: &'a Request<'a>, observations: &'a Observations, observed: &'a Observed) -> Self {
         let origin = Origin { source: request.runbook.source.clone(), includes: Vec::new() };
+        // A user's runbook without markers shows its steps, not the phases of a runbook that it includes.
+        let ignores_markers = request.runbook.source.kind != SourceKind::BuiltIn
+            && request.runbook.all_steps().iter().all(|step| step.phase.is_none());
+
         Self {
             is_recovery: origin.is_built_in_recovery(request.name),
             origin,
@@ -240,9 +265,7 @@ impl<'a> Builder<'a> {
             targets: Targets::default(),
             loss: LossLimit::default(),
             markers: Vec::new(),
-            // A user's runbook without markers shows its steps, not the phases of a runbook that it includes.
-            in_marked_step: request.runbook.source.kind != SourceKind::BuiltIn
-                && request.runbook.all_steps().iter().all(|step| step.phase.is_none()),
+            in_marked_step: ignores_markers,
             outer_loop: None,
         }
     }
@@ -252,36 +275,82 @@ impl<'a> Builder<'a> {
         let Some(mut scope) = self.create_scope(request.runbook, request.parameters) else {
             return;
         };
-        self.parameters = request
-            .runbook
-            .parameters
-            .keys()
-            .filter_map(|name| Some((name.clone(), collapse_entities(scope.root(name)?.clone()))))
-            .collect();
+
+        for name in request.runbook.parameters.keys() {
+            if let Some(value) = scope.root(name) {
+                self.parameters.insert(name.clone(), collapse_entities(value.clone()));
+            }
+        }
         match scope.eval_text(&request.runbook.title) {
             Ok(title) => self.title = title,
             Err(reason) => self.refusals.push(Refusal::in_runbook("title", reason)),
         }
+
         self.check_requires("", &request.runbook.requires, &scope);
         self.plan_steps(&request.runbook.steps, "", &[], &mut scope);
+    }
+
+    /// Returns the refusals of the first check that finds unusable hosts or members.
+    fn check_hosts(&mut self, inventory: &ClusterConfig) -> Vec<Refusal> {
+        let mut refusals = self.check_reach();
+        if refusals.is_empty() {
+            refusals = self.check_requirements();
+        }
+        if refusals.is_empty() {
+            refusals = self.check_misplaced(inventory);
+        }
+        if refusals.is_empty() {
+            refusals = self.check_targets(inventory);
+        }
+        refusals
+    }
+
+    /// The refusals to show. A cause hides the refusals that follow from it.
+    fn select_refusals(&mut self, unusable_hosts: Vec<Refusal>) -> Vec<Refusal> {
+        if !unusable_hosts.is_empty() {
+            return unusable_hosts;
+        }
+
+        let causes: Vec<Refusal> =
+            self.refusals.iter().filter(|refusal| refusal.detail.causes_others).cloned().collect();
+        if !causes.is_empty() {
+            return causes;
+        }
+
+        if let Some(host) = &self.without_peer_url {
+            return vec![hosts::missing_peer_url(self.request.cluster, host)];
+        }
+        std::mem::take(&mut self.refusals)
+    }
+
+    /// Adds what the error message needs to know about the whole plan.
+    fn add_refusal_details(&self, mut refusals: Vec<Refusal>) -> Vec<Refusal> {
+        let failed_queries = self.list_unmentioned_failures(&refusals);
+        for refusal in &mut refusals {
+            refusal.detail.failed_queries.clone_from(&failed_queries);
+            refusal.detail.title.clone_from(&self.title);
+            refusal.detail.is_custom = !self.origin.is_built_in();
+        }
+        refusals
     }
 
     /// Binds a runbook's parameters and facts. Returns `None` if any of them is refused or still needs a query.
     fn create_scope(&mut self, runbook: &Runbook, given: &BTreeMap<String, Value>) -> Option<Scope<'a>> {
         let cache = self.expression_cache();
-        let mut roots = Roots::new();
-        match parameters::bind_parameters(&runbook.parameters, given, &cache) {
-            Ok(bound) => {
-                for (name, value) in bound {
-                    let kind = runbook.parameters[&name].kind;
-                    roots.insert(name, cache.parameter_value(kind, &value).into());
-                }
-            }
+        let bound = match parameters::bind_parameters(&runbook.parameters, given, &cache) {
+            Ok(bound) => bound,
             Err(problems) => {
                 self.refusals.extend(problems);
                 return None;
             }
+        };
+
+        let mut roots = Roots::new();
+        for (name, value) in bound {
+            let kind = runbook.parameters[&name].kind;
+            roots.insert(name, cache.parameter_value(kind, &value).into());
         }
+
         let mut scope = Scope::new(cache, roots, &runbook.names);
         let facts = self.eval_facts(&runbook.facts, &scope)?;
         scope.set("facts", Value::Object(facts).into());
@@ -293,6 +362,7 @@ impl<'a> Builder<'a> {
         if let Some(cache) = self.expression_caches.last().filter(|cache| cache.model == self.model) {
             return Rc::clone(cache);
         }
+
         let sources = ValueSources {
             config: self.request.cluster,
             observed: self.observed,
@@ -326,8 +396,7 @@ impl<'a> Builder<'a> {
 
     /// The hosts of all calls.
     fn hosts(&self) -> BTreeSet<String> {
-        let calls = self.steps.iter().flat_map(|step| &step.calls);
-        calls.filter_map(|call| call.host.clone()).collect()
+        self.planned_calls().filter_map(|call| call.host.clone()).collect()
     }
 
     /// If the plan changes anything, requests the service state of its hosts. It is needed to detect drift and to
@@ -343,16 +412,21 @@ impl<'a> Builder<'a> {
     fn describe_revert_timers(&self) -> Vec<String> {
         let mut notes = Vec::new();
         for Host { name: host, .. } in &self.request.cluster.hosts {
-            let Some(Ok(service)) = self.service(host) else {
+            let Some(service) = self.inspected_service(host) else {
                 continue;
             };
-            for (name, ends) in service.revert_timers.iter().filter(|(name, _)| !self.replaces_timer(host, name)) {
-                notes.push(match service.abandoned_revert_timers.get(name) {
+
+            for (name, ends) in &service.revert_timers {
+                if self.replaces_timer(host, name) {
+                    continue;
+                }
+                let note = match service.abandoned_revert_timers.get(name) {
                     Some(since) => format!("{host}: {}", describe_failed_revert(name, ends, since)),
                     None => {
                         format!("{host} reverts {name} automatically at {ends}, or later if a run is still using it.")
                     }
-                });
+                };
+                notes.push(note);
             }
         }
         notes
@@ -360,8 +434,8 @@ impl<'a> Builder<'a> {
 
     /// Whether the plan disarms this revert timer, or arms it anew.
     fn replaces_timer(&self, host: &str, name: &str) -> bool {
-        let calls = self.steps.iter().flat_map(|step| &step.calls);
-        calls.filter(|call| call.host.as_deref() == Some(host)).any(|call| match &call.effects().settings {
+        let mut on_host = self.planned_calls().filter(|call| call.host.as_deref() == Some(host));
+        on_host.any(|call| match &call.effects().settings {
             Some(SettingsEffect::Overrides(temporary)) => {
                 temporary.name == name && (temporary.is_removed || temporary.revert_after.is_some())
             }
@@ -377,6 +451,7 @@ impl<'a> Builder<'a> {
         self.warn_about_api_servers();
         self.warn_of_failed_queries();
         self.summary.phases = build_phases(self.markers, &self.steps);
+
         Plan {
             schema: SCHEMA.to_owned(),
             made_by: env!("CARGO_PKG_VERSION").to_owned(),

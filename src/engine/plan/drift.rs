@@ -1,6 +1,8 @@
 //! Drift: changes of the cluster since a plan was made.
 
-use crate::cluster::model::Model;
+use std::collections::BTreeMap;
+
+use crate::cluster::model::{Model, ModelMember};
 use crate::cluster::observed::Observed;
 use crate::host::service::ServiceState;
 
@@ -24,65 +26,86 @@ pub fn capture_baseline<'a>(
     known: &Observations,
     hosts: impl IntoIterator<Item = &'a String>,
 ) -> Baseline {
-    let alarms = observed
-        .members
-        .iter()
-        .filter_map(|state| Some((state.member.as_ref()?.id.to_string(), state.alarms.clone()?)))
-        .collect();
-    let services =
-        hosts.into_iter().filter_map(|host| Some((host.clone(), fingerprint_service(known.service(host).ok()?))));
-    Baseline { cluster_id: observed.cluster_id, model: observed.model(), alarms, services: services.collect() }
+    let mut alarms = BTreeMap::new();
+    for state in &observed.members {
+        if let (Some(member), Some(active)) = (&state.member, &state.alarms) {
+            alarms.insert(member.id.to_string(), active.clone());
+        }
+    }
+
+    let mut services = BTreeMap::new();
+    for host in hosts {
+        if let Ok(service) = known.service(host) {
+            services.insert(host.clone(), fingerprint_service(service));
+        }
+    }
+
+    Baseline { cluster_id: observed.cluster_id, model: observed.model(), alarms, services }
 }
 
 /// The differences that forbid the run. Leader, term, revision and sizes may differ.
 pub fn find_differences(then: &Baseline, now: &Baseline) -> Vec<String> {
-    let mut found = Vec::new();
+    let mut differences = Vec::new();
     if then.cluster_id != now.cluster_id {
-        found.push("the cluster ID has changed".to_owned());
+        differences.push("the cluster ID has changed".to_owned());
     }
-    found.extend(find_membership_changes(&then.model, &now.model));
-    // Only compare the alarms of members that responded both times.
-    if then.alarms.iter().any(|(member, were)| now.alarms.get(member).is_some_and(|are| are != were)) {
-        found.push("the alarms have changed".to_owned());
+    differences.extend(find_membership_changes(&then.model, &now.model));
+    if have_alarms_changed(then, now) {
+        differences.push("the alarms have changed".to_owned());
     }
-    for (host, was) in &then.services {
+
+    for (host, planned) in &then.services {
         match now.services.get(host) {
-            Some(is) if is == was => {}
-            Some(_) => found.push(format!("{host}: the unit or its data directory has changed")),
-            None => found.push(format!("{host}: failed to inspect the service")),
+            Some(current) if current == planned => {}
+            Some(_) => differences.push(format!("{host}: the unit or its data directory has changed")),
+            None => differences.push(format!("{host}: failed to inspect the service")),
         }
     }
-    found
+    differences
+}
+
+/// Compares only the alarms of members that responded both times.
+fn have_alarms_changed(then: &Baseline, now: &Baseline) -> bool {
+    then.alarms.iter().any(|(member, planned)| now.alarms.get(member).is_some_and(|current| current != planned))
 }
 
 fn find_membership_changes(then: &Model, now: &Model) -> Vec<String> {
-    let mut found = Vec::new();
-    for was in &then.members {
-        match now.members.iter().find(|is| is.id == was.id) {
-            None => found.push(format!("{} is no longer a member", was.name)),
-            Some(is) if is.peer_urls != was.peer_urls => found.push(format!("{} has different peer URLs", was.name)),
-            Some(is) if is.learner != was.learner => {
-                found.push(format!("{} changed between learner and voter", was.name));
-            }
-            Some(is) if is.version != was.version && is.version.is_some() && was.version.is_some() => {
-                found.push(format!("{} runs a different version", was.name));
-            }
-            // A load balancer may lead to another member than it did during planning.
-            Some(is) if !then.out_of_reach.is_empty() && !then.is_down(was) && !now.is_down(is) => {}
-            Some(is) if is.up != was.up => {
-                found.push(format!(
-                    "{} was {}, now it is {}",
-                    was.name,
-                    describe_health(was.up),
-                    describe_health(is.up)
-                ));
-            }
-            Some(_) => {}
+    let mut changes = Vec::new();
+    for planned in &then.members {
+        changes.extend(describe_member_change(planned, then, now));
+    }
+
+    for current in &now.members {
+        if !then.members.iter().any(|planned| planned.id == current.id) {
+            changes.push(format!("{} is a new member", current.name));
         }
     }
-    let new = now.members.iter().filter(|is| !then.members.iter().any(|was| was.id == is.id));
-    found.extend(new.map(|is| format!("{} is a new member", is.name)));
-    found
+    changes
+}
+
+/// The first difference between a member of `then` and the same member in `now`.
+fn describe_member_change(was: &ModelMember, then: &Model, now: &Model) -> Option<String> {
+    let Some(current) = now.members.iter().find(|member| member.id == was.id) else {
+        return Some(format!("{} is no longer a member", was.name));
+    };
+
+    if current.peer_urls != was.peer_urls {
+        return Some(format!("{} has different peer URLs", was.name));
+    }
+    if current.learner != was.learner {
+        return Some(format!("{} changed between learner and voter", was.name));
+    }
+    let are_versions_known = current.version.is_some() && was.version.is_some();
+    if are_versions_known && current.version != was.version {
+        return Some(format!("{} runs a different version", was.name));
+    }
+
+    // A load balancer may lead to another member than it did during planning.
+    let differs_only_in_reach = !then.out_of_reach.is_empty() && !then.is_down(was) && !now.is_down(current);
+    if current.up == was.up || differs_only_in_reach {
+        return None;
+    }
+    Some(format!("{} was {}, now it is {}", was.name, describe_health(was.up), describe_health(current.up)))
 }
 
 fn describe_health(is_up: bool) -> &'static str {

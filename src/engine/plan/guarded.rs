@@ -25,12 +25,13 @@ impl Concern {
     }
 
     /// A check that failed to run blocks the change. A check that this setup does not support is only a warning.
-    fn not_checked(subject: &str, gap: &Gap, forbids: Option<Override>) -> Option<Self> {
+    fn not_checked(subject: &str, gap: &Gap, override_if_failed: Option<Override>) -> Option<Self> {
         let required_override = match gap {
             Gap::NotRequested(_) => return None,
             Gap::Unavailable(_) => None,
-            Gap::Failed(_) => forbids,
+            Gap::Failed(_) => override_if_failed,
         };
+
         let text = not_checked_text(subject, gap.reason());
         Some(Self { text, hint: Hint::when("test the connection", etcdops("config check")), required_override })
     }
@@ -50,160 +51,205 @@ pub struct GuardedCall<'p> {
     later: &'p [PlannedStep],
 }
 
+/// The healthy voters that keep serving during a change.
+struct RemainingVoters<'m> {
+    voters: Vec<&'m ModelMember>,
+    /// The quorum size during and after the change.
+    needed: usize,
+}
+
 impl<'p> GuardedCall<'p> {
     /// The guarded calls of a plan, in order. A recovery has none: it replaces the cluster that the findings are
     /// about, and has its own assessment.
     pub fn all(steps: &'p [PlannedStep]) -> impl Iterator<Item = Self> {
-        let guarded: &[PlannedStep] = if steps.iter().any(replaces_cluster) { &[] } else { steps };
-        guarded.iter().enumerate().flat_map(move |(index, step)| {
-            step.calls.iter().filter(move |_| !step.releases_hold()).filter_map(move |call| {
-                let change = call.effects().guarded_change()?;
-                Some(Self { change, step, call, earlier: &steps[..index], later: &steps[index + 1..] })
-            })
-        })
+        let mut guarded = Vec::new();
+        if steps.iter().any(replaces_cluster) {
+            return guarded.into_iter();
+        }
+
+        for (index, step) in steps.iter().enumerate() {
+            if step.releases_hold() {
+                continue;
+            }
+            for call in &step.calls {
+                if let Some(change) = call.effects().guarded_change() {
+                    guarded.push(Self { change, step, call, earlier: &steps[..index], later: &steps[index + 1..] });
+                }
+            }
+        }
+        guarded.into_iter()
     }
 
     /// The hosts that must be examined. `None`: the change does not affect the cluster.
     pub fn hosts(&self, model: &Model) -> Option<Vec<String>> {
         let mut hosts = Vec::new();
-        let mut may_recover = false;
+        let mut may_have_healed = false;
         if self.change == Change::Stop {
             let host = self.stopped_host(model)?;
             hosts.push(host.to_owned());
-            // An earlier restart can heal members that the plan expects to be down. Then their links matter too.
-            let mut earlier = self.earlier.iter().flat_map(|step| &step.calls);
-            let is_down = !model.has_quorum() || model.on_host(host).is_some_and(|member| !member.up);
-            may_recover = is_down && earlier.any(PlannedCall::starts_member);
+            may_have_healed = self.may_have_healed(host, model);
         }
-        if may_recover || self.remaining_voters(model).is_some() {
-            hosts.extend(model.voters().filter(|voter| voter.up || may_recover).filter_map(|voter| voter.host.clone()));
+
+        if may_have_healed || self.remaining_voters(model).is_some() {
+            let voters = model.voters().filter(|voter| voter.up || may_have_healed);
+            hosts.extend(voters.filter_map(|voter| voter.host.clone()));
         }
+
         hosts.sort_unstable();
         hosts.dedup();
         Some(hosts)
     }
 
+    /// An earlier restart can heal members that the plan expects to be down. Then their links matter too.
+    fn may_have_healed(&self, host: &str, model: &Model) -> bool {
+        let is_expected_down = !model.has_quorum() || model.on_host(host).is_some_and(|member| !member.up);
+        let mut earlier_calls = self.earlier.iter().flat_map(|step| &step.calls);
+        is_expected_down && earlier_calls.any(PlannedCall::starts_member)
+    }
+
     /// Whether anything can forbid the change, so that it is worth checking again during the run.
     pub fn can_be_forbidden(&self, model: &Model) -> bool {
-        let forbids = |code: &Code| matches!(code.effect(), Effect::DisputesData(all) if all.contains(&self.change));
-        self.change == Change::Stop || self.remaining_voters(model).is_some() || Code::ALL.iter().any(forbids)
+        if self.change == Change::Stop || self.remaining_voters(model).is_some() {
+            return true;
+        }
+        Code::ALL
+            .iter()
+            .any(|code| matches!(code.effect(), Effect::DisputesData(forbidden) if forbidden.contains(&self.change)))
     }
 
     /// What the report means for the change. `model` is the cluster right before it.
     pub fn concerns(&self, report: &Report, links: &Links, model: &Model) -> Vec<Concern> {
-        let mut found: Vec<Concern> = self.check_quorum(report, links, model).into_iter().collect();
-        found.extend(report.results.iter().filter_map(|result| match &result.outcome {
-            Outcome::Passed => None,
-            Outcome::Failed(problem) => self.concern_for_problem(result, problem, model),
-            Outcome::NotChecked(gap) => self.concern_for_gap(result, gap, model),
-        }));
-        found
+        let mut concerns = Vec::new();
+        concerns.extend(self.check_quorum(report, links, model));
+
+        for result in &report.results {
+            let concern = match &result.outcome {
+                Outcome::Passed => None,
+                Outcome::Failed(problem) => self.concern_for_problem(result, problem, model),
+                Outcome::NotChecked(gap) => self.concern_for_gap(result, gap, model),
+            };
+            concerns.extend(concern);
+        }
+        concerns
     }
 
-    /// The report's links as they are expected at this change. A member that the plan adds, starts or reconfigures
-    /// first cannot be tested yet, so only the runner checks its links. `now` is the cluster that was examined.
+    /// The report's links as they are expected at this change. `now` is the cluster that was examined.
     pub fn expected_links(&self, report: &Report, now: &Model, model: &Model) -> Links {
-        let is_tested = |member: &&ModelMember| {
-            let is_up = now.members.iter().any(|present| present.up && present.id == member.id);
-            is_up && !member.host.as_deref().is_some_and(|host| calls_on(self.earlier, host).any(may_fix_startup))
-        };
         let mut links = report.links.clone();
-        for untested in model.members.iter().filter(|member| !is_tested(member)) {
+        for member in &model.members {
+            if self.can_test_links_of(member, now) {
+                continue;
+            }
+
+            let untested = link_name(member, &report.links);
             for other in &model.members {
-                let one = link_name(untested, &report.links);
                 let other = link_name(other, &report.links);
-                links.tested.insert((other.clone(), one.clone()), Outcome::Passed);
-                links.tested.insert((one, other), Outcome::Passed);
+                links.tested.insert((other.clone(), untested.clone()), Outcome::Passed);
+                links.tested.insert((untested.clone(), other), Outcome::Passed);
             }
         }
         links
     }
 
+    /// A member that the plan adds, starts or reconfigures first cannot be tested yet, so only the runner checks its
+    /// links.
+    fn can_test_links_of(&self, member: &ModelMember, now: &Model) -> bool {
+        let is_up_now = now.members.iter().any(|present| present.up && present.id == member.id);
+        let is_reconfigured =
+            member.host.as_deref().is_some_and(|host| calls_on(self.earlier, host).any(may_fix_startup));
+        is_up_now && !is_reconfigured
+    }
+
     fn concern_for_problem(&self, result: &CheckResult, problem: &Problem, model: &Model) -> Option<Concern> {
-        let own = self.stopped_host(model).filter(|host| result.concerns(host));
-        let forbids = match problem.code.effect() {
-            Effect::None => return None,
-            Effect::Warns(changes) => {
-                return changes.contains(&self.change).then(|| Concern::from_problem(problem, None));
-            }
-            Effect::DisputesData(changes) => changes.contains(&self.change).then_some(Override::DataLoss),
-            Effect::StopLosesData => own.map(|_| Override::DataFiles),
-            Effect::RebootLosesData | Effect::DownAfterBoot if own.is_none() || !self.is_reboot() => return None,
-            // The plan does not rely on a start at boot.
-            Effect::DownAfterBoot
-                if self.call.effects().service == Some(ServiceEffect::Reboots { starts_etcd: false }) =>
-            {
-                None
-            }
-            Effect::RebootLosesData | Effect::DownAfterBoot => Some(Override::NextBoot),
+        // The host that this call stops, if the finding is about it.
+        let affected_host = self.stopped_host(model).filter(|host| result.concerns(host));
+        let reboots_affected_host = affected_host.is_some() && self.is_reboot();
+
+        let warn = || Some(Concern::from_problem(problem, None));
+        let forbid = |name: Override| Some(Concern::from_problem(problem, Some(name)));
+        match problem.code.effect() {
+            Effect::Warns(changes) if changes.contains(&self.change) => warn(),
+            Effect::None | Effect::Warns(_) => None,
+
+            Effect::DisputesData(changes) if changes.contains(&self.change) => forbid(Override::DataLoss),
+            Effect::StopLosesData if affected_host.is_some() => forbid(Override::DataFiles),
+            Effect::DisputesData(_) | Effect::StopLosesData => warn(),
+
+            Effect::RebootLosesData | Effect::DownAfterBoot if !reboots_affected_host => None,
+            Effect::DownAfterBoot if self.reboots_without_starting_etcd() => warn(),
+            Effect::RebootLosesData | Effect::DownAfterBoot => forbid(Override::NextBoot),
+
             Effect::PreventsStart(name) => {
-                self.require_unchanged_start(own?, model)?;
-                (!self.may_stay_down(model)).then_some(name)
+                if !self.relies_on_unchanged_start(affected_host?, model) {
+                    return None;
+                }
+                if self.may_stay_down(model) { warn() } else { forbid(name) }
             }
-        };
-        Some(Concern::from_problem(problem, forbids))
+        }
     }
 
     fn concern_for_gap(&self, result: &CheckResult, gap: &Gap, model: &Model) -> Option<Concern> {
         let host = self.stopped_host(model).filter(|host| result.concerns(host))?;
-        let forbids = match result.check {
-            Check::Configuration => {
-                self.require_unchanged_start(host, model)?;
-                (!self.may_stay_down(model)).then_some(Override::NextStart)
+        let override_if_failed = match result.check {
+            Check::Configuration if self.relies_on_unchanged_start(host, model) => {
+                if self.may_stay_down(model) {
+                    None
+                } else {
+                    Some(Override::NextStart)
+                }
             }
-            Check::DataFiles => {
-                model.on_host(host).filter(|member| member.up)?;
-                Some(Override::DataFiles)
-            }
+            // A running member may be using deleted files, which are lost when it stops.
+            Check::DataFiles if has_healthy_member(model, host) => Some(Override::DataFiles),
             _ => return None,
         };
-        Concern::not_checked(&format!("{} of {host}", result.check.subject()), gap, forbids)
+        Concern::not_checked(&format!("{} of {host}", result.check.subject()), gap, override_if_failed)
     }
 
+    /// Checks that the remaining voters are connected well enough to keep the quorum.
     fn check_quorum(&self, report: &Report, links: &Links, model: &Model) -> Option<Concern> {
-        let (remaining, needed) = self.remaining_voters(model)?;
-        let remaining: Vec<String> = remaining.into_iter().map(|voter| link_name(voter, links)).collect();
-        let none: [&str; 0] = [];
-        match links.quorum_without(&remaining, &none, needed) {
+        let RemainingVoters { voters, needed } = self.remaining_voters(model)?;
+        let remaining: Vec<String> = voters.into_iter().map(|voter| link_name(voter, links)).collect();
+        let stopped: [&str; 0] = [];
+
+        match links.quorum_without(&remaining, &stopped, needed) {
             Outcome::Passed => None,
             Outcome::Failed(cause) => {
-                let leaving = self.leaving_members(model).into_iter().map(|member| link_name(member, links));
-                let without = and_list(&leaving.collect::<Vec<_>>());
-                let finding = report.results.iter().find_map(|result| match &result.outcome {
-                    Outcome::Failed(problem) if result.check == Check::PeerLinks => Some(problem.hint.clone()),
-                    _ => None,
-                });
+                let leaving: Vec<String> =
+                    self.leaving_members(model).into_iter().map(|member| link_name(member, links)).collect();
+                let without = and_list(&leaving);
                 Some(Concern {
                     text: format!("Quorum would be lost without {without}, because {cause}."),
-                    hint: finding.unwrap_or_else(|| etcdops("health").into()),
+                    hint: find_peer_links_hint(report).unwrap_or_else(|| etcdops("health").into()),
                     required_override: Some(Override::Peers),
                 })
             }
-            // A member keeps voting while it is defragmented, and the procedure must work without SSH.
-            Outcome::NotChecked(gap) => Concern::not_checked(
-                &format!("{} between {}", Check::PeerLinks.subject(), and_list(&remaining)),
-                &gap,
-                (self.change != Change::Defragment).then_some(Override::Peers),
-            ),
+            Outcome::NotChecked(gap) => {
+                // A member keeps voting while it is defragmented, and the procedure must work without SSH.
+                let override_if_failed = if self.change == Change::Defragment { None } else { Some(Override::Peers) };
+                let subject = format!("{} between {}", Check::PeerLinks.subject(), and_list(&remaining));
+                Concern::not_checked(&subject, &gap, override_if_failed)
+            }
         }
     }
 
     /// The host on which etcd is stopped, if it has a member or may have one.
     fn stopped_host(&self, model: &Model) -> Option<&'p str> {
-        let host = self.call.host.as_deref().filter(|_| self.change == Change::Stop)?;
-        (model.members.is_empty() || model.on_host(host).is_some()).then_some(host)
+        if self.change != Change::Stop {
+            return None;
+        }
+
+        let host = self.call.host.as_deref()?;
+        // Without a member list, any host may have a member.
+        let may_have_member = model.members.is_empty() || model.on_host(host).is_some();
+        may_have_member.then_some(host)
     }
 
     /// The members that do not serve during or after the change.
     fn leaving_members<'m>(&self, model: &'m Model) -> Vec<&'m ModelMember> {
         match self.change {
             Change::Stop => {
-                let all_at_once = self.step.at_once.is_none_or(|limit| limit as usize >= self.step.calls.len());
-                let together = self.step.calls.iter().filter(|call| {
-                    let stays_down = call.takes_member_down && !call.starts_member();
-                    all_at_once || stays_down || call.host == self.call.host
-                });
-                together.filter_map(|call| model.on_host(call.host.as_deref()?)).collect()
+                let calls = self.step.calls.iter().filter(|call| self.may_be_down_together(call));
+                calls.filter_map(|call| model.on_host(call.host.as_deref()?)).collect()
             }
             Change::Remove | Change::Defragment => match &self.call.effects().cluster {
                 Some(
@@ -215,22 +261,40 @@ impl<'p> GuardedCall<'p> {
         }
     }
 
-    /// The healthy voters that remain during the change, and the quorum size. Returns `None` if no healthy voter
-    /// leaves, or if the outcome does not depend on peer links.
-    fn remaining_voters<'m>(&self, model: &'m Model) -> Option<(Vec<&'m ModelMember>, usize)> {
+    /// Whether the member of `other`, a call of the same step, may be down while this call runs.
+    fn may_be_down_together(&self, other: &PlannedCall) -> bool {
+        let all_run_at_once = self.step.at_once.is_none_or(|limit| limit as usize >= self.step.calls.len());
+        let stays_down = other.takes_member_down && !other.starts_member();
+        all_run_at_once || stays_down || other.host == self.call.host
+    }
+
+    /// Returns `None` if no healthy voter leaves, or if the outcome does not depend on peer links.
+    fn remaining_voters<'m>(&self, model: &'m Model) -> Option<RemainingVoters<'m>> {
         let leaving = self.leaving_members(model);
-        if !leaving.iter().any(|member| member.up && !member.learner) || self.is_outage_confirmed() {
+        let loses_healthy_voter = leaving.iter().any(|member| member.up && !member.learner);
+        if !loses_healthy_voter || self.is_outage_confirmed() {
             return None;
         }
-        let remaining: Vec<&ModelMember> =
-            model.voters().filter(|voter| voter.up && !leaving.contains(voter)).collect();
-        let needed = quorum_size(model.voter_count() - usize::from(self.change == Change::Remove));
-        (needed > 1 && remaining.len() >= needed).then_some((remaining, needed))
+
+        let voters: Vec<&ModelMember> = model.voters().filter(|voter| voter.up && !leaving.contains(voter)).collect();
+        let removed_voters = usize::from(self.change == Change::Remove);
+        let needed = quorum_size(model.voter_count() - removed_voters);
+
+        // A quorum of one needs no link, and no link helps if too few voters remain.
+        if needed <= 1 || voters.len() < needed {
+            return None;
+        }
+        Some(RemainingVoters { voters, needed })
     }
 
     /// Whether the change reboots the host, which can also harm a member that is stopped.
     pub fn is_reboot(&self) -> bool {
         self.call.effects().reboots()
+    }
+
+    /// Whether the call reboots the host, and the plan does not rely on a start at boot.
+    fn reboots_without_starting_etcd(&self) -> bool {
+        self.call.effects().service == Some(ServiceEffect::Reboots { starts_etcd: false })
     }
 
     /// The plan announces an outage for this step, or the operator has accepted one that follows it.
@@ -239,23 +303,52 @@ impl<'p> GuardedCall<'p> {
         self.step.outage.is_some() || self.later.iter().any(is_accepted)
     }
 
-    /// `Some` if the member serves now, and the plan does not change how it starts next.
-    fn require_unchanged_start(&self, host: &str, model: &Model) -> Option<()> {
-        model.on_host(host).filter(|member| member.up)?;
-        let until_start = calls_on(self.later, host).take_while(|call| !call.starts_member());
-        let while_stopped = until_start.filter(|_| !self.call.starts_member());
-        (!calls_on(self.earlier, host).chain(while_stopped).any(may_fix_startup)).then_some(())
+    /// Whether the member serves now, and the plan does not change how it starts next. Only then does a finding about
+    /// its next start mean that the stop turns a healthy member into a failed one.
+    fn relies_on_unchanged_start(&self, host: &str, model: &Model) -> bool {
+        if !has_healthy_member(model, host) {
+            return false;
+        }
+        if calls_on(self.earlier, host).any(may_fix_startup) {
+            return false;
+        }
+        // This call starts the member again, so later calls come too late.
+        if self.call.starts_member() {
+            return true;
+        }
+
+        let mut while_stopped = calls_on(self.later, host).take_while(|call| !call.starts_member());
+        !while_stopped.any(may_fix_startup)
     }
 
-    /// Whether a failing next start is only a warning. That requires a confirmed outage or `keep_stopped`, and that the
-    /// plan leaves the member stopped or the cluster has a single member, whose start the planner checks separately.
+    /// Whether a failing next start is only a warning.
     fn may_stay_down(&self, model: &Model) -> bool {
-        let mut later = calls_on(self.later, self.call.host.as_deref().unwrap_or_default());
-        let is_started = self.call.starts_member() || later.any(PlannedCall::starts_member);
         let is_kept_stopped =
             matches!(self.call.effects().service, Some(ServiceEffect::Stops { keep_stopped: true, .. }));
-        (self.is_outage_confirmed() || is_kept_stopped) && (!is_started || model.members.len() == 1)
+        if !self.is_outage_confirmed() && !is_kept_stopped {
+            return false;
+        }
+        // The planner checks the start of a single member separately.
+        if model.members.len() == 1 {
+            return true;
+        }
+
+        let host = self.call.host.as_deref().unwrap_or_default();
+        let is_started_again = self.call.starts_member() || calls_on(self.later, host).any(PlannedCall::starts_member);
+        !is_started_again
     }
+}
+
+fn has_healthy_member(model: &Model, host: &str) -> bool {
+    model.on_host(host).is_some_and(|member| member.up)
+}
+
+/// The hint of the first finding about peer links.
+fn find_peer_links_hint(report: &Report) -> Option<Hint> {
+    report.results.iter().find_map(|result| match &result.outcome {
+        Outcome::Failed(problem) if result.check == Check::PeerLinks => Some(problem.hint.clone()),
+        _ => None,
+    })
 }
 
 fn calls_on<'s>(steps: &'s [PlannedStep], host: &'s str) -> impl Iterator<Item = &'s PlannedCall> {
@@ -273,8 +366,12 @@ fn replaces_cluster(step: &PlannedStep) -> bool {
 
 /// The member's name in `links`. Without a host, that is the client URL at which the member was contacted.
 fn link_name(member: &ModelMember, links: &Links) -> String {
-    let is_known = |url: &&String| links.tested.keys().any(|(from, to)| from == *url || to == *url);
-    member.host.as_ref().or_else(|| member.client_urls.iter().find(is_known)).unwrap_or(&member.name).clone()
+    if let Some(host) = &member.host {
+        return host.clone();
+    }
+
+    let is_tested = |url: &&String| links.tested.keys().any(|(from, to)| from == *url || to == *url);
+    member.client_urls.iter().find(is_tested).unwrap_or(&member.name).clone()
 }
 
 #[cfg(test)]

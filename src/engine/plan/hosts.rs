@@ -14,25 +14,31 @@ use crate::host::settings::understood::Known;
 use crate::op::{self, DataDirState, Fault, Observation, Observations, Query};
 use crate::procedures::recovery::assess::{Assessment, Footprint, History};
 
-/// Returns the cluster configuration to plan with, and the names of the dropped hosts.
+/// The cluster configuration to plan with.
+pub(super) struct ResolvedCluster {
+    pub cluster: ClusterConfig,
+    /// The names of the dropped hosts.
+    pub retired_hosts: Vec<String>,
+}
+
 pub(super) fn resolve_cluster(
     request: &Request<'_>,
     observed: &Observed,
     observations: &Observations,
-) -> (ClusterConfig, Vec<String>) {
-    let mut cluster = request.cluster.clone();
-    let listed = observed.members.iter().filter_map(|state| state.member.as_ref());
-    let mut members: Vec<&Member> = listed.collect();
+) -> ResolvedCluster {
+    let mut members: Vec<&Member> = observed.members.iter().filter_map(|state| state.member.as_ref()).collect();
     // Without a quorum the member list may be outdated.
     let assessment = (!observed.quorum_verified).then(|| assess_known_data_dirs(request, observed, observations));
     if let Some(assessment) = &assessment {
         members.extend(assessment.newest_members());
         members.extend(&request.remembered.members);
     }
-    let gone = find_retired_hosts(request, observed, &members, observations);
-    cluster.hosts.retain(|host| !gone.contains(&host.name));
+
+    let retired_hosts = find_retired_hosts(request, observed, &members, observations);
+    let mut cluster = request.cluster.clone();
+    cluster.hosts.retain(|host| !retired_hosts.contains(&host.name));
     add_urls(&mut cluster, observed, &members, observations);
-    (cluster, gone)
+    ResolvedCluster { cluster, retired_hosts }
 }
 
 /// Unreachable hosts without a member, such as hosts that were replaced long ago. Hosts that the request names do not
@@ -49,11 +55,16 @@ fn find_retired_hosts(
     if member_hosts.is_empty() || member_hosts.contains(&None) {
         return Vec::new();
     }
-    let is_named = |host: &str| request.parameter_values().any(|word| word == host) || request.is_dead(host);
-    let hosts = config.hosts.iter().map(|host| host.name.as_str());
-    let gone = hosts
-        .filter(|host| !member_hosts.contains(&Some(*host)) && is_unreachable(observations, host) && !is_named(host));
-    gone.map(str::to_owned).collect()
+
+    let mut retired = Vec::new();
+    for Host { name, .. } in &config.hosts {
+        let has_member = member_hosts.contains(&Some(name.as_str()));
+        let is_named = request.names_host(name) || request.is_dead(name);
+        if !has_member && !is_named && is_unreachable(observations, name) {
+            retired.push(name.clone());
+        }
+    }
+    retired
 }
 
 /// Spare hosts that another cluster uses, unless the request names them.
@@ -63,12 +74,22 @@ pub(super) fn find_foreign_hosts(
     observations: &Observations,
 ) -> Vec<String> {
     let footprint = Footprint { cluster: request.cluster, known: &observed.or_last_known(request.remembered) };
-    let is_taken = |host: &&Host| {
-        let data_dir = observations.peek::<DataDirState>(&Query::on_host(&host.name, op::ReadDataDir));
-        data_dir.is_some_and(|data_dir| footprint.is_taken(host, data_dir))
-            && request.parameter_values().all(|word| word != host.name)
-    };
-    request.cluster.hosts.iter().filter(is_taken).map(|host| host.name.clone()).collect()
+
+    let mut foreign = Vec::new();
+    for host in &request.cluster.hosts {
+        if let Some(data_dir) = peek_data_dir(observations, &host.name)
+            && footprint.is_taken(host, data_dir)
+            && !request.names_host(&host.name)
+        {
+            foreign.push(host.name.clone());
+        }
+    }
+    foreign
+}
+
+/// The host's data directory, if it was already read. This requests no query.
+pub(super) fn peek_data_dir<'a>(observations: &'a Observations, host: &str) -> Option<&'a DataDirState> {
+    observations.peek(&Query::on_host(host, op::ReadDataDir))
 }
 
 /// Whether a query failed because the host could not be reached.
@@ -88,13 +109,12 @@ fn assess_known_data_dirs<'a>(
     observations: &'a Observations,
 ) -> Assessment<'a> {
     let hosts = request.cluster.hosts.iter().map(|host| host.name.as_str());
-    let read = hosts.filter_map(|host| {
-        Some((host, Ok(observations.peek::<DataDirState>(&Query::on_host(host, op::ReadDataDir))?)))
-    });
+    let read = hosts.filter_map(|host| Some((host, Ok(peek_data_dir(observations, host)?))));
     Assessment::new(request.cluster, read, History::of(&observed.or_last_known(request.remembered)))
 }
 
-/// The refusal for a host whose peer URL is not known, with the line to add to the inventory. It replaces the many refusals that follow from it.
+/// The refusal for a host whose peer URL is not known, with the line to add to the inventory. It replaces the many
+/// refusals that follow from it.
 pub(super) fn missing_peer_url(cluster: &ClusterConfig, name: &str) -> Refusal {
     let scheme = if cluster.endpoints.iter().any(|url| url.starts_with("https:")) { "https" } else { "http" };
     let cluster = &cluster.name;
@@ -106,39 +126,57 @@ pub(super) fn missing_peer_url(cluster: &ClusterConfig, name: &str) -> Refusal {
     }
 }
 
-/// Adds URLs that the inventory lacks, from the member list or else from etcd's settings on the host. Steps need them to find the host of a
-/// member, also after that member was removed.
+/// Adds URLs that the inventory lacks, from the member list or else from etcd's settings on the host. Steps need them
+/// to find the host of a member, also after that member was removed.
 fn add_urls(cluster: &mut ClusterConfig, observed: &Observed, members: &[&Member], observations: &Observations) {
-    let before = cluster.clone();
-    let policy = UrlPolicy::of(&before);
-    let urls = before.hosts.iter().flat_map(|host| [&host.peer_url, &host.client_url]);
-    let mut taken: BTreeSet<String> = urls.flatten().cloned().collect();
-    let usual_client_url = policy.pick(members.iter().flat_map(|member| &member.client_urls));
-    let usual_client_url = usual_client_url.or_else(|| policy.pick(&before.endpoints));
-    for host in &mut cluster.hosts {
-        let here = |member: &&&Member| host_of(&before, member, observed) == Some(host.name.as_str());
-        let member = members.iter().find(here).copied();
-        let service = observations.peek::<ServiceState>(&Query::service(&host.name));
-        let mut fill = |url: &mut Option<String>, listed: Option<&str>, configured: Option<&str>| {
-            if url.is_none() {
-                let found = listed.or_else(|| configured.and_then(filter_configured_url)).map(str::to_owned);
-                // If the settings were copied from another host, they contain that host's URLs.
-                *url = found.filter(|url| taken.insert(url.clone()));
-            }
-        };
-        let Host { peer_url, client_url, service: kept, .. } = host;
-        if let Some(service_state) = service.filter(|service| kept.assumed && service.exists) {
-            (kept.kind, kept.assumed) = (service_state.kind, false);
-        }
-        let setting = |key: &str| service.and_then(|service| service.setting(key)).unwrap_or_default().split(',');
-        let listed = member.and_then(|member| member.peer_urls.first());
-        fill(peer_url, listed.map(String::as_str), setting("initial-advertise-peer-urls").next());
-        let listed = member.and_then(|member| policy.pick(&member.client_urls));
-        fill(client_url, listed, policy.pick(setting("advertise-client-urls")));
+    let inventory = cluster.clone();
+    let policy = UrlPolicy::of(&inventory);
+    let usual_client_url = policy
+        .pick(members.iter().flat_map(|member| &member.client_urls))
+        .or_else(|| policy.pick(&inventory.endpoints));
 
-        let derived = service.and_then(|service| derive_client_url(service, peer_url.as_deref()?, usual_client_url?));
-        fill(client_url, None, derived.as_deref());
+    let urls = inventory.hosts.iter().flat_map(|host| [&host.peer_url, &host.client_url]);
+    let mut taken: BTreeSet<String> = urls.flatten().cloned().collect();
+
+    for host in &mut cluster.hosts {
+        let member = members.iter().find(|member| host_of(&inventory, member, observed) == Some(host.name.as_str()));
+        let service = observations.peek::<ServiceState>(&Query::service(&host.name));
+        let setting = |key: &str| service.and_then(|service| service.setting(key)).unwrap_or_default().split(',');
+
+        if let Some(service) = service
+            && service.exists
+            && host.service.assumed
+        {
+            host.service.kind = service.kind;
+            host.service.assumed = false;
+        }
+
+        if host.peer_url.is_none() {
+            let listed = member.and_then(|member| member.peer_urls.first()).map(String::as_str);
+            let configured = setting("initial-advertise-peer-urls").next().and_then(filter_configured_url);
+            host.peer_url = claim_url(listed.or(configured), &mut taken);
+        }
+
+        if host.client_url.is_none() {
+            let listed = member.and_then(|member| policy.pick(&member.client_urls));
+            let configured = policy.pick(setting("advertise-client-urls")).and_then(filter_configured_url);
+            host.client_url = claim_url(listed.or(configured), &mut taken);
+        }
+
+        if host.client_url.is_none()
+            && let (Some(service), Some(peer_url), Some(usual)) = (service, &host.peer_url, usual_client_url)
+            && let Some(derived) = derive_client_url(service, peer_url, usual)
+        {
+            host.client_url = claim_url(filter_configured_url(&derived), &mut taken);
+        }
     }
+}
+
+/// Returns the URL unless another host has it. Settings that were copied from another host contain that host's URLs.
+fn claim_url(url: Option<&str>, taken: &mut BTreeSet<String>) -> Option<String> {
+    let url = url?;
+    let is_free = taken.insert(url.to_owned());
+    is_free.then(|| url.to_owned())
 }
 
 /// The client URL of a host whose etcd has none configured: the address of its peer URL, with the cluster's scheme and
@@ -155,7 +193,7 @@ fn derive_client_url(service: &ServiceState, peer_url: &str, usual: &str) -> Opt
 /// machine.
 fn filter_configured_url(url: &str) -> Option<&str> {
     let url = url.trim().trim_end_matches('/');
-    (!parse_url(url)?.is_loopback()).then_some(url)
+    if parse_url(url)?.is_loopback() { None } else { Some(url) }
 }
 
 #[cfg(test)]
@@ -164,7 +202,7 @@ mod tests {
 
     use serde_json::{Value, json};
 
-    use super::resolve_cluster as hosts;
+    use super::{ResolvedCluster, resolve_cluster};
     use crate::base::id::RunId;
     use crate::cluster::host::{ClusterConfig, Host};
     use crate::cluster::inventory::ClusterEntry;
@@ -211,7 +249,8 @@ mod tests {
             remembered: &remembered,
             accept: &[],
         };
-        hosts(&request, observed, observations)
+        let ResolvedCluster { cluster, retired_hosts } = resolve_cluster(&request, observed, observations);
+        (cluster, retired_hosts)
     }
 
     fn set_peer_url(observations: &mut Observations, host: &str, peer: &str) {

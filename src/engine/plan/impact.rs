@@ -34,17 +34,13 @@ pub enum Downtime {
 impl Plan {
     /// Whether this is a plan of `backup` that changes no host and deletes nothing.
     pub fn only_adds_backup(&self) -> bool {
-        self.runbook == "backup"
-            && self.calls().all(|(_, call)| {
-                matches!(
-                    call.effects().backups,
-                    Some(
-                        BackupEffect::TakesSnapshot
-                            | BackupEffect::Verifies(_)
-                            | BackupEffect::Prunes(Pruning::Nothing)
-                    )
-                )
-            })
+        let only_adds = |call: &PlannedCall| {
+            matches!(
+                call.effects().backups,
+                Some(BackupEffect::TakesSnapshot | BackupEffect::Verifies(_) | BackupEffect::Prunes(Pruning::Nothing))
+            )
+        };
+        self.runbook == "backup" && self.calls().all(|(_, call)| only_adds(call))
     }
 
     /// Whether a built-in runbook wrote the summary, which then covers everything that the steps put at risk.
@@ -58,20 +54,26 @@ impl Plan {
     }
 
     /// The declared data loss, or else the loss that follows from the actions.
-    pub fn data_loss(&self, open: &[PendingStep<'_>]) -> DataLoss {
-        let mut calls = open.iter().flat_map(|(_, step)| &step.calls);
-        let derived = || calls.find_map(describe_lost_writes).filter(|_| !self.has_complete_summary());
-        if let Some(lost) = self.summary.data_loss.clone().or_else(derived) {
+    pub fn data_loss(&self, pending: &[PendingStep<'_>]) -> DataLoss {
+        if let Some(declared) = &self.summary.data_loss {
+            return DataLoss::Lost(declared.clone());
+        }
+        if self.has_complete_summary() {
+            return DataLoss::None;
+        }
+
+        let mut calls = pending.iter().flat_map(|(_, step)| &step.calls);
+        if let Some(lost) = calls.find_map(describe_lost_writes) {
             return DataLoss::Lost(lost);
         }
-        // Changes to the files of some members lose no writes while a majority keeps serving.
-        let serves = |step: &PlannedStep| step.model_before.as_ref().is_some_and(Model::has_quorum);
-        let moves_data = |step: &PlannedStep| {
-            !self.has_complete_summary() && !serves(step) && step.has_effect(Effects::displaces_files)
-        };
-        let unknown = open.iter().filter(|(_, step)| self.is_opaque(step) || moves_data(step));
-        let unknown: Vec<usize> = unknown.map(|(index, _)| *index).collect();
-        if unknown.is_empty() { DataLoss::None } else { DataLoss::Unknown(unknown) }
+
+        let mut unpredictable = Vec::new();
+        for (index, step) in pending {
+            if self.is_opaque(step) || displaces_files_without_quorum(step) {
+                unpredictable.push(*index);
+            }
+        }
+        if unpredictable.is_empty() { DataLoss::None } else { DataLoss::Unknown(unpredictable) }
     }
 
     /// Whether the step makes a change with a script, a request or a manual step, whose effect is not known.
@@ -80,6 +82,11 @@ impl Plan {
             && step.risk > Risk::ReadOnly
             && step.has_effect(|effects| effects.opaque.is_some())
     }
+}
+
+/// Changes to the files of some members lose no writes while a majority keeps serving.
+fn displaces_files_without_quorum(step: &PlannedStep) -> bool {
+    step.has_effect(Effects::displaces_files) && !step.has_quorum_before()
 }
 
 fn describe_lost_writes(call: &PlannedCall) -> Option<String> {
@@ -98,23 +105,28 @@ fn describe_lost_writes(call: &PlannedCall) -> Option<String> {
 }
 
 /// The downtime that the quorum model predicts for these steps, if the cluster is in the state `now` before them.
-pub fn predict_downtime(now: &Model, open: &[PendingStep<'_>]) -> Downtime {
+pub fn predict_downtime(now: &Model, pending: &[PendingStep<'_>]) -> Downtime {
     let serves_now = now.has_quorum() || now.is_quorum_unreachable();
-    let mut down = (!serves_now).then_some(0);
-    let mut back = None;
-    for (index, step) in open {
+    let mut down_from = if serves_now { None } else { Some(0) };
+    let mut back_at = None;
+
+    for (index, step) in pending {
         let Some(after) = step.model_after.as_ref().map(Model::forecast) else {
             continue;
         };
-        if (step.outage.is_some() || !after.has_quorum()) && !after.is_quorum_unreachable() {
-            down = down.or(Some(*index));
-            back = None;
+
+        // A quorum that only this machine cannot reach still serves its clients.
+        let has_outage = (step.outage.is_some() || !after.has_quorum()) && !after.is_quorum_unreachable();
+        if has_outage {
+            down_from.get_or_insert(*index);
+            back_at = None;
         }
-        if down.is_some() && after.has_quorum() && back.is_none() {
-            back = Some(*index);
+        if down_from.is_some() && back_at.is_none() && after.has_quorum() {
+            back_at = Some(*index);
         }
     }
-    match (serves_now, down, back) {
+
+    match (serves_now, down_from, back_at) {
         (true, None, _) => Downtime::None,
         (true, Some(from), Some(to)) => Downtime::Between(from, to),
         (true, Some(from), None) => Downtime::From(from),

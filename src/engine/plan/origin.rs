@@ -4,7 +4,6 @@
 use serde::{Deserialize, Serialize};
 
 use super::types::{Plan, PlannedCall, PlannedStep};
-use crate::cluster::model::Model;
 use crate::cluster::runs::summary::RunKind;
 use crate::engine::runbook::embedded;
 use crate::engine::runbook::types::{Allow, Source, SourceKind};
@@ -36,7 +35,10 @@ impl Origin {
 impl Plan {
     /// Whether all steps come from built-in runbooks. A plan without an origin keeps the meaning of its name.
     pub fn is_built_in(&self) -> bool {
-        self.origin.as_ref().map_or_else(|| embedded::is_built_in(&self.runbook), Origin::is_built_in)
+        match &self.origin {
+            Some(origin) => origin.is_built_in(),
+            None => embedded::is_built_in(&self.runbook),
+        }
     }
 
     /// Whether the runbook is built in or overrides a built-in one. Use it only to be stricter.
@@ -49,15 +51,24 @@ impl Plan {
 
     /// How the call replaces the cluster's data, if it does.
     pub fn replacement(&self, step: &PlannedStep, call: &PlannedCall) -> Option<Replacement> {
-        let swap = self.swaps_data_dir(call) && !step.model_before.as_ref().is_some_and(Model::has_quorum);
-        call.effects().replacement().or(swap.then_some(Replacement::Swap))
+        if let Some(replacement) = call.effects().replacement() {
+            return Some(replacement);
+        }
+        // While a majority serves, a swap on some members does not replace the cluster's data.
+        if self.swaps_data_dir(call) && !step.has_quorum_before() {
+            return Some(Replacement::Swap);
+        }
+        None
     }
 
-    /// Plans from before 0.5.0 do not record the data directories, so every swap counts in them.
     fn swaps_data_dir(&self, call: &PlannedCall) -> bool {
-        call.effects().swaps_directory()
-            && (self.targets.is_empty() && self.origin.is_none()
-                || self.targets.change_level(call) == ChangeLevel::History)
+        if !call.effects().swaps_directory() {
+            return false;
+        }
+
+        // Plans from before 0.5.0 do not record the data directories, so every swap counts in them.
+        let lacks_data_dirs = self.targets.is_empty() && self.origin.is_none();
+        lacks_data_dirs || self.targets.change_level(call) == ChangeLevel::History
     }
 
     pub fn is_recovery(&self) -> bool {
@@ -89,10 +100,11 @@ impl Plan {
         let saves_data_dir = self
             .changes()
             .any(|effects| matches!(effects.backups, Some(BackupEffect::Fetches | BackupEffect::Salvages { .. })));
-        (saves_data_dir || self.steps.iter().any(PlannedStep::fences_cluster))
-            && self.changes().all(Effects::preserves_cluster)
+        let fences_cluster = self.steps.iter().any(PlannedStep::fences_cluster);
+        (saves_data_dir || fences_cluster) && self.changes().all(Effects::preserves_cluster)
     }
 
+    /// Whether the plan starts etcd, and touches neither data, members nor backups.
     fn only_starts(&self) -> bool {
         self.changes().any(Effects::is_plain_start)
             && self.changes().all(|effects| effects.preserves_cluster() && effects.backups.is_none())

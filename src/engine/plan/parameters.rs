@@ -31,52 +31,69 @@ pub fn bind_parameters(
     given: &BTreeMap<String, Value>,
     cache: &ExpressionCache<'_>,
 ) -> Result<BTreeMap<String, Value>, Vec<Refusal>> {
-    let mut variables = Roots::new();
-    let mut bound = BTreeMap::new();
     let mut problems = Vec::new();
     for name in given.keys().filter(|name| !declared.contains_key(*name)) {
         let known = declared.keys().map(String::as_str);
         problems.push(add_suggestion(format!("unknown parameter `{name}`"), closest_match(name, known), "").into());
     }
-    // Parameters that failed to bind.
-    let mut missing = BTreeSet::new();
-    // A default can read other parameters, so each round binds those whose dependencies are bound.
-    let mut unbound: Vec<(&String, &Parameter)> = declared.iter().collect();
-    while !unbound.is_empty() {
-        let waits = |(name, parameter): &(&String, &Parameter)| {
-            !given.contains_key(*name)
-                && find_dependencies(parameter, declared)
-                    .iter()
-                    .any(|read| unbound.iter().any(|(name, _)| *name == read))
-        };
-        let (mut later, mut now): (Vec<_>, Vec<_>) = unbound.iter().copied().partition(waits);
-        if now.is_empty() {
-            // The defaults form a cycle. Evaluate them anyway, so that each error names the missing variable.
-            now = std::mem::take(&mut later);
+
+    let mut variables = Roots::new();
+    let mut bound = BTreeMap::new();
+    let mut failed = BTreeSet::new();
+    for name in order_by_dependencies(declared, given) {
+        let parameter = &declared[name];
+
+        // A dependency failed to bind, and that error is already reported.
+        if !given.contains_key(name) && find_dependencies(parameter, declared).iter().any(|read| failed.contains(read))
+        {
+            failed.insert(name.clone());
+            continue;
         }
-        for (name, parameter) in now {
-            // A dependency failed to bind, and that error is already reported.
-            if !given.contains_key(name)
-                && find_dependencies(parameter, declared).iter().any(|read| missing.contains(read))
-            {
-                missing.insert(name.clone());
-                continue;
+
+        match bind_parameter(name, parameter, declared, given.get(name), cache, &variables) {
+            Ok(value) => {
+                variables.insert(name.clone(), cache.parameter_value(parameter.kind, &value).into());
+                bound.insert(name.clone(), value);
             }
-            let known = |root: &str| variables.get(root).cloned().or_else(|| cache.root(root));
-            match bind_parameter(name, parameter, declared, given.get(name), cache, &known) {
-                Ok(value) => {
-                    variables.insert(name.clone(), cache.parameter_value(parameter.kind, &value).into());
-                    bound.insert(name.clone(), value);
-                }
-                Err(problem) => {
-                    missing.insert(name.clone());
-                    problems.push(problem);
-                }
+            Err(problem) => {
+                failed.insert(name.clone());
+                problems.push(problem);
             }
         }
-        unbound = later;
     }
+
     if problems.is_empty() { Ok(bound) } else { Err(problems) }
+}
+
+/// The names of the parameters, each after those that its default reads.
+fn order_by_dependencies<'d>(
+    declared: &'d BTreeMap<String, Parameter>,
+    given: &BTreeMap<String, Value>,
+) -> Vec<&'d String> {
+    let mut ordered = Vec::new();
+    let mut remaining: Vec<&String> = declared.keys().collect();
+    while !remaining.is_empty() {
+        let mut ready = Vec::new();
+        let mut waiting = Vec::new();
+        for &name in &remaining {
+            let uses_default = !given.contains_key(name);
+            if uses_default && find_dependencies(&declared[name], declared).iter().any(|read| remaining.contains(&read))
+            {
+                waiting.push(name);
+            } else {
+                ready.push(name);
+            }
+        }
+
+        if ready.is_empty() {
+            // The defaults form a cycle. Evaluate them anyway, so that each error names the missing variable.
+            ordered.extend(waiting);
+            break;
+        }
+        ordered.extend(ready);
+        remaining = waiting;
+    }
+    ordered
 }
 
 /// The value of a parameter's `suggest` expression, as an operator would type it.
@@ -126,27 +143,11 @@ fn bind_parameter(
     declared: &BTreeMap<String, Parameter>,
     given: Option<&Value>,
     cache: &ExpressionCache<'_>,
-    known: &dyn Fn(&str) -> Option<EngineValue>,
+    variables: &Roots,
 ) -> Result<Value, Refusal> {
     let value = match (given, parameter.default_value(declared)) {
         (Some(value), _) => value.clone(),
-        (None, Some(DefaultValue::Expression(text))) => {
-            let wrong = |error| format!("default of `{name}`: {error}");
-            let expression = Expr::parse(&text).map_err(wrong)?;
-            let variables: Vec<(&str, EngineValue)> =
-                expression.roots().filter_map(|root| Some((root, known(root)?))).collect();
-            let value = expression.eval_with(&variables).map_err(wrong)?;
-            cache.note_evaluation(&expression, &value);
-            if value.is_null() && parameter.kind == ParameterType::Backup && text.trim() != "none" {
-                return Err(explain_missing_backup(cache));
-            }
-            if value.is_null() && text.trim() != "none" {
-                let reason =
-                    format!("parameter `{name}` is needed: --set {name}=… (its default, `{text}`, evaluates to none)");
-                return Err(reason.into());
-            }
-            value
-        }
+        (None, Some(DefaultValue::Expression(text))) => eval_default(name, parameter, &text, cache, variables)?,
         (None, Some(DefaultValue::Value(literal))) => literal,
         // The operator is asked for it.
         (None, None) if parameter.kind == ParameterType::Secret => {
@@ -154,10 +155,12 @@ fn bind_parameter(
         }
         (None, None) => return Err(format!("parameter `{name}` is needed: --set {name}=…").into()),
     };
+
     let value = collapse_entities(value);
     if value.is_null() {
         return Ok(value);
     }
+
     let value = if parameter.many { as_list(value) } else { value };
     let check = |value: &Value| parse_parameter(name, parameter, value, cache);
     match (&value, parameter.many) {
@@ -165,6 +168,36 @@ fn bind_parameter(
         (Value::Array(_), false) => Err(format!("parameter `{name}` takes one value, not a list").into()),
         _ => check(&value),
     }
+}
+
+/// Evaluates the expression of a `default:`. `variables` has the parameters that are bound so far.
+fn eval_default(
+    name: &str,
+    parameter: &Parameter,
+    text: &str,
+    cache: &ExpressionCache<'_>,
+    variables: &Roots,
+) -> Result<Value, Refusal> {
+    let to_error = |error| format!("default of `{name}`: {error}");
+    let expression = Expr::parse(text).map_err(to_error)?;
+
+    let mut roots: Vec<(&str, EngineValue)> = Vec::new();
+    for root in expression.roots() {
+        if let Some(value) = variables.get(root).cloned().or_else(|| cache.root(root)) {
+            roots.push((root, value));
+        }
+    }
+    let value = expression.eval_with(&roots).map_err(to_error)?;
+    cache.note_evaluation(&expression, &value);
+
+    // Only a literal `none` makes the parameter optional.
+    if !value.is_null() || text.trim() == "none" {
+        return Ok(value);
+    }
+    if parameter.kind == ParameterType::Backup {
+        return Err(explain_missing_backup(cache));
+    }
+    Err(format!("parameter `{name}` is needed: --set {name}=… (its default, `{text}`, evaluates to none)").into())
 }
 
 /// Splits a comma-separated string, or wraps a single value in a list.
@@ -184,10 +217,9 @@ fn parse_parameter(
     value: &Value,
     cache: &ExpressionCache<'_>,
 ) -> Result<Value, Refusal> {
-    let config = cache.sources.config;
-    let model = &cache.model;
     let text = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
     let wrong = |what: &str| Err(format!("parameter `{name}`: `{text}` is not {what}").into());
+
     match parameter.kind {
         ParameterType::Text | ParameterType::Path => Ok(Value::String(text)),
         ParameterType::Number => match text.parse::<i64>() {
@@ -217,17 +249,32 @@ fn parse_parameter(
         ParameterType::Host => resolve_host(name, &text, cache),
         ParameterType::Backup => resolve_backup(&text, cache),
         ParameterType::Secret => parse_secret(name, &text),
-        ParameterType::Member => match resolve_member(name, &text, model) {
-            Err(refusal) if refusal.is_usage_error && parameter.gone && may_name_removed_member(&text, config) => {
-                Ok(Value::String(text))
-            }
-            Err(refusal) if refusal.is_usage_error && model.members.is_empty() => Err(Refusal {
-                hint: Some("find the cause: etcdops health\nif the cluster is lost: etcdops recover".to_owned()),
-                ..Refusal::at("", format!("cannot look up the member `{text}`, because no member responds"))
-            }),
-            known => known,
-        },
+        ParameterType::Member => parse_member(name, parameter, text, cache),
     }
+}
+
+/// Like [`resolve_member`], but a parameter with `gone` may also name a member that was removed.
+fn parse_member(
+    name: &str,
+    parameter: &Parameter,
+    text: String,
+    cache: &ExpressionCache<'_>,
+) -> Result<Value, Refusal> {
+    let not_found = match resolve_member(name, &text, &cache.model) {
+        Err(refusal) if refusal.is_usage_error => refusal,
+        found_or_ambiguous => return found_or_ambiguous,
+    };
+
+    if parameter.gone && may_name_removed_member(&text, cache.sources.config) {
+        return Ok(Value::String(text));
+    }
+    if cache.model.members.is_empty() {
+        return Err(Refusal {
+            hint: Some("find the cause: etcdops health\nif the cluster is lost: etcdops recover".to_owned()),
+            ..Refusal::at("", format!("cannot look up the member `{text}`, because no member responds"))
+        });
+    }
+    Err(not_found)
 }
 
 /// The parameter's value is only the source of the secret, and no message contains the secret itself.
@@ -235,6 +282,7 @@ fn parse_secret(name: &str, text: &str) -> Result<Value, Refusal> {
     if let Ok(source) = text.parse::<SecretSource>() {
         return Ok(Value::String(source.to_string()));
     }
+
     let reason = format!("parameter `{name}` is a secret, and other users can read the command line");
     Err(Refusal {
         hint: Some(format!("use --set {name}=env:VARIABLE or --set {name}=file:PATH, or omit it to be prompted")),
@@ -246,15 +294,18 @@ fn explain_missing_backup(cache: &ExpressionCache<'_>) -> Refusal {
     if let Err(reason) = cache.sources.backups {
         return Refusal::usage(format!("failed to read the backup store: {reason}"));
     }
+
     let backups = cache.sources.backup_list();
     let reason = "no verified backup of this cluster found";
     let hint = "list the backups: etcdops backups list\nor import a snapshot: etcdops backups add FILE";
+
     if let Some(stored) = backups.newest_verified(None, cache.sources.run.reference_time()) {
         let backup = &stored.manifest.name;
         let anyway = format!("or use it anyway: etcdops recover --from-backup {backup} --accept backup");
         let reason = format!("{reason}\nThe newest backup, {backup}, is of another cluster.");
         return Refusal { hint: Some(format!("{hint}\n{anyway}")), ..Refusal::usage(reason) };
     }
+
     if let Some(stored) =
         backups.backups.iter().find(|stored| stored.manifest.is_good() && !stored.manifest.is_regular())
     {
@@ -262,6 +313,7 @@ fn explain_missing_backup(cache: &ExpressionCache<'_>) -> Refusal {
             format!("{reason}\n{} was saved to undo a change, and is used only if you name it.", stored.manifest.name);
         return Refusal { hint: Some(hint.to_owned()), ..Refusal::usage(reason) };
     }
+
     let damaged = backups.backups.iter().find_map(|stored| {
         let damage = stored.manifest.damage.as_ref()?;
         Some(format!("\n{} is damaged: {damage}", stored.manifest.name))
@@ -278,6 +330,7 @@ fn resolve_backup(text: &str, cache: &ExpressionCache<'_>) -> Result<Value, Refu
     if cache.sources.backups.is_err() {
         return Err(explain_missing_backup(cache));
     }
+
     let names = cache.sources.backup_list().backups.iter().map(|stored| stored.manifest.name.as_str());
     let reason = add_suggestion(format!("backup `{text}` not found"), closest_match(text, names), "");
     Err(Refusal { hint: Some("etcdops backups list".to_owned()), ..Refusal::usage(reason) })
@@ -289,6 +342,7 @@ fn resolve_host(name: &str, text: &str, cache: &ExpressionCache<'_>) -> Result<V
     if config.host(text).is_some() {
         return Ok(Value::String(text.to_owned()));
     }
+
     if !text.is_empty()
         && let Ok(Some(member)) = cache.model.find(text)
     {
@@ -297,10 +351,15 @@ fn resolve_host(name: &str, text: &str, cache: &ExpressionCache<'_>) -> Result<V
             ..Refusal::usage(format!("parameter `{name}`: the inventory has no host for member `{text}`"))
         });
     }
+
     let names = config.hosts.iter().map(|host| host.name.as_str());
-    let other = format!(" (hosts: {})", names.clone().collect::<Vec<_>>().join(", "));
-    let what = format!("host `{text}` not found in the inventory");
-    let reason = add_suggestion(what, closest_host(text, names), &other);
+    let fallback = format!(" (hosts: {})", names.clone().collect::<Vec<_>>().join(", "));
+    let error = format!("host `{text}` not found in the inventory");
+    let reason = add_suggestion(error, closest_host(text, names), &fallback);
+    if text.is_empty() {
+        return Err(Refusal::usage(reason));
+    }
+
     // Usually the host is a new one.
     let is_https = config.endpoints.iter().any(|url| url.starts_with("https:"));
     let scheme = if is_https { "https" } else { "http" };
@@ -308,7 +367,7 @@ fn resolve_host(name: &str, text: &str, cache: &ExpressionCache<'_>) -> Result<V
         "for a new host, add this under `hosts:` of cluster {} in the inventory:\n{text}: {{peer_url: \"{scheme}://{text}:2380\"}}",
         config.name
     );
-    Err(Refusal { hint: Some(hint).filter(|_| !text.is_empty()), ..Refusal::usage(reason) })
+    Err(Refusal { hint: Some(hint), ..Refusal::usage(reason) })
 }
 
 /// Accepts a host name or a member ID. The minimum length rules out ordinary words that happen to be valid hex.
@@ -323,14 +382,16 @@ fn resolve_member(name: &str, text: &str, model: &Model) -> Result<Value, Refusa
         hint: Some(ambiguity.hint()),
         ..Refusal::at("", format!("parameter `{name}`: {ambiguity}"))
     })?;
+
     if let Some(member) = found {
         let id = member.id.map(|id| id.to_string());
         return Ok(Value::String(id.unwrap_or_else(|| scope::member_label(member))));
     }
+
     let names: Vec<String> = model.members.iter().map(scope::member_label).collect();
-    let other = format!(" (members: {})", names.join(", "));
-    let what = format!("member `{text}` not found");
-    Err(add_suggestion(what, closest_host(text, names.iter().map(String::as_str)), &other).into())
+    let fallback = format!(" (members: {})", names.join(", "));
+    let error = format!("member `{text}` not found");
+    Err(add_suggestion(error, closest_host(text, names.iter().map(String::as_str)), &fallback).into())
 }
 
 #[cfg(test)]

@@ -12,8 +12,7 @@ const MAX_NAMES: usize = 4;
 /// A `phase` marker of a step that yielded at least one planned step.
 #[derive(Clone, Debug)]
 pub(super) struct PhaseStart {
-    /// The title, the text while it runs, and the text afterwards.
-    pub texts: [String; 3],
+    pub texts: PhaseTexts,
     /// The index of its first planned step.
     pub start: usize,
     /// The ID of the marked step, which is the same in each round of a loop.
@@ -22,85 +21,125 @@ pub(super) struct PhaseStart {
     pub in_loop: Option<String>,
 }
 
+/// The texts of a [`Phase`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct PhaseTexts {
+    pub title: String,
+    pub running: String,
+    pub done: String,
+}
+
 /// The phases of these steps. There are none without markers.
 pub(super) fn build_phases(mut markers: Vec<PhaseStart>, steps: &[PlannedStep]) -> Vec<Phase> {
     // A marker that repeats the current phase continues it.
     markers.dedup_by(|next, current| next.texts == current.texts);
     while markers.len() > MAX_PHASES {
-        let (range, suffix) = match find_longest_loop(&markers) {
-            Some(range) => (range, ", one at a time"),
-            None => (MAX_PHASES - 1..markers.len(), ""),
-        };
-        let mut folded = merge_markers(&markers[range.clone()]);
-        folded.texts[0].push_str(suffix);
-        markers[range.start] = folded;
-        markers.drain(range.start + 1..range.end);
+        fold_markers(&mut markers);
     }
+
     let mut phases: Vec<Phase> = Vec::new();
-    for PhaseStart { texts: [title, running, done], mut start, .. } in markers {
-        match phases.last_mut() {
-            None => start = 0,
-            Some(before) => {
-                // Holds that are acquired right before a marked step belong to its phase.
-                while start > before.steps.start + 1 && matches!(steps[start - 1].hold, Some(HoldRole::Acquire { .. }))
-                {
-                    start -= 1;
-                }
-                before.steps.end = start;
-            }
+    for marker in markers {
+        // The first phase also covers the steps before its marker.
+        let mut start = 0;
+        if let Some(previous) = phases.last_mut() {
+            start = include_preceding_holds(marker.start, previous, steps);
+            previous.steps.end = start;
         }
+
+        let PhaseTexts { title, running, done } = marker.texts;
         phases.push(Phase { title, running, done, steps: start..steps.len() });
     }
     phases
 }
 
-/// The marker range of the loop with the most markers. Loops with a single marker are ignored.
-fn find_longest_loop(markers: &[PhaseStart]) -> Option<Range<usize>> {
-    let mut start = 0;
-    let loops = markers.chunk_by(|one, next| one.in_loop.is_some() && one.in_loop == next.in_loop).map(|chunk| {
-        start += chunk.len();
-        start - chunk.len()..start
-    });
-    loops.filter(|range| range.len() > 1).max_by_key(ExactSizeIterator::len)
+/// Holds that are acquired right before a marked step belong to its phase. The previous phase keeps at least one step.
+fn include_preceding_holds(mut start: usize, previous: &Phase, steps: &[PlannedStep]) -> usize {
+    while start > previous.steps.start + 1 && matches!(steps[start - 1].hold, Some(HoldRole::Acquire { .. })) {
+        start -= 1;
+    }
+    start
 }
 
-/// The iterations of each marked step become one clause of the merged title.
+/// Merges the markers of the longest loop into one, or else the markers at the end.
+fn fold_markers(markers: &mut Vec<PhaseStart>) {
+    let longest_loop = find_longest_loop(markers);
+    let range = longest_loop.clone().unwrap_or(MAX_PHASES - 1..markers.len());
+
+    let mut folded = merge_markers(&markers[range.clone()]);
+    if longest_loop.is_some() {
+        folded.texts.title.push_str(", one at a time");
+    }
+
+    markers[range.start] = folded;
+    markers.drain(range.start + 1..range.end);
+}
+
+/// The marker range of the loop with the most markers. Loops with a single marker are ignored.
+fn find_longest_loop(markers: &[PhaseStart]) -> Option<Range<usize>> {
+    let mut loops = Vec::new();
+    let mut start = 0;
+    for chunk in markers.chunk_by(|one, next| one.in_loop.is_some() && one.in_loop == next.in_loop) {
+        let end = start + chunk.len();
+        if chunk.len() > 1 {
+            loops.push(start..end);
+        }
+        start = end;
+    }
+    loops.into_iter().max_by_key(ExactSizeIterator::len)
+}
+
 fn merge_markers(markers: &[PhaseStart]) -> PhaseStart {
+    let texts = PhaseTexts {
+        title: merge_texts(markers, |texts| &texts.title),
+        running: merge_texts(markers, |texts| &texts.running),
+        done: merge_texts(markers, |texts| &texts.done),
+    };
+    PhaseStart { texts, in_loop: None, ..markers[0].clone() }
+}
+
+/// The iterations of each marked step become one clause of the merged text.
+fn merge_texts(markers: &[PhaseStart], select: fn(&PhaseTexts) -> &String) -> String {
     let mut ids: Vec<&str> = Vec::new();
     for marker in markers {
         if !ids.contains(&marker.id.as_str()) {
             ids.push(&marker.id);
         }
     }
-    let texts = [0, 1, 2].map(|form| {
-        let clauses = ids.iter().enumerate().map(|(index, id)| {
-            let rounds = markers.iter().filter(|marker| marker.id == *id);
-            let clause = merge_titles(&rounds.map(|marker| marker.texts[form].as_str()).collect::<Vec<_>>());
-            if index == 0 { clause } else { uncapitalize(&clause) }
-        });
-        clauses.collect::<Vec<_>>().join("; ")
-    });
-    PhaseStart { texts, in_loop: None, ..markers[0].clone() }
+
+    let mut clauses = Vec::new();
+    for id in ids {
+        let iterations = markers.iter().filter(|marker| marker.id == id);
+        let texts: Vec<&str> = iterations.map(|marker| select(&marker.texts).as_str()).collect();
+        let clause = merge_titles(&texts);
+        clauses.push(if clauses.is_empty() { clause } else { uncapitalize(&clause) });
+    }
+    clauses.join("; ")
 }
 
 /// Keeps the common prefix and suffix, and lists the parts that differ, as in "Restart a, b and c".
 fn merge_titles(texts: &[&str]) -> String {
-    let mut all: Vec<Vec<&str>> = texts.iter().map(|text| text.split_whitespace().collect()).collect();
-    all.dedup();
-    let [first, _, ..] = all.as_slice() else { return all.concat().join(" ") };
+    let mut titles: Vec<Vec<&str>> = texts.iter().map(|text| text.split_whitespace().collect()).collect();
+    titles.dedup();
+    let [first, _, ..] = titles.as_slice() else { return titles.concat().join(" ") };
+
     // Each text keeps at least one word of its own.
-    let shared = all.iter().map(Vec::len).min().unwrap_or(0).saturating_sub(1);
-    let head = (0..shared).take_while(|at| all.iter().all(|words| words[*at] == first[*at])).count();
-    let same_from_end = |at: &usize| all.iter().all(|words| words.iter().nth_back(*at) == first.iter().nth_back(*at));
-    let tail = (0..shared - head).take_while(same_from_end).count();
-    let mut names: Vec<String> = all.iter().map(|words| words[head..words.len() - tail].join(" ")).collect();
+    let max_shared = titles.iter().map(Vec::len).min().unwrap_or(0).saturating_sub(1);
+    let same_from_start = |at: &usize| titles.iter().all(|words| words[*at] == first[*at]);
+    let same_from_end =
+        |at: &usize| titles.iter().all(|words| words.iter().nth_back(*at) == first.iter().nth_back(*at));
+    let prefix_len = (0..max_shared).take_while(same_from_start).count();
+    let suffix_len = (0..max_shared - prefix_len).take_while(same_from_end).count();
+
+    let mut names: Vec<String> =
+        titles.iter().map(|words| words[prefix_len..words.len() - suffix_len].join(" ")).collect();
     let last = if names.len() > MAX_NAMES {
         format!("{} more", names.split_off(MAX_NAMES - 1).len())
     } else {
         names.pop().unwrap_or_default()
     };
     let joined = format!("{} and {last}", names.join(", "));
-    [&first[..head], &[joined.as_str()], &first[first.len() - tail..]].concat().join(" ")
+
+    [&first[..prefix_len], &[joined.as_str()], &first[first.len() - suffix_len..]].concat().join(" ")
 }
 
 fn uncapitalize(text: &str) -> String {

@@ -145,30 +145,23 @@ pub struct Promises {
 
 impl Promises {
     pub fn from_plan(plan: &Plan) -> Self {
-        let replaced =
-            plan.steps.iter().enumerate().rev().find_map(|(at, step)| Some((at, predict_replaced_data(plan, step)?)));
-        let data = match (replaced, plan.data_loss(&plan.pending_steps(|_| false))) {
-            (Some((_, data)), _) => data,
-            (None, DataLoss::Lost(_)) => ExpectedData::Reduced,
-            (None, DataLoss::None | DataLoss::Unknown(_)) => ExpectedData::Kept,
+        let (replacement, data) = match find_last_replacement(plan) {
+            Some(Replaced { step, data }) => (Some(step), data),
+            None => match plan.data_loss(&plan.pending_steps(|_| false)) {
+                DataLoss::Lost(_) => (None, ExpectedData::Reduced),
+                DataLoss::None | DataLoss::Unknown(_) => (None, ExpectedData::Kept),
+            },
         };
-        let replacement = replaced.map(|(at, _)| at);
-        let is_described = match data {
-            ExpectedData::Kept | ExpectedData::Reduced => plan.baseline.model.has_quorum(),
-            ExpectedData::Recovered { cluster_id, keys, .. } => cluster_id.is_some() && keys.is_some(),
-            ExpectedData::Bootstrapped => true,
-            ExpectedData::Swapped => false,
-        };
-        let starts = |at: &usize| plan.steps[*at].calls.iter().any(PlannedCall::starts_member);
+        // The promises are about the data that the plan leaves, so steps before its replacement are not verified.
+        let first_step = replacement.unwrap_or(0);
+
         // If the plan fences one side of a split cluster, the baseline may describe that side and cannot be compared.
         let is_comparable = plan.locks_hosts() && !plan.has_effect(Effects::fences_side);
-        Self {
-            data,
-            are_enforced: plan.serves_command() || plan.summary.enforce,
-            checkpoints: if is_comparable { place_checkpoints(plan, replacement.unwrap_or(0)) } else { Vec::new() },
-            replacement,
-            cold_start: (replacement.unwrap_or(0)..plan.steps.len()).find(starts).filter(|_| !is_described),
-        }
+        let checkpoints = if is_comparable { place_checkpoints(plan, first_step) } else { Vec::new() };
+
+        let cold_start = if is_data_known(plan, data) { None } else { find_first_start(plan, first_step) };
+        let are_enforced = plan.serves_command() || plan.summary.enforce;
+        Self { data, are_enforced, checkpoints, replacement, cold_start }
     }
 
     pub fn changes_members(&self) -> bool {
@@ -176,25 +169,71 @@ impl Promises {
     }
 }
 
+/// A step that replaces the data.
+struct Replaced {
+    /// The index of the step.
+    step: usize,
+    data: ExpectedData,
+}
+
+fn find_last_replacement(plan: &Plan) -> Option<Replaced> {
+    for (index, step) in plan.steps.iter().enumerate().rev() {
+        if let Some(data) = predict_replaced_data(plan, step) {
+            return Some(Replaced { step: index, data });
+        }
+    }
+    None
+}
+
+/// Whether the state of the data is known without reading the data directories.
+fn is_data_known(plan: &Plan, data: ExpectedData) -> bool {
+    match data {
+        ExpectedData::Kept | ExpectedData::Reduced => plan.baseline.model.has_quorum(),
+        ExpectedData::Recovered { cluster_id, keys, .. } => cluster_id.is_some() && keys.is_some(),
+        ExpectedData::Bootstrapped => true,
+        ExpectedData::Swapped => false,
+    }
+}
+
+/// The index of the first step from `first` on that starts a member.
+fn find_first_start(plan: &Plan, first: usize) -> Option<usize> {
+    (first..plan.steps.len()).find(|index| plan.steps[*index].calls.iter().any(PlannedCall::starts_member))
+}
+
 /// Places a checkpoint after each member change from step `first` on, and one at the end.
 fn place_checkpoints(plan: &Plan, first: usize) -> Vec<Checkpoint> {
     let steps = &plan.steps;
-    let changes: Vec<usize> = (first..steps.len()).filter(|at| plan.changes_member(&steps[*at])).collect();
-    let mut found = Vec::new();
+    let changes: Vec<usize> = (first..steps.len()).filter(|index| plan.changes_member(&steps[*index])).collect();
+
+    let mut checkpoints = Vec::new();
     for (number, &change) in changes.iter().enumerate() {
-        let next = changes.get(number + 1).copied().unwrap_or(steps.len());
-        let is_held = matches!(steps[change].hold, Some(HoldRole::Acquire { .. }));
-        let is_continued = steps.get(next).is_some_and(|next| next.service_hosts().eq(steps[change].service_hosts()))
-            && steps[change].service_hosts().next().is_some();
-        if !is_held && !is_continued {
-            // The runbook's own waits come first, because they follow the progress of a member and explain a failure.
-            let waits = |at: &usize| steps[*at].calls.iter().any(|call| !call.expect.is_empty());
-            found.push(Checkpoint { after: (change..next).rfind(waits).unwrap_or(change), change: Some(change) });
+        let next_change = changes.get(number + 1).copied().unwrap_or(steps.len());
+        if is_unfinished_change(&steps[change], steps.get(next_change)) {
+            continue;
         }
+
+        // The runbook's own waits come first, because they follow the progress of a member and explain a failure.
+        let waits = |index: &usize| steps[*index].calls.iter().any(|call| !call.expect.is_empty());
+        let last_wait = (change..next_change).rfind(waits);
+        checkpoints.push(Checkpoint { after: last_wait.unwrap_or(change), change: Some(change) });
     }
-    let last = steps.len().checked_sub(1).filter(|last| found.last().is_none_or(|known| known.after != *last));
-    found.extend(last.map(|after| Checkpoint { after, change: None }));
-    found
+
+    if let Some(last_step) = steps.len().checked_sub(1)
+        && checkpoints.last().is_none_or(|checkpoint| checkpoint.after != last_step)
+    {
+        checkpoints.push(Checkpoint { after: last_step, change: None });
+    }
+    checkpoints
+}
+
+/// Whether the step acquires a hold, or the next change starts or stops etcd on the same hosts.
+fn is_unfinished_change(step: &PlannedStep, next_change: Option<&PlannedStep>) -> bool {
+    if matches!(step.hold, Some(HoldRole::Acquire { .. })) {
+        return true;
+    }
+
+    let has_service_hosts = step.service_hosts().next().is_some();
+    has_service_hosts && next_change.is_some_and(|next| next.service_hosts().eq(step.service_hosts()))
 }
 
 /// The data after this step, if the step replaces it.
@@ -232,23 +271,24 @@ fn predict_restored_data(plan: &Plan, step: &PlannedStep, swap: &PlannedCall) ->
     };
 
     let mut expected = plan.calls().flat_map(|(_, call)| &call.expect);
-    let backup = expected.find(|condition| condition.name == "content" && condition.with["backup"].is_string());
+    let backup_check = expected.find(|condition| condition.name == "content" && condition.with["backup"].is_string());
     ExpectedData::Recovered {
         cluster_id: members.and_then(|members| etcd_restore::cluster_id(&plan.context(step, swap), members)),
-        revision: backup.and_then(|backup| backup.with["revision"].as_u64()).map(|revision| revision.max(1)),
-        keys: backup.and_then(|backup| backup.with["keys"].as_u64()),
+        // etcd starts an empty database at revision 1.
+        revision: backup_check.and_then(|check| check.with["revision"].as_u64()).map(|revision| revision.max(1)),
+        keys: backup_check.and_then(|check| check.with["keys"].as_u64()),
     }
 }
 
 impl Plan {
     /// Whether the step can affect how a member serves. A custom command may do anything.
     pub fn changes_member(&self, step: &PlannedStep) -> bool {
-        let models = || step.model_before.iter().chain(&step.model_after);
-        let has_member = |host: &str| models().any(|model| model.members.is_empty() || model.on_host(host).is_some());
-        step.risk > Risk::ReadOnly
-            && (step.service_hosts().any(has_member)
-                || step.has_effect(Effects::alters_running_member)
-                || self.is_opaque(step))
+        if step.risk == Risk::ReadOnly {
+            return false;
+        }
+
+        let starts_or_stops_member = step.service_hosts().any(|host| step.may_have_member_on(host));
+        starts_or_stops_member || step.has_effect(Effects::alters_running_member) || self.is_opaque(step)
     }
 
     /// The cluster as it is expected after the step with this index.
@@ -263,6 +303,12 @@ impl PlannedStep {
     pub fn service_hosts(&self) -> impl Iterator<Item = &str> {
         let calls = self.calls.iter().filter(|call| call.takes_member_down || call.starts_member());
         calls.filter_map(|call| call.host.as_deref())
+    }
+
+    /// Whether the host has a member before or after the step. Without a member list, any host may have one.
+    fn may_have_member_on(&self, host: &str) -> bool {
+        let mut models = self.model_before.iter().chain(&self.model_after);
+        models.any(|model| model.members.is_empty() || model.on_host(host).is_some())
     }
 
     /// Whether the plan expects quorum before, during and after the step.

@@ -76,14 +76,20 @@ pub fn simulate_step(
         action.apply_to_model(context, &mut after).map_err(SimulationError::Effect)?;
     }
     let during = predict_worst_case(model, &after, calls, at_once);
-    if !model.has_quorum() || after.is_served_elsewhere() || after.has_quorum() && during.has_quorum() {
+
+    let keeps_quorum = during.has_quorum() && after.has_quorum();
+    // A cluster without quorum has none to lose. If members outside the model serve, clients see no outage.
+    if keeps_quorum || !model.has_quorum() || after.is_served_elsewhere() {
         return Ok(Simulation { after, outage: None });
     }
+
     let lost = if after.has_quorum() { &during } else { &after };
-    let text = format!("now: {}; then: {}", model.quorum_summary(), lost.quorum_summary());
+    // A single voter cannot stop without an outage, so its step needs no `allow`.
     if model.voter_count() == 1 || allow.contains(&Allow::QuorumLoss) {
-        return Ok(Simulation { after, outage: Some(text) });
+        let outage = format!("now: {}; then: {}", model.quorum_summary(), lost.quorum_summary());
+        return Ok(Simulation { after, outage: Some(outage) });
     }
+
     let counts =
         format!("{} of {} voters up, {} needed", lost.healthy_voters(), lost.voter_count(), lost.quorum_size());
     Err(SimulationError::Outage(Outage { before: Box::new(model.clone()), counts }))
@@ -96,17 +102,27 @@ fn predict_worst_case(
     calls: &[(&dyn Action, StepContext<'_>)],
     at_once: Option<u32>,
 ) -> Model {
-    let mut moment = if after.healthy_voters() < before.healthy_voters() { after.clone() } else { before.clone() };
+    let mut worst = if after.healthy_voters() < before.healthy_voters() { after.clone() } else { before.clone() };
+
     // The order of the hosts is unspecified, so assume that healthy voters go down first.
-    let votes = |host: &&str| before.on_host(host).is_some_and(|member| member.up && !member.learner);
-    let stopping = calls.iter().filter(|(action, _)| action.effects().takes_member_down());
+    let mut voter_hosts = Vec::new();
+    for (action, context) in calls {
+        if !action.effects().takes_member_down() {
+            continue;
+        }
+        let host = context.host_name();
+        if before.on_host(host).is_some_and(|member| member.up && !member.learner) {
+            voter_hosts.push(host);
+        }
+    }
+
     let limit = at_once.map_or(usize::MAX, |limit| limit as usize);
-    for host in stopping.map(|(_, context)| context.host_name()).filter(votes).take(limit) {
-        if let Some(member) = moment.on_host_mut(host) {
+    for host in voter_hosts.into_iter().take(limit) {
+        if let Some(member) = worst.on_host_mut(host) {
             member.up = false;
         }
     }
-    moment
+    worst
 }
 
 #[cfg(test)]

@@ -1,7 +1,8 @@
 //! Regenerates the descriptions in a plan that was read from a file or a host, because they cannot be trusted.
 
 use super::quorum::{self, SimulationError};
-use super::types::Plan;
+use super::types::{Plan, PlannedStep};
+use crate::cluster::model::Model;
 use crate::engine::registry;
 use crate::engine::runbook::types::Allow;
 use crate::step::Risk;
@@ -19,38 +20,48 @@ impl Plan {
         let mut redescribed = self.clone();
         redescribed.summary.phases.clear();
         redescribed.summary.downtime = None;
+
         let mut model = self.baseline.model.clone();
-        for (step, new) in self.steps.iter().zip(&mut redescribed.steps) {
-            let mut actions = Vec::new();
-            for (call, new_call) in step.calls.iter().zip(&mut new.calls) {
-                let action =
-                    registry::build_action(&call.action).map_err(|reason| format!("{}: {reason}", step.path))?;
-                let context = self.context(step, call);
-                let is_idle = action.skip_reason(&context).is_some();
-                new.risk = new.risk.max(if is_idle { Risk::ReadOnly } else { action.risk() });
-                new_call.describe = self.replace_member_ids(&action.describe(&context));
-                new_call.loses = action.describe_loss(&context).map(|loses| self.replace_member_ids(&loses));
-                new_call.takes_member_down = call.effects().takes_member_down();
-                actions.push((action, context));
-            }
-            new.title = None;
-            if new.risk == Risk::ReadOnly {
-                continue;
-            }
-            let calls: Vec<_> = actions.iter().map(|(action, context)| (action.as_ref(), *context)).collect();
-            // The loss of the quorum is always allowed here, so that the operator is asked about it.
-            let simulated = match quorum::simulate_step(&model, &calls, step.at_once, &[Allow::QuorumLoss]) {
-                Ok(simulated) => simulated,
-                Err(SimulationError::Effect(reason)) => return Err(format!("{}: {reason}", step.path)),
-                Err(SimulationError::Outage(outage)) => {
-                    return Err(format!("{}: {}", step.path, outage.describe(&self.baseline.model)));
-                }
-            };
-            new.outage = simulated.outage;
-            new.model_before = Some(model);
-            new.model_after = Some(simulated.after.clone());
-            model = simulated.after;
+        for (stored, step) in self.steps.iter().zip(&mut redescribed.steps) {
+            self.redescribe_step(stored, step, &mut model).map_err(|reason| format!("{}: {reason}", stored.path))?;
         }
         Ok(redescribed.without_temporary_losses())
+    }
+
+    /// Regenerates the descriptions in `step`, which is a copy of `stored`, and advances the model past it.
+    fn redescribe_step(&self, stored: &PlannedStep, step: &mut PlannedStep, model: &mut Model) -> Result<(), String> {
+        step.title = None;
+
+        let mut actions = Vec::new();
+        for call in &mut step.calls {
+            let action = registry::build_action(&call.action)?;
+            let context = self.context(stored, call);
+
+            // The stored risk can only be raised, so that an edited plan cannot pass a change off as read-only.
+            if action.skip_reason(&context).is_none() {
+                step.risk = step.risk.max(action.risk());
+            }
+            call.describe = self.replace_member_ids(&action.describe(&context));
+            call.loses = action.describe_loss(&context).map(|loses| self.replace_member_ids(&loses));
+            call.takes_member_down = call.effects().takes_member_down();
+            actions.push((action, context));
+        }
+        if step.risk == Risk::ReadOnly {
+            return Ok(());
+        }
+
+        let calls: Vec<_> = actions.iter().map(|(action, context)| (action.as_ref(), *context)).collect();
+        // The loss of the quorum is always allowed here, so that the operator is asked about it.
+        let simulated = match quorum::simulate_step(model, &calls, stored.at_once, &[Allow::QuorumLoss]) {
+            Ok(simulated) => simulated,
+            Err(SimulationError::Effect(reason)) => return Err(reason),
+            Err(SimulationError::Outage(outage)) => return Err(outage.describe(&self.baseline.model)),
+        };
+
+        step.outage = simulated.outage;
+        step.model_before = Some(model.clone());
+        step.model_after = Some(simulated.after.clone());
+        *model = simulated.after;
+        Ok(())
     }
 }

@@ -36,6 +36,16 @@ impl Request<'_> {
         values.filter_map(Value::as_str).flat_map(|text| text.split(',')).map(str::trim)
     }
 
+    /// Whether a parameter has the host's name as its value.
+    pub(super) fn names_host(&self, host: &str) -> bool {
+        self.parameter_values().any(|value| value == host)
+    }
+
+    /// Whether `--accept` names this check.
+    pub(super) fn accepts(&self, check: &str) -> bool {
+        self.accept.iter().any(|accepted| accepted == check)
+    }
+
     pub fn is_dead(&self, host: &str) -> bool {
         self.dead.iter().any(|dead| dead == host)
     }

@@ -1,4 +1,5 @@
-//! The values that expressions see. Their names and types are in `runbook::scope`; a test compares this file with that table.
+//! The values that expressions see. Their names and types are in `runbook::scope`; a test compares this file with that
+//! table.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -105,8 +106,14 @@ impl<'a> ExpressionCache<'a> {
     pub fn note_evaluation(&self, expression: &Expr, value: &Value) {
         // A runbook may test whether there are members, and earlier steps may have created some.
         let lists_nobody = self.model.members.is_empty() && value.as_array().is_some_and(Vec::is_empty);
-        let facts = expression.references().iter().filter_map(|reference| SourcedFact::from_reference(reference));
-        self.read_facts.borrow_mut().extend(facts.filter(|fact| *fact != SourcedFact::Members || lists_nobody));
+
+        for reference in expression.references() {
+            if let Some(fact) = SourcedFact::from_reference(reference)
+                && (fact != SourcedFact::Members || lists_nobody)
+            {
+                self.read_facts.borrow_mut().push(fact);
+            }
+        }
     }
 
     pub fn has_read(&self, fact: SourcedFact) -> bool {
@@ -131,7 +138,7 @@ fn get_or_compute<T: Clone>(known: &RefCell<BTreeMap<String, T>>, name: &str, co
     value
 }
 
-/// The name of a member in questions and messages: its host if the inventory has it, otherwise its name, otherwise its ID.
+/// The name of a member in prompts and messages: its host if the inventory has it, otherwise its name or its ID.
 pub fn member_label(member: &ModelMember) -> String {
     if let Some(host) = &member.host {
         return host.clone();
@@ -163,6 +170,7 @@ impl ExpressionCache<'_> {
         let version = self.model.lowest_version();
         let leader = self.model.members.iter().find(|member| self.is_leader(member));
         let tolerates = self.model.fault_tolerance().map_or(-1, |count| i64::try_from(count).unwrap_or(i64::MAX));
+
         json!({
             "name": self.sources.config.name,
             "id": self.model.cluster_id,
@@ -192,21 +200,29 @@ impl ExpressionCache<'_> {
         })
     }
 
-    /// All members as `name=url`, for the settings of a joining member. An empty or duplicate name is replaced by the
-    /// host name.
+    /// All members as `name=url`, for the settings of a joining member.
     fn named_peers(&self) -> Vec<String> {
-        let count_named = |name: &str| self.model.members.iter().filter(|member| member.name == name).count();
-        let peer_name = |member: &ModelMember| match member.name.as_str() {
-            name if name.is_empty() || count_named(name) > 1 => {
-                let id = || member.id.map(|id| id.to_string()).unwrap_or_default();
-                member.host.clone().unwrap_or_else(id)
+        let mut peers = Vec::new();
+        for member in &self.model.members {
+            let name = self.unique_peer_name(member);
+            for url in &member.peer_urls {
+                peers.push(format!("{name}={url}"));
             }
-            name => name.to_owned(),
-        };
-        let members = self.model.members.iter();
-        members
-            .flat_map(|member| member.peer_urls.iter().map(move |url| format!("{}={url}", peer_name(member))))
-            .collect()
+        }
+        peers
+    }
+
+    /// The member's name. An empty or duplicate name is replaced by the host name, or else by the ID.
+    fn unique_peer_name(&self, member: &ModelMember) -> String {
+        let is_duplicate = self.model.members.iter().filter(|other| other.name == member.name).count() > 1;
+        if !member.name.is_empty() && !is_duplicate {
+            return member.name.clone();
+        }
+
+        match &member.host {
+            Some(host) => host.clone(),
+            None => member.id.map(|id| id.to_string()).unwrap_or_default(),
+        }
     }
 
     fn alarms(&self) -> std::collections::BTreeSet<&String> {
@@ -233,6 +249,7 @@ impl ExpressionCache<'_> {
         let is_alive = |host: &&Value| {
             host["name"].as_str().is_some_and(|name| !self.sources.dead.iter().any(|dead| dead == name))
         };
+
         json!({
             "alive_members": member_hosts.iter().filter(is_alive).collect::<Vec<_>>(),
             "hosts": self.hosts(|_| true),
@@ -259,19 +276,29 @@ impl ExpressionCache<'_> {
     /// The hosts of known members; if these are unknown, the hosts in `endpoints`, or else all.
     fn member_hosts(&self) -> Vec<Value> {
         let config = self.sources.config;
-        let host_names = self.known.members.iter().map(|member| host_of(config, member, self.sources.observed));
-        let host_names: Option<Vec<&str>> = host_names.collect();
+        // The member list is used only if the host of every member is known.
+        let host_names: Option<Vec<&str>> =
+            self.known.members.iter().map(|member| host_of(config, member, self.sources.observed)).collect();
         let host_names = host_names.unwrap_or_default();
-        let has_member = |host: &Host| host_names.contains(&host.name.as_str());
-        let is_endpoint = |host: &Host| host.client_url.as_ref().is_some_and(|url| config.endpoints.contains(url));
-        let found = [self.hosts(has_member), self.hosts(is_endpoint), self.hosts(|_| true)];
-        found.into_iter().find(|hosts| !hosts.is_empty()).unwrap_or_default()
+        let with_member = self.hosts(|host| host_names.contains(&host.name.as_str()));
+        if !with_member.is_empty() {
+            return with_member;
+        }
+
+        let with_endpoint =
+            self.hosts(|host| host.client_url.as_ref().is_some_and(|url| config.endpoints.contains(url)));
+        if !with_endpoint.is_empty() {
+            return with_endpoint;
+        }
+
+        self.hosts(|_| true)
     }
 
     fn host_value(&self, host: &Host) -> Value {
         let member = self.model.on_host(&host.name);
         let advertised = member.and_then(|member| UrlPolicy::of(self.sources.config).pick(&member.client_urls));
         let version = member.and_then(|member| member.version);
+
         let fields = json!({
             "name": host.name,
             "peer_url": self.peer_url(host),
@@ -330,6 +357,7 @@ impl ExpressionCache<'_> {
         let now = self.sources.run.reference_time();
         let verified = backups.newest_verified(&lineage, now);
         let v2 = backups.newest_v2(&lineage, now);
+
         json!({
             "newest": backups.last_taken().map(|stored| self.backup_value(stored)),
             "newest_verified": verified.map(|stored| self.backup_value(stored)),

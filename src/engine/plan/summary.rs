@@ -65,13 +65,13 @@ impl Plan {
         if !self.summary.phases.is_empty() {
             return self.summary.phases.clone();
         }
-        let steps = self.steps.iter().enumerate();
-        steps
-            .map(|(index, step)| {
-                let first = step.calls.first().map(|call| &call.describe);
-                let title = self.replace_member_ids(step.title.as_ref().or(first).map_or("", String::as_str));
-                Phase { running: title.clone(), done: title.clone(), title, steps: index..index + 1 }
-            })
-            .collect()
+
+        let mut phases = Vec::new();
+        for (index, step) in self.steps.iter().enumerate() {
+            let first_call = step.calls.first().map(|call| call.describe.as_str());
+            let title = self.replace_member_ids(step.title.as_deref().or(first_call).unwrap_or_default());
+            phases.push(Phase { running: title.clone(), done: title.clone(), title, steps: index..index + 1 });
+        }
+        phases
     }
 }

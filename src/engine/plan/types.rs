@@ -158,11 +158,14 @@ impl Plan {
     /// Clears `loses` for each stop whose etcd is running again at the end of the plan.
     #[must_use]
     pub(super) fn without_temporary_losses(mut self) -> Self {
-        let last = self.steps.iter().rev().find_map(|step| step.model_after.as_ref());
-        let stopped = last.map(|model| model.stopped.clone()).unwrap_or_default();
-        let calls = self.steps.iter_mut().flat_map(|step| &mut step.calls);
-        for call in calls.filter(|call| call.effects().stops_etcd()) {
-            call.loses = call.loses.take().filter(|_| call.host.as_ref().is_some_and(|host| stopped.contains(host)));
+        let final_model = self.steps.iter().rev().find_map(|step| step.model_after.as_ref());
+        let stopped_at_end = final_model.map(|model| model.stopped.clone()).unwrap_or_default();
+
+        for call in self.steps.iter_mut().flat_map(|step| &mut step.calls) {
+            let stays_stopped = call.host.as_ref().is_some_and(|host| stopped_at_end.contains(host));
+            if call.effects().stops_etcd() && !stays_stopped {
+                call.loses = None;
+            }
         }
         self
     }
@@ -178,13 +181,14 @@ impl Plan {
         })
     }
 
-    /// SHA-256 of the plan, without the run's name and the measured values of its requirements (free bytes, clocks): the same command and
-    /// parameters give the same hash on the same cluster.
+    /// SHA-256 of the plan, without the run's name and the measured values of its requirements (free bytes, clocks).
+    /// The same command and parameters give the same hash on the same cluster.
     pub fn hash(&self) -> String {
         let mut plan = self.clone();
         for check in plan.requires.iter_mut().filter(|check| !check.accepted) {
             check.saw.clear();
         }
+
         let text = serde_json::to_string(&plan).unwrap_or_default().replace(self.run.as_str(), "RUN");
         crate::base::hash::sha256_hex(text.as_bytes())
     }
@@ -207,7 +211,7 @@ impl Plan {
     /// the backup store takes no lock, so that a failed nightly backup blocks nothing.
     pub fn locks_hosts(&self) -> bool {
         let changes = self.steps.iter().filter(|step| step.risk > Risk::ReadOnly);
-        !changes.flat_map(|step| &step.calls).all(|call| call.effects().is_confined_to_backup_store())
+        changes.flat_map(|step| &step.calls).any(|call| !call.effects().is_confined_to_backup_store())
     }
 
     /// The context of a call that has not been made yet.
@@ -253,6 +257,11 @@ impl PlannedStep {
     /// Whether the effects of any call satisfy the test.
     pub fn has_effect(&self, test: impl Fn(&Effects) -> bool) -> bool {
         self.calls.iter().any(|call| test(call.effects()))
+    }
+
+    /// False for a read-only step, which has no model.
+    pub(super) fn has_quorum_before(&self) -> bool {
+        self.model_before.as_ref().is_some_and(Model::has_quorum)
     }
 
     fn acquires_hold(&self, group: &str) -> bool {

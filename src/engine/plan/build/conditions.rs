@@ -1,6 +1,6 @@
 //! Checks the `requires` and guards of a runbook. All failures are reported together.
 
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use crate::engine::plan::bind::Scope;
 use crate::engine::plan::types::CheckedCondition;
@@ -8,10 +8,10 @@ use crate::engine::registry::{build_condition, host_fields, is_acceptable};
 use crate::engine::runbook::embedded::is_part;
 use crate::engine::runbook::types::SingleKeyMap;
 use crate::op::{Observations, Query};
-use crate::step::Invocation;
 use crate::step::actions::messages;
 use crate::step::checks::clock;
-use crate::step::condition::Unmet;
+use crate::step::condition::{Condition, Unmet, Verdict};
+use crate::step::{Invocation, StepContext};
 
 use super::Builder;
 use crate::engine::plan::request::{FailedCheck, Refusal, RefusalDetail};
@@ -34,6 +34,14 @@ const HOST_CONDITIONS: &[(&str, &str)] = &[
     ("version", "of"),
 ];
 
+/// The result of one entry of `requires`.
+struct Evaluation {
+    verdict: Verdict,
+    may_accept: bool,
+    /// The hosts whose failed queries left the verdict unknown.
+    unresponsive_hosts: Vec<String>,
+}
+
 impl Builder<'_> {
     /// Evaluates the expressions in a single-entry map of the form `{name: {parameters}}`.
     pub(super) fn eval_entry(&self, keyed: &SingleKeyMap, scope: &Scope) -> Result<Invocation, String> {
@@ -41,6 +49,7 @@ impl Builder<'_> {
         let (Some((name, with)), None) = (entries.next(), entries.next()) else {
             return Err("exactly one name is expected here".to_owned());
         };
+
         let with = if with.is_null() { Value::Object(serde_json::Map::new()) } else { with.clone() };
         let mut with = scope.eval_value(&with)?;
         for field in host_fields(name) {
@@ -48,6 +57,7 @@ impl Builder<'_> {
                 self.replace_members_with_hosts(value);
             }
         }
+
         let mut named = Invocation { name: name.clone(), with };
         crate::engine::registry::convert_sizes(&mut named)?;
         messages::flatten_sentences(&mut named);
@@ -57,7 +67,11 @@ impl Builder<'_> {
     /// Members without a known host are left unchanged.
     fn replace_members_with_hosts(&self, value: &mut Value) {
         match value {
-            Value::Array(items) => items.iter_mut().for_each(|item| self.replace_members_with_hosts(item)),
+            Value::Array(items) => {
+                for item in items {
+                    self.replace_members_with_hosts(item);
+                }
+            }
             Value::String(name) if self.request.cluster.host(name).is_none() => {
                 if let Ok(Some(member)) = self.model.find(name)
                     && let Some(host) = member.host.clone()
@@ -77,6 +91,7 @@ impl Builder<'_> {
             let Some(Err(Unmet::Failed { detail, hint })) = condition.evaluate_on_model(&context, &self.model) else {
                 continue;
             };
+
             let checked = CheckedCondition {
                 condition: named.clone(),
                 text: condition.describe(&context),
@@ -93,11 +108,12 @@ impl Builder<'_> {
     pub(super) fn report_unmet(&mut self, at: &str, found: CheckedCondition, hint: Option<String>, may_accept: bool) {
         let name = found.condition.name.clone();
         let may_accept = may_accept && is_acceptable(&name);
-        if may_accept && self.request.accept.contains(&name) {
+        if may_accept && self.request.accepts(&name) {
             self.accepted.insert(name);
             self.requires.push(CheckedCondition { accepted: true, ..found });
             return;
         }
+
         let reason = self.replace_member_ids(&format!("needed: {}; found: {}", found.text, found.saw));
         let check = Some(FailedCheck {
             name: name.clone(),
@@ -112,47 +128,69 @@ impl Builder<'_> {
         self.refusals.push(Refusal { hint, detail, accept: may_accept.then_some(name), ..Refusal::at(at, reason) });
     }
 
+    /// Returns whether `--accept` overrides the guard `name`. If so, the plan records what was required and found.
+    pub(super) fn accept_guard(&mut self, name: &str, required: &str, found: &str) -> bool {
+        if !self.request.accepts(name) {
+            return false;
+        }
+
+        self.requires.push(CheckedCondition {
+            condition: Invocation { name: name.to_owned(), with: json!({}) },
+            text: required.to_owned(),
+            saw: found.to_owned(),
+            accepted: true,
+        });
+        self.accepted.insert(name.to_owned());
+        true
+    }
+
     /// Evaluates a failed condition for each of its hosts alone.
     fn find_unfit_hosts(&self, at: &str, failed: &Invocation) -> Vec<HostFault> {
         let Some((_, field)) = HOST_CONDITIONS.iter().find(|(name, _)| *name == failed.name) else { return Vec::new() };
-        let named = &failed.with[field];
-        let judge = |host: &Value| {
-            let mut alone = failed.clone();
-            alone.with[field] = if named.is_array() { Value::Array(vec![host.clone()]) } else { host.clone() };
+        let hosts = &failed.with[field];
+
+        let mut faults = Vec::new();
+        for host in hosts.as_array().map_or(std::slice::from_ref(hosts), Vec::as_slice) {
+            let mut on_one_host = failed.clone();
+            on_one_host.with[field] = if hosts.is_array() { Value::Array(vec![host.clone()]) } else { host.clone() };
+
             // The result of an inspection names its host.
-            let host = host.get("host").unwrap_or(host).as_str()?;
-            let alone = build_condition(&alone).ok()?;
-            match self
-                .observations
-                .try_evaluate(|observations| alone.evaluate(&self.context(None, at), observations, None))?
-            {
-                Err(Unmet::Failed { detail, hint }) => {
-                    Some(HostFault::new(host, Basis::Guard, detail, hint.unwrap_or_default()))
-                }
-                _ => None,
+            if let Some(name) = host.get("host").unwrap_or(host).as_str() {
+                faults.extend(self.find_host_fault(at, name, &on_one_host));
             }
-        };
-        named.as_array().map_or(std::slice::from_ref(named), Vec::as_slice).iter().filter_map(judge).collect()
+        }
+        faults
+    }
+
+    /// The fault of `host`, if this condition about it alone fails.
+    fn find_host_fault(&self, at: &str, host: &str, named: &Invocation) -> Option<HostFault> {
+        let condition = build_condition(named).ok()?;
+        let context = self.context(None, at);
+        match self.observations.try_evaluate(|observations| condition.evaluate(&context, observations, None))? {
+            Err(Unmet::Failed { detail, hint }) => {
+                Some(HostFault::new(host, Basis::Guard, detail, hint.unwrap_or_default()))
+            }
+            _ => None,
+        }
     }
 
     /// Checks a runbook's `requires`. `include_path` is empty for the top-level runbook.
     pub(super) fn check_requires(&mut self, include_path: &str, wanted: &[SingleKeyMap], scope: &Scope) {
         for keyed in wanted {
-            let at = keyed.keys().next().map_or(include_path.to_owned(), |name| {
-                if include_path.is_empty() {
-                    format!("requires {name}")
-                } else {
-                    format!("{include_path}: requires {name}")
-                }
-            });
-            let checked = match keyed.iter().next().filter(|(name, _)| is_part(name)) {
-                Some((name, with)) => {
+            let at = match keyed.keys().next() {
+                None => include_path.to_owned(),
+                Some(name) if include_path.is_empty() => format!("requires {name}"),
+                Some(name) => format!("{include_path}: requires {name}"),
+            };
+
+            let checked = match keyed.iter().next() {
+                Some((name, with)) if is_part(name) => {
                     let with = with.as_object().into_iter().flatten();
                     self.with_included(name, with, scope, |builder, part, inner| {
                         builder.check_requires(include_path, &part.requires, inner);
                     })
                 }
-                None => self.check_required_condition(&at, keyed, scope),
+                _ => self.check_required_condition(&at, keyed, scope),
             };
             if let Err(reason) = checked {
                 self.refusals.push(Refusal::in_runbook(&at, reason));
@@ -165,58 +203,75 @@ impl Builder<'_> {
         if has_empty_host_lists(&named) {
             return Ok(());
         }
-        // The clock of this machine must not prolong an outage. This also applies to the runbooks that a recovery includes.
+        // The clock of this machine must not prolong an outage. This also applies to the runbooks that a recovery
+        // includes.
         if named.name == clock::KIND.name && self.is_recovery {
             named.with["relative"] = Value::Bool(true);
         }
+
         let condition = build_condition(&named)?;
         let host = scope.root("host").and_then(|host| host.get("name")?.as_str());
         let context = self.context(host, at);
         let text = self.replace_member_ids(&condition.describe(&context));
-        let untouched = self.steps.iter().all(|step| step.model_before.is_none());
-        let mut unresponsive = Vec::new();
-        let mut may_accept = true;
-        let verdict = match condition.evaluate_on_model(&context, &self.model) {
-            Some(verdict) if !untouched => verdict,
-            _ => {
-                let judge = |observations: &Observations| condition.evaluate(&context, observations, None);
-                let Some(verdict) = self.observations.try_evaluate(judge) else {
-                    return Ok(());
-                };
-                if matches!(verdict, Err(Unmet::Unknown(_))) {
-                    unresponsive = self.find_unresponsive_hosts(&Observations::required_queries(judge));
-                }
-                may_accept = condition.can_override(&context, self.observations);
-                verdict
-            }
+        let Some(evaluation) = self.evaluate_requirement(condition.as_ref(), &context) else {
+            return Ok(());
         };
-        let (saw, hint) = match verdict {
+
+        let (saw, hint) = match evaluation.verdict {
             Ok(saw) => {
                 if let Some(warning) = condition.warning(&context, self.observations) {
                     self.warn_once(warning);
                 }
-                let found =
-                    CheckedCondition { condition: named, text, saw: self.replace_member_ids(&saw), accepted: false };
-                // A requirement that an include repeats is shown once.
-                if !self.requires.contains(&found) {
-                    self.requires.push(found);
-                }
+                self.record_met_requirement(named, text, &saw);
                 return Ok(());
             }
             Err(Unmet::Failed { detail, hint }) => (detail, hint),
-            Err(Unmet::Unknown(reason)) => (format_not_checked(&reason), self.unreachable_hint(&unresponsive)),
+            Err(Unmet::Unknown(reason)) => {
+                (format_not_checked(&reason), self.unreachable_hint(&evaluation.unresponsive_hosts))
+            }
         };
-        let found = CheckedCondition { condition: named, text, saw, accepted: false };
+
         let missing_peer_url = condition.missing_peer_url(&context);
-        let refused_before = self.refusals.len();
         let causes_others = condition.causes_other_refusals(&context, self.observations);
-        self.report_unmet(at, found, hint, may_accept);
-        if let Some(refusal) = self.refusals.get_mut(refused_before) {
+        let refusal_index = self.refusals.len();
+        let found = CheckedCondition { condition: named, text, saw, accepted: false };
+        self.report_unmet(at, found, hint, evaluation.may_accept);
+
+        // There is no new refusal if `--accept` overrides the condition.
+        if let Some(refusal) = self.refusals.get_mut(refusal_index) {
             refusal.detail.causes_others = causes_others;
-            refusal.detail.unresponsive_hosts = unresponsive;
-            self.without_peer_url = self.without_peer_url.take().or(missing_peer_url);
+            refusal.detail.unresponsive_hosts = evaluation.unresponsive_hosts;
+            if self.without_peer_url.is_none() {
+                self.without_peer_url = missing_peer_url;
+            }
         }
         Ok(())
+    }
+
+    /// Returns `None` if a query is missing.
+    fn evaluate_requirement(&self, condition: &dyn Condition, context: &StepContext<'_>) -> Option<Evaluation> {
+        // The observations show the cluster before the plan. Only the model shows what earlier steps change.
+        let follows_change = self.steps.iter().any(|step| step.model_before.is_some());
+        if follows_change && let Some(verdict) = condition.evaluate_on_model(context, &self.model) {
+            return Some(Evaluation { verdict, may_accept: true, unresponsive_hosts: Vec::new() });
+        }
+
+        let evaluate = |observations: &Observations| condition.evaluate(context, observations, None);
+        let verdict = self.observations.try_evaluate(evaluate)?;
+        let unresponsive_hosts = match verdict {
+            Err(Unmet::Unknown(_)) => self.find_unresponsive_hosts(&Observations::required_queries(evaluate)),
+            _ => Vec::new(),
+        };
+        let may_accept = condition.can_override(context, self.observations);
+        Some(Evaluation { verdict, may_accept, unresponsive_hosts })
+    }
+
+    /// A requirement that an include repeats is shown once.
+    fn record_met_requirement(&mut self, condition: Invocation, text: String, saw: &str) {
+        let met = CheckedCondition { condition, text, saw: self.replace_member_ids(saw), accepted: false };
+        if !self.requires.contains(&met) {
+            self.requires.push(met);
+        }
     }
 
     /// The hosts on which one of these queries failed.
@@ -241,23 +296,29 @@ impl Builder<'_> {
             let hosts = &refusal.detail.unresponsive_hosts;
             !hosts.is_empty() && hosts.iter().all(|host| inaccessible.contains_key(host))
         };
+
         // Keep the condition's hint, because it lists more recovery options than the host's.
-        let repeated = self.refusals.iter().find(|refusal| is_repeated(refusal) && self.supports_dead_hosts());
-        if let Some(Refusal { hint, detail, .. }) = repeated.cloned() {
+        let first_repeated = self.refusals.iter().find(|refusal| is_repeated(refusal)).cloned();
+        if let Some(Refusal { hint, detail, .. }) = first_repeated
+            && self.supports_dead_hosts()
+        {
             for index in detail.unresponsive_hosts.iter().filter_map(|host| inaccessible.get(host)) {
                 self.refusals[*index].hint.clone_from(&hint);
             }
         }
+
         self.refusals.retain(|refusal| !is_repeated(refusal));
     }
 
     fn unreachable_hint(&self, hosts: &[String]) -> Option<String> {
-        let hosts: Vec<&str> = hosts.iter().map(String::as_str).collect();
-        hosts.first()?;
-        if let Some(dead) = hosts.iter().copied().find(|host| self.request.is_dead(host)) {
+        if hosts.is_empty() {
+            return None;
+        }
+        if let Some(dead) = hosts.iter().find(|host| self.request.is_dead(host)) {
             return Some(format!("{dead} is declared dead, so leave it out of the arguments"));
         }
         if self.supports_dead_hosts() {
+            let hosts: Vec<&str> = hosts.iter().map(String::as_str).collect();
             return Some(self.suggest_dead_flags(&hosts));
         }
         Some("test the connection: etcdops config check".to_owned())
@@ -271,6 +332,6 @@ pub(super) fn format_not_checked(reason: &str) -> String {
 /// Whether the condition applies to no host, so that there is nothing to check.
 fn has_empty_host_lists(named: &Invocation) -> bool {
     let fields = host_fields(&named.name);
-    let none = |field: &String| matches!(named.with.get(field), Some(Value::Array(hosts)) if hosts.is_empty());
-    !fields.is_empty() && fields.iter().all(none)
+    let is_empty_list = |field: &String| matches!(named.with.get(field), Some(Value::Array(hosts)) if hosts.is_empty());
+    !fields.is_empty() && fields.iter().all(is_empty_list)
 }

@@ -13,6 +13,7 @@ impl Builder<'_> {
         let Some(deletions) = action.resolve_deletions(&context, &self.upcoming_backups(), self.observations) else {
             return named;
         };
+
         for note in &deletions.notes {
             self.note_once(note);
         }
@@ -21,11 +22,10 @@ impl Builder<'_> {
 
     /// The backups that the steps planned so far will take.
     fn upcoming_backups(&self) -> Upcoming {
-        let calls = self.steps.iter().flat_map(|step| &step.calls);
         // The end of the minute in which the run was planned, which is later than every existing backup.
         let taken = self.request.run.reference_time().checked_add(SignedDuration::from_nanos(999_999_999));
         Upcoming {
-            count: calls.filter(|call| call.effects().takes_snapshot()).count(),
+            count: self.planned_calls().filter(|call| call.effects().takes_snapshot()).count(),
             taken: taken.unwrap_or(Timestamp::MAX),
             cluster_id: self.observed.cluster_id,
             revision: self.observed.highest_revision().max(self.observed.read_revision),

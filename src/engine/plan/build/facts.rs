@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde_json::{Map, Value};
 
 use crate::base::quote::quote;
-use crate::cluster::observed::{MemberHealth, MemberState, Symptom};
+use crate::cluster::observed::{MemberHealth, Symptom};
 use crate::engine::registry;
 use crate::engine::runbook::embedded::is_part;
 use crate::engine::runbook::types::{Fact, SingleKeyMap, Unreachable};
@@ -21,7 +21,6 @@ impl Builder<'_> {
     pub(super) fn eval_facts(&mut self, facts: &BTreeMap<String, Fact>, scope: &Scope) -> Option<Map<String, Value>> {
         let mut found = Map::new();
         for (name, fact) in facts {
-            let place = format!("facts.{name}");
             self.required_services.extend(required_services(fact, scope));
             match self.eval_fact(fact, scope) {
                 Ok(Some(value)) => {
@@ -31,22 +30,28 @@ impl Builder<'_> {
                 // A query is missing. Continue, so that the queries of all facts are requested in one round.
                 Ok(None) => {}
                 Err(failure) => {
-                    let (reason, hint) = match failure {
-                        NotDone::Refused { reason, hint } => (reason, Some(hint)),
-                        NotDone::NotYet(reason)
-                        | NotDone::Conflict(reason)
-                        | NotDone::Interference(reason)
-                        | NotDone::Unknown(reason) => (reason, self.suggest_other_host(fact, scope)),
-                    };
-                    let mut refusal = Refusal { hint, ..Refusal::at(&place, reason) };
-                    refusal.detail.is_on_host = fact.hosts.is_some();
-                    self.refusals.push(refusal);
+                    self.refuse_fact(name, fact, scope, failure);
                     return None;
                 }
             }
         }
+
         // The steps need all facts.
         (found.len() == facts.len()).then_some(found)
+    }
+
+    fn refuse_fact(&mut self, name: &str, fact: &Fact, scope: &Scope, failure: NotDone) {
+        let (reason, hint) = match failure {
+            NotDone::Refused { reason, hint } => (reason, Some(hint)),
+            NotDone::NotYet(reason)
+            | NotDone::Conflict(reason)
+            | NotDone::Interference(reason)
+            | NotDone::Unknown(reason) => (reason, self.suggest_other_host(fact, scope)),
+        };
+
+        let mut refusal = Refusal { hint, ..Refusal::at(&format!("facts.{name}"), reason) };
+        refusal.detail.is_on_host = fact.hosts.is_some();
+        self.refusals.push(refusal);
     }
 
     fn record_script(&mut self, fact: &Fact, scope: &Scope) {
@@ -60,62 +65,75 @@ impl Builder<'_> {
 
     /// If a host of the fact is unreachable, explains how to run the command without it or with another host.
     fn suggest_other_host(&self, fact: &Fact, scope: &Scope) -> Option<String> {
-        let hosts = bind::parse_names(scope.eval_value(fact.hosts.as_ref()?).ok()?).ok()?;
+        let hosts = eval_hosts(fact, scope)?;
         let unreachable = hosts.iter().filter(|host| matches!(self.service(host), Some(Err(_))));
         let unreachable: Vec<&str> = unreachable.map(String::as_str).collect();
         let first = *unreachable.first()?;
-        let parameters = &self.request.runbook.parameters;
         if self.supports_dead_hosts() {
             return Some(self.suggest_dead_flags(&unreachable));
         }
+
         let check = "test the connection: etcdops config check";
         let others: Vec<&str> = hosts.iter().map(String::as_str).filter(|host| !unreachable.contains(host)).collect();
-        if parameters.contains_key("hosts") && !others.is_empty() {
+        if self.request.runbook.parameters.contains_key("hosts") && !others.is_empty() {
             return Some(format!(
                 "{check}\nto skip {}, name only the other hosts: {}",
                 unreachable.join(", "),
                 others.join(" ")
             ));
         }
-        if self.is_alive(first) {
-            return Some(check.to_owned());
+
+        if !self.is_alive(first)
+            && let Some(other) = self.suggest_spare_hosts(first)
+        {
+            return Some(format!("{check}\nif {first} is gone for good, use another host: {other}"));
         }
+        Some(check.to_owned())
+    }
+
+    /// The arguments that select a spare host in place of `unreachable`, if the runbook lets the operator choose one.
+    fn suggest_spare_hosts(&self, unreachable: &str) -> Option<String> {
         // A new or replacement member can use any spare host without losing data.
-        let flag = match parameters.get("host") {
-            Some(host) if parameters.contains_key("member") && host.default.is_some() => "--host ",
-            Some(host) if host.suggest.is_some() => "",
-            _ => return Some(check.to_owned()),
+        let parameters = &self.request.runbook.parameters;
+        let flag = match parameters.get("host")? {
+            host if parameters.contains_key("member") && host.default.is_some() => "--host ",
+            host if host.suggest.is_some() => "",
+            _ => return None,
         };
-        let has_member = |name: &str| self.model.on_host(name).is_some();
-        let spare = self.request.cluster.hosts.iter().map(|host| host.name.as_str());
-        let spare: Vec<&str> = spare.filter(|name| *name != first && !has_member(name)).collect();
-        let other = if spare.is_empty() {
-            format!("{flag}HOST (the inventory has no spare host)")
-        } else {
-            format!("{flag}{}", spare.join(&format!(" or {flag}")))
-        };
-        Some(format!("{check}\nif {first} is gone for good, use another host: {other}"))
+
+        let names = self.request.cluster.hosts.iter().map(|host| host.name.as_str());
+        let spare: Vec<&str> =
+            names.filter(|name| *name != unreachable && self.model.on_host(name).is_none()).collect();
+        if spare.is_empty() {
+            return Some(format!("{flag}HOST (the inventory has no spare host)"));
+        }
+        Some(format!("{flag}{}", spare.join(&format!(" or {flag}"))))
     }
 
     /// Whether the runbook supports `--dead`, and verifies that those hosts are unreachable.
     pub(super) fn supports_dead_hosts(&self) -> bool {
-        let checks = |keyed: &SingleKeyMap| keyed.contains_key("dead") || keyed.contains_key("newest");
         let requires = &self.request.runbook.requires;
+        if verifies_dead_hosts(requires) {
+            return true;
+        }
+
         let mut parts = requires.iter().flat_map(SingleKeyMap::keys).filter(|name| is_part(name));
-        requires.iter().any(checks)
-            || parts.any(|name| (self.request.includes)(name).is_ok_and(|part| part.requires.iter().any(checks)))
+        parts.any(|name| (self.request.includes)(name).is_ok_and(|part| verifies_dead_hosts(&part.requires)))
     }
 
     /// Whether a host that cannot be used is nevertheless alive: its sshd or its member responds, it refuses the
     /// connection, or its peers are connected to it.
     pub(super) fn is_alive(&self, host: &str) -> bool {
-        let is_up = |state: &MemberState| {
-            state.standing != MemberHealth::Unreachable
-                || state.symptom() == Some(Symptom::ConnectionRefused)
-                || state.has_connected_peers()
+        if matches!(self.service(host), Some(Err(error)) if error.is_removable_obstacle()) {
+            return true;
+        }
+
+        let Some(state) = self.observed.on_host(host) else {
+            return false;
         };
-        matches!(self.service(host), Some(Err(error)) if error.is_removable_obstacle())
-            || self.observed.on_host(host).is_some_and(is_up)
+        state.standing != MemberHealth::Unreachable
+            || state.symptom() == Some(Symptom::ConnectionRefused)
+            || state.has_connected_peers()
     }
 
     /// Explains how to continue without the unreachable hosts.
@@ -124,11 +142,15 @@ impl Builder<'_> {
         if unreachable.is_empty() {
             return "test the connection: etcdops config check".to_owned();
         }
+
         let flags: Vec<String> = unreachable.iter().map(|host| format!("--dead {}", quote(host))).collect();
+        let mut other = String::new();
         let supports_host_map = self.request.runbook.parameters.contains_key("members");
-        let first = unreachable.first().filter(|_| supports_host_map).map(|host| quote(host));
-        let other = first.map(|host| format!("\nto use another host in its place, also add: --host-map {host}=NEW"));
-        let other = other.unwrap_or_default();
+        if supports_host_map {
+            let host = quote(unreachable[0]);
+            other = format!("\nto use another host in its place, also add: --host-map {host}=NEW");
+        }
+
         format!(
             "test the connection: etcdops config check\nif {} gone for good, add: {}{other}",
             if unreachable.len() == 1 { "the host is" } else { "the hosts are" },
@@ -143,6 +165,7 @@ impl Builder<'_> {
             return self.eval_fact_on(fact, scope, None);
         };
         let hosts = bind::parse_names(scope.eval_value(hosts)?)?;
+
         let mut all = Vec::new();
         let mut skipped = 0;
         for host in &hosts {
@@ -153,9 +176,11 @@ impl Builder<'_> {
                 all.push(Value::Object(output));
             }
         }
-        if all.len() + skipped < hosts.len() {
+        let is_query_missing = all.len() + skipped < hosts.len();
+        if is_query_missing {
             return Ok(None);
         }
+
         let mut found = match all.as_slice() {
             [Value::Object(only)] => only.clone(),
             _ => Map::new(),
@@ -174,7 +199,19 @@ impl Builder<'_> {
 
 /// The hosts of a `service.inspect` with `required`.
 fn required_services(fact: &Fact, scope: &Scope) -> Vec<String> {
-    let is_required = service_inspect::requires_service(&fact.action);
-    let hosts = fact.hosts.as_ref().filter(|_| is_required);
-    hosts.and_then(|hosts| bind::parse_names(scope.eval_value(hosts).ok()?).ok()).unwrap_or_default()
+    if !service_inspect::requires_service(&fact.action) {
+        return Vec::new();
+    }
+    eval_hosts(fact, scope).unwrap_or_default()
+}
+
+/// `None`: the fact has no `hosts`, or they are invalid.
+fn eval_hosts(fact: &Fact, scope: &Scope) -> Option<Vec<String>> {
+    let hosts = scope.eval_value(fact.hosts.as_ref()?).ok()?;
+    bind::parse_names(hosts).ok()
+}
+
+/// Whether one of these conditions verifies that the hosts of `--dead` are unreachable.
+fn verifies_dead_hosts(requires: &[SingleKeyMap]) -> bool {
+    requires.iter().any(|keyed| keyed.contains_key("dead") || keyed.contains_key("newest"))
 }

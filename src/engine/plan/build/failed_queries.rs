@@ -8,7 +8,7 @@ use crate::cluster::observed::FailedQuery;
 use crate::engine::plan::request::Refusal;
 use crate::engine::plan::scope::SourcedFact;
 use crate::op::host::HostOp;
-use crate::op::{BackupStoreOp, Fault, Observation, Query};
+use crate::op::{BackupStoreOp, CallError, Fault, Observation, Query};
 
 /// More of them would only repeat one cause.
 const MAX_NAMED: usize = 3;
@@ -43,12 +43,17 @@ impl Builder<'_> {
 
         match fact {
             SourcedFact::Backups => self.backups.err().map(|error| format!("the backup store is unreadable: {error}")),
-            SourcedFact::Members => (!self.observed.member_list_known).then(|| format!("no member returned it{cause}")),
-            SourcedFact::Alarms | SourcedFact::DatabaseSize => members
-                .iter()
-                .all(|state| state.db_size.is_none())
-                .then(|| format!("no member reported its status{cause}")),
+            SourcedFact::Members if !self.observed.member_list_known => Some(format!("no member returned it{cause}")),
+            SourcedFact::Alarms | SourcedFact::DatabaseSize if !self.has_member_status() => {
+                Some(format!("no member reported its status{cause}"))
+            }
+            SourcedFact::Members | SourcedFact::Alarms | SourcedFact::DatabaseSize => None,
         }
+    }
+
+    /// Whether any member has reported its status.
+    fn has_member_status(&self) -> bool {
+        self.observed.members.iter().any(|state| state.db_size.is_some())
     }
 
     /// Adds a warning for each failed query that the plan does not mention yet.
@@ -60,9 +65,8 @@ impl Builder<'_> {
             }
         }
 
-        let members = &self.observed.members;
-        let is_responding = members.iter().any(|state| state.db_size.is_some());
-        if self.has_read(SourcedFact::Alarms) && is_responding && members.iter().all(|state| state.alarms.is_none()) {
+        let are_alarms_unknown = self.observed.members.iter().all(|state| state.alarms.is_none());
+        if self.has_read(SourcedFact::Alarms) && self.has_member_status() && are_alarms_unknown {
             self.warn_once("Not checked: the active alarms, which etcd 3.3 does not report.".to_owned());
         }
     }
@@ -74,28 +78,33 @@ impl Builder<'_> {
         unmentioned.take(MAX_NAMED).map(|failed| failed.to_string()).collect()
     }
 
-    /// Leaves out the failures that are an answer in themselves: a host or a port is down, or lacks a file or a feature.
     fn list_failed_queries(&self) -> Vec<FailedQuery> {
         let mut failures = self.observed.failed_queries.clone();
         for (query, observation) in self.observations.all() {
-            let Observation::Failed(error) = observation else { continue };
-            let is_answer = match query {
-                Query::Host { host, .. } if self.request.is_dead(host) => true,
-                // If a host cannot even be inspected, its other queries add nothing.
-                Query::Host { host, .. } if self.observations.has_failed(&Query::service(host)) => {
-                    error.is_unreachable() || *query != Query::service(host)
-                }
-                // The search for a key also ends with an error if the key belongs to another CA.
-                Query::Host { op: HostOp::FindCa(_) | HostOp::FindLocalCa(_), .. } => true,
-                Query::Host { .. } => matches!(error.fault, Fault::Unsupported | Fault::Missing | Fault::Masked),
-                // Every plan lists the backups. A recovery learns from them how far the cluster had come.
-                Query::BackupStore(BackupStoreOp::List) => !self.is_recovery,
-                _ => error.is_unreachable() || error.fault == Fault::Unsupported,
-            };
-
-            failures.extend((!is_answer).then(|| FailedQuery::from(error)));
+            if let Observation::Failed(error) = observation
+                && !self.is_expected_failure(query, error)
+            {
+                failures.push(FailedQuery::from(error));
+            }
         }
         merge_targets(failures)
+    }
+
+    /// Whether the failure is a result in itself: a host or a port is down, or lacks a file or a feature.
+    fn is_expected_failure(&self, query: &Query, error: &CallError) -> bool {
+        match query {
+            Query::Host { host, .. } if self.request.is_dead(host) => true,
+            // If a host cannot even be inspected, its other queries add nothing.
+            Query::Host { host, .. } if self.observations.has_failed(&Query::service(host)) => {
+                error.is_unreachable() || *query != Query::service(host)
+            }
+            // The search for a key also ends with an error if the key belongs to another CA.
+            Query::Host { op: HostOp::FindCa(_) | HostOp::FindLocalCa(_), .. } => true,
+            Query::Host { .. } => matches!(error.fault, Fault::Unsupported | Fault::Missing | Fault::Masked),
+            // Every plan lists the backups. A recovery learns from them how far the cluster had come.
+            Query::BackupStore(BackupStoreOp::List) => !self.is_recovery,
+            _ => error.is_unreachable() || error.fault == Fault::Unsupported,
+        }
     }
 }
 

@@ -1,4 +1,5 @@
-//! Finds the hosts that are to blame for blocked peer connections. A single check sees only one new host, so it cannot tell.
+//! Finds the hosts that are to blame for blocked peer connections. A single check sees only one new host, so it cannot
+//! tell.
 
 use super::Builder;
 use crate::cluster::host::Host;

@@ -27,19 +27,34 @@ impl Builder<'_> {
         if let Some(refusal) = self.check_pods() {
             return vec![refusal];
         }
-        let is_needed = |state: &&MemberState| state.id().is_some_and(|id| self.unreachable_members.contains(&id));
-        let refuse = |is_out_of_reach: bool, state: &str, hint: &str| {
-            let members = self.observed.members.iter().filter(is_needed);
-            let members = members.filter(|state| state.is_out_of_reach == is_out_of_reach);
-            let names: Vec<&String> = members.filter_map(|state| Some(&state.member.as_ref()?.name)).collect();
-            let verb = if names.len() == 1 { "is" } else { "are" };
-            let reason = format!("{} {verb} {state}", and_list(&names));
-            (!names.is_empty()).then(|| Refusal { hint: Some(hint.to_owned()), ..Refusal::at("", reason) })
-        };
-        let hint = if self.request.cluster.statefulset.is_some() { "etcdops health" } else { OUT_OF_REACH_HINT };
-        let refusals =
-            [refuse(true, "unreachable from this machine", hint), refuse(false, "not responding", "etcdops health")];
-        refusals.into_iter().flatten().collect()
+
+        let mut refusals = Vec::new();
+        let out_of_reach = self.name_unreachable_members(|state| state.is_out_of_reach);
+        if !out_of_reach.is_empty() {
+            let hint = if self.request.cluster.statefulset.is_some() { "etcdops health" } else { OUT_OF_REACH_HINT };
+            refusals.push(refuse_members(&out_of_reach, "unreachable from this machine", hint));
+        }
+
+        let down = self.name_unreachable_members(|state| !state.is_out_of_reach);
+        if !down.is_empty() {
+            refusals.push(refuse_members(&down, "not responding", "etcdops health"));
+        }
+        refusals
+    }
+
+    /// The names of the matching members that a step needs and cannot reach.
+    fn name_unreachable_members(&self, matches: impl Fn(&MemberState) -> bool) -> Vec<&String> {
+        let mut names = Vec::new();
+        for state in &self.observed.members {
+            let is_needed = state.id().is_some_and(|id| self.unreachable_members.contains(&id));
+            if is_needed
+                && matches(state)
+                && let Some(member) = &state.member
+            {
+                names.push(&member.name);
+            }
+        }
+        names
     }
 
     /// Refuses what a StatefulSet cannot do: any step or fact on a host, and the fence after a running member's removal.
@@ -52,16 +67,24 @@ impl Builder<'_> {
         }
 
         let model = self.observed.model();
-        let calls = self.steps.iter().flat_map(|step| &step.calls);
-        let mut removed = calls.filter_map(|call| model.find(call.effects().removed_member()?).ok()?);
-        let running = removed.find(|member| !model.is_down(member))?;
+        let running = self
+            .planned_calls()
+            .filter_map(|call| model.find(call.effects().removed_member()?).ok()?)
+            .find(|removed| !model.is_down(removed))?;
 
         let reason = format!("{} is running, and a pod cannot be fenced", running.name);
-        if self.accept_guard((RUNNING_POD, POD_IS_DOWN), &reason) {
+        if self.accept_guard(RUNNING_POD, POD_IS_DOWN, &reason) {
             return None;
         }
+
         let replace = etcdops("replace-member").args([&running.name, "--manual"]);
         let hint = Hint::when("to replace it", replace).line(format!("to scale down, see {MANUAL}"));
         Some(Refusal { hint: Some(hint.to_string()), accept: Some(RUNNING_POD.to_owned()), ..Refusal::at("", reason) })
     }
+}
+
+fn refuse_members(names: &[&String], state: &str, hint: &str) -> Refusal {
+    let verb = if names.len() == 1 { "is" } else { "are" };
+    let reason = format!("{} {verb} {state}", and_list(names));
+    Refusal { hint: Some(hint.to_owned()), ..Refusal::at("", reason) }
 }

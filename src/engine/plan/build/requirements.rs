@@ -2,30 +2,31 @@
 
 use super::Builder;
 use crate::engine::plan::request::Refusal;
-use crate::host::service::ServiceState;
 use crate::host::service::requirements::{HAS_TOOLS, HOST_TOOLS, Requirement, group_by_tool};
-use crate::op::Query;
 use crate::procedures::recovery::assess::{Basis, HostFault};
-use crate::step::Risk;
 
 impl Builder<'_> {
     /// Returns refusals that replace all others, because the inspection of such a host is not reliable.
     pub(super) fn check_requirements(&mut self) -> Vec<Refusal> {
-        if self.refusals.iter().any(|refusal| refusal.is_usage_error) {
+        if self.has_usage_error() {
             return Vec::new();
         }
-        let known = self.observations;
-        let cluster = self.request.cluster;
-        let found = cluster.hosts.iter().flat_map(|host| {
-            let service = known.peek::<ServiceState>(&Query::service(&host.name));
-            service.into_iter().flat_map(|service| &service.unmet_requirements).map(|unmet| (host.name.as_str(), unmet))
-        });
-        let groups = group_by_tool(found.filter(|(host, unmet)| self.depends_on(host, unmet.requirement)));
+
+        let mut lacking = Vec::new();
+        for host in &self.request.cluster.hosts {
+            let Some(service) = self.peek_service(&host.name) else { continue };
+            for unmet in &service.unmet_requirements {
+                if self.depends_on(&host.name, unmet.requirement) {
+                    lacking.push((host.name.as_str(), unmet));
+                }
+            }
+        }
+
         let mut refusals = Vec::new();
-        for (unmet, hosts) in groups {
+        for (unmet, hosts) in group_by_tool(lacking) {
             let names = hosts.join(", ");
             let reason = unmet.describe(&names);
-            if self.accept_guard((HOST_TOOLS, HAS_TOOLS), &reason) {
+            if self.accept_guard(HOST_TOOLS, HAS_TOOLS, &reason) {
                 continue;
             }
 
@@ -42,12 +43,13 @@ impl Builder<'_> {
     }
 
     fn depends_on(&self, host: &str, requirement: &Requirement) -> bool {
-        let changes = self.steps.iter().filter(|step| step.risk > Risk::ReadOnly).flat_map(|step| &step.calls);
-        let mut on_host = changes.filter(|call| call.host.as_deref() == Some(host));
+        let mut on_host = self.changing_calls().filter(|call| call.host.as_deref() == Some(host));
+        if on_host.any(|call| requirement.is_needed_by(&call.action.name)) {
+            return true;
+        }
+
         // A refusal can end the planning before the host's first step.
-        let is_involved =
-            self.observed.on_host(host).is_some() || self.request.parameter_values().any(|word| word == host);
-        let is_refused = is_involved && self.refusals.iter().any(|refusal| refusal.accept.is_none());
-        on_host.any(|call| requirement.is_needed_by(&call.action.name)) || requirement.is_essential() && is_refused
+        let is_involved = self.observed.on_host(host).is_some() || self.request.names_host(host);
+        requirement.is_essential() && is_involved && self.has_final_refusal()
     }
 }

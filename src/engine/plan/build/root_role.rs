@@ -6,11 +6,12 @@ use super::Builder;
 use crate::base::hint::{Hint, etcdops};
 use crate::cluster::observed::{MemberHealth, MemberState, Symptom};
 use crate::engine::plan::guarded::not_checked_text;
+use crate::engine::plan::hosts::peek_data_dir;
 use crate::engine::plan::request::Refusal;
-use crate::engine::plan::types::{CheckedCondition, PlannedCall, PlannedStep};
+use crate::engine::plan::types::{PlannedCall, PlannedStep};
 use crate::engine::registry::build_action;
 use crate::findings::login::{HAS_ROOT_ROLE, ROOT_ROLE, login_hint};
-use crate::op::{self, CallError, DataDirState, EtcdResponse, Fault, Query};
+use crate::op::{CallError, EtcdResponse, Fault, Query};
 use crate::procedures::recovery::checks::content;
 use crate::step::Invocation;
 use crate::step::effects::Replacement;
@@ -25,17 +26,19 @@ enum Access<'a> {
 
 impl<'a> Builder<'a> {
     pub(super) fn check_root_role(&mut self) {
-        if self.refusals.iter().any(|refusal| refusal.is_usage_error) {
+        if self.has_usage_error() {
             return;
         }
-        let restores =
-            |step: &PlannedStep| step.has_effect(|effects| effects.replacement() == Some(Replacement::Restore));
-        let (before, after) = self.steps.split_at(self.steps.iter().position(restores).unwrap_or(self.steps.len()));
+
+        // After a restore, the users and roles are those of the backup.
+        let first_restore = self.steps.iter().position(restores_data).unwrap_or(self.steps.len());
+        let (before, after) = self.steps.split_at(first_restore);
         let (purpose, is_restored) = match flatten_calls(before).find_map(|call| self.root_purpose(call)) {
             Some(purpose) => (purpose, false),
             None if self.restores_users(after) => ("verify the restored data".to_owned(), true),
             None => return,
         };
+
         let needed = format!("The root role is required to {purpose}.");
         let reason = match self.check_access(is_restored) {
             Access::Granted => return,
@@ -44,6 +47,7 @@ impl<'a> Builder<'a> {
             Access::Denied(error) => return self.refuse_user(error, &needed, is_restored),
             Access::Unknown(reason) => reason,
         };
+
         // etcd does not let the user root lose its role.
         if self.request.cluster.auth.user.as_deref() != Some("root") {
             let subject = format!("the role of {}", self.etcd_user());
@@ -68,29 +72,24 @@ impl<'a> Builder<'a> {
     /// `restores_users` is true if the plan restores a backup that has authentication enabled.
     fn check_access(&self, restores_users: bool) -> Access<'a> {
         let cluster = self.request.cluster;
-        let observed = self.observed;
         let has_password = cluster.auth.user.is_some();
-        let reads_anonymously = !has_password && cluster.tls.cert.is_none() && observed.read_revision.is_some();
+        let has_credentials = has_password || cluster.tls.cert.is_some();
+
         // Without quorum, only the data directories that a recovery has read show whether authentication is enabled.
-        let data_dir = |host: &str| self.observations.peek::<DataDirState>(&Query::on_host(host, op::ReadDataDir));
-        let on_disk = cluster.hosts.iter().filter_map(|host| Some(data_dir(&host.name)?.auth_enabled)).max();
-        if reads_anonymously || !observed.quorum_verified && on_disk == Some(false) {
+        let data_dirs = cluster.hosts.iter().filter_map(|host| peek_data_dir(self.observations, &host.name));
+        let enabled_on_disk = data_dirs.map(|data_dir| data_dir.auth_enabled).max();
+        let is_disabled_on_disk = !self.observed.quorum_verified && enabled_on_disk == Some(false);
+        let reads_anonymously = !has_credentials && self.observed.read_revision.is_some();
+        if reads_anonymously || is_disabled_on_disk {
             return if restores_users { Access::Unknown("the users come from the backup") } else { Access::Granted };
         }
-        let may_be_enabled = restores_users || on_disk.unwrap_or(has_password || cluster.tls.cert.is_some());
+
+        let may_be_enabled = restores_users || enabled_on_disk.unwrap_or(has_credentials);
         let unknown = |reason| if may_be_enabled { Access::Unknown(reason) } else { Access::Granted };
-        // A password login is a Raft proposal. The common name of a certificate works without quorum.
-        let can_respond = |state: &&MemberState| {
-            let is_voter = state.member.as_ref().map_or(!observed.member_list_known, |member| !member.learner);
-            let needs_no_quorum = !has_password && state.standing == MemberHealth::Unhealthy;
-            is_voter && (state.standing == MemberHealth::Healthy || state.denies_access() || needs_no_quorum)
-        };
-        let members = observed.members.iter().filter(can_respond);
-        let Some(member) =
-            members.min_by_key(|state| (state.standing != MemberHealth::Healthy, state.raft_term.is_none()))
-        else {
+        let Some(member) = self.select_login_member(has_password) else {
             return unknown(if has_password { "a login needs quorum" } else { "no member responds" });
         };
+
         match self.observations.read::<EtcdResponse>(&Query::RootRole { endpoint: member.endpoint.clone() }) {
             Ok(_) => Access::Granted,
             Err(error) if error.fault == Fault::Auth && error.symptom != Some(Symptom::SshDenied) => {
@@ -98,6 +97,22 @@ impl<'a> Builder<'a> {
             }
             Err(error) => unknown(error.message.as_str()),
         }
+    }
+
+    /// The voter on which to test the role. Healthy voters come first, and then those that reported their status.
+    fn select_login_member(&self, has_password: bool) -> Option<&'a MemberState> {
+        let mut candidates = Vec::new();
+        for state in &self.observed.members {
+            let may_be_voter = state.member.as_ref().map_or(!self.observed.member_list_known, |member| !member.learner);
+            // A password login is a Raft proposal. The common name of a certificate works without quorum.
+            let needs_no_quorum = !has_password && state.standing == MemberHealth::Unhealthy;
+            let can_respond = state.standing == MemberHealth::Healthy || state.denies_access() || needs_no_quorum;
+            if may_be_voter && can_respond {
+                candidates.push(state);
+            }
+        }
+
+        candidates.into_iter().min_by_key(|state| (state.standing != MemberHealth::Healthy, state.raft_term.is_none()))
     }
 
     fn etcd_user(&self) -> String {
@@ -111,24 +126,27 @@ impl<'a> Builder<'a> {
     /// The operator can override the refusal of a restore, because the backup may grant other roles.
     fn refuse_user(&mut self, error: &CallError, needed: &str, is_restored: bool) {
         let saw = format!("Access is denied for {}: {}", self.etcd_user(), error.message);
-        let accept = is_restored.then(|| ROOT_ROLE.to_owned());
-        if let Some(name) = accept.clone().filter(|name| self.request.accept.contains(name)) {
-            let condition = Invocation { name: name.clone(), with: json!({}) };
-            self.requires.push(CheckedCondition { condition, text: HAS_ROOT_ROLE.to_owned(), saw, accepted: true });
-            self.accepted.insert(name);
+        if is_restored && self.accept_guard(ROOT_ROLE, HAS_ROOT_ROLE, &saw) {
             return;
         }
+
         let mut hint = login_hint();
         if self.request.name == "backup" {
             let offline = etcdops("backup").arg("--offline").placeholder("HOST");
             hint = hint.line(Hint::when("Without credentials, copy a data directory", offline));
         }
+
+        let accept = is_restored.then(|| ROOT_ROLE.to_owned());
         let mut refusal =
             Refusal { hint: Some(hint.to_string()), accept, ..Refusal::at("", format!("{needed} {saw}.")) };
         // Other checks fail too if etcd hides its status from this user.
         refusal.detail.causes_others = !is_restored;
         self.refusals.push(refusal);
     }
+}
+
+fn restores_data(step: &PlannedStep) -> bool {
+    step.has_effect(|effects| effects.replacement() == Some(Replacement::Restore))
 }
 
 fn flatten_calls(steps: &[PlannedStep]) -> impl Iterator<Item = &PlannedCall> {

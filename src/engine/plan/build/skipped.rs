@@ -11,6 +11,7 @@ impl Builder<'_> {
         if self.request.is_dead(host) {
             return self.note_dead(host);
         }
+
         let fenced = format!("{host} is unreachable and will not be fenced.");
         let skipped = format!("{host} is unreachable and will be skipped.");
         // One note for each host is enough, and a missing fence matters most.
@@ -28,8 +29,10 @@ impl Builder<'_> {
 
     /// Notes a step whose list of hosts is empty. The note names its action, if it has one.
     pub(super) fn note_without_hosts(&mut self, step: &Step) {
-        if let Some(action) = step.action.iter().flat_map(SingleKeyMap::keys).next().filter(|_| !step.is_declaration())
-        {
+        if step.is_declaration() {
+            return;
+        }
+        if let Some(action) = step.action.iter().flat_map(SingleKeyMap::keys).next() {
             self.note_once(&format!("a `{action}` step {NO_HOST_SUFFIX}"));
         }
     }

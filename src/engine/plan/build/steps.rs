@@ -9,10 +9,11 @@ use crate::engine::registry;
 use crate::engine::runbook::lint::ALL_HOSTS_HINT;
 use crate::engine::runbook::scope::collapse_entities;
 use crate::engine::runbook::types::{Allow, MAX_STEPS, Runbook, SingleKeyMap, SourceKind, Step, Unreachable};
+use crate::step::Action;
 use crate::step::effects::SettingsEffect;
-use crate::step::{Action, Invocation};
 
 use super::Builder;
+use super::calls::BoundCall;
 use crate::engine::plan::request::Refusal;
 
 /// The maximum nesting of groups and includes.
@@ -30,6 +31,7 @@ impl<'a> Builder<'a> {
             if self.expanded_steps > MAX_STEPS {
                 return;
             }
+
             let outer = self.if_stuck.clone();
             if let Err(reason) = self.plan_step(step, &path, hosts, scope) {
                 self.refusals.push(Refusal::in_runbook(&path, reason));
@@ -49,26 +51,22 @@ impl<'a> Builder<'a> {
         if self.expanded_steps > MAX_STEPS {
             return Err(format!("the runbook expands to more than {} steps", format_thousands(MAX_STEPS as u64)));
         }
+
         scope.update_cache(self.expression_cache());
         if let Some(list) = &step.for_each {
-            let each = |builder: &mut Self, scope: &mut Scope<'a>| {
-                let outer = builder.outer_loop.clone();
-                builder.outer_loop.get_or_insert_with(|| path.to_owned());
-                let planned = builder.plan_loop(list, step, path, inherited, scope);
-                builder.outer_loop = outer;
-                planned
-            };
-            return if step.marks_each_item() {
-                each(self, scope)
-            } else {
-                self.in_phase(step, inherited, scope, each)
-            };
+            if step.marks_each_item() {
+                return self.plan_loop(list, step, path, inherited, scope);
+            }
+            return self.in_phase(step, inherited, scope, |builder, scope| {
+                builder.plan_loop(list, step, path, inherited, scope)
+            });
         }
+
         if let Some(text) = &step.if_stuck {
             self.if_stuck = Some(scope.eval_text(text)?);
         }
         let hosts = match &step.hosts {
-            Some(hosts) => self.resolve_hosts(&bind::parse_names(scope.eval_value(hosts)?)?)?,
+            Some(hosts) => self.eval_hosts(hosts, scope)?,
             None => inherited.to_vec(),
         };
         if let Some(when) = &step.when
@@ -76,6 +74,7 @@ impl<'a> Builder<'a> {
         {
             return Ok(());
         }
+
         let hosts = match step.unreachable {
             Unreachable::Refuse => hosts,
             Unreachable::Skip => self.filter_reachable(hosts, step),
@@ -86,11 +85,28 @@ impl<'a> Builder<'a> {
             }
             return Ok(());
         }
+
         self.in_phase(step, &hosts, scope, |builder, scope| builder.plan_with_holds(step, path, &hosts, scope))
     }
 
-    /// Plans a step once for each item of a list.
+    /// Plans a step with `for_each`. The phase markers inside it record the outermost loop.
     fn plan_loop(
+        &mut self,
+        list: &str,
+        step: &Step,
+        path: &str,
+        hosts: &[String],
+        scope: &Scope<'a>,
+    ) -> Result<(), String> {
+        let outer = self.outer_loop.clone();
+        self.outer_loop.get_or_insert_with(|| path.to_owned());
+        let planned = self.plan_iterations(list, step, path, hosts, scope);
+        self.outer_loop = outer;
+        planned
+    }
+
+    /// Plans a step once for each item of a list.
+    fn plan_iterations(
         &mut self,
         list: &str,
         step: &Step,
@@ -104,6 +120,7 @@ impl<'a> Builder<'a> {
         let name = step.item.as_deref().unwrap_or("item");
         let phase = step.phase.clone().filter(|_| step.marks_each_item());
         let once = Step { for_each: None, phase, ..step.clone() };
+
         for item in items {
             let key = match collapse_entities(item.clone()) {
                 Value::String(key) => key,
@@ -128,7 +145,7 @@ impl<'a> Builder<'a> {
     ) -> Result<(), String> {
         let inside = |builder: &mut Self, scope: &mut Scope<'a>| builder.plan_with_also_hold(step, path, hosts, scope);
         match &step.hold {
-            Some(hold) => self.plan_hold((hold, step.allow.as_slice()), path, hosts, scope, inside),
+            Some(hold) => self.plan_hold(hold, &step.allow, path, hosts, scope, inside),
             None => inside(self, scope),
         }
     }
@@ -142,12 +159,13 @@ impl<'a> Builder<'a> {
         scope: &mut Scope<'a>,
     ) -> Result<(), String> {
         let inside = |builder: &mut Self, scope: &mut Scope<'a>| builder.plan_body(step, path, hosts, scope);
+
         let Some(also) = &step.also else { return inside(self, scope) };
-        let held = self.resolve_hosts(&bind::parse_names(scope.eval_value(&also.hosts)?)?)?;
+        let held = self.eval_hosts(&also.hosts, scope)?;
         if held.is_empty() {
             return inside(self, scope);
         }
-        self.plan_hold((&also.hold, &[][..]), &format!("{path}/also"), &held, scope, inside)
+        self.plan_hold(&also.hold, &[], &format!("{path}/also"), &held, scope, inside)
     }
 
     /// Plans the include, action or group of a step.
@@ -162,6 +180,7 @@ impl<'a> Builder<'a> {
         if step.is_declaration() {
             return self.declare(action, hosts, scope);
         }
+
         // An action on the whole cluster has one output, even in a group with hosts.
         let outputs = if runs_on_hosts(action) { hosts.to_vec() } else { Vec::new() };
         scope.earlier.add(&step.id, path, outputs);
@@ -178,8 +197,10 @@ impl<'a> Builder<'a> {
     fn filter_reachable(&mut self, hosts: Vec<String>, step: &Step) -> Vec<String> {
         let (unreachable, reachable): (Vec<String>, Vec<String>) =
             hosts.into_iter().partition(|host| self.is_unreachable(host));
-        for host in unreachable.iter().filter(|_| !step.is_declaration()) {
-            self.note_unreachable(host, step);
+        if !step.is_declaration() {
+            for host in &unreachable {
+                self.note_unreachable(host, step);
+            }
         }
         reachable
     }
@@ -193,43 +214,47 @@ impl<'a> Builder<'a> {
     /// Plans `inside` between the steps that acquire and release this hold.
     fn plan_hold(
         &mut self,
-        (hold, allow): (&SingleKeyMap, &[Allow]),
+        hold: &SingleKeyMap,
+        allow: &[Allow],
         path: &str,
         hosts: &[String],
         scope: &mut Scope<'a>,
         inside: impl FnOnce(&mut Self, &mut Scope<'a>) -> Result<(), String>,
     ) -> Result<(), String> {
-        let take = Step { id: "hold".to_owned(), allow: allow.to_vec(), ..Step::default() };
         let targets = self.select_hold_targets(hold, path, hosts, scope)?;
         let acquire_index = self.steps.len();
         if !targets.is_empty() {
-            let takers: Vec<String> = targets.into_iter().flatten().collect();
-            let hosts = if takers.is_empty() { hosts } else { &takers };
-            self.plan_action(hold, &take, &format!("{path}/hold"), hosts, scope)?;
+            let acquire = Step { id: "hold".to_owned(), allow: allow.to_vec(), ..Step::default() };
+            let target_hosts: Vec<String> = targets.into_iter().flatten().collect();
+            let hosts = if target_hosts.is_empty() { hosts } else { &target_hosts };
+            self.plan_action(hold, &acquire, &format!("{path}/hold"), hosts, scope)?;
         }
-        let Some(taken) = self.steps.get_mut(acquire_index) else {
+        let Some(acquired) = self.steps.get_mut(acquire_index) else {
             // Nothing is held, but the steps inside are still needed.
             return inside(self, scope);
         };
-        let mut releases = Vec::new();
-        for call in &taken.calls {
+
+        // The first call decides when the whole hold is released.
+        let mut release_when = None;
+        let mut release_calls = Vec::new();
+        for call in &acquired.calls {
             let action = registry::build_action(&call.action)?;
-            let (release_when, named) =
+            let (when, invocation) =
                 action.release_action().ok_or_else(|| format!("`{}` cannot be held", call.action.name))?;
-            releases.push((call.host.clone(), release_when, named));
+            release_when.get_or_insert(when);
+            release_calls.push(BoundCall { host: call.host.clone(), invocation });
         }
-        let Some((_, release_when, _)) = releases.first() else {
+        let Some(release_when) = release_when else {
             return Ok(());
         };
-        let release_when = *release_when;
-        taken.hold = Some(HoldRole::Acquire { hold: path.to_owned(), release_when });
-        let release_calls: Vec<(Option<String>, Invocation)> =
-            releases.into_iter().map(|(host, _, named)| (host, named)).collect();
-        let outer = self.pending_releases.len();
+        acquired.hold = Some(HoldRole::Acquire { hold: path.to_owned(), release_when });
+
+        let outer_releases = self.pending_releases.len();
         self.pending_releases.extend(release_calls.iter().cloned());
         let planned = inside(self, scope);
-        self.pending_releases.truncate(outer);
+        self.pending_releases.truncate(outer_releases);
         planned?;
+
         let release_index = self.steps.len();
         scope.update_cache(self.expression_cache());
         self.plan_calls(&Step::default(), &format!("{path}/give-back"), release_calls, scope)?;
@@ -240,12 +265,6 @@ impl<'a> Builder<'a> {
     }
 
     /// The hosts on which the hold must be acquired. `None` stands for the whole cluster.
-    ///
-    /// A target is skipped if an enclosing hold covers it, or if it was in the held state before this plan. Releasing
-    /// it would revert a change that this hold does not own.
-    ///
-    /// A hold that would change nothing on any target is dropped. Other no-op steps stay in the plan, because their
-    /// output may be used.
     fn select_hold_targets(
         &mut self,
         hold: &SingleKeyMap,
@@ -253,45 +272,57 @@ impl<'a> Builder<'a> {
         hosts: &[String],
         scope: &Scope<'_>,
     ) -> Result<Vec<Option<String>>, String> {
-        let mut targets: Vec<Option<String>> = vec![None];
-        if runs_on_hosts(hold) {
-            targets = hosts.iter().cloned().map(Some).collect();
-        }
-        let mut free = Vec::new();
-        let mut idle = Vec::new();
-        for target in targets {
+        let candidates: Vec<Option<String>> =
+            if runs_on_hosts(hold) { hosts.iter().cloned().map(Some).collect() } else { vec![None] };
+
+        let mut targets = Vec::new();
+        let mut skip_reasons = Vec::new();
+        for target in candidates {
             let here = self.single_host_scope(scope, target.as_slice());
             let action = registry::build_action(&self.eval_entry(hold, &here)?)?;
-            if action
-                .release_action()
-                .is_some_and(|(_, named)| self.pending_releases.contains(&(target.clone(), named)))
-            {
+
+            // In both of these cases, the release would revert a change that this hold does not own.
+            if self.is_held_by_outer_step(action.as_ref(), target.as_deref()) {
                 continue;
             }
-            match target.as_deref().and_then(|host| self.describe_existing_hold(action.as_ref(), host)) {
-                Some(note) => self.note_once(&note),
-                None => {
-                    idle.extend(action.skip_reason(&self.context(target.as_deref(), path)));
-                    free.push(target);
-                }
+            if let Some(host) = &target
+                && let Some(note) = self.describe_existing_hold(action.as_ref(), host)
+            {
+                self.note_once(&note);
+                continue;
             }
+
+            skip_reasons.extend(action.skip_reason(&self.context(target.as_deref(), path)));
+            targets.push(target);
         }
-        if let Some(reason) = idle.last()
-            && idle.len() == free.len()
+
+        // A hold that would change nothing on any target is dropped. Other no-op steps stay in the plan, because their
+        // output may be used.
+        if let Some(reason) = skip_reasons.last()
+            && skip_reasons.len() == targets.len()
         {
             self.note_once(reason);
-            free.clear();
+            return Ok(Vec::new());
         }
-        Ok(free)
+        Ok(targets)
+    }
+
+    /// Whether an enclosing hold is released by the same call.
+    fn is_held_by_outer_step(&self, hold: &dyn Action, host: Option<&str>) -> bool {
+        let Some((_, invocation)) = hold.release_action() else {
+            return false;
+        };
+        self.pending_releases.contains(&BoundCall { host: host.map(str::to_owned), invocation })
     }
 
     /// Returns a note if the host was already in the held state before this plan.
     fn describe_existing_hold(&self, hold: &dyn Action, host: &str) -> Option<String> {
-        let mut earlier = self.steps.iter().flat_map(|step| &step.calls);
-        if earlier.any(|call| call.host.as_deref() == Some(host) && changes_service(call)) {
+        // The observed state no longer applies after an earlier step has changed the service.
+        if self.planned_calls().any(|call| call.host.as_deref() == Some(host) && changes_service(call)) {
             return None;
         }
-        let what = hold.hold_skip_reason(self.service(host)?.ok()?)?;
+
+        let what = hold.hold_skip_reason(self.inspected_service(host)?)?;
         Some(format!("{host}: {what}"))
     }
 
@@ -323,6 +354,7 @@ impl<'a> Builder<'a> {
             return Err(format!("includes form a cycle: {} → {name}", self.include_stack.join(" → ")));
         }
         let runbook = (self.request.includes)(name)?;
+
         if runbook.source.kind != SourceKind::BuiltIn {
             let file = runbook.source.file.clone().unwrap_or_else(|| name.to_owned());
             if !self.origin.includes.contains(&file) {
@@ -334,6 +366,7 @@ impl<'a> Builder<'a> {
         for (parameter, value) in with {
             given.insert(parameter.clone(), outer.eval_value(value)?);
         }
+
         self.include_stack.push(name.to_owned());
         if let Some(mut inner) = self.create_scope(&runbook, &given) {
             work(self, &runbook, &mut inner);
@@ -355,26 +388,31 @@ impl<'a> Builder<'a> {
         }
     }
 
-    fn resolve_hosts(&self, names: &[String]) -> Result<Vec<String>, String> {
+    /// Evaluates a `hosts` value into host names, without duplicates.
+    fn eval_hosts(&self, value: &Value, scope: &Scope<'_>) -> Result<Vec<String>, String> {
         let mut hosts = Vec::new();
-        for name in names {
-            let host = match self.request.cluster.host(name) {
-                Some(host) => Some(&host.name),
-                None => self
-                    .model
-                    .find(name)
-                    .map_err(|ambiguity| ambiguity.to_string())?
-                    .and_then(|member| member.host.as_ref()),
-            };
-            let host = host.ok_or_else(|| {
-                let advice = if name == "all" { format!("\n{ALL_HOSTS_HINT}") } else { String::new() };
-                format!("`{name}` is not a host in the inventory{advice}")
-            })?;
-            if !hosts.contains(host) {
-                hosts.push(host.clone());
+        for name in bind::parse_names(scope.eval_value(value)?)? {
+            let host = self.resolve_host(&name)?;
+            if !hosts.contains(&host) {
+                hosts.push(host);
             }
         }
         Ok(hosts)
+    }
+
+    /// Accepts the name of a host, or else a member on a known host.
+    fn resolve_host(&self, name: &str) -> Result<String, String> {
+        if let Some(host) = self.request.cluster.host(name) {
+            return Ok(host.name.clone());
+        }
+
+        let member = self.model.find(name).map_err(|ambiguity| ambiguity.to_string())?;
+        if let Some(host) = member.and_then(|member| member.host.clone()) {
+            return Ok(host);
+        }
+
+        let advice = if name == "all" { format!("\n{ALL_HOSTS_HINT}") } else { String::new() };
+        Err(format!("`{name}` is not a host in the inventory{advice}"))
     }
 }
 

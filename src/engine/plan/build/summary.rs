@@ -4,7 +4,7 @@ use serde_json::Value;
 
 use super::Builder;
 use crate::engine::plan::bind::Scope;
-use crate::engine::plan::phases::PhaseStart;
+use crate::engine::plan::phases::{PhaseStart, PhaseTexts};
 use crate::engine::plan::summary::NextStep;
 use crate::engine::runbook::types::{SingleKeyMap, Step};
 use crate::step::actions::declarations::Declaration;
@@ -21,16 +21,19 @@ impl<'a> Builder<'a> {
         let Some(marker) = step.phase.as_ref().filter(|_| !self.in_marked_step) else {
             return work(self, scope);
         };
+
         // Render the texts before the step changes the model. Errors are ignored if the step turns out to be empty.
         let here = self.single_host_scope(scope, hosts);
         let [title, running, done] = marker.texts().map(|text| self.phase_text(text, &here));
+
         let start = self.steps.len();
         self.in_marked_step = true;
         let planned = work(self, scope);
         self.in_marked_step = false;
         planned?;
+
         if self.steps.len() > start {
-            let texts = [title?, running?, done?];
+            let texts = PhaseTexts { title: title?, running: running?, done: done? };
             self.markers.push(PhaseStart { texts, start, id: step.id.clone(), in_loop: self.outer_loop.clone() });
         }
         Ok(())
@@ -48,6 +51,7 @@ impl<'a> Builder<'a> {
         if scopes.is_empty() {
             scopes.push(scope.clone());
         }
+
         for here in &scopes {
             let declaration = Declaration::parse(&self.eval_entry(action, here)?)?;
             self.add_to_summary(declaration);
@@ -59,8 +63,9 @@ impl<'a> Builder<'a> {
         match declaration {
             Declaration::Warn(warn) => {
                 for text in warn.text.into_vec() {
-                    let text = self.normalize_text(&text).filter(|text| !self.summary.warnings.contains(text));
-                    self.summary.warnings.extend(text);
+                    if let Some(text) = self.normalize_text(&text) {
+                        self.warn_once(text);
+                    }
                 }
             }
             Declaration::Diff(diff) => self.summary.diff.extend(diff.lines),
@@ -72,16 +77,19 @@ impl<'a> Builder<'a> {
                 self.summary.enforce |= impact.enforce;
             }
             Declaration::Result(result) => {
-                if let Some(text) = self.normalize_text(&result.text).filter(|_| self.include_stack.len() == 1) {
+                let is_top_level_runbook = self.include_stack.len() == 1;
+                if is_top_level_runbook && let Some(text) = self.normalize_text(&result.text) {
                     self.summary.result = Some(text);
                 }
             }
             Declaration::NextStep(next) => {
+                let Some(text) = self.normalize_text(&next.text) else { return };
                 // Member IDs in a command stay as they are.
                 let command = Some(next.command.trim().to_owned()).filter(|command| !command.is_empty());
-                let next = self.normalize_text(&next.text).map(|text| NextStep { text, command });
-                let next = next.filter(|next| !self.summary.next_steps.contains(next));
-                self.summary.next_steps.extend(next);
+                let next = NextStep { text, command };
+                if !self.summary.next_steps.contains(&next) {
+                    self.summary.next_steps.push(next);
+                }
             }
         }
     }

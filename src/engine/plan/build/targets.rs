@@ -10,13 +10,11 @@ use crate::engine::plan::request::Refusal;
 use crate::engine::plan::targets::Target;
 use crate::engine::runbook::types::SourceKind;
 use crate::host::misplaced::{IDENTITY, SAME_CLUSTER};
-use crate::host::service::ServiceState;
-use crate::op::{self, DataDirState, Query};
+use crate::op::{self, Query};
 use crate::procedures::recovery::assess::text::list;
 use crate::procedures::recovery::assess::{
     FULL_RECOVERY, Footprint, LossLimit, UpTo, is_in_serving_cluster, read_data_dir,
 };
-use crate::step::Risk;
 use crate::step::effects::ChangeLevel;
 
 impl Builder<'_> {
@@ -25,27 +23,33 @@ impl Builder<'_> {
         let touched = self.touched_hosts();
         let known = self.observed.or_last_known(self.request.remembered);
         let footprint = Footprint { cluster: inventory, known: &known };
+
         let mut refusals = Vec::new();
         let mut unreadable = Vec::new();
         for host in &inventory.hosts {
-            let Some(service) = self.observations.peek::<ServiceState>(&Query::service(&host.name)) else { continue };
-            let touch = touched.get(&host.name);
+            let Some(service) = self.peek_service(&host.name) else { continue };
+            let level = touched.get(&host.name).copied().unwrap_or(ChangeLevel::Nothing);
+            let is_changed = level > ChangeLevel::Nothing;
+            if is_changed {
+                self.targets.0.insert(host.name.clone(), Target::from_service(service));
+            }
+
+            let Some(ids) = service.ids else {
+                let has_data = service.data_size.is_some_and(|size| size > 0);
+                if has_data && level >= ChangeLevel::Data {
+                    unreadable.push(&host.name);
+                }
+                continue;
+            };
+
             // Hosts that are only read count too, because another cluster's data would mislead a recovery.
             let is_read =
                 self.observations.has(&Query::on_host(&host.name, op::ReadDataDir)) && footprint.has_host(host);
-            if touch.is_some() {
-                self.targets.0.insert(host.name.clone(), Target::from_service(service));
-            }
-            match service.ids {
-                Some(ids) if !footprint.has_id(ids.cluster) && (touch.is_some() || is_read) => {
-                    refusals.extend(self.check_cluster(footprint, host, ids.cluster));
-                }
-                None if touch >= Some(&ChangeLevel::Data) && service.data_size.is_some_and(|size| size > 0) => {
-                    unreadable.push(&host.name);
-                }
-                _ => {}
+            if (is_changed || is_read) && !footprint.has_id(ids.cluster) {
+                refusals.extend(self.check_cluster(footprint, host, ids.cluster));
             }
         }
+
         if !unreadable.is_empty() {
             let hosts = list(&unreadable);
             self.summary.warnings.push(format!("The WAL on {hosts} is unreadable, so its cluster ID is not verified."));
@@ -57,26 +61,30 @@ impl Builder<'_> {
         refusals
     }
 
-    /// The gate skips a host only if the plan says that it serves. The built-in restores say so about a whole cluster.
+    /// The gate skips a host only if the plan says that it serves.
     fn announce_unlimited_loss(&mut self) {
         let hosts = self.loss.list_unlimited_hosts();
-        if hosts.is_empty() || self.observed.is_serving() && self.origin.is_built_in() {
+        // The built-in restores say so about a whole cluster.
+        let is_announced = self.observed.is_serving() && self.origin.is_built_in();
+        if hosts.is_empty() || is_announced {
             return;
         }
         self.summary.warnings.push(format!("etcd on {} is serving. All its data is replaced.", list(&hosts)));
     }
 
+    /// The hosts on which the plan changes etcd, each with its highest level of change.
     fn touched_hosts(&self) -> BTreeMap<String, ChangeLevel> {
         let mut touched = BTreeMap::new();
-        for call in self.steps.iter().filter(|step| step.risk > Risk::ReadOnly).flat_map(|step| &step.calls) {
+        for call in self.changing_calls() {
             if let Some(host) = &call.host
-                && let Some(Ok(service)) = self.service(host)
+                && let Some(service) = self.inspected_service(host)
             {
                 let highest = touched.entry(host.clone()).or_insert(ChangeLevel::Nothing);
                 *highest = Target::from_service(service).change_level(call).max(*highest);
             }
         }
-        touched.retain(|_, touch| *touch > ChangeLevel::Nothing);
+
+        touched.retain(|_, level| *level > ChangeLevel::Nothing);
         touched
     }
 
@@ -100,8 +108,10 @@ impl Builder<'_> {
             data_dir.cluster?,
             data_dir.peer_url().unwrap_or("unknown peer URL")
         );
+
         // Operators reuse the hosts of retired clusters.
-        if !data_dir.running && !footprint.has_host(host) && self.request.parameter_values().any(|word| word == name) {
+        let is_reused_spare_host = !data_dir.running && !footprint.has_host(host) && self.request.names_host(name);
+        if is_reused_spare_host {
             self.summary.warnings.push(format!("Check the host: {found}."));
             return None;
         }
@@ -109,28 +119,41 @@ impl Builder<'_> {
     }
 
     fn refuse_identity(&mut self, name: &str, found: String) -> Option<Refusal> {
-        if self.accept_guard((IDENTITY, SAME_CLUSTER), &found) {
+        if self.accept_guard(IDENTITY, SAME_CLUSTER, &found) {
             return None;
         }
         let hint = format!("check `ssh:` and `service:` of {name} in the inventory: etcdops config show");
         Some(Refusal { hint: Some(hint), accept: Some(IDENTITY.to_owned()), ..Refusal::at("", found) })
     }
 
-    /// A plan that replaces the cluster's history discards the data on all hosts that it touches. Other plans discard
-    /// only the data directories that they change, and only if the member is not part of the serving cluster.
     fn compute_loss_limit(&self, touched: &BTreeMap<String, ChangeLevel>) -> LossLimit {
-        let ends_history = touched.values().any(|touch| *touch == ChangeLevel::History);
-        let is_discarded = |host: &str, touch: ChangeLevel| {
-            let has_data = self.targets.0.get(host).is_some_and(|target| target.ids.is_some());
-            ends_history || touch == ChangeLevel::Data && has_data && !is_in_serving_cluster(host, self.observed)
-        };
-        let hosts = touched.iter().filter(|(host, touch)| is_discarded(host, **touch));
-        // A host that cannot be read is marked as empty, so the gate refuses any data that it finds there later.
-        let data_dirs: Vec<(&str, Option<&DataDirState>)> =
-            hosts.map(|(host, _)| (host.as_str(), read_data_dir(self.observations, host).ok())).collect();
+        // A plan that replaces the cluster's history discards the data on all hosts that it touches.
+        let replaces_history = touched.values().any(|level| *level == ChangeLevel::History);
+
+        let mut discarded = Vec::new();
+        for (host, level) in touched {
+            if replaces_history || self.discards_unreplicated_data(host, *level) {
+                // A host that cannot be read is marked as empty, so the gate refuses any data that it finds there later.
+                discarded.push((host.as_str(), read_data_dir(self.observations, host).ok()));
+            }
+        }
+
+        let up_to = if self.is_loss_deliberate() { UpTo::Stop } else { UpTo::Revision };
+        LossLimit::of(&discarded, self.observed, up_to)
+    }
+
+    /// Whether the plan changes the data directory of a member that is not part of the serving cluster.
+    fn discards_unreplicated_data(&self, host: &str, level: ChangeLevel) -> bool {
+        let has_data = self.targets.0.get(host).is_some_and(|target| target.ids.is_some());
+        level == ChangeLevel::Data && has_data && !is_in_serving_cluster(host, self.observed)
+    }
+
+    /// Whether the operator has chosen to replace the data, with all writes until etcd is stopped.
+    fn is_loss_deliberate(&self) -> bool {
+        if self.origin.source.kind == SourceKind::Custom {
+            return true;
+        }
         // In a full recovery, etcdops has chosen the data, and not the operator. That also holds for an override.
-        let is_deliberate = self.origin.source.kind == SourceKind::Custom
-            || self.summary.data_loss.is_some() && self.request.name != FULL_RECOVERY;
-        LossLimit::of(&data_dirs, self.observed, if is_deliberate { UpTo::Stop } else { UpTo::Revision })
+        self.summary.data_loss.is_some() && self.request.name != FULL_RECOVERY
     }
 }
