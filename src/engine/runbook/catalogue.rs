@@ -186,6 +186,7 @@ impl Catalogue {
             }
             _ => shown.clone(),
         };
+
         let (source, document) = match SourceFile::read_bytes(path) {
             Ok(bytes) => match SourceFile::from_bytes(&shown, &bytes) {
                 Ok(source) => (source.clone(), parse_runbook(source)),
@@ -201,9 +202,11 @@ impl Catalogue {
             }
             Err(error) => return Err(to_read_error(path, &error)),
         };
+
         let is_override = EMBEDDED.iter().any(|(embedded, _)| *embedded == name);
         let kind = if is_override { SourceKind::Override } else { SourceKind::Custom };
         let document = with_source(document, Source { kind, file: Some(origin.to_string()) });
+
         let entry =
             CatalogueEntry { name: name.clone(), origin, is_override, source, parsed: Arc::new(document.into()) };
         let replaced = self.entries.insert(name.clone(), entry);

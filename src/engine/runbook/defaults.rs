@@ -17,6 +17,7 @@ impl Parameter {
         let Some(Value::String(text)) = &self.default else {
             return self.default.clone().map(DefaultValue::Value);
         };
+
         let is_plain = match self.kind {
             ParameterType::Number => match size::parse(text) {
                 Some(bytes) => return Some(DefaultValue::Value(bytes.into())),
@@ -36,6 +37,7 @@ impl Parameter {
             }
             ParameterType::Bool | ParameterType::Backup | ParameterType::Object => false,
         };
+
         Some(if is_plain {
             DefaultValue::Value(Value::String(text.clone()))
         } else {

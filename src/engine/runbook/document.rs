@@ -50,6 +50,7 @@ impl CheckedFile<'_> {
         let Some(value) = self.positions.value(pointer) else {
             return self.at_value(pointer, message);
         };
+
         let written = self.source.slice(value.clone());
         let span = match written.find(text) {
             Some(start) if !text.is_empty() => value.start + start + part.start..value.start + start + part.end,

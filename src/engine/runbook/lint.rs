@@ -135,7 +135,9 @@ fn find_bare_braces(text: &str) -> Vec<Range<usize>> {
         && let Some(length) = text[start..].find("}}")
     {
         end = start + length + 2;
-        ranges.extend((!text[..start].ends_with('$')).then_some(start..end));
+        if !text[..start].ends_with('$') {
+            ranges.push(start..end);
+        }
     }
     ranges
 }

@@ -44,13 +44,16 @@ fn check_steps(file: &CheckedFile<'_>, parent: &Value, pointer: &str, found: &mu
         return;
     };
     let pointer = child_pointer(pointer, "steps");
+
     // A part may consist of conditions.
     if all.is_empty() && !is_part(&file.source.name) {
         found.push(file.at_key(&pointer, "this runbook has no steps").hint("a runbook or group has at least one step"));
     }
+
     for (index, step) in all.iter().enumerate() {
         let below = child_pointer(&pointer, &index.to_string());
         let Some(fields) = step.as_object() else { continue };
+
         let kinds: Vec<&str> = ["do", "include", "steps"].into_iter().filter(|key| fields.contains_key(*key)).collect();
         match kinds.as_slice() {
             [] => {
@@ -64,6 +67,7 @@ fn check_steps(file: &CheckedFile<'_>, parent: &Value, pointer: &str, found: &mu
                 found.push(file.at_key(&child_pointer(&below, second), message).hint(hint));
             }
         }
+
         for key in ["do", "hold"] {
             check_action(file, step, key, &below, found);
         }
@@ -73,6 +77,7 @@ fn check_steps(file: &CheckedFile<'_>, parent: &Value, pointer: &str, found: &mu
         for key in ["guard", "done_when", "expect"] {
             check_conditions(file, step, key, &below, found);
         }
+
         check_steps(file, step, &below, found);
     }
 }
@@ -80,7 +85,7 @@ fn check_steps(file: &CheckedFile<'_>, parent: &Value, pointer: &str, found: &mu
 fn check_action(file: &CheckedFile<'_>, parent: &Value, key: &str, pointer: &str, found: &mut Vec<Diagnostic>) {
     if let Some(action) = parent.get(key) {
         let hint = "write `name: {parameters}`, for example `service.stop: {}`";
-        check_entry(file, action, &child_pointer(pointer, key), ("action", hint), found);
+        check_entry(file, action, &child_pointer(pointer, key), "action", hint, found);
     }
 }
 
@@ -88,7 +93,7 @@ fn check_conditions(file: &CheckedFile<'_>, parent: &Value, key: &str, pointer: 
     let entries = parent.get(key).and_then(Value::as_array);
     for (index, entry) in entries.into_iter().flatten().enumerate() {
         let hint = "write one list entry per condition: `- name: {…}`";
-        check_entry(file, entry, &format!("{pointer}/{key}/{index}"), ("condition", hint), found);
+        check_entry(file, entry, &format!("{pointer}/{key}/{index}"), "condition", hint, found);
     }
 }
 
@@ -97,7 +102,8 @@ fn check_entry(
     file: &CheckedFile<'_>,
     value: &Value,
     pointer: &str,
-    (what, hint): (&str, &str),
+    what: &str,
+    hint: &str,
     found: &mut Vec<Diagnostic>,
 ) {
     if let Some(name) = value.as_str() {
@@ -107,6 +113,7 @@ fn check_entry(
         found.retain(|one| one.span != better.span);
         found.push(better.hint(format!("write `{{{name}: {{}}}}`")));
     }
+
     let Some(fields) = value.as_object() else { return };
     if fields.len() != 1 {
         let message = match fields.len() {
@@ -115,6 +122,7 @@ fn check_entry(
         };
         found.push(file.at_value(pointer, message).hint(hint));
     }
+
     for (name, with) in fields {
         if with.is_null() {
             let message = format!("`{name}` needs its parameters");

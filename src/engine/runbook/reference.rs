@@ -151,6 +151,7 @@ fn describe_type(node: &Value, root: &Value, depth: u8) -> String {
     if let Some(target) = resolve_ref(node, root) {
         return describe_type(target, root, depth + 1);
     }
+
     let alternatives = node.get("anyOf").or_else(|| node.get("oneOf")).and_then(Value::as_array);
     if let Some(alternatives) = alternatives {
         let parts: Vec<String> = alternatives
@@ -160,10 +161,12 @@ fn describe_type(node: &Value, root: &Value, depth: u8) -> String {
             .collect();
         return parts.join(" or ");
     }
+
     let fixed: Vec<String> = enum_values(node).iter().map(|text| format!("`{text}`")).collect();
     if !fixed.is_empty() {
         return fixed.join(" or ");
     }
+
     let name = match node.get("type") {
         Some(Value::String(name)) => name.as_str(),
         Some(Value::Array(names)) => {
@@ -175,6 +178,7 @@ fn describe_type(node: &Value, root: &Value, depth: u8) -> String {
         let keys: Vec<String> = keys.keys().map(|key| format!("{key}: …")).collect();
         return format!("`{{{}}}`", keys.join(", "));
     }
+
     let inner = match name {
         "array" => node.get("items").map(|items| ("a list of", items)),
         "object" => node.get("additionalProperties").filter(|inner| inner.is_object()).map(|inner| ("a map of", inner)),

@@ -11,21 +11,25 @@ pub fn json_schema() -> Value {
     let mut schema = schemars::schema_for!(Runbook).to_value();
     let mut definitions =
         schema.get_mut("$defs").and_then(Value::as_object_mut).map(std::mem::take).unwrap_or_default();
+
     for kind in ACTIONS {
         add_definition(&format!("action.{}", kind.name), kind.doc(), (kind.schema)().to_value(), &mut definitions);
     }
     for kind in CONDITIONS {
         add_definition(&format!("condition.{}", kind.name), kind.doc(), (kind.schema)().to_value(), &mut definitions);
     }
+
     let holds = ACTIONS.iter().filter(|kind| kind.is_holdable);
     definitions.insert("action".to_owned(), build_single_key_schema("action", ACTIONS.iter().map(|kind| kind.name)));
     definitions.insert("hold".to_owned(), build_single_key_schema("action", holds.map(|kind| kind.name)));
     definitions
         .insert("condition".to_owned(), build_single_key_schema("condition", CONDITIONS.iter().map(|kind| kind.name)));
+
     let part =
         json!({"type": "object", "propertyNames": {"pattern": "^parts/"}, "minProperties": 1, "maxProperties": 1});
     definitions.insert("requirement".to_owned(), json!({"anyOf": [{"$ref": "#/$defs/condition"}, part]}));
     definitions.insert("expression".to_owned(), json!({"type": "string", "pattern": "\\$\\{\\{"}));
+
     link_definitions(&mut definitions);
     if let Some(fields) = schema.as_object_mut() {
         fields.insert("title".to_owned(), json!("etcdops runbook"));

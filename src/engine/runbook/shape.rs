@@ -50,6 +50,7 @@ pub(super) fn validate_value<'a>(
 impl<'a> Validator<'a> {
     fn check_value(&mut self, value: &Value, schema: &'a Value, pointer: &str) {
         let branches = self.branches(schema);
+
         if let Value::String(text) = value {
             let allows_deferred = branches.iter().any(|branch| branch.get("x-late") == Some(&Value::Bool(true)));
             let is_size = branches.iter().any(|branch| is_size(branch));
@@ -66,6 +67,7 @@ impl<'a> Validator<'a> {
                 TemplateType::Typed(of) => return self.check_expression_type(of, &branches, pointer),
             }
         }
+
         let matching: Vec<&'a Value> = branches.iter().copied().filter(|branch| has_type(value, branch)).collect();
         match matching.as_slice() {
             [] => self.report_wrong_type(value, &branches, pointer),

@@ -57,7 +57,9 @@ pub fn list_topics() -> Vec<Topic> {
     let mut syntax = make_entries(SYNTAX);
     syntax.push(make_entry("a is test", &format!("Applies a test: {}.", names(TESTS))));
     syntax.push(make_entry("function(arguments)", &format!("Calls a function: {}.", names(FUNCTIONS))));
+
     let variables = ROOTS.iter().map(|root| make_entry(root.name, root.doc)).chain(make_entries(LOCALS)).collect();
+
     let topic = |name, sort, doc: &str, entries| Topic { name, sort, doc: doc.to_owned(), entries };
     let mut topics = vec![
         document_keys::<Runbook>("runbook"),
@@ -73,11 +75,13 @@ pub fn list_topics() -> Vec<Topic> {
             make_entries(FILTERS),
         ),
     ];
+
     topics.extend(
         ROOTS
             .iter()
             .map(|root| topic(root.name, "variable", root.doc, document_fields(root.ty.fields().unwrap_or_default()))),
     );
+
     topics.extend([
         topic("host", "type", "A host of the inventory. Used as text, it is the host's name.", document_fields(HOST)),
         topic(

@@ -41,13 +41,17 @@ impl<'a> Checker<'a> {
             self.check_templates_only(with, &below, scope);
             return None;
         };
+
         let before = self.diagnostics.len();
         self.check_arguments(with, &(kind.schema)().to_value(), &below, scope, timing);
-        if self.diagnostics.len() == before && is_literal(with) {
-            let built = with_sizes(name, with).and_then(|named| build_action(&named));
-            self.diagnostics.extend(built.err().map(|reason| self.file.at_value(&below, reason)));
+        if self.diagnostics.len() == before
+            && is_literal(with)
+            && let Err(reason) = with_sizes(name, with).and_then(|named| build_action(&named))
+        {
+            self.diagnostics.push(self.file.at_value(&below, reason));
         }
         self.check_exclusive_parameters(name, with, &below);
+
         if kind.on_hosts && !scope.on_hosts {
             self.report_key_error(
                 &below,
@@ -76,15 +80,19 @@ impl<'a> Checker<'a> {
             self.check_templates_only(with, &below, scope);
             return;
         };
+
         if let Some(parameter) = missing_host_parameter(name, with).filter(|_| !scope.on_hosts) {
             let message = format!("`{name}` needs a host");
             self.report_key_error(&below, message, format!("set `{parameter}: HOST`, or add `hosts:` to the step"));
         }
+
         let before = self.diagnostics.len();
         self.check_arguments(with, &(kind.schema)().to_value(), &below, scope, timing);
-        if self.diagnostics.len() == before && is_literal(with) {
-            let built = with_sizes(name, with).and_then(|named| build_condition(&named));
-            self.diagnostics.extend(built.err().map(|reason| self.file.at_value(&below, reason)));
+        if self.diagnostics.len() == before
+            && is_literal(with)
+            && let Err(reason) = with_sizes(name, with).and_then(|named| build_condition(&named))
+        {
+            self.diagnostics.push(self.file.at_value(&below, reason));
         }
         self.check_exclusive_parameters(name, with, &below);
     }

@@ -20,7 +20,8 @@ impl<'a> Checker<'a> {
         &mut self,
         name: &str,
         with: &Value,
-        (at, with_at): (&str, &str),
+        at: &str,
+        with_at: &str,
         scope: &VisibleNames<'a>,
     ) {
         let included = match self.catalogue.load(name) {
@@ -40,6 +41,7 @@ impl<'a> Checker<'a> {
                 return;
             }
         };
+
         let before = self.included.total;
         match self.count_included_steps(name) {
             Ok(steps) => self.included.total = before.saturating_add(steps),
@@ -49,6 +51,7 @@ impl<'a> Checker<'a> {
             let message = format!("the includes expand to more than {} steps", format_thousands(MAX_STEPS as u64));
             self.report_value_error(at, message, "split the work into several runbooks");
         }
+
         self.check_include_arguments(with, included, with_at, scope);
     }
 
@@ -61,7 +64,7 @@ impl<'a> Checker<'a> {
         if self.catalogue.load(name).is_ok_and(|part| !part.runbook.steps.is_empty()) {
             self.report_key_error(&at, format!("`{name}` has steps"), format!("make it a step: `include: {name}`"));
         }
-        self.check_include(name, with, (&at, &at), scope);
+        self.check_include(name, with, &at, &at, scope);
     }
 
     /// Validates `with` against the parameters of the included runbook.

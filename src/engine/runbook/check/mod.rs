@@ -90,6 +90,7 @@ impl<'a> Checker<'a> {
     fn check_header(&mut self) {
         let scope = self.root_scope();
         scope.check_template("/title", &self.runbook.title, Timing::PlanTime, &mut self.diagnostics);
+
         for (name, parameter) in &self.runbook.parameters {
             self.check_parameter(name, parameter);
         }
@@ -103,6 +104,7 @@ impl<'a> Checker<'a> {
                 );
             }
         }
+
         for (name, text) in &self.runbook.names {
             self.check_let(name, text);
         }
@@ -140,12 +142,14 @@ impl<'a> Checker<'a> {
         if !is_identifier(name) {
             self.report_invalid_name(&pointer, name, "fact");
         }
+
         let mut scope = self.root_scope();
         scope.allows_facts = false;
         if let Some(hosts) = &fact.hosts {
             self.check_hosts(hosts, &child_pointer(&pointer, "hosts"), &scope);
             scope.on_hosts = true;
         }
+
         let below = child_pointer(&pointer, "do");
         self.check_action(&fact.action, &below, &scope, Timing::PlanTime);
         if let Some((name, with)) = fact.action.iter().next()

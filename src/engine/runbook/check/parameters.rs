@@ -13,6 +13,7 @@ impl Checker<'_> {
     pub(super) fn check_parameter(&mut self, name: &str, parameter: &Parameter) {
         let pointer = child_pointer("/parameters", name);
         self.check_declared_name(&pointer, name, "parameter");
+
         let is_choice = parameter.kind == ParameterType::Choice;
         if is_choice && parameter.values.is_empty() {
             self.report_key_error(
@@ -28,6 +29,7 @@ impl Checker<'_> {
                 "write `type: choice`, or remove `values`",
             );
         }
+
         if parameter.many && parameter.kind == ParameterType::Secret {
             self.report_key_error(
                 &child_pointer(&pointer, "many"),
@@ -42,6 +44,7 @@ impl Checker<'_> {
                 "steps use `host` for their current host, so rename the parameter",
             );
         }
+
         match parameter.default_value(&self.runbook.parameters) {
             None => {}
             Some(DefaultValue::Value(value)) => {
@@ -61,6 +64,7 @@ impl Checker<'_> {
             Value::Array(items) if parameter.many => items.iter().collect(),
             one => vec![one],
         };
+
         for item in items {
             let fits = match parameter.kind {
                 ParameterType::Number => item.is_number(),
@@ -74,6 +78,7 @@ impl Checker<'_> {
                     .is_some_and(|text| matches!(text.parse(), Ok(SecretSource::Variable(_) | SecretSource::File(_)))),
                 _ => item.is_string(),
             };
+
             if !fits && parameter.kind == ParameterType::Secret {
                 let hint = "name its source instead: `env:NAME` or `file:PATH`";
                 self.report_value_error(pointer, "a runbook must not contain a secret", hint);
@@ -88,6 +93,7 @@ impl Checker<'_> {
         let mut scope = self.root_scope();
         scope.allows_facts = false;
         scope.allows_let = false;
+
         let before = self.diagnostics.len();
         let actual = scope.check_expression(pointer, text, &mut self.diagnostics);
         if self.diagnostics.len() > before && parameter.kind.is_text() {
@@ -99,9 +105,11 @@ impl Checker<'_> {
                 });
             }
         }
+
         if Expr::parse(text).is_ok_and(|expr| expr.roots().any(|root| root == name)) {
             self.diagnostics.push(self.file.at_value(pointer, format!("the default of `{name}` refers to itself")));
         }
+
         let wanted = Type::from_parameter(parameter.kind, parameter.many);
         let fits = match (wanted, actual) {
             (_, Type::Any) | (Type::Host | Type::Member | Type::Backup, Type::Text) => true,

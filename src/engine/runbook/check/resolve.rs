@@ -111,10 +111,12 @@ impl VisibleNames<'_> {
         if let Some(text) = self.runbook.names.get(name).filter(|_| self.allows_let) {
             return self.resolve_let(name, text);
         }
+
         if name == "host" {
             return Err(ResolveError::new("`host` is undefined because the step has no `hosts`")
                 .hint("add `hosts:` to the step or to an enclosing group"));
         }
+
         let mut known: Vec<&str> = ROOTS.iter().map(|root| root.name).chain(["facts", "steps"]).collect();
         known.extend(self.runbook.parameters.keys().map(String::as_str));
         known.extend(self.items.iter().map(|(item, _)| *item));
@@ -331,9 +333,10 @@ fn split_pipeline(text: &str) -> Vec<&str> {
     let mut depth = 0_usize;
     let mut start = 0;
     let mut open_quote: Option<char> = None;
+
     for (index, letter) in text.char_indices() {
         match (open_quote, letter) {
-            (Some(mark), _) => open_quote = open_quote.filter(|_| letter != mark),
+            (Some(mark), _) if letter == mark => open_quote = None,
             (None, '\'' | '"') => open_quote = Some(letter),
             (None, '(' | '[' | '{') => depth += 1,
             (None, ')' | ']' | '}') => depth = depth.saturating_sub(1),
@@ -345,6 +348,7 @@ fn split_pipeline(text: &str) -> Vec<&str> {
         }
     }
     found.push(&text[start..]);
+
     // An operator after the last filter makes it more than a pipeline.
     let has_operator = found.iter().skip(1).any(|part| {
         let after = part.rsplit_once(')').map_or(part.trim(), |(_, after)| after.trim());

@@ -71,11 +71,13 @@ impl<'a> Checker<'a> {
             let forbidden = ACTION_ONLY.iter().copied().filter(|key| *key != "allow" || step.hold.is_none());
             ("a group", forbidden.chain(["with"]).collect())
         };
+
         for key in forbidden {
             let at = child_pointer(pointer, key);
             if self.file.positions.key(&at).is_none() {
                 continue;
             }
+
             let hint = match (key, what) {
                 ("hosts", _) => "an included runbook takes its hosts as a parameter",
                 ("phase", _) => "move it to the first step that runs in this phase",
@@ -86,6 +88,7 @@ impl<'a> Checker<'a> {
             };
             self.report_key_error(&at, format!("{what} cannot have `{key}`"), hint);
         }
+
         if step.item.is_some() && step.for_each.is_none() {
             let one = self.file.at_key(&child_pointer(pointer, "as"), "`as` requires `for_each`");
             self.diagnostics.push(one);
@@ -120,6 +123,7 @@ impl<'a> Checker<'a> {
         if let Some(text) = &step.when {
             self.check_when(text, &child_pointer(pointer, "when"), scope);
         }
+
         if step.for_each.is_none() || step.marks_each_item() {
             self.check_phase(step, pointer, scope);
         }
@@ -129,6 +133,7 @@ impl<'a> Checker<'a> {
         if let Some(text) = &step.if_stuck {
             scope.check_template(&child_pointer(pointer, "if_stuck"), text, Timing::PlanTime, &mut self.diagnostics);
         }
+
         if let Some(hold) = &step.hold {
             self.check_hold(hold, &child_pointer(pointer, "hold"), scope);
         }
@@ -139,6 +144,7 @@ impl<'a> Checker<'a> {
             also_scope.on_hosts = true;
             self.check_hold(&also.hold, &child_pointer(&at, "hold"), &also_scope);
         }
+
         if let Some(action) = &step.action {
             self.check_action(action, &child_pointer(pointer, "do"), scope, Timing::Deferred);
             self.check_step_conditions(step, pointer, scope);
@@ -148,13 +154,15 @@ impl<'a> Checker<'a> {
             self.check_include(
                 name,
                 &serde_json::json!(step.with),
-                (&child_pointer(pointer, "include"), &child_pointer(pointer, "with")),
+                &child_pointer(pointer, "include"),
+                &child_pointer(pointer, "with"),
                 scope,
             );
-            self.included
-                .errors
-                .extend(self.diagnostics.get(error_count).map(|error| (step.id.clone(), error.message.clone())));
+            if let Some(error) = self.diagnostics.get(error_count) {
+                self.included.errors.insert(step.id.clone(), error.message.clone());
+            }
         }
+
         self.check_step_list(&step.steps, &child_pointer(pointer, "steps"), scope, used_ids);
     }
 
@@ -169,6 +177,7 @@ impl<'a> Checker<'a> {
                 (child_pointer(&at, "done"), texts.done.as_ref()),
             ],
         };
+
         for (below, text) in texts {
             let Some(text) = text else { continue };
             if text.trim().is_empty() {
@@ -180,6 +189,7 @@ impl<'a> Checker<'a> {
             }
             scope.check_template(&below, text, Timing::PlanTime, &mut self.diagnostics);
         }
+
         let mut marked = self.runbook.all_steps().into_iter().filter(|other| other.phase.is_some());
         if marked.nth(MAX_PHASES).is_some_and(|extra| std::ptr::eq(extra, step)) {
             let message = format!("a runbook can have at most {MAX_PHASES} `phase` markers");

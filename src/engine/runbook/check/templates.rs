@@ -39,15 +39,16 @@ impl VisibleNames<'_> {
         if template.is_literal() {
             return TemplateType::Literal;
         }
-        let single_expr = as_single_expression(text, &template);
+
         let before = diagnostics.len();
         for (expr, start) in template.expressions() {
-            diagnostics.extend(self.check_references(pointer, text, (expr, start), timing));
+            diagnostics.extend(self.check_references(pointer, text, expr, start, timing));
         }
         if diagnostics.len() > before {
             return TemplateType::Unknown;
         }
-        let Some(expr) = single_expr else {
+
+        let Some(expr) = as_single_expression(text, &template) else {
             self.check_interpolated_types(pointer, text, &template, diagnostics);
             return TemplateType::Typed(Type::Text);
         };
@@ -67,7 +68,7 @@ impl VisibleNames<'_> {
         }
         match Expr::parse(inner) {
             Ok(expr) => {
-                let errors = self.check_references(pointer, text, (&expr, start), Timing::PlanTime);
+                let errors = self.check_references(pointer, text, &expr, start, Timing::PlanTime);
                 let ty = if errors.is_empty() { self.infer_type(inner) } else { Type::Any };
                 diagnostics.extend(errors);
                 ty
@@ -89,7 +90,8 @@ impl VisibleNames<'_> {
         &self,
         pointer: &str,
         text: &str,
-        (expr, start): (&Expr, usize),
+        expr: &Expr,
+        start: usize,
         timing: Timing,
     ) -> Vec<Diagnostic> {
         let mut diagnostics = Vec::new();
@@ -117,6 +119,7 @@ impl VisibleNames<'_> {
                 }
                 Ok(_) => continue,
             };
+
             let range = find_path_range(expr.as_str(), path);
             let range = start + range.start..start + range.end;
             diagnostics.push(Diagnostic {
@@ -125,6 +128,7 @@ impl VisibleNames<'_> {
                 ..self.file.at_substring(pointer, text, range, message)
             });
         }
+
         if diagnostics.is_empty()
             && let Err(error) = self.try_infer_type(expr.as_str())
         {
