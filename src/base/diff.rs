@@ -17,13 +17,15 @@ pub fn align_lines(old: &[&str], new: &[&str]) -> Vec<String> {
                 if old[i] == new[j] { common[i + 1][j + 1] + 1 } else { common[i + 1][j].max(common[i][j + 1]) };
         }
     }
+
     let mut aligned = Vec::new();
     let mut i = 0;
     let mut j = 0;
     while i < old.len() || j < new.len() {
         if i < old.len() && j < new.len() && old[i] == new[j] {
             aligned.push(format!(" {}", old[i]));
-            (i, j) = (i + 1, j + 1);
+            i += 1;
+            j += 1;
         } else if i < old.len() && (j == new.len() || common[i + 1][j] >= common[i][j + 1]) {
             aligned.push(format!("-{}", old[i]));
             i += 1;

@@ -156,6 +156,7 @@ impl Entry {
         if !self.is_shared() {
             return Ok(opened?.into());
         }
+
         let refuse = |what: &str| {
             let reason = format!("{} is {what}, which is not allowed in a shared backup store", self.path.display());
             Err(io::Error::new(io::ErrorKind::InvalidInput, reason))
@@ -168,6 +169,7 @@ impl Entry {
             }
             return refuse("a symbolic link");
         }
+
         let file = File::from(opened?);
         let found = file.metadata()?;
         if !found.is_file() && !found.is_dir() {

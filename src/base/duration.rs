@@ -56,11 +56,12 @@ impl FromStr for Span {
     fn from_str(text: &str) -> Result<Self, SpanError> {
         let fail = |reason| SpanError { text: text.to_owned(), reason };
         let mut rest = text.trim();
-        let mut total: u128 = 0;
-        let mut shortest_so_far = u128::MAX;
         if rest.is_empty() {
             return Err(fail("the value is empty"));
         }
+
+        let mut total: u128 = 0;
+        let mut shortest_so_far = u128::MAX;
         while !rest.is_empty() {
             let digits = rest.find(|c: char| !c.is_ascii_digit() && c != '.').unwrap_or(rest.len());
             let (number, tail) = rest.split_at(digits);
@@ -68,6 +69,7 @@ impl FromStr for Span {
             if whole.is_empty() || fraction.is_empty() || fraction.contains('.') {
                 return Err(fail("expected a number before each unit"));
             }
+
             let letters = tail.find(|c: char| !c.is_ascii_lowercase()).unwrap_or(tail.len());
             let (unit, tail) = tail.split_at(letters);
             if unit.is_empty() && tail.is_empty() {
@@ -82,6 +84,7 @@ impl FromStr for Span {
                 return Err(fail("use each unit once, largest first"));
             }
             shortest_so_far = length;
+
             let whole: u128 = whole.parse().map_err(|_| fail("the value is too large"))?;
             // Rounds down to whole nanoseconds.
             let fraction = fraction.bytes().rev().fold(0, |sum, digit| (sum + u128::from(digit - b'0') * length) / 10);
@@ -92,6 +95,7 @@ impl FromStr for Span {
                 .ok_or_else(|| fail("the value is too large"))?;
             rest = tail;
         }
+
         let seconds = u64::try_from(total / 1_000_000_000).map_err(|_| fail("the value is too large"))?;
         let nanoseconds = u32::try_from(total % 1_000_000_000).map_err(|_| fail("the value is too large"))?;
         Ok(Self(Duration::new(seconds, nanoseconds)))

@@ -135,6 +135,7 @@ impl PrivateKeys {
         let other = |reason: String| KeyError::Other(shown.clone(), reason);
         let prompt = PassphrasePrompt { ask: ask.cloned(), passphrases: Arc::default() };
         let bytes = content.expose().as_slice();
+
         if bytes.starts_with(b"-----BEGIN") && !bytes.starts_with(b"-----BEGIN AGE") {
             let key = age::ssh::Identity::from_buffer(bytes, Some(shown.clone()));
             let key = key.map_err(|error| other(error.to_string()))?;
@@ -145,6 +146,7 @@ impl PrivateKeys {
                 .map_err(|_| other("of ssh keys only ed25519 and rsa can decrypt".to_owned()))?;
             return Ok(Self { keys: vec![Box::new(key.with_callbacks(prompt))], public: vec![public.to_string()] });
         }
+
         if bytes.starts_with(b"age-encryption.org/") || bytes.starts_with(b"-----BEGIN AGE") {
             if ask.is_none() {
                 return Err(KeyError::Passphrase(shown));
@@ -156,6 +158,7 @@ impl PrivateKeys {
             let keys = locked.decrypt(Some(&shown)).map_err(|error| other(error.to_string()))?;
             return Self::from_identity_file(keys).map_err(other);
         }
+
         let keys = age::IdentityFile::from_buffer(bytes).map_err(|error| other(error.to_string()))?;
         Self::from_identity_file(keys).map_err(other)
     }

@@ -39,6 +39,7 @@ impl Frame {
                 frame.status = status.trim().parse().map_err(|_| malformed(&text))?;
                 return Ok(frame);
             }
+
             if text.is_empty() {
                 rest = after;
             } else if let Some((key, data)) = text.split_once('!') {

@@ -113,6 +113,7 @@ pub fn claim(path: &Path, kind: Kind) -> io::Result<Owned> {
     let entry = Entry::at(path)?;
     let identity = entry.stat()?;
     let is_link = file_type(&identity) == FileType::Symlink;
+
     let open = || if is_link { entry.open_directory() } else { open_same_directory(&entry, &identity) };
     let candidates = match kind.location() {
         Location::Itself => vec![entry.clone()],
@@ -124,8 +125,9 @@ pub fn claim(path: &Path, kind: Kind) -> io::Result<Owned> {
         Location::Beside(name) if file_type(&identity) == FileType::RegularFile => vec![entry.sibling(name)],
         Location::Beside(_) => Vec::new(),
     };
+
     let user = rustix::process::geteuid().as_raw();
-    let is_trusted = |found: &Stat| !kind.must_belong_to_user() || found.st_uid == user && !is_link;
+    let is_trusted = |found: &Stat| !kind.must_belong_to_user() || (found.st_uid == user && !is_link);
     for marker in candidates {
         let is_file = marker.stat().is_ok_and(|found| file_type(&found) == FileType::RegularFile && is_trusted(&found));
         if is_file && is_trusted(&identity) && kind.is_marker(&read_head(&marker)?) {

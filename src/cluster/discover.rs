@@ -51,13 +51,16 @@ pub async fn endpoints(
     resolver: Option<SocketAddr>,
     timeout: Duration,
 ) -> Result<Discovered, LookupError> {
-    let [ssl, plain] = [true, false].map(|is_ssl| discovery.record_name("client", is_ssl));
+    let ssl = discovery.record_name("client", true);
+    let plain = discovery.record_name("client", false);
     let resolver = make_resolver(resolver, timeout).map_err(LookupError::Failed)?;
+
     let query = async {
         let secure = lookup(&resolver, &ssl, true).await.map_err(LookupError::Failed)?;
         if !secure.is_empty() {
             return Ok(Discovered { endpoints: secure, records: ssl.clone(), note: None });
         }
+
         let insecure = lookup(&resolver, &plain, false).await.map_err(LookupError::Failed)?;
         if insecure.is_empty() {
             return Err(LookupError::NoRecords(format!(
@@ -72,6 +75,7 @@ pub async fn endpoints(
             note: Some(format!("{ssl} does not exist: the records of {plain} are used, without TLS")),
         })
     };
+
     let in_time = tokio::time::timeout(timeout, query).await;
     in_time.unwrap_or_else(|_| {
         Err(LookupError::Failed(unanswered(&ssl, &format!("no response within {}", Span(timeout)))))
@@ -123,6 +127,7 @@ async fn lookup(resolver: &TokioResolver, records: &str, is_https: bool) -> Resu
         Err(error) if does_not_exist(&error) => return Ok(Vec::new()),
         Err(error) => return Err(unanswered(records, &error.to_string())),
     };
+
     let mut found = Vec::new();
     for record in response.answers() {
         let RData::SRV(srv) = &record.data else {
@@ -134,6 +139,7 @@ async fn lookup(resolver: &TokioResolver, records: &str, is_https: bool) -> Resu
             // A lone dot means that the service does not exist (RFC 2782).
             continue;
         }
+
         let unusable = |reason: &str| format!("the SRV record {records} is unusable: {reason}");
         host_name(host).map_err(|error| unusable(&error.message))?;
         if srv.port == 0 {
@@ -142,6 +148,7 @@ async fn lookup(resolver: &TokioResolver, records: &str, is_https: bool) -> Resu
         let address = Address { is_https, host: host.to_owned(), port: srv.port };
         found.push((srv.priority, u16::MAX - srv.weight, address.url()));
     }
+
     found.sort();
     let mut urls: Vec<String> = Vec::new();
     for (_, _, url) in found {

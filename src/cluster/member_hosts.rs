@@ -109,7 +109,8 @@ fn host_at<'a>(cluster: &'a ClusterConfig, address: &Address) -> Option<&'a Host
 
 fn find_only_host(cluster: &ClusterConfig, is_wanted: impl Fn(&Host) -> bool) -> Option<&Host> {
     let mut hosts = cluster.hosts.iter().filter(|host| is_wanted(host));
-    hosts.next().filter(|_| hosts.next().is_none())
+    let first = hosts.next()?;
+    if hosts.next().is_some() { None } else { Some(first) }
 }
 
 fn is_at(host: &Host, machine: &str) -> bool {

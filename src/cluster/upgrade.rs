@@ -108,6 +108,7 @@ pub fn path_up(from: Version, to: WantedVersion, available: Option<&[Version]>) 
     if (Version::new(3, 5, 0)..SAFE_3_5).contains(&goal) {
         return Err(format!("etcd {to} can lose acknowledged writes in a crash: choose {SAFE_3_5} or newer"));
     }
+
     let choose = |minor: Version, required: Option<Version>| -> Result<WantedVersion, String> {
         let wanted = if minor.series() == goal.series() { to } else { WantedVersion::any_patch(minor) };
         let found = newest(wanted, to, available)?;
@@ -118,6 +119,7 @@ pub fn path_up(from: Version, to: WantedVersion, available: Option<&[Version]>) 
             )),
         }
     };
+
     let mut steps = Vec::new();
     let mut now = from;
     while now.series() < goal.series() {
@@ -125,12 +127,14 @@ pub fn path_up(from: Version, to: WantedVersion, available: Option<&[Version]>) 
         if let Some(required) = required_before(next).filter(|required| now < *required) {
             steps.push(choose(now, Some(required))?);
         }
+
         let is_last = next.series() == goal.series();
         let after = Version::new(next.major, next.minor + 1, 0);
         let step = choose(next, required_before(after).filter(|_| !is_last))?;
         now = step.version().max(next);
         steps.push(step);
     }
+
     if steps.is_empty() {
         let step = choose(from, None)?;
         if step.patch.is_none_or(|patch| patch > from.patch) {
@@ -167,6 +171,7 @@ pub fn path_down(
             "etcd {from} can leave its data in a form that an older version refuses: first etcdops upgrade --to {DOWN_FROM_3_7}"
         ));
     }
+
     let mut steps = Vec::new();
     let mut minor = from.minor;
     while minor > goal.minor || steps.is_empty() {

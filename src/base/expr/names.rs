@@ -101,6 +101,7 @@ fn tokenize(text: &str) -> Vec<Range<usize>> {
         if letter.is_whitespace() {
             continue;
         }
+
         let mut end = start + letter.len_utf8();
         if letter == '"' || letter == '\'' {
             let mut escaped = false;

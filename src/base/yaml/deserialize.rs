@@ -14,6 +14,7 @@ use crate::base::suggest::closest_match;
 pub fn parse<T: DeserializeOwned>(source: &SourceFile) -> Result<T, Vec<Diagnostic>> {
     let positions = Positions::parse(source).map_err(|found| vec![*found])?;
     let mut found = positions.diagnostics().to_vec();
+
     // Serde stops at the first error. To find more, overwrite an unknown field with spaces, which preserves all
     // offsets, and parse again.
     let mut text = source.text.clone();
@@ -23,6 +24,7 @@ pub fn parse<T: DeserializeOwned>(source: &SourceFile) -> Result<T, Vec<Diagnost
             Ok(_) => break,
             Err(error) => error,
         };
+
         let diagnostic = diagnose(&error, source, &positions);
         // A duplicate key has been reported already. Serde reports it again for the whole mapping.
         let is_repeated = positions.has_duplicate_key() && diagnostic.message.starts_with("duplicate ");
@@ -35,6 +37,7 @@ pub fn parse<T: DeserializeOwned>(source: &SourceFile) -> Result<T, Vec<Diagnost
             break;
         }
     }
+
     found.sort_by_key(|diagnostic| diagnostic.span.start);
     Err(found)
 }
@@ -45,6 +48,7 @@ fn diagnose(error: &serde_yaml::Error, source: &SourceFile, positions: &Position
     let Some(location) = error.location() else {
         return Diagnostic::at(source, 0..0, reword_serde_error(message));
     };
+
     let byte = source.byte_offset(location.line(), location.column());
     let pointer = positions.pointer_at(byte);
     let (path, message) = split_path(message);
@@ -58,9 +62,11 @@ fn diagnose(error: &serde_yaml::Error, source: &SourceFile, positions: &Position
         (_, Some(value)) if !source.slice(value.clone()).contains('\n') => value,
         _ => first_line(source, byte),
     };
+
     if message.contains("did not find expected") || message.contains("found character that cannot") {
         return syntax_error(source, byte, message);
     }
+
     let mut found = Diagnostic::at(source, span, reword_serde_error(message));
     if !path.is_empty() && !is_unknown {
         found.label = Some(format!("in `{path}`"));
@@ -126,11 +132,13 @@ fn blank_out_unknown_key(
     let Some((key, value)) = entry else {
         return false;
     };
+
     let end = value.end.max(key.end);
     let mut end = end + usize::from(source.slice(end..end + 1) == ":");
     if source.slice(end..source.text.len()).trim_start_matches(' ').starts_with(',') {
         end += source.slice(end..source.text.len()).find(',').unwrap_or_default() + 1;
     }
+
     let Some(part) = text.get(key.start..end) else {
         return false;
     };

@@ -156,10 +156,13 @@ pub fn render(found: &[Diagnostic], source: &SourceFile, colour: bool, columns: 
     let renderer = if colour { Renderer::styled() } else { Renderer::plain() };
     let renderer = renderer.term_width(columns.unwrap_or(DEFAULT_TERM_WIDTH));
     let shown = SourceFile::new(&source.name, mask_passwords(&source.text));
+
     let mut texts: Vec<String> =
         found.iter().take(MAX_DIAGNOSTICS).map(|diagnostic| render_one(diagnostic, &shown, &renderer)).collect();
-    texts
-        .extend((found.len() > MAX_DIAGNOSTICS).then(|| format!("Only the first {MAX_DIAGNOSTICS} errors are shown.")));
+    if found.len() > MAX_DIAGNOSTICS {
+        texts.push(format!("Only the first {MAX_DIAGNOSTICS} errors are shown."));
+    }
+
     // The renderer has replaced all control characters of the file.
     mark_trusted_colours(&texts.join("\n\n"))
 }
@@ -178,17 +181,23 @@ fn mask_passwords(text: &str) -> String {
                 _ => {
                     let rest = &text[value.clone()];
                     let scalar = &rest[..rest.find([',', '}']).unwrap_or(rest.len())];
-                    hidden.extend(scalar.find(':').map(|colon| value.start + colon + 1..value.start + scalar.len()));
+                    if let Some(colon) = scalar.find(':') {
+                        hidden.push(value.start + colon + 1..value.start + scalar.len());
+                    }
                 }
             }
         }
+
         for (offset, _) in line.match_indices("://") {
             let from = offset + "://".len();
             let word = line[from..].find(['/', ' ', ',', '"', '\'']).map_or(line.len(), |length| from + length);
-            hidden.extend(line[from..word].rfind('@').map(|at| start + from..start + from + at));
+            if let Some(at) = line[from..word].rfind('@') {
+                hidden.push(start + from..start + from + at);
+            }
         }
         start += line.len();
     }
+
     let mut bytes = text.as_bytes().to_vec();
     for byte in hidden.into_iter().flatten() {
         if !bytes[byte].is_ascii_whitespace() {

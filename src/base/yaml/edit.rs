@@ -53,6 +53,7 @@ fn add(text: &str, pointer: &str, new: Value, spellings: &[String]) -> Option<St
     let top = wanted.as_object_mut()?;
     let end = text.len()..text.len();
     let begin = if text.is_empty() || text.ends_with('\n') { "" } else { "\n" };
+
     let steps: Vec<String> = pointer.strip_prefix('/')?.split('/').map(unescape).collect();
     match steps.as_slice() {
         [key] => {
@@ -86,6 +87,7 @@ pub fn add_entry(text: &str, mapping: &str, key: &str, inner: Option<&str>, body
     };
     let name = spelled(key);
     let flow = inner.map_or_else(|| body.to_owned(), |inner| format!("{{{}: {body}}}", spelled(inner)));
+
     let mut wanted = read(text)?;
     let entries = wanted.pointer_mut(mapping)?.as_object_mut()?;
     let positions = positions(text)?;
@@ -94,14 +96,17 @@ pub fn add_entry(text: &str, mapping: &str, key: &str, inner: Option<&str>, body
     let first = *starts.iter().min()?;
     let last = *starts.iter().max()?;
     entries.insert(key.to_owned(), serde_yaml::from_str(&flow).ok()?);
+
     if is_flow_style(text, mapping)? {
         return apply_verified_edit(text, &(first..first), [format!("{name}: {flow}, ")], &wanted);
     }
+
     let indent = &text[line_span(text, &(first..first)).start..first];
     let entry = match inner {
         Some(inner) => format!("{indent}{name}:\n{indent}  {}: {body}\n", spelled(inner)),
         None => format!("{indent}{name}: {body}\n"),
     };
+
     // After the last entry if that has only one line, otherwise before the first.
     let end = line_span(text, &(last..last)).end;
     let start = line_span(text, &(first..first)).start;

@@ -144,6 +144,7 @@ impl<'a> EventWalk<'a> {
             })?;
             let range = self.range(span);
             self.track_expanded_size(&event, &range)?;
+
             match event {
                 Event::DocumentStart(_) => {
                     documents += 1;
@@ -171,6 +172,7 @@ impl<'a> EventWalk<'a> {
                 _ => {}
             }
         }
+
         let full_span = self.positions.spans.get("").map(|place| place.value.clone());
         let is_empty = full_span.is_none_or(|range| self.source.slice(range).trim().is_empty());
         if documents == 0 || is_empty {
@@ -197,6 +199,7 @@ impl<'a> EventWalk<'a> {
             }
             _ => (0, 0),
         };
+
         // 0 stands for no anchor.
         if anchor != 0 {
             self.anchor_sizes.insert(anchor, size);
@@ -258,6 +261,7 @@ impl<'a> EventWalk<'a> {
                 .hint("an expression such as `${{ x }}` must be quoted, a value such as `{a: b}` needs a key")
                 .into());
         }
+
         let (pointer, key) = self.next_pointer();
         self.last_end = range.end;
         let is_duplicate = self.positions.spans.contains_key(&pointer);
@@ -345,6 +349,7 @@ pub(super) fn syntax_error(source: &SourceFile, at: usize, info: &str) -> Diagno
             .hint("indent with spaces only")
             .label("this is a tab");
     }
+
     let found = Diagnostic::at(source, at..at, format!("not YAML: {info}"));
     let line_start = source.byte_offset(found.line, 1);
     let line = source.slice(line_start..source.text.len());
@@ -353,6 +358,7 @@ pub(super) fn syntax_error(source: &SourceFile, at: usize, info: &str) -> Diagno
     if let Some(diagnostic) = lookalike::find_in_lines(source, before..line_start + line.len()) {
         return diagnostic;
     }
+
     if line.contains("{{") {
         return found.hint("quote text that holds `${{ … }}` within braces or brackets");
     }

@@ -70,10 +70,12 @@ impl CertificateAuthority {
         let [_serial, _algorithm, _issuer, _validity, subject, key, rest @ ..] = fields.as_slice() else {
             return Err(damaged());
         };
+
         let extensions = rest.iter().find(|field| field.tag == 0xa3);
         let extensions =
             extensions.map_or_else(|| Some(Vec::new()), |field| elements(elements(field.content)?.first()?.content));
         let extensions = renewed_extensions(&extensions.ok_or_else(damaged)?, &missing, &own).ok_or_else(damaged)?;
+
         let algorithm = self.algorithm()?;
         let signed_part = element(
             SEQUENCE,
@@ -88,6 +90,7 @@ impl CertificateAuthority {
                 &element(0xa3, &[&element(SEQUENCE, &[&extensions])]),
             ],
         );
+
         let signature = self.key.sign(&signed_part).map_err(|error| error.to_string())?;
         let renewed = element(SEQUENCE, &[&signed_part, algorithm, &element(BITS, &[&[0], &signature])]);
         if !is_signed_by(&renewed, &self.certificate) {
@@ -139,9 +142,11 @@ fn renewed_extensions(old: &[Element<'_>], missing: &[&String], ca: &X509Certifi
             made.extend(extension.encoded);
         }
     }
+
     if !has_names && !missing.is_empty() {
         made.extend(subject_names(&[], missing, &[]));
     }
+
     let key = ca.extensions().iter().find_map(|extension| match extension.parsed_extension() {
         ParsedExtension::SubjectKeyIdentifier(key) => Some(key.0),
         _ => None,
@@ -214,6 +219,7 @@ fn key_pair(text: &[u8]) -> Result<KeyPair, String> {
         );
     }
     let key = PrivateKeyDer::from_pem_slice(text).map_err(|_| "it holds no private key".to_owned())?;
+
     let version: &[u8] = b"\x02\x01\x00";
     let wrapped = |algorithm: &[u8], inner: &[u8]| element(SEQUENCE, &[version, algorithm, &element(BYTES, &[inner])]);
     let pkcs8 = match &key {
@@ -228,6 +234,7 @@ fn key_pair(text: &[u8]) -> Result<KeyPair, String> {
         }
         other => other.secret_der().to_vec(),
     };
+
     KeyPair::try_from(&PrivatePkcs8KeyDer::from(pkcs8)).map_err(|_| {
         "keys of its kind are not supported: only RSA of 2048 to 4096 bits, P-256, P-384 and Ed25519".to_owned()
     })

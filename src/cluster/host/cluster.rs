@@ -202,6 +202,7 @@ impl ClusterConfig {
                 missing = Some(format!("the inventory has no `clients` commands for {} any more", self.name));
             }
         }
+
         for host in &mut self.hosts {
             if host.freeze.as_ref().is_none_or(|freeze| !freeze.on.is_empty()) {
                 continue;
@@ -212,12 +213,14 @@ impl ClusterConfig {
                 missing = Some(format!("the inventory has no `freeze` commands for {} any more", host.name));
             }
         }
+
         if self.install == Some(Install::Command(String::new())) {
             self.install.clone_from(&own.install);
             if own.install.is_none() {
                 missing = Some(format!("the inventory has no `install` for {} any more", self.name));
             }
         }
+
         missing.map_or(Ok(()), Err)
     }
 

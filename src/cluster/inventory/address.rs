@@ -109,6 +109,7 @@ pub fn address(text: &str, bare_is_https: bool) -> Result<Address, AddressError>
         }
         None => (bare_is_https, text),
     };
+
     let example = format!("write for example `https://{}:2379`", example_host(rest));
     let rest = rest.strip_suffix('/').unwrap_or(rest);
     if rest.contains('@') {
@@ -118,6 +119,7 @@ pub fn address(text: &str, bare_is_https: bool) -> Result<Address, AddressError>
     if rest.contains(['/', '?', '#']) {
         return Err(AddressError::new(format!("`{text}` has more than scheme, host and port")).hint(example));
     }
+
     let (host, port) = split_port(rest).ok_or_else(|| {
         let message = format!("`{text}` has no port, or an IPv6 address without brackets");
         AddressError::new(message).hint(example.clone())
@@ -223,6 +225,7 @@ pub fn destination(text: &str) -> Result<Destination, AddressError> {
         }
         None => (text, false),
     };
+
     let (user, host) = match rest.rsplit_once('@') {
         Some((user, host)) => (Some(user), host),
         None => (None, rest),
@@ -233,6 +236,7 @@ pub fn destination(text: &str) -> Result<Destination, AddressError> {
             return Err(AddressError::new("an ssh destination must not contain a password"));
         }
     }
+
     let (host, port) = match split_port(host) {
         Some((host, port)) if is_url => (host, Some(port)),
         _ => (host.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')).unwrap_or(host), None),
@@ -242,6 +246,7 @@ pub fn destination(text: &str) -> Result<Destination, AddressError> {
         let message = format!("`{text}` is not an ssh destination: `{host}` is not an IPv6 address");
         return Err(AddressError::new(message).hint("give the port as `ssh: {destination: …, port: 22}`"));
     }
+
     let port = match port.map(str::parse::<u16>) {
         None => None,
         Some(Ok(port)) if port > 0 => Some(port),

@@ -11,6 +11,7 @@ pub(super) fn backups<'a>(reader: &InventoryReader<'a>, fields: &Fields<'a>) -> 
     let fields = reader.section(fields, "backups", keys::BACKUPS);
     let encrypt = reader.section(&fields, "encrypt", keys::ENCRYPT);
     let to = reader.given(&encrypt, "to", |reader, node| Some(recipients(reader, node)));
+
     if let (Some(node), None) = (fields.get("copies"), &to) {
         let hint = "name the keys: `encrypt: {to: age1…}`; `age-keygen -o FILE` makes one";
         reader.refuse_key(node, "copies leave this machine, so backups must be encrypted", Some(hint.into()));
@@ -23,6 +24,7 @@ pub(super) fn backups<'a>(reader: &InventoryReader<'a>, fields: &Fields<'a>) -> 
             Some(hint.into()),
         );
     }
+
     Backups {
         group: reader.given(&fields, "group", InventoryReader::parsed),
         store: reader.given(&fields, "store", InventoryReader::local_path),

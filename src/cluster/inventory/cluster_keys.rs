@@ -27,6 +27,7 @@ pub(super) fn auth<'a>(reader: &InventoryReader<'a>, fields: &Fields<'a>) -> Aut
         );
         return AuthUser::default();
     }
+
     let auth = reader.section(fields, "auth", keys::AUTH);
     let user = reader.given(&auth, "user", |reader, node| {
         let user = reader.text(node)?;
@@ -40,6 +41,7 @@ pub(super) fn auth<'a>(reader: &InventoryReader<'a>, fields: &Fields<'a>) -> Aut
         }
         Some(user)
     });
+
     AuthUser {
         user,
         password_file: reader.given(&auth, "password_file", |reader, node| read_file_or_secret(reader, fields, node)),

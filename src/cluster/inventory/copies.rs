@@ -76,12 +76,14 @@ fn bucket(text: &str) -> Result<String, AddressError> {
             "put them where the AWS tools have them: ~/.aws/credentials, or $AWS_ACCESS_KEY_ID and $AWS_SECRET_ACCESS_KEY",
         ));
     }
+
     let path = path.trim_end_matches('/');
     let (name, prefix) = path.split_once('/').unwrap_or((path, ""));
     let of_name = |letter: char| letter.is_ascii_alphanumeric() || matches!(letter, '.' | '-' | '_');
     if name.len() < 3 || !name.chars().all(of_name) {
         return Err(wrong(format!("`{name}` is not the name of a bucket"), form));
     }
+
     let is_part = |part: &str| {
         !part.is_empty()
             && !matches!(part, "." | "..")

@@ -23,25 +23,28 @@ pub fn endpoints(text: &str, cluster: &str, old: &[String], new: &[String]) -> R
         return Ok(text.to_owned());
     };
     let listed: Vec<&str> = listed.iter().map(|url| url.as_str().unwrap_or_default()).collect();
+
     let leaves = |url: &str| old.iter().any(|old| same(old, url));
     let mut joining = new.iter().filter(|url| !listed.iter().any(|known| same(known, url))).peekable();
     if joining.peek().is_none() && listed.iter().all(|url| leaves(url)) {
         return Err("the list of endpoints would be empty".to_owned());
     }
+
     let mut changed = text.to_owned();
     let mut count = listed.len();
     // From the end on, so that the others keep their places.
     for (place, _) in listed.iter().enumerate().rev().filter(|(_, url)| leaves(url)) {
         let item = format!("{list}/{place}");
-        changed = match joining.next() {
+        let edited = match joining.next() {
             Some(url) => set(&changed, &item, url),
             None => {
                 count -= 1;
                 remove(&changed, &item)
             }
-        }
-        .ok_or_else(|| unclear(listed[place]))?;
+        };
+        changed = edited.ok_or_else(|| unclear(listed[place]))?;
     }
+
     for url in joining {
         changed = insert_after(&changed, &format!("{list}/{}", count - 1), url).ok_or_else(|| unclear(url))?;
         count += 1;

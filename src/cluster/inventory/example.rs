@@ -10,6 +10,7 @@ pub(super) fn mapping_example(pointer: &str, found: &Value) -> Option<String> {
     let name_or = |default: &str| name(found).unwrap_or_else(|| default.to_owned());
     let path: Vec<&str> = pointer.split('/').skip(1).collect();
     let endpoints = "{endpoints: [https://etcd-1:2379]}";
+
     Some(match path.as_slice() {
         [] | ["clusters"] => format!("clusters: {{prod: {endpoints}}}"),
         ["defaults"] => "defaults: {ssh: {user: admin}}".to_owned(),

@@ -58,15 +58,18 @@ impl<'a> HostKeys<'_, 'a> {
         let reader = self.reader;
         let own = reader.section(self.own, "service", keys::SERVICE);
         let cluster = reader.section(self.cluster, "service", keys::SERVICE);
+
         // A host may have a unit although the others have a container, or the reverse.
         let is_container = |fields: &Fields<'a>| fields.get("container").is_some();
         let differs = if is_container(&cluster) { own.get("unit").is_some() } else { is_container(&own) };
         let inherits = !differs || cluster.get("engine").is_some() && !is_container(&cluster);
         let service = if inherits { own.or(cluster) } else { own };
+
         let kind = reader.given(&service, "kind", |reader, node| reader.choice(node, &ServiceKind::NAMES));
         if let Some(container) = self.container(&service, kind) {
             return container;
         }
+
         let unit = reader.given(&service, "unit", |reader, node| {
             let name = reader.valid_text(node, |text| address::name("unit", text))?;
             Some(name.strip_suffix(".service").unwrap_or(&name).to_owned())
@@ -118,21 +121,29 @@ impl<'a> HostKeys<'_, 'a> {
         } else {
             reader.section(self.own, "ssh", &[keys::DESTINATION, keys::SSH].concat()).or(cluster)
         };
+
         let is_local = reader.given(&ssh, "local", InventoryReader::boolean) == Some(true);
         let config = reader.given(&ssh, "config", InventoryReader::local_path);
         let mut user =
             reader.given(&ssh, "user", |reader, node| reader.valid_text(node, |text| address::name("ssh user", text)));
         let mut port = reader.given(&ssh, "port", port);
+
         let mut host = String::new();
         if let Some(node) = text.or_else(|| ssh.get("destination"))
             && let Some(at) = reader.checked(node, address::destination)
         {
-            let parts = [("destination", true), ("user", at.user.is_some()), ("port", at.port.is_some())];
-            for (part, _) in parts.into_iter().filter(|(_, is_inside)| *is_inside) {
-                reader.record(&ssh, part, node);
+            reader.record(&ssh, "destination", node);
+            if at.user.is_some() {
+                reader.record(&ssh, "user", node);
+                user = at.user;
             }
-            (host, user, port) = (at.host, at.user.or(user), at.port.or(port));
+            if at.port.is_some() {
+                reader.record(&ssh, "port", node);
+                port = at.port;
+            }
+            host = at.host;
         }
+
         let is_root = is_local || user.as_deref() == Some("root");
         let elevate = reader.given(&ssh, "become", |reader, node| reader.choice(node, &keys::BECOME));
         let shell = if is_local { Shell::Local } else { Shell::Ssh { destination: host, user, port, config } };
@@ -189,6 +200,7 @@ pub(super) fn optional_command<'a>(reader: &InventoryReader<'a>, fields: &Fields
         reader.refuse(node, "a command may not hold a NUL character", None);
         return None;
     }
+
     // Word processors turn `--` into a dash. The command would then do something else, or fail in the middle of a run.
     let is_dash = |word: &&str| {
         let rest = word.trim_start_matches(['\u{2013}', '\u{2014}']);
@@ -198,6 +210,7 @@ pub(super) fn optional_command<'a>(reader: &InventoryReader<'a>, fields: &Fields
         reader.refuse(node, format!("`{word}` begins with another dash than `-`"), None);
         return None;
     }
+
     let template = match Template::parse(&text) {
         Ok(template) => template,
         Err(error) => {
@@ -205,6 +218,7 @@ pub(super) fn optional_command<'a>(reader: &InventoryReader<'a>, fields: &Fields
             return None;
         }
     };
+
     for path in template.references() {
         let first = path.split('.').next().unwrap_or_default();
         if !KNOWN.contains(&first) {
@@ -233,12 +247,14 @@ pub(super) fn hosts<'a>(
             Some("take the key out: hosts are then made of the endpoints".into()),
         );
     }
+
     let mut hosts = Vec::new();
     for (name, node) in entries {
         if let Err(error) = address::name("host", &name) {
             reader.refuse_key(&node, error.message, error.hint);
             continue;
         }
+
         let own = Fields { path: format!("hosts.{name}."), ..own_keys(reader, &node) };
         let mut host = HostKeys { reader, own: &own, cluster }.host(cluster_tls);
         if let Shell::Ssh { destination, .. } = &mut host.shell
@@ -246,8 +262,10 @@ pub(super) fn hosts<'a>(
         {
             destination.clone_from(&name);
         }
+
         let url = |key| reader.given(&own, key, |reader, node| reader.url(node, cluster_tls.is_used()));
-        (host.peer_url, host.client_url) = (url("peer_url"), url("client_url"));
+        host.peer_url = url("peer_url");
+        host.client_url = url("client_url");
         host.name = name;
         hosts.push((host, node));
     }

@@ -15,6 +15,7 @@ pub(super) fn read_statefulset<'a>(reader: &InventoryReader<'a>, cluster: &Field
             reader.refuse_key(other, format!("`{key}` conflicts with `kubernetes`"), Some(hint));
         }
     }
+
     let fields = reader.section(cluster, "kubernetes", keys::KUBERNETES);
     for key in ["context", "namespace", "statefulset"] {
         if fields.get(key).is_none() && node.value.is_object() {
@@ -22,16 +23,22 @@ pub(super) fn read_statefulset<'a>(reader: &InventoryReader<'a>, cluster: &Field
             reader.refuse_key(node, format!("the key `{key}` is missing"), hint);
         }
     }
+
     let read_name = |key| {
         reader.given(&fields, key, |reader, node| {
             let name = reader.text(node)?;
-            check_object_name(&name).map_err(|reason| reader.refuse(node, reason, None)).ok().map(|()| name)
+            if let Err(reason) = check_object_name(&name) {
+                reader.refuse(node, reason, None);
+                return None;
+            }
+            Some(name)
         })
     };
     let kubeconfig = reader.given(&fields, "kubeconfig", |reader, node| {
         let files = if node.value.is_array() { reader.list(node) } else { vec![node.clone()] };
         Some(files.iter().filter_map(|file| reader.local_path(file)).collect())
     });
+
     Some(StatefulSet {
         context: reader.given(&fields, "context", InventoryReader::text).unwrap_or_default(),
         kubeconfig: kubeconfig.unwrap_or_default(),

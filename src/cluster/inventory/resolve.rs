@@ -27,16 +27,19 @@ pub(super) fn cluster<'a>(
 ) -> ClusterEntry {
     let fields = reader.fields(node, &[keys::LOCATION, &keys::DEFAULTS.concat()].concat());
     let fields = reader.with_defaults(fields, defaults);
+
     let tls = HostKeys { reader, own: &Fields::default(), cluster: &fields }.tls();
     if tls.cert.is_some() != tls.key.is_some() {
         let message = "`cert` and `key` belong together: one of them is missing";
         reader.refuse_key(fields.get("tls").unwrap_or(node), message, None);
     }
+
     let own = Fields { path: TEMPLATE_PATH.to_owned(), ..Fields::default() };
     let template = HostKeys { reader, own: &own, cluster: &fields }.host(&tls);
     let endpoints = endpoints(reader, &fields, tls.is_used());
     let hosts = hosts(reader, &fields, &tls);
     refuse_duplicates(reader, &endpoints, &hosts);
+
     let hosts: Vec<Host> = hosts.into_iter().map(|(host, _)| host).collect();
     let listed = hosts.iter().map(|host| host.name.clone()).collect();
     let config = ClusterConfig {
@@ -54,6 +57,7 @@ pub(super) fn cluster<'a>(
         install: reader.given(&fields, "install", install),
         call_timeout: reader.given(&fields, "timeout", InventoryReader::parsed).unwrap_or(DEFAULT_CALL_TIMEOUT),
     };
+
     let runs = reader.section(&fields, "runs", keys::RUNS);
     let health = reader.section(&fields, "health", keys::HEALTH);
     let codes = |reader: &InventoryReader<'a>, node: &Node<'a>| {
@@ -72,6 +76,7 @@ pub(super) fn cluster<'a>(
         ignored: reader.given(&health, "ignore", codes).unwrap_or_default(),
         origins: reader.take_origins(),
     };
+
     if let Some((_, first)) = endpoints.first() {
         entry.origins.set("endpoints", reader.origin(first));
         if entry.discovery.is_some() {
@@ -79,6 +84,7 @@ pub(super) fn cluster<'a>(
             reader.refuse(first, message, Some("keep one of them".into()));
         }
     }
+
     let has_source = !entry.config.endpoints.is_empty() || entry.discovery.is_some();
     if !has_source && !entry.take_endpoints_of_hosts() && !mentions_endpoints(node) {
         reader.refuse_key(
@@ -87,6 +93,7 @@ pub(super) fn cluster<'a>(
             Some("give `endpoints`, `discovery_srv`, or a `client_url` for each host".into()),
         );
     }
+
     entry.place_endpoints();
     entry
 }

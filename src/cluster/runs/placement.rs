@@ -25,12 +25,17 @@ impl Placement {
         for run in runs {
             let changes = &run.changes;
             let has_new_history = run.rewrites_history() && !changes.joined.is_empty();
-            for dead in changes.unfenced.iter().filter(|_| has_new_history) {
-                placement.retired.entry(dead.host.clone()).or_default().extend(&dead.members);
+
+            if has_new_history {
+                for dead in &changes.unfenced {
+                    placement.retired.entry(dead.host.clone()).or_default().extend(&dead.members);
+                }
             }
-            for fenced in if has_new_history { &changes.settled } else { &changes.departed } {
+            let fenced_hosts = if has_new_history { &changes.settled } else { &changes.departed };
+            for fenced in fenced_hosts {
                 placement.retired.entry(fenced.clone()).or_default();
             }
+
             if run.is_recovery() && !run.is_done() && !has_new_history {
                 placement.joined.extend(changes.settled.iter().cloned());
             }
