@@ -92,7 +92,7 @@ async fn list(context: &Context) -> Result<Exit, Failure> {
     // Hosts may know more about these runs.
     let load = |row: &RunRow| store.load(&row.id.parse().ok()?).ok();
     let open: Vec<Option<StoredRun>> =
-        rows.iter().map(|row| runs::may_be_outdated(row).then(|| load(row)).flatten()).collect();
+        rows.iter().map(|row| if runs::may_be_outdated(row) { load(row) } else { None }).collect();
     let connections = runs::Connections::for_runs(context, open.iter().flatten()).await;
     let rows = rows.into_iter().zip(&open).map(async |(row, stored)| match stored {
         Some(stored) => connections.row(stored).await,

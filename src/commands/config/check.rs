@@ -42,7 +42,8 @@ pub(super) async fn run(context: &Context) -> Result<Exit, Failure> {
     let written = WrittenHosts::read(settings.file.as_ref(), &settings.cluster.name);
     for one in &mut found {
         if let Some(completed) = one.line.as_ref().and_then(|line| written.completed(line)) {
-            (one.line, one.replaces) = (Some(completed), true);
+            one.line = Some(completed);
+            one.replaces = true;
         }
     }
     print(&context.ui, &settings, &found);

@@ -67,7 +67,8 @@ impl Reach<'_> {
                 .cause(reason)
                 .hint(format!("{again} --cert FILE --key FILE")));
         };
-        (draft.tls.cert, draft.tls.key) = (Some(cert), Some(key));
+        draft.tls.cert = Some(cert);
+        draft.tls.key = Some(key);
         Ok(None)
     }
 }

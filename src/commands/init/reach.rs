@@ -385,7 +385,8 @@ async fn ask_for_files(
             None => "The server requires a client certificate.",
         });
         let Some((cert, key)) = questions.client_certificate().await? else { return Ok(false) };
-        (draft.tls.cert, draft.tls.key) = (Some(cert), Some(key));
+        draft.tls.cert = Some(cert);
+        draft.tls.key = Some(key);
         return Ok(true);
     }
     Ok(false)

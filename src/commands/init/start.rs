@@ -113,7 +113,9 @@ pub(super) fn draft_of(cluster: ClusterConfig, args: &InitArgs, defaults: &Defau
         other => other,
     };
     let mut tls = cluster.tls;
-    (tls.ca, tls.cert, tls.key) = (absolute(tls.ca), absolute(tls.cert), absolute(tls.key));
+    tls.ca = absolute(tls.ca);
+    tls.cert = absolute(tls.cert);
+    tls.key = absolute(tls.key);
     let mut auth = cluster.auth;
     auth.password_file = absolute(auth.password_file);
 
