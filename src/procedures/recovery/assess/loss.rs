@@ -53,7 +53,8 @@ pub enum OtherLoss {
     StepBack(Vec<String>),
     /// Writes on these hosts that a recorded recovery has already given up.
     Superseded(Vec<String>),
-    /// The cluster was seen past this revision of the database. The unapplied requests in the WAL may not all be writes.
+    /// The cluster was seen past this revision of the database. The unapplied requests in the WAL may not all be
+    /// writes.
     UnlessInWal { stored: u64 },
     /// Writes that only this other cluster has, which may be newer.
     OnlyInCluster(Id),

@@ -14,8 +14,8 @@ use crate::op::InspectWithLinks;
 use crate::step::peer_links::{LinkTests, responsive_members, urls_to_test};
 use crate::transport::{Transport, query_host};
 
-/// The source and destination of each blocked connection between running members. A fault of certificates or settings is
-/// not a cut, because it has a repair that needs no recovery.
+/// The source and destination of each blocked connection between running members. A fault of certificates or settings
+/// is not a cut, because it has a repair that needs no recovery.
 pub(super) async fn cuts(
     cluster: &ClusterConfig,
     observed: &Observed,

@@ -45,7 +45,8 @@ pub(super) enum Data {
     Unverified,
     /// It is intact, but lacks committed writes.
     Stale,
-    /// It is stale, and its member would not vote for one with current data: it has a later term, or knows none of them.
+    /// It is stale, and its member would not vote for one with current data: it has a later term, or knows none of
+    /// them.
     Forked,
     Damaged,
     /// There is no data, or it could not be read.
