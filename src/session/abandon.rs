@@ -56,7 +56,7 @@ pub(crate) async fn clear_markers(
 ) -> Result<(), Failure> {
     let mut hosts: Vec<String> = cluster.hosts.iter().map(|host| host.name.clone()).collect();
     hosts.sort_unstable();
-    let left: Vec<lock::MarkerRef> = hosts.iter().map(|host| (host.clone(), None)).collect();
+    let left: Vec<lock::MarkerRef> = hosts.iter().map(|host| lock::MarkerRef::of_any_attempt(host)).collect();
     lock::clear_markers(run, transport, &left).await;
     let queries = hosts.iter().map(|host| lock::read_marker(transport, host));
     let found = join_all(queries).await;
@@ -88,7 +88,7 @@ pub(crate) async fn clear_old_markers(context: &Context, stored: &StoredRun) -> 
         if let Ok(Some(marker)) = marker
             && marker.run == plan.run
         {
-            markers.push((host.to_owned(), None));
+            markers.push(lock::MarkerRef::of_any_attempt(host));
         }
     }
 
@@ -103,7 +103,7 @@ pub(crate) async fn clear_old_markers(context: &Context, stored: &StoredRun) -> 
             .hint("test the connections, then try again: etcdops config check"));
     }
 
-    let hosts: Vec<&str> = markers.iter().map(|(host, _)| host.as_str()).collect();
+    let hosts: Vec<&str> = markers.iter().map(|marker| marker.host.as_str()).collect();
     context.ui.info(&format!(
         "Run {} has already finished. Removed its stale lock from {}.",
         stored.id,

@@ -77,17 +77,18 @@ pub(crate) async fn find_run(
         };
     };
 
-    let Some((best, others)) = journal_copies::find_longest_copy(host, &found) else {
+    let Some(longest) = journal_copies::find_longest_copy(host, &found) else {
         return Err(Failure::bug("the copy that was just read is gone"));
     };
-    if !others.is_empty() {
-        context.ui.warn(&format!("the journal copies on {} differ. Using the copy on {host}.", others.join(", ")));
+    if !longest.diverged_hosts.is_empty() {
+        let others = longest.diverged_hosts.join(", ");
+        context.ui.warn(&format!("the journal copies on {others} differ. Using the copy on {host}."));
     }
 
-    match local.as_deref().map(|local| journal_copies::compare_journals(local, best)) {
+    match local.as_deref().map(|local| journal_copies::compare_journals(local, longest.text)) {
         None | Some(Relation::Behind) => Ok(Some(AdoptedRun {
-            stored: restrict_to_inventory(Store::parse_journal(best).map_err(to_failure)?, cluster)?,
-            host_journal: Some(best.to_owned()),
+            stored: restrict_to_inventory(Store::parse_journal(longest.text).map_err(to_failure)?, cluster)?,
+            host_journal: Some(longest.text.to_owned()),
             local_len: local.map_or(0, |local| local.len() as u64),
         })),
         Some(Relation::Same | Relation::Ahead) => {

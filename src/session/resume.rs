@@ -15,7 +15,7 @@ use crate::cluster::model::Model;
 use crate::engine::event::{CallEnd, RunOutcome};
 use crate::engine::plan::types::Plan;
 use crate::engine::run::begin::{self, RunContext};
-use crate::engine::run::driver::{RunResult, find_undone_service_calls};
+use crate::engine::run::driver::{RunResult, UndoneCall, find_undone_service_calls};
 use crate::engine::run::journal::Record;
 use crate::engine::run::state::State;
 use crate::engine::run::store::StoredRun;
@@ -160,13 +160,13 @@ async fn show_remaining(
     confirm: ConfirmMode,
 ) -> State {
     let undone = find_undone_service_calls(&stored.plan, &stored.state, transport).await;
-    let state = stored.state.preview_resume(&stored.plan, undone.iter().map(|(step, call, _)| (*step, *call)));
+    let state = stored.state.preview_resume(&stored.plan, undone.iter().map(|undone| (undone.step, undone.call)));
     if context.ui.is_json() || confirm == ConfirmMode::AlreadyConfirmed {
         return state;
     }
 
     context.ui.eprint(&remaining_steps(stored, &state));
-    for (_, call, saw) in &undone {
+    for UndoneCall { call, saw, .. } in &undone {
         context
             .ui
             .warn(&format!("repeating a step that was undone: {} ({saw})", left_behind::describe_with_host(call)));
@@ -175,7 +175,7 @@ async fn show_remaining(
     let paths = stored.plan.steps.iter().map(|step| &step.path);
     let mut done: Vec<String> = paths.filter(|path| state.is_done(path)).cloned().collect();
     // A paused run only gets here once its manual step has been acknowledged.
-    done.extend(stored.state.paused.iter().map(|(step, _)| step.clone()));
+    done.extend(stored.state.paused.iter().map(|paused| paused.path.clone()));
     act::show_before_confirmation(context, &stored.plan, &done, now, confirm == ConfirmMode::AssumeYes);
     state
 }

@@ -1,7 +1,5 @@
 //! Which members an API server in a static pod uses, according to its `--etcd-servers`.
 
-use crate::base::humanize::and_list;
-use crate::base::quote::join;
 use crate::cluster::host::{ClusterConfig, Host};
 use crate::cluster::inventory::address::{Address, parse_url};
 use crate::host::service::ServiceState;
@@ -56,16 +54,6 @@ impl ApiServer {
         let is_member = |host: &String| members.contains(host);
         self.backends.iter().flatten().any(is_member) || self.backends.iter().all(Option::is_none)
     }
-}
-
-/// The next steps that replace control plane nodes whose members are gone, each as a text and a command.
-pub fn node_replacement_steps(departed: &[String]) -> Vec<(String, String)> {
-    let delete = (!departed.is_empty()).then(|| {
-        (format!("Delete {} from Kubernetes", and_list(departed)), format!("kubectl delete node {}", join(departed)))
-    });
-    let add =
-        ("Add each new control plane node, on that node".to_owned(), "kubeadm join --control-plane ...".to_owned());
-    delete.into_iter().chain([add]).collect()
 }
 
 /// The addresses at which clients reach etcd on this host.

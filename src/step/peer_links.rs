@@ -181,9 +181,17 @@ pub fn distinct_values<'a>(links: &[&'a BrokenLink], field: impl Fn(&'a BrokenLi
     names
 }
 
-/// The cause of failed connections as a sentence, and the remedy. A timeout has no known cause.
-pub fn diagnose(links: &[&BrokenLink]) -> (Option<String>, Hint) {
-    let Some(first) = links.iter().min_by_key(|link| &link.fault) else { return (None, Hint::default()) };
+/// Why connections between members fail, and the remedy.
+pub struct LinkDiagnosis {
+    /// The cause as a sentence. A timeout has no known cause.
+    pub cause: Option<String>,
+    pub hint: Hint,
+}
+
+pub fn diagnose(links: &[&BrokenLink]) -> LinkDiagnosis {
+    let Some(first) = links.iter().min_by_key(|link| &link.fault) else {
+        return LinkDiagnosis { cause: None, hint: Hint::default() };
+    };
     let alike: Vec<&BrokenLink> = links.iter().copied().filter(|link| link.fault == first.fault).collect();
 
     let sources = distinct_values(&alike, |link| &link.from);
@@ -198,7 +206,7 @@ pub fn diagnose(links: &[&BrokenLink]) -> (Option<String>, Hint) {
         |on: &str| Hint::text(format!("Check that etcd can read peer-cert-file and peer-key-file on {on}."));
 
     let (cause, hint) = match &first.fault {
-        LinkFault::TimedOut => return (None, network_hint(links)),
+        LinkFault::TimedOut => return LinkDiagnosis { cause: None, hint: network_hint(links) },
         LinkFault::Refused => ("Connections are refused.".to_owned(), network_hint(links)),
         LinkFault::NoRoute => ("There is no route to the host.".to_owned(), network_hint(links)),
         LinkFault::LargePackets => {
@@ -254,7 +262,7 @@ pub fn diagnose(links: &[&BrokenLink]) -> (Option<String>, Hint) {
             (describe_close_after_handshake(&from, *address), source_address_hint(&from).into())
         }
     };
-    (Some(cause), hint)
+    LinkDiagnosis { cause: Some(cause), hint }
 }
 
 /// Explains a connection that etcd closes without a TLS alert.

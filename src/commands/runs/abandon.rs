@@ -157,8 +157,8 @@ async fn complete_abandonment(
     cleared?;
 
     if let Err(failure) = offer_cleanup(context, settings, transport, &stored.id, yes).await {
-        for (host, path) in left_behind::find_leftover_files(&stored.plan, &stored.state) {
-            ui.warn(&format!("{host} may still have {path}"));
+        for file in left_behind::find_leftover_files(&stored.plan, &stored.state) {
+            ui.warn(&format!("{} may still have {}", file.host, file.path));
         }
         ui.warn(&format!("failed to search for old data: {}", failure.message));
     }

@@ -179,7 +179,8 @@ async fn refuse_without_lock(recorder: &Recorder<'_>, failure: LockFailure, earl
 
     // A run that has changed nothing ends here, so the markers of its earlier processes are removed as well.
     if !began {
-        let markers: Vec<lock::MarkerRef> = earlier.into_iter().map(|host| (host, None)).collect();
+        let markers: Vec<lock::MarkerRef> =
+            earlier.into_iter().map(|host| lock::MarkerRef { host, attempt: None }).collect();
         still_locked.extend(lock::clear_markers(&plan.run, recorder.transport, &markers).await);
         still_locked.sort_unstable();
         still_locked.dedup();
@@ -232,7 +233,7 @@ async fn remove_marker_if_stale(recorder: &Recorder<'_>, host: &str, marker: &Ma
     }
 
     // Remove only this exact marker, because a concurrent resume writes a new one.
-    let stale = [(host.to_owned(), Some(marker.attempt()))];
+    let stale = [lock::MarkerRef::of_attempt(host, marker.attempt())];
     lock::clear_markers(&marker.run, recorder.transport, &stale).await.is_empty()
 }
 

@@ -19,7 +19,7 @@ use crate::op::{self, Call, CallError, Fault, ProgressSink, Reply};
 use crate::transport::Transport;
 
 pub use self::halt::{Halt, RunResult};
-pub use self::recheck::find_undone_service_calls;
+pub use self::recheck::{UndoneCall, find_undone_service_calls};
 use super::confirmation::Confirmation;
 use super::executor::{CallExecutor, add_duration};
 use super::interrupt::Interrupt;
@@ -169,7 +169,7 @@ impl<'a, 'r> Driver<'a, 'r> {
     async fn unlock(&self, ending: RunResult, is_taken_over: bool) -> RunResult {
         let mut markers = self.locked.markers_to_clear(&self.attempt);
         if is_taken_over {
-            markers.retain(|(_, attempt)| attempt.is_some());
+            markers.retain(|marker| marker.attempt.is_some());
         }
 
         let still_locked = lock::clear_markers(&self.plan.run, self.transport, &markers).await;

@@ -30,8 +30,16 @@ pub fn trim_partial_line(text: &str) -> &str {
     text.rfind('\n').map_or("", |end| &text[..=end])
 }
 
-/// Returns the longest copy that extends the copy on `host`, and the hosts whose copies diverge from it.
-pub fn find_longest_copy<'t>(host: &str, copies: &'t [(String, String)]) -> Option<(&'t str, Vec<&'t str>)> {
+#[derive(Debug, PartialEq, Eq)]
+pub struct LongestCopy<'t> {
+    /// The journal, without an incomplete last line.
+    pub text: &'t str,
+    /// The hosts whose copies diverge from this one.
+    pub diverged_hosts: Vec<&'t str>,
+}
+
+/// Returns the longest copy that extends the copy on `host`.
+pub fn find_longest_copy<'t>(host: &str, copies: &'t [(String, String)]) -> Option<LongestCopy<'t>> {
     let (_, named) = copies.iter().find(|(name, _)| name == host)?;
 
     let mut longest: &str = named;
@@ -42,7 +50,8 @@ pub fn find_longest_copy<'t>(host: &str, copies: &'t [(String, String)]) -> Opti
     }
 
     let diverged = copies.iter().filter(|(_, copy)| matches!(compare_journals(longest, copy), Relation::Diverged(_)));
-    Some((trim_partial_line(longest), diverged.map(|(name, _)| name.as_str()).collect()))
+    let diverged_hosts = diverged.map(|(name, _)| name.as_str()).collect();
+    Some(LongestCopy { text: trim_partial_line(longest), diverged_hosts })
 }
 
 #[cfg(test)]
@@ -67,9 +76,16 @@ mod tests {
             named.map(|(host, text)| (host.to_owned(), text.to_owned())).collect()
         };
         let lagging = copies(["a\n", "a\nb\n", "a\nb\nc\n"]);
-        assert_eq!(find_longest_copy("x", &lagging), Some(("a\nb\nc\n", Vec::new())));
+        assert_eq!(
+            find_longest_copy("x", &lagging),
+            Some(LongestCopy { text: "a\nb\nc\n", diverged_hosts: Vec::new() })
+        );
         let forked = copies(["a\nb\n", "a\nx\ny\n", "a\n"]);
-        assert_eq!(find_longest_copy("x", &forked), Some(("a\nb\n", vec!["y"])), "the named host counts");
+        assert_eq!(
+            find_longest_copy("x", &forked),
+            Some(LongestCopy { text: "a\nb\n", diverged_hosts: vec!["y"] }),
+            "the named host counts"
+        );
         assert_eq!(find_longest_copy("w", &forked), None);
     }
 }

@@ -206,7 +206,7 @@ pub fn expects_cluster_down(plan: &Plan, state: &State) -> bool {
 /// What takes up space on hosts: the run's own files, and old data that was moved aside.
 pub fn describe_leftover_data(plan: &Plan, state: &State) -> Vec<String> {
     let mut lines = Vec::new();
-    for (host, path) in find_leftover_files(plan, state) {
+    for LeftoverFile { host, path } in find_leftover_files(plan, state) {
         lines.push(format!("{host}: {path}"));
     }
     for (_, call) in state.started_calls(plan) {
@@ -223,8 +223,15 @@ fn moves_data_aside(call: &PlannedCall) -> bool {
         || matches!(effects.files, Some(FileEffect::MovesAside(_)))
 }
 
-/// The host and path of each temporary file that the run has not removed. Each may be as large as the database.
-pub fn find_leftover_files(plan: &Plan, state: &State) -> Vec<(String, String)> {
+/// A temporary file or staging directory on a host.
+#[derive(Debug, PartialEq, Eq)]
+pub struct LeftoverFile {
+    pub host: String,
+    pub path: String,
+}
+
+/// The temporary files that the run has not removed. Each may be as large as the database.
+pub fn find_leftover_files(plan: &Plan, state: &State) -> Vec<LeftoverFile> {
     let own = format!("/{}/files/", plan.run);
     let mut files = Vec::new();
     for (step, call) in plan.calls() {
@@ -241,7 +248,8 @@ pub fn find_leftover_files(plan: &Plan, state: &State) -> Vec<(String, String)> 
             _ => (effects.staging_dir().or(own_file), effects.files == Some(FileEffect::Discards)),
         };
 
-        let Some(file) = path.map(|path| (host.to_owned(), path.to_owned())) else { continue };
+        let Some(path) = path else { continue };
+        let file = LeftoverFile { host: host.to_owned(), path: path.to_owned() };
         if is_gone {
             files.retain(|known| *known != file);
         } else {

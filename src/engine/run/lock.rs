@@ -54,8 +54,25 @@ pub struct LockedHosts {
     pub maybe_marked: Vec<String>,
 }
 
-/// A host that may have a marker, and the process that wrote it. `None` matches any process of the run.
-pub type MarkerRef = (String, Option<RunAttempt>);
+/// A marker that a host may have.
+#[derive(Clone, Debug)]
+pub struct MarkerRef {
+    pub host: String,
+    /// The process that wrote the marker. `None` matches any process of the run.
+    pub attempt: Option<RunAttempt>,
+}
+
+impl MarkerRef {
+    /// Matches the marker on `host` only if this process wrote it.
+    pub fn of_attempt(host: &str, attempt: RunAttempt) -> Self {
+        Self { host: host.to_owned(), attempt: Some(attempt) }
+    }
+
+    /// Matches the marker on `host` if any process of the run wrote it.
+    pub fn of_any_attempt(host: &str) -> Self {
+        Self { host: host.to_owned(), attempt: None }
+    }
+}
 
 impl LockedHosts {
     fn add(&mut self, host: &str, state: MarkerState) {
@@ -83,8 +100,8 @@ impl LockedHosts {
 
     /// The hosts from which markers of the run must be removed.
     pub(super) fn markers_to_clear(&self, attempt: &RunAttempt) -> Vec<MarkerRef> {
-        let ours = self.hosts.iter().map(|host| (host.clone(), Some(attempt.clone())));
-        ours.chain(self.maybe_marked.iter().map(|host| (host.clone(), None))).collect()
+        let ours = self.hosts.iter().map(|host| MarkerRef::of_attempt(host, attempt.clone()));
+        ours.chain(self.maybe_marked.iter().map(|host| MarkerRef::of_any_attempt(host))).collect()
     }
 }
 
@@ -382,9 +399,9 @@ pub async fn clear_markers(run: &RunId, transport: &dyn Transport, markers: &[Ma
             transport.pause(Duration::from_secs(1)).await;
         }
 
-        let calls = remaining.iter().map(|(host, owner)| {
-            let op = op::ClearMarker { run: run.clone(), attempt: owner.clone() };
-            call_host(transport, host, op.into())
+        let calls = remaining.iter().map(|marker| {
+            let op = op::ClearMarker { run: run.clone(), attempt: marker.attempt.clone() };
+            call_host(transport, &marker.host, op.into())
         });
         let replies = join_all(calls).await;
 
@@ -395,7 +412,7 @@ pub async fn clear_markers(run: &RunId, transport: &dyn Transport, markers: &[Ma
         }
     }
 
-    remaining.into_iter().map(|(host, _)| host).collect()
+    remaining.into_iter().map(|marker| marker.host).collect()
 }
 
 pub(super) async fn call_host(transport: &dyn Transport, host: &str, op: HostOp) -> Result<Reply, CallError> {

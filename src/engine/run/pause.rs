@@ -29,17 +29,17 @@ pub struct Pause {
 
 impl Pause {
     pub fn find(plan: &Plan, state: &State, now: Timestamp) -> Option<Self> {
-        let (step, paused_at) = state.paused.clone()?;
+        let paused = state.paused.as_ref()?;
         let instruction = find_instruction(plan, state)?.to_owned();
 
         let mut holds = Vec::new();
         for hold in left_behind::find_leftovers(plan, state).iter().filter(|left| left.is_hold) {
             let began = state.call(&hold.step.path, hold.call.host.as_deref()).and_then(|call| call.started_at);
-            let deadline = began.and_then(|began| describe_deadline(hold, began, paused_at, now));
+            let deadline = began.and_then(|began| describe_deadline(hold, began, paused.since, now));
             let deadline = deadline.unwrap_or_else(|| "It has no deadline.".to_owned());
             holds.push(format!("Hold: {}. {deadline}", hold.text()));
         }
-        Some(Self { step, instruction, holds })
+        Some(Self { step: paused.path.clone(), instruction, holds })
     }
 
     /// The end of a process that leaves the run paused.
@@ -56,8 +56,8 @@ impl Pause {
 
 /// The instruction that the run waits for.
 pub fn find_instruction<'p>(plan: &'p Plan, state: &State) -> Option<&'p str> {
-    let (path, _) = state.paused.as_ref()?;
-    plan.calls().filter(|(step, _)| step.path == *path).find_map(|(_, call)| call.effects().instruction())
+    let paused = state.paused.as_ref()?;
+    plan.calls().filter(|(step, _)| step.path == paused.path).find_map(|(_, call)| call.effects().instruction())
 }
 
 /// When and how the host ends or reports a hold by itself. The hosts' timers keep running during a pause.

@@ -124,12 +124,26 @@ fn must_stay_stopped(plan: &Plan, state: &State, stop_step: &PlannedStep, stop_c
     next.is_some_and(|(_, call)| !call.starts_member())
 }
 
+/// The times of the first and the last record of a journal.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct TimeRange {
+    pub first: jiff::Timestamp,
+    pub last: jiff::Timestamp,
+}
+
+/// A manual step whose instruction was shown and has not been acknowledged.
+#[derive(Clone, Debug)]
+pub struct PausedStep {
+    pub path: String,
+    /// When the instruction was shown.
+    pub since: jiff::Timestamp,
+}
+
 /// A run, as its journal describes it.
 #[derive(Clone, Debug, Default)]
 pub struct State {
     pub last_seq: u64,
-    /// The times of the first and the last record.
-    pub time_range: Option<(jiff::Timestamp, jiff::Timestamp)>,
+    pub time_range: Option<TimeRange>,
     pub operator: Option<Operator>,
     /// Hosts with a marker set by a process of this run.
     pub locked: BTreeSet<String>,
@@ -145,8 +159,7 @@ pub struct State {
     pub is_verification_outdated: bool,
     /// The promises that were broken since the run was last started or resumed.
     pub broken_promises: Vec<UnmetPromise>,
-    /// The manual step whose instruction was shown and has not been acknowledged, and when it was shown.
-    pub paused: Option<(String, jiff::Timestamp)>,
+    pub paused: Option<PausedStep>,
     pub stopping: bool,
     pub ended: Option<RunOutcome>,
     pub abandoned: bool,
@@ -185,8 +198,8 @@ impl State {
             return;
         }
 
-        let first_at = self.time_range.map_or(event.at, |(first, _)| first);
-        self.time_range = Some((first_at, event.at));
+        let first = self.time_range.map_or(event.at, |range| range.first);
+        self.time_range = Some(TimeRange { first, last: event.at });
         self.last_seq = event.seq;
         self.phase = self.phase.after(&event.kind);
 
@@ -204,10 +217,10 @@ impl State {
             }
             EventKind::CallEnded { step, host, end } => {
                 self.calls.entry((step.clone(), host.clone())).or_default().end = Some(end.clone());
-                self.paused.take_if(|(paused, _)| paused == step);
+                self.paused.take_if(|paused| paused.path == *step);
             }
             EventKind::Paused { step, .. } => {
-                self.paused = Some((step.clone(), event.at));
+                self.paused = Some(PausedStep { path: step.clone(), since: event.at });
                 // The operator may change anything from now on.
                 self.changes_began = true;
             }
@@ -367,7 +380,7 @@ impl State {
     }
 
     pub(super) fn is_paused_at(&self, step: &str) -> bool {
-        self.paused.as_ref().is_some_and(|(paused, _)| paused == step)
+        self.paused.as_ref().is_some_and(|paused| paused.path == step)
     }
 
     pub fn is_done(&self, step: &str) -> bool {

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use serde_json::Value;
 
 use super::left_behind;
-use super::state::{CallState, State};
+use super::state::{CallState, State, TimeRange};
 use crate::base::hint::etcdops;
 use crate::cluster::member::{Id, Member};
 use crate::cluster::runs::summary::{
@@ -16,7 +16,7 @@ use crate::step::Effects;
 use crate::step::effects::{DataEffect, Replacement, ServiceEffect};
 
 pub fn summarize_run(plan: &Plan, state: &State) -> RunSummary {
-    let (began, last) = state.time_range.unwrap_or_default();
+    let TimeRange { first: began, last } = state.time_range.unwrap_or_default();
 
     // A recovery does not depend on the members that were up.
     let needed_hosts = if plan.is_recovery() {

@@ -14,7 +14,7 @@ use crate::findings::{Check, CheckResult, Gap, Links, Outcome, Report};
 use crate::host::service::{LinkFault, PeerReply, ServiceState};
 use crate::observe::streams::{Stream, StreamState};
 use crate::step::peer_links::{
-    BrokenLink, LinkTests, diagnose, distinct_values, member_label, peer_urls, responsive_members,
+    BrokenLink, LinkDiagnosis, LinkTests, diagnose, distinct_values, member_label, peer_urls, responsive_members,
 };
 use crate::transport::kubernetes::NO_SHELL;
 
@@ -240,7 +240,7 @@ impl Survey<'_> {
         let leaderless: Vec<&str> =
             rows().filter(|state| is_cut_off(self.observed, self.links, state)).map(member_label).collect();
 
-        let (cause, hint) = diagnose(group);
+        let LinkDiagnosis { cause, hint } = diagnose(group);
         let mut sentences = vec![headline(group)];
         sentences.extend(cause);
         if !leaderless.is_empty() {

@@ -62,7 +62,7 @@ pub(super) fn resolve_password_source(
     if let Some((user, origin)) = user {
         entry.origins.set("auth.user", origin);
         if configured.as_ref() != Some(&user) {
-            // The password file belongs to another user.
+            // The configured password is that of another etcd user.
             entry.config.auth.password_file = None;
         }
         entry.config.auth.user = Some(user);

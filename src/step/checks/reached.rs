@@ -8,7 +8,9 @@ use crate::findings::Outcome;
 use crate::op::{self, Observations};
 use crate::step::StepContext;
 use crate::step::condition::{Condition, ConditionKind, Unmet, Verdict, refuse};
-use crate::step::peer_links::{BrokenLink, LinkTests, diagnose, distinct_values, member_label, peer_urls};
+use crate::step::peer_links::{
+    BrokenLink, LinkDiagnosis, LinkTests, diagnose, distinct_values, member_label, peer_urls,
+};
 
 /// The other healthy members can open new connections to a member's peer URL. Members that are down are skipped. The
 /// result names the members from whose hosts no test is possible.
@@ -71,7 +73,7 @@ impl Condition for Reached {
 
         let broken: Vec<&BrokenLink> = broken.iter().collect();
         let Some(first) = broken.first() else { return Ok(results.join(", ")) };
-        let (cause, hint) = diagnose(&broken);
+        let LinkDiagnosis { cause, hint } = diagnose(&broken);
         let from = and_list(&distinct_values(&broken, |link| &link.from));
         let failed = format!("{from} cannot reach {on} at {}", first.url);
         let saw = match cause {

@@ -193,7 +193,8 @@ impl Driver<'_, '_> {
                         excess.served.push(host.to_owned());
                     }
                 }
-                // The plan found no cluster on this host either.
+                // The plan could not read a cluster's data on this host, so a failure to access it does not block the
+                // step.
                 Err(error) if mark.cluster.is_none() && error.is_removable_obstacle() => {}
                 Err(error) => {
                     read_error = Some(format!("cannot check {host} for writes since the plan was made: {error}"));

@@ -14,7 +14,15 @@ use crate::step::effects::{FileEffect, Replacement};
 use crate::step::{Effects, NotDone};
 use crate::transport::Transport;
 
-/// The starts and stops of etcd that must be repeated, each with the observed state.
+/// A finished call that is no longer in effect.
+pub struct UndoneCall<'p> {
+    pub step: &'p PlannedStep,
+    pub call: &'p PlannedCall,
+    /// The observed state that shows this.
+    pub saw: String,
+}
+
+/// The starts and stops of etcd that must be repeated.
 ///
 /// A started etcd may have exited for a reason that is now fixed, such as a full disk. A stopped etcd may have been
 /// started by an operator or a reboot, and the next step must not change the data of a running member.
@@ -22,7 +30,7 @@ pub async fn find_undone_service_calls<'p>(
     plan: &'p Plan,
     state: &State,
     transport: &dyn Transport,
-) -> Vec<(&'p PlannedStep, &'p PlannedCall, String)> {
+) -> Vec<UndoneCall<'p>> {
     let candidates = find_service_calls_to_recheck(plan, state);
     let queries: Vec<Query> =
         candidates.iter().filter_map(|(_, call)| call.host.as_deref().map(Query::service)).collect();
@@ -35,15 +43,15 @@ pub async fn find_undone_service_calls<'p>(
 
         if call.starts_member() {
             if service.is_verified_stopped() {
-                undone.push((step, call, saw));
+                undone.push(UndoneCall { step, call, saw });
             }
         } else if service.is_active() {
             // The member may have become the leader again.
             if let Some((move_step, move_call)) = find_leader_move(plan, state, step, call) {
                 let reason = format!("etcd is running again on {}", call.host.as_deref().unwrap_or_default());
-                undone.push((move_step, move_call, reason));
+                undone.push(UndoneCall { step: move_step, call: move_call, saw: reason });
             }
-            undone.push((step, call, saw));
+            undone.push(UndoneCall { step, call, saw });
         }
     }
     undone
@@ -106,8 +114,8 @@ impl Driver<'_, '_> {
 
     /// Schedules the starts and stops that were undone to be repeated.
     pub(super) async fn recheck_services(&self) -> Result<(), Halt> {
-        for (step, call, saw) in find_undone_service_calls(self.plan, &self.recorder.state(), self.transport).await {
-            self.schedule_repeat(step, call, &saw)?;
+        for undone in find_undone_service_calls(self.plan, &self.recorder.state(), self.transport).await {
+            self.schedule_repeat(undone.step, undone.call, &undone.saw)?;
         }
         Ok(())
     }

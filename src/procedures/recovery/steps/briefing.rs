@@ -4,13 +4,12 @@ use serde_json::{Value, json};
 
 use super::enable_auth::etcdctl_argv;
 use super::remains::Remains;
-use crate::base::humanize::{format_count, format_thousands};
+use crate::base::humanize::{and_list, format_count, format_thousands};
 use crate::base::quote::{join, quote};
 use crate::cluster::observed::{Authentication, LastKnownState};
 use crate::etcd_files::{BackupList, ClientData, Lineage, Manifest, StoredBackup};
 use crate::procedures::recovery::assess::Loss;
 use crate::procedures::recovery::assess::text::list;
-use crate::step::api_server::node_replacement_steps;
 use crate::step::{Output, StepContext};
 
 pub(super) const DATA_LOSS: Output =
@@ -22,16 +21,32 @@ pub(super) const LOSS: Output = Output::text("loss", "The loss and the warnings 
 pub(super) const AFTERWARDS: Output = Output::text("afterwards", "The loss and the next steps as one paragraph.");
 
 /// Work that is left to the operator.
-struct NextStep {
-    text: String,
+pub(super) struct NextStep {
+    pub(super) text: String,
     /// Empty if there is no command for it.
-    command: String,
+    pub(super) command: String,
 }
 
 impl NextStep {
     fn to_sentence(&self) -> String {
         if self.command.is_empty() { self.text.clone() } else { format!("{}: {}.", self.text, self.command) }
     }
+}
+
+/// The next steps that replace control plane nodes whose members are gone.
+pub(super) fn node_replacement_steps(departed: &[String]) -> Vec<NextStep> {
+    let mut steps = Vec::new();
+    if !departed.is_empty() {
+        steps.push(NextStep {
+            text: format!("Delete {} from Kubernetes", and_list(departed)),
+            command: format!("kubectl delete node {}", join(departed)),
+        });
+    }
+    steps.push(NextStep {
+        text: "Add each new control plane node, on that node".to_owned(),
+        command: "kubeadm join --control-plane ...".to_owned(),
+    });
+    steps
 }
 
 /// Collects the texts of one recovery. Every statement about its loss comes from one [`Loss`].
@@ -245,9 +260,7 @@ impl<'a> Briefing<'a> {
         }
 
         if self.remains.has_control_plane && fenced.is_empty() {
-            for (text, command) in node_replacement_steps(self.context.dead_hosts) {
-                self.add_next_step(text, command);
-            }
+            self.next_steps.extend(node_replacement_steps(self.context.dead_hosts));
             return;
         }
 

@@ -3,8 +3,9 @@
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
+use super::briefing::{NextStep, node_replacement_steps};
 use crate::op::Observations;
-use crate::step::api_server::{ApiServer, node_replacement_steps};
+use crate::step::api_server::ApiServer;
 use crate::step::{Action, ActionKind, Effects, Output, Probe, Risk, StepContext};
 
 /// Finds the hosts with a Kubernetes API server that is a static pod and uses this cluster. Read-only.
@@ -60,7 +61,7 @@ impl Action for ControlPlaneInspect {
 
         let mut steps = Vec::new();
         if !hosts.is_empty() && !self.departed.is_empty() {
-            for (text, command) in node_replacement_steps(&self.departed) {
+            for NextStep { text, command } in node_replacement_steps(&self.departed) {
                 steps.push(json!({ "text": text, "command": command }));
             }
         }
