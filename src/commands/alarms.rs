@@ -73,7 +73,8 @@ async fn list(context: &Context) -> Result<Exit, Failure> {
         &mut LastKnown::load(cluster, &transport),
         cluster,
         &transport,
-        (remaining(), HashPolicy::InDoubt),
+        remaining(),
+        HashPolicy::InDoubt,
     )
     .await;
     // Before 3.4, etcd reports alarms only to a request that writes to its log, and this command writes nothing.

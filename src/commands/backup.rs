@@ -99,7 +99,7 @@ async fn back_up_cluster(context: &Context, args: &BackupArgs) -> Result<Exit, F
     };
     let mut parameters = non_empty_parameters([("host", json!(host)), ("boot", json!(args.boot.then_some(true)))]);
 
-    let plan = match plan_and_run_on(context, &args.act, &settings, &transport, (runbook, &parameters)).await {
+    let plan = match plan_and_run_on(context, &args.act, &settings, &transport, runbook, &parameters).await {
         // The first run has waited for an election. Only this command then falls back, because a backup before a change
         // must have every acknowledged write.
         Err(refusal)
@@ -107,7 +107,7 @@ async fn back_up_cluster(context: &Context, args: &BackupArgs) -> Result<Exit, F
         {
             context.ui.warn("no voter is healthy, so the backup is taken from a surviving member");
             parameters.insert("without_quorum".to_owned(), json!(true));
-            plan_and_run_on(context, &args.act, &settings, &transport, (runbook, &parameters)).await?
+            plan_and_run_on(context, &args.act, &settings, &transport, runbook, &parameters).await?
         }
         ended => ended?,
     };

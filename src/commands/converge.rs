@@ -79,7 +79,7 @@ pub async fn run(context: &Context, args: &ConvergeArgs) -> Result<Exit, Failure
     let is_drift_check = args.act.plan && !args.act.manual;
     let mut todo = todo.into_iter().peekable();
     while let Some((runbook, parameters)) = todo.next() {
-        let plan = match plan_and_run_on(context, &args.act, &settings, &transport, (runbook, &parameters)).await {
+        let plan = match plan_and_run_on(context, &args.act, &settings, &transport, runbook, &parameters).await {
             Err(refused) if is_drift_check && refused.exit == Exit::Refused => {
                 let observed = choose::observe_members(&settings, &transport).await;
                 let found = differences(&observed, members, version);

@@ -61,7 +61,7 @@ pub async fn run(context: &Context, args: &CreateClusterArgs) -> Result<Exit, Fa
     }
 
     let transport = context.connect(&settings).await?;
-    plan_and_run_on(context, &args.act, &settings, &transport, ("create-cluster", &parameters)).await?;
+    plan_and_run_on(context, &args.act, &settings, &transport, "create-cluster", &parameters).await?;
 
     if let Some(key) = &args.ca_key
         && settings.cluster.tls.ca_key.is_none()

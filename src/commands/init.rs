@@ -124,7 +124,7 @@ pub async fn run(context: &Context, args: &InitArgs) -> Result<Context, Failure>
     }
 
     context.ui.status(Some("Checking hosts"));
-    let mut found = hosts::locate(&mut draft, &secrets, (&observed, seed.as_ref()), &args.spare).await?;
+    let mut found = hosts::locate(&mut draft, &secrets, &observed, seed.as_ref(), &args.spare).await?;
     if let Some(user) = ask_for_user(&questions, args, &found).await? {
         draft.ssh_user = Some(user);
         found = hosts::find(&mut draft, &secrets, &observed, &args.spare).await?;

@@ -158,7 +158,7 @@ impl<'a> ConnectedCluster<'a> {
             parameters.insert("take_backup".to_owned(), json!(false));
         }
         let act = ActOptions { write_inventory: options.write_inventory, ..options.act.clone() };
-        plan_and_run_on(context, &act, settings, transport, (runbook, &parameters)).await?;
+        plan_and_run_on(context, &act, settings, transport, runbook, &parameters).await?;
         Ok(Exit::Done)
     }
 

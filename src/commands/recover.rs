@@ -193,7 +193,7 @@ struct Restorer<'a> {
 
 impl Restorer<'_> {
     async fn act(&self, runbook: &str, parameters: &Parameters) -> Result<Exit, Failure> {
-        plan_and_run_on(self.context, self.options, self.settings, self.transport, (runbook, parameters)).await?;
+        plan_and_run_on(self.context, self.options, self.settings, self.transport, runbook, parameters).await?;
         Ok(Exit::Done)
     }
 }

@@ -112,7 +112,7 @@ pub async fn run(context: &Context, args: &RestoreKeysArgs) -> Result<Exit, Fail
 
     context.ensure_key(&settings, &transport, source.as_ref()).await?;
     ui.status(Some("Comparing the cluster with the backup"));
-    let plan = make_plan(context, &args.act, &settings, &transport, (runbook, &parameters)).await?;
+    let plan = make_plan(context, &args.act, &settings, &transport, runbook, &parameters).await?;
     ui.status(None);
     show_plan(context, &args.act, &plan, &transport).await?;
 

@@ -50,7 +50,7 @@ pub async fn run(context: &Context, args: &RunArgs) -> Result<Exit, Failure> {
 
     let (settings, transport) = context.load_and_connect().await?;
     ask_for_missing(context, &options, &settings, &transport, &runbook, &mut parameters).await?;
-    act::plan_and_run_on(context, &options, &settings, &transport, (&runbook, &parameters)).await?;
+    act::plan_and_run_on(context, &options, &settings, &transport, &runbook, &parameters).await?;
     Ok(Exit::Done)
 }
 

@@ -32,7 +32,8 @@ pub async fn compare_members(
     record: &mut Option<LastKnown>,
     cluster: &ClusterConfig,
     transport: &dyn Transport,
-    (timeout, hashing): (Span, HashPolicy),
+    timeout: Span,
+    hashing: HashPolicy,
 ) {
     // In a split brain, the sides are already known to differ, and a majority vote is meaningless.
     if evidence.observed.is_forked() {
@@ -75,7 +76,8 @@ pub async fn finds_new_difference(
     evidence: &mut Evidence,
     cluster: &ClusterConfig,
     transport: &dyn Transport,
-    (timeout, large): (Span, LargeDatabasePolicy),
+    timeout: Span,
+    large: LargeDatabasePolicy,
 ) -> bool {
     let observed = &evidence.observed;
     // A plan compares the members by itself while their data is in doubt.

@@ -61,7 +61,7 @@ pub async fn plan_and_run(
     parameters: Parameters,
 ) -> Result<Exit, Failure> {
     let (settings, transport) = context.load_and_connect().await?;
-    plan_and_run_on(context, options, &settings, &transport, (runbook, &parameters)).await?;
+    plan_and_run_on(context, options, &settings, &transport, runbook, &parameters).await?;
     Ok(Exit::Done)
 }
 
@@ -71,10 +71,11 @@ pub(crate) async fn plan_and_run_on(
     options: &ActOptions,
     settings: &Settings,
     transport: &dyn Transport,
-    invocation: (&str, &Parameters),
+    runbook: &str,
+    parameters: &Parameters,
 ) -> Result<Box<Plan>, Failure> {
     context.ui.status(Some("Checking the cluster and planning"));
-    let plan = make_plan(context, options, settings, transport, invocation).await?;
+    let plan = make_plan(context, options, settings, transport, runbook, parameters).await?;
 
     // With `--yes` there is no prompt, so acquiring the lock fails soon enough.
     let will_be_reviewed = options.is_dry_run() || !options.yes && !options.is_confirmed;
@@ -173,7 +174,8 @@ pub(crate) async fn make_plan(
     options: &ActOptions,
     settings: &Settings,
     transport: &dyn Transport,
-    (runbook, parameters): (&str, &Parameters),
+    runbook: &str,
+    parameters: &Parameters,
 ) -> Result<Box<Plan>, Failure> {
     let mut catalogue = open_catalogue()?;
     let name = catalogue.find(runbook)?.name.clone();

@@ -62,8 +62,14 @@ pub(super) async fn refresh_state(
         evidence.apply_record(&record, cluster, context.now());
     }
 
-    let limits = (cluster.call_timeout, LargeDatabasePolicy::AfterRestart);
-    is_changed |= finds_new_difference(&mut evidence, cluster, transport, limits).await;
+    is_changed |= finds_new_difference(
+        &mut evidence,
+        cluster,
+        transport,
+        cluster.call_timeout,
+        LargeDatabasePolicy::AfterRestart,
+    )
+    .await;
     is_changed |= waited != WaitResult::Unchanged;
     RefreshedState { is_changed, evidence, placement }
 }
@@ -85,8 +91,14 @@ impl RefreshedState {
         if !was_skipped || !plan.calls().any(|(_, call)| removes_running_voter(plan, call)) {
             return false;
         }
-        let limits = (plan.cluster.call_timeout, LargeDatabasePolicy::Always);
-        let differs = finds_new_difference(&mut self.evidence, &plan.cluster, transport, limits).await;
+        let differs = finds_new_difference(
+            &mut self.evidence,
+            &plan.cluster,
+            transport,
+            plan.cluster.call_timeout,
+            LargeDatabasePolicy::Always,
+        )
+        .await;
         if matches!(self.evidence.routine_comparison, Some(Err(_))) {
             context.ui.warn("failed to compare the members' data, so this plan assumes that it is the same");
             context.ui.hint(&etcdops("health").arg("--deep").to_string());

@@ -19,7 +19,7 @@ impl HostAccess<'_> {
     pub(crate) async fn service_records(&self, records: &str) -> Result<Vec<String>, CallError> {
         let what = format!("query DNS for {records}");
         let failed = |fault, reason: String| CallError::new(fault, what.clone(), self.host, reason);
-        let settings = self.hosts.read_part(self.host, (SETTINGS, 0, 65536), self.timeout, self.watch);
+        let settings = self.hosts.read_part(self.host, SETTINGS, 0, 65536, self.timeout, self.watch);
         let (bytes, _) = settings.await?;
         let sent = question(records).map_err(|reason| failed(Fault::Refused, reason))?;
         let mut reason = format!("{SETTINGS} names no name server");

@@ -187,7 +187,8 @@ fn backups_and_recovery() {
         recover_view::json(
             &ui,
             &hostile(&sample::cluster()),
-            (ClusterVerdict::NoQuorum, Quorum::default()),
+            ClusterVerdict::NoQuorum,
+            Quorum::default(),
             &found,
             &choices,
         );

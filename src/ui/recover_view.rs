@@ -57,7 +57,8 @@ fn data_dir_document((host, data_dir): &(String, Result<DataDirState, CallError>
 pub fn json(
     ui: &Ui,
     cluster: &ClusterConfig,
-    (verdict, quorum): (ClusterVerdict, Quorum),
+    verdict: ClusterVerdict,
+    quorum: Quorum,
     found: &Findings,
     choices: &Choices,
 ) {

@@ -72,7 +72,7 @@ impl Team {
     /// Kills a run of A. All three report it, B cannot start another, and B finishes it.
     #[track_caller]
     fn b_finishes(&self, step: &str, arguments: &str) {
-        self.a.killed_at(("call-ended", step), arguments);
+        self.a.killed_at("call-ended", step, arguments);
         self.agree(|found| found.iter().any(|problem| problem.ends_with("run-unfinished")));
         let newest = json(&self.b, "runs list")["runs"][0].clone();
         assert_eq!(newest["state"], "crashed", "{newest}");
@@ -103,7 +103,7 @@ fn maintenance_by_one_account_is_seen_by_all() {
     team.all_report(&["warning override-active"]);
     b.etcdops("debug-log off --yes").expect_success();
 
-    a.killed_at(("call-ended", "/restart"), "restart etcd-1 etcd-2 etcd-3");
+    a.killed_at("call-ended", "/restart", "restart etcd-1 etcd-2 etcd-3");
     let (asked, shown) = (b.etcdops("restart etcd-3"), b.etcdops("move-leader --plan"));
     assert!(asked.code == Some(3) && asked.stderr.contains("operator-a@"), "{asked:#?}");
     assert!(shown.code == Some(3) || shown.stderr.contains("cannot run now"), "{shown:#?}");
@@ -114,7 +114,7 @@ fn maintenance_by_one_account_is_seen_by_all() {
         team.b_finishes(step, arguments);
         team.all_report(&[]);
     }
-    a.killed_at(("call-started", "take"), "backup");
+    a.killed_at("call-started", "take", "backup");
     team.all_report(&[]);
     a.etcdops("replace-member etcd-3 --host etcd-4 --yes").expect_success();
     team.agree(|found| found.iter().all(|problem| problem == "warning stray-endpoint"));
@@ -179,7 +179,7 @@ fn a_split_with_one_cluster_id_is_critical_for_all_and_one_command_ends_it() {
         assert_eq!(b.etcdops(&format!("stop --fence {hosts} --yes")).code, Some(3));
     }
 
-    b.killed_at(("call-started", "/fence"), "stop --fence etcd-1 etcd-2");
+    b.killed_at("call-started", "/fence", "stop --fence etcd-1 etcd-2");
     a.etcdops("resume --yes").expect_success();
     for host in ["etcd-1", "etcd-2"] {
         lab.try_exec(host, "systemctl start etcd");

@@ -325,7 +325,7 @@ async fn add_runs(
 
     let marked = runs::find_marked_runs(context, &left, runs, transport).await;
     health.add(leftovers::problems(&left, &|run| runs::hint_for_run(&marked, run)));
-    unfenced::add(health, runs, (&settings.cluster, &evidence.observed), &left);
+    unfenced::add(health, runs, &settings.cluster, &evidence.observed, &left);
     failed_starts::replace_advice(runs, context.now(), health);
     runs::prioritize_unfinished_runs(health, evidence, &marked);
     health.add(runs::stopped_run_problem(runs, &marked).into_iter().collect());

@@ -229,7 +229,7 @@ impl Reach<'_> {
             let Some((certificate, path)) = search.usable(pair, trusted.as_ref(), clock::now()).await else { continue };
             self.ask_for_key(&seed.host, pair.owner, &certificate, &path).await?;
             let key = files.read(&path, LARGEST).await.unwrap_or_default();
-            if self.borrowed.set_client(draft, &seed.host, &certificate, (&path, key)) {
+            if self.borrowed.set_client(draft, &seed.host, &certificate, &path, key) {
                 *observed = query_cluster(self.context, draft, self.secrets).await?;
                 if !may_lack_certificate(observed) {
                     return Ok(());

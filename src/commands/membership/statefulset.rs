@@ -31,7 +31,7 @@ pub(super) async fn print_replacement(
     let mut act = options.act.clone();
     act.accept.push(RUNNING_POD.to_owned());
     let parameters = non_empty_parameters([("member", json!(member)), ("take_backup", json!(!options.no_backup))]);
-    let plan = make_plan(context, &act, settings, transport, ("remove-member", &parameters)).await?;
+    let plan = make_plan(context, &act, settings, transport, "remove-member", &parameters).await?;
     runs::check_lock(context, &plan, false, transport).await?;
 
     let mut removal = etcdops("remove-member").args(options.no_backup.then_some("--no-backup"));

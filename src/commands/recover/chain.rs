@@ -88,7 +88,7 @@ impl<'a> Restore<'a> {
         let preview = PreviewTransport::new(transport, expected);
 
         context.ui.status(Some("Checking that the members can be restored"));
-        let planned = make_plan(context, options, settings, &preview, (self.runbook, &parameters)).await;
+        let planned = make_plan(context, options, settings, &preview, self.runbook, &parameters).await;
         context.ui.status(None);
         planned
     }
@@ -97,7 +97,7 @@ impl<'a> Restore<'a> {
     pub(super) async fn begin(&self, first: &RunbookCall, sequel: Option<Sequel>) -> Result<Box<Plan>, Failure> {
         let Restorer { context, options, settings, transport, .. } = *self.restorer;
         let options = &ActOptions { is_followed: true, sequel: sequel.map(Box::new), ..options.clone() };
-        plan_and_run_on(context, options, settings, transport, (first.runbook, &first.parameters)).await
+        plan_and_run_on(context, options, settings, transport, first.runbook, &first.parameters).await
     }
 
     /// Shows the first run and the `preview` of the restore as one plan, asks about the restore, and runs the first
@@ -107,7 +107,7 @@ impl<'a> Restore<'a> {
         let options = &ActOptions { is_followed: true, ..options.clone() };
 
         context.ui.status(Some("Checking the cluster and planning"));
-        let plan = make_plan(context, options, settings, transport, (first.runbook, &first.parameters)).await?;
+        let plan = make_plan(context, options, settings, transport, first.runbook, &first.parameters).await?;
         context.ui.status(None);
 
         // The full form lists the steps of each run.
@@ -130,7 +130,7 @@ impl<'a> Restore<'a> {
     pub(super) async fn proceed(&self, next: &RunbookCall) -> Result<Box<Plan>, Failure> {
         let Restorer { context, options, settings, transport, .. } = *self.restorer;
         let options = &ActOptions { is_followed: true, ..options.confirmed() };
-        plan_and_run_on(context, options, settings, transport, (next.runbook, &next.parameters)).await
+        plan_and_run_on(context, options, settings, transport, next.runbook, &next.parameters).await
     }
 
     /// Ends a command that only shows plans. `rest` is the command for the runs whose plans it cannot show.

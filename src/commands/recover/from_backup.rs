@@ -244,7 +244,7 @@ impl Restorer<'_> {
             Some(preview) => preview,
             None => transport,
         };
-        plan_and_run_on(context, options, settings, transport, (runbook, &parameters)).await?;
+        plan_and_run_on(context, options, settings, transport, runbook, &parameters).await?;
         Ok(Exit::Done)
     }
 }

@@ -109,7 +109,7 @@ impl ChosenDataDir {
 
         // Only the operator may choose between histories, which naming a host does.
         if named.is_none()
-            && let Some(choice) = assessment.history_choice((host, data_dir), &restorer.options.dead)
+            && let Some(choice) = assessment.history_choice(host, data_dir, &restorer.options.dead)
         {
             return Err(Failure::refused(format!("cannot choose a database: {}", choice.saw))
                 .cause("nothing was changed")

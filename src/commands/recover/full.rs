@@ -136,7 +136,7 @@ async fn check_with_guards(restorer: &Restorer<'_>, survey: &mut Survey) -> Resu
         }
         if !sequence.fence_first.is_empty() {
             let RunbookCall { runbook, parameters } = select_fence_runbook(survey, &sequence.fence_first, "");
-            return make_plan(context, options, settings, transport, (runbook, &parameters)).await.map(drop);
+            return make_plan(context, options, settings, transport, runbook, &parameters).await.map(drop);
         }
 
         let mut parameters = collect_parameters(&RecoverArgs::default(), survey, &sequence);
@@ -151,7 +151,7 @@ async fn check_with_guards(restorer: &Restorer<'_>, survey: &mut Survey) -> Resu
             Some(preview) => preview,
             None => transport,
         };
-        let Err(refusal) = make_plan(context, options, settings, transport, (FULL_RECOVERY, &parameters)).await else {
+        let Err(refusal) = make_plan(context, options, settings, transport, FULL_RECOVERY, &parameters).await else {
             return Ok(());
         };
 

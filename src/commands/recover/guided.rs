@@ -48,7 +48,7 @@ pub(super) async fn run(restorer: &Restorer<'_>) -> Result<Exit, Failure> {
     let state = ClusterState::of(restorer, &survey);
     let mut choices = list_choices(restorer, &mut survey, state).await?;
     if ui.is_json() {
-        recover_view::json(ui, cluster, (survey.health.verdict, survey.health.quorum), &survey.found, &choices);
+        recover_view::json(ui, cluster, survey.health.verdict, survey.health.quorum, &survey.found, &choices);
     }
 
     let only_lists = only_lists_choices(options, &choices);

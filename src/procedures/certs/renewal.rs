@@ -156,7 +156,7 @@ impl HostAccess<'_> {
             return read
                 .map_err(|error| CallError::new(Fault::Missing, READ_KEY, THIS_MACHINE, format!("{place}: {error}")));
         };
-        let part = self.hosts.read_part(host, (path, 0, LONGEST_KEY), self.timeout, self.watch);
+        let part = self.hosts.read_part(host, path, 0, LONGEST_KEY, self.timeout, self.watch);
         part.await.map(|(bytes, _)| bytes)
     }
 

@@ -126,7 +126,8 @@ impl Borrowed {
         draft: &mut ClusterDraft,
         host: &str,
         certificate: &CertificateFile,
-        (key_path, key): (&str, Vec<u8>),
+        key_path: &str,
+        key: Vec<u8>,
     ) -> bool {
         let chain = encode_pem(&certificate.certificates).into_bytes();
         let certificate = CopiedFile::new(CERTIFICATE, vec![format!("{host}:{}", certificate.path)], chain);
@@ -222,8 +223,8 @@ mod tests {
             borrowed.add_ca(&mut draft, host, Trust { file: file(&own.certificate), is_server: true });
         }
         let certificate = file(&one.certificate);
-        assert!(!borrowed.set_client(&mut draft, "a", &certificate, ("/key", two.key.as_bytes().to_vec())));
-        assert!(borrowed.set_client(&mut draft, "a", &certificate, ("/key", one.key.as_bytes().to_vec())));
+        assert!(!borrowed.set_client(&mut draft, "a", &certificate, "/key", two.key.as_bytes().to_vec()));
+        assert!(borrowed.set_client(&mut draft, "a", &certificate, "/key", one.key.as_bytes().to_vec()));
         assert_eq!(crate::cluster::tls::read(&draft.tls).unwrap().cas.len(), 2);
 
         (draft.tls.cert, draft.tls.key) = (Some("/own.crt".into()), Some("/own.key".into()));

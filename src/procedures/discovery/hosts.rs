@@ -99,7 +99,8 @@ fn wanted(observed: &Observed, spares: &[String]) -> Vec<WantedHost> {
 pub(crate) async fn locate(
     draft: &mut ClusterDraft,
     connector: &dyn Connect,
-    (observed, seed): (&Observed, Option<&Seed>),
+    observed: &Observed,
+    seed: Option<&Seed>,
     spares: &[String],
 ) -> Result<Vec<FoundHost>, DiscoveryError> {
     if let Some(seed) = seed {

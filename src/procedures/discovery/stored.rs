@@ -58,7 +58,7 @@ pub(crate) async fn find_members(
     for _ in 0..MAX_ROUNDS {
         let mut draft = draft.clone();
         let observed = with_members(&Observed::default(), &stored.members, &draft);
-        found = hosts::locate(&mut draft, connector, (&observed, Some(seed)), &[]).await?;
+        found = hosts::locate(&mut draft, connector, &observed, Some(seed), &[]).await?;
 
         let unread = found.iter().filter(|one| read.iter().all(|known| one.ssh.as_ref().ok() != Some(&known.host)));
         let more = read_data_of(&draft, connector, unread).await?;

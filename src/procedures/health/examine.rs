@@ -252,7 +252,7 @@ async fn query_etcd(cluster: &ClusterConfig, transport: &dyn Transport, request:
         runs.updated_record(request.before, &current, request.is_explained)
     };
 
-    compare_members(&mut evidence, &mut record, cluster, transport, (remaining(), request.hashing)).await;
+    compare_members(&mut evidence, &mut record, cluster, transport, remaining(), request.hashing).await;
     let around = Circumstances { now: transport.now(), inventory: request.inventory, voters };
     EtcdState { evidence, record, around }
 }

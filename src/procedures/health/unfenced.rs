@@ -108,7 +108,8 @@ fn is_fully_healthy(observed: &Observed) -> bool {
 pub fn add(
     health: &mut Health,
     runs: &KnownRuns,
-    (cluster, observed): (&ClusterConfig, &Observed),
+    cluster: &ClusterConfig,
+    observed: &Observed,
     left: &[HostLeftovers],
 ) {
     let mut open = recorded(runs);
@@ -186,7 +187,7 @@ mod tests {
         let (members, sides) = (rows.iter().map(row).collect(), sides.iter().map(side).collect());
         let observed = Observed { members, sides, quorum_verified: true, ..Observed::default() };
         let mut health = Health::default();
-        add(&mut health, &KnownRuns::from_local(&cluster(), runs), (&cluster(), &observed), left);
+        add(&mut health, &KnownRuns::from_local(&cluster(), runs), &cluster(), &observed, left);
         health.problems().iter().map(|problem| problem.hint.lines().next().unwrap().to_string()).collect()
     }
 

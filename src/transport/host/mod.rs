@@ -241,7 +241,9 @@ impl Hosts {
     pub async fn read_part(
         &self,
         host: &str,
-        (path, offset, length): (&str, u64, u64),
+        path: &str,
+        offset: u64,
+        length: u64,
         timeout: Duration,
         watch: &dyn ProgressSink,
     ) -> Result<(Vec<u8>, u64), CallError> {

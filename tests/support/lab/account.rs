@@ -86,7 +86,7 @@ impl Account {
 
     /// Starts a run, and kills it once its journal has a record of `kind` for a step whose path ends with `step`.
     #[track_caller]
-    pub fn killed_at(&self, (kind, step): (&str, &str), arguments: &str) {
+    pub fn killed_at(&self, kind: &str, step: &str, arguments: &str) {
         let script = format!(
             r#"touch started; etcdops {arguments} --yes >killed.log 2>&1 & run=$!
             until find .local/state/etcdops/runs -name journal.jsonl -newer started -exec cat {{}} + 2>/dev/null |

@@ -98,7 +98,7 @@ impl Restarts {
 
         let options = ActOptions { yes: true, ..ActOptions::default() };
         let parameters = non_empty_parameters([("hosts", json!(hosts))]);
-        let Err(failure) = act::plan_and_run_on(context, &options, settings, transport, ("start", &parameters)).await
+        let Err(failure) = act::plan_and_run_on(context, &options, settings, transport, "start", &parameters).await
         else {
             return Ok(());
         };

@@ -89,7 +89,7 @@ async fn download(
     let mut done = 0;
 
     loop {
-        let part = hosts.read_part(&fetch.host, (&fetch.path, done, PART), PART_TIMEOUT, watch);
+        let part = hosts.read_part(&fetch.host, &fetch.path, done, PART, PART_TIMEOUT, watch);
         let (bytes, size) = Box::pin(part).await?;
         writer.write_all(&bytes).map_err(failed)?;
         done += bytes.len() as u64;

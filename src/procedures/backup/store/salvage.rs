@@ -290,7 +290,7 @@ impl HostCopier<'_> {
     }
 
     async fn part(&self, path: &str, offset: u64, length: u64) -> Result<(Vec<u8>, u64), CallError> {
-        let part = self.hosts.read_part(self.host, (path, offset, length), PART_TIMEOUT, self.watch);
+        let part = self.hosts.read_part(self.host, path, offset, length, PART_TIMEOUT, self.watch);
         Box::pin(part).await
     }
 }

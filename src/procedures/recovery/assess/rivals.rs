@@ -186,7 +186,7 @@ impl<'a> Assessment<'a> {
     }
 
     /// The refusal to choose the data on this host for the operator, if it has rivals.
-    pub fn history_choice(&self, (host, kept): (&str, &DataDirState), dead: &[String]) -> Option<Explanation> {
+    pub fn history_choice(&self, host: &str, kept: &DataDirState, dead: &[String]) -> Option<Explanation> {
         let rivals = self.rivals(kept);
         if rivals.is_empty() {
             return None;

@@ -146,7 +146,7 @@ impl RecoveryFromSurvivor {
         if self.survivor.is_none()
             && let Some(newest) = newest
             && let Ok(data_dir) = survivor.data_dir
-            && let Some(choice) = assessment.history_choice((newest, data_dir), context.dead_hosts)
+            && let Some(choice) = assessment.history_choice(newest, data_dir, context.dead_hosts)
         {
             return Err(format!("{}\n{}", choice.saw, choice.hint));
         }

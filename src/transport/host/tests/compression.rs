@@ -60,7 +60,7 @@ async fn uploads_relays_and_downloads_deliver_the_original_bytes() {
     }
     for offset in [5, content.len() - 7, content.len()] {
         let (bytes, _) =
-            world.hosts.read_part("h", (&local, offset as u64, 4 << 20), TIMEOUT, &NoProgress).await.unwrap();
+            world.hosts.read_part("h", &local, offset as u64, 4 << 20, TIMEOUT, &NoProgress).await.unwrap();
         assert!(bytes == content[offset..content.len().min(offset + (4 << 20))], "{offset}");
     }
 }
@@ -71,7 +71,7 @@ async fn compression_does_not_hide_a_read_error() {
     // The kernel gives this file a size, and refuses every read.
     let (unreadable, path) = ("/sys/class/net/lo/speed", world.path("state/copy"));
     let relay = world.change(carry(unreadable, &path, &sha256_hex(b"")), "relay").await.unwrap_err();
-    let download = world.hosts.read_part("h", (unreadable, 0, 4 << 20), TIMEOUT, &NoProgress).await.unwrap_err();
+    let download = world.hosts.read_part("h", unreadable, 0, 4 << 20, TIMEOUT, &NoProgress).await.unwrap_err();
     for error in [relay, download] {
         assert!(error.message.contains("Invalid argument"), "{error}");
     }
