@@ -6,6 +6,12 @@ use crate::cluster::model::Model;
 use crate::engine::runbook::types::Allow;
 use crate::step::{Action, StepContext};
 
+/// One call of the step that is simulated.
+pub struct SimulatedCall<'a> {
+    pub action: &'a dyn Action,
+    pub context: StepContext<'a>,
+}
+
 /// The effect on the model.
 #[derive(Debug)]
 pub struct Simulation {
@@ -67,12 +73,12 @@ impl Outage {
 /// Why the step must not be planned.
 pub fn simulate_step(
     model: &Model,
-    calls: &[(&dyn Action, StepContext<'_>)],
+    calls: &[SimulatedCall<'_>],
     at_once: Option<u32>,
     allow: &[Allow],
 ) -> Result<Simulation, SimulationError> {
     let mut after = model.clone();
-    for (action, context) in calls {
+    for SimulatedCall { action, context } in calls {
         action.apply_to_model(context, &mut after).map_err(SimulationError::Effect)?;
     }
     let during = predict_worst_case(model, &after, calls, at_once);
@@ -96,17 +102,12 @@ pub fn simulate_step(
 }
 
 /// The model while the calls run. The members of all calls that run in parallel are down together.
-fn predict_worst_case(
-    before: &Model,
-    after: &Model,
-    calls: &[(&dyn Action, StepContext<'_>)],
-    at_once: Option<u32>,
-) -> Model {
+fn predict_worst_case(before: &Model, after: &Model, calls: &[SimulatedCall<'_>], at_once: Option<u32>) -> Model {
     let mut worst = if after.healthy_voters() < before.healthy_voters() { after.clone() } else { before.clone() };
 
     // The order of the hosts is unspecified, so assume that healthy voters go down first.
     let mut voter_hosts = Vec::new();
-    for (action, context) in calls {
+    for SimulatedCall { action, context } in calls {
         if !action.effects().takes_member_down() {
             continue;
         }
@@ -146,7 +147,7 @@ mod tests {
             let mut found = None;
             with_host_context("etcd-1", |learner| {
                 with_host_context("etcd-2", |voter| {
-                    let calls = [(restart.as_ref(), *learner), (restart.as_ref(), *voter)];
+                    let calls = [*learner, *voter].map(|context| SimulatedCall { action: restart.as_ref(), context });
                     found = Some(simulate_step(&model, &calls, Some(1), &[]).err());
                 });
             });

@@ -1,6 +1,6 @@
 //! Regenerates the descriptions in a plan that was read from a file or a host, because they cannot be trusted.
 
-use super::quorum::{self, SimulationError};
+use super::quorum::{self, SimulatedCall, SimulationError};
 use super::types::{Plan, PlannedStep};
 use crate::cluster::model::Model;
 use crate::engine::registry;
@@ -50,7 +50,10 @@ impl Plan {
             return Ok(());
         }
 
-        let calls: Vec<_> = actions.iter().map(|(action, context)| (action.as_ref(), *context)).collect();
+        let calls: Vec<_> = actions
+            .iter()
+            .map(|(action, context)| SimulatedCall { action: action.as_ref(), context: *context })
+            .collect();
         // The loss of the quorum is always allowed here, so that the operator is asked about it.
         let simulated = match quorum::simulate_step(model, &calls, stored.at_once, &[Allow::QuorumLoss]) {
             Ok(simulated) => simulated,

@@ -4,7 +4,7 @@ use serde_json::json;
 
 use crate::base::hint::Hint;
 use crate::engine::plan::bind::Scope;
-use crate::engine::plan::quorum::{self, Simulation, SimulationError};
+use crate::engine::plan::quorum::{self, SimulatedCall, Simulation, SimulationError};
 use crate::engine::plan::scope;
 use crate::engine::plan::types::{CheckedCondition, PlannedCall, PlannedStep};
 use crate::engine::registry::{build_action, build_condition, fill_host_parameter, missing_host_parameter};
@@ -13,7 +13,7 @@ use crate::host::service::ServiceState;
 use crate::procedures::backup::naming;
 use crate::step::checks::quorum::UNREACHABLE_HINT;
 use crate::step::effects::OpaqueEffect;
-use crate::step::{Action, Invocation, Risk, StepContext};
+use crate::step::{Action, Invocation, Risk};
 
 use super::Builder;
 use super::steps::runs_on_hosts;
@@ -277,7 +277,10 @@ impl Builder<'_> {
 
         let calls: Vec<_> = actions
             .iter()
-            .map(|built| (built.action.as_ref(), self.context(built.host.as_deref(), &planned.path)))
+            .map(|built| SimulatedCall {
+                action: built.action.as_ref(),
+                context: self.context(built.host.as_deref(), &planned.path),
+            })
             .collect();
         match quorum::simulate_step(&self.model, &calls, planned.at_once, &allow) {
             Ok(simulated) => self.apply_simulation(planned, simulated, allow),
@@ -296,7 +299,7 @@ impl Builder<'_> {
         &self,
         error: SimulationError,
         planned: &PlannedStep,
-        calls: &[(&dyn Action, StepContext<'_>)],
+        calls: &[SimulatedCall<'_>],
         allow: &[Allow],
     ) -> Refusal {
         let observed = self.observed.model();

@@ -133,7 +133,7 @@ impl Builder<'_> {
         let mut discarded = Vec::new();
         for (host, level) in touched {
             if replaces_history || self.discards_unreplicated_data(host, *level) {
-                // A host that cannot be read is marked as empty, so the gate refuses any data that it finds there later.
+                // A host that cannot be read is marked as empty, so the gate refuses any data found there later.
                 discarded.push((host.as_str(), read_data_dir(self.observations, host).ok()));
             }
         }
