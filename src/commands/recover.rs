@@ -31,7 +31,7 @@ use crate::session::{Context, Exit, Failure};
 use crate::ui::{Format, can_prompt};
 
 /// The time limit for reading and verifying a backup.
-const ADD_BACKUP_TIMEOUT: Span = Span::seconds(3600);
+const BACKUP_TIMEOUT: Span = Span::seconds(3600);
 
 /// The arguments that `recover -h` shows. `--help` has all of them.
 pub const MAIN_ARGUMENTS: [&str; 6] = ["full", "from_backup", "from_survivor", "plan", "yes", "dead"];

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use super::from_backup::Chosen;
-use super::{ADD_BACKUP_TIMEOUT, Restorer};
+use super::{BACKUP_TIMEOUT, Restorer};
 use crate::base::quote::quote;
 use crate::etcd_files::StoredBackup;
 use crate::op::backup_store::Add;
@@ -26,7 +26,7 @@ pub(super) async fn locate(restorer: &Restorer<'_>, file: &Path) -> Result<Chose
         backup.manifest.name
     } else {
         let requested_name = add.name.clone();
-        let added = call_backup_store(restorer.transport, BackupStoreOp::Add(add), ADD_BACKUP_TIMEOUT).await;
+        let added = call_backup_store(restorer.transport, BackupStoreOp::Add(add), BACKUP_TIMEOUT).await;
         match added.map_err(|error| refuse_file(file, &error))? {
             BackupStoreResponse::Found(Some(backup)) => backup.manifest.name,
             _ => requested_name,

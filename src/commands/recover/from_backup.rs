@@ -4,7 +4,7 @@ use std::path::Path;
 
 use serde_json::json;
 
-use super::{ADD_BACKUP_TIMEOUT, RecoverArgs, Restorer, file, kubeadm_backup, off_site};
+use super::{BACKUP_TIMEOUT, RecoverArgs, Restorer, file, kubeadm_backup, off_site};
 use crate::etcd_files::lineage::ClusterFilter;
 use crate::etcd_files::{BackupList, StoredBackup};
 use crate::op::BackupStoreOp;
@@ -182,7 +182,7 @@ impl Restorer<'_> {
     /// Runs an operation that adds a backup to the backup store, and shows `status` meanwhile.
     pub(super) async fn store(&self, op: BackupStoreOp, status: &str) -> Result<(), Failure> {
         self.context.ui.status(Some(status));
-        let ended = call_backup_store(self.transport, op, ADD_BACKUP_TIMEOUT).await;
+        let ended = call_backup_store(self.transport, op, BACKUP_TIMEOUT).await;
         self.context.ui.status(None);
         ended.map(drop).map_err(|error| {
             Failure::from_error(Exit::Refused, &error)

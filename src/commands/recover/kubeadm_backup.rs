@@ -1,7 +1,7 @@
 //! A backup that `kubeadm upgrade` left on a host.
 
 use super::from_backup::Chosen;
-use super::{ADD_BACKUP_TIMEOUT, Restorer};
+use super::{BACKUP_TIMEOUT, Restorer};
 use crate::etcd_files::{BackupSource, Form};
 use crate::op::backup_store::Fetch;
 use crate::op::{self, BackupStoreOp};
@@ -24,7 +24,7 @@ pub(super) async fn locate(restorer: &Restorer<'_>, host: &str, path: &str) -> R
         return Err(refused(&format!("{} has no host {host}", cluster.name)));
     }
 
-    let found = query_host(host, op::UpgradeBackups { prefix: path.to_owned() }, transport, ADD_BACKUP_TIMEOUT).await?;
+    let found = query_host(host, op::UpgradeBackups { prefix: path.to_owned() }, transport, BACKUP_TIMEOUT).await?;
     let Some(backup) = found.into_iter().find(|backup| backup.path == path) else {
         return Err(refused("it contains no etcd data that belongs to root"));
     };
@@ -42,7 +42,7 @@ pub(super) async fn locate(restorer: &Restorer<'_>, host: &str, path: &str) -> R
             return Ok(Chosen::Previewed(Box::new(kept)));
         }
 
-        let stat = query_host(host, op::Stat { path: backup.database.clone() }, transport, ADD_BACKUP_TIMEOUT).await?;
+        let stat = query_host(host, op::Stat { path: backup.database.clone() }, transport, BACKUP_TIMEOUT).await?;
         let fetch = Fetch {
             keep_damaged: false,
             name: name.clone(),

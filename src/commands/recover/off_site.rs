@@ -1,7 +1,7 @@
 //! Finds backups that exist only off-site, and downloads the chosen one before the recovery.
 
 use super::from_backup::Chosen;
-use super::{ADD_BACKUP_TIMEOUT, Restorer};
+use super::{BACKUP_TIMEOUT, Restorer};
 use crate::etcd_files::off_site::newest_first;
 use crate::etcd_files::{BackupList, StoredBackup};
 use crate::op::{BackupStoreOp, BackupStoreResponse};
@@ -47,8 +47,7 @@ pub(super) async fn locate(restorer: &Restorer<'_>, wanted: Option<&str>) -> Res
     }
 
     let op = BackupStoreOp::Download { name: name.clone() };
-    let downloaded =
-        call_backup_store_with_progress(transport, op, ADD_BACKUP_TIMEOUT, &TransferProgress::new(ui)).await;
+    let downloaded = call_backup_store_with_progress(transport, op, BACKUP_TIMEOUT, &TransferProgress::new(ui)).await;
     ui.status(None);
     downloaded.map_err(|error| {
         Failure::from_error(Exit::Refused, &error)

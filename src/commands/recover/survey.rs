@@ -2,7 +2,7 @@
 
 use futures_util::future::join;
 
-use super::{ADD_BACKUP_TIMEOUT, Restorer, off_site};
+use super::{BACKUP_TIMEOUT, Restorer, off_site};
 use crate::base::humanize::and_list;
 use crate::cluster::host::Host;
 use crate::cluster::inventory::Origin;
@@ -140,7 +140,7 @@ fn record_and_judge_health(restorer: &Restorer<'_>, found: &mut Findings, runs: 
 /// The local and off-site backups. An unreadable backup store counts as empty, because it does not rule out the other
 /// methods.
 async fn list_all_backups(restorer: &Restorer<'_>) -> BackupList {
-    let stored = match fetch_backup_list(restorer.transport, ADD_BACKUP_TIMEOUT).await {
+    let stored = match fetch_backup_list(restorer.transport, BACKUP_TIMEOUT).await {
         Ok(stored) => stored,
         Err(error) => {
             restorer.context.ui.warn(&error.to_string());

@@ -42,6 +42,7 @@ impl RestoreSource {
             Self::Named(text.to_owned())
         }
     }
+
     /// Parses `HOST:PATH`. The path may continue into the backup's directory, and is cut off after that directory.
     fn parse_kubeadm_backup(text: &str) -> Option<Self> {
         let (host, _) = text.split_once(":/")?;

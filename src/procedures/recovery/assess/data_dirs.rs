@@ -13,7 +13,7 @@ use crate::op::{CallError, QueryResult};
 #[derive(Clone, Debug, Default)]
 pub struct DataDirs<'a> {
     pub read: Vec<(&'a str, &'a DataDirState)>,
-    pub blind: Vec<(&'a str, &'a CallError)>,
+    pub failed: Vec<(&'a str, &'a CallError)>,
     /// The only cluster whose data directories may be chosen, if known.
     pub only: Option<Id>,
 }
@@ -105,7 +105,7 @@ impl<'a> DataDirs<'a> {
         for (host, response) in responses {
             match response {
                 Ok(data_dir) => found.read.push((host, data_dir)),
-                Err(error) => found.blind.push((host, error)),
+                Err(error) => found.failed.push((host, error)),
             }
         }
         found
@@ -159,12 +159,12 @@ impl<'a> DataDirs<'a> {
 
     /// The hosts whose data directories were not read, with the reason.
     pub fn unread(&self) -> Vec<Unread> {
-        self.blind.iter().map(|(host, error)| Unread { host: (*host).to_owned(), error: (*error).clone() }).collect()
+        self.failed.iter().map(|(host, error)| Unread { host: (*host).to_owned(), error: (*error).clone() }).collect()
     }
 
     /// The names of the hosts whose data directories were not read.
     pub fn unread_hosts(&self) -> Vec<&'a str> {
-        self.blind.iter().map(|(host, _)| *host).collect()
+        self.failed.iter().map(|(host, _)| *host).collect()
     }
 
     /// The hosts that do not respond at all.
@@ -302,7 +302,7 @@ impl<'a> DataDirs<'a> {
         };
 
         // A data directory that was not read, or that belongs to another cluster, may have newer entries.
-        let may_be_outdated = !self.blind.is_empty() || self.clusters().len() > 1;
+        let may_be_outdated = !self.failed.is_empty() || self.clusters().len() > 1;
         if may_be_outdated {
             return Vec::new();
         }
@@ -322,7 +322,7 @@ impl<'a> DataDirs<'a> {
 
         let still_fenced = self.hosts_to_keep_fenced();
         let needs_fenced_hosts = self.quorum_without(newest, |host| still_fenced.contains(&host)).is_none();
-        needs_fenced_hosts && !self.blind.is_empty() && self.quorum(newest).is_some()
+        needs_fenced_hosts && !self.failed.is_empty() && self.quorum(newest).is_some()
     }
 
     /// The voters of `chosen` that may have a data directory which was not read.

@@ -160,7 +160,7 @@ impl<'a> Assessment<'a> {
 
         match data_dir.relation_to(kept) {
             Relation::Contained(proof) if !has_keys || !is_rolled_back => Replacement::Lossless(proof),
-            // From here on, the data belongs to a quorum that was rolled back.
+            // Other contained data belongs to a quorum that was rolled back.
             Relation::Contained(proof) if proof.assumes_lagging_member() => Replacement::EndsHistory,
             Relation::Contained(_) if is_deliberate => Replacement::RevertsStepBack,
             Relation::Contained(proof) => Replacement::Lossless(proof),

@@ -218,7 +218,7 @@ impl Assessment<'_> {
             return None;
         }
 
-        if !data_dirs.blind.is_empty() {
+        if !data_dirs.failed.is_empty() {
             return Some(StartObstacle::RevisionsUnread { seen, reached, unread: data_dirs.unread() });
         }
 

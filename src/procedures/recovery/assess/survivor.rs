@@ -102,7 +102,7 @@ impl Assessment<'_> {
     pub fn survivor_obstacle(&self, request: SurvivorRequest<'_>) -> Option<SurvivorObstacle> {
         let data_dirs = self.data_dirs();
         let Some(chosen) = data_dirs.on(request.host) else {
-            let error = data_dirs.blind.iter().find(|(host, _)| *host == request.host);
+            let error = data_dirs.failed.iter().find(|(host, _)| *host == request.host);
             return Some(SurvivorObstacle::NotRead(error.map(|(_, error)| (*error).clone())));
         };
         if let Some(unfit) = Unfit::of(chosen) {

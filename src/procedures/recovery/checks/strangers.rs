@@ -8,7 +8,7 @@ use crate::cluster::model::quorum_size;
 use crate::cluster::observed::LastKnownState;
 use crate::op::data_dir::DataDirState;
 use crate::op::{Fault, Observations};
-use crate::procedures::recovery::assess::text::{GONE_HINT, UNIT_HINT};
+use crate::procedures::recovery::assess::text::{Explanation, GONE_HINT, UNIT_HINT};
 use crate::procedures::recovery::assess::{Assessment, DataDirs, History};
 use crate::step::StepContext;
 use crate::step::condition::{Condition, ConditionKind, Verdict, refuse};
@@ -51,10 +51,10 @@ pub struct UnmanagedVoters {
     /// This many of them are a quorum, together with the voters on dead hosts.
     needed_for_quorum: usize,
     /// Hosts of voters on which no data was found: it is gone, or its disk is not mounted.
-    pub bare: Vec<String>,
+    pub empty_hosts: Vec<String>,
     /// Only the backup names the voters, and no host has data. The backup may come from another cluster, which keeps
     /// running next to this one.
-    pub elsewhere: bool,
+    pub is_only_in_backup: bool,
 }
 
 /// A host on which the unit is masked, so that its data cannot be read.
@@ -83,7 +83,7 @@ fn find_latest_members<'a>(data_dirs: &DataDirs<'a>, remembered: &'a LastKnownSt
 
 /// The masked unit that kept the data on this host from being read.
 fn find_masked_unit(data_dirs: &DataDirs<'_>, host: &str) -> Option<MaskedUnit> {
-    let (_, error) = data_dirs.blind.iter().find(|(unread, error)| *unread == host && error.fault == Fault::Masked)?;
+    let (_, error) = data_dirs.failed.iter().find(|(unread, error)| *unread == host && error.fault == Fault::Masked)?;
     Some(MaskedUnit { host: host.to_owned(), advice: error.message.clone() })
 }
 
@@ -101,8 +101,8 @@ impl UnmanagedVoters {
 
         // An unreadable data directory may contain the members of this cluster.
         let all_hosts_are_empty =
-            data_dirs.blind.is_empty() && data_dirs.read.iter().all(|(_, data_dir)| !data_dir.has_data);
-        let mut unmanaged = Self { elsewhere: known.is_none() && all_hosts_are_empty, ..Self::default() };
+            data_dirs.failed.is_empty() && data_dirs.read.iter().all(|(_, data_dir)| !data_dir.has_data);
+        let mut unmanaged = Self { is_only_in_backup: known.is_none() && all_hosts_are_empty, ..Self::default() };
 
         let mut dead_voters = 0;
         // A member that has never started has no data, and cannot serve.
@@ -127,7 +127,7 @@ impl UnmanagedVoters {
             } else if let Some(masked) = find_masked_unit(data_dirs, host) {
                 unmanaged.masked.push(masked);
             } else if data_dirs.on(host).is_some_and(|data_dir| !data_dir.has_data) {
-                unmanaged.bare.push(host.clone());
+                unmanaged.empty_hosts.push(host.clone());
             }
         }
 
@@ -148,7 +148,7 @@ impl UnmanagedVoters {
     }
 
     /// Why the backup must not be restored, and what to do.
-    pub fn refusal(&self) -> Option<(String, String)> {
+    pub fn refusal(&self) -> Option<Explanation> {
         if !self.could_serve() {
             return None;
         }
@@ -175,7 +175,7 @@ impl UnmanagedVoters {
             "{}: they would be neither stopped nor fenced, and could keep serving their own clients next to the restored cluster",
             reason.join(", and ")
         );
-        Some((saw, hint.join("; ")))
+        Some(Explanation::new(saw, hint.join("; ")))
     }
 }
 
@@ -227,7 +227,7 @@ impl Condition for NoUnknownVoters {
         _earlier: Option<&Observations>,
     ) -> Verdict {
         let unmanaged = self.find_unmanaged_voters(context, observations)?;
-        if let Some((saw, hint)) = unmanaged.refusal() {
+        if let Some(Explanation { saw, hint }) = unmanaged.refusal() {
             return refuse(saw, hint);
         }
 
@@ -240,7 +240,7 @@ impl Condition for NoUnknownVoters {
     /// Another cluster may keep running on purpose, but this cluster must never have a second majority.
     fn can_override(&self, context: &StepContext<'_>, observations: &Observations) -> bool {
         observations.is_empty()
-            || self.find_unmanaged_voters(context, observations).is_ok_and(|voters| voters.elsewhere)
+            || self.find_unmanaged_voters(context, observations).is_ok_and(|voters| voters.is_only_in_backup)
     }
 }
 
@@ -294,7 +294,7 @@ mod tests {
             found = UnmanagedVoters::of(context.cluster, &dead, &data_dirs, &before, &members(backup));
         });
         assert_eq!(found.refusal().is_some(), found.could_serve());
-        assert_eq!(found.elsewhere, data_dir.is_none() && observed.is_empty());
+        assert_eq!(found.is_only_in_backup, data_dir.is_none() && observed.is_empty());
         (found.names().len(), found.could_serve())
     }
 
@@ -345,13 +345,13 @@ mod tests {
             });
             found
         };
-        let all = |read, blind| DataDirs { read, blind, only: None };
-        let (saw, hint) = refused(&all(read(&obscure), Vec::new())).unwrap();
+        let all = |read, failed| DataDirs { read, failed, only: None };
+        let Explanation { saw, hint } = refused(&all(read(&obscure), Vec::new())).unwrap();
         assert!(saw.contains("on etcd-2 and etcd-3") && hint.contains("service: {unit: …}"), "{saw}: {hint}");
-        let (_, hint) = refused(&all(read(&obscure)[..2].to_vec(), vec![("etcd-3", &masked)])).unwrap();
+        let Explanation { hint, .. } = refused(&all(read(&obscure)[..2].to_vec(), vec![("etcd-3", &masked)])).unwrap();
         assert!(hint.ends_with("systemctl unmask etcd.service"), "{hint}");
         // The host was set up again, and the only other voter has no quorum.
         let wiped = DataDirState { data_dir: Some("/var/lib/etcd".to_owned()), ..DataDirState::default() };
-        assert_eq!(refused(&all(read(&wiped), Vec::new())), None);
+        assert!(refused(&all(read(&wiped), Vec::new())).is_none());
     }
 }

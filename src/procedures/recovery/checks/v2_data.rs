@@ -56,11 +56,11 @@ impl Condition for V2Data {
 
         // The v2 store is replicated, so one data directory answers for all. A host that is down loses nothing more.
         let is_answered = data_dirs.read.iter().any(|(_, data_dir)| data_dir.has_data);
-        if !is_answered && let Some((_, error)) = data_dirs.blind.iter().find(|(_, error)| !error.is_unreachable()) {
+        if !is_answered && let Some((_, error)) = data_dirs.failed.iter().find(|(_, error)| !error.is_unreachable()) {
             return Err(Unmet::Unknown(format!("failed to {error}")));
         }
 
-        let unread: Vec<&str> = data_dirs.blind.iter().map(|(host, _)| *host).collect();
+        let unread: Vec<&str> = data_dirs.failed.iter().map(|(host, _)| *host).collect();
         Ok(match unread.as_slice() {
             [] => "none".to_owned(),
             unread => format!("none that could be read; not read: {}", unread.join(", ")),

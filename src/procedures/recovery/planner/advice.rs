@@ -98,7 +98,7 @@ fn advise_power_on(assessment: &Assessment<'_>, cluster: &ClusterConfig, members
 
     if data_dirs.quorum(survivor).is_some() {
         // An abandoned recovery has fenced the quorum. The fences are lifted once every data directory can be read.
-        let are_all_unread_silent = silent.len() == data_dirs.blind.len();
+        let are_all_unread_silent = silent.len() == data_dirs.failed.len();
         if data_dirs.quorum_stays_fenced() && are_all_unread_silent {
             return Some(format!(
                 "Start {} if you can, so that the data of all members can be compared.",

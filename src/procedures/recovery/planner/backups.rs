@@ -175,7 +175,7 @@ impl Findings {
                 data: Some(backup.data.clone()),
                 revision: backup.revision,
                 age: backup.age.clone(),
-                empty_hosts: unmanaged.bare.clone(),
+                empty_hosts: unmanaged.empty_hosts.clone(),
                 drops_v2_data,
                 gaps: backup.fell.iter().chain(&backup.lacks).cloned().collect(),
             });
@@ -227,7 +227,7 @@ fn refuse_if_doubtful(choice: &mut Choice, backup: &BackupFound, unmanaged: Unma
     }
 
     // This cluster must never have a second majority, so no flag accepts that.
-    let risks_second_majority = unmanaged.as_ref().is_some_and(|unmanaged| !unmanaged.elsewhere);
+    let risks_second_majority = unmanaged.as_ref().is_some_and(|unmanaged| !unmanaged.is_only_in_backup);
     if !risks_second_majority {
         let mut command = choice.command.clone();
         if backup.doubt.is_some() {

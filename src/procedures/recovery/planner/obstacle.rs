@@ -54,8 +54,8 @@ impl fmt::Display for Obstacle {
             Self::Serving | Self::EmptyCluster(_) => self.brief(),
             Self::Backup { doubt, unmanaged } => {
                 let mut reasons = Vec::from_iter(doubt.clone());
-                if let Some((saw, hint)) = unmanaged.as_ref().and_then(UnmanagedVoters::refusal) {
-                    reasons.push(format!("{saw}; {hint}"));
+                if let Some(refusal) = unmanaged.as_ref().and_then(UnmanagedVoters::refusal) {
+                    reasons.push(format!("{}; {}", refusal.saw, refusal.hint));
                 }
                 reasons.join("; ")
             }

@@ -147,7 +147,7 @@ impl<'a> Remains<'a> {
             revision: self.revision_of(context, known, backup),
             age: manifest.age(context.run.reference_time()),
             rewound: manifest.rewound(),
-            empty_hosts: voters.bare,
+            empty_hosts: voters.empty_hosts,
             drops_v2_data: has_v2_data && !manifest.is_v2_backup(),
             gaps: fewer_keys.into_iter().chain(manifest.lacks()).collect(),
         });
