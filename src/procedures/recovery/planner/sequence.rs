@@ -154,6 +154,11 @@ impl Sequence {
         !self.gaps.is_empty() && !matches!(self.gaps.last(), Some(Gap::Hosts(_)))
     }
 
+    /// A full database stays full while members are down.
+    pub(super) fn will_defragment(&self) -> bool {
+        self.defragment && !self.has_members_down()
+    }
+
     pub fn replaces_cluster(&self) -> bool {
         !matches!(self.method, None | Some(Method::Start))
     }
@@ -168,7 +173,6 @@ impl Sequence {
         };
 
         let advice = self.gaps.first().map(|gap| gap.advice(self.size, goal));
-        let defragment = self.defragment && !self.has_members_down();
 
         vec![
             ("quorum", json!(quorum)),
@@ -181,7 +185,7 @@ impl Sequence {
             ("restart", json!(self.restart)),
             ("start", json!(self.start)),
             ("remove", json!(self.remove)),
-            ("defragment", json!(defragment.then_some(true))),
+            ("defragment", json!(self.will_defragment().then_some(true))),
             ("promote", json!(self.promote)),
             ("join", json!(self.join)),
             ("retire", json!(self.retire)),

@@ -83,7 +83,7 @@ impl Sequence {
             Some(Method::DataDir(Some(host))) => add(&format!("restore the data of {host} on"), &self.voters),
             Some(_) => add(&format!("restore {backup} on"), &self.voters),
         }
-        if self.defragment {
+        if self.will_defragment() {
             parts.push("defragment the full database".to_owned());
         }
 

@@ -271,6 +271,20 @@ fn mixed_faults_get_the_sequence_that_an_operator_would_choose() {
 }
 
 #[test]
+fn a_defragmentation_is_promised_only_if_it_runs() {
+    let describe_when_full = |last: State| {
+        let situation = situation(&[SOUND, SOUND, SOUND, voter(Process::Stopped, Data::Current), last], 0).unwrap();
+        Sequence { defragment: true, ..plan(&situation, None).unwrap() }.describe("the backup")
+    };
+
+    assert_eq!(
+        describe_when_full(SOUND),
+        "A full recovery will start etcd-4, defragment the full database, then take a backup."
+    );
+    assert_eq!(describe_when_full(away(Reach::Unmanaged)), "A full recovery will start etcd-4, then take a backup.");
+}
+
+#[test]
 fn one_side_of_a_partition_continues() {
     let mut situation = situation(&[voter(Process::Waits, Data::Current); 4], 0).unwrap();
     assert!(matches!(plan(&situation, None), Err(Impasse::NoLeader(_))));
