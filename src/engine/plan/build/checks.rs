@@ -120,7 +120,7 @@ impl Builder<'_> {
             return false;
         }
 
-        // A masked unit cannot start, which is all that this stop must ensure.
+        // A masked unit counts as missing, but can be stopped and fenced. It only cannot be started again.
         let leaves_stopped =
             matches!(effects.service, Some(ServiceEffect::Stops { fence, keep_stopped, .. }) if fence || keep_stopped);
         if leaves_stopped && self.inspected_service(host).is_some_and(|service| service.masked.is_some()) {
