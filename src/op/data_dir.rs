@@ -11,7 +11,7 @@ use jiff::Timestamp;
 use serde::Serialize;
 
 pub use self::key_evidence::MIN_BUMP;
-pub use self::raft_evidence::{MIN_COMMON_VOTERS, is_one_store};
+pub use self::raft_evidence::{MIN_COMMON_VOTERS, StorePosition, is_one_store};
 pub use self::relation::{Proof, Relation};
 use crate::cluster::member::{Id, Member};
 use crate::cluster::version::Version;

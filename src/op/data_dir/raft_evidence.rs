@@ -46,7 +46,11 @@ impl DataDirState {
         if self.consistent_index == 0 || kept.consistent_index == 0 {
             return true;
         }
-        is_one_store((self.consistent_index, self.revision.max(1)), (kept.consistent_index, kept.revision.max(1)))
+        is_one_store(self.store_position(), kept.store_position())
+    }
+
+    pub fn store_position(&self) -> StorePosition {
+        StorePosition { index: self.consistent_index, revision: self.revision.max(1) }
     }
 
     /// False for a backup, which has only a database.
@@ -134,16 +138,23 @@ impl DataDirState {
     }
 }
 
-/// Whether one store can pass through both of these states, each an index and its revision. An entry raises the revision
-/// by one at most. A manual restore may keep the IDs, but its log begins again while its revision does not.
-pub fn is_one_store(one: (u64, u64), other: (u64, u64)) -> bool {
-    let (earlier_index, earlier_revision) = one.min(other);
-    let (later_index, later_revision) = one.max(other);
-    if later_revision < earlier_revision {
+/// A Raft index that a store has applied, and the store's revision there. Positions are ordered by index first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct StorePosition {
+    pub index: u64,
+    pub revision: u64,
+}
+
+/// Whether one store can pass through both positions. An entry raises the revision by one at most. A manual restore may
+/// keep the IDs, but its log begins again while its revision does not.
+pub fn is_one_store(one: StorePosition, other: StorePosition) -> bool {
+    let earlier = one.min(other);
+    let later = one.max(other);
+    if later.revision < earlier.revision {
         return false;
     }
 
-    let writes = later_revision - earlier_revision;
-    let entries = later_index - earlier_index;
+    let writes = later.revision - earlier.revision;
+    let entries = later.index - earlier.index;
     writes <= entries
 }

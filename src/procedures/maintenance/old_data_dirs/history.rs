@@ -6,7 +6,7 @@ use crate::cluster::member::Id;
 use crate::cluster::observed::{MemberState, Observed};
 use crate::etcd_files::Manifest;
 use crate::etcd_files::wal::Position;
-use crate::op::data_dir::{MIN_COMMON_VOTERS, is_one_store};
+use crate::op::data_dir::{MIN_COMMON_VOTERS, StorePosition, is_one_store};
 use crate::op::host::OldDataDir;
 
 /// The entries of a member, a backup or a data directory.
@@ -15,8 +15,7 @@ pub(super) struct History {
     /// Whose data directory it is; `None`: that of a member that serves.
     member: Option<Id>,
     last: Position,
-    /// An index that the store has applied, and its revision there.
-    store: (u64, u64),
+    store: StorePosition,
     /// Its WAL has requests that its store lacks.
     has_unapplied: bool,
     members: Vec<Id>,
@@ -32,7 +31,7 @@ impl History {
             cluster: held.cluster.filter(|_| held.is_intact())?,
             member: held.member,
             last: Position { term: held.last_term, index: held.last_index },
-            store: (held.consistent_index, held.revision.max(1)),
+            store: held.store_position(),
             has_unapplied: held.unapplied > 0,
             members: held.voters.clone(),
             ended_by: data_dir.run.clone().filter(|_| data_dir.is_superseded),
@@ -46,7 +45,7 @@ impl History {
             cluster: state.cluster_id.or(observed.cluster_id)?,
             member: None,
             last: Position { term: state.raft_term?, index },
-            store: (index, state.revision?),
+            store: StorePosition { index, revision: state.revision? },
             has_unapplied: false,
             members: members.map(|member| member.id).collect(),
             ended_by: None,
@@ -62,7 +61,7 @@ impl History {
             cluster: manifest.source.cluster_id?,
             member: manifest.source.member_id,
             last: content.log_end.unwrap_or(applied),
-            store: (content.applied_index, content.store_revision()),
+            store: StorePosition { index: content.applied_index, revision: content.store_revision() },
             has_unapplied: false,
             members: content.members.iter().map(|member| member.id).collect(),
             ended_by: None,
