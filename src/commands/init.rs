@@ -260,9 +260,10 @@ fn show(context: &Context, found: &[FoundHost], cluster: &ClusterConfig, local: 
     ]);
     for one in found {
         let service = one.service.as_deref();
-        let unit = service.filter(|service| service.exists).map(|service| describe_unit(cluster, &one.name, service));
+        let unit =
+            service.filter(|service| service.unit.exists).map(|service| describe_unit(cluster, &one.name, service));
         let member = one.member.as_ref().map_or("(spare)", |member| member.name.as_str());
-        let version = service.and_then(|service| service.version);
+        let version = service.and_then(|service| service.software.version);
         table.row([
             Cell::new(&one.name),
             Cell::new(member),
@@ -272,7 +273,7 @@ fn show(context: &Context, found: &[FoundHost], cluster: &ClusterConfig, local: 
                 Err(_) => Cell::toned("no", Tone::Bad),
             },
             unit.map_or_else(|| Cell::toned("?", Tone::Warning), Cell::new),
-            Cell::new(service.and_then(|service| service.data_dir.clone()).unwrap_or_default()),
+            Cell::new(service.and_then(|service| service.storage.data_dir.clone()).unwrap_or_default()),
             Cell::new(version.map_or_else(String::new, |version| version.to_string())),
             Cell::new(one.certificate.map_or_else(String::new, |until| until.strftime("%Y-%m-%d").to_string())),
         ]);
@@ -305,7 +306,7 @@ fn describe_unit(cluster: &ClusterConfig, host: &str, service: &ServiceState) ->
         // The file of an instance is its template.
         _ if service.identity.aliases.iter().any(|name| name.contains('@')) => service.identity.aliases.join(" "),
         _ => {
-            let Some(file) = service.unit_file.as_deref() else { return "yes".to_owned() };
+            let Some(file) = service.unit.file.as_deref() else { return "yes".to_owned() };
             let name = file.rsplit('/').next().unwrap_or(file);
             name.trim_end_matches(".service").to_owned()
         }

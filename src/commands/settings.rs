@@ -145,11 +145,16 @@ fn collect_inspected<'a>(
 
         let gap = match service {
             Err(error) => Some(error.message.clone()),
-            Ok(service) if !service.exists => service.missing_unit_error(),
+            Ok(service) if !service.unit.exists => service.missing_unit_error(),
             Ok(service) => {
-                members.push(Inspected { host, service, version: row.and_then(|row| row.version).or(service.version) });
+                members.push(Inspected {
+                    host,
+                    service,
+                    version: row.and_then(|row| row.version).or(service.software.version),
+                });
                 service
-                    .process_read_error
+                    .process
+                    .read_error
                     .clone()
                     .or_else(|| service.config.doubt_about_start().map(ToString::to_string))
             }

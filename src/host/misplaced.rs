@@ -143,7 +143,7 @@ impl<'a> Homes<'a> {
         if owner_there == Some(owner.name.as_str()) && !is_same_unit {
             return None;
         }
-        let has_data = service.data_dir_exists && !service.data_dir_empty;
+        let has_data = service.storage.data_dir_exists && !service.storage.data_dir_empty;
         if !service.is_active() && !has_data && self.member_on(&host.name).is_none() {
             return None;
         }
@@ -236,7 +236,7 @@ impl<'a> Homes<'a> {
 /// Whether two hosts of the inventory lead to one unit on one machine.
 fn is_same_unit((one, found): (&Host, &ServiceState), (other, there): (&Host, &ServiceState)) -> bool {
     let same_target = one.shell == other.shell && one.service.unit == other.service.unit;
-    same_target || found.invocation.is_some() && found.invocation == there.invocation
+    same_target || found.unit.invocation.is_some() && found.unit.invocation == there.unit.invocation
 }
 
 #[cfg(test)]
@@ -247,6 +247,7 @@ mod tests {
     use crate::cluster::inventory::ClusterEntry;
     use crate::cluster::member::Id;
     use crate::cluster::observed::MemberState;
+    use crate::host::service::{ActiveState, UnitState};
     use crate::host::settings::{Setting, SettingFrom};
 
     /// A running etcd with these settings: name, peer URL, client URL.
@@ -254,9 +255,12 @@ mod tests {
         let setting = |value: &str| Setting { value: value.to_owned(), from: SettingFrom::Flag };
         let settings = [("name", name), (ADVERTISED[0], peer), (ADVERTISED[1], client)];
         ServiceState {
-            exists: true,
-            active: "active".to_owned(),
-            invocation: Some(format!("{name} {peer}")),
+            unit: UnitState {
+                exists: true,
+                active: ActiveState::Active,
+                invocation: Some(format!("{name} {peer}")),
+                ..UnitState::default()
+            },
             settings: settings.into_iter().map(|(key, value)| (key.to_owned(), setting(value))).collect(),
             ..ServiceState::default()
         }
@@ -326,7 +330,9 @@ mod tests {
         let hosts = [host("etcd-1", "etcd-1"), host("etcd-4", "etcd-1")];
         assert_eq!(lines(&hosts, &three(), 3), ["etcd-4: {ssh: etcd-4}"]);
         let hosts = [host("etcd-1", "etcd-1"), host("etcd-4", "etcd-4")];
-        let copy = ServiceState { active: "inactive".to_owned(), invocation: None, ..usual(1) };
+        let mut copy = usual(1);
+        copy.unit.active = ActiveState::Inactive;
+        copy.unit.invocation = None;
         let with = |spare: ServiceState| [three(), vec![("etcd-4", spare)]].concat();
         assert_eq!(lines(&hosts, &with(copy.clone()), 3), [""; 0]);
         assert_eq!(lines(&hosts, &with(copy)[1..], 2), [""; 0], "the other one does not answer");

@@ -28,7 +28,8 @@ pub fn list_disk_sightings<'s>(
 ) -> Vec<Sighting<'s>> {
     let mut sightings = Vec::new();
     for (host, service) in services {
-        let Some(member) = members.iter().find(|member| service.ids.is_some_and(|ids| ids.member == member.id)) else {
+        let Some(member) = members.iter().find(|member| service.storage.ids.is_some_and(|ids| ids.member == member.id))
+        else {
             continue;
         };
 

@@ -167,11 +167,11 @@ impl Evidence {
         }
 
         // If the unit does not exist, etcd may run under another name.
-        let service = self.service_of(state).filter(|service| service.exists)?;
+        let service = self.service_of(state).filter(|service| service.unit.exists)?;
         if service.is_restarting() {
             return Some(ProcessDown::Crashing);
         }
-        (!service.is_active() && service.main_pid.is_none()).then_some(ProcessDown::Stopped)
+        (!service.is_active() && service.process.main_pid.is_none()).then_some(ProcessDown::Stopped)
     }
 
     /// The hosts of the last known members.
@@ -217,8 +217,9 @@ impl Evidence {
     fn drop_spares(&mut self, cluster: &ClusterConfig) -> Option<usize> {
         let is_spare = |state: &MemberState| {
             let is_listed = |url: &String| cluster.host_of_url(url).map(|host| &host.name) == state.host.as_ref();
-            let is_empty =
-                |service: &ServiceState| !service.is_active() && (service.data_dir_empty || !service.data_dir_exists);
+            let is_empty = |service: &ServiceState| {
+                !service.is_active() && (service.storage.data_dir_empty || !service.storage.data_dir_exists)
+            };
             !cluster.endpoints.iter().any(is_listed) && self.service_of(state).is_some_and(is_empty)
         };
         let others: Vec<MemberState> = self.observed.members.iter().filter(|state| !is_spare(state)).cloned().collect();

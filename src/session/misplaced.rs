@@ -118,13 +118,13 @@ pub(crate) async fn find_unknown_services(
         }
     }
 
-    let has_others = !are_named && units.values().any(|service| service.exists);
+    let has_others = !are_named && units.values().any(|service| service.unit.exists);
     let is_missing = |service: &ServiceState| match service.absence() {
         // kubelet keeps the pod's log for a while.
         Some(Absence::ManifestMissing) => false,
         // A spare or rebuilt host has nothing to read.
         Some(_) => !has_others,
-        None => !service.exists && service.masked.is_none(),
+        None => !service.unit.exists && service.unit.masked.is_none(),
     };
     for host in hosts {
         let is_listed = unknown.iter().any(|one| one.host == host.name);

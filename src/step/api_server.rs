@@ -23,7 +23,7 @@ impl ApiServer {
         let service = |host: &Host| observations.peek::<ServiceState>(&Query::service(&host.name));
         let own = cluster.host(name)?;
         let addresses: Vec<Address> =
-            service(own)?.api_server_endpoints.iter().filter_map(|url| parse_url(url)).collect();
+            service(own)?.kubernetes.api_server_endpoints.iter().filter_map(|url| parse_url(url)).collect();
         let backend = |address: &Address| {
             let serves = |host: &&Host| {
                 let known = client_addresses(host, service(host));
@@ -65,6 +65,7 @@ fn client_addresses(host: &Host, service: Option<&ServiceState>) -> Vec<Address>
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::host::service::KubernetesState;
     use crate::op::Observation;
 
     /// For an API server on `a`: whether it uses only the local member, and whether `b` can serve it.
@@ -76,7 +77,10 @@ mod tests {
             ..ClusterConfig::default()
         };
         let api_server_endpoints = endpoints.split(',').map(str::to_owned).collect();
-        let service = ServiceState { api_server_endpoints, ..ServiceState::default() };
+        let service = ServiceState {
+            kubernetes: KubernetesState { api_server_endpoints, ..KubernetesState::default() },
+            ..ServiceState::default()
+        };
         let observations: Observations =
             [(Query::service("a"), Observation::Host(service.into()))].into_iter().collect();
         let found = ApiServer::find_on_host(&cluster, "a", &observations)?;

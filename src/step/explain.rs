@@ -15,7 +15,7 @@ use crate::findings::Check;
 use crate::host::service::signs::{
     self, PORT_IN_USE, READY, START_TIMED_OUT, STOP_TIMED_OUT, STOPPING, Sign, When, logs, start, then_start,
 };
-use crate::host::service::{Absence, DirectoryObstacle, ServiceState};
+use crate::host::service::{Absence, ActiveState, DirectoryObstacle, ServiceState};
 use crate::host::settings::next_start::SharedPort;
 
 pub use self::investigation::{Investigation, MemberEvidence};
@@ -45,8 +45,8 @@ const GENERIC_LINES: &[&str] = &[
 
 /// Finds the newest log line that matches a known pattern and is still relevant.
 fn find_known_sign(service: &ServiceState) -> Option<(&'static Sign, &str)> {
-    let is_starting = service.active == "activating";
-    let is_alive = service.is_active() && service.main_pid.is_some() && !service.has_just_crashed();
+    let is_starting = service.unit.active == ActiveState::Activating;
+    let is_alive = service.is_active() && service.process.main_pid.is_some() && !service.has_just_crashed();
     // If systemd could not run etcd, the lines in etcd's own log file are those of an earlier start.
     if let Some((status, reason)) = service.setup_failure() {
         let sign = match_sign(status, is_starting).or_else(|| match_sign(reason, is_starting));
@@ -101,8 +101,8 @@ fn interpret_sign(sign: &Sign, service: &ServiceState) -> (String, Hint) {
 
 /// The sender of SIGKILL, if it ended etcd: systemd after a timeout, the kernel for lack of memory, or an unknown one.
 pub fn describe_kill(service: &ServiceState) -> Option<&'static str> {
-    let logged = |pattern: &str| service.last_log.iter().any(|line| line.contains(pattern));
-    if service.exit_status != Some(137) {
+    let logged = |pattern: &str| service.logs.last.iter().any(|line| line.contains(pattern));
+    if service.process.exit_status != Some(137) {
         return None;
     }
     Some(if logged(STOP_TIMED_OUT) {
@@ -119,13 +119,13 @@ pub fn describe_kill(service: &ServiceState) -> Option<&'static str> {
 /// The cause if SIGKILL has ended etcd under a memory limit, or repeatedly. systemd does not log an OOM kill in a container.
 fn find_oom_kill(service: &ServiceState) -> Option<Explanation> {
     let logged = |pattern: &str| service.last_finished_log().iter().any(|line| line.contains(pattern));
-    let was_killed = service.exit_status == Some(137) || service.has_just_crashed() && logged("status=137/");
+    let was_killed = service.process.exit_status == Some(137) || service.has_just_crashed() && logged("status=137/");
     if !was_killed || STOPPING.into_iter().chain([STOP_TIMED_OUT, START_TIMED_OUT]).any(logged) {
         return None;
     }
     let text = match service.config.container.as_ref().and_then(|container| container.memory_limit.as_ref()) {
         Some(limit) => format!("etcd was killed, probably at the memory limit of its container (--memory {limit})"),
-        None if service.hit_start_limit() || service.restarts > 1 && service.is_active() => {
+        None if service.hit_start_limit() || service.unit.restarts > 1 && service.is_active() => {
             "etcd keeps being killed, probably because it runs out of memory".to_owned()
         }
         None => return None,
@@ -142,7 +142,7 @@ pub fn describe_exit(service: &ServiceState, host: &str) -> String {
 
 /// Like [`describe_exit`], with `{host}` as a placeholder.
 fn describe_exit_template(service: &ServiceState) -> String {
-    let mut status = service.exit_status.map_or_else(String::new, |status| format!(" with status {status}"));
+    let mut status = service.process.exit_status.map_or_else(String::new, |status| format!(" with status {status}"));
     if service.hit_start_limit() {
         status.push_str(" and hit systemd's start limit");
     }
@@ -157,7 +157,7 @@ fn describe_exit_template(service: &ServiceState) -> String {
         (Some((sign, line)), _) => {
             format!("{status}: {}. Log: {}", interpret_sign(sign, service).0, extract_message(line))
         }
-        (None, Some(line)) if service.exit_status != Some(0) => {
+        (None, Some(line)) if service.process.exit_status != Some(0) => {
             format!("{status}. The cause is unknown. Last log line: {}", extract_message(line))
         }
         (None, Some(line)) => format!("{status}. Last log line: {}", extract_message(line)),
@@ -167,7 +167,9 @@ fn describe_exit_template(service: &ServiceState) -> String {
 
 /// Whether etcd is running and its port accepts connections, but it does not respond.
 pub fn is_hung(state: &MemberState, service: &ServiceState) -> bool {
-    state.symptom() == Some(Symptom::Silent) && service.active == "active" && service.main_pid.is_some()
+    state.symptom() == Some(Symptom::Silent)
+        && service.unit.active == ActiveState::Active
+        && service.process.main_pid.is_some()
 }
 
 /// The cause that the files on the host or the log of the last start show.
@@ -187,8 +189,8 @@ pub fn fill_member_hint(hint: &Hint, host: &str, member: &str) -> Hint {
 
 /// Replaces `{data}` and `{user}`.
 fn fill_service_hint(hint: &Hint, service: &ServiceState) -> Hint {
-    let data = service.data_dir.as_deref().unwrap_or("/var/lib/etcd");
-    let user = service.user.as_deref().unwrap_or("root");
+    let data = service.storage.data_dir.as_deref().unwrap_or("/var/lib/etcd");
+    let user = service.unit.user.as_deref().unwrap_or("root");
     hint.fill("{data}", &[data]).fill_text("{user}", user)
 }
 
@@ -199,7 +201,7 @@ fn new_explanation(reason: Reason, text: impl Into<String>, hint: impl Into<Hint
 /// Why the member on this host does not work. `is_new`: the host has never had a member. `None`: etcd is running, and its last log lines have
 /// no known sign.
 pub fn explain(service: &ServiceState, is_new: bool) -> Option<Explanation> {
-    if service.fenced {
+    if service.changes.fenced {
         let hint = if is_new {
             etcdops("add-member").arg(SINGLE_HOST).into()
         } else {
@@ -227,14 +229,14 @@ pub fn explain(service: &ServiceState, is_new: bool) -> Option<Explanation> {
             format!("On {{host}}: {}", blocked.remedy),
         ));
     }
-    if let Some(unit) = &service.masked {
+    if let Some(unit) = &service.unit.masked {
         return Some(new_explanation(
             Reason::CannotStart,
             "the unit is masked",
             Hint::text(format!("On {HOST}: systemctl unmask {unit}")).line(Hint::when("Then run", start())),
         ));
     }
-    if !service.exists {
+    if !service.unit.exists {
         return Some(new_explanation(
             Reason::CannotStart,
             "the etcd unit was not found on the host",
@@ -266,7 +268,7 @@ pub fn explain(service: &ServiceState, is_new: bool) -> Option<Explanation> {
 
 /// A cause that the files on the host show more exactly than etcd's log does.
 fn find_cause_on_disk(service: &ServiceState, is_new: bool) -> Option<Explanation> {
-    if service.main_pid.is_some() || service.is_active() && !service.is_restarting() {
+    if service.process.main_pid.is_some() || service.is_active() && !service.is_restarting() {
         return None;
     }
     if let Some(cause) = explain_missing_directory(service, is_new) {
@@ -299,19 +301,20 @@ fn find_cause_on_disk(service: &ServiceState, is_new: bool) -> Option<Explanatio
 /// The cause if a member's volume or its whole data directory is gone. The log only has a missing path or a denied `mkdir`.
 fn explain_missing_directory(service: &ServiceState, is_new: bool) -> Option<Explanation> {
     let directory = missing_data_dir(service, is_new).filter(|_| !is_new)?;
-    if let Some(obstacle @ DirectoryObstacle::NotMounted { .. }) = &service.directories.obstacle {
-        let remedy = obstacle.remedy(service.user.as_deref().unwrap_or("root"));
+    if let Some(obstacle @ DirectoryObstacle::NotMounted { .. }) = &service.storage.directories.obstacle {
+        let remedy = obstacle.remedy(service.unit.user.as_deref().unwrap_or("root"));
         let hint = Hint::text(format!("On {HOST}: {remedy}")).line(Hint::when("Then run", start()));
         return Some(new_explanation(Reason::CannotStart, obstacle.text(), hint));
     }
     let text = format!("etcd cannot start, and the data directory {directory} does not exist");
-    let is_needed = service.setup_failure().is_some() || service.directories.lacks(directory);
-    (!service.data_dir_exists && is_needed).then(|| new_explanation(Reason::DataLost, text, signs::replace_empty()))
+    let is_needed = service.setup_failure().is_some() || service.storage.directories.lacks(directory);
+    (!service.storage.data_dir_exists && is_needed)
+        .then(|| new_explanation(Reason::DataLost, text, signs::replace_empty()))
 }
 
 /// The explanation for an inactive unit without a known sign in its log.
 fn explain_stopped(service: &ServiceState, is_new: bool) -> Explanation {
-    if service.active == "deactivating" {
+    if service.unit.active == ActiveState::Deactivating {
         let hint = Hint::when("Check again in a few seconds", etcdops("health"));
         return new_explanation(Reason::Stopped, "etcd is stopping or restarting", hint);
     }
@@ -323,10 +326,12 @@ fn explain_stopped(service: &ServiceState, is_new: bool) -> Explanation {
         return new_explanation(Reason::Stopped, killed, start());
     }
 
-    let text = match service.exit_status.filter(|status| *status != 0) {
-        Some(_) if service.active == "failed" => format!("etcd exited{}", describe_exit_template(service)),
+    let text = match service.process.exit_status.filter(|status| *status != 0) {
+        Some(_) if service.unit.active == ActiveState::Failed => {
+            format!("etcd exited{}", describe_exit_template(service))
+        }
         Some(status) => format!("etcd exited with status {status}"),
-        None => format!("etcd is stopped (unit {})", service.active),
+        None => format!("etcd is stopped (unit {})", service.unit.active),
     };
 
     if service.hit_start_limit() {
@@ -347,7 +352,7 @@ pub fn is_set_to_join(service: &ServiceState) -> bool {
 /// The data directory, if it lacks the database or the WAL, and etcd is not a new member (`is_new`) that is set to join.
 pub fn missing_data_dir(service: &ServiceState, is_new: bool) -> Option<&str> {
     let joins = is_new && is_set_to_join(service);
-    service.data_dir.as_deref().filter(|_| service.missing_data().is_some() && !joins)
+    service.storage.data_dir.as_deref().filter(|_| service.missing_data().is_some() && !joins)
 }
 
 #[cfg(test)]

@@ -42,7 +42,7 @@ pub(crate) enum Level {
 
 /// The level that was last set since this process started, or else the unit's level.
 pub(crate) fn current(service: &ServiceState, log: &LogState) -> Level {
-    let since = i64::try_from(service.started_at.unwrap_or(0)).unwrap_or(0);
+    let since = i64::try_from(service.process.started_at.unwrap_or(0)).unwrap_or(0);
     let newest = log.lines.iter().rev().find_map(|line| {
         let at = line.split(' ').next()?.parse::<jiff::Timestamp>().ok();
         Some((at, parse_level_change(line)?))
@@ -50,7 +50,7 @@ pub(crate) fn current(service: &ServiceState, log: &LogState) -> Level {
 
     let after_start = |at: jiff::Timestamp| at.as_second() - since;
     // At debug level, the log grows so fast that the line about the change is soon no longer in the searched part.
-    let unchanged = || match (&service.process_read_error, log.from) {
+    let unchanged = || match (&service.process.read_error, log.from) {
         (Some(reason), _) => Level::Unknown(reason.clone()),
         (None, None) => Level::Unknown("its log holds nothing".to_owned()),
         (None, Some(from)) if after_start(from) > MAX_FIRST_LINE_DELAY_SECS => Level::Unknown(format!(

@@ -83,13 +83,13 @@ impl<'a> LinkTests<'a> {
         let Some(service) = self.service(host) else {
             return Outcome::NotChecked(Gap::Failed(format!("{host} could not be checked over SSH")));
         };
-        if service.main_pid.is_none() {
+        if service.process.main_pid.is_none() {
             return Outcome::NotChecked(Gap::Unavailable("etcd is not running in its service".to_owned()));
         }
 
         let mut result = Outcome::NotChecked(Gap::Failed("the member list changed during the check".to_owned()));
         let mut gap = None;
-        for link in service.peer_links.iter().filter(|link| peer_urls(to).contains(&link.url)) {
+        for link in service.network.peer_links.iter().filter(|link| peer_urls(to).contains(&link.url)) {
             match self.evaluate_reply(host, to, link) {
                 Outcome::Passed => return Outcome::Passed,
                 Outcome::NotChecked(found) => gap = Some(found),
@@ -130,7 +130,7 @@ impl<'a> LinkTests<'a> {
         let urls = self.observed.on_host(host).map(peer_urls).unwrap_or_default();
         let has_client_key =
             self.service(host).is_some_and(|service| service.setting("peer-client-key-file").is_some());
-        let mut links = self.hosts.iter().flat_map(|(_, service)| &service.peer_links);
+        let mut links = self.hosts.iter().flat_map(|(_, service)| &service.network.peer_links);
         !has_client_key
             && links.any(|link| urls.contains(&link.url) && link.reply == PeerReply::Failed(LinkFault::ServerKey))
     }
@@ -159,7 +159,7 @@ impl<'a> LinkTests<'a> {
             let mut own = urls.filter(|own| own.port == port).map(|own| own.host.parse::<IpAddr>().ok());
             let binds =
                 own.any(|own| own.map_or(has_address, |own| own == address || own.is_unspecified() && has_address));
-            service.main_pid.is_some() && binds && (same_machine || !address.is_loopback())
+            service.process.main_pid.is_some() && binds && (same_machine || !address.is_loopback())
         };
         let destination = self.service(to.host.as_deref()?).filter(|service| service.setting(FOR_PEERS).is_some())?;
         if listens(destination)

@@ -34,17 +34,18 @@ pub(crate) fn parse_initial_cluster(initial_cluster: &str) -> Result<Vec<(String
 
 /// The tool that restores on this host, and its version.
 pub fn find_restore_tool(service: &ServiceState, host: &str) -> Result<(&'static str, Version), String> {
-    if let Some(version) = service.tools.get("etcdutl") {
+    if let Some(version) = service.software.tools.get("etcdutl") {
         return Ok(("etcdutl", *version));
     }
-    match service.tools.get("etcdctl") {
+    match service.software.tools.get("etcdctl") {
         Some(version) if *version < Version::new(3, 6, 0) => Ok(("etcdctl", *version)),
         Some(version) => Err(format!(
             "{host} has no etcdutl, and its etcdctl {version} cannot restore (from 3.6 on only etcdutl can): install etcdutl there"
         )),
-        None => {
-            Err(format!("{host} has neither etcdutl nor etcdctl: install {} there", restore_tool_name(service.version)))
-        }
+        None => Err(format!(
+            "{host} has neither etcdutl nor etcdctl: install {} there",
+            restore_tool_name(service.software.version)
+        )),
     }
 }
 

@@ -20,7 +20,7 @@ pub(crate) fn redact_response(response: &mut Result<Reply, CallError>) {
         }
         Ok(Reply::Host(HostResponse::Log(log))) => log.lines.iter_mut().for_each(redact),
         Ok(Reply::Host(HostResponse::Service(service))) => {
-            service.last_log.iter_mut().chain(&mut service.previous_log).for_each(redact);
+            service.logs.last.iter_mut().chain(&mut service.logs.previous).for_each(redact);
         }
         Ok(Reply::Host(HostResponse::RecentLog(log))) => log.lines.iter_mut().for_each(|line| redact(&mut line.text)),
         Ok(Reply::Host(HostResponse::Pod(PodState::Exited(exit)))) => exit.log.iter_mut().for_each(redact),

@@ -57,8 +57,11 @@ fn list() {
     let inspect =
         |host: &str| world.drive(query_host(host, InspectService, &world, Span::seconds(10))).unwrap().unwrap();
     let services = HOSTS.map(inspect);
-    let members =
-        HOSTS.iter().zip(&services).map(|(host, service)| Inspected { host, service, version: service.version });
+    let members = HOSTS.iter().zip(&services).map(|(host, service)| Inspected {
+        host,
+        service,
+        version: service.software.version,
+    });
     let mut settings = effective::of(&members.collect::<Vec<_>>());
     assert!(!settings_view::json("prod", &settings, &[]).to_string().contains("hunter2"));
     settings.retain(effective::Effective::is_notable);

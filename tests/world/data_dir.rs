@@ -57,15 +57,15 @@ impl State {
         let target = &self.hosts[host];
         let mut state = DataDirState {
             running: target.process.is_some(),
-            has_unit: service.exists,
-            wal_dir: service.wal_dir,
-            fenced: service.fenced,
-            version: service.version,
+            has_unit: service.unit.exists,
+            wal_dir: service.storage.wal_dir,
+            fenced: service.changes.fenced,
+            version: service.software.version,
             has_etcd_binary: true,
             ..DataDirState::default()
         };
 
-        let path = service.data_dir.or_else(|| Some(super::build::DATA_DIR.to_owned()));
+        let path = service.storage.data_dir.or_else(|| Some(super::build::DATA_DIR.to_owned()));
         let index = path.as_ref().and_then(|path| target.files.get(path)?.data);
         state.data_dir = path;
         let Some(index) = index else {

@@ -78,11 +78,11 @@ impl State {
         if !op.for_upgrade {
             service.start_environment.v2_before_upgrade = None;
         }
-        service.leftovers = op.leftovers.then(|| Ok(self.leftovers(host).into()));
-        if service.main_pid.is_some() {
+        service.changes.leftovers = op.leftovers.then(|| Ok(self.leftovers(host).into()));
+        if service.process.main_pid.is_some() {
             let link =
                 |url: &String| PeerLinkState { url: url.clone(), address: None, reply: self.peer_reply(host, url) };
-            service.peer_links = op.peer_urls.iter().map(link).collect();
+            service.network.peer_links = op.peer_urls.iter().map(link).collect();
         }
         service
     }

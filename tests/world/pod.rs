@@ -5,8 +5,8 @@ use super::state::{FileEntry, SimHost, State};
 use etcdops::base::hash::sha256_hex;
 use etcdops::cluster::host::ServiceKind;
 use etcdops::cluster::version::Version;
-use etcdops::host::service::ServiceState;
 use etcdops::host::service::static_pod::{self, KubeletState};
+use etcdops::host::service::{ChangesState, ProcessState, ServiceState, UnitState};
 use etcdops::host::settings::{ConfigKind, ConfigState};
 use etcdops::op::backup_store::LocalTool;
 
@@ -133,16 +133,18 @@ impl SimHost {
         };
         ServiceState {
             kind: ServiceKind::StaticPod,
-            active: active.to_owned(),
-            sub: sub.to_owned(),
-            enabled: Some(live),
-            // The invocation ID belongs to the process, and disappears with it.
-            invocation: service.invocation.clone().filter(|_| self.process.is_some()),
-            unit_file: service.config.manifest().map(|file| static_pod::home(&file.path, ASIDE_DIR)),
-            drop_ins: Vec::new(),
-            user: None,
-            fenced: self.unit.fenced && !live,
-            exit_status: None,
+            unit: UnitState {
+                active: active.into(),
+                sub: sub.to_owned(),
+                enabled: Some(live), // The invocation ID belongs to the process, and disappears with it.
+                invocation: service.unit.invocation.clone().filter(|_| self.process.is_some()),
+                file: service.config.manifest().map(|file| static_pod::home(&file.path, ASIDE_DIR)),
+                drop_ins: Vec::new(),
+                user: None,
+                ..service.unit
+            },
+            changes: ChangesState { fenced: self.unit.fenced && !live, ..service.changes },
+            process: ProcessState { exit_status: None, ..service.process },
             ..service
         }
     }

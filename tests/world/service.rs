@@ -11,7 +11,10 @@ use etcdops::base::clock::rfc3339;
 use etcdops::cluster::host::ServiceKind;
 use etcdops::cluster::member::{Id, MemberIds};
 use etcdops::cluster::version::Version;
-use etcdops::host::service::{ServiceState, Traces};
+use etcdops::host::service::{
+    ActiveState, ChangesState, KubernetesState, LogExcerpts, NetworkState, ProcessState, ServiceState, SoftwareState,
+    StorageState, Traces, UnitState,
+};
 use etcdops::host::settings::next_start::{Ground, ResolvedDir};
 use etcdops::host::settings::overriding::{OverridePath, draft};
 use etcdops::host::settings::reader::{self, Sources};
@@ -29,15 +32,21 @@ impl SimHost {
     fn without_unit(&self) -> ServiceState {
         let data_entry = self.files.get(DATA_DIR);
         ServiceState {
-            masked: self.unit.masked.then(|| format!("{}.service", self.unit.name)),
-            fenced: self.unit.masked && self.unit.fenced,
-            active: "inactive".to_owned(),
-            sub: "dead".to_owned(),
+            unit: UnitState {
+                masked: self.unit.masked.then(|| format!("{}.service", self.unit.name)),
+                active: ActiveState::Inactive,
+                sub: "dead".to_owned(),
+                ..UnitState::default()
+            },
+            changes: ChangesState { fenced: self.unit.masked && self.unit.fenced, ..ChangesState::default() },
             traces: Traces { kubeadm: self.unit.kind == ServiceKind::StaticPod, ..Traces::default() },
-            // The path from the inventory.
-            data_dir: Some(DATA_DIR.to_owned()),
-            data_dir_exists: data_entry.is_some(),
-            data_dir_empty: data_entry.is_some_and(|entry| entry.data.is_none()),
+            storage: StorageState {
+                // The path from the inventory.
+                data_dir: Some(DATA_DIR.to_owned()),
+                data_dir_exists: data_entry.is_some(),
+                data_dir_empty: data_entry.is_some_and(|entry| entry.data.is_none()),
+                ..StorageState::default()
+            },
             ..ServiceState::default()
         }
     }
@@ -197,9 +206,12 @@ impl State {
 
         if !target.unit.exists {
             return ServiceState {
-                // Any running etcd belongs to another unit.
-                ports_open,
-                tools,
+                network: NetworkState {
+                    // Any running etcd belongs to another unit.
+                    ports_open,
+                    ..target.without_unit().network
+                },
+                software: SoftwareState { tools, ..target.without_unit().software },
                 ..target.without_unit()
             };
         }
@@ -215,56 +227,74 @@ impl State {
         let process = target.process.as_ref();
 
         let service = ServiceState {
-            exists: true,
-            active: active.to_owned(),
-            sub: sub.to_owned(),
-            enabled: Some(target.unit.enabled),
-            invocation: target.unit.invocation.clone(),
-            main_pid: process.map(|process| process.pid),
-            started_at: target.unit.started.and_then(|at| {
-                let second = time_at(at, target.skew).as_second();
-                u64::try_from(second).ok()
-            }),
-            age: process.map(|process| (self.now - process.started) / 1000),
-            unit_file: Some(target.unit.file.clone()),
-            drop_ins: self.unit_parts(host).into_iter().skip(1).collect(),
+            unit: UnitState {
+                exists: true,
+                active: active.into(),
+                sub: sub.to_owned(),
+                enabled: Some(target.unit.enabled),
+                invocation: target.unit.invocation.clone(),
+                file: Some(target.unit.file.clone()),
+                drop_ins: self.unit_parts(host).into_iter().skip(1).collect(),
+                user: Some("etcd".to_owned()),
+                exec_start: self.configured(host).arguments.clone(),
+                ..UnitState::default()
+            },
+            process: ProcessState {
+                main_pid: process.map(|process| process.pid),
+                started_at: target.unit.started.and_then(|at| {
+                    let second = time_at(at, target.skew).as_second();
+                    u64::try_from(second).ok()
+                }),
+                age: process.map(|process| (self.now - process.started) / 1000),
+                exit_status: if process.is_some() { None } else { target.unit.exit_status },
+                ..ProcessState::default()
+            },
             kind: target.unit.kind,
-            user: Some("etcd".to_owned()),
-            exec_start: self.configured(host).arguments.clone(),
             unreadable: self.configured(host).unreadable(),
-            wal_dir_is_mount: value("wal-dir").is_some_and(|path| target.mounts.contains(&path)),
-            wal_dir: value("wal-dir"),
-            create_data_error: data_dir.as_ref().and_then(|path| {
-                let closed = entry.is_none() && target.is_parent_owned_by_other(path, "etcd:etcd");
-                closed.then(|| format!("{path} does not exist, and etcd, which runs as etcd, may not make it"))
-            }),
-            data_dir_exists: entry.is_some(),
-            data_dir_empty: empty,
-            data_size: entry.and_then(|entry| entry.data).map(|_| self.received_bytes(process)),
-            data_disk: data_dir.as_ref().map(|path| target.disk(path)),
-            defrag_leftovers: target.defrag_leftovers.clone(),
-            data_dir_is_mount: data_dir.as_ref().is_some_and(|path| target.mounts.contains(path)),
-            data_dir,
-            raft_snapshot: self.last_raft_snapshot(host),
-            ids: process.map(|process| process.data).or(entry.and_then(|entry| entry.data)).map(|member_data| {
-                MemberIds {
-                    cluster: Id(self.data_dirs[member_data].cluster),
-                    member: Id(self.data_dirs[member_data].member),
-                }
-            }),
-            holders: process.map(|process| format!("{} etcd", process.pid)).into_iter().collect(),
-            ports_open,
-            version: Some(target.version),
-            tools,
-            utilities: vec!["curl".to_owned()],
-            installed: BTreeMap::from([("/usr/bin/etcd".to_owned(), BINARY_SIZE)]),
-            fenced: target.unit.fenced,
-            overrides: target.overrides.clone(),
-            revert_timers: self.revert_timers(host),
-            restart_timer_armed: target.start_again.is_some(),
-            api_server_endpoints: self.api_server_endpoints(host),
-            last_log: self.last_lines(host),
-            exit_status: if process.is_some() { None } else { target.unit.exit_status },
+            storage: StorageState {
+                wal_dir_is_mount: value("wal-dir").is_some_and(|path| target.mounts.contains(&path)),
+                wal_dir: value("wal-dir"),
+                create_data_error: data_dir.as_ref().and_then(|path| {
+                    let closed = entry.is_none() && target.is_parent_owned_by_other(path, "etcd:etcd");
+                    closed.then(|| format!("{path} does not exist, and etcd, which runs as etcd, may not make it"))
+                }),
+                data_dir_exists: entry.is_some(),
+                data_dir_empty: empty,
+                data_size: entry.and_then(|entry| entry.data).map(|_| self.received_bytes(process)),
+                data_disk: data_dir.as_ref().map(|path| target.disk(path)),
+                defrag_leftovers: target.defrag_leftovers.clone(),
+                data_dir_is_mount: data_dir.as_ref().is_some_and(|path| target.mounts.contains(path)),
+                data_dir,
+                raft_snapshot: self.last_raft_snapshot(host),
+                ids: process.map(|process| process.data).or(entry.and_then(|entry| entry.data)).map(|member_data| {
+                    MemberIds {
+                        cluster: Id(self.data_dirs[member_data].cluster),
+                        member: Id(self.data_dirs[member_data].member),
+                    }
+                }),
+                holders: process.map(|process| format!("{} etcd", process.pid)).into_iter().collect(),
+                ..StorageState::default()
+            },
+            network: NetworkState { ports_open, ..NetworkState::default() },
+            software: SoftwareState {
+                version: Some(target.version),
+                tools,
+                utilities: vec!["curl".to_owned()],
+                installed: BTreeMap::from([("/usr/bin/etcd".to_owned(), BINARY_SIZE)]),
+                ..SoftwareState::default()
+            },
+            changes: ChangesState {
+                fenced: target.unit.fenced,
+                overrides: target.overrides.clone(),
+                revert_timers: self.revert_timers(host),
+                restart_timer_armed: target.start_again.is_some(),
+                ..ChangesState::default()
+            },
+            kubernetes: KubernetesState {
+                api_server_endpoints: self.api_server_endpoints(host),
+                ..KubernetesState::default()
+            },
+            logs: LogExcerpts { last: self.last_lines(host), ..LogExcerpts::default() },
             at_next_start: settings::diff_settings(settings, &configured),
             config: Arc::clone(self.configured(host)),
             start_environment: self.start_environment(host),

@@ -11,7 +11,9 @@ impl State {
         }
         let count = if call.to.is_change() { format!("#{} ", self.change_count) } else { String::new() };
         let end = match reply {
-            Ok(Reply::Host(HostResponse::Service(service))) => format!("{} {:?}", service.active, service.main_pid),
+            Ok(Reply::Host(HostResponse::Service(service))) => {
+                format!("{} {:?}", service.unit.active, service.process.main_pid)
+            }
             Ok(reply) => {
                 let text = format!("{reply:?}");
                 text.chars().take(160).collect()

@@ -232,7 +232,7 @@ fn check_service(host: &Host, service: &ServiceState, is_new: bool) -> Vec<Findi
     if host.shell != Shell::Local {
         found.push(finding(name, "shell", CheckVerdict::Ok, "SSH and sudo work"));
     }
-    found.extend(service.unmet_requirements.iter().map(|unmet| {
+    found.extend(service.software.unmet_requirements.iter().map(|unmet| {
         let verdict = if unmet.requirement.is_essential() { CheckVerdict::Wrong } else { CheckVerdict::Warning };
         finding(name, "tools", verdict, format!("{}; install {}", unmet.error, unmet.requirement.name))
     }));
@@ -241,12 +241,12 @@ fn check_service(host: &Host, service: &ServiceState, is_new: bool) -> Vec<Findi
         found.push(finding(name, "unit", CheckVerdict::Wrong, reason));
         return found;
     }
-    if !service.exists {
+    if !service.unit.exists {
         found.push(finding(name, "unit", CheckVerdict::Wrong, missing_etcd(host, service, is_new)));
         return found;
     }
 
-    let state = format!("{} is {}", host.service.unit, service.active);
+    let state = format!("{} is {}", host.service.unit, service.unit.active);
     let verdict = if service.is_active() || is_new { CheckVerdict::Ok } else { CheckVerdict::Warning };
     found.push(finding(name, "unit", verdict, state));
     if let Some(text) = &service.unreadable {
@@ -282,17 +282,18 @@ fn missing_etcd(host: &Host, service: &ServiceState, is_new: bool) -> String {
 
 fn check_data_dir(host: &Host, service: &ServiceState) -> Finding {
     let tell = |verdict, text: String| finding(&host.name, "data directory", verdict, text);
-    if let Some(doubt) =
-        service.data_dir_doubt().filter(|_| service.data_dir.is_some() || service.config.unmapped_data.is_some())
+    if let Some(doubt) = service
+        .data_dir_doubt()
+        .filter(|_| service.storage.data_dir.is_some() || service.config.unmapped_data.is_some())
     {
         return tell(CheckVerdict::Warning, format!("{}; {}", doubt.message, doubt.remedy));
     }
-    match (&host.data_dir, &service.data_dir) {
-        (Some(listed), Some(used)) if used != listed && service.data_dir_link.as_ref() != Some(listed) => tell(
+    match (&host.data_dir, &service.storage.data_dir) {
+        (Some(listed), Some(used)) if used != listed && service.storage.data_dir_link.as_ref() != Some(listed) => tell(
             CheckVerdict::Wrong,
             format!("etcd uses {used}, but the inventory says {listed}; correct or remove `data_dir`"),
         ),
-        (_, Some(used)) if service.data_dir_exists => tell(CheckVerdict::Ok, used.clone()),
+        (_, Some(used)) if service.storage.data_dir_exists => tell(CheckVerdict::Ok, used.clone()),
         (_, Some(used)) => tell(CheckVerdict::Warning, format!("{used} does not exist")),
         (Some(listed), None) => {
             tell(CheckVerdict::Warning, format!("cannot verify {listed}: the unit sets no data directory"))
@@ -307,6 +308,7 @@ mod tests {
     use crate::base::clock;
     use crate::cluster::inventory::ClusterEntry;
     use crate::host::service::identity::{Server, ServiceName};
+    use crate::host::service::{ActiveState, StorageState, UnitState};
     use crate::host::settings::{Setting, SettingFrom};
     use crate::op::{Call, CallTarget, Fault, HostResponse, Reply};
     use crate::transport::FutureReply;
@@ -346,10 +348,12 @@ mod tests {
 
     fn running() -> ServiceState {
         ServiceState {
-            exists: true,
-            active: "active".into(),
-            data_dir: Some("/var/lib/etcd".into()),
-            data_dir_exists: true,
+            unit: UnitState { exists: true, active: ActiveState::Active, ..UnitState::default() },
+            storage: StorageState {
+                data_dir: Some("/var/lib/etcd".into()),
+                data_dir_exists: true,
+                ..StorageState::default()
+            },
             ..ServiceState::default()
         }
     }
@@ -372,12 +376,10 @@ mod tests {
     #[tokio::test]
     async fn a_unit_of_another_cluster_is_wrong_and_the_right_one_is_named() {
         let urls = Setting { value: "http://etcd-1:2379".to_owned(), from: SettingFrom::Flag };
-        let mut main = ServiceState {
-            settings: BTreeMap::from([("advertise-client-urls".to_owned(), urls)]),
-            main_pid: Some(7),
-            ports_open: vec![2379, 2380],
-            ..running()
-        };
+        let mut main = running();
+        main.settings = BTreeMap::from([("advertise-client-urls".to_owned(), urls)]);
+        main.process.main_pid = Some(7);
+        main.network.ports_open = vec![2379, 2380];
         main.identity.servers = vec![Server {
             listens: vec![([0, 0, 0, 0], 2479).into()],
             service: Some(ServiceName::Unit("etcd-events".to_owned())),

@@ -112,7 +112,7 @@ async fn inspect_hosts(
         if let Some(error) = one.ssh.as_ref().err().or(one.no_sudo.as_ref()) {
             return Err(error.clone().into());
         }
-        if !one.service.as_ref().is_some_and(|service| service.exists) {
+        if !one.service.as_ref().is_some_and(|service| service.unit.exists) {
             return Err(Failure::refused(format!("cannot find etcd on {}", one.name))
                 .hint("install etcd there, then run the same command again"));
         }

@@ -101,7 +101,7 @@ impl Reach<'_> {
         let host = draft.endpoints.first().and_then(|url| parse_url(url)).map(|at| at.host);
         let Some(host) = host.filter(|_| self.seed.is_none() && tried.files.is_none()) else { return Ok(()) };
         match hosts::inspect_seed(draft, self.secrets, &host).await? {
-            Ok(seed) if seed.service.exists => *self.seed = Some(seed),
+            Ok(seed) if seed.service.unit.exists => *self.seed = Some(seed),
             Err(error) => tried.files = Some(format!("Cannot read TLS files on {host}: {}", error.message)),
             Ok(_) => tried.files = Some(format!("Cannot read TLS files on {host}: no etcd service found")),
         }

@@ -170,7 +170,7 @@ async fn inspect_named_host(
         Failure::refused(format!("cannot find etcd on {host}: no systemd unit, container or static pod"))
             .hint("try another host, or a client URL: etcdops init https://HOST:2379")
     };
-    if seed.service.exists { Ok(seed) } else { Err(missing()) }
+    if seed.service.unit.exists { Ok(seed) } else { Err(missing()) }
 }
 
 /// The endpoints in a host's `advertise-client-urls`. `assumed` is the cluster at the host's usual `https://` URL.

@@ -45,7 +45,7 @@ pub(super) async fn report(context: &Context, stored: &StoredRun, transport: &dy
         ui.warn(&format!("{name}: the run changed {path}. The previous version is {kept}"));
         // Another run or an operator may have changed it again.
         if since.is_some_and(|since| change.is_some_and(|change| change.contains(&since))) {
-            let then = if unit.is_some_and(|unit| unit.main_pid.is_some()) { "restart" } else { "start" };
+            let then = if unit.is_some_and(|unit| unit.process.main_pid.is_some()) { "restart" } else { "start" };
             let command = manifest.map_or_else(|| put_back(&kept, path), |(place, _)| join(["cp", &kept, place]));
             ui.eprint(&format!("    to revert it, run on {name}: {command}"));
             ui.eprint(&ui.with_cluster_flags(&format!("    then: etcdops {then} {}", quote(name))));

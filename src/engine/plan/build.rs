@@ -416,11 +416,11 @@ impl<'a> Builder<'a> {
                 continue;
             };
 
-            for (name, ends) in &service.revert_timers {
+            for (name, ends) in &service.changes.revert_timers {
                 if self.replaces_timer(host, name) {
                     continue;
                 }
-                let note = match service.abandoned_revert_timers.get(name) {
+                let note = match service.changes.abandoned_revert_timers.get(name) {
                     Some(since) => format!("{host}: {}", describe_failed_revert(name, ends, since)),
                     None => {
                         format!("{host} reverts {name} automatically at {ends}, or later if a run is still using it.")

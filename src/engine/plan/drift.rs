@@ -12,12 +12,12 @@ use crate::op::Observations;
 /// Identifies a service by its unit file, drop-ins and data directory. Drop-ins written by etcdops are ignored.
 pub fn fingerprint_service(service: &ServiceState) -> String {
     let is_external = |path: &&String| !path.contains("etcdops");
-    let drop_ins: Vec<&str> = service.drop_ins.iter().filter(is_external).map(String::as_str).collect();
+    let drop_ins: Vec<&str> = service.unit.drop_ins.iter().filter(is_external).map(String::as_str).collect();
     format!(
         "{}|{}|{}",
-        service.unit_file.as_deref().unwrap_or("no unit"),
+        service.unit.file.as_deref().unwrap_or("no unit"),
         drop_ins.join(","),
-        service.data_dir.as_deref().unwrap_or("no data directory")
+        service.storage.data_dir.as_deref().unwrap_or("no data directory")
     )
 }
 

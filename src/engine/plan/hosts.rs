@@ -144,7 +144,7 @@ fn add_urls(cluster: &mut ClusterConfig, observed: &Observed, members: &[&Member
         let setting = |key: &str| service.and_then(|service| service.setting(key)).unwrap_or_default().split(',');
 
         if let Some(service) = service
-            && service.exists
+            && service.unit.exists
             && host.service.assumed
         {
             host.service.kind = service.kind;

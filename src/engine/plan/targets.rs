@@ -23,7 +23,10 @@ pub struct Target {
 
 impl Target {
     pub(super) fn from_service(service: &ServiceState) -> Self {
-        Self { ids: service.ids, directories: service.data_dir.iter().chain(&service.wal_dir).cloned().collect() }
+        Self {
+            ids: service.storage.ids,
+            directories: service.storage.data_dir.iter().chain(&service.storage.wal_dir).cloned().collect(),
+        }
     }
 
     pub fn change_level(&self, call: &PlannedCall) -> ChangeLevel {

@@ -224,7 +224,9 @@ impl<'d, 'a, 'r> Watchdog<'d, 'a, 'r> {
 
         for host in &self.driver.plan.cluster.hosts {
             if let Some(unit) = observations.peek::<ServiceState>(&op::Query::service(&host.name)) {
-                self.restarts.entry(host.name.clone()).or_insert(RestartBaseline { count: unit.restarts, at: began });
+                self.restarts
+                    .entry(host.name.clone())
+                    .or_insert(RestartBaseline { count: unit.unit.restarts, at: began });
             }
         }
     }
@@ -259,10 +261,10 @@ impl<'d, 'a, 'r> Watchdog<'d, 'a, 'r> {
             return None;
         }
 
-        let grace = match unit.active.as_str() {
+        let grace = match unit.unit.active.as_str() {
             _ if self.is_crash_looping(host, unit) => Duration::ZERO,
-            _ if unit.has_job => return None,
-            "failed" if unit.sub == "failed" => Duration::ZERO,
+            _ if unit.unit.has_job => return None,
+            "failed" if unit.unit.sub == "failed" => Duration::ZERO,
             "failed" | "inactive" => STOPPED_AFTER,
             _ => return None,
         };
@@ -275,7 +277,7 @@ impl<'d, 'a, 'r> Watchdog<'d, 'a, 'r> {
     fn is_crash_looping(&self, host: &str, unit: &ServiceState) -> bool {
         let Some(baseline) = self.restarts.get(host) else { return false };
 
-        let has_restarted = unit.restarts.saturating_sub(baseline.count) >= LOOP_RESTARTS;
+        let has_restarted = unit.unit.restarts.saturating_sub(baseline.count) >= LOOP_RESTARTS;
         let has_had_time = self.driver.transport.now() >= add_duration(baseline.at, STOPPED_AFTER);
         has_restarted && has_had_time && (unit.is_restarting() || unit.has_just_crashed())
     }

@@ -19,8 +19,8 @@ impl Homes<'_> {
             .filter_map(|row| Some(MemberIds { cluster: row.cluster_id?, member: row.member.as_ref()?.id }))
             .collect();
         let expected = serving.first()?;
-        let is_unused = service.exists && service.is_verified_stopped() && service.identity.servers.is_empty();
-        let found = match service.ids {
+        let is_unused = service.unit.exists && service.is_verified_stopped() && service.identity.servers.is_empty();
+        let found = match service.storage.ids {
             Some(ids) if !serving.contains(&ids) => ids.to_string(),
             None if is_unused && service.missing_data().is_some() => "a host without etcd data".to_owned(),
             _ => return None,

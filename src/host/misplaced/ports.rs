@@ -7,7 +7,7 @@ use crate::base::quote::{join, quote};
 use crate::cluster::host::Host;
 use crate::cluster::inventory::address::parse_url;
 use crate::cluster::observed::MemberHealth;
-use crate::host::service::ServiceState;
+use crate::host::service::{ActiveState, ServiceState};
 use crate::host::settings::next_start::LISTENERS;
 use crate::host::settings::next_start::needs::OutsideProcess;
 
@@ -21,7 +21,7 @@ pub fn ports_in<U: AsRef<str>>(urls: impl IntoIterator<Item = U>) -> BTreeSet<u1
 
 /// The ports at which the etcd of this unit listens, or at which others find it. Empty: they are not known.
 fn ports_of(service: &ServiceState) -> BTreeSet<u16> {
-    let unread = if service.main_pid.is_some() { &service.process_read_error } else { &service.unreadable };
+    let unread = if service.process.main_pid.is_some() { &service.process.read_error } else { &service.unreadable };
     if service.settings.is_empty() || unread.is_some() {
         return BTreeSet::new();
     }
@@ -42,7 +42,7 @@ fn has_other_ports(service: &ServiceState, member: &BTreeSet<u16>) -> bool {
 
 /// Whether another etcd than the member with these ports runs in the unit. Ports in a file that was changed after the start are not open yet.
 pub fn runs_another(service: &ServiceState, member: &BTreeSet<u16>) -> bool {
-    service.main_pid.is_some() && !service.ports_open.is_empty() && has_other_ports(service, member)
+    service.process.main_pid.is_some() && !service.network.ports_open.is_empty() && has_other_ports(service, member)
 }
 
 impl Homes<'_> {
@@ -52,14 +52,15 @@ impl Homes<'_> {
         let ports = self.ports(host);
         let responds =
             || self.observed.on_host(&host.name).is_some_and(|state| state.standing != MemberHealth::Unreachable);
-        let is_stopped = service.main_pid.is_none() && matches!(service.active.as_str(), "inactive" | "failed");
+        let is_stopped = service.process.main_pid.is_none()
+            && matches!(service.unit.active, ActiveState::Inactive | ActiveState::Failed);
         // A member that was stopped a moment ago may have responded before.
-        let is_elsewhere = || !service.ports_open.is_empty() || has_other_ports(service, &ports);
+        let is_elsewhere = || !service.network.ports_open.is_empty() || has_other_ports(service, &ports);
 
         let does = if runs_another(service, &ports) {
             format!("has port {}", listed(&ports_of(service)))
-        } else if service.exists && is_stopped && responds() && is_elsewhere() && !service.has_foreign_listener() {
-            format!("is {}", service.active)
+        } else if service.unit.exists && is_stopped && responds() && is_elsewhere() && !service.has_foreign_listener() {
+            format!("is {}", service.unit.active)
         } else {
             return None;
         };
@@ -93,8 +94,8 @@ impl Homes<'_> {
 pub(super) fn outside_unit(host: &Host, service: &ServiceState) -> Option<Misplaced> {
     let OutsideProcess { pid, user } = service.start_environment.needs.outside_unit.as_ref()?;
     let mut commands = format!("kill {pid} && tail --pid={pid} -f /dev/null");
-    if let Some(owner) = service.user.as_ref().filter(|owner| *owner != user) {
-        let directories = join(service.data_dir.iter().chain(&service.wal_dir));
+    if let Some(owner) = service.unit.user.as_ref().filter(|owner| *owner != user) {
+        let directories = join(service.storage.data_dir.iter().chain(&service.storage.wal_dir));
         commands += &format!(" && chown -R {}: {directories}", quote(owner));
     }
     Some(Misplaced {
@@ -124,6 +125,7 @@ mod tests {
     use crate::cluster::host::{ClusterConfig, Shell};
     use crate::cluster::inventory::ClusterEntry;
     use crate::cluster::observed::{LastKnownState, MemberState, Observed};
+    use crate::host::service::NetworkState;
 
     /// The wrong unit of a host that carries this member. `there`: what runs in the unit.
     fn wrong_unit(there: &ServiceState, listed: &ServiceState, standing: MemberHealth) -> Option<Misplaced> {
@@ -143,8 +145,11 @@ mod tests {
     /// Kubernetes often has a second cluster, for its events, on the same hosts.
     #[test]
     fn the_unit_of_another_cluster_on_the_same_host_is_found() {
-        let main = ServiceState { main_pid: Some(7), ports_open: vec![2379, 2380], ..usual(1) };
-        let off = ServiceState { active: "inactive".to_owned(), ..usual(1) };
+        let mut main = usual(1);
+        main.process.main_pid = Some(7);
+        main.network.ports_open = vec![2379, 2380];
+        let mut off = usual(1);
+        off.unit.active = ActiveState::Inactive;
         let events = etcd("events-1", "http://etcd-1:2480", "http://etcd-1:2479");
         let found = wrong_unit(&main, &events, MemberHealth::Healthy).unwrap();
         assert_eq!(
@@ -154,7 +159,8 @@ mod tests {
         assert_eq!(found.line, "etcd-1: {service: {unit: NAME}}");
         assert!(wrong_unit(&main, &events, MemberHealth::Unreachable).is_some(), "the member is stopped");
         assert!(wrong_unit(&off, &events, MemberHealth::Healthy).is_some(), "only the other one is stopped");
-        let held = ServiceState { ports_open: vec![2379], ..off.clone() };
+        let mut held = off.clone();
+        held.network.ports_open = vec![2379];
         assert!(wrong_unit(&held, &usual(1), MemberHealth::Healthy).is_some(), "a second unit has the same ports");
 
         assert_eq!(wrong_unit(&main, &usual(1), MemberHealth::Healthy), None);
@@ -162,7 +168,7 @@ mod tests {
         assert_eq!(wrong_unit(&off, &usual(1), MemberHealth::Healthy), None, "it was stopped after it had answered");
         let mapped = ServiceState { settings: events.settings.clone(), ..main.clone() };
         assert_eq!(wrong_unit(&mapped, &events, MemberHealth::Healthy), None, "a container maps the ports");
-        let changed = ServiceState { ports_open: Vec::new(), ..main };
+        let changed = ServiceState { network: NetworkState { ports_open: Vec::new(), ..main.network }, ..main };
         assert_eq!(wrong_unit(&changed, &events, MemberHealth::Healthy), None, "not in force yet");
         let balanced = etcd("etcd-1", "http://etcd-1:2380", "https://etcd:443");
         assert_eq!(wrong_unit(&changed, &balanced, MemberHealth::Healthy), None);

@@ -62,7 +62,7 @@ impl<'a> Homes<'a> {
         }
 
         // A service that does not exist is refused as such, and pods are not matched by their control group.
-        if !service.exists || matches!(listed, ServiceName::StaticPod | ServiceName::K3s) {
+        if !service.unit.exists || matches!(listed, ServiceName::StaticPod | ServiceName::K3s) {
             return None;
         }
         Some(Misplaced {
@@ -122,7 +122,7 @@ impl<'a> Homes<'a> {
 /// The record no longer counts once its unit is removed or masked.
 fn from_record(host: &Host, service: &ServiceState, last: &ServiceName) -> Option<(String, ServiceName)> {
     // A node that was reset has no manifest, which is reported as such.
-    let is_reset = !service.exists && matches!(last, ServiceName::StaticPod | ServiceName::K3s);
+    let is_reset = !service.unit.exists && matches!(last, ServiceName::StaticPod | ServiceName::K3s);
     if service.is(&host.service, last) || service.identity.lacks(last) || is_reset {
         return None;
     }
@@ -153,9 +153,9 @@ fn from_other_hosts(
 /// No member was ever seen running. The host's service is missing, or is a disabled default next to one that starts at boot.
 fn from_candidates(host: &Host, service: &ServiceState) -> Option<(String, ServiceName)> {
     let candidate = service.identity.best_candidate()?;
-    let state = if service.exists {
+    let state = if service.unit.exists {
         (host.service.assumed && service.is_disabled_unit() && candidate.enabled).then_some("is disabled")?
-    } else if service.masked.is_some() {
+    } else if service.unit.masked.is_some() {
         candidate.enabled.then_some("is masked")?
     } else {
         (host.service.assumed || service.kind != ServiceKind::StaticPod).then_some("was not found")?

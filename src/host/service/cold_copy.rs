@@ -11,11 +11,11 @@ const KEEPS_IDS: Version = Version::new(3, 5, 0);
 /// The space in bytes that the copy needs on the host while it is made; 0 if unknown.
 pub(crate) fn needed_space(service: &ServiceState) -> u64 {
     // With v2 data, the output of `etcdctl backup` is first stored next to the archive.
-    service.data_size.unwrap_or(0) * if copies_v2_data(service) { 3 } else { 1 }
+    service.storage.data_size.unwrap_or(0) * if copies_v2_data(service) { 3 } else { 1 }
 }
 
 /// Whether the host's own `etcdctl backup` has to copy data of the v2 API, which snapshots lack. Its output must get new IDs.
 pub(crate) fn copies_v2_data(service: &ServiceState) -> bool {
-    service.version.is_some_and(|version| version < KEEPS_IDS)
-        && service.tools.get("etcdctl").is_some_and(|version| *version < KEEPS_IDS)
+    service.software.version.is_some_and(|version| version < KEEPS_IDS)
+        && service.software.tools.get("etcdctl").is_some_and(|version| *version < KEEPS_IDS)
 }

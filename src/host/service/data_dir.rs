@@ -15,15 +15,16 @@ impl ServiceState {
         if self.config.unmapped_data.is_some() {
             return self.config.unmapped_data.clone();
         }
-        let Some(data) = &self.data_dir else {
+        let Some(data) = &self.storage.data_dir else {
             return doubt("etcd's data directory is unknown".to_owned(), NAME_IT);
         };
 
-        for (what, path) in std::iter::once(("data", data)).chain(self.wal_dir.iter().map(|path| ("WAL", path))) {
+        for (what, path) in std::iter::once(("data", data)).chain(self.storage.wal_dir.iter().map(|path| ("WAL", path)))
+        {
             if !path.starts_with('/') {
                 return doubt(format!("the {what} directory {path} is relative to an unknown directory"), NAME_IT);
             }
-            let is_literal = self.kind == ServiceKind::Process || self.data_dir_exists;
+            let is_literal = self.kind == ServiceKind::Process || self.storage.data_dir_exists;
             if path.contains(['$', '`']) && !is_literal {
                 return doubt(
                     format!("the {what} directory {path} is computed when etcd starts"),

@@ -14,8 +14,8 @@ pub(super) const RUNNING: (&str, &str) = ("active", "running");
 pub(super) const STOPPED: (&str, &str) = ("inactive", "dead");
 
 pub(super) fn set_state(service: &mut ServiceState, (active, sub): (&str, &str)) {
-    service.active = active.to_owned();
-    service.sub = sub.to_owned();
+    service.unit.active = active.into();
+    service.unit.sub = sub.to_owned();
 }
 
 /// The records of this key, each split into its first line, the title, and the rest.
@@ -31,14 +31,14 @@ pub fn titled(records: &Frame, key: &str) -> Vec<(String, String)> {
 pub(super) fn read_run(service: &mut ServiceState, records: &Frame) {
     let started = boot_to_start(records);
     let since = |clock: &str| records.number::<u64>(clock).zip(started);
-    service.started_at = since("btime").map(|(boot, started)| boot + started);
-    service.age = since("uptime").map(|(uptime, started)| uptime.saturating_sub(started));
-    service.open_files = records.text("open_files").as_deref().and_then(OpenFiles::parse);
+    service.process.started_at = since("btime").map(|(boot, started)| boot + started);
+    service.process.age = since("uptime").map(|(uptime, started)| uptime.saturating_sub(started));
+    service.process.open_files = records.text("open_files").as_deref().and_then(OpenFiles::parse);
     let log = records.text("log").unwrap_or_default();
     for line in log.lines() {
         match line.strip_prefix("previous-start ") {
-            Some(line) => service.previous_log.push(line.to_owned()),
-            None => service.last_log.push(line.to_owned()),
+            Some(line) => service.logs.previous.push(line.to_owned()),
+            None => service.logs.last.push(line.to_owned()),
         }
     }
 }

@@ -167,7 +167,8 @@ impl ServiceState {
             return own;
         }
         // The member is stopped, and another cluster uses the same ports at another address.
-        let is_neighbor = |server: &Server| is_configured && self.ports_open.is_empty() && server.published.is_empty();
+        let is_neighbor =
+            |server: &Server| is_configured && self.network.ports_open.is_empty() && server.published.is_empty();
         let fit = |server: &Server| {
             let is_at = |at: &Address| server.listens.iter().chain(&server.published).any(|open| self.leads(at, open));
             // A client URL may belong to a load balancer.
@@ -184,7 +185,7 @@ impl ServiceState {
 
     /// Whether it is a unit that does not start at boot, as a package may leave it. A stopped pod is never such a leftover.
     pub fn is_disabled_unit(&self) -> bool {
-        matches!(self.kind, ServiceKind::Systemd | ServiceKind::Container) && self.enabled == Some(false)
+        matches!(self.kind, ServiceKind::Systemd | ServiceKind::Container) && self.unit.enabled == Some(false)
     }
 
     /// Whether the inspected service is `name`. `service`: its keys in the inventory.

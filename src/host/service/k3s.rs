@@ -29,15 +29,16 @@ impl ServiceManager for K3s {
     fn read(&self, _host: &Host, records: &Frame, service: &mut ServiceState) -> ConfigState {
         let files = Files::of(records);
         service.kind = ServiceKind::K3s;
-        service.exists = true;
-        service.unit_file = records.text("unit");
+        service.unit.exists = true;
+        service.unit.file = records.text("unit");
         set_state(service, if records.is_yes("active") { RUNNING } else { STOPPED });
-        service.invocation = records.text("invocation");
-        service.main_pid = records.number("process");
+        service.unit.invocation = records.text("invocation");
+        service.process.main_pid = records.number("process");
         read_run(service, records);
         let command = format!("etcd\n--config-file={}", records.text("settings").unwrap_or_default());
-        let read =
-            reader::read_process(None, Vec::new(), &command, service.version, &|path, kind| files.get(path, kind));
+        let read = reader::read_process(None, Vec::new(), &command, service.software.version, &|path, kind| {
+            files.get(path, kind)
+        });
         ConfigState { exists: true, ..read }
     }
 
@@ -72,7 +73,7 @@ impl ServiceManager for K3s {
     fn unsupported_reason(&self, action: &str, service: &ServiceState) -> Option<String> {
         let is_allowed =
             ALLOWED_GROUPS.iter().any(|group| action.starts_with(group)) || ALLOWED_ACTIONS.contains(&action);
-        let is_rke2 = service.unit_file.as_deref().is_some_and(|unit| unit.starts_with("rke2"));
+        let is_rke2 = service.unit.file.as_deref().is_some_and(|unit| unit.starts_with("rke2"));
         (!is_allowed).then(|| if is_rke2 { RKE2_COMMANDS } else { K3S_COMMANDS }.to_owned())
     }
 }
@@ -80,11 +81,15 @@ impl ServiceManager for K3s {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::host::service::UnitState;
 
     #[test]
     fn the_advice_for_rke2_stops_the_pod_and_not_only_the_service() {
         let advice = |unit: &str| {
-            let service = ServiceState { unit_file: Some(unit.to_owned()), ..ServiceState::default() };
+            let service = ServiceState {
+                unit: UnitState { file: Some(unit.to_owned()), ..UnitState::default() },
+                ..ServiceState::default()
+            };
             K3s.unsupported_reason("service.restart", &service).unwrap()
         };
         let rke2 = advice("rke2-server.service");

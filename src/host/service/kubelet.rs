@@ -33,8 +33,8 @@ pub fn not_started(what: &str, reason: Option<&str>) -> String {
 impl ServiceState {
     /// The state of a static pod, for a wait. `None`: etcd is not a static pod.
     pub fn pod_state(&self) -> Option<String> {
-        (self.kind == ServiceKind::StaticPod).then(|| match (self.is_active(), self.main_pid.is_some()) {
-            (true, false) => not_started("etcd", self.kubelet_reason.as_deref()),
+        (self.kind == ServiceKind::StaticPod).then(|| match (self.is_active(), self.process.main_pid.is_some()) {
+            (true, false) => not_started("etcd", self.kubernetes.kubelet_reason.as_deref()),
             (true, true) => "etcd is running".to_owned(),
             (false, true) => "kubelet is stopping etcd".to_owned(),
             (false, false) => "etcd is stopped".to_owned(),
@@ -45,6 +45,7 @@ impl ServiceState {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::host::service::{ActiveState, KubernetesState, UnitState};
 
     const BACK_OFF: &str = r#"E1226 16:55:01.100000     412 pod_workers.go:1324] "Error syncing pod, skipping" err="failed to \"StartContainer\" for \"etcd\" with CrashLoopBackOff: \"back-off 5m0s restarting failed container=etcd pod=etcd-a_kube-system(f0b7)\"" pod="kube-system/etcd-a" podUID="f0b7""#;
     const MIRROR: &str = r#"E1226 16:33:29.100000     412 mirror_client.go:139] "Failed deleting a mirror pod" err="Timeout: request did not complete" pod="kube-system/etcd-a""#;
@@ -59,8 +60,8 @@ mod tests {
     #[test]
     fn a_wait_for_a_pod_quotes_kubelet() {
         let unit = ServiceState {
-            active: "activating".to_owned(),
-            kubelet_reason: reason(BACK_OFF),
+            unit: UnitState { active: ActiveState::Activating, ..UnitState::default() },
+            kubernetes: KubernetesState { kubelet_reason: reason(BACK_OFF), ..KubernetesState::default() },
             ..ServiceState::default()
         };
         assert_eq!(unit.pod_state(), None);

@@ -5,7 +5,7 @@ use crate::cluster::version::Version;
 
 /// Why the level cannot be set while this etcd runs.
 pub(crate) fn impossible(service: &ServiceState) -> Option<String> {
-    if service.version.is_some_and(Version::log_level_needs_restart) {
+    if service.software.version.is_some_and(Version::log_level_needs_restart) {
         return Some("since etcd 3.5 the level is read at start only: use service.override".to_owned());
     }
     (service.setting("logger") == Some("zap")).then(|| {

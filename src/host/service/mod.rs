@@ -3,6 +3,7 @@
 //!
 //! Each has a Rust module and a shell script next to it. `manager_for_kind` selects one.
 
+mod active_state;
 pub mod boot;
 pub mod cold_copy;
 mod data_dir;
@@ -23,6 +24,7 @@ pub mod signs;
 mod standalone;
 mod state;
 pub mod static_pod;
+mod subjects;
 mod systemd;
 mod traces;
 mod unit_start;
@@ -35,13 +37,18 @@ use crate::cluster::host::{Engine, Host, ServiceKind};
 use crate::host::settings::ConfigState;
 use crate::host::settings::overriding::OverridePath;
 
+pub use active_state::ActiveState;
 pub use directories::{Directories, DirectoryObstacle, NewDirectory};
 pub use facts::{parse_revert_timers, titled};
 pub use files::Files;
 pub use leftovers::LeftoversState;
 pub use moved::AddressChange;
 pub use peer_link::{LinkFault, PeerLinkState, PeerReply};
-pub use state::{DiskState, NO_UNIT, ServiceState, override_conflict, strip_dir_prefix};
+pub use state::{NO_UNIT, ServiceState, override_conflict, strip_dir_prefix};
+pub use subjects::{
+    ChangesState, DiskState, KubernetesState, LogExcerpts, NetworkState, ProcessState, SoftwareState, StorageState,
+    UnitState,
+};
 pub use traces::{Absence, Agent, ClientCertificate, Traces};
 
 /// A service operation that an operator can perform by hand. The commands depend on the service manager.

@@ -37,7 +37,7 @@ impl ServiceManager for Process {
         let env_files = titled(records, "env_file").into_iter();
         let env_files = env_files.map(|(path, _)| files.get(&path, ConfigKind::EnvFile)).collect();
         let added = records.all_texts("args").join("\n");
-        reader::read_process(argv, env_files, &added, service.version, &|path, kind| files.get(path, kind))
+        reader::read_process(argv, env_files, &added, service.software.version, &|path, kind| files.get(path, kind))
     }
 
     fn manual_commands(
@@ -79,11 +79,11 @@ impl ServiceManager for Process {
 
 fn read_state(service: &mut ServiceState, records: &Frame) {
     service.kind = ServiceKind::Process;
-    service.exists = records.text("argv").is_some();
+    service.unit.exists = records.text("argv").is_some();
     let pid = records.text("pid");
     set_state(service, if pid.is_some() { RUNNING } else { STOPPED });
-    service.main_pid = pid.as_ref().and_then(|text| text.split(' ').next()?.parse().ok());
-    service.invocation = pid.or_else(|| records.text("ended")).map(|text| text.trim().replace(' ', "-"));
+    service.process.main_pid = pid.as_ref().and_then(|text| text.split(' ').next()?.parse().ok());
+    service.unit.invocation = pid.or_else(|| records.text("ended")).map(|text| text.trim().replace(' ', "-"));
     read_run(service, records);
-    service.fenced = records.text("fence").is_some();
+    service.changes.fenced = records.text("fence").is_some();
 }

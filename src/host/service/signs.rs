@@ -3,7 +3,7 @@
 mod links;
 mod own;
 
-use super::ServiceState;
+use super::{ActiveState, ServiceState};
 use crate::base::hint::{Command, Hint, etcdops};
 
 pub use self::links::{CLIENT, LINK_SIGNS, LinkSign, SERVER, Side};
@@ -84,12 +84,12 @@ impl ServiceState {
     /// Whether etcd has shut down after a signal. A unit that systemd stops because of a timeout is `failed` instead.
     pub fn was_stopped_on_request(&self) -> bool {
         let is_stop = |line: &String| STOPPING.iter().any(|pattern| line.contains(pattern));
-        self.active == "inactive" && self.last_log.iter().any(is_stop)
+        self.unit.active == ActiveState::Inactive && self.logs.last.iter().any(is_stop)
     }
 
     /// The log that tells how etcd ended. In a crash loop, the current start has not failed yet.
     pub fn last_finished_log(&self) -> &[String] {
-        if self.has_just_crashed() { &self.previous_log } else { &self.last_log }
+        if self.has_just_crashed() { &self.logs.previous } else { &self.logs.last }
     }
 }
 

@@ -59,8 +59,8 @@ impl ServiceManager for Standalone {
         let files = Files::of(records);
         let runs = running_version(records);
         let config = standalone::read(&inspected, runs, &|path, kind| files.get(path, kind));
-        service.version = runs.or_else(|| config.container.as_ref()?.version());
-        service.user.clone_from(&config.user);
+        service.software.version = runs.or_else(|| config.container.as_ref()?.version());
+        service.unit.user.clone_from(&config.user);
         config
     }
 
@@ -144,13 +144,13 @@ fn read_state(service: &mut ServiceState, records: &Frame, container: &Value) {
         _ => ("failed", "failed"),
     };
     set_state(service, state);
-    service.exists = true;
-    service.main_pid = records.number("process");
-    service.invocation = Some(format!("{}-{}", text("/Id"), text("/State/StartedAt")));
-    service.exit_status = code.filter(|_| matches!(status, "exited" | "restarting"));
+    service.unit.exists = true;
+    service.process.main_pid = records.number("process");
+    service.unit.invocation = Some(format!("{}-{}", text("/Id"), text("/State/StartedAt")));
+    service.process.exit_status = code.filter(|_| matches!(status, "exited" | "restarting"));
     // Without a restart policy, there is nothing that etcdops could enable.
-    service.enabled =
+    service.unit.enabled =
         if records.is_yes("boots") { Some(true) } else { records.is_yes("policy_saved").then_some(false) };
-    service.fenced = records.text("fence").is_some();
+    service.changes.fenced = records.text("fence").is_some();
     read_run(service, records);
 }

@@ -34,15 +34,16 @@ impl ServiceManager for StaticPod {
             changed: records.is_yes("changed"),
             kubelet: records.is_yes("kubelet"),
         };
-        let mut config = config(&manifests, dir, service.version, &file);
+        let mut config = config(&manifests, dir, service.software.version, &file);
         if let Some(manifest) = config.manifest() {
-            service.exists = true;
-            service.unit_file = Some(home(&manifest.path, &aside));
-            service.version = service.version.or_else(|| manifest::version(manifest.text.as_deref()?));
+            service.unit.exists = true;
+            service.unit.file = Some(home(&manifest.path, &aside));
+            service.software.version =
+                service.software.version.or_else(|| manifest::version(manifest.text.as_deref()?));
         } else {
             config.missing_files = vec![home(&format!("{aside}/etcd.yaml"), &aside)];
         }
-        service.pod_logs_dir = records.non_empty_text("pod_logs_dir");
+        service.kubernetes.pod_logs_dir = records.non_empty_text("pod_logs_dir");
         read_state(service, records, config.live);
         config
     }
@@ -54,8 +55,8 @@ impl ServiceManager for StaticPod {
         intent: Intent<'_>,
         service: Option<&ServiceState>,
     ) -> Option<Vec<String>> {
-        let manifest = service.and_then(|service| service.unit_file.as_deref()).unwrap_or(DEFAULT_MANIFEST);
-        let logs = service.and_then(|service| service.pod_logs_dir.as_deref()).unwrap_or("/var/log/pods");
+        let manifest = service.and_then(|service| service.unit.file.as_deref()).unwrap_or(DEFAULT_MANIFEST);
+        let logs = service.and_then(|service| service.kubernetes.pod_logs_dir.as_deref()).unwrap_or("/var/log/pods");
         Some(commands_for(fence, intent, manifest, logs))
     }
 
@@ -141,7 +142,7 @@ pub fn config(
 
 fn read_state(service: &mut ServiceState, records: &Frame, live: bool) {
     service.kind = ServiceKind::StaticPod;
-    service.enabled = Some(live);
+    service.unit.enabled = Some(live);
     // Empty if the process has ended.
     let running = records.non_empty_text("process");
     let state = match (running.is_some(), live, records.is_yes("kubelet")) {
@@ -151,11 +152,11 @@ fn read_state(service: &mut ServiceState, records: &Frame, live: bool) {
         (false, ..) => STOPPED,
     };
     set_state(service, state);
-    service.invocation = running.as_ref().map(|process| process.trim().replace(' ', "-"));
-    service.main_pid = running.and_then(|process| process.split(' ').next()?.parse().ok());
+    service.unit.invocation = running.as_ref().map(|process| process.trim().replace(' ', "-"));
+    service.process.main_pid = running.and_then(|process| process.split(' ').next()?.parse().ok());
     read_run(service, records);
-    service.kubelet_reason = records.text("kubelet_error").and_then(|line| super::kubelet::reason(&line));
-    service.fenced = records.text("fence").is_some() && !live;
+    service.kubernetes.kubelet_reason = records.text("kubelet_error").and_then(|line| super::kubelet::reason(&line));
+    service.changes.fenced = records.text("fence").is_some() && !live;
 }
 
 /// A reason to change nothing on this host.

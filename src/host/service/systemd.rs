@@ -32,9 +32,9 @@ impl ServiceManager for Systemd {
         let config = read_files(host, records, &properties, service);
         if let Some(container) = &config.container {
             service.kind = ServiceKind::Container;
-            service.version = running_version(records).or_else(|| container.version());
+            service.software.version = running_version(records).or_else(|| container.version());
             // The unit's main process is the engine's.
-            service.main_pid = records.number("process");
+            service.process.main_pid = records.number("process");
         }
         config
     }
@@ -85,33 +85,33 @@ fn read_state(service: &mut ServiceState, records: &Frame, properties: &Properti
     let property = |key: &str| properties.property(key);
 
     let state = property("LoadState");
-    service.exists = state.as_ref().is_some_and(|state| state != "not-found" && state != "masked");
+    service.unit.exists = state.as_ref().is_some_and(|state| state != "not-found" && state != "masked");
     let named = property("Names").filter(|_| state.as_deref() == Some("masked"));
-    service.masked = named.and_then(|names| names.split(' ').next().map(str::to_owned));
+    service.unit.masked = named.and_then(|names| names.split(' ').next().map(str::to_owned));
 
-    service.active = property("ActiveState").unwrap_or_default();
-    service.sub = property("SubState").unwrap_or_default();
-    service.invocation = property("InvocationID");
-    service.main_pid = property("MainPID").and_then(|pid| pid.parse().ok()).filter(|pid| *pid != 0);
-    service.enabled = match property("UnitFileState").as_deref() {
+    service.unit.active = property("ActiveState").unwrap_or_default().as_str().into();
+    service.unit.sub = property("SubState").unwrap_or_default();
+    service.unit.invocation = property("InvocationID");
+    service.process.main_pid = property("MainPID").and_then(|pid| pid.parse().ok()).filter(|pid| *pid != 0);
+    service.unit.enabled = match property("UnitFileState").as_deref() {
         Some("enabled" | "enabled-runtime" | "alias") => Some(true),
         Some("disabled" | "masked" | "masked-runtime") => Some(false),
         _ => None,
     };
 
-    service.unit_file = property("FragmentPath");
-    service.drop_ins = property("DropInPaths")
+    service.unit.file = property("FragmentPath");
+    service.unit.drop_ins = property("DropInPaths")
         .map(|paths| paths.split_ascii_whitespace().map(str::to_owned).collect())
         .unwrap_or_default();
-    service.user = property("User");
-    service.restarts = property("NRestarts").and_then(|count| count.parse().ok()).unwrap_or(0);
-    service.has_job = property("Job").is_some_and(|job| job != "0");
+    service.unit.user = property("User");
+    service.unit.restarts = property("NRestarts").and_then(|count| count.parse().ok()).unwrap_or(0);
+    service.unit.has_job = property("Job").is_some_and(|job| job != "0");
 
     read_run(service, records);
     if !service.is_active() || service.is_restarting() {
-        service.exit_status = exit_status(&property);
+        service.process.exit_status = exit_status(&property);
     }
-    service.fenced = records.text("fence").is_some_and(|path| service.drop_ins.contains(&path));
+    service.changes.fenced = records.text("fence").is_some_and(|path| service.unit.drop_ins.contains(&path));
 }
 
 /// The exit status as shells report it: 128 plus the signal's number if a signal ended the process.
@@ -127,22 +127,23 @@ fn exit_status(property: &dyn Fn(&str) -> Option<String>) -> Option<i32> {
 /// The settings in the unit, regardless of the running process.
 fn read_files(host: &Host, records: &Frame, properties: &Properties, service: &ServiceState) -> ConfigState {
     let files = Files::of(records);
-    let unit_file = records.non_empty_text("behind_mask").or_else(|| service.unit_file.clone());
+    let unit_file = records.non_empty_text("behind_mask").or_else(|| service.unit.file.clone());
     let fragment = unit_file.iter().map(|path| files.get(path, ConfigKind::Unit));
     let on_disk: Option<Vec<String>> = records.text("drop_ins").map(|paths| paths.lines().map(str::to_owned).collect());
-    let drop_ins = on_disk.as_ref().unwrap_or(&service.drop_ins).iter().map(|path| files.get(path, ConfigKind::DropIn));
+    let drop_ins =
+        on_disk.as_ref().unwrap_or(&service.unit.drop_ins).iter().map(|path| files.get(path, ConfigKind::DropIn));
     let machine = records.text("hostname").unwrap_or_default();
     let volumes: BTreeMap<String, String> = titled(records, "volume").into_iter().collect();
     let mut config = reader::read(&Sources {
         unit: host.service.unit.trim_end_matches(".service"),
         machine: machine.trim(),
-        version: service.version,
+        version: service.software.version,
         parts: fragment.chain(drop_ins).collect(),
         resolved: &properties.property("Environment").unwrap_or_default(),
         file: &|path, kind| files.get(path, kind),
         volume: &|name| volumes.get(name).map(|path| path.trim().to_owned()),
     });
-    config.user = service.user.clone().or(config.user);
+    config.user = service.unit.user.clone().or(config.user);
     config.stale = properties.property("NeedDaemonReload").as_deref() == Some("yes");
     config
 }

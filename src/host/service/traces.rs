@@ -98,10 +98,10 @@ impl ServiceState {
     pub fn absence(&self) -> Option<Absence> {
         // The volumes of a removed container may still have the data.
         let leaves_no_traces = matches!(self.kind, ServiceKind::Process | ServiceKind::StandaloneContainer);
-        if self.exists || self.masked.is_some() || !self.ports_open.is_empty() || leaves_no_traces {
+        if self.unit.exists || self.unit.masked.is_some() || !self.network.ports_open.is_empty() || leaves_no_traces {
             return None;
         }
-        let has_data = self.traces.usual_data || self.data_dir_exists && !self.data_dir_empty;
+        let has_data = self.traces.usual_data || self.storage.data_dir_exists && !self.storage.data_dir_empty;
         match (self.traces.kubeadm || self.kind == ServiceKind::StaticPod, has_data) {
             (true, false) => Some(Absence::Reset),
             (true, true) => Some(Absence::ManifestMissing),
@@ -134,6 +134,7 @@ impl ServiceState {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::host::service::{NetworkState, UnitState};
 
     #[test]
     fn a_host_counts_as_blank_only_without_data_and_open_ports() {
@@ -145,7 +146,17 @@ mod tests {
         assert_eq!(host(true, true).absence(), Some(Absence::ManifestMissing));
         assert_eq!(host(false, false).absence(), Some(Absence::NotInstalled));
         assert_eq!(host(false, true).absence(), None);
-        assert_eq!(ServiceState { ports_open: vec![2379], ..host(true, false) }.absence(), None);
-        assert_eq!(ServiceState { exists: true, ..host(true, false) }.absence(), None);
+        assert_eq!(
+            ServiceState {
+                network: NetworkState { ports_open: vec![2379], ..host(true, false).network },
+                ..host(true, false)
+            }
+            .absence(),
+            None
+        );
+        assert_eq!(
+            ServiceState { unit: UnitState { exists: true, ..host(true, false).unit }, ..host(true, false) }.absence(),
+            None
+        );
     }
 }

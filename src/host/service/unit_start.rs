@@ -1,6 +1,6 @@
 //! What systemd reports about starts that fail or repeat.
 
-use super::ServiceState;
+use super::{ActiveState, ServiceState};
 use crate::cluster::host::ServiceKind;
 
 /// systemd's messages about a start that it did not attempt.
@@ -25,25 +25,27 @@ const STABLE_AFTER: u64 = 5;
 impl ServiceState {
     /// etcd keeps exiting and being restarted. This also holds for the moments in which it has a process.
     pub fn is_in_restart_loop(&self) -> bool {
-        let is_unstable = self.active == "activating" || self.age.is_some_and(|age| age < STABLE_AFTER);
-        let is_young = self.restarts > 1 && self.is_active() && is_unstable;
+        let is_unstable =
+            self.unit.active == ActiveState::Activating || self.process.age.is_some_and(|age| age < STABLE_AFTER);
+        let is_young = self.unit.restarts > 1 && self.is_active() && is_unstable;
         (self.is_restarting() || self.has_just_crashed() || is_young) && !self.start_timed_out()
     }
 
     /// systemd still waits for the notification that etcd is ready.
     pub fn awaits_readiness(&self) -> bool {
         let is_unit_of_etcd = matches!(self.kind, ServiceKind::Systemd | ServiceKind::Container);
-        is_unit_of_etcd && self.active == "activating" && self.sub == "start"
+        is_unit_of_etcd && self.unit.active == ActiveState::Activating && self.unit.sub == "start"
     }
 
     /// systemd has given up restarting etcd.
     pub fn hit_start_limit(&self) -> bool {
-        self.active == "failed" && self.last_log.iter().any(|line| line.contains("Start request repeated too quickly"))
+        self.unit.active == ActiveState::Failed
+            && self.logs.last.iter().any(|line| line.contains("Start request repeated too quickly"))
     }
 
     /// The log line that says why systemd dropped the last start job without running etcd.
     pub fn start_not_attempted(&self) -> Option<&str> {
-        let lines = self.last_log.iter().filter(|_| !self.is_active() && !self.has_job);
+        let lines = self.logs.last.iter().filter(|_| !self.is_active() && !self.unit.has_job);
         lines.map(String::as_str).rfind(|line| NOT_ATTEMPTED.iter().any(|fragment| line.contains(fragment)))
     }
 
@@ -51,7 +53,7 @@ impl ServiceState {
     /// status, and the line with the most detail.
     pub fn setup_failure(&self) -> Option<(&str, &str)> {
         let last_with = |fragment: &&str| self.last_finished_log().iter().rfind(|line| line.contains(*fragment));
-        let line = last_with(&EXITED).filter(|_| self.main_pid.is_none() || self.has_just_crashed())?;
+        let line = last_with(&EXITED).filter(|_| self.process.main_pid.is_none() || self.has_just_crashed())?;
         let status: u8 = line.split_once("status=")?.1.split('/').next()?.parse().ok()?;
         let reason = SETUP_ERRORS.iter().find_map(last_with).unwrap_or(line);
         (200..=245).contains(&status).then_some((line.as_str(), reason.as_str()))
@@ -61,26 +63,38 @@ impl ServiceState {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::host::service::{LogExcerpts, ProcessState, UnitState};
 
     #[test]
     fn a_restart_loop_is_recognized_while_etcd_has_a_process() {
         let running = |restarts, age| ServiceState {
-            active: "active".to_owned(),
-            main_pid: Some(7),
-            restarts,
-            age: Some(age),
+            unit: UnitState { active: ActiveState::Active, restarts, ..UnitState::default() },
+            process: ProcessState { main_pid: Some(7), age: Some(age), ..ProcessState::default() },
             ..ServiceState::default()
         };
         assert!(running(9, 0).is_in_restart_loop());
-        assert!(ServiceState { active: "activating".to_owned(), ..running(9, 20) }.is_in_restart_loop());
+        assert!(
+            ServiceState {
+                unit: UnitState { active: ActiveState::Activating, ..running(9, 20).unit },
+                ..running(9, 20)
+            }
+            .is_in_restart_loop()
+        );
         assert!(!running(9, 60).is_in_restart_loop() && !running(0, 0).is_in_restart_loop());
     }
 
     #[test]
     fn an_old_refusal_does_not_count_while_a_start_is_queued() {
         let last_log = vec!["Assertion failed for etcd.service.".to_owned()];
-        let service = ServiceState { active: "inactive".to_owned(), last_log, ..ServiceState::default() };
+        let service = ServiceState {
+            unit: UnitState { active: ActiveState::Inactive, ..UnitState::default() },
+            logs: LogExcerpts { last: last_log, ..LogExcerpts::default() },
+            ..ServiceState::default()
+        };
         assert!(service.start_not_attempted().is_some());
-        assert_eq!(ServiceState { has_job: true, ..service }.start_not_attempted(), None);
+        assert_eq!(
+            ServiceState { unit: UnitState { has_job: true, ..service.unit }, ..service }.start_not_attempted(),
+            None
+        );
     }
 }

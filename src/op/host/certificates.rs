@@ -119,7 +119,7 @@ pub fn list_certificate_files(service: &ServiceState) -> Vec<ConfiguredFile> {
     let mut found = configured_files(settings);
     for (flag, instead, dir) in AUTO_TLS_SETTINGS {
         let is_on = settings.get(flag).is_some_and(|set| set.value == "true");
-        if let Some(data) = service.data_dir.as_ref().filter(|_| is_on)
+        if let Some(data) = service.storage.data_dir.as_ref().filter(|_| is_on)
             && !found.iter().any(|(setting, _)| *setting == instead)
         {
             found.push((flag, format!("{data}/{dir}/cert.pem")));

@@ -37,7 +37,7 @@ impl ServiceState {
     /// The reason why it is unknown whether the host has data.
     pub fn unknown_data_reason(&self) -> Option<(Fault, String)> {
         let doubt = self.data_dir_doubt()?;
-        let unknown = || self.exists.then(|| (Fault::Missing, format!("{}: {}", doubt.message, doubt.remedy)));
+        let unknown = || self.unit.exists.then(|| (Fault::Missing, format!("{}: {}", doubt.message, doubt.remedy)));
         self.masked_unit_error().map(|reason| (Fault::Masked, reason)).or_else(unknown)
     }
 }

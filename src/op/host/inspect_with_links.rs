@@ -60,7 +60,7 @@ impl InspectWithLinks {
 
     /// The result for each URL, from the records of the script.
     pub fn parse_links(&self, records: &Frame, service: &ServiceState) -> Vec<PeerLinkState> {
-        if service.main_pid.is_none() {
+        if service.process.main_pid.is_none() {
             return Vec::new();
         }
         let lines = records.text("peer_links").unwrap_or_default();
@@ -95,7 +95,7 @@ fn parse_link(url: &str, line: &str, service: &ServiceState) -> Option<PeerLinkS
     let resolved = fields.next()?;
     let probe = Probe::parse(fields.next()?)?;
     let has_certificate = tls_file(&service.settings, "peer-", "cert-file").is_some();
-    let lacks_files = files != "own" && (has_certificate || service.process_read_error.is_some());
+    let lacks_files = files != "own" && (has_certificate || service.process.read_error.is_some());
     let reply = match probe.reply(parse_url(url)?.is_https) {
         PeerReply::Failed(LinkFault::Rejected | LinkFault::SourceAddress(_)) if lacks_files => PeerReply::Connected,
         PeerReply::Failed(_) | PeerReply::Unknown(_) if network != "same" => {
@@ -110,12 +110,17 @@ fn parse_link(url: &str, line: &str, service: &ServiceState) -> Option<PeerLinkS
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::host::service::ProcessState;
     use crate::host::settings::{Setting, SettingFrom};
 
     fn replies(urls: &[&str], lines: &str) -> Vec<PeerReply> {
         let setting = Setting { value: "/pki/peer.crt".to_owned(), from: SettingFrom::Flag };
         let settings = [("peer-cert-file".to_owned(), setting)].into();
-        let service = ServiceState { main_pid: Some(7), settings, ..ServiceState::default() };
+        let service = ServiceState {
+            process: ProcessState { main_pid: Some(7), ..ProcessState::default() },
+            settings,
+            ..ServiceState::default()
+        };
         let records = Frame::parse(format!("peer_links:{}\n{lines}\nend x 0\n", lines.len()).as_bytes(), "x").unwrap();
         let op = InspectWithLinks { peer_urls: urls.iter().map(ToString::to_string).collect(), ..Default::default() };
         op.parse_links(&records, &service).into_iter().map(|link| link.reply).collect()

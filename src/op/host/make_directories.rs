@@ -19,10 +19,10 @@ pub struct MakeDirectories {
 impl MakeDirectories {
     /// Creates the missing directories that `is_wanted` accepts. `None`: there are none.
     pub fn for_service(service: &ServiceState, is_wanted: impl Fn(&str) -> bool) -> Option<Self> {
-        let missing = service.directories.to_create().iter();
+        let missing = service.storage.directories.to_create().iter();
         let directories: Vec<NewDirectory> = missing.filter(|one| is_wanted(&one.path)).cloned().collect();
-        let user = service.user.clone();
-        let group = service.directories.group.clone();
+        let user = service.unit.user.clone();
+        let group = service.storage.directories.group.clone();
         (!directories.is_empty()).then_some(Self { directories, user, group })
     }
 }

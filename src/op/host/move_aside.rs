@@ -31,7 +31,8 @@ impl Op for MoveAside {
     }
 
     fn script_variables(&self, _host: &Host, service: &ServiceState) -> Result<ScriptVariables, String> {
-        let is_etcds = [&service.data_dir, &service.wal_dir].into_iter().flatten().any(|own| *own == self.path);
+        let is_etcds =
+            [&service.storage.data_dir, &service.storage.wal_dir].into_iter().flatten().any(|own| *own == self.path);
         Ok(is_etcds.then(|| ("etcds", "yes".to_owned())).into_iter().collect())
     }
 

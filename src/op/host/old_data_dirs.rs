@@ -102,8 +102,8 @@ pub(super) fn old_data_script(host: &Host, functions: &'static str, call: &'stat
 /// The script variables for etcd's user and directories. Old data is searched for next to these directories.
 pub(super) fn search_variables(service: &ServiceState) -> ScriptVariables {
     vec![
-        ("data", service.data_dir.clone().unwrap_or_default()),
-        ("log", service.wal_dir.clone().unwrap_or_default()),
-        ("user", service.user.clone().unwrap_or_default()),
+        ("data", service.storage.data_dir.clone().unwrap_or_default()),
+        ("log", service.storage.wal_dir.clone().unwrap_or_default()),
+        ("user", service.unit.user.clone().unwrap_or_default()),
     ]
 }

@@ -79,7 +79,7 @@ pub(super) fn script_variables(service: &ServiceState, tls: bool, end: Connectio
     let settings = &service.config.settings;
     let set = |name: &str| tls_file(settings, "peer-", name).unwrap_or_default().to_owned();
     let prefix = if end == ConnectionSide::Client && !set("client-cert-file").is_empty() { "client-" } else { "" };
-    let mut variables = vec![("user", service.user.clone().unwrap_or_default())];
+    let mut variables = vec![("user", service.unit.user.clone().unwrap_or_default())];
     let cert = set(&format!("{prefix}cert-file"));
     let mode = match (tls, cert.is_empty(), tls_switch(settings, "peer-", "auto-tls")) {
         (false, ..) | (true, true, true) => "plain",

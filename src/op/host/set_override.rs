@@ -31,7 +31,7 @@ impl Op for SetOverride {
 
     fn script_variables(&self, host: &Host, service: &ServiceState) -> Result<ScriptVariables, String> {
         let Self { name, settings } = self;
-        if let Some(reason) = override_conflict(&service.overrides, name) {
+        if let Some(reason) = override_conflict(&service.changes.overrides, name) {
             return Err(reason);
         }
         let to = override_target(host, name);
@@ -62,6 +62,7 @@ mod tests {
 
     use super::*;
     use crate::base::frame::decode_base64;
+    use crate::host::service::ChangesState;
     use crate::host::settings::{ConfigState, Setting, SettingFrom};
 
     #[test]
@@ -76,7 +77,10 @@ mod tests {
         let beside = |there: &str, name: &str| {
             let level = BTreeMap::from([("log-level".to_owned(), "debug".to_owned())]);
             let service = ServiceState {
-                overrides: BTreeMap::from([(there.to_owned(), level)]),
+                changes: ChangesState {
+                    overrides: BTreeMap::from([(there.to_owned(), level)]),
+                    ..ChangesState::default()
+                },
                 config: Arc::new(config.clone()),
                 ..ServiceState::default()
             };

@@ -188,10 +188,13 @@ impl ClusterDraft {
         for service in found.iter().filter_map(|host| host.service.as_deref()) {
             let data_dir = self.defaults.get("data_dir").as_str().map(|path| path.trim_end_matches('/'));
             let is_default = |path: &Option<String>| path.as_deref() == data_dir;
-            if service.data_dir.is_some() && !is_default(&service.data_dir) && !is_default(&service.data_dir_link) {
+            if service.storage.data_dir.is_some()
+                && !is_default(&service.storage.data_dir)
+                && !is_default(&service.storage.data_dir_link)
+            {
                 self.defaults.remove("data_dir");
             }
-            if service.exists && self.defaults.get("wal_dir").as_str() != service.setting("wal-dir") {
+            if service.unit.exists && self.defaults.get("wal_dir").as_str() != service.setting("wal-dir") {
                 self.defaults.remove("wal_dir");
             }
         }

@@ -354,7 +354,7 @@ fn line(
 
     let unsure = match &found.service {
         _ if found.is_unmanaged => Some("etcd runs in no unit or container of its own".to_owned()),
-        Some(service) if !service.exists => Some("no etcd unit found".to_owned()),
+        Some(service) if !service.unit.exists => Some("no etcd unit found".to_owned()),
         _ if found.lacks_ssh_name() => Some("add `ssh: NAME` with its name in your SSH config".to_owned()),
         _ if lacks_tls => Some("advertises no https:// client URL; set client_url to allow http://".to_owned()),
         _ => None,

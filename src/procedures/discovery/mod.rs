@@ -17,8 +17,8 @@ pub(crate) mod tls_search;
 use crate::base::files::FileError;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::observed::{Cause, Symptom};
-use crate::host::service::ServiceState;
 use crate::host::service::identity::ServiceName;
+use crate::host::service::{ActiveState, ServiceState};
 use crate::op::CallError;
 use crate::transport::Transport;
 use crate::transport::tls::TlsError;
@@ -50,5 +50,5 @@ pub(crate) struct Seed {
 /// but does not respond. `cause`: why a query of it failed.
 pub(crate) fn is_down(service: &ServiceState, cause: Option<&Cause>) -> bool {
     let is_silent = cause.is_some_and(|cause| cause.symptom == Some(Symptom::Silent));
-    service.exists && (!service.is_active() || service.active == "activating" || is_silent)
+    service.unit.exists && (!service.is_active() || service.unit.active == ActiveState::Activating || is_silent)
 }

@@ -57,7 +57,7 @@ pub(super) fn of_all(listed: &Service, found: &[FoundHost]) -> Vec<Choice> {
                 .candidates
                 .iter()
                 .any(|candidate| candidate.service == same && candidate.enabled);
-            if !is_confirmed || is_here && service_state.enabled != Some(true) {
+            if !is_confirmed || is_here && service_state.unit.enabled != Some(true) {
                 Choice::Use(same)
             } else {
                 of_stopped(service_state, true)
@@ -88,7 +88,7 @@ fn of_running(listed: &Service, found: &FoundHost) -> Option<Choice> {
 
 /// `is_confirmed`: another member runs in a service with the inspected name.
 fn of_stopped(service: &ServiceState, is_confirmed: bool) -> Choice {
-    let is_better = |enabled: bool| !service.exists || !is_confirmed && enabled && service.is_disabled_unit();
+    let is_better = |enabled: bool| !service.unit.exists || !is_confirmed && enabled && service.is_disabled_unit();
     let candidate = service.identity.best_candidate().filter(|candidate| is_better(candidate.enabled));
     candidate.map_or(Choice::Keep, |candidate| Choice::Use(candidate.service.clone()))
 }
@@ -98,6 +98,7 @@ mod tests {
     use super::*;
     use crate::cluster::host::Host;
     use crate::cluster::member::{Id, Member};
+    use crate::host::service::UnitState;
     use crate::host::service::identity::Candidate;
 
     fn unit(name: &str) -> ServiceName {
@@ -111,7 +112,10 @@ mod tests {
             service: Some(unit(name)),
             ..Server::default()
         };
-        let mut service = ServiceState { exists: true, enabled: Some(false), ..ServiceState::default() };
+        let mut service = ServiceState {
+            unit: UnitState { exists: true, enabled: Some(false), ..UnitState::default() },
+            ..ServiceState::default()
+        };
         service.identity.servers = running.iter().map(server).collect();
         service.identity.candidates.extend(stopped.map(|name| Candidate { service: unit(name), enabled: true }));
         service

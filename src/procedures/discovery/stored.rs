@@ -83,7 +83,7 @@ pub(crate) async fn read_data_of<'a>(
     connector: &dyn Connect,
     found: impl Iterator<Item = &'a FoundHost>,
 ) -> Result<Vec<HostData>, DiscoveryError> {
-    let installed = found.filter(|one| one.service.as_ref().is_some_and(|service| service.exists));
+    let installed = found.filter(|one| one.service.as_ref().is_some_and(|service| service.unit.exists));
     let reads = installed
         .filter_map(|one| Some(read_data(draft, connector, one.ssh.as_ref().ok()?, draft.units.get(&one.name))));
     join_all(reads).await.into_iter().collect()

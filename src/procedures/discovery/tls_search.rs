@@ -84,7 +84,7 @@ impl<R: AsyncFn(&str, u64) -> Option<Vec<u8>>> Search<'_, R> {
         if let Some(mounted) = self.service.config.mounts().and_then(|container| container.outside(path)) {
             places.push(mounted);
         }
-        if let Some(pid) = self.service.main_pid
+        if let Some(pid) = self.service.process.main_pid
             && !path.starts_with("/proc/")
         {
             places.push(if is_absolute {
@@ -125,7 +125,7 @@ impl<R: AsyncFn(&str, u64) -> Option<Vec<u8>>> Search<'_, R> {
 
     async fn server_certificate(&self) -> Option<CertificateFile> {
         let generated = || {
-            let directory = self.service.data_dir.as_ref()?;
+            let directory = self.service.storage.data_dir.as_ref()?;
             tls_switch(&self.service.settings, "", "auto-tls").then(|| format!("{directory}/fixtures/client/cert.pem"))
         };
         self.certificates(&self.setting("", "cert-file").or_else(generated)?).await

@@ -58,6 +58,7 @@ fn stale_peer_url(host: &str, service: &ServiceState, member: &Member) -> Option
 mod tests {
     use super::*;
     use crate::cluster::observed::MemberState;
+    use crate::host::service::UnitState;
     use crate::host::settings::{ConfigState, Setting, SettingFrom};
     use crate::observe::sample;
     use crate::step::explain::explain;
@@ -71,7 +72,7 @@ mod tests {
         }
         let mut service = ServiceState {
             kind: ServiceKind::StaticPod,
-            exists: true,
+            unit: UnitState { exists: true, ..UnitState::default() },
             config: config.into(),
             ..ServiceState::default()
         };

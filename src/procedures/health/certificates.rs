@@ -97,7 +97,7 @@ impl Peer<'_> {
 
     /// The time of the host's clock.
     fn now(&self) -> Option<Timestamp> {
-        let now = self.service.started_at?.checked_add(self.service.age?)?;
+        let now = self.service.process.started_at?.checked_add(self.service.process.age?)?;
         Timestamp::from_second(i64::try_from(now).ok()?).ok()
     }
 
@@ -225,6 +225,7 @@ mod tests {
     use crate::cluster::member::Member;
     use crate::findings::Report;
     use crate::findings::problem::Severity;
+    use crate::host::service::ProcessState;
     use crate::host::settings::next_start::needs::PemFile;
     use crate::host::settings::{ConfigState, Setting, SettingFrom};
     use crate::observe::sample;
@@ -244,7 +245,10 @@ mod tests {
             let (member, standing) = (Some(member), MemberHealth::Healthy);
             observed.members.push(MemberState { member, host: Some(host.clone()), standing, ..MemberState::default() });
             let mut config = ConfigState::default();
-            let mut service = ServiceState { started_at: Some(2_000_000_000), age: Some(0), ..ServiceState::default() };
+            let mut service = ServiceState {
+                process: ProcessState { started_at: Some(2_000_000_000), age: Some(0), ..ProcessState::default() },
+                ..ServiceState::default()
+            };
             for (key, pem) in [("peer-cert-file", own), ("peer-trusted-ca-file", trusted)] {
                 config.settings.insert(key.to_owned(), Setting { value: format!("/{key}"), from: SettingFrom::Flag });
                 let file = PemFile { certificates: pem.to_owned(), ..PemFile::default() };
@@ -269,7 +273,10 @@ mod tests {
             let mut config = ConfigState::default();
             let trusted = Setting { value: "/ca.crt".to_owned(), from: SettingFrom::Flag };
             config.settings.insert("peer-trusted-ca-file".to_owned(), trusted);
-            let mut service = ServiceState { started_at: Some(2_000_000_000), age: Some(0), ..ServiceState::default() };
+            let mut service = ServiceState {
+                process: ProcessState { started_at: Some(2_000_000_000), age: Some(0), ..ProcessState::default() },
+                ..ServiceState::default()
+            };
             service.config = config.into();
             service.start_environment.needs.pem.insert("/ca.crt".to_owned(), file(ca.pem()));
             let nearby = [("/apiserver-etcd-client.crt", client), ("/apiserver.crt", self_signed(2020))];

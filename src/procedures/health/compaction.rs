@@ -44,8 +44,8 @@ impl History {
 fn has_no_compactor(service: &ServiceState) -> bool {
     let is_kubernetes = matches!(service.kind, ServiceKind::StaticPod | ServiceKind::K3s)
         || service.traces.kubeadm
-        || !service.api_server_endpoints.is_empty();
-    let is_known = service.process_read_error.is_none() && service.config.not_understood().is_none();
+        || !service.kubernetes.api_server_endpoints.is_empty();
+    let is_known = service.process.read_error.is_none() && service.config.not_understood().is_none();
     let retention = service.setting("auto-compaction-retention").unwrap_or_default();
     is_known && !is_kubernetes && !retention.contains(|digit: char| ('1'..='9').contains(&digit))
 }

@@ -17,13 +17,13 @@ const ENOUGH: u64 = 4 << 30;
 
 /// The disk, if it is nearly full. A member that has ended because of it is explained elsewhere.
 fn nearly_full(service: &ServiceState) -> Option<(&'static str, &DiskState)> {
-    let disks = [("data", &service.data_disk), ("WAL", &service.wal_disk)].into_iter();
+    let disks = [("data", &service.storage.data_disk), ("WAL", &service.storage.wal_disk)].into_iter();
     let mut disks = disks.filter_map(|(name, disk)| Some((name, disk.as_ref().filter(|_| runs(service))?)));
     disks.find(|(_, disk)| disk.free < ENOUGH && disk.free < disk.total / 100 * LEAST)
 }
 
 fn runs(service: &ServiceState) -> bool {
-    service.main_pid.is_some() || service.start_environment.runs_on.is_some()
+    service.process.main_pid.is_some() || service.start_environment.runs_on.is_some()
 }
 
 /// Checks the data and WAL disks of each host.
@@ -34,7 +34,7 @@ pub fn check(cluster: &ClusterConfig, observed: &Observed, hosts: &[UnitOnHost])
         let outcome = match problems(std::slice::from_ref(unit)).pop() {
             Some(problem) => Outcome::Failed(problem),
             None if !runs(service) => Outcome::NotChecked(Gap::NotRequested("etcd is stopped".to_owned())),
-            None if service.data_disk.is_none() => unknown(),
+            None if service.storage.data_disk.is_none() => unknown(),
             None => Outcome::Passed,
         };
         CheckResult::of_host(Check::DiskSpace, host, outcome)
@@ -46,9 +46,10 @@ pub fn check(cluster: &ClusterConfig, observed: &Observed, hosts: &[UnitOnHost])
 /// One problem for each host that has any.
 fn problems(found: &[UnitOnHost]) -> Vec<Problem> {
     let about = |(host, service): &UnitOnHost| {
-        let left = (!service.defrag_leftovers.is_empty()).then(|| remove_left(host, &service.defrag_leftovers));
+        let left = (!service.storage.defrag_leftovers.is_empty())
+            .then(|| remove_left(host, &service.storage.defrag_leftovers));
         let Some((name, disk)) = nearly_full(service) else {
-            let size = format_bytes(service.defrag_leftovers.values().sum());
+            let size = format_bytes(service.storage.defrag_leftovers.values().sum());
             return Some(warning(
                 Code::DefragLeftover,
                 format!("A failed defragmentation left {size} of temporary files on {host}."),
@@ -68,12 +69,16 @@ fn problems(found: &[UnitOnHost]) -> Vec<Problem> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::host::service::{ProcessState, StorageState};
 
     fn told(free: u64, total: u64, left: &[(&str, u64)], runs: bool) -> Option<(String, String)> {
         let service = ServiceState {
-            main_pid: runs.then_some(7),
-            data_disk: Some(DiskState { free, total, device: None }),
-            defrag_leftovers: left.iter().map(|(path, size)| ((*path).to_owned(), *size)).collect(),
+            process: ProcessState { main_pid: runs.then_some(7), ..ProcessState::default() },
+            storage: StorageState {
+                data_disk: Some(DiskState { free, total, device: None }),
+                defrag_leftovers: left.iter().map(|(path, size)| ((*path).to_owned(), *size)).collect(),
+                ..StorageState::default()
+            },
             ..ServiceState::default()
         };
         let problems = problems(&[("etcd-2".to_owned(), service)]);

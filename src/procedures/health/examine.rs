@@ -201,7 +201,7 @@ pub fn examine<'a>(
         let hosts = inspection.responses();
         let left = request.limit.0.saturating_sub(transport.now().duration_since(began).unsigned_abs());
         let has_links =
-            |response: &&HostResponse| response.1.as_ref().is_ok_and(|service| !service.peer_links.is_empty());
+            |response: &&HostResponse| response.1.as_ref().is_ok_and(|service| !service.network.peer_links.is_empty());
         let readable: Vec<String> = hosts.iter().filter(has_links).map(|(host, _)| host.clone()).collect();
         let streams = if request.metrics && !left.is_zero() {
             streams::check_streams(
@@ -309,7 +309,7 @@ fn with_services(mut evidence: Evidence, hosts: &[(String, ServiceState)]) -> Ev
         if (is_unhealthy || is_split) && !matches!(evidence.services.get(host), Some(Ok(_))) {
             evidence.services.insert(host.clone(), Ok(service.clone()));
         } else if let Some(Ok(known)) = evidence.services.get_mut(host) {
-            known.peer_links.clone_from(&service.peer_links);
+            known.network.peer_links.clone_from(&service.network.peer_links);
         }
     }
     evidence.mark_processes_down();

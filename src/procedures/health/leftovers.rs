@@ -29,7 +29,7 @@ pub fn from_responses(responses: &[HostResponse]) -> Vec<HostLeftovers> {
         let failed =
             |reason: &String| CallError::new(Fault::Refused, "list the leftovers of runs", host, reason.clone());
         let left = match response {
-            Ok(service) => service.leftovers.as_ref()?.as_deref().cloned().map_err(failed),
+            Ok(service) => service.changes.leftovers.as_ref()?.as_deref().cloned().map_err(failed),
             Err(Gap::Failed(reason)) => Err(failed(reason)),
             Err(Gap::NotRequested(_) | Gap::Unavailable(_)) => return None,
         };

@@ -48,7 +48,7 @@ pub async fn ask(hosts: &[&str], transport: &dyn Transport, timeout: Span) -> Ve
 
 async fn on_host(host: &str, transport: &dyn Transport, timeout: Span) -> Result<Logging, CallError> {
     let service = query_host(host, op::InspectService, transport, timeout).await?;
-    let log = if service.version.is_none_or(Version::log_level_needs_restart) {
+    let log = if service.software.version.is_none_or(Version::log_level_needs_restart) {
         None
     } else {
         Some(query_host(host, log_level::query(), transport, timeout).await)
@@ -58,12 +58,12 @@ async fn on_host(host: &str, transport: &dyn Transport, timeout: Span) -> Result
 }
 
 fn until(service: &ServiceState) -> Option<Until> {
-    if service.abandoned_revert_timers.contains_key(DEBUG_LOG) {
+    if service.changes.abandoned_revert_timers.contains_key(DEBUG_LOG) {
         return Some(Until::RevertFailed);
     }
     if is_debug_until_restart(service) {
         return Some(Until::Restart);
     }
-    let timer = service.revert_timers.get(DEBUG_LOG).and_then(|end| end.parse().ok()).map(Until::Time);
-    timer.or_else(|| service.overrides.contains_key(DEBUG_LOG).then_some(Until::TurnedOff))
+    let timer = service.changes.revert_timers.get(DEBUG_LOG).and_then(|end| end.parse().ok()).map(Until::Time);
+    timer.or_else(|| service.changes.overrides.contains_key(DEBUG_LOG).then_some(Until::TurnedOff))
 }

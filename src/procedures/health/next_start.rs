@@ -89,7 +89,7 @@ pub(super) fn own_units<'h>(
 /// Why etcd's settings are not fully known. A setup such as a wrapper script never reveals them all.
 fn unread(service: &ServiceState) -> Option<Gap> {
     let doubt = service.config.doubt_about_start().map(Doubt::to_string);
-    let process = || service.process_read_error.as_ref().map(|_| "reading etcd's process needs root".to_owned());
+    let process = || service.process.read_error.as_ref().map(|_| "reading etcd's process needs root".to_owned());
     doubt.or_else(process).map(Gap::Unavailable)
 }
 
@@ -99,8 +99,8 @@ pub(super) fn results(check: Check, observed: &Observed, units: &[&UnitOnHost]) 
     let mut others = Vec::new();
     for (host, service) in units {
         // A new member has nothing to continue, and a stopped one is explained elsewhere.
-        let runs = service.main_pid.is_some() || service.start_environment.runs_on.is_some();
-        let is_abandoned = service.fenced && observed.quorum_verified && observed.on_host(host).is_none();
+        let runs = service.process.main_pid.is_some() || service.start_environment.runs_on.is_some();
+        let is_abandoned = service.changes.fenced && observed.quorum_verified && observed.on_host(host).is_none();
         let matters = |fault: &StartFault| {
             (fault.check, fault.code) == (check, Code::NextStartUnsafe)
                 && (runs || fault.outcome == StartOutcome::Forces && !is_abandoned)
@@ -144,7 +144,7 @@ fn listens_elsewhere(host: &str, service: &ServiceState, observed: &Observed) ->
     let own = setting("initial-advertise-peer-urls")?;
     let is_known = |url: &String| own.contains(&url.trim_end_matches('/'));
     let is_served_by = |url: &String| listens.iter().any(|own| port(own) == port(url));
-    if service.main_pid.is_none() || listed.iter().any(|url| is_known(url) || is_served_by(url)) {
+    if service.process.main_pid.is_none() || listed.iter().any(|url| is_known(url) || is_served_by(url)) {
         return None;
     }
     Some(warning(
@@ -188,7 +188,7 @@ impl SharedFault<'_> {
 /// Members whose log 3.6 would refuse.
 fn before_upgrade(found: &[&UnitOnHost]) -> Option<CheckResult> {
     // A member of 3.6 has such requests for a while after its upgrade.
-    let old = |(_, service): &&&UnitOnHost| service.version.is_some_and(Version::has_v2_api);
+    let old = |(_, service): &&&UnitOnHost| service.software.version.is_some_and(Version::has_v2_api);
     let left =
         |(host, service): &&UnitOnHost| Some((host.clone(), service.start_environment.v2_before_upgrade.clone()?));
     let (hosts, requests): (Vec<String>, Vec<String>) = found.iter().filter(old).filter_map(left).unzip();
@@ -212,12 +212,13 @@ mod tests {
     use crate::cluster::inventory::ClusterEntry;
     use crate::cluster::member::Member;
     use crate::cluster::observed::MemberState;
+    use crate::host::service::ProcessState;
     use crate::host::settings::{ConfigState, Setting, SettingFrom};
     use crate::observe::sample;
 
     fn running(config: ConfigState) -> ServiceState {
         ServiceState {
-            main_pid: Some(7),
+            process: ProcessState { main_pid: Some(7), ..ProcessState::default() },
             settings: config.settings.clone(),
             config: config.into(),
             ..ServiceState::default()
@@ -301,7 +302,8 @@ mod tests {
         let urls =
             [set("listen-peer-urls", "http://0.0.0.0:2380"), set("initial-advertise-peer-urls", "http://etcd-1:2380")];
         let config = ConfigState { settings: urls.clone().into(), ..ConfigState::default() };
-        let other = ServiceState { settings: urls.into(), ports_open: vec![2379, 2380], ..running(config) };
+        let mut other = ServiceState { settings: urls.into(), ..running(config) };
+        other.network.ports_open = vec![2379, 2380];
         let cluster = ClusterConfig { hosts: vec![Host::named("etcd-1")], ..ClusterEntry::empty("events").config };
         let found = problems(&cluster, &[("etcd-1".to_owned(), other)], &observed);
         let texts: Vec<&str> = found.iter().map(|problem| problem.text.as_str()).collect();

@@ -40,8 +40,9 @@ fn loopback_member(evidence: &Evidence, host: &str, service: &ServiceState) -> O
 fn unconfigured_spare(evidence: &Evidence, host: &str, service: &ServiceState) -> Option<Problem> {
     let is_reported = evidence.separate_clusters.iter().any(|separate| separate.host.as_deref() == Some(host));
     let is_spare = evidence.observed.on_host(host).is_none() && evidence.observed.is_new_on(host);
-    let runs_etcd = service.kind == ServiceKind::Systemd && service.main_pid.is_some() && service.wrapper().is_none();
-    let has_defaults = service.process_read_error.is_none() && service.setting(FOR_PEERS).is_none();
+    let runs_etcd =
+        service.kind == ServiceKind::Systemd && service.process.main_pid.is_some() && service.wrapper().is_none();
+    let has_defaults = service.process.read_error.is_none() && service.setting(FOR_PEERS).is_none();
     (is_spare && runs_etcd && has_defaults && !is_reported).then(|| {
         warning(
             Code::UnconfiguredEtcd,
@@ -57,6 +58,7 @@ mod tests {
     use crate::cluster::member::Member;
     use crate::cluster::observed::MemberState;
     use crate::findings::Outcome;
+    use crate::host::service::ProcessState;
     use crate::host::settings::{Setting, SettingFrom};
     use crate::observe::sample::member;
 
@@ -70,7 +72,11 @@ mod tests {
         let setting =
             |key: &str| Some((key.to_owned(), Setting { value: configured?.to_owned(), from: SettingFrom::Flag }));
         let settings = [FOR_PEERS, "initial-advertise-peer-urls"].into_iter().filter_map(setting).collect();
-        let service = ServiceState { main_pid: Some(7), settings, ..ServiceState::default() };
+        let service = ServiceState {
+            process: ProcessState { main_pid: Some(7), ..ProcessState::default() },
+            settings,
+            ..ServiceState::default()
+        };
         let hint = |result: CheckResult| match result.outcome {
             Outcome::Failed(problem) => problem.hint.to_string(),
             other => panic!("{other:?}"),

@@ -25,12 +25,13 @@ const CONNECTING_SECONDS: u64 = 10;
 pub fn overrule_probes(observed: &Observed, hosts: &mut [(String, ServiceState)], streams: &[Stream]) {
     for Stream { from, to, .. } in streams.iter().filter(|stream| stream.state == StreamState::Failing) {
         let mut ends = hosts.iter().filter(|(host, _)| host == from || host == to);
-        if ends.any(|(_, service)| service.age.is_some_and(|age| age < CONNECTING_SECONDS)) {
+        if ends.any(|(_, service)| service.process.age.is_some_and(|age| age < CONNECTING_SECONDS)) {
             continue;
         }
         let urls =
             responsive_members(observed).find(|state| member_label(state) == to).map(peer_urls).unwrap_or_default();
-        let probed = hosts.iter_mut().filter(|(host, _)| host == from).flat_map(|(_, service)| &mut service.peer_links);
+        let probed =
+            hosts.iter_mut().filter(|(host, _)| host == from).flat_map(|(_, service)| &mut service.network.peer_links);
         for link in probed.filter(|link| urls.contains(&link.url)) {
             if link.reply == PeerReply::Connected
                 || observed.cluster_id.is_some_and(|id| link.reply == PeerReply::Etcd(id))
@@ -61,7 +62,7 @@ pub fn check(
     // A member that has just stopped refuses connections, and is reported as stopped.
     let has_stopped = |state: &&MemberState| {
         state.standing != MemberHealth::Healthy
-            && tested.service(member_label(state)).is_some_and(|service| service.main_pid.is_none())
+            && tested.service(member_label(state)).is_some_and(|service| service.process.main_pid.is_none())
     };
     let members: Vec<&MemberState> = responsive_members(observed).filter(|state| !has_stopped(state)).collect();
 

@@ -7,8 +7,9 @@ use crate::findings::problem::{Code, notice, warning};
 use crate::host::service::requirements::group_by_tool;
 
 pub(super) fn check(hosts: &[UnitOnHost]) -> Vec<CheckResult> {
-    let found =
-        hosts.iter().flat_map(|(host, service)| service.unmet_requirements.iter().map(|one| (host.as_str(), one)));
+    let found = hosts
+        .iter()
+        .flat_map(|(host, service)| service.software.unmet_requirements.iter().map(|one| (host.as_str(), one)));
     let results = group_by_tool(found).into_iter().map(|(unmet, hosts)| {
         let names = and_list(&hosts);
         let text = unmet.describe(&names);

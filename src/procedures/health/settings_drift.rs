@@ -30,9 +30,9 @@ const COMPARED: [&str; 9] = [
 pub(super) fn check(observed: &Observed, units: &[&UnitOnHost]) -> Vec<CheckResult> {
     let is_known = |service: &ServiceState| {
         service.is_active()
-            && service.process_read_error.is_none()
+            && service.process.read_error.is_none()
             && service.unreadable.is_none()
-            && service.overrides.is_empty()
+            && service.changes.overrides.is_empty()
     };
     let members = units.iter().filter_map(|(host, service)| {
         let version = Some(observed.on_host(host)?.version?);
@@ -96,6 +96,7 @@ mod tests {
     use super::*;
     use crate::cluster::observed::MemberState;
     use crate::findings::Report;
+    use crate::host::service::{ActiveState, UnitState};
     use crate::host::settings::{Setting, SettingFrom};
     use crate::observe::sample;
 
@@ -116,7 +117,11 @@ mod tests {
                 .map(|(name, value)| (name.to_owned(), Setting { value: value.to_owned(), from: SettingFrom::Flag }));
             units.push((
                 host,
-                ServiceState { active: "active".to_owned(), settings: settings.collect(), ..ServiceState::default() },
+                ServiceState {
+                    unit: UnitState { active: ActiveState::Active, ..UnitState::default() },
+                    settings: settings.collect(),
+                    ..ServiceState::default()
+                },
             ));
         }
         let report = Report { results: check(&observed, &units.iter().collect::<Vec<_>>()), ..Report::default() };

@@ -141,7 +141,7 @@ pub fn compare(reading: &Reading<'_>, before: Option<&Checkpoint>) -> Trends {
 fn process(reading: &Reading<'_>, state: &MemberState) -> Process {
     Process {
         started: reading.metrics(state).and_then(|metrics| metrics.value(START_TIME)),
-        restarts: reading.service(state).map(|service| u64::from(service.restarts)),
+        restarts: reading.service(state).map(|service| u64::from(service.unit.restarts)),
     }
 }
 
@@ -176,7 +176,7 @@ fn slow_disk(state: &MemberState, disk: &Disk, now: Timestamp) -> Option<Problem
 }
 
 fn few_files(reading: &Reading<'_>, state: &MemberState) -> Option<Problem> {
-    let on_host = reading.service(state).and_then(|service| service.open_files);
+    let on_host = reading.service(state).and_then(|service| service.process.open_files);
     let files = on_host.or_else(|| reading.metrics(state)?.open_files()).filter(|files| files.is_near_limit())?;
     let effect = if state.standing == MemberHealth::Unreachable {
         "accepts no more clients"

@@ -16,7 +16,7 @@ use crate::etcd_files::BackupList;
 use crate::findings::login::lost_password_hint;
 use crate::findings::problem::{Code, Problem, critical};
 use crate::findings::{CheckResult, Outcome, Report};
-use crate::host::service::ServiceState;
+use crate::host::service::{ActiveState, ServiceState};
 use crate::observe::Evidence;
 use crate::observe::compare::Comparison;
 use crate::op::host::PodState;
@@ -264,7 +264,7 @@ pub(super) fn answers_without_leader(evidence: &Evidence, state: &MemberState) -
 fn is_starting(evidence: &Evidence, state: &MemberState) -> bool {
     let is_silent = state.cause.as_ref().is_some_and(|cause| cause.kind == CauseKind::Timeout);
     let starts = |service: &ServiceState| {
-        service.active == "activating" && service.main_pid.is_some() && !service.is_restarting()
+        service.unit.active == ActiveState::Activating && service.process.main_pid.is_some() && !service.is_restarting()
     };
     evidence.service_of(state).is_some_and(|service| is_silent && starts(service) || service.start_timed_out())
 }

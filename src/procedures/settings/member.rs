@@ -41,7 +41,7 @@ impl<'a> MemberChange<'a> {
 
     /// The version that the next start uses.
     pub(super) fn version(&self) -> Option<Version> {
-        self.service.version.or_else(|| self.status?.version)
+        self.service.software.version.or_else(|| self.status?.version)
     }
 
     /// The value in the host's files, as the value of a flag.
@@ -90,7 +90,7 @@ impl<'a> MemberChange<'a> {
             return Err(Rejection::new(format!("{host}: {reason}"), "etcdops config check"));
         }
         // The edits would go to the override's files, which disappear with it.
-        if let Some(name) = self.service.overrides.keys().next() {
+        if let Some(name) = self.service.changes.overrides.keys().next() {
             return Err(Rejection::new(
                 format!("{host} has temporary settings ({name})"),
                 if name == "debug-log" { "etcdops debug-log off" } else { "to remove them, see: etcdops health" },
@@ -130,6 +130,6 @@ impl<'a> MemberChange<'a> {
 
     /// Whether the values of the running process can be compared with the files.
     pub(super) fn is_process_known(&self) -> bool {
-        !self.config.uses_config_file() && self.service.process_read_error.is_none()
+        !self.config.uses_config_file() && self.service.process.read_error.is_none()
     }
 }

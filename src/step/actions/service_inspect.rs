@@ -11,7 +11,7 @@ use crate::base::quote::quote;
 use crate::cluster::host::ServiceKind;
 use crate::cluster::version::Version;
 use crate::host::service::identity::ServiceName;
-use crate::host::service::{ServiceState, cold_copy, log_level};
+use crate::host::service::{ActiveState, ServiceState, cold_copy, log_level};
 use crate::host::settings::manifest;
 use crate::op::host::LogState;
 use crate::op::{Observations, QueryResult};
@@ -105,10 +105,10 @@ impl Action for ServiceInspect {
         let log = self.log_level.then(|| crate::step::log_level::read_level_changes(context, observations));
         let service = service?;
 
-        if let Some(reason) = service.process_read_error.as_ref().filter(|_| self.process) {
+        if let Some(reason) = service.process.read_error.as_ref().filter(|_| self.process) {
             return unknown(reason.clone());
         }
-        let is_missing = !service.exists && service.masked.is_none();
+        let is_missing = !service.unit.exists && service.unit.masked.is_none();
         if self.required
             && is_missing
             && let Some(host) = context.host
@@ -122,42 +122,42 @@ impl Action for ServiceInspect {
                 return conflict(format!("{}: {reason}", context.host_name()));
             }
             // A unit that is stopping still has its process.
-            if service.main_pid.is_none() && !service.is_active() && !service.ports_open.is_empty() {
+            if service.process.main_pid.is_none() && !service.is_active() && !service.network.ports_open.is_empty() {
                 return conflict(describe_foreign_listener(service, context));
             }
         }
 
         let level = effective_log_level(service, log);
         Ok(json!({
-            "exists": service.exists,
-            "masked": service.masked.is_some(),
+            "exists": service.unit.exists,
+            "masked": service.unit.masked.is_some(),
             "cannot_start": service.start_error(),
             "active": service.is_active(),
             "crashing": service.is_restarting() && !service.start_timed_out(),
             "restart_loop": service.is_in_restart_loop(),
-            "failed": service.active == "failed",
-            "enabled": service.enabled.unwrap_or(service.kind != ServiceKind::StandaloneContainer),
-            "version": service.version,
-            "data_dir": service.data_dir,
+            "failed": service.unit.active == ActiveState::Failed,
+            "enabled": service.unit.enabled.unwrap_or(service.kind != ServiceKind::StandaloneContainer),
+            "version": service.software.version,
+            "data_dir": service.storage.data_dir,
             "data_dir_doubt": service.data_dir_doubt().map(|doubt| doubt.message),
-            "data_dir_empty": service.data_dir_empty || !service.data_dir_exists,
-            "data_dir_is_mount": service.data_dir_is_mount,
+            "data_dir_empty": service.storage.data_dir_empty || !service.storage.data_dir_exists,
+            "data_dir_is_mount": service.storage.data_dir_is_mount,
             "copy_size": cold_copy::needed_space(service),
-            "wal_dir": service.wal_dir,
-            "wal_dir_is_mount": service.wal_dir_is_mount,
+            "wal_dir": service.storage.wal_dir,
+            "wal_dir_is_mount": service.storage.wal_dir_is_mount,
             "wal_inside": service.nested_wal_dir(),
             "restore_into": restore_path(service, context),
             "restore_wal_into": wal_restore_path(service, context),
             "name": member_name(service, context),
-            "member_id": service.ids.map(|ids| ids.member),
+            "member_id": service.storage.ids.map(|ids| ids.member),
             "as_member": initial_cluster_entry(service, context),
             "configured": is_configured(service, context),
-            "unit_file": service.unit_file,
-            "fenced": service.fenced,
-            "overrides": service.overrides.keys().collect::<Vec<_>>(),
-            "leases": service.revert_timers.keys().collect::<Vec<_>>(),
-            "lease_ends": service.revert_timers,
-            "leases_given_up": service.abandoned_revert_timers,
+            "unit_file": service.unit.file,
+            "fenced": service.changes.fenced,
+            "overrides": service.changes.overrides.keys().collect::<Vec<_>>(),
+            "leases": service.changes.revert_timers.keys().collect::<Vec<_>>(),
+            "lease_ends": service.changes.revert_timers,
+            "leases_given_up": service.changes.abandoned_revert_timers,
             "max_learners": max_learners(service),
             "log_level": level,
             "debug_until_restart": is_debug_until_restart(service),
@@ -172,14 +172,14 @@ impl Action for ServiceInspect {
 
 /// The path for a data directory that this run restores: next to the present one, or inside it if it is a mount point.
 fn restore_path(service: &ServiceState, context: &StepContext<'_>) -> Option<String> {
-    Some(staging_path(service.data_dir.as_deref()?, service.data_dir_is_mount, context))
+    Some(staging_path(service.storage.data_dir.as_deref()?, service.storage.data_dir_is_mount, context))
 }
 
 /// The path for a restored WAL directory, or `None` for the default location.
 fn wal_restore_path(service: &ServiceState, context: &StepContext<'_>) -> Option<String> {
     match service.nested_wal_dir() {
         Some(inside) => Some(format!("{}/{inside}", restore_path(service, context)?)),
-        None => Some(staging_path(service.wal_dir.as_deref()?, service.wal_dir_is_mount, context)),
+        None => Some(staging_path(service.storage.wal_dir.as_deref()?, service.storage.wal_dir_is_mount, context)),
     }
 }
 
@@ -196,10 +196,10 @@ fn max_learners(service: &ServiceState) -> u64 {
 
 /// The message about a process that listens on etcd's ports but does not belong to the unit.
 fn describe_foreign_listener(service: &ServiceState, context: &StepContext<'_>) -> String {
-    let ports: Vec<String> = service.ports_open.iter().map(u16::to_string).collect();
+    let ports: Vec<String> = service.network.ports_open.iter().map(u16::to_string).collect();
     let unit = context.host.map_or("etcd", |host| host.service.unit.as_str());
-    let state = if service.exists {
-        format!("its unit `{unit}` is {}", service.active)
+    let state = if service.unit.exists {
+        format!("its unit `{unit}` is {}", service.unit.active)
     } else {
         format!("there is no unit `{unit}`")
     };
@@ -213,16 +213,16 @@ fn describe_foreign_listener(service: &ServiceState, context: &StepContext<'_>) 
 
 /// The current log level. `log` holds the log lines about level changes, if they were queried.
 pub(crate) fn effective_log_level(service: &ServiceState, log: Option<QueryResult<'_, LogState>>) -> String {
-    let configured = match service.process_read_error {
+    let configured = match service.process.read_error {
         Some(_) => "not known (what etcd was started with cannot be read there)".to_owned(),
         None => log_level::configured(service).to_lowercase(),
     };
-    let set_at_start = service.version.is_none_or(Version::log_level_needs_restart);
+    let set_at_start = service.software.version.is_none_or(Version::log_level_needs_restart);
     let may_have_changed = !set_at_start && log_level::impossible(service).is_none() && service.is_active();
     let Some(log) = log.filter(|_| may_have_changed) else { return configured };
     match log.map(|log| crate::step::log_level::current(service, log)) {
         Ok(crate::step::log_level::Level::Known(level)) => level.to_lowercase(),
-        _ if service.process_read_error.is_some() => configured,
+        _ if service.process.read_error.is_some() => configured,
         Ok(crate::step::log_level::Level::Unknown(reason)) => format!("not known ({reason})"),
         Err(_) => format!("{configured}, if none was set since its start (its log cannot be read)"),
     }
@@ -233,7 +233,7 @@ pub(crate) fn is_debug_until_restart(service: &ServiceState) -> bool {
     // The override's copy of a config file was removed with the settings in it.
     let by_copy = service.setting("config-file").is_some_and(|path| path.starts_with("/run/etcdops/"));
     let outdated = service.is_outdated("log-level") == Some(true);
-    service.main_pid.is_some() && outdated && (by_copy || service.setting("log-level") == Some("debug"))
+    service.process.main_pid.is_some() && outdated && (by_copy || service.setting("log-level") == Some("debug"))
 }
 
 /// The message for a revert that the host abandoned after retrying for six hours.
@@ -243,22 +243,22 @@ pub fn describe_failed_revert(name: &str, due: &str, since: &str) -> String {
 
 /// A one-line summary of the service.
 fn summary(service: &ServiceState, host: &str, level: &str) -> String {
-    if !service.exists {
-        let masked = service.masked.as_ref().map(|unit| format!("{unit} is masked"));
+    if !service.unit.exists {
+        let masked = service.unit.masked.as_ref().map(|unit| format!("{unit} is masked"));
         return masked.unwrap_or_else(|| "no such unit".to_owned());
     }
-    let version = service.version.map(|version| format!("etcd {version}, ")).unwrap_or_default();
+    let version = service.software.version.map(|version| format!("etcd {version}, ")).unwrap_or_default();
     let until = if is_debug_until_restart(service) { " until etcd restarts: debug logging has ended" } else { "" };
-    let mut text = format!("{version}{}, log level {level}{until}", service.active);
-    for (name, ends) in &service.revert_timers {
-        text.push_str(&match service.abandoned_revert_timers.get(name) {
+    let mut text = format!("{version}{}, log level {level}{until}", service.unit.active);
+    for (name, ends) in &service.changes.revert_timers {
+        text.push_str(&match service.changes.abandoned_revert_timers.get(name) {
             Some(since) => {
                 format!("; {} (etcdops debug-log off {})", describe_failed_revert(name, ends, since), quote(host))
             }
             None => format!("; the host reverts {name} at {ends}"),
         });
     }
-    if service.fenced {
+    if service.changes.fenced {
         text.push_str("; fenced");
     }
     text

@@ -77,9 +77,9 @@ impl Action for ServiceOverride {
 
     fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
         let service = observations.service(context.host_name())?;
-        let revert_timer = service.revert_timers.get(&self.name);
+        let revert_timer = service.changes.revert_timers.get(&self.name);
         if self.off {
-            return match (service.overrides.contains_key(&self.name), revert_timer) {
+            return match (service.changes.overrides.contains_key(&self.name), revert_timer) {
                 (false, None) => Ok(json!({})),
                 (true, _) => not_yet("the override is in place"),
                 (false, Some(_)) => not_yet("the host's timer is armed"),
@@ -93,7 +93,7 @@ impl Action for ServiceOverride {
         if self.revert_after.is_some() && (!armed || context.attempts == 0) {
             return not_yet("the host's timer is not armed");
         }
-        if service.overrides.get(&self.name) != Some(&self.settings) {
+        if service.changes.overrides.get(&self.name) != Some(&self.settings) {
             return not_yet("the override is not in place");
         }
         Ok(json!({ "lease_ends": revert_timer }))
@@ -104,7 +104,9 @@ impl Action for ServiceOverride {
         let name = self.name.clone();
         let armed = service.is_revert_timer_armed(&self.name);
         let op: HostOp = match (self.off, self.revert_after) {
-            (true, _) if service.revert_timers.contains_key(&self.name) => op::DisarmRevertTimer { name }.into(),
+            (true, _) if service.changes.revert_timers.contains_key(&self.name) => {
+                op::DisarmRevertTimer { name }.into()
+            }
             (true, _) => op::DropOverride { name }.into(),
             // The timer is armed before the override, so that the host reverts it in any case.
             (false, Some(after)) if !armed || context.attempts == 0 => arm_revert_timer(context, &name, after),

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::service_start;
-use crate::host::service::ServiceState;
+use crate::host::service::{ActiveState, ServiceState};
 use crate::op::host::upgrade::SNAPSHOT_OVERRIDE;
 use crate::op::{self, Call, Observations};
 use crate::step::effects::ServiceEffect;
@@ -21,10 +21,12 @@ pub const KIND: ActionKind = ActionKind::on_hosts::<ServiceRestart>("service.res
 
 /// The old process is exiting, or the new one is about to start.
 fn is_between_processes(service: &ServiceState) -> bool {
-    let is_starting = service.active == "activating" && !service.is_restarting() && service.main_pid.is_none();
+    let is_starting = service.unit.active == ActiveState::Activating
+        && !service.is_restarting()
+        && service.process.main_pid.is_none();
     // Between the stop and the start of a restart, the unit is inactive or failed for a moment.
-    let is_queued = service.has_job && !service.is_active();
-    service.active == "deactivating" || is_starting || is_queued
+    let is_queued = service.unit.has_job && !service.is_active();
+    service.unit.active == ActiveState::Deactivating || is_starting || is_queued
 }
 
 /// Whether systemd is still working on a restart that this step has requested.
@@ -47,7 +49,7 @@ impl Action for ServiceRestart {
 
     fn probe(&self, context: &StepContext<'_>, before: Option<&Value>, observations: &Observations) -> Probe {
         let service = observation::require_unit(context, observations)?;
-        if service.fenced {
+        if service.changes.fenced {
             return conflict("etcd is fenced on this host, so a restart would leave it stopped");
         }
         let Some(first) = before.and_then(|before| before.get("invocation")) else {
@@ -55,14 +57,17 @@ impl Action for ServiceRestart {
         };
         // A reboot also changes the invocation, but does not put a prepared manifest in place.
         let changes_wait = service.config.pending_manifest.as_ref().is_some_and(|later| later.exists);
-        let renewed = !changes_wait && service.invocation.is_some() && first.as_str() != service.invocation.as_deref();
-        if renewed && service.is_active() && service.main_pid.is_some() {
-            return Ok(json!({ "invocation": service.invocation }));
+        let renewed =
+            !changes_wait && service.unit.invocation.is_some() && first.as_str() != service.unit.invocation.as_deref();
+        if renewed && service.is_active() && service.process.main_pid.is_some() {
+            return Ok(json!({ "invocation": service.unit.invocation }));
         }
         if !is_between_processes(service) {
             service_start::check_start_failure(context, observations, service, before)?;
         }
-        not_yet(service.pod_state().unwrap_or_else(|| format!("unit is {} ({})", service.active, service.sub)))
+        not_yet(
+            service.pod_state().unwrap_or_else(|| format!("unit is {} ({})", service.unit.active, service.unit.sub)),
+        )
     }
 
     /// systemd restarts a unit after the call has returned. A second call would stop the new process.
@@ -73,7 +78,7 @@ impl Action for ServiceRestart {
     fn capture_before(&self, context: &StepContext<'_>, observations: &Observations) -> Value {
         observations
             .service(context.host_name())
-            .map_or(Value::Null, |service| json!({ "invocation": service.invocation }))
+            .map_or(Value::Null, |service| json!({ "invocation": service.unit.invocation }))
     }
 
     fn next_call(&self, context: &StepContext<'_>, _observations: &Observations) -> Option<Call> {
@@ -89,6 +94,7 @@ impl Action for ServiceRestart {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::host::service::UnitState;
     use crate::op::Observation;
     use crate::op::host::HostResponse;
     use crate::step::NotDone;
@@ -96,10 +102,13 @@ mod tests {
 
     fn unit(active: &str, sub: &str, invocation: &str) -> [Observation; 1] {
         [Observation::Host(HostResponse::Service(Box::new(ServiceState {
-            exists: true,
-            active: active.to_owned(),
-            sub: sub.to_owned(),
-            invocation: Some(invocation.to_owned()),
+            unit: UnitState {
+                exists: true,
+                active: active.into(),
+                sub: sub.to_owned(),
+                invocation: Some(invocation.to_owned()),
+                ..UnitState::default()
+            },
             ..ServiceState::default()
         })))]
     }
@@ -131,9 +140,15 @@ mod tests {
     #[test]
     fn a_unit_with_a_queued_start_is_still_being_restarted() {
         for (active, sub) in [("inactive", "dead"), ("failed", "failed")] {
-            let service = ServiceState { active: active.to_owned(), sub: sub.to_owned(), ..ServiceState::default() };
+            let service = ServiceState {
+                unit: UnitState { active: active.into(), sub: sub.to_owned(), ..UnitState::default() },
+                ..ServiceState::default()
+            };
             assert!(!is_between_processes(&service));
-            assert!(is_between_processes(&ServiceState { has_job: true, ..service }));
+            assert!(is_between_processes(&ServiceState {
+                unit: UnitState { has_job: true, ..service.unit },
+                ..service
+            }));
         }
     }
 

@@ -74,19 +74,22 @@ impl Action for ServiceStart {
 
     fn probe(&self, context: &StepContext<'_>, before: Option<&Value>, observations: &Observations) -> Probe {
         let service = observation::require_unit(context, observations)?;
-        if service.fenced && !self.unfence {
+        if service.changes.fenced && !self.unfence {
             return conflict(
                 "etcd is fenced by an unfinished or abandoned run. To unfence it if no data would be lost: etcdops recover --start",
             );
         }
-        if service.fenced {
+        if service.changes.fenced {
             return not_yet("fenced");
         }
-        if self.enable && service.enabled == Some(false) {
+        if self.enable && service.unit.enabled == Some(false) {
             return not_yet("not enabled");
         }
-        if service.is_active() && service.main_pid.is_some() && service.directories.to_create().is_empty() {
-            return Ok(json!({ "invocation": service.invocation }));
+        if service.is_active()
+            && service.process.main_pid.is_some()
+            && service.storage.directories.to_create().is_empty()
+        {
+            return Ok(json!({ "invocation": service.unit.invocation }));
         }
         check_start_failure(context, observations, service, before)?;
         not_yet(describe_pending_start(context, service))
@@ -94,18 +97,18 @@ impl Action for ServiceStart {
 
     fn capture_before(&self, context: &StepContext<'_>, observations: &Observations) -> Value {
         let Ok(service) = observations.service(context.host_name()) else { return Value::Null };
-        if service.directories.to_create().is_empty() {
-            json!({ "invocation": service.invocation })
+        if service.storage.directories.to_create().is_empty() {
+            json!({ "invocation": service.unit.invocation })
         } else {
-            json!({ "invocation": service.invocation, "creates_directories": true })
+            json!({ "invocation": service.unit.invocation, "creates_directories": true })
         }
     }
 
     fn next_call(&self, context: &StepContext<'_>, observations: &Observations) -> Option<Call> {
         let service = observations.service(context.host_name()).ok()?;
-        (self.unfence || !service.fenced).then(|| match op::MakeDirectories::for_service(service, |_| true) {
+        (self.unfence || !service.changes.fenced).then(|| match op::MakeDirectories::for_service(service, |_| true) {
             Some(create) => observation::host_call(context, create),
-            None => self.start(context, service.fenced),
+            None => self.start(context, service.changes.fenced),
         })
     }
 
@@ -119,7 +122,7 @@ pub(crate) fn describe_pending_start(context: &StepContext<'_>, service: &Servic
     match service.pod_state() {
         Some(state) => state,
         None if service.is_restarting() => format!("etcd keeps exiting{}", describe_exit(service, context.host_name())),
-        None => format!("unit is {}", service.active),
+        None => format!("unit is {}", service.unit.active),
     }
 }
 
@@ -130,7 +133,7 @@ fn is_permanent_crash_loop(service: &ServiceState) -> bool {
     by_systemd
         && service.is_restarting()
         && !service.start_timed_out()
-        && (service.restarts >= MAX_RESTARTS || is_permanent())
+        && (service.unit.restarts >= MAX_RESTARTS || is_permanent())
 }
 
 /// Refuses to continue if this step has requested a start, but systemd has dropped it or etcd has exited again.
@@ -146,7 +149,8 @@ pub(crate) fn check_start_failure(
     }
 
     let before = before.and_then(|before| before.get("invocation"));
-    let is_new = |before: &Value| service.invocation.is_some() && before.as_str() != service.invocation.as_deref();
+    let is_new =
+        |before: &Value| service.unit.invocation.is_some() && before.as_str() != service.unit.invocation.as_deref();
     let host = context.host_name();
     if !before.is_some_and(is_new) {
         // A resumed run has no earlier observation until it repeats the start.
@@ -179,7 +183,7 @@ pub(crate) fn check_start_failure(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::host::service::{Directories, NewDirectory};
+    use crate::host::service::{ActiveState, Directories, LogExcerpts, NewDirectory, UnitState};
     use crate::op::Observation;
     use crate::op::host::HostResponse;
     use crate::step::membership::tests::{ActionTestExt, with_host_context};
@@ -199,12 +203,15 @@ mod tests {
 
     fn looping(line: &str, restarts: u32) -> ServiceState {
         ServiceState {
-            exists: true,
-            active: "activating".to_owned(),
-            sub: "auto-restart".to_owned(),
-            invocation: Some("new".to_owned()),
-            last_log: vec![line.to_owned()],
-            restarts,
+            unit: UnitState {
+                exists: true,
+                active: ActiveState::Activating,
+                sub: "auto-restart".to_owned(),
+                invocation: Some("new".to_owned()),
+                restarts,
+                ..UnitState::default()
+            },
+            logs: LogExcerpts { last: vec![line.to_owned()], ..LogExcerpts::default() },
             ..ServiceState::default()
         }
     }
@@ -231,7 +238,10 @@ mod tests {
         assert!(matches!(probed(&looping(CHDIR, 9), &before, 1), Err(NotDone::NotYet(_))));
         let missing = vec![NewDirectory { path: "/data".to_owned(), is_private: true }];
         let directories = Directories { missing, ..Directories::default() };
-        let doomed = ServiceState { main_pid: Some(7), sub: "start".to_owned(), directories, ..looping(CHDIR, 9) };
+        let mut doomed = looping(CHDIR, 9);
+        doomed.process.main_pid = Some(7);
+        doomed.unit.sub = "start".to_owned();
+        doomed.storage.directories = directories;
         assert!(matches!(probed(&doomed, &before, 0), Err(NotDone::NotYet(_))));
     }
 }

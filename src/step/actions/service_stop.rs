@@ -62,16 +62,16 @@ impl ServiceStop {
 
     /// A masked unit can be stopped and fenced, but not started again.
     fn accepts_mask(&self, service: &ServiceState) -> bool {
-        service.masked.is_some() && (self.keep_stopped || self.fence)
+        service.unit.masked.is_some() && (self.keep_stopped || self.fence)
     }
 
     fn must_disable(&self, service: &ServiceState) -> bool {
-        self.disable && service.enabled == Some(true)
+        self.disable && service.unit.enabled == Some(true)
     }
 
     /// Whether the timer of an earlier temporary stop would undo this permanent stop. A fence blocks such a timer.
     fn would_restart(&self, service: &ServiceState) -> bool {
-        service.restart_timer_armed && self.restart_delay().is_none() && !self.fence
+        service.changes.restart_timer_armed && self.restart_delay().is_none() && !self.fence
     }
 
     /// This step has not armed its own timer yet. The timer of an earlier stop could start etcd too early.
@@ -119,8 +119,8 @@ impl Action for ServiceStop {
 
     /// An etcd that was stopped before stays stopped: the end of this hold must not start it.
     fn hold_skip_reason(&self, service: &ServiceState) -> Option<&'static str> {
-        let stays = if self.fence { service.fenced } else { !service.restart_timer_armed };
-        let has_unit = service.exists || self.accepts_mask(service);
+        let stays = if self.fence { service.changes.fenced } else { !service.changes.restart_timer_armed };
+        let has_unit = service.unit.exists || self.accepts_mask(service);
         (has_unit && service.is_verified_stopped() && stays).then_some("etcd is already stopped and stays stopped")
     }
 
@@ -145,7 +145,7 @@ impl Action for ServiceStop {
             return not_yet(reason);
         }
 
-        if self.fence && !service.fenced {
+        if self.fence && !service.changes.fenced {
             return not_yet("stopped, not fenced yet");
         }
         if self.must_disable(service) {
@@ -160,7 +160,7 @@ impl Action for ServiceStop {
 
         let was_stopped_before = before.is_some_and(|before| before["running"] == false);
         let killed = describe_kill(service).filter(|_| context.attempts > 0 && !was_stopped_before);
-        Ok(json!({ "data_dir": service.data_dir, "fenced": service.fenced, SUMMARY_KEY: killed }))
+        Ok(json!({ "data_dir": service.storage.data_dir, "fenced": service.changes.fenced, SUMMARY_KEY: killed }))
     }
 
     /// The state to which a reverted stop returns.
@@ -179,7 +179,7 @@ impl Action for ServiceStop {
         if service.is_active() && (!self.fence || self.disable) {
             return Some(observation::host_call(context, self.stop()));
         }
-        if self.fence && (!service.fenced || service.is_active()) {
+        if self.fence && (!service.changes.fenced || service.is_active()) {
             return Some(observation::host_call(context, self.fence()));
         }
         // etcd is stopped already: a removed member exits on its own, and an earlier step or another tool may have stopped it temporarily.
@@ -216,7 +216,7 @@ mod tests {
 
     use super::ServiceStop;
     use crate::base::duration::Span;
-    use crate::host::service::ServiceState;
+    use crate::host::service::{ActiveState, ChangesState, ProcessState, ServiceState, UnitState};
     use crate::op::host::{HostOp, HostResponse};
 
     use crate::op::{self, CallTarget, Observation};
@@ -228,10 +228,8 @@ mod tests {
         let stop = ServiceStop { fence: true, disable: true, ..ServiceStop::default() };
         let seen = |enabled| {
             [Observation::Host(HostResponse::Service(Box::new(ServiceState {
-                exists: true,
-                active: "inactive".to_owned(),
-                fenced: true,
-                enabled,
+                unit: UnitState { exists: true, active: ActiveState::Inactive, enabled, ..UnitState::default() },
+                changes: ChangesState { fenced: true, ..ChangesState::default() },
                 ..ServiceState::default()
             })))]
         };
@@ -254,10 +252,9 @@ mod tests {
     fn a_kill_is_reported_only_if_etcd_ran_before_the_step() {
         let stop = ServiceStop { fence: true, ..ServiceStop::default() };
         let observations = [Observation::Host(HostResponse::Service(Box::new(ServiceState {
-            exists: true,
-            active: "failed".to_owned(),
-            exit_status: Some(137),
-            fenced: true,
+            unit: UnitState { exists: true, active: ActiveState::Failed, ..UnitState::default() },
+            process: ProcessState { exit_status: Some(137), ..ProcessState::default() },
+            changes: ChangesState { fenced: true, ..ChangesState::default() },
             ..ServiceState::default()
         })))];
 
@@ -273,11 +270,14 @@ mod tests {
 
     #[test]
     fn a_running_etcd_leads_to_the_advice_to_freeze() {
-        let in_state =
-            |active: &str| ServiceState { exists: true, active: active.to_owned(), ..ServiceState::default() };
+        let in_state = |active: &str| ServiceState {
+            unit: UnitState { exists: true, active: active.into(), ..UnitState::default() },
+            ..ServiceState::default()
+        };
 
         assert!(super::explain_if_not_stopped(&in_state("active")).unwrap().contains("set `freeze`"));
-        let stopping = ServiceState { main_pid: Some(7), ..in_state("deactivating") };
+        let mut stopping = in_state("deactivating");
+        stopping.process.main_pid = Some(7);
         assert!(!super::explain_if_not_stopped(&stopping).unwrap().contains("set `freeze`"));
         assert_eq!(super::explain_if_not_stopped(&in_state("inactive")), None);
     }
@@ -285,9 +285,8 @@ mod tests {
     #[test]
     fn pending_restart_timer_requires_another_stop() {
         let observations = [Observation::Host(HostResponse::Service(Box::new(ServiceState {
-            exists: true,
-            active: "inactive".to_owned(),
-            restart_timer_armed: true,
+            unit: UnitState { exists: true, active: ActiveState::Inactive, ..UnitState::default() },
+            changes: ChangesState { restart_timer_armed: true, ..ChangesState::default() },
             ..ServiceState::default()
         })))];
         let lasting = ServiceStop::default();
@@ -302,9 +301,8 @@ mod tests {
         let stop = ServiceStop { start_again_after: Some(Span::seconds(60)), ..ServiceStop::default() };
         for restart_timer_armed in [true, false] {
             let observations = [Observation::Host(HostResponse::Service(Box::new(ServiceState {
-                exists: true,
-                active: "inactive".to_owned(),
-                restart_timer_armed,
+                unit: UnitState { exists: true, active: ActiveState::Inactive, ..UnitState::default() },
+                changes: ChangesState { restart_timer_armed, ..ChangesState::default() },
                 ..ServiceState::default()
             })))];
             with_context(|context| {

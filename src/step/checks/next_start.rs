@@ -72,14 +72,14 @@ pub fn find_start_blocker(service: &ServiceState, cluster: &KnownCluster, prepar
     let mut faults = service.next_start(cluster).faults.into_iter().filter(|one| one.code != Code::DataFilesLost);
     // Overrides of etcdops are removed before the start.
     let ours = |fault: &StartFault| {
-        let mut names = service.overrides.keys();
+        let mut names = service.changes.overrides.keys();
         names.any(|name| is_from_override(name, fault.place.as_ref()))
     };
     let is_read_only = service.start_environment.needs.unusable.iter().any(|path| path.fault == PathFault::ReadOnly);
     // A stopped host without data may be a new member, so leave that case to `bootstrap`.
     let counts = |fault: &StartFault| match fault.outcome {
         StartOutcome::Forces => !prepared || !ours(fault),
-        StartOutcome::Founds | StartOutcome::Joins => !prepared && service.main_pid.is_some(),
+        StartOutcome::Founds | StartOutcome::Joins => !prepared && service.process.main_pid.is_some(),
         // New data needs a writable disk too.
         _ => !prepared || fault.check == Check::DataFiles && is_read_only,
     };
@@ -98,7 +98,7 @@ fn is_from_override(name: &str, place: Option<&FileLocation>) -> bool {
 
 /// The refusal for a directory that etcdops must not create.
 pub(super) fn refuse_directories(host: &str, service: &ServiceState, obstacle: &DirectoryObstacle) -> Verdict {
-    let remedy = obstacle.remedy(service.user.as_deref().unwrap_or("root"));
+    let remedy = obstacle.remedy(service.unit.user.as_deref().unwrap_or("root"));
     refuse(format!("{host}: {}", obstacle.text()), format!("on {host}: {remedy}"))
 }
 
@@ -117,7 +117,7 @@ impl Condition for NextStartIsSafe {
         for (host, service) in observations.query_hosts(&self.on, &op::InspectService) {
             let service = service?;
             // Do not write new data to a mount point whose volume is missing.
-            if let Some(obstacle) = service.directories.obstacle.as_ref().filter(|_| self.prepared) {
+            if let Some(obstacle) = service.storage.directories.obstacle.as_ref().filter(|_| self.prepared) {
                 return refuse_directories(host, service, obstacle);
             }
             if let Some(fault) = find_start_blocker(service, &known_cluster(observed, host), self.prepared) {
@@ -145,6 +145,7 @@ mod tests {
     use std::sync::Arc;
 
     use super::*;
+    use crate::host::service::ChangesState;
     use crate::host::settings::{ConfigKind, ConfigState, ConfigText, Setting, SettingFrom};
 
     /// A unit whose next start is forced by a line in this file, in addition to our own override.
@@ -164,7 +165,10 @@ mod tests {
         };
         ServiceState {
             config: Arc::new(config),
-            overrides: BTreeMap::from([("force-new-cluster".to_owned(), BTreeMap::new())]),
+            changes: ChangesState {
+                overrides: BTreeMap::from([("force-new-cluster".to_owned(), BTreeMap::new())]),
+                ..ChangesState::default()
+            },
             ..ServiceState::default()
         }
     }

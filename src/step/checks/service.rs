@@ -91,24 +91,24 @@ impl Condition for ServiceIs {
         let host = self.host(context);
         let fail = |saw: String| refuse_without_hint(format!("{host}: {saw}"));
 
-        let hides_data = self.data_dir_empty == Some(false) && service.data_dir.is_none();
+        let hides_data = self.data_dir_empty == Some(false) && service.storage.data_dir.is_none();
         let needs_unit = self.exists == Some(true) || self.may_begin || hides_data;
         if needs_unit && let Some(reason) = service.masked_unit_error() {
             return fail(reason);
         }
         match self.exists {
-            Some(true) if !service.exists => {
+            Some(true) if !service.unit.exists => {
                 let unnamed =
                     || add_kubeadm_hint(refuse_missing_unit(context, host, &service.config), host, &service.config);
                 return refuse_not_installed(host, observations).unwrap_or_else(unnamed);
             }
-            Some(false) if service.exists => return fail("the unit is there".to_owned()),
-            _ if self.may_begin && !service.exists => return refuse_missing_unit(context, host, &service.config),
+            Some(false) if service.unit.exists => return fail("the unit is there".to_owned()),
+            _ if self.may_begin && !service.unit.exists => return refuse_missing_unit(context, host, &service.config),
             _ => {}
         }
 
         match (self.running, service.not_stopped_reason()) {
-            (Some(true), _) if !service.is_active() => return fail(format!("unit is {}", service.active)),
+            (Some(true), _) if !service.is_active() => return fail(format!("unit is {}", service.unit.active)),
             (Some(false), Some(reason))
                 if service.is_active() && observations.cluster().is_ok_and(|now| now.is_new_on(host)) =>
             {
@@ -118,9 +118,9 @@ impl Condition for ServiceIs {
             _ => {}
         }
 
-        let empty = service.data_dir_empty || !service.data_dir_exists;
+        let empty = service.storage.data_dir_empty || !service.storage.data_dir_exists;
         if self.data_dir_empty.is_some_and(|wanted| wanted != empty) {
-            let directory = service.data_dir.clone().unwrap_or_default();
+            let directory = service.storage.data_dir.clone().unwrap_or_default();
             return fail(format!("{directory} is {}", if empty { "empty" } else { "not empty" }));
         }
         if self.may_begin
@@ -129,24 +129,28 @@ impl Condition for ServiceIs {
             return refusal;
         }
 
-        if self.fenced.is_some_and(|wanted| wanted != service.fenced) {
-            return fail(if service.fenced { "it is fenced".to_owned() } else { "it is not fenced".to_owned() });
+        if self.fenced.is_some_and(|wanted| wanted != service.changes.fenced) {
+            return fail(if service.changes.fenced {
+                "it is fenced".to_owned()
+            } else {
+                "it is not fenced".to_owned()
+            });
         }
         if let Some(saw) = self.find_settings_mismatch(service) {
             return fail(saw);
         }
 
         if let Some(name) = &self.may_override
-            && let Some(reason) = override_conflict(&service.overrides, name)
+            && let Some(reason) = override_conflict(&service.changes.overrides, name)
         {
             return refuse(format!("{host}: {reason}"), "resume or abandon the run that fenced it: etcdops runs list");
         }
         if self.checks_process_settings()
-            && let Some(reason) = &service.process_read_error
+            && let Some(reason) = &service.process.read_error
         {
             return Err(Unmet::Unknown(format!("{host}: {reason}")));
         }
-        Ok(format!("{host}: unit is {}", service.active))
+        Ok(format!("{host}: unit is {}", service.unit.active))
     }
 
     fn causes_other_refusals(&self, context: &StepContext<'_>, observations: &Observations) -> bool {
@@ -194,7 +198,7 @@ fn refuse_fresh_start(host: &str, service: &ServiceState) -> Option<Verdict> {
     if let Some(refusal) = refuse_unknown_data_dir(host, service) {
         return Some(refusal);
     }
-    if let Some(obstacle) = &service.directories.obstacle {
+    if let Some(obstacle) = &service.storage.directories.obstacle {
         return Some(refuse_directories(host, service, obstacle));
     }
 
@@ -205,14 +209,14 @@ fn refuse_fresh_start(host: &str, service: &ServiceState) -> Option<Verdict> {
         return Some(refuse(saw, format!("create the {account} on {host}")));
     }
 
-    let reason = service.create_data_error.as_ref()?;
-    let data = service.data_dir.clone()?;
-    let user = service.user.as_deref().unwrap_or("root");
-    let hint = match service.data_dir_link.clone() {
-        Some(link) if !service.data_dir_exists => {
+    let reason = service.storage.create_data_error.as_ref()?;
+    let data = service.storage.data_dir.clone()?;
+    let user = service.unit.user.as_deref().unwrap_or("root");
+    let hint = match service.storage.data_dir_link.clone() {
+        Some(link) if !service.storage.data_dir_exists => {
             format!("on {host}: {}", DirectoryObstacle::DanglingLink { link, target: data }.remedy(user))
         }
-        _ if service.wal_dir.is_none() => {
+        _ if service.storage.wal_dir.is_none() => {
             format!("on {host}: {}", join(["install", "-d", "-m", "700", "-o", user, &data]))
         }
         _ => "create a directory there that etcd's user owns, and point the setting at a subdirectory of it".to_owned(),
@@ -278,17 +282,17 @@ impl ServiceIs {
     }
 
     fn find_settings_mismatch(&self, service: &ServiceState) -> Option<String> {
-        if let Some(name) = self.with_override.as_ref().filter(|name| !service.overrides.contains_key(*name)) {
+        if let Some(name) = self.with_override.as_ref().filter(|name| !service.changes.overrides.contains_key(*name)) {
             return Some(format!("the override {name} is not in place"));
         }
-        if let Some(name) = self.no_override.as_ref().filter(|name| service.overrides.contains_key(*name)) {
+        if let Some(name) = self.no_override.as_ref().filter(|name| service.changes.overrides.contains_key(*name)) {
             return Some(format!("the override {name} is still in place"));
         }
 
-        if self.checks_process_settings() && service.main_pid.is_none() {
+        if self.checks_process_settings() && service.process.main_pid.is_none() {
             return Some("etcd is not running".to_owned());
         }
-        if service.process_read_error.is_some() {
+        if service.process.read_error.is_some() {
             return None;
         }
 
@@ -313,6 +317,7 @@ impl ServiceIs {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::host::service::{ActiveState, ChangesState, ProcessState, UnitState};
     use crate::host::settings::{Setting, SettingFrom};
     use crate::op::Observation;
     use crate::op::host::HostResponse;
@@ -335,8 +340,11 @@ mod tests {
             ..ServiceIs::default()
         };
         let beside = |name: &str| ServiceState {
-            exists: true,
-            overrides: BTreeMap::from([(name.to_owned(), BTreeMap::new())]),
+            unit: UnitState { exists: true, ..UnitState::default() },
+            changes: ChangesState {
+                overrides: BTreeMap::from([(name.to_owned(), BTreeMap::new())]),
+                ..ChangesState::default()
+            },
             ..ServiceState::default()
         };
         assert!(evaluate(&forces, &beside("debug-log")).is_ok());
@@ -356,15 +364,15 @@ mod tests {
             ServiceIs { runs_as_configured: vec!["log-level".to_owned()], ..ServiceIs::default() },
         ];
         let mut service = ServiceState {
-            active: "active".to_owned(),
-            main_pid: Some(41),
+            unit: UnitState { active: ActiveState::Active, ..UnitState::default() },
+            process: ProcessState { main_pid: Some(41), ..ProcessState::default() },
             settings: BTreeMap::from([("log-level".to_owned(), set("debug"))]),
             ..ServiceState::default()
         };
         for condition in &conditions {
             assert!(evaluate(condition, &service).is_ok(), "{condition:?}");
         }
-        service.process_read_error = Some("it cannot be read: become: sudo".to_owned());
+        service.process.read_error = Some("it cannot be read: become: sudo".to_owned());
         for condition in &conditions {
             let verdict = evaluate(condition, &service);
             let Err(Unmet::Unknown(reason)) = &verdict else {

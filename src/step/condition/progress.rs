@@ -85,7 +85,7 @@ impl WaitProgress {
         unit: Option<&ServiceState>,
     ) -> Self {
         let responds = counters.iter().any(Option::is_some);
-        let on_disk = unit.and_then(|unit| unit.data_size);
+        let on_disk = unit.and_then(|unit| unit.storage.data_size);
         Self {
             counters: counters.into_iter().chain([on_disk]).collect(),
             stall_timeout: Some(match unit {
@@ -117,7 +117,7 @@ impl WaitProgress {
                 .as_deref()
                 .filter(|_| is_on)
                 .and_then(|host| Some((host, watch.periodic.service(host).ok()?)));
-            if !observed.member_list_known && unit.is_some_and(|(_, unit)| unit.fenced) {
+            if !observed.member_list_known && unit.is_some_and(|(_, unit)| unit.changes.fenced) {
                 continue;
             }
 
@@ -125,7 +125,7 @@ impl WaitProgress {
             let Some((host, unit)) = unit else { continue };
             let is_known = |obstacle: &Obstacle| !matches!(obstacle.outlook, Outlook::Unknown | Outlook::Exited);
             if let Some(obstacle) = watch.find_obstacle(host, unit).filter(is_known) {
-                found.push(BlockedVoter { is_needed: is_needed(host), obstacle, data_size: unit.data_size });
+                found.push(BlockedVoter { is_needed: is_needed(host), obstacle, data_size: unit.storage.data_size });
             }
         }
 
@@ -193,7 +193,7 @@ impl WaitContext<'_> {
     }
 
     pub(crate) fn exit_obstacle(&self, host: &str, unit: &ServiceState) -> Obstacle {
-        let state = if unit.is_active() { "crash-looping" } else { unit.active.as_str() };
+        let state = if unit.is_active() { "crash-looping" } else { unit.unit.active.as_str() };
         let (ending, cause) = self.explain_exit(host, unit);
         let by_hand = || match self.context.cluster.host(host) {
             Some(host) => service::manager_for_kind(unit.kind).start_hint(host),

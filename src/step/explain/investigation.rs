@@ -49,7 +49,7 @@ impl<'a> MemberEvidence<'a> {
             return self.member.is_some() && self.state.is_some_and(|state| state.standing == MemberHealth::Healthy);
         }
         match self.service {
-            Some(service) => service.is_active() && service.main_pid.is_some(),
+            Some(service) => service.is_active() && service.process.main_pid.is_some(),
             None => self.state.is_some_and(|state| state.standing != MemberHealth::Unreachable),
         }
     }
@@ -67,8 +67,9 @@ pub struct Investigation<'a> {
 /// A unit is already active while its container is being created. Refused peer connections are then not a network
 /// fault.
 fn explain_starting_container(service: &ServiceState) -> Option<Explanation> {
-    let is_early = service.main_pid.is_none() || service.age.is_some_and(|age| age < MAX_FRESH_AGE_SECS);
-    (service.config.container.is_some() && is_early && service.ports_open.is_empty()).then(|| {
+    let is_early =
+        service.process.main_pid.is_none() || service.process.age.is_some_and(|age| age < MAX_FRESH_AGE_SECS);
+    (service.config.container.is_some() && is_early && service.network.ports_open.is_empty()).then(|| {
         let hint = Hint::when("Check again in a few seconds", etcdops("health"))
             .line(Hint::when("If this lasts", etcdops("logs").arg(HOST)));
         new_explanation(Reason::Stopped, "the service is active, but etcd has not opened its ports yet", hint)
@@ -112,12 +113,12 @@ impl<'a> Investigation<'a> {
         let on_host = explain(service, self.observed.is_new_on(self.subject.host))
             .or_else(|| explain_starting_container(service));
         let sign = find_known_sign(service).map(|(sign, _)| sign);
-        if !service.fenced && sign.is_some_and(|sign| sign.reason == Reason::PeersUnreachable) {
+        if !service.changes.fenced && sign.is_some_and(|sign| sign.reason == Reason::PeersUnreachable) {
             return peers::explain_rejected_join(self).or(on_host);
         }
 
         let blames_peers = sign.map_or_else(|| service.start_timed_out(), |sign| sign.when == When::Starting);
-        if service.fenced || on_host.is_some() && !blames_peers {
+        if service.changes.fenced || on_host.is_some() && !blames_peers {
             return on_host;
         }
 
@@ -142,10 +143,10 @@ impl<'a> Investigation<'a> {
             [host] => format!("The log of {host} has no known error"),
             hosts => format!("The logs of {} have no known error", hosts.join(", ")),
         };
-        let lines = service.last_log.iter().chain(self.lines_since_start(self.subject.log).map(|line| &line.text));
+        let lines = service.logs.last.iter().chain(self.lines_since_start(self.subject.log).map(|line| &line.text));
         let warning = lines.rev().find(|line| is_warning(line) && !is_about_request(line));
         let warning = warning.map(|line| format!(". Last warning: {}", extract_message(line))).unwrap_or_default();
-        Some(format!("The service is {}. {logs}{warning}", service.active))
+        Some(format!("The service is {}. {logs}{warning}", service.unit.active))
     }
 
     /// The recent lines of a log that are not older than the subject's process.
@@ -153,7 +154,8 @@ impl<'a> Investigation<'a> {
         &self,
         log: Option<&'a RecentLog>,
     ) -> impl DoubleEndedIterator<Item = &'a RecentLine> + use<'a> {
-        let age = self.subject.service.and_then(|service| service.age).unwrap_or(RECENT_SECONDS).min(RECENT_SECONDS);
+        let age =
+            self.subject.service.and_then(|service| service.process.age).unwrap_or(RECENT_SECONDS).min(RECENT_SECONDS);
         log.into_iter().flat_map(|log| &log.lines).filter(move |line| line.age <= age)
     }
 
@@ -166,7 +168,7 @@ impl<'a> Investigation<'a> {
     /// The data directory has the ID of a member that belongs on another host, as after the cloning of a machine.
     fn explain_copied_data(&self, service: &ServiceState) -> Option<Explanation> {
         let own = self.subject.member?;
-        let found = service.ids?.member;
+        let found = service.storage.ids?.member;
         let original = self.others.iter().find(|other| other.member.is_some_and(|member| member.id == found))?;
 
         // With the settings of that member, SSH leads to its host.
@@ -179,13 +181,13 @@ impl<'a> Investigation<'a> {
 
     /// A member cannot finish its start if it has committed more entries than the cluster has.
     fn explain_ahead_of_cluster(&self, service: &ServiceState) -> Option<Explanation> {
-        let lines = service.last_log.iter().chain(self.lines_since_start(self.subject.log).map(|line| &line.text));
+        let lines = service.logs.last.iter().chain(self.lines_since_start(self.subject.log).map(|line| &line.text));
         let line = lines.rev().find(|line| line.contains(RAFT_STATE) && !is_about_request(line))?;
         let own: u64 = line.split_once("commit: ")?.1.split(',').next()?.parse().ok()?;
         let working_peers = self.others.iter().filter(|other| other.is_working_peer(self.observed));
         let cluster = working_peers.filter_map(|other| other.state?.raft_index).max()?;
         // The others may have been queried before this member was stopped.
-        let has_settled = service.age.is_some_and(|age| age >= MAX_FRESH_AGE_SECS);
+        let has_settled = service.process.age.is_some_and(|age| age >= MAX_FRESH_AGE_SECS);
         (self.observed.quorum_verified && has_settled && own > cluster).then(|| Explanation {
             text: format!(
                 "etcd has committed {own} Raft entries, but the cluster has only {cluster}. It may have data that the other members lost"

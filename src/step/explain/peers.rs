@@ -42,7 +42,7 @@ pub(super) fn explain_failed_link(case: &Investigation<'_>) -> Option<Explanatio
     // A member that has just started does not listen yet, and one that is still loading its database does not accept
     // connections.
     let is_loading =
-        case.subject.service.is_some_and(|service| service.age.is_some_and(|age| age < MAX_FRESH_AGE_SECS));
+        case.subject.service.is_some_and(|service| service.process.age.is_some_and(|age| age < MAX_FRESH_AGE_SECS));
     let counts =
         |failure: &&Failure<'_>| LINK_SIGNS[failure.sign_index].is_permanent || !(failure.is_from_peer && is_loading);
     failures.iter().filter(counts).min_by_key(|failure| failure.sign_index).map(explain_failure)

@@ -4,8 +4,8 @@ use super::line::{extract_message, is_fatal};
 use super::{Explanation, Reason, SINGLE_HOST, find_known_sign, new_explanation};
 use crate::base::hint::{Hint, etcdops};
 use crate::cluster::statefulset::StatefulSet;
-use crate::host::service::ServiceState;
 use crate::host::service::signs::logs;
+use crate::host::service::{LogExcerpts, ServiceState};
 use crate::op::host::{PodExit, PodState};
 
 pub fn suggest_describing_pod(set: &StatefulSet) -> Hint {
@@ -41,7 +41,10 @@ fn explain_exit(exit: &PodExit, check: Hint) -> Explanation {
         return new_explanation(Reason::CannotStart, "etcd ran out of memory (OOMKilled)", hint);
     }
     let hint = Hint::when("Read the log", logs()).line(check);
-    let stopped = ServiceState { last_log: exit.log.clone(), ..ServiceState::default() };
+    let stopped = ServiceState {
+        logs: LogExcerpts { last: exit.log.clone(), ..LogExcerpts::default() },
+        ..ServiceState::default()
+    };
     if let Some((sign, line)) = find_known_sign(&stopped) {
         let hint = if sign.reason.is_lost() { suggest_replacing_pod() } else { hint };
         let evidence = Some(format!("Log: {}", extract_message(line)));

@@ -9,8 +9,10 @@ use crate::host::service::signs::then_restart;
 
 /// A client endpoint mismatch takes precedence, because it hides the member's health.
 pub(super) fn explain_mismatch(case: &Investigation<'_>) -> Option<Explanation> {
-    let service =
-        case.subject.service.filter(|service| service.main_pid.is_some() && service.process_read_error.is_none())?;
+    let service = case
+        .subject
+        .service
+        .filter(|service| service.process.main_pid.is_some() && service.process.read_error.is_none())?;
 
     let silent =
         case.subject.state.filter(|state| state.standing != MemberHealth::Healthy && state.raft_term.is_none());

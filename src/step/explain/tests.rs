@@ -1,8 +1,8 @@
 use std::collections::BTreeSet;
 
 use super::*;
-use crate::host::service::NewDirectory;
 use crate::host::service::signs::SIGNS;
+use crate::host::service::{ActiveState, LogExcerpts, NewDirectory, ProcessState, StorageState, UnitState};
 use crate::host::settings::{ConfigState, Setting, SettingFrom};
 
 mod cases;
@@ -18,10 +18,9 @@ fn explain_for_member(service: &ServiceState, host: &str, member: &str, is_new: 
 
 fn with_log(lines: &[&str]) -> ServiceState {
     ServiceState {
-        exists: true,
-        active: "failed".to_owned(),
-        exit_status: Some(2),
-        last_log: lines.iter().map(ToString::to_string).collect(),
+        unit: UnitState { exists: true, active: ActiveState::Failed, ..UnitState::default() },
+        process: ProcessState { exit_status: Some(2), ..ProcessState::default() },
+        logs: LogExcerpts { last: lines.iter().map(ToString::to_string).collect(), ..LogExcerpts::default() },
         ..ServiceState::default()
     }
 }
@@ -137,7 +136,8 @@ const LINES: &[(&str, &str)] = &[
 fn every_known_log_message_has_a_hint() {
     let mut understood: BTreeSet<&[&str]> = BTreeSet::new();
     for (line, command) in LINES {
-        let starting = ServiceState { active: "activating".to_owned(), ..with_log(&["starting", line]) };
+        let mut starting = with_log(&["starting", line]);
+        starting.unit.active = ActiveState::Activating;
         let found = explain_for_member(&starting, "etcd-2", "e2", false).unwrap();
         assert!(found.hint.to_string().contains(command), "{line}: {}", found.hint);
         let means = |sign: &&Sign| sign.fragments.iter().all(|word| line.contains(word));
@@ -162,7 +162,8 @@ fn systemd_failure_shows_path_and_start_limit() {
     for part in ["226/NAMESPACE", "/gone", "start limit"] {
         assert!(text.contains(part), "{text}");
     }
-    let removed = ServiceState { data_dir: Some("/gone".to_owned()), ..service };
+    let removed =
+        ServiceState { storage: StorageState { data_dir: Some("/gone".to_owned()), ..service.storage }, ..service };
     assert_eq!(explain(&removed, false).unwrap().reason, Reason::DataLost);
 }
 
@@ -206,7 +207,8 @@ fn panic_message_is_preferred_to_its_stack_trace() {
 #[test]
 fn sigkill_is_reported_with_its_cause() {
     let said = |status, line: &str| {
-        let service = ServiceState { exit_status: Some(status), ..with_log(&[line]) };
+        let mut service = with_log(&[line]);
+        service.process.exit_status = Some(status);
         explain_for_member(&service, "etcd-2", "e2", false).unwrap().text
     };
     let text = said(137, "etcd.service: State 'stop-sigterm' timed out. Killing.");
@@ -226,12 +228,15 @@ fn peer_errors_do_not_explain_a_stopped_member() {
     let found = explain_for_member(&stopped, "etcd-1", "e1", false).unwrap();
     assert_eq!(found.hint.to_string(), "etcdops start etcd-1");
     // A member that never finishes its start may be the foreign one; the log does not show which one it is.
-    let waiting = ServiceState { active: "activating".to_owned(), ..stopped };
+    let waiting = ServiceState { unit: UnitState { active: ActiveState::Activating, ..stopped.unit }, ..stopped };
     let found = explain_for_member(&waiting, "etcd-1", "e1", false).unwrap();
     assert!(found.text.contains("cluster ID mismatch") && !found.reason.is_lost(), "{found:?}");
     // If the peers reject this member, its own certificate is at fault.
     let refused_by_others = ServiceState {
-        last_log: vec![r#"{"msg":"rejected connection","error":"remote error: tls: bad certificate"}"#.to_owned()],
+        logs: LogExcerpts {
+            last: vec![r#"{"msg":"rejected connection","error":"remote error: tls: bad certificate"}"#.to_owned()],
+            ..waiting.logs
+        },
         ..waiting
     };
     let found = explain_for_member(&refused_by_others, "etcd-1", "e1", false).unwrap();
@@ -260,11 +265,9 @@ fn exit_description_has_the_cause_but_no_stack_trace() {
 /// With `Restart=always`, the unit counts as active between restarts.
 #[test]
 fn crash_loop_quotes_the_log() {
-    let looping = ServiceState {
-        active: "activating".to_owned(),
-        sub: "auto-restart".to_owned(),
-        ..with_log(&["panic: what", "goroutine 1 [running]:", "main.main()"])
-    };
+    let mut looping = with_log(&["panic: what", "goroutine 1 [running]:", "main.main()"]);
+    looping.unit.active = ActiveState::Activating;
+    looping.unit.sub = "auto-restart".to_owned();
     let found = explain_for_member(&looping, "etcd-2", "e2", false).unwrap();
     assert!(
         found.text.ends_with("keeps crashing with status 2. The cause is unknown. Last log line: panic: what"),
@@ -276,7 +279,8 @@ fn crash_loop_quotes_the_log() {
 
 #[test]
 fn fence_hint_depends_on_membership() {
-    let fenced = ServiceState { fenced: true, ..with_log(&[]) };
+    let mut fenced = with_log(&[]);
+    fenced.changes.fenced = true;
     let hint = |is_new| explain_for_member(&fenced, "etcd-4", "1a", is_new).unwrap().hint.to_string();
     assert_eq!(hint(true), "etcdops add-member etcd-4");
     assert!(hint(false).ends_with("etcdops recover --start"));
@@ -287,9 +291,14 @@ fn only_a_stopped_unit_is_explained() {
     let found = explain_for_member(&with_log(&["bye"]), "etcd-2", "e2", false).unwrap();
     assert_eq!(found.text, "etcd exited with status 2. The cause is unknown. Last log line: bye");
     assert_eq!(found.hint.to_string(), "etcdops start etcd-2");
-    let running = ServiceState { exists: true, active: "active".to_owned(), ..ServiceState::default() };
+    let running = ServiceState {
+        unit: UnitState { exists: true, active: ActiveState::Active, ..UnitState::default() },
+        ..ServiceState::default()
+    };
     assert_eq!(explain_for_member(&running, "etcd-2", "e2", false), None);
-    let lost = ServiceState { data_dir: Some("/d".to_owned()), last_log: Vec::new(), ..with_log(&[]) };
+    let mut lost = with_log(&[]);
+    lost.storage.data_dir = Some("/d".to_owned());
+    lost.logs.last = Vec::new();
     let found = explain_for_member(&lost, "etcd-2", "e2", false).unwrap();
     assert_eq!(found.text, "etcd is not running, and the data directory /d holds no data");
     assert!(found.reason.is_lost(), "{found:?}");
@@ -309,7 +318,9 @@ fn non_fatal_errors_are_ignored() {
     for later in [READY, "received signal; shutting down"] {
         assert_eq!(logged_cause(&with_log(&[sign, later]), false), None, "{later}");
     }
-    let alive = ServiceState { active: "activating".to_owned(), main_pid: Some(7), ..with_log(&[sign]) };
+    let mut alive = with_log(&[sign]);
+    alive.unit.active = ActiveState::Activating;
+    alive.process.main_pid = Some(7);
     assert_eq!(explain(&alive, false), None);
 }
 
@@ -322,10 +333,12 @@ fn error_text_in_a_key_is_ignored() {
 #[test]
 fn recent_restart_uses_the_previous_log() {
     let restarted = |age| ServiceState {
-        active: "activating".to_owned(),
-        main_pid: Some(7),
-        age: Some(age),
-        previous_log: vec!["panic: tocommit(8) is out of range [lastIndex(0)]".to_owned()],
+        unit: UnitState { active: ActiveState::Activating, ..with_log(&["starting"]).unit },
+        process: ProcessState { main_pid: Some(7), age: Some(age), ..with_log(&["starting"]).process },
+        logs: LogExcerpts {
+            previous: vec!["panic: tocommit(8) is out of range [lastIndex(0)]".to_owned()],
+            ..with_log(&["starting"]).logs
+        },
         ..with_log(&["starting"])
     };
     assert_eq!(explain(&restarted(0), false).unwrap().reason, Reason::DataLost);
@@ -342,8 +355,8 @@ fn a_quoted_line_is_short_and_cannot_add_lines() {
 #[test]
 fn denied_mkdir_is_reported_as_data_loss() {
     let mut service = with_log(&["cannot access data directory: mkdir /var/lib/etcd: permission denied"]);
-    service.data_dir = Some("/var/lib/etcd".to_owned());
-    service.directories.missing.push(NewDirectory { path: "/var/lib/etcd".to_owned(), is_private: true });
+    service.storage.data_dir = Some("/var/lib/etcd".to_owned());
+    service.storage.directories.missing.push(NewDirectory { path: "/var/lib/etcd".to_owned(), is_private: true });
     let found = explain_for_member(&service, "etcd-2", "e2", false).unwrap();
     assert_eq!(found.reason, Reason::DataLost);
     assert!(found.hint.to_string().contains("etcdops replace-member e2"), "{}", found.hint);

@@ -26,8 +26,8 @@ pub(super) fn read(host: &Host, frame: &Frame) -> ServiceState {
     read_versions(&mut service, frame);
 
     let mut config = service::manager(host).read(host, frame, &mut service);
-    config.exists = service.exists || service.masked.is_some();
-    service.exec_start.clone_from(&config.arguments);
+    config.exists = service.unit.exists || service.unit.masked.is_some();
+    service.unit.exec_start.clone_from(&config.arguments);
     process::read(&mut service, &config, frame);
     service.at_next_start = settings::diff_settings(&service.settings, &config.settings);
     service.unreadable = config.unreadable();
@@ -36,20 +36,20 @@ pub(super) fn read(host: &Host, frame: &Frame) -> ServiceState {
     dirs::read(host, &mut service, frame);
     service.start_environment.needs = needs::read(&host.service.unit, &service, frame);
     boot::read(&mut service, frame);
-    service.ports_open = open_ports(host, &service, frame);
+    service.network.ports_open = open_ports(host, &service, frame);
     service.identity = identity::read(frame);
 
     for (name, lines) in titled(frame, "override") {
         let pairs = lines.lines().filter_map(|line| line.split_once('='));
         let settings = pairs.map(|(key, value)| (key.to_owned(), value.to_owned()));
-        service.overrides.insert(name, settings.collect());
+        service.changes.overrides.insert(name, settings.collect());
     }
-    (service.revert_timers, service.abandoned_revert_timers) = parse_revert_timers(frame);
-    service.restart_timer_armed = frame.is_yes("starts_again");
+    (service.changes.revert_timers, service.changes.abandoned_revert_timers) = parse_revert_timers(frame);
+    service.changes.restart_timer_armed = frame.is_yes("starts_again");
 
     // k3s and rke2 start and stop their control plane themselves.
     if let Some(urls) = frame.non_empty_text("api_server_endpoints").filter(|_| service.kind != ServiceKind::K3s) {
-        service.api_server_endpoints = urls.split(',').map(str::to_owned).collect();
+        service.kubernetes.api_server_endpoints = urls.split(',').map(str::to_owned).collect();
     }
 
     service.traces = Traces {
@@ -81,7 +81,7 @@ pub(super) fn find_uninspected_paths(
     let inspected: BTreeSet<String> = frame.all_texts("dir").into_iter().chain(asked.iter().cloned()).collect();
     let ground = &service.start_environment;
     let next = [&ground.data, &ground.log].into_iter().flatten().map(|dir| &dir.path);
-    let now = [&service.data_dir, &service.wal_dir].into_iter().flatten();
+    let now = [&service.storage.data_dir, &service.storage.wal_dir].into_iter().flatten();
     let missed = now.chain(next).filter(|path| path.starts_with('/') && !inspected.contains(*path));
     let files = [needs::not_tested(service, frame), directories::not_tested(host, service, frame)].concat();
     let files = files.into_iter().filter(|need| !inspected.contains(need));
@@ -145,14 +145,14 @@ fn installed(files: &str) -> BTreeMap<String, u64> {
 }
 
 fn read_versions(service: &mut ServiceState, frame: &Frame) {
-    service.unmet_requirements = service::requirements::read_unmet(frame);
-    service.utilities = frame.all_texts("program");
-    service.tool_paths = titled(frame, "tool_path").into_iter().collect();
+    service.software.unmet_requirements = service::requirements::read_unmet(frame);
+    service.software.utilities = frame.all_texts("program");
+    service.software.tool_paths = titled(frame, "tool_path").into_iter().collect();
     let is_noexec =
         frame.text("state_mount").is_some_and(|options| options.split([',', '\n']).any(|one| one == "noexec"));
     let is_foreign = frame.non_empty_text("machine").is_some_and(|machine| (OS, ARCH) != ("linux", machine.trim()));
-    service.cannot_run_uploads = is_noexec || is_foreign;
-    service.installed = installed(&frame.text("programs_now").unwrap_or_default());
+    service.software.cannot_run_uploads = is_noexec || is_foreign;
+    service.software.installed = installed(&frame.text("programs_now").unwrap_or_default());
     for line in frame.text("versions").unwrap_or_default().lines() {
         let Some((program, version)) = line.split_once(':').and_then(|(title, version)| {
             let program = title.split_ascii_whitespace().next()?.to_ascii_lowercase();
@@ -161,9 +161,9 @@ fn read_versions(service: &mut ServiceState, frame: &Frame) {
             continue;
         };
         if program == "etcd" {
-            service.version = Some(version);
+            service.software.version = Some(version);
         } else {
-            service.tools.insert(program, version);
+            service.software.tools.insert(program, version);
         }
     }
 }

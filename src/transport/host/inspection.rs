@@ -115,7 +115,8 @@ impl HostCall<'_> {
             // A directory that the script could not guess is inspected in a second round.
             let missed: Vec<String> = inspect::find_uninspected_paths(host, &service, &frame, &dirs);
             if missed.is_empty() {
-                let mut service = ServiceState { peer_links, leftovers, ..service };
+                service.network.peer_links = peer_links;
+                service.changes.leftovers = leftovers;
                 service.start_environment.needs.rejected_flags =
                     self.rejected_flags(inspect::new_flags(&service, &frame)).await?;
                 return Ok(service);

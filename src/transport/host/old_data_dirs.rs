@@ -1,7 +1,7 @@
 //! Lists the old data directories that runs have left on a host.
 
 use super::HostCall;
-use crate::host::service::ServiceState;
+use crate::host::service::{ServiceState, StorageState, UnitState};
 use crate::op::CallError;
 use crate::op::host::{HostOp, HostResponse};
 
@@ -15,10 +15,13 @@ pub(super) async fn with_content(request: &HostCall<'_>, op: &HostOp) -> Result<
     for data_dir in state.entries.iter_mut().filter(|data_dir| data_dir.backup.is_none() && !data_dir.is_binary) {
         let own_log = logs.iter().find(|log| **log != data_dir.path && ending(log) == ending(&data_dir.path));
         let place = ServiceState {
-            exists: true,
-            data_dir: Some(data_dir.path.clone()),
-            data_dir_exists: true,
-            wal_dir: own_log.cloned(),
+            unit: UnitState { exists: true, ..UnitState::default() },
+            storage: StorageState {
+                data_dir: Some(data_dir.path.clone()),
+                data_dir_exists: true,
+                wal_dir: own_log.cloned(),
+                ..StorageState::default()
+            },
             ..ServiceState::default()
         };
         let held = request.read_data_dir(place, true).await?;

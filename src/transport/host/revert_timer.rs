@@ -33,7 +33,7 @@ pub(super) fn values(
     name: &str,
     (turn, round): (Span, Span),
 ) -> Result<ScriptVariables, String> {
-    let version = service.version.ok_or("the version of etcd on this host is not known")?;
+    let version = service.software.version.ok_or("the version of etcd on this host is not known")?;
     let by_restart = version >= Version::new(3, 5, 0);
 
     let settings = &service.settings;
@@ -50,7 +50,7 @@ pub(super) fn values(
 
     let method = if by_restart { "restart" } else { "put" };
     let by_key = known_by_key(settings, "") || by_restart && known_by_key(settings, "peer-");
-    if by_key && !service.utilities.iter().any(|program| program == "curl") {
+    if by_key && !service.software.utilities.iter().any(|program| program == "curl") {
         return Err("curl is missing, and only curl can recognise etcd by the key of its certificate".to_owned());
     }
     // The program that is used if curl is missing.
@@ -106,6 +106,7 @@ mod tests {
     use super::super::frame::decode_base64;
     use super::*;
     use crate::cluster::host::Host;
+    use crate::host::service::SoftwareState;
     use crate::host::settings::SettingFrom;
 
     const ALONE: (Span, Span) = (Span::seconds(0), Span::seconds(15));
@@ -113,7 +114,7 @@ mod tests {
     fn service_state(version: Version) -> ServiceState {
         let setting = |value: &str| Setting { value: value.to_owned(), from: SettingFrom::Process };
         ServiceState {
-            version: Some(version),
+            software: SoftwareState { version: Some(version), ..SoftwareState::default() },
             settings: BTreeMap::from([
                 ("advertise-client-urls".to_owned(), setting("https://a:2379/")),
                 ("initial-advertise-peer-urls".to_owned(), setting("https://a:2380")),
@@ -161,7 +162,7 @@ mod tests {
         let by_key = format!("--cert '/etc/etcd/ca file.pem' {BY_KEY}");
         assert_eq!(tls_flags(&service.settings, "", FLAGS), by_key);
         assert!(revert_timer_values(&service).is_err(), "only curl compares keys");
-        service.utilities = vec!["curl".to_owned()];
+        service.software.utilities = vec!["curl".to_owned()];
         assert!(revert_timer_values(&service).is_ok());
         service.settings.insert("trusted-ca-file".to_owned(), ca);
         assert!(!tls_flags(&service.settings, "", FLAGS).contains("-k"));

@@ -24,9 +24,9 @@ pub(super) struct AbandonedListener {
 impl AbandonedListener {
     /// Removes the listener's port from an inspection that began at `started`, unless etcd may have the port.
     pub(super) fn hide_from(self, service: &mut ServiceState, started: Instant) {
-        let has_etcd = service.main_pid.is_some() || !service.identity.servers.is_empty();
+        let has_etcd = service.process.main_pid.is_some() || !service.identity.servers.is_empty();
         if started < self.ends && !has_etcd {
-            service.ports_open.retain(|port| *port != self.port);
+            service.network.ports_open.retain(|port| *port != self.port);
         }
     }
 }
@@ -61,7 +61,7 @@ impl HostCall<'_> {
         let values = values.map_err(|reason| self.not_sent(Fault::Refused, reason))?;
 
         // No listener starts on a port that is in use.
-        let port = Some(listen.port).filter(|port| !service.ports_open.contains(port));
+        let port = Some(listen.port).filter(|port| !service.network.ports_open.contains(port));
         let mut running = RunningListener { state: self.state, port };
         let response = self.execute(&HostOp::PeerListen(listen), None, &values).await;
         running.port.take();
@@ -72,15 +72,20 @@ impl HostCall<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::host::service::{NetworkState, ProcessState};
 
     #[test]
     fn only_the_port_of_a_listener_that_may_still_run_is_hidden() {
         let now = Instant::now();
         let listener = AbandonedListener { port: 2380, ends: now + LIFETIME };
         let list_ports = |main_pid, started| {
-            let mut service = ServiceState { main_pid, ports_open: vec![2379, 2380], ..ServiceState::default() };
+            let mut service = ServiceState {
+                process: ProcessState { main_pid, ..ProcessState::default() },
+                network: NetworkState { ports_open: vec![2379, 2380], ..NetworkState::default() },
+                ..ServiceState::default()
+            };
             listener.hide_from(&mut service, started);
-            service.ports_open
+            service.network.ports_open
         };
 
         assert_eq!(list_ports(None, now), [2379]);

@@ -39,9 +39,11 @@ fn an_override_counts_from_the_next_start_and_its_lease_takes_it_back() {
     on(&world, "etcd-2", lease.into()).unwrap();
     on(&world, "etcd-2", op::Restart.into()).unwrap();
     pass(&world, 20);
-    assert!(world.is_debug_logging("etcd-2") && service(&world, "etcd-2").revert_timers.contains_key("debug-log"));
+    assert!(
+        world.is_debug_logging("etcd-2") && service(&world, "etcd-2").changes.revert_timers.contains_key("debug-log")
+    );
     pass(&world, 60);
-    assert!(!world.is_debug_logging("etcd-2") && service(&world, "etcd-2").overrides.is_empty());
+    assert!(!world.is_debug_logging("etcd-2") && service(&world, "etcd-2").changes.overrides.is_empty());
     assert_eq!(world.check_invariants(), Vec::<String>::new());
 }
 
@@ -50,11 +52,11 @@ fn a_stop_for_a_while_ends_by_itself_unless_a_later_one_is_to_last() {
     let (world, _) = World::of(V3535, 3).build();
     let for_a_while = op::Stop { disable: false, start_again: Some(Span::seconds(60)) };
     on(&world, "etcd-3", for_a_while.clone().into()).unwrap();
-    assert!(service(&world, "etcd-3").restart_timer_armed);
+    assert!(service(&world, "etcd-3").changes.restart_timer_armed);
     on(&world, "etcd-3", STOP).unwrap();
     pass(&world, 120);
     let service_state = service(&world, "etcd-3");
-    assert!(!service_state.is_active() && !service_state.restart_timer_armed);
+    assert!(!service_state.is_active() && !service_state.changes.restart_timer_armed);
     on(&world, "etcd-3", for_a_while.into()).unwrap();
     pass(&world, 120);
     assert!(service(&world, "etcd-3").is_active());
@@ -123,7 +125,7 @@ fn renames_never_land_on_something_and_mount_points_stay() {
     let aside = op::MoveAside { path: path(), to: "/var/lib/etcd/default/aside".to_owned() };
     on(&world, "etcd-1", aside.into()).unwrap();
     let service_state = service(&world, "etcd-1");
-    assert!(service_state.data_dir_empty && service_state.data_dir_is_mount);
+    assert!(service_state.storage.data_dir_empty && service_state.storage.data_dir_is_mount);
     assert_eq!(world.check_invariants(), Vec::<String>::new());
     let onto = op::Rename { from: "/var/lib/etcd/default/aside".to_owned(), to: path() };
     assert!(on(&world, "etcd-1", onto.into()).unwrap_err().message.contains("already exists"));

@@ -30,7 +30,7 @@ fn without_quorum_reads_fail_status_answers_and_a_restarted_member_is_mute() {
     pass(&world, 30);
     assert_eq!(rpc(&world, "etcd-1", EtcdOp::Status).unwrap_err().fault, Fault::NoResponse);
     let service_state = service(&world, "etcd-1");
-    assert_eq!((service_state.active.as_str(), service_state.ports_open.len()), ("activating", 2));
+    assert_eq!((service_state.unit.active.as_str(), service_state.network.ports_open.len()), ("activating", 2));
     let members = HttpRequest {
         kind: RequestKind::Plain,
         method: "GET".to_owned(),
@@ -126,7 +126,7 @@ fn a_peer_url_that_cannot_be_read_ends_every_other_member_for_good() {
         let _begun = on(&world, host, start(false));
         pass(&world, 2);
         let service_state = service(&world, host);
-        assert_eq!((service_state.main_pid, service_state.exit_status), (None, Some(2)), "{host}");
+        assert_eq!((service_state.process.main_pid, service_state.process.exit_status), (None, Some(2)), "{host}");
     }
     assert!(!world.write());
 }
@@ -138,7 +138,7 @@ fn removed_members_exit_and_stay_out() {
     pass(&world, 2);
     let service_state = service(&world, "etcd-3");
     assert!(
-        !service_state.is_active() && service_state.last_log.iter().any(|line| line.contains("permanently removed"))
+        !service_state.is_active() && service_state.logs.last.iter().any(|line| line.contains("permanently removed"))
     );
     on(&world, "etcd-3", start(false)).unwrap();
     pass(&world, 5);
@@ -174,28 +174,28 @@ fn a_joiner_with_a_wrong_list_exits_and_one_with_wiped_data_panics() {
     world.configure_joiner("etcd-4");
     on(&world, "etcd-4", start(false)).unwrap();
     let service_state = service(&world, "etcd-4");
-    assert_eq!(service_state.exit_status, Some(1));
+    assert_eq!(service_state.process.exit_status, Some(1));
     assert!(
-        service_state.last_log.iter().any(|line| line.contains("member count is unequal")),
+        service_state.logs.last.iter().any(|line| line.contains("member count is unequal")),
         "{:?}",
-        service_state.last_log
+        service_state.logs.last
     );
     world.stop_etcd("etcd-3");
     world.wipe_data("etcd-3");
     on(&world, "etcd-3", start(false)).unwrap();
     let service_state = service(&world, "etcd-3");
     assert!(
-        service_state.last_log.iter().any(|line| line.contains("has already been bootstrapped")),
+        service_state.logs.last.iter().any(|line| line.contains("has already been bootstrapped")),
         "{:?}",
-        service_state.last_log
+        service_state.logs.last
     );
     let text = world.read_file("etcd-3", "/etc/default/etcd").unwrap();
     world.write_file("etcd-3", "/etc/default/etcd", &text.replace("\"new\"", "\"existing\""));
     on(&world, "etcd-3", start(false)).unwrap();
     pass(&world, 5);
     let service_state = service(&world, "etcd-3");
-    assert_eq!(service_state.exit_status, Some(2), "{service_state:?}");
-    assert!(service_state.last_log.iter().any(|line| line.contains("is out of range")));
+    assert_eq!(service_state.process.exit_status, Some(2), "{service_state:?}");
+    assert!(service_state.logs.last.iter().any(|line| line.contains("is out of range")));
 }
 
 #[test]

@@ -34,8 +34,8 @@ impl Restart {
     /// The decision after an earlier start. `None`: etcd is running. A start that reaches the host disarms the host's own restart timer.
     fn after(failure: Option<&str>, service: Option<&ServiceState>) -> Option<Self> {
         match service {
-            Some(service) if service.is_active() && service.main_pid.is_some() => None,
-            Some(service) if !service.restart_timer_armed => Some(Self::Skip(failure.map(str::to_owned))),
+            Some(service) if service.is_active() && service.process.main_pid.is_some() => None,
+            Some(service) if !service.changes.restart_timer_armed => Some(Self::Skip(failure.map(str::to_owned))),
             _ => Some(Self::Retry),
         }
     }
@@ -120,13 +120,14 @@ fn next_command(hosts: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::host::service::{ChangesState, ProcessState, UnitState};
 
     #[test]
     fn a_start_is_repeated_only_if_it_never_reached_the_host() {
         let service = |active: &str, main_pid, restart_timer_armed| ServiceState {
-            active: active.to_owned(),
-            main_pid,
-            restart_timer_armed,
+            unit: UnitState { active: active.into(), ..UnitState::default() },
+            process: ProcessState { main_pid, ..ProcessState::default() },
+            changes: ChangesState { restart_timer_armed, ..ChangesState::default() },
             ..ServiceState::default()
         };
         let after = |service: Option<&ServiceState>| Restart::after(Some("crashed"), service);

@@ -31,7 +31,7 @@ impl Builder<'_> {
 
             // `check_support` reports a host on which nothing may be changed.
             let Some(service) = self.inspected_service(host) else { continue };
-            if !service.exists || service.config.blocked.is_some() {
+            if !service.unit.exists || service.config.blocked.is_some() {
                 continue;
             }
 

@@ -123,7 +123,7 @@ impl Builder<'_> {
         // A masked unit counts as missing, but can be stopped and fenced. It only cannot be started again.
         let leaves_stopped =
             matches!(effects.service, Some(ServiceEffect::Stops { fence, keep_stopped, .. }) if fence || keep_stopped);
-        if leaves_stopped && self.inspected_service(host).is_some_and(|service| service.masked.is_some()) {
+        if leaves_stopped && self.inspected_service(host).is_some_and(|service| service.unit.masked.is_some()) {
             return false;
         }
 
@@ -229,11 +229,11 @@ impl Builder<'_> {
         if self.model.on_host(host).is_some() || self.is_prepared(host) {
             return None;
         }
-        if service.fenced {
+        if service.changes.fenced {
             return Some(format!("{host} is not a member of the cluster, and etcd is fenced there"));
         }
 
-        let has_data = service.data_dir_exists && !service.data_dir_empty;
+        let has_data = service.storage.data_dir_exists && !service.storage.data_dir_empty;
         if !has_data {
             return None;
         }
@@ -268,7 +268,7 @@ fn touches_data(call: &PlannedCall, service: &ServiceState) -> bool {
 
 /// Whether the path is the data or WAL directory, is inside it, or is a sibling that etcdops names after it.
 fn is_data_path(path: &str, service: &ServiceState) -> bool {
-    let directories = service.data_dir.iter().chain(&service.wal_dir);
+    let directories = service.storage.data_dir.iter().chain(&service.storage.wal_dir);
     let mut suffixes = directories.filter_map(|directory| path.strip_prefix(directory.as_str()));
     suffixes.any(|suffix| suffix.is_empty() || suffix.starts_with('/') || suffix.starts_with(".etcdops-"))
 }

@@ -15,7 +15,7 @@ impl Builder<'_> {
         let mut lacking = Vec::new();
         for host in &self.request.cluster.hosts {
             let Some(service) = self.peek_service(&host.name) else { continue };
-            for unmet in &service.unmet_requirements {
+            for unmet in &service.software.unmet_requirements {
                 if self.depends_on(&host.name, unmet.requirement) {
                     lacking.push((host.name.as_str(), unmet));
                 }

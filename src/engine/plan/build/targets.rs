@@ -34,8 +34,8 @@ impl Builder<'_> {
                 self.targets.0.insert(host.name.clone(), Target::from_service(service));
             }
 
-            let Some(ids) = service.ids else {
-                let has_data = service.data_size.is_some_and(|size| size > 0);
+            let Some(ids) = service.storage.ids else {
+                let has_data = service.storage.data_size.is_some_and(|size| size > 0);
                 if has_data && level >= ChangeLevel::Data {
                     unreadable.push(&host.name);
                 }

@@ -62,7 +62,7 @@ impl Driver<'_, '_> {
         }
 
         let found = match observations.service(host) {
-            Ok(service) => service.ids?,
+            Ok(service) => service.storage.ids?,
             Err(error) => return Some(format!("not checked: the identity of the etcd on {host} ({error})")),
         };
         let is_expected = match target.ids {

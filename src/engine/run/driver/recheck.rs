@@ -39,7 +39,7 @@ pub async fn find_undone_service_calls<'p>(
     let mut undone = Vec::new();
     for ((step, call), observation) in candidates.into_iter().zip(observations) {
         let Observation::Host(HostResponse::Service(service)) = observation else { continue };
-        let saw = format!("its unit is {}", service.active);
+        let saw = format!("its unit is {}", service.unit.active);
 
         if call.starts_member() {
             if service.is_verified_stopped() {

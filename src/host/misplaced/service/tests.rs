@@ -4,6 +4,7 @@ use crate::cluster::host::{ClusterConfig, Service};
 use crate::cluster::inventory::ClusterEntry;
 use crate::cluster::observed::{LastKnownState, MemberState, Observed};
 use crate::host::service::identity::Candidate;
+use crate::host::service::{ActiveState, UnitState};
 
 fn unit(name: &str) -> ServiceName {
     ServiceName::Unit(name.to_owned())
@@ -23,8 +24,10 @@ fn server(service: Option<ServiceName>, at: &[&str]) -> Server {
 
 /// A package's stopped and disabled unit, next to an enabled unit with this name.
 fn leftover(next_to: &str) -> ServiceState {
-    let mut service =
-        ServiceState { exists: true, active: "inactive".to_owned(), enabled: Some(false), ..ServiceState::default() };
+    let mut service = ServiceState {
+        unit: UnitState { exists: true, active: ActiveState::Inactive, enabled: Some(false), ..UnitState::default() },
+        ..ServiceState::default()
+    };
     service.identity.units = Some(["etcd".to_owned(), next_to.to_owned()].into());
     service.identity.candidates = vec![Candidate { service: unit(next_to), enabled: true }];
     service
@@ -84,7 +87,8 @@ fn the_running_member_names_its_service() {
         (ServiceName::Container("123".to_owned()), "container: \"123\""),
         (ServiceName::StaticPod, "kind: static-pod"),
     ] {
-        let missing = ServiceState { exists: false, ..running_in(service.clone()) };
+        let mut missing = running_in(service.clone());
+        missing.unit.exists = false;
         for service_state in [running_in(service), missing] {
             assert_eq!(first(&[(default_service(), service_state)]), Some(expected(Wrong::Service, keys)));
         }
@@ -136,7 +140,7 @@ fn the_record_counts_until_the_member_runs_elsewhere_or_its_unit_is_gone() {
     for key in ["listen-peer-urls", "listen-client-urls"] {
         events.settings.insert(key.to_owned(), events.settings["advertise-client-urls"].clone());
     }
-    (events.main_pid, events.ports_open) = (Some(9), vec![2479]);
+    (events.process.main_pid, events.network.ports_open) = (Some(9), vec![2479]);
     events.identity.servers = vec![Server { is_own: true, ..server(None, &["0.0.0.0:2479"]) }];
     assert_eq!(first(&[(named("etcd"), events)]), refused, "the unit runs another cluster");
 }
@@ -161,7 +165,16 @@ fn without_any_running_member_a_disabled_default_is_not_used() {
     assert_eq!(first(&[(named("etcd"), leftover("etcd-docker"))]), None);
     let stopped_pod = ServiceState { kind: ServiceKind::StaticPod, ..leftover("etcd") };
     assert_eq!(first(&[(default_service(), stopped_pod)]), None);
-    assert_eq!(first(&[(default_service(), ServiceState { enabled: Some(true), ..leftover("etcd-docker") })]), None);
+    assert_eq!(
+        first(&[(
+            default_service(),
+            ServiceState {
+                unit: UnitState { enabled: Some(true), ..leftover("etcd-docker").unit },
+                ..leftover("etcd-docker")
+            }
+        )]),
+        None
+    );
 }
 
 #[test]

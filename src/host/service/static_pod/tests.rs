@@ -35,15 +35,15 @@ fn the_state_follows_from_manifest_and_process() {
         (&moved, None, true, "inactive", false),
     ] {
         let (service, config) = found(&[path.as_str()], process, kubelet);
-        assert_eq!((service.active.as_str(), service.enabled), (active, Some(enabled)), "{path}");
-        assert_eq!(service.unit_file.as_ref(), Some(&live));
-        assert_eq!(service.main_pid, process.map(|_| 41));
-        assert_eq!(service.version, Some(Version::new(3, 5, 21)));
+        assert_eq!((service.unit.active.as_str(), service.unit.enabled), (active, Some(enabled)), "{path}");
+        assert_eq!(service.unit.file.as_ref(), Some(&live));
+        assert_eq!(service.process.main_pid, process.map(|_| 41));
+        assert_eq!(service.software.version, Some(Version::new(3, 5, 21)));
         assert_eq!((config.live, config.value("name")), (enabled, Some("cp-1")));
         assert_eq!(config.blocked.is_some(), !kubelet);
     }
     let (service, config) = found(&[], None, true);
-    assert!(!service.exists && !config.exists);
+    assert!(!service.unit.exists && !config.exists);
 }
 
 #[test]
@@ -69,7 +69,7 @@ fn with_temporary_settings_kubelet_runs_a_copy_of_the_manifest() {
     let mut service = ServiceState::default();
     let config = StaticPod.read(&Host::named("cp-1"), &frame, &mut service);
     assert!(config.live && config.blocked.is_none());
-    assert_eq!(service.active, "active");
+    assert_eq!(service.unit.active.as_str(), "active");
 }
 
 #[test]

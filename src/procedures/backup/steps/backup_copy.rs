@@ -79,9 +79,9 @@ impl Action for BackupCopy {
 
     fn next_call(&self, context: &StepContext<'_>, observations: &Observations) -> Option<Call> {
         let service = observations.service(context.host_name()).ok()?;
-        let data_dir = service.data_dir.clone()?;
+        let data_dir = service.storage.data_dir.clone()?;
         let v2 = copies_v2_data(service).then(|| service.tool_command("etcdctl").to_owned());
-        Some(self.archive_call(context, data_dir, service.wal_dir.clone(), v2))
+        Some(self.archive_call(context, data_dir, service.storage.wal_dir.clone(), v2))
     }
 
     fn manual_calls(&self, context: &StepContext<'_>) -> Vec<Call> {
@@ -95,7 +95,7 @@ impl Action for BackupCopy {
 #[cfg(test)]
 mod tests {
     use super::BackupCopy;
-    use crate::host::service::ServiceState;
+    use crate::host::service::{ActiveState, ServiceState, StorageState, UnitState};
     use crate::op::Observation;
     use crate::op::backup_store::BackupStoreResponse;
     use crate::op::host::{HostResponse, PathState};
@@ -108,9 +108,8 @@ mod tests {
     #[test]
     fn whoever_needs_a_stopped_etcd_names_the_process_that_holds_its_data() {
         let service = Observation::Host(HostResponse::Service(Box::new(ServiceState {
-            exists: true,
-            active: "inactive".to_owned(),
-            holders: vec!["4711 rsync".to_owned()],
+            unit: UnitState { exists: true, active: ActiveState::Inactive, ..UnitState::default() },
+            storage: StorageState { holders: vec!["4711 rsync".to_owned()], ..StorageState::default() },
             ..ServiceState::default()
         })));
         let no_file = Observation::Host(PathState::default().into());

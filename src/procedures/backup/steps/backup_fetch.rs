@@ -84,12 +84,12 @@ impl Action for BackupFetch {
     fn next_call(&self, context: &StepContext<'_>, observations: &Observations) -> Option<Call> {
         let observed = observations.cluster().ok();
         let stat = observations.stat(context.host_name(), self.path.known_text()).ok()?;
-        let version = observations.service(context.host_name()).ok().and_then(|service| service.version);
+        let version = observations.service(context.host_name()).ok().and_then(|service| service.software.version);
 
         let member = observed.and_then(|observed| observed.on_host(context.host_name()));
         let own = self.database_of.as_ref().and_then(|id| id.parse().ok());
         // The host may have the data of another history than the one that serves.
-        let ids = observations.service(context.host_name()).ok().and_then(|service| service.ids);
+        let ids = observations.service(context.host_name()).ok().and_then(|service| service.storage.ids);
 
         let fetch = Fetch {
             name: name(context, self.purpose.as_deref()),

@@ -87,8 +87,8 @@ impl Action for BackupSalvage {
         let from = services.iter().filter_map(|(host, service)| {
             Some(DamagedData {
                 host: Some((*host).to_owned()),
-                data: service.data_dir.clone()?,
-                wal_dir: service.wal_dir.clone(),
+                data: service.storage.data_dir.clone()?,
+                wal_dir: service.storage.wal_dir.clone(),
             })
         });
 
@@ -100,7 +100,7 @@ impl Action for BackupSalvage {
             source: BackupSource {
                 cluster_id: self.cluster_id.as_ref().and_then(|id| id.parse().ok()),
                 host: self.from.first().cloned(),
-                version: services.iter().find_map(|(_, service)| service.version),
+                version: services.iter().find_map(|(_, service)| service.software.version),
                 agreement: self.agreement,
                 ..BackupSource::default()
             },

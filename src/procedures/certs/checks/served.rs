@@ -45,7 +45,7 @@ fn too_few(observed: &Observed, units: &HostUnits<'_>) -> Option<String> {
             return members.any(|state| state.member.as_ref().is_some_and(|member| !member.learner));
         }
         // Without a member list, every host with data counts as a voter, and every host that cannot be asked.
-        unit.is_none_or(|unit| unit.is_active() || unit.data_dir_exists && !unit.data_dir_empty)
+        unit.is_none_or(|unit| unit.is_active() || unit.storage.data_dir_exists && !unit.storage.data_dir_empty)
     };
     let voters: Vec<_> = units.iter().filter(|(host, unit)| is_voter(host, *unit)).collect();
     let running = voters.iter().filter(|(_, unit)| runs(*unit)).count();
@@ -136,8 +136,8 @@ impl Served {
             if !unit.is_active() || unit.is_restarting() {
                 return Some(format!("etcd on {host} has exited{}", describe_exit(unit, host)));
             }
-            let is_inconclusive = unit.sub != "running" || may_be_removed(host);
-            let is_new = is_inconclusive && unit.age.is_some_and(|age| age < SETTLED);
+            let is_inconclusive = unit.unit.sub != "running" || may_be_removed(host);
+            let is_new = is_inconclusive && unit.process.age.is_some_and(|age| age < SETTLED);
             is_new.then(|| format!("etcd on {host} has only just started"))
         });
         found.next()
@@ -147,6 +147,7 @@ impl Served {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::host::service::{ActiveState, ProcessState, StorageState, UnitState};
     use crate::op::Observation;
     use crate::op::host::HostResponse;
     use crate::step::condition::Unmet;
@@ -163,8 +164,11 @@ mod tests {
         let observed = Observed { quorum_verified: quorum, members: members.collect(), ..Observed::default() };
         let unit = |runs: &bool| {
             let service = ServiceState {
-                active: if *runs { "active" } else { "inactive" }.to_owned(),
-                data_dir_exists: true,
+                unit: UnitState {
+                    active: if *runs { ActiveState::Active } else { ActiveState::Inactive },
+                    ..UnitState::default()
+                },
+                storage: StorageState { data_dir_exists: true, ..StorageState::default() },
                 ..ServiceState::default()
             };
             Observation::Host(HostResponse::Service(Box::new(service)))
@@ -202,9 +206,8 @@ mod tests {
     fn an_etcd_without_a_member_must_run_for_some_seconds() {
         let observed = Observed { quorum_verified: true, member_list_known: true, ..Observed::default() };
         let service = |age: u64| ServiceState {
-            active: "active".to_owned(),
-            sub: "running".to_owned(),
-            age: Some(age),
+            unit: UnitState { active: ActiveState::Active, sub: "running".to_owned(), ..UnitState::default() },
+            process: ProcessState { age: Some(age), ..ProcessState::default() },
             ..ServiceState::default()
         };
         let served = Served { by: vec!["etcd-3".to_owned()] };

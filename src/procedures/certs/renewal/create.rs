@@ -27,7 +27,7 @@ impl HostAccess<'_> {
             path: path.to_owned(),
             content,
             mode: Some(mode.to_owned()),
-            owner: service.user.clone(),
+            owner: service.unit.user.clone(),
             expected: None,
         };
         if making.is_new_cluster {

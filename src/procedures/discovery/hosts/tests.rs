@@ -1,6 +1,7 @@
 use super::*;
 use crate::cluster::member::Id;
 use crate::cluster::observed::MemberState;
+use crate::host::service::UnitState;
 
 fn member(name: &str, host: &str) -> Member {
     Member {
@@ -17,7 +18,13 @@ fn tls_policy() -> UrlPolicy {
 }
 
 fn response(ssh: &str) -> (String, ServiceResponse) {
-    (ssh.to_owned(), Ok(Box::new(ServiceState { exists: true, ..ServiceState::default() })))
+    (
+        ssh.to_owned(),
+        Ok(Box::new(ServiceState {
+            unit: UnitState { exists: true, ..UnitState::default() },
+            ..ServiceState::default()
+        })),
+    )
 }
 
 /// The hosts of these members, if ssh reaches each under its first name.

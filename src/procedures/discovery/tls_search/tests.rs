@@ -117,7 +117,7 @@ async fn paths_are_followed_through_volumes_and_the_process() {
     ]);
     let mounts = vec![Mount { inside: "/certs".to_owned(), outside: "/srv/tls".to_owned() }];
     Arc::make_mut(&mut service_state.config).container = Some(Container { mounts, ..Container::default() });
-    service_state.main_pid = Some(7);
+    service_state.process.main_pid = Some(7);
     let files = [
         ("/proc/7/cwd/ca.crt", root.as_str()),
         ("/srv/tls/admin.crt", any.as_str()),

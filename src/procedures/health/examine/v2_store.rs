@@ -20,7 +20,7 @@ pub(super) async fn complete_content(
     // `None` for a host that was not inspected.
     let has_traces = |state: &MemberState| {
         let (_, service) = hosts.iter().find(|(host, _)| state.host.as_ref() == Some(host))?;
-        Some(service.as_ref().ok()?.has_v2_traces)
+        Some(service.as_ref().ok()?.storage.has_v2_traces)
     };
     let members = evidence
         .observed

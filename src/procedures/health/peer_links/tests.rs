@@ -2,7 +2,7 @@ use super::*;
 use crate::cluster::member::Id;
 use crate::findings::Gap;
 use crate::findings::problem::Problem;
-use crate::host::service::{PeerLinkState, PeerReply};
+use crate::host::service::{NetworkState, PeerLinkState, PeerReply, ProcessState};
 use crate::host::settings::{Setting, SettingFrom};
 use crate::observe::sample::{assert_contains, member};
 use crate::step::membership::tests::with_context;
@@ -31,13 +31,16 @@ impl Case {
             let link = |url| PeerLinkState { url, address: None, reply: PeerReply::Etcd(CLUSTER) };
             let listens = Setting { value: "http://0.0.0.0:2380".to_owned(), from: SettingFrom::Flag };
             let mut service = ServiceState {
-                main_pid: Some(7),
+                process: ProcessState { main_pid: Some(7), ..ProcessState::default() },
                 settings: [("listen-peer-urls".to_owned(), listens)].into(),
-                peer_links: (1..=count)
-                    .filter(|other| *other != id)
-                    .flat_map(|other| member(other).peer_urls)
-                    .map(link)
-                    .collect(),
+                network: NetworkState {
+                    peer_links: (1..=count)
+                        .filter(|other| *other != id)
+                        .flat_map(|other| member(other).peer_urls)
+                        .map(link)
+                        .collect(),
+                    ..NetworkState::default()
+                },
                 ..ServiceState::default()
             };
             service.start_environment.addresses = Some(vec![format!("10.0.0.{id}").parse().unwrap()]);
@@ -48,7 +51,7 @@ impl Case {
 
     fn link(&mut self, from: usize, to: usize) -> &mut PeerLinkState {
         let url = format!("http://etcd-{to}:2380");
-        self.hosts[from - 1].1.peer_links.iter_mut().find(|link| link.url == url).unwrap()
+        self.hosts[from - 1].1.network.peer_links.iter_mut().find(|link| link.url == url).unwrap()
     }
 
     fn fail(mut self, links: &[(usize, usize)], fault: &LinkFault) -> Self {

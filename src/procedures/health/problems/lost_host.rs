@@ -12,7 +12,8 @@ use crate::step::membership::check_can_add;
 /// The hosts among those that responded on which a new member can be added.
 pub(crate) fn spares(cluster: &ClusterConfig, observed: &Observed, hosts: &[(String, ServiceState)]) -> Vec<String> {
     let is_free = |host: &&Host| {
-        let is_idle = hosts.iter().any(|(name, service)| *name == host.name && service.exists && !service.is_active());
+        let is_idle =
+            hosts.iter().any(|(name, service)| *name == host.name && service.unit.exists && !service.is_active());
         is_idle && host.peer_url.is_some() && observed.on_host(&host.name).is_none_or(|state| state.member.is_none())
     };
     cluster.hosts.iter().filter(is_free).map(|host| host.name.clone()).collect()

@@ -16,6 +16,7 @@ use crate::findings::problem::{Code, Problem, Severity, warning};
 use crate::observe::Evidence;
 use crate::op::ALLOW_FORWARDING_HINT;
 
+use crate::host::service::ActiveState;
 use crate::procedures::health::verdict::{Circumstances, ClusterVerdict, Quorum, answers_without_leader};
 use crate::step::explain::{Explanation, HOST, Investigation, MEMBER, Reason, SINGLE_HOST, explain};
 
@@ -112,7 +113,7 @@ pub(super) fn member(
         (None, Some(Ok(service))) if shows_no_cause(member_state) && member_state.role != Some(Role::Unstarted) => {
             let may_vote = is_mute_in_quorum(evidence, member_state) && !is_starting(evidence, member_state);
             let vote = if may_vote { " It may still vote." } else { "" };
-            let lacks_files = service.open_files.is_some_and(crate::cluster::metrics::OpenFiles::is_near_limit);
+            let lacks_files = service.process.open_files.is_some_and(crate::cluster::metrics::OpenFiles::is_near_limit);
             let reason = if lacks_files { "It has run out of file descriptors" } else { "The cause is unknown" };
             let text = format!("{}.{vote} {reason}", cause.message.trim_end_matches('.'));
             (text, inquiry.as_ref().and_then(Investigation::evidence))
@@ -307,7 +308,8 @@ fn is_mute_in_quorum(evidence: &Evidence, state: &MemberState) -> bool {
 
 /// Whether the unit waits for etcd to report that it is ready.
 fn is_starting(evidence: &Evidence, state: &MemberState) -> bool {
-    shows_no_cause(state) && evidence.service_of(state).is_some_and(|service| service.active == "activating")
+    shows_no_cause(state)
+        && evidence.service_of(state).is_some_and(|service| service.unit.active == ActiveState::Activating)
 }
 
 /// Whether the failed query tells only that the member does not work, and not why.
@@ -330,7 +332,7 @@ fn hint_if_running(evidence: &Evidence, state: &MemberState) -> Option<Hint> {
     }
 
     let runs = match evidence.service_of(state) {
-        Some(service) => service.active == "active",
+        Some(service) => service.unit.active == ActiveState::Active,
         None => {
             state.version.is_some()
                 || state.is_out_of_reach

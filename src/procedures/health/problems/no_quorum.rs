@@ -119,7 +119,8 @@ fn is_about_connections(group: &UnhealthyGroup) -> bool {
 
 /// The problem if etcd runs on all voters, and the network blocks the peer ports of so many that no leader is elected.
 fn blocked_ports(evidence: &Evidence, cluster: &ClusterConfig, unhealthy: &mut Vec<UnhealthyGroup>) -> Option<Problem> {
-    let runs = |state: &MemberState| evidence.service_of(state).is_some_and(|service| service.main_pid.is_some());
+    let runs =
+        |state: &MemberState| evidence.service_of(state).is_some_and(|service| service.process.main_pid.is_some());
     if !voters(evidence).all(runs) || unhealthy.iter().any(|group| group.reason() != Some(Reason::LinkFails)) {
         return None;
     }
@@ -147,9 +148,9 @@ fn is_peer_port_blocked(evidence: &Evidence, cluster: &ClusterConfig, state: &Me
     let is_blocked = |link: &PeerLinkState| {
         let listener = evidence.service_of(state).zip(parse_url(&link.url));
         matches!(link.reply, PeerReply::Failed(LinkFault::Refused | LinkFault::NoRoute | LinkFault::TimedOut))
-            && listener.is_some_and(|(service, url)| service.ports_open.contains(&url.port))
+            && listener.is_some_and(|(service, url)| service.network.ports_open.contains(&url.port))
     };
-    let probes = evidence.services.values().flatten().flat_map(|service| &service.peer_links);
+    let probes = evidence.services.values().flatten().flat_map(|service| &service.network.peer_links);
     let mut probes = probes.filter(leads_here).peekable();
     probes.peek().is_some() && probes.all(is_blocked)
 }

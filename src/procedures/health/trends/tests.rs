@@ -115,10 +115,10 @@ fn elections_are_reported_once_and_not_before_the_outage_is_over() {
 #[test]
 fn crashes_are_a_warning_and_other_restarts_a_note() {
     let mut checks = Checks::begun();
-    checks.service.restarts = 5;
+    checks.service.unit.restarts = 5;
     checks.process(200, 0.1, 9);
     assert_contains(&checks.check().problems[0].text, "etcd-1 crashed or was killed, and restarted 5 times");
-    checks.service.restarts = 0;
+    checks.service.unit.restarts = 0;
     checks.process(300, 0.1, 9);
     let by_hand = checks.check();
     assert_eq!((by_hand.problems.len(), by_hand.notes.len()), (0, 1));
@@ -131,7 +131,7 @@ fn a_run_or_another_cluster_explains_elections_and_restarts() {
         checks.is_planned = is_planned;
         checks.evidence.observed.cluster_id = Some(Id(if is_planned { 7 } else { 8 }));
         checks.first().raft_term = Some(9);
-        checks.service.restarts = 2;
+        checks.service.unit.restarts = 2;
         let trends = checks.check();
         assert_eq!((trends.problems, trends.notes), (Vec::new(), Vec::new()));
     }
@@ -142,7 +142,7 @@ fn descriptors_are_read_from_the_host_of_an_unreachable_member() {
     let mut checks = Checks::begun();
     checks.evidence.metrics.clear();
     checks.is_healthy = false;
-    checks.service.open_files = Some(OpenFiles { open: 908, limit: 1024 });
+    checks.service.process.open_files = Some(OpenFiles { open: 908, limit: 1024 });
     assert_eq!(checks.codes(), [Code::FileDescriptorsLow]);
 }
 

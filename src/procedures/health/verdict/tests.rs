@@ -2,7 +2,7 @@ use super::*;
 use crate::cluster::member::{Id, Member};
 use crate::cluster::observed::{Cause, MemberListView, Observed, Symptom};
 use crate::findings::problem::{Code, Severity};
-use crate::host::service::ServiceState;
+use crate::host::service::{LogExcerpts, ServiceState, UnitState};
 use crate::host::settings::{Setting, SettingFrom};
 use crate::observe::sample::assert_contains;
 use crate::op::{CallError, Fault};
@@ -134,9 +134,8 @@ fn judge_in(cluster: &ClusterConfig, evidence: &Evidence) -> Health {
 
 fn service(active: &str, log: &[&str]) -> ServiceState {
     ServiceState {
-        exists: true,
-        active: active.to_owned(),
-        last_log: log.iter().map(ToString::to_string).collect(),
+        unit: UnitState { exists: true, active: active.into(), ..UnitState::default() },
+        logs: LogExcerpts { last: log.iter().map(ToString::to_string).collect(), ..LogExcerpts::default() },
         ..ServiceState::default()
     }
 }
@@ -192,7 +191,8 @@ fn a_mute_member_means_no_quorum_and_not_unknown() {
 fn silent_members_whose_units_never_became_ready_have_no_quorum() {
     let mut evidence = evidence(false, vec![silent(1), silent(2), silent(3)]);
     for host in ["h1", "h2", "h3"] {
-        let starting = ServiceState { main_pid: Some(7), ..service("activating", &[]) };
+        let mut starting = service("activating", &[]);
+        starting.process.main_pid = Some(7);
         evidence.services.insert(host.to_owned(), Ok(starting));
     }
     let health = judge(&evidence);
@@ -261,7 +261,8 @@ fn the_sick_are_explained_from_their_unit() {
 #[test]
 fn the_only_member_is_recovered_and_never_replaced() {
     let log = ["panic: assertion failed: Page expected to be: 8, but self identifies as 0"];
-    let crash_loop = ServiceState { sub: "auto-restart".to_owned(), ..service("activating", &log) };
+    let mut crash_loop = service("activating", &log);
+    crash_loop.unit.sub = "auto-restart".to_owned();
     for unit in [service("failed", &log), crash_loop] {
         let mut evidence = evidence(false, vec![refused(1)]);
         evidence.services.insert("h1".to_owned(), Ok(unit));

@@ -41,7 +41,7 @@ impl<'a> Quotas<'a> {
     pub(super) fn ask(context: &StepContext<'a>, observations: &Observations) -> Self {
         // SSH is optional here. The callers handle a quota that stays unknown.
         let set = context.cluster.hosts.iter().filter_map(|host| {
-            let service = observations.service(&host.name).ok().filter(|service| service.exists)?;
+            let service = observations.service(&host.name).ok().filter(|service| service.unit.exists)?;
             Some((host.name.as_str(), quota::in_force(service.setting(quota::SETTING))))
         });
         Self(set.collect())

@@ -56,7 +56,7 @@ impl Condition for DefragSpace {
         let mut known = Vec::new();
         for (host, service) in services {
             let service = service?;
-            let Some(disk) = &service.data_disk else {
+            let Some(disk) = &service.storage.data_disk else {
                 known.push(format!("{host} does not report its free space"));
                 continue;
             };
@@ -66,7 +66,7 @@ impl Condition for DefragSpace {
 
             let free = format_bytes(disk.free);
             if disk.free < needed {
-                let path = service.data_dir.as_deref().unwrap_or("etcd's data");
+                let path = service.storage.data_dir.as_deref().unwrap_or("etcd's data");
                 short.push(format!("{host} has only {free} free for {path}, {} needed", format_bytes(needed)));
             } else {
                 known.push(format!("{host} has {free} free"));
@@ -86,7 +86,7 @@ impl Condition for DefragSpace {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::host::service::{DiskState, ServiceState};
+    use crate::host::service::{DiskState, ServiceState, StorageState};
     use crate::op::host::HostResponse;
     use crate::op::{CallError, Fault, Observation};
     use crate::step::condition::tests::ConditionTestExt;
@@ -94,7 +94,10 @@ mod tests {
 
     fn unit(free: Option<u64>) -> Observation {
         let data_disk = free.map(|free| DiskState { free, total: 1 << 40, device: None });
-        Observation::Host(HostResponse::Service(Box::new(ServiceState { data_disk, ..ServiceState::default() })))
+        Observation::Host(HostResponse::Service(Box::new(ServiceState {
+            storage: StorageState { data_disk, ..StorageState::default() },
+            ..ServiceState::default()
+        })))
     }
 
     /// The verdict about etcd-1 and etcd-2, whose databases have 60 MiB.

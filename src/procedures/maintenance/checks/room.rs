@@ -85,7 +85,7 @@ impl Condition for QuotaHeadroom {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::host::service::ServiceState;
+    use crate::host::service::{ServiceState, UnitState};
     use crate::host::settings::quota::SETTING;
     use crate::host::settings::{Setting, SettingFrom};
     use crate::op::Observation;
@@ -122,7 +122,11 @@ mod tests {
             member.db_size = Some(3 << 30);
             let setting = Setting { value: (8_u64 << 30).to_string(), from: SettingFrom::Flag };
             let settings = [(SETTING.to_owned(), setting)].into();
-            let unit = ServiceState { exists, settings, ..ServiceState::default() };
+            let unit = ServiceState {
+                unit: UnitState { exists, ..UnitState::default() },
+                settings,
+                ..ServiceState::default()
+            };
             let mut responses = cluster_observations(vec![member]);
             responses.push(Observation::Host(HostResponse::Service(Box::new(unit))));
             let mut verdict = None;

@@ -24,8 +24,8 @@ pub const KIND: ConditionKind =
 
 /// What the host lacks to send a request to its own etcd, and what to install.
 fn missing(host: Option<&Host>, service: &ServiceState) -> Option<(&'static str, &'static str)> {
-    let has = |program: &str| service.utilities.iter().any(|found| found == program);
-    let version = service.version?;
+    let has = |program: &str| service.software.utilities.iter().any(|found| found == program);
+    let version = service.software.version?;
     if has("curl") {
         return None;
     }
@@ -33,7 +33,7 @@ fn missing(host: Option<&Host>, service: &ServiceState) -> Option<(&'static str,
         return Some(("no curl (etcd's certificate is self-signed, and only curl can pin its key)", "curl"));
     }
     if version.log_level_needs_restart() {
-        let found = service.tools.contains_key("etcdctl");
+        let found = service.software.tools.contains_key("etcdctl");
         return (!found).then_some(("neither curl nor etcdctl", "curl or etcdctl"));
     }
     let advertised = service.setting("advertise-client-urls");
@@ -66,15 +66,15 @@ impl Condition for LogLevelRevertible {
             }
 
             // From 3.5 on, only the running process shows its log level.
-            let by_process = service.version.is_none_or(Version::log_level_needs_restart);
-            if let Some(reason) = &service.process_read_error
+            let by_process = service.software.version.is_none_or(Version::log_level_needs_restart);
+            if let Some(reason) = &service.process.read_error
                 && by_process
             {
                 return Err(Unmet::Unknown(format!("{host}: {reason}")));
             }
 
             if let Some(container) = &service.config.container
-                && service.version.is_none()
+                && service.software.version.is_none()
             {
                 return refuse(
                     format!("the tag of the image {} on {host} is not a full etcd version", container.image),
@@ -82,7 +82,7 @@ impl Condition for LogLevelRevertible {
                 );
             }
             if let Some(program) = service.wrapper()
-                && service.version.is_none()
+                && service.software.version.is_none()
             {
                 return refuse(
                     format!("the unit on {host} starts {program}, which chooses etcd's log level itself"),
@@ -106,6 +106,7 @@ impl Condition for LogLevelRevertible {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::host::service::{ActiveState, ProcessState, SoftwareState, UnitState};
     use crate::host::settings::Setting;
     use crate::host::settings::SettingFrom;
     use crate::op::Observation;
@@ -117,11 +118,17 @@ mod tests {
     fn process_must_be_readable_to_verify_the_log_level() {
         let judged = |version: Version| {
             let service = ServiceState {
-                active: "active".to_owned(),
-                version: Some(version),
-                utilities: vec!["curl".to_owned()],
-                main_pid: Some(41),
-                process_read_error: Some("cannot be read".to_owned()),
+                unit: UnitState { active: ActiveState::Active, ..UnitState::default() },
+                software: SoftwareState {
+                    version: Some(version),
+                    utilities: vec!["curl".to_owned()],
+                    ..SoftwareState::default()
+                },
+                process: ProcessState {
+                    main_pid: Some(41),
+                    read_error: Some("cannot be read".to_owned()),
+                    ..ProcessState::default()
+                },
                 ..ServiceState::default()
             };
             let observations = [Observation::Host(HostResponse::Service(Box::new(service)))];
@@ -141,9 +148,12 @@ mod tests {
     fn a_script_that_starts_etcd_is_not_overridden() {
         let judged = |active: &str| {
             let service = ServiceState {
-                exists: true,
-                active: active.to_owned(),
-                exec_start: vec!["/opt/etcd/run.sh".to_owned()],
+                unit: UnitState {
+                    exists: true,
+                    active: active.into(),
+                    exec_start: vec!["/opt/etcd/run.sh".to_owned()],
+                    ..UnitState::default()
+                },
                 ..ServiceState::default()
             };
             let observations = [Observation::Host(HostResponse::Service(Box::new(service)))];
@@ -160,7 +170,11 @@ mod tests {
     fn a_stopped_etcd_needs_no_program() {
         let judged = |active: &str| {
             let version = Some(Version::new(3, 5, 30));
-            let service = ServiceState { active: active.to_owned(), version, ..ServiceState::default() };
+            let service = ServiceState {
+                unit: UnitState { active: active.into(), ..UnitState::default() },
+                software: SoftwareState { version, ..SoftwareState::default() },
+                ..ServiceState::default()
+            };
             let observations = [Observation::Host(HostResponse::Service(Box::new(service)))];
             let mut verdict = None;
             with_context(|context| {
@@ -180,9 +194,12 @@ mod tests {
         let lacks = |version: Version, scheme: &str, programs: &[&str], etcdctl: bool| {
             let url = Setting { value: format!("{scheme}://a:2379"), from: SettingFrom::Process };
             let service = ServiceState {
-                version: Some(version),
-                utilities: programs.iter().map(|name| (*name).to_owned()).collect(),
-                tools: etcdctl.then(|| ("etcdctl".to_owned(), version)).into_iter().collect(),
+                software: SoftwareState {
+                    version: Some(version),
+                    utilities: programs.iter().map(|name| (*name).to_owned()).collect(),
+                    tools: etcdctl.then(|| ("etcdctl".to_owned(), version)).into_iter().collect(),
+                    ..SoftwareState::default()
+                },
                 settings: [("advertise-client-urls".to_owned(), url)].into(),
                 ..ServiceState::default()
             };
@@ -206,9 +223,12 @@ mod tests {
         let service = |auto: &str, programs: &[&str]| {
             let setting = Setting { value: auto.to_owned(), from: SettingFrom::Process };
             ServiceState {
-                version: Some(Version::new(3, 5, 30)),
-                utilities: programs.iter().map(|name| (*name).to_owned()).collect(),
-                tools: [("etcdctl".to_owned(), Version::new(3, 5, 30))].into(),
+                software: SoftwareState {
+                    version: Some(Version::new(3, 5, 30)),
+                    utilities: programs.iter().map(|name| (*name).to_owned()).collect(),
+                    tools: [("etcdctl".to_owned(), Version::new(3, 5, 30))].into(),
+                    ..SoftwareState::default()
+                },
                 settings: [("peer-auto-tls".to_owned(), setting)].into(),
                 ..ServiceState::default()
             }

@@ -112,8 +112,10 @@ impl Action for EtcdDefragment {
         if error.maybe_done {
             return None;
         }
-        let found =
-            self.service(context, observations).map(|service| service.defrag_leftovers.clone()).unwrap_or_default();
+        let found = self
+            .service(context, observations)
+            .map(|service| service.storage.defrag_leftovers.clone())
+            .unwrap_or_default();
         if !found.is_empty() {
             return Some(remove_left(self.host.as_deref().unwrap_or(&self.member), &found));
         }
@@ -183,7 +185,7 @@ pub(super) fn rewrite_timeout(context: &StepContext<'_>, database: u64) -> Span 
 mod tests {
     use super::*;
     use crate::cluster::member::{Id, Member};
-    use crate::host::service::ServiceState;
+    use crate::host::service::{ServiceState, StorageState};
     use crate::op::host::HostResponse;
     use crate::op::{Fault, Observation, Query};
     use crate::step::NotDone;
@@ -238,7 +240,7 @@ mod tests {
         };
         let left = [(path.to_owned(), 62 << 20)].into();
         let unit = Observation::Host(HostResponse::Service(Box::new(ServiceState {
-            defrag_leftovers: left,
+            storage: StorageState { defrag_leftovers: left, ..StorageState::default() },
             ..ServiceState::default()
         })));
         let responses = [cluster_observation(1000, Some(1)), unit];

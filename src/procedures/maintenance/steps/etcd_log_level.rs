@@ -49,7 +49,7 @@ impl EtcdLogLevel {
     fn has_expected_revert_timer(&self, context: &StepContext<'_>, service: &ServiceState) -> bool {
         match self.lasts {
             Some(_) => service.is_revert_timer_armed(REVERT_TIMER) && context.attempts > 0,
-            None => !service.revert_timers.contains_key(REVERT_TIMER),
+            None => !service.changes.revert_timers.contains_key(REVERT_TIMER),
         }
     }
 }
@@ -73,7 +73,7 @@ fn client_url_of(context: &StepContext<'_>, service: &ServiceState) -> Option<St
 }
 
 fn process(service: &ServiceState) -> Value {
-    json!([service.main_pid, service.started_at])
+    json!([service.process.main_pid, service.process.started_at])
 }
 
 /// The level that was set since the start of our call, if etcd has not been restarted meanwhile.
@@ -130,7 +130,7 @@ impl Action for EtcdLogLevel {
             return not_yet("the level is set; the host's timer is not as it should be");
         }
 
-        Ok(json!({ "level": current, "lease_ends": service.revert_timers.get(REVERT_TIMER) }))
+        Ok(json!({ "level": current, "lease_ends": service.changes.revert_timers.get(REVERT_TIMER) }))
     }
 
     fn capture_before(&self, context: &StepContext<'_>, observations: &Observations) -> Value {

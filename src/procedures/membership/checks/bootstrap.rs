@@ -39,7 +39,7 @@ impl Condition for Bootstrap {
         let mut runs_on_lost_files = false;
         for (host, service) in services {
             let service = service?;
-            if service.exists && service.data_dir.is_none() {
+            if service.unit.exists && service.storage.data_dir.is_none() {
                 return Err(Unmet::Unknown(format!(
                     "etcd's data directory on {host} is unknown: name it with `data_dir:` in the inventory"
                 )));
@@ -90,7 +90,7 @@ mod tests {
 
     use super::*;
     use crate::cluster::observed::MemberState;
-    use crate::host::service::ServiceState;
+    use crate::host::service::{ActiveState, ServiceState, StorageState, UnitState};
     use crate::host::settings::{Setting, SettingFrom};
     use crate::op::Observation;
     use crate::op::host::HostResponse;
@@ -101,11 +101,13 @@ mod tests {
     fn service(empty: bool, exists: bool, state: &str) -> ServiceState {
         let setting = Setting { value: state.to_owned(), from: SettingFrom::Flag };
         ServiceState {
-            exists: true,
-            active: "inactive".to_owned(),
-            data_dir: Some("/var/lib/etcd".to_owned()),
-            data_dir_exists: exists,
-            data_dir_empty: empty,
+            unit: UnitState { exists: true, active: ActiveState::Inactive, ..UnitState::default() },
+            storage: StorageState {
+                data_dir: Some("/var/lib/etcd".to_owned()),
+                data_dir_exists: exists,
+                data_dir_empty: empty,
+                ..StorageState::default()
+            },
             settings: [("initial-cluster-state".to_owned(), setting)].into(),
             ..ServiceState::default()
         }
@@ -156,7 +158,8 @@ mod tests {
             panic!("it would bootstrap an empty cluster");
         };
         assert!(hint.unwrap().contains("etcdops add-member"), "it was removed");
-        let nowhere = ServiceState { data_dir: None, ..service(false, true, "new") };
+        let mut nowhere = service(false, true, "new");
+        nowhere.storage.data_dir = None;
         assert!(matches!(judged(nowhere, three_voters()), Err(Unmet::Unknown(_))));
     }
 }

@@ -81,12 +81,12 @@ impl Condition for VersionIs {
         let observed = self.may_join.then(|| observations.cluster());
 
         let service = service?;
-        let Some(version) = service.version else {
+        let Some(version) = service.software.version else {
             let host = self.host(context);
             if let Some(reason) = service.masked_unit_error() {
                 return refuse_without_hint(format!("{host}: {reason}"));
             }
-            if !service.exists {
+            if !service.unit.exists {
                 return refuse_missing_unit(context, host, &service.config);
             }
             if let Some(container) = &service.config.container {
@@ -116,7 +116,7 @@ impl Condition for VersionIs {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::host::service::ServiceState;
+    use crate::host::service::{ServiceState, SoftwareState, UnitState};
     use crate::op::{HostResponse, Observation};
     use crate::step::condition::tests::ConditionTestExt;
     use crate::step::membership::tests::{cluster_observations, three_voters, with_context};
@@ -128,8 +128,11 @@ mod tests {
             member.version = Some(version.parse().unwrap());
         }
         let service = ServiceState {
-            exists: true,
-            version: joiner.map(|version| version.parse().unwrap()),
+            unit: UnitState { exists: true, ..UnitState::default() },
+            software: SoftwareState {
+                version: joiner.map(|version| version.parse().unwrap()),
+                ..SoftwareState::default()
+            },
             ..ServiceState::default()
         };
         let mut responses = cluster_observations(members);
@@ -160,7 +163,10 @@ mod tests {
         assert!(matches!(judged(Some("3.7.3"), mixed), Err(Unmet::Failed { .. })));
         let message = judged(None, same);
         // A script may start the right one.
-        let script = ServiceState { exec_start: vec!["/opt/etcd/run.sh".to_owned()], ..ServiceState::default() };
+        let script = ServiceState {
+            unit: UnitState { exec_start: vec!["/opt/etcd/run.sh".to_owned()], ..UnitState::default() },
+            ..ServiceState::default()
+        };
         assert_eq!(script.wrapper(), Some("/opt/etcd/run.sh"));
         assert!(
             matches!(&message, Err(Unmet::Failed { detail, hint: Some(hint) }) if detail.contains("no etcd was found on etcd-4") && hint.contains("install etcd")),

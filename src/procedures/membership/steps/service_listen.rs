@@ -116,7 +116,7 @@ impl Action for ServiceListen {
 
     fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
         let service = observations.service(context.host_name())?;
-        if let Some(reason) = &service.process_read_error {
+        if let Some(reason) = &service.process.read_error {
             return unknown(reason.clone());
         }
         let now = service.setting(FOR_PEERS).unwrap_or(DEFAULT);

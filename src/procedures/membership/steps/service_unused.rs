@@ -49,9 +49,9 @@ fn runs_unused_etcd(host: &str, observations: &Observations) -> bool {
 pub(crate) fn is_separate_local_etcd(service: &ServiceState, cluster: Option<Id>) -> bool {
     let mut listeners = service.setting(FOR_PEERS).unwrap_or_default().split(',').filter_map(parse_url);
     let is_local = listeners.all(|address| address.is_loopback());
-    let is_other_cluster = service.ids.is_some_and(|ids| Some(ids.cluster) != cluster);
+    let is_other_cluster = service.storage.ids.is_some_and(|ids| Some(ids.cluster) != cluster);
 
-    service.main_pid.is_some() && is_local && is_other_cluster
+    service.process.main_pid.is_some() && is_local && is_other_cluster
 }
 
 pub(crate) fn has_no_client_data(data: &DataDirState) -> bool {

@@ -68,7 +68,7 @@ impl Condition for Fenced {
         let mut errors = Vec::new();
         for (host, service) in observations.query_hosts(members.on_hosts, &op::InspectService) {
             match service {
-                Ok(service) if service.fenced => {
+                Ok(service) if service.changes.fenced => {
                     if let Some(reason) = service.not_stopped_reason() {
                         not_fenced.push(format!("{host} is fenced, but etcd may still be running: {reason}"));
                     }
@@ -94,7 +94,7 @@ impl Condition for Fenced {
 #[cfg(test)]
 mod tests {
     use super::Fenced;
-    use crate::host::service::ServiceState;
+    use crate::host::service::{ChangesState, ServiceState, UnitState};
     use crate::op::Observation;
     use crate::op::host::HostResponse;
     use crate::step::condition::tests::ConditionTestExt;
@@ -103,9 +103,8 @@ mod tests {
 
     fn service(fenced: bool, active: &str) -> Observation {
         Observation::Host(HostResponse::Service(Box::new(ServiceState {
-            exists: true,
-            fenced,
-            active: active.to_owned(),
+            unit: UnitState { exists: true, active: active.into(), ..UnitState::default() },
+            changes: ChangesState { fenced, ..ChangesState::default() },
             ..ServiceState::default()
         })))
     }

@@ -63,7 +63,7 @@ impl Restorable {
     fn refuse_missing_container(&self, context: &StepContext<'_>, observations: &Observations) -> Option<Verdict> {
         for host in hosts_or_default(&self.on, context) {
             let Ok(service) = observations.service(host) else { continue };
-            if service.kind == ServiceKind::StandaloneContainer && !service.exists {
+            if service.kind == ServiceKind::StandaloneContainer && !service.unit.exists {
                 return Some(refuse_missing_unit(context, host, &service.config));
             }
         }
@@ -82,7 +82,7 @@ impl Restorable {
         if let Some(reason) = service.masked_unit_error() {
             return Err(format!("{host}: {reason}"));
         }
-        if !service.exists {
+        if !service.unit.exists {
             return Err(format!("{host} has no unit of etcd"));
         }
         if self.build {
@@ -106,7 +106,7 @@ impl Restorable {
     /// Refuses an etcd that would not start on the restored data.
     fn check_storage_version(&self, host: &str, service: &ServiceState) -> Result<(), String> {
         let needed = self.version.as_ref().and_then(|version| version.parse::<Version>().ok());
-        let (Some(needed), Some(installed)) = (needed, service.version) else { return Ok(()) };
+        let (Some(needed), Some(installed)) = (needed, service.software.version) else { return Ok(()) };
 
         if needed.series() >= FIRST_STRICT_STORAGE_VERSION && installed.series() < needed.series() {
             return Err(format!(
@@ -126,7 +126,7 @@ impl Restorable {
             ));
         }
 
-        match service.version {
+        match service.software.version {
             Some(installed) if restore_tool_name(Some(installed)) != "etcdutl" => {
                 Err(format!("{host} lacks the tool, and etcdutl does not fit etcd {installed}: install etcdctl there"))
             }
@@ -143,7 +143,7 @@ impl Restorable {
         let (tool, version) = find_fitting_tool(helper.service, helper.host, self.bump)?;
         let helper = helper.host;
 
-        match service.version {
+        match service.software.version {
             Some(installed) if installed.series() != version.series() => Err(format!(
                 "{host} lacks the tool, and {helper} cannot restore for it: {tool} {version} there, etcd {installed} on {host}; install {} {}.{} on {host}",
                 restore_tool_name(Some(installed)),
@@ -156,7 +156,7 @@ impl Restorable {
 
     /// The advice if some of the hosts cannot restore.
     fn choose_hint(&self, services: &[(&str, &ServiceState)], fallbacks: Fallbacks<'_>) -> String {
-        let lacks_unit = services.iter().any(|(_, service)| !service.exists && service.masked.is_none());
+        let lacks_unit = services.iter().any(|(_, service)| !service.unit.exists && service.unit.masked.is_none());
         if lacks_unit {
             return format!("{UNIT_HINT}; or leave the host out: --hosts HOST,…");
         }
@@ -223,6 +223,7 @@ impl Condition for Restorable {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::host::service::{SoftwareState, StorageState, UnitState};
     use crate::op::host::HostResponse;
     use crate::op::{BackupStoreResponse, Observation};
     use crate::step::condition::Unmet;
@@ -231,10 +232,13 @@ mod tests {
 
     fn observation(tools: &[(&str, &str)], etcd: &str) -> Observation {
         let service = ServiceState {
-            exists: true,
-            data_dir: Some("/var/lib/etcd".to_owned()),
-            version: etcd.parse().ok(),
-            tools: tools.iter().map(|(name, version)| ((*name).to_owned(), version.parse().unwrap())).collect(),
+            unit: UnitState { exists: true, ..UnitState::default() },
+            storage: StorageState { data_dir: Some("/var/lib/etcd".to_owned()), ..StorageState::default() },
+            software: SoftwareState {
+                version: etcd.parse().ok(),
+                tools: tools.iter().map(|(name, version)| ((*name).to_owned(), version.parse().unwrap())).collect(),
+                ..SoftwareState::default()
+            },
             ..ServiceState::default()
         };
         Observation::Host(HostResponse::Service(Box::new(service)))

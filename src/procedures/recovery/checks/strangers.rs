@@ -211,7 +211,7 @@ impl NoUnknownVoters {
     /// The recovery fences an abandoned host even if its unit is masked, so its voter cannot serve.
     fn is_fenced_despite_mask(&self, host: &str, observations: &Observations) -> bool {
         self.without.iter().any(|abandoned| abandoned == host)
-            && observations.service(host).is_ok_and(|service| service.masked.is_some())
+            && observations.service(host).is_ok_and(|service| service.unit.masked.is_some())
     }
 }
 

@@ -330,6 +330,6 @@ impl Findings {
 
     fn is_forced(&self, service: &ServiceState) -> bool {
         let is_only_in_process = service.at_next_start.get(FORCE) == Some(&None);
-        service.overrides.contains_key(FORCE) || (is_only_in_process && self.has_unfinished_recovery)
+        service.changes.overrides.contains_key(FORCE) || (is_only_in_process && self.has_unfinished_recovery)
     }
 }

@@ -7,8 +7,8 @@ use crate::base::hint::{Command, Hint, etcdops};
 use crate::base::id::RunId;
 use crate::cluster::observed::MemberHealth;
 use crate::findings::Check;
-use crate::host::service::ServiceState;
 use crate::host::service::signs::then_start;
+use crate::host::service::{ActiveState, ServiceState};
 use crate::host::settings::next_start::StartOutcome;
 use crate::op::DataDirState;
 use crate::step::checks::next_start::{find_start_blocker, known_cluster};
@@ -71,19 +71,19 @@ impl<'a> Planner<'a> {
         let fault =
             |cause: &str, cure: &str| HostFault::new(host, Basis::StartCheck, cause, format!("On {host}: {cure}"));
 
-        if let Some(unit) = &service.masked {
+        if let Some(unit) = &service.unit.masked {
             let hides_data = self.findings.data_dir_on(host).is_none();
             return Some(HostFault { hides_data, ..fault("the unit is masked", &format!("systemctl unmask {unit}")) });
         }
-        if !service.exists {
+        if !service.unit.exists {
             return None;
         }
 
         if service.has_foreign_listener() {
             return Some(fault("another process is using an etcd port", "stop that process (`ss -ltnp` shows it)"));
         }
-        if let Some(obstacle) = &service.directories.obstacle {
-            let cure = obstacle.remedy(service.user.as_deref().unwrap_or("root"));
+        if let Some(obstacle) = &service.storage.directories.obstacle {
+            let cure = obstacle.remedy(service.unit.user.as_deref().unwrap_or("root"));
             return Some(HostFault { hides_data: !self.has_intact_data(host), ..fault(&obstacle.text(), &cure) });
         }
         if let Some(address) = service.lost_listen_address()
@@ -95,7 +95,7 @@ impl<'a> Planner<'a> {
         }
 
         // A new member gets new settings, and a recovery removes its own override.
-        let is_rewritten = !self.has_intact_data(host) || !service.overrides.is_empty();
+        let is_rewritten = !self.has_intact_data(host) || !service.changes.overrides.is_empty();
         let known = known_cluster(Some(&self.findings.evidence.observed), host);
         let blocker = find_start_blocker(service, &known, is_rewritten).filter(|blocker| {
             matches!(blocker.outcome, StartOutcome::Fails | StartOutcome::Forces) && blocker.check != Check::DiskSpace
@@ -110,12 +110,14 @@ impl<'a> Planner<'a> {
     fn find_failed_start(self, host: &str, service: &ServiceState) -> Option<HostFault> {
         let row = self.findings.evidence.observed.on_host(host);
         let is_healthy = row.is_some_and(|row| row.standing == MemberHealth::Healthy);
-        if !service.exists || is_healthy {
+        if !service.unit.exists || is_healthy {
             return None;
         }
 
         let attempts = self.list_conclusive_attempts();
-        let reason = explain(&ServiceState { fenced: false, ..service.clone() }, false);
+        let mut unfenced = service.clone();
+        unfenced.changes.fenced = false;
+        let reason = explain(&unfenced, false);
         if let Some(reason) = &reason
             && self.blames_host(host, service, reason)
         {
@@ -146,7 +148,7 @@ impl<'a> Planner<'a> {
 
     fn describe_cure(self, host: &str, service: &ServiceState, reason: &Explanation) -> String {
         // `start` refuses a host that is fenced or has lost its data.
-        let can_start = self.has_intact_data(host) && !service.fenced;
+        let can_start = self.has_intact_data(host) && !service.changes.fenced;
         let replace_start = |command: &Command| {
             let is_start = matches!(command.name(), "start" | "restart");
             if is_start && !can_start { etcdops("recover") } else { command.clone() }
@@ -159,7 +161,7 @@ impl<'a> Planner<'a> {
     /// Whether etcd has exited for a reason that other data would not remove.
     fn blames_host(self, host: &str, service: &ServiceState, reason: &Explanation) -> bool {
         let is_ignored = reason.evidence.is_some() && logs_recoverable_fault(service);
-        let has_exited = service.main_pid.is_none() || service.is_in_restart_loop();
+        let has_exited = service.process.main_pid.is_none() || service.is_in_restart_loop();
 
         // Data that was restored on one host conflicts with the log of the members that serve.
         let conflicts = self.findings.evidence.observed.quorum_verified
@@ -168,10 +170,10 @@ impl<'a> Planner<'a> {
 
         match reason.reason {
             Reason::CannotStart => has_exited && !is_ignored,
-            Reason::CrashLoop => service.restarts > 1 && service.is_in_restart_loop() && has_usable_data,
+            Reason::CrashLoop => service.unit.restarts > 1 && service.is_in_restart_loop() && has_usable_data,
             // An unexplained exit counts only once a run has failed too.
             Reason::Stopped => {
-                let has_failed = service.active == "failed" && describe_kill(service).is_none();
+                let has_failed = service.unit.active == ActiveState::Failed && describe_kill(service).is_none();
                 has_failed && !self.findings.failed_attempts.is_empty() && has_usable_data
             }
             _ => false,

@@ -37,7 +37,7 @@ pub(super) async fn cuts(
     let tested = LinkTests { observed, hosts: &hosts };
     // A member that has exited meanwhile refuses connections too.
     let runs = |host: &str| {
-        tested.service(host).is_some_and(|service| service.main_pid.is_some() && !service.has_just_crashed())
+        tested.service(host).is_some_and(|service| service.process.main_pid.is_some() && !service.has_just_crashed())
     };
 
     let mut cuts = BTreeSet::new();

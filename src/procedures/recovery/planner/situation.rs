@@ -9,7 +9,7 @@ use crate::cluster::host::{ClusterConfig, Host};
 use crate::cluster::member::{Id, Member};
 use crate::cluster::member_hosts::MemberHosts;
 use crate::cluster::observed::{MemberHealth, MemberState, Symptom};
-use crate::host::service::{Absence, ServiceState};
+use crate::host::service::{Absence, ActiveState, ServiceState};
 use crate::host::sightings::locate_members;
 use crate::observe::losses::LossKind;
 use crate::observe::record::LastKnown;
@@ -222,7 +222,7 @@ impl Classifier<'_> {
     /// The process of a member that does not serve. `None`: etcd runs, but cannot be queried from here.
     fn classify_process(&self, host: &str, row: Option<&MemberState>) -> Option<Process> {
         let Some(service) = self.findings.services.get(host) else { return Some(Process::Stopped) };
-        if service.fenced && !self.may_lift_fence(host) {
+        if service.changes.fenced && !self.may_lift_fence(host) {
             return Some(Process::Fenced);
         }
         if service.is_restarting() || service.has_just_crashed() {
@@ -230,7 +230,7 @@ impl Classifier<'_> {
         }
 
         // The members are queried again once the empty cluster is fenced.
-        if service.main_pid.is_none() || !self.findings.empty_clusters.is_empty() {
+        if service.process.main_pid.is_none() || !self.findings.empty_clusters.is_empty() {
             return Some(Process::Stopped);
         }
 
@@ -239,7 +239,8 @@ impl Classifier<'_> {
         }
 
         let responds = row.is_some_and(|row| row.standing != MemberHealth::Unreachable);
-        let is_waiting = responds || service.active == "activating" || self.responds_without_leader(host);
+        let is_waiting =
+            responds || service.unit.active == ActiveState::Activating || self.responds_without_leader(host);
         is_waiting.then_some(Process::Waits)
     }
 
@@ -276,7 +277,7 @@ impl Classifier<'_> {
     fn list_full_hosts(&self) -> Vec<String> {
         let mut hosts = Vec::new();
         for (host, service) in &self.findings.services {
-            let is_full = service.data_disk.as_ref().is_some_and(|disk| disk.free < WAL_SEGMENT);
+            let is_full = service.storage.data_disk.as_ref().is_some_and(|disk| disk.free < WAL_SEGMENT);
             // A database that needs its WAL cannot leave a full disk, so etcd must be tried there.
             let needs_its_wal = self.data_dirs.on(host).is_some_and(DataDirState::restore_replays_wal);
             if is_full && !needs_its_wal {
@@ -364,12 +365,14 @@ impl Classifier<'_> {
         hosts.sort_by_key(|host| host.client_url.as_ref().is_none_or(|url| !self.cluster.endpoints.contains(url)));
 
         let services = &self.findings.services;
-        let versions: Vec<_> = members.iter().filter_map(|member| services.get(&member.name)?.version).collect();
+        let versions: Vec<_> =
+            members.iter().filter_map(|member| services.get(&member.name)?.software.version).collect();
         for Host { name, peer_url, .. } in hosts {
             let (Some(data_dir), Some(service)) = (self.data_dirs.on(name), services.get(name)) else { continue };
-            let has_same_version = service.version.is_none_or(|own| versions.is_empty() || versions.contains(&own));
+            let has_same_version =
+                service.software.version.is_none_or(|own| versions.is_empty() || versions.contains(&own));
             let has_peer_url = peer_url.is_some() || configured_url(service).is_some();
-            if !service.exists || !has_same_version || !has_peer_url {
+            if !service.unit.exists || !has_same_version || !has_peer_url {
                 continue;
             }
 

@@ -10,7 +10,7 @@ use crate::host::service::ServiceState;
 /// finds them again, so they are not used for an unknown version.
 pub(super) fn has_tool(service: &ServiceState, bump: u64) -> bool {
     let Ok((_, tool_version)) = find_fitting_tool(service, "", bump) else { return false };
-    match service.version {
+    match service.software.version {
         Some(installed) => installed.series() == tool_version.series(),
         None => tool_version.series() >= (3, 5),
     }
@@ -19,6 +19,7 @@ pub(super) fn has_tool(service: &ServiceState, bump: u64) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::host::service::SoftwareState;
 
     #[test]
     fn a_tool_must_fit_the_installed_etcd_and_the_bump() {
@@ -34,8 +35,11 @@ mod tests {
         ] {
             let tools = tool.split_once(' ').map(|(name, version)| (name.to_owned(), version.parse().unwrap()));
             let service = ServiceState {
-                version: etcd.parse().ok(),
-                tools: tools.into_iter().collect(),
+                software: SoftwareState {
+                    version: etcd.parse().ok(),
+                    tools: tools.into_iter().collect(),
+                    ..SoftwareState::default()
+                },
                 ..ServiceState::default()
             };
             assert_eq!(has_tool(&service, bump), fits, "etcd {etcd}, {tool}, bump {bump}");

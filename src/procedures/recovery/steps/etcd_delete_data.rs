@@ -156,7 +156,7 @@ impl Action for EtcdDeleteData {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::host::service::ServiceState;
+    use crate::host::service::{ActiveState, ChangesState, ServiceState, StorageState, UnitState};
     use crate::op::Observation;
     use crate::op::host::{HostResponse, OldDataState};
     use crate::step::NotDone;
@@ -182,9 +182,9 @@ mod tests {
             size: Deferred::Known(7),
         };
         let stopped = ServiceState {
-            fenced: true,
-            active: "inactive".to_owned(),
-            data_dir: Some("/var/lib/etcd".to_owned()),
+            changes: ChangesState { fenced: true, ..ChangesState::default() },
+            unit: UnitState { active: ActiveState::Inactive, ..UnitState::default() },
+            storage: StorageState { data_dir: Some("/var/lib/etcd".to_owned()), ..StorageState::default() },
             ..ServiceState::default()
         };
         let intact =
@@ -194,7 +194,8 @@ mod tests {
             change(&mut stat);
             stat
         };
-        let fence_less = ServiceState { fenced: false, ..stopped.clone() };
+        let mut fence_less = stopped.clone();
+        fence_less.changes.fenced = false;
         with_context(|context| {
             let probe = |holds, service: &ServiceState, stat: &PathState| {
                 action.probe_with(context, None, &host_observations(holds, service.clone(), stat.clone()))

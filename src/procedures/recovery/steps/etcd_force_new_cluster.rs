@@ -157,7 +157,7 @@ impl Action for EtcdForce {
         let service = service?;
         let observed = observed?;
 
-        if service.fenced {
+        if service.changes.fenced {
             return not_yet("fenced");
         }
 
@@ -168,7 +168,7 @@ impl Action for EtcdForce {
             };
         }
 
-        if service.is_active() && service.main_pid.is_some() && !is_forced(service) {
+        if service.is_active() && service.process.main_pid.is_some() && !is_forced(service) {
             return not_yet(format!("etcd runs without {SETTING}"));
         }
         check_start_failure(context, observations, service, before)?;
@@ -184,13 +184,13 @@ impl Action for EtcdForce {
         let service = observations.service(context.host_name()).ok()?;
 
         // A reboot of the host removes the override, and may start etcd without it.
-        if !service.overrides.contains_key(SETTING) {
+        if !service.changes.overrides.contains_key(SETTING) {
             let name = SETTING.to_owned();
             let settings = self.settings.clone();
             return Some(observation::host_call(context, op::SetOverride { name, settings }));
         }
 
-        if service.fenced || !service.is_active() {
+        if service.changes.fenced || !service.is_active() {
             return Self::start().next_call(context, observations);
         }
         if !is_forced(service) {

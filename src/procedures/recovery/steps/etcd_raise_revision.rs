@@ -40,7 +40,7 @@ impl Action for EtcdRaiseRevision {
         let service = observation::require_unit(context, observations)?;
         match service.not_stopped_reason() {
             Some(reason) => conflict(format!("etcd must be stopped first ({reason})")),
-            None if !service.fenced => conflict("etcd must be fenced first"),
+            None if !service.changes.fenced => conflict("etcd must be fenced first"),
             None => not_yet("not raised yet"),
         }
     }

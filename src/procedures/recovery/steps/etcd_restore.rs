@@ -178,7 +178,7 @@ impl EtcdRestore {
     fn choose_tool(&self, context: &StepContext<'_>, service: &ServiceState) -> Result<String, String> {
         let host = context.host_name();
         if self.v2_backup
-            && let Some(version) = service.version
+            && let Some(version) = service.software.version
             && !version.has_v2_api()
         {
             return Err(format!("etcd {version} on {host} has no v2 API: install the version that made the backup"));
@@ -211,8 +211,8 @@ impl EtcdRestore {
         };
 
         Ok(Restore {
-            data_dir: service.data_dir.clone().unwrap_or_default(),
-            user: service.user.clone(),
+            data_dir: service.storage.data_dir.clone().unwrap_or_default(),
+            user: service.unit.user.clone(),
             ..self.restore_with(context, &tool, name, urls.join(","))
         })
     }
@@ -229,7 +229,7 @@ fn summarize(restore: &Restore, service: &ServiceState) -> String {
         return "unpacked".to_owned();
     }
 
-    let used_tool = service.tools.iter().find(|(name, _)| service.tool_command(name) == restore.tool);
+    let used_tool = service.software.tools.iter().find(|(name, _)| service.tool_command(name) == restore.tool);
     if let Some((_, version)) = used_tool
         && *version < Version::new(3, 5, 0)
     {

@@ -137,6 +137,7 @@ impl Action for EtcdRestoreFor {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::host::service::SoftwareState;
     use crate::op::host::{HostResponse, PathState};
     use crate::op::{CallTarget, HostOp, Observation};
     use crate::step::NotDone;
@@ -155,7 +156,10 @@ mod tests {
 
     fn host_observations(made: PathState, stamp_file: PathState, old_stamp_file: PathState) -> Vec<Observation> {
         let service = ServiceState {
-            tools: [("etcdutl".to_owned(), "3.5.30".parse().unwrap())].into(),
+            software: SoftwareState {
+                tools: [("etcdutl".to_owned(), "3.5.30".parse().unwrap())].into(),
+                ..SoftwareState::default()
+            },
             ..ServiceState::default()
         };
         vec![

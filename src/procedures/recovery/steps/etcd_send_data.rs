@@ -44,15 +44,15 @@ const OUTPUT: &[Output] = &[
 
 /// Why the data directory must not be touched.
 pub(super) fn why_in_use(service: &ServiceState, data_dir: &str, wal_dir: Option<&str>) -> Option<String> {
-    if !service.fenced {
+    if !service.changes.fenced {
         return Some("etcd is not fenced there".to_owned());
     }
     if let Some(reason) = service.not_stopped_reason() {
         return Some(format!("etcd may still be running there: {reason}"));
     }
 
-    let uses_these_dirs =
-        is_same_dir(service.data_dir.as_deref(), Some(data_dir)) && is_same_dir(service.wal_dir.as_deref(), wal_dir);
+    let uses_these_dirs = is_same_dir(service.storage.data_dir.as_deref(), Some(data_dir))
+        && is_same_dir(service.storage.wal_dir.as_deref(), wal_dir);
     if !uses_these_dirs {
         return Some(format!("etcd is set to use another directory than {data_dir} by now"));
     }
@@ -151,6 +151,7 @@ impl Action for EtcdSendData {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::host::service::{ActiveState, ChangesState, StorageState, UnitState};
     use crate::op::Observation;
     use crate::op::host::{HostResponse, PathState};
     use crate::step::NotDone;
@@ -169,9 +170,9 @@ mod tests {
             dir: "/srv/old/".to_owned(),
         };
         let stopped = ServiceState {
-            fenced: true,
-            active: "inactive".to_owned(),
-            data_dir: Some("/var/lib/etcd/x".to_owned()),
+            changes: ChangesState { fenced: true, ..ChangesState::default() },
+            unit: UnitState { active: ActiveState::Inactive, ..UnitState::default() },
+            storage: StorageState { data_dir: Some("/var/lib/etcd/x".to_owned()), ..StorageState::default() },
             ..ServiceState::default()
         };
         with_host_context("etcd-1", |context| {
@@ -182,11 +183,41 @@ mod tests {
             };
             assert!(matches!(probe(PathState::default(), &stopped), Err(NotDone::NotYet(_))));
             for (service, fragment) in [
-                (ServiceState { fenced: false, ..stopped.clone() }, "not fenced"),
-                (ServiceState { active: "active".to_owned(), ..stopped.clone() }, "may still be running"),
-                (ServiceState { holders: vec!["7 etcd".to_owned()], ..stopped.clone() }, "held by 7 etcd"),
-                (ServiceState { data_dir: Some("/srv/etcd".to_owned()), ..stopped.clone() }, "another directory"),
-                (ServiceState { wal_dir: Some("/srv/wal".to_owned()), ..stopped.clone() }, "another directory"),
+                (
+                    ServiceState {
+                        changes: ChangesState { fenced: false, ..stopped.changes.clone() },
+                        ..stopped.clone()
+                    },
+                    "not fenced",
+                ),
+                (
+                    ServiceState {
+                        unit: UnitState { active: ActiveState::Active, ..stopped.unit.clone() },
+                        ..stopped.clone()
+                    },
+                    "may still be running",
+                ),
+                (
+                    ServiceState {
+                        storage: StorageState { holders: vec!["7 etcd".to_owned()], ..stopped.storage.clone() },
+                        ..stopped.clone()
+                    },
+                    "held by 7 etcd",
+                ),
+                (
+                    ServiceState {
+                        storage: StorageState { data_dir: Some("/srv/etcd".to_owned()), ..stopped.storage.clone() },
+                        ..stopped.clone()
+                    },
+                    "another directory",
+                ),
+                (
+                    ServiceState {
+                        storage: StorageState { wal_dir: Some("/srv/wal".to_owned()), ..stopped.storage.clone() },
+                        ..stopped.clone()
+                    },
+                    "another directory",
+                ),
             ] {
                 let Err(NotDone::Conflict(reason)) = probe(PathState::default(), &service) else {
                     panic!("{fragment}: it would be sent");

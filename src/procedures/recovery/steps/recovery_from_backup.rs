@@ -167,7 +167,8 @@ impl Restoration<'_> {
         self.add_next_steps(&mut briefing);
 
         let other_data = self.remains.names(|host| self.moves_data_aside(host));
-        let has_separate_wal = |host: &HostRemains<'_>| host.service.is_some_and(|service| service.wal_dir.is_some());
+        let has_separate_wal =
+            |host: &HostRemains<'_>| host.service.is_some_and(|service| service.storage.wal_dir.is_some());
         let other_logs = self.remains.names(|host| self.moves_data_aside(host) && has_separate_wal(host));
         let all_have_tools = self.units().all(|unit| has_tool(unit.service, self.revisions.bump));
         let entries: Vec<_> = self.units().map(|unit| initial_cluster_entry(unit.service, &unit.context)).collect();
@@ -396,7 +397,7 @@ impl Restoration<'_> {
         let others = self.others();
 
         if self.backup.manifest.has_auth_disabled() {
-            let mut versions = self.units().filter_map(|unit| unit.service.version);
+            let mut versions = self.units().filter_map(|unit| unit.service.software.version);
             let v2_default = versions.any(|version| version.series() < (3, 4));
             enable_auth::add_next_steps(briefing, self.context.cluster, members.first().copied(), v2_default);
         }

@@ -100,7 +100,9 @@ impl RecoveryOwnWrites {
 
         // No step changes the data on a host whose service cannot be inspected.
         let service = observations.service(&self.on);
-        if !service.is_ok_and(|service| service.exists && service.data_dir_exists && !service.data_dir_empty) {
+        if !service.is_ok_and(|service| {
+            service.unit.exists && service.storage.data_dir_exists && !service.storage.data_dir_empty
+        }) {
             return OwnWrites::None;
         }
 

@@ -35,17 +35,17 @@ pub(super) struct HostRemains<'a> {
 impl HostRemains<'_> {
     /// It has no unit of etcd, or a masked and stopped one: there is nothing to stop, fence or join.
     pub(super) fn lacks_unit(&self) -> bool {
-        self.service.is_some_and(|service| !service.exists)
+        self.service.is_some_and(|service| !service.unit.exists)
     }
 
     /// An abandoned host is fenced even if its unit is masked, because somebody may lift the mask.
     pub(super) fn is_abandoned(&self, without: &[String]) -> bool {
         without.iter().any(|name| name == self.name)
-            && self.service.is_some_and(|service| service.exists || service.masked.is_some())
+            && self.service.is_some_and(|service| service.unit.exists || service.unit.masked.is_some())
     }
 
     pub(super) fn has_data(&self) -> bool {
-        self.service.is_some_and(|service| service.data_dir_exists && !service.data_dir_empty)
+        self.service.is_some_and(|service| service.storage.data_dir_exists && !service.storage.data_dir_empty)
     }
 
     /// It was searched, and has no data.

@@ -69,7 +69,7 @@ impl SettingsApply {
         let change = Change::parse(&self.set, &self.unset)?;
         let is_restarted = observation::last_call_succeeded(context, observations);
         let member = MemberChange::of(context, context.host_name(), &change, observations)?;
-        if member.service.fenced {
+        if member.service.changes.fenced {
             return Err(NotDone::Conflict(
                 "etcd is fenced on this host, so a restart would leave it stopped".to_owned(),
             ));
@@ -97,7 +97,7 @@ impl SettingsApply {
         }
         let cause = member.status.and_then(|status| status.cause.as_ref());
         let cause = cause.map(|cause| format!(" ({})", cause.message)).unwrap_or_default();
-        let is_overdue = member.service.age.is_some_and(|age| age >= self.start_timeout.0.as_secs());
+        let is_overdue = member.service.process.age.is_some_and(|age| age >= self.start_timeout.0.as_secs());
         is_overdue.then(|| format!("etcd was not healthy within {} with the new settings{cause}", self.start_timeout))
     }
 }
@@ -113,7 +113,7 @@ fn reconfigure(context: &StepContext<'_>, change: Reconfiguration) -> Call {
 }
 
 fn has_exited(service: &ServiceState) -> bool {
-    service.main_pid.is_none() || service.is_in_restart_loop()
+    service.process.main_pid.is_none() || service.is_in_restart_loop()
 }
 
 /// kubelet would restart etcd as soon as its manifest changes, so the new manifest is written next to it.

@@ -152,7 +152,7 @@ fn warnings(member: &MemberChange<'_>) -> Vec<String> {
             found.push(format!("etcd recommends a quota of at most {}.", format_bytes(RECOMMENDED_QUOTA)));
         }
         let growth = quota.saturating_sub(member.status.and_then(|status| status.db_size).unwrap_or(0));
-        if member.service.data_disk.as_ref().is_some_and(|disk| disk.free < growth) {
+        if member.service.storage.data_disk.as_ref().is_some_and(|disk| disk.free < growth) {
             found.push(format!("The disk of {HOSTS} has no space for a database of {}.", format_bytes(quota)));
         }
     }

@@ -139,7 +139,10 @@ impl Action for SettingsInherit {
 
 /// The service with the settings of its next start.
 fn after_start(service: &ServiceState) -> ServiceState {
-    ServiceState { settings: service.config.settings.clone(), main_pid: None, ..service.clone() }
+    let mut started = service.clone();
+    started.settings = service.config.settings.clone();
+    started.process.main_pid = None;
+    started
 }
 
 /// The version of an image may be unknown, but the inherited settings have the same defaults in all versions.

@@ -38,7 +38,7 @@ impl Action for RaftSnapshot {
     fn probe(&self, context: &StepContext<'_>, before: Option<&Value>, observations: &Observations) -> Probe {
         let service = observation::require_unit(context, observations)?;
         let wanted = before.and_then(|before| before.get("index")?.as_u64());
-        match (wanted, service.raft_snapshot) {
+        match (wanted, service.storage.raft_snapshot) {
             (Some(wanted), Some(at)) if at >= wanted => Ok(json!({ "index": at })),
             (_, at) => not_yet(format!("the last raft snapshot is at entry {}", at.unwrap_or(0))),
         }
@@ -53,7 +53,7 @@ impl Action for RaftSnapshot {
 
     fn next_call(&self, context: &StepContext<'_>, observations: &Observations) -> Option<Call> {
         let service = observations.service(context.host_name()).ok()?;
-        if !service.overrides.contains_key(SNAPSHOT_OVERRIDE) {
+        if !service.changes.overrides.contains_key(SNAPSHOT_OVERRIDE) {
             let op = op::SetOverride {
                 name: SNAPSHOT_OVERRIDE.to_owned(),
                 settings: [(COUNT.to_owned(), EACH.to_owned())].into(),

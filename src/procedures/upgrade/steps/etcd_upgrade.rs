@@ -60,7 +60,7 @@ impl EtcdUpgrade {
         let service = service?;
         let config = config?;
         let wanted = renamed::for_version(config, self.wanted()?.version()).map_err(NotDone::Conflict)?;
-        if wanted != WantedSettings::default() && service.overrides.contains_key(SNAPSHOT_OVERRIDE) {
+        if wanted != WantedSettings::default() && service.changes.overrides.contains_key(SNAPSHOT_OVERRIDE) {
             return Ok(SettingsChange::Overridden);
         }
         let unit = context.host.map_or("etcd", |host| host.service.unit.as_str());
@@ -120,7 +120,7 @@ impl Action for EtcdUpgrade {
         let service = observation::require_unit(context, observations);
         let observed = observations.cluster();
         let service = service?;
-        let installed = service.version.filter(|version| wanted.is(*version));
+        let installed = service.software.version.filter(|version| wanted.is(*version));
         let member = observed.ok().and_then(|observed| observed.on_host(context.host_name()));
         let running = member.and_then(|member| member.version);
         if let (Some(installed), true) = (installed, running.is_some_and(|version| wanted.is(version))) {

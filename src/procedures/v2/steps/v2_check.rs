@@ -38,7 +38,7 @@ impl Action for V2Check {
         let Some((reason, migrate)) = found.and_then(gate::refuse_upgrade) else { return Ok(json!({})) };
         // `settings set` refuses hosts that still have this override.
         let has_override = |host: &&String| {
-            observations.service(host).is_ok_and(|service| service.overrides.contains_key(SNAPSHOT_OVERRIDE))
+            observations.service(host).is_ok_and(|service| service.changes.overrides.contains_key(SNAPSHOT_OVERRIDE))
         };
         let hosts: Vec<&String> =
             observed.members.iter().filter_map(|state| state.host.as_ref()).filter(has_override).collect();

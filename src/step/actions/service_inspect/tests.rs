@@ -1,5 +1,6 @@
 use super::*;
 use crate::cluster::host::Host;
+use crate::host::service::{ActiveState, ChangesState, NetworkState, ProcessState, SoftwareState, UnitState};
 use crate::host::settings::{self, Setting, SettingFrom};
 use crate::op::Observation;
 use crate::op::host::{HostResponse, LogState};
@@ -14,10 +15,9 @@ fn set((key, value): &(&str, &str)) -> (String, Setting) {
 /// The output of `debug-log status` for a member that has run since noon.
 fn status_line(version: Version, settings: &[(&str, &str)], log: &[&str]) -> String {
     let service = ServiceState {
-        exists: true,
-        active: "active".to_owned(),
-        version: Some(version),
-        started_at: Some(1_763_640_000),
+        unit: UnitState { exists: true, active: ActiveState::Active, ..UnitState::default() },
+        software: SoftwareState { version: Some(version), ..SoftwareState::default() },
+        process: ProcessState { started_at: Some(1_763_640_000), ..ProcessState::default() },
         settings: settings.iter().map(set).collect(),
         ..ServiceState::default()
     };
@@ -44,13 +44,13 @@ fn removed_override_applies_until_restart() {
     ] {
         let configured = configured.iter().map(set).collect();
         let mut service = ServiceState {
-            main_pid: Some(1),
+            process: ProcessState { main_pid: Some(1), ..ProcessState::default() },
             settings: runs_with.iter().map(set).collect(),
             ..ServiceState::default()
         };
         service.at_next_start = settings::diff_settings(&service.settings, &configured);
         assert_eq!(is_debug_until_restart(&service), left, "{runs_with:?} {configured:?}");
-        service.exists = true;
+        service.unit.exists = true;
         assert_eq!(summary(&service, "etcd-1", "debug").contains("until etcd restarts"), left);
     }
 }
@@ -58,16 +58,18 @@ fn removed_override_applies_until_restart() {
 #[test]
 fn failed_revert_is_not_reported_as_pending() {
     let mut service = ServiceState {
-        exists: true,
-        active: "active".to_owned(),
-        revert_timers: [("debug-log".to_owned(), "2026-11-20T13:30:00Z".to_owned())].into(),
+        unit: UnitState { exists: true, active: ActiveState::Active, ..UnitState::default() },
+        changes: ChangesState {
+            revert_timers: [("debug-log".to_owned(), "2026-11-20T13:30:00Z".to_owned())].into(),
+            ..ChangesState::default()
+        },
         ..ServiceState::default()
     };
     let summary_of = |service: &ServiceState| summary(service, "etcd-1", "debug");
     assert!(service.is_revert_timer_armed("debug-log"));
     assert_eq!(summary_of(&service), "active, log level debug; the host reverts debug-log at 2026-11-20T13:30:00Z");
     let since = "2026-11-20T19:30:30Z".to_owned();
-    service.abandoned_revert_timers.insert("debug-log".to_owned(), since);
+    service.changes.abandoned_revert_timers.insert("debug-log".to_owned(), since);
     assert!(!service.is_revert_timer_armed("debug-log"));
     assert_eq!(
         summary_of(&service),
@@ -79,9 +81,12 @@ fn failed_revert_is_not_reported_as_pending() {
 #[test]
 fn unreadable_process_has_an_unknown_log_level() {
     let service = ServiceState {
-        active: "active".to_owned(),
-        main_pid: Some(41),
-        process_read_error: Some("cannot be read".to_owned()),
+        unit: UnitState { active: ActiveState::Active, ..UnitState::default() },
+        process: ProcessState {
+            main_pid: Some(41),
+            read_error: Some("cannot be read".to_owned()),
+            ..ProcessState::default()
+        },
         ..ServiceState::default()
     };
     assert!(!is_debug_until_restart(&service));
@@ -100,8 +105,11 @@ fn unreadable_process_has_an_unknown_log_level() {
 #[test]
 fn listener_outside_the_unit_is_a_conflict() {
     let judged = |exists, active: &str, ports: &[u16]| {
-        let service =
-            ServiceState { exists, active: active.to_owned(), ports_open: ports.to_vec(), ..ServiceState::default() };
+        let service = ServiceState {
+            unit: UnitState { exists, active: active.into(), ..UnitState::default() },
+            network: NetworkState { ports_open: ports.to_vec(), ..NetworkState::default() },
+            ..ServiceState::default()
+        };
         let inspect = ServiceInspect { by_unit: true, ..ServiceInspect::default() };
         let observations = [Observation::Host(HostResponse::Service(Box::new(service)))];
         let mut found = None;
@@ -121,9 +129,12 @@ fn listener_outside_the_unit_is_a_conflict() {
 #[test]
 fn masked_unit_conflicts_only_while_running() {
     let mut service = ServiceState {
-        active: "active".to_owned(),
-        main_pid: Some(41),
-        masked: Some("etcd.service".to_owned()),
+        unit: UnitState {
+            active: ActiveState::Active,
+            masked: Some("etcd.service".to_owned()),
+            ..UnitState::default()
+        },
+        process: ProcessState { main_pid: Some(41), ..ProcessState::default() },
         ..ServiceState::default()
     };
     let inspect = ServiceInspect { by_unit: true, ..ServiceInspect::default() };
@@ -136,7 +147,7 @@ fn masked_unit_conflicts_only_while_running() {
             panic!("it could be neither stopped nor fenced");
         };
         assert!(reason.contains("systemctl unmask etcd.service"), "{reason}");
-        (service.active, service.main_pid) = ("inactive".to_owned(), None);
+        (service.unit.active, service.process.main_pid) = (ActiveState::Inactive, None);
         assert!(probe(&service).is_ok());
     });
 }

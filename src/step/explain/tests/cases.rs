@@ -7,6 +7,7 @@ use crate::cluster::host::ClusterConfig;
 use crate::cluster::inventory::ClusterEntry;
 use crate::cluster::member::{Id, Member};
 use crate::cluster::observed::{MemberHealth, MemberState, Observed};
+use crate::host::service::{ActiveState, ProcessState, UnitState};
 use crate::host::settings::container::Container;
 use crate::op::host::search_log::{RecentLine, RecentLog};
 
@@ -48,7 +49,11 @@ impl Fixture {
         Self {
             cluster: ClusterEntry::empty("c").config,
             observed: Observed { quorum_verified: true, member_list_known: true, members, ..Observed::default() },
-            service: ServiceState { active: "active".to_owned(), main_pid: Some(7), age: Some(600), ..with_log(&[]) },
+            service: ServiceState {
+                unit: UnitState { active: ActiveState::Active, ..with_log(&[]).unit },
+                process: ProcessState { main_pid: Some(7), age: Some(600), ..with_log(&[]).process },
+                ..with_log(&[])
+            },
             logs: BTreeMap::new(),
         }
     }
@@ -126,7 +131,7 @@ fn messages_about_others_and_repaired_faults_are_not_blamed() {
     assert_eq!(Fixture::new().logs("etcd-3", 1, &[TIMEOUT, "raft.node: a3a3 elected leader a1a1"]).cause(), None);
 
     let mut restarted = Fixture::new().logs("etcd-1", 9, &[WRONG_ADDRESS; 3]);
-    restarted.service.age = Some(5);
+    restarted.service.process.age = Some(5);
     assert_eq!(restarted.cause(), None, "logged before the restart");
 
     let mut peer_is_down = Fixture::new().logs("etcd-3", 1, &[TIMEOUT]);
@@ -182,7 +187,7 @@ fn a_member_that_has_committed_more_than_the_cluster_is_not_replaced() {
     let state = "newRaft a3a3 [peers: [], term: 2, commit: 230, applied: 0, lastindex: 230, lastterm: 2]";
     let with_cluster_at = |index| {
         let mut fixture = Fixture::new();
-        fixture.service.last_log = vec![state.to_owned()];
+        fixture.service.logs.last = vec![state.to_owned()];
         fixture.observed.members[0].raft_index = Some(index);
         fixture.cause()
     };
@@ -196,7 +201,7 @@ fn the_network_is_not_blamed_while_a_container_starts() {
     let mut fixture = Fixture::new().logs("etcd-3", 1, &[TIMEOUT]);
     fixture.service.config = ConfigState { container: Some(Container::default()), ..ConfigState::default() }.into();
     assert_eq!(fixture.cause().unwrap().reason, Reason::LinkFails);
-    (fixture.service.main_pid, fixture.service.age) = (None, None);
+    (fixture.service.process.main_pid, fixture.service.process.age) = (None, None);
     let found = fixture.cause().unwrap();
     assert_contains(&found.text, "has not opened its ports yet");
     assert!(!found.is_permanent);

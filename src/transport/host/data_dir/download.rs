@@ -16,9 +16,9 @@ const PART: u64 = 16 << 20;
 impl HostCall<'_> {
     /// Downloads the database into a file without a name and verifies it. The result counts until the database changes.
     pub(in super::super) async fn verify_database(&self, service: &ServiceState) -> Result<(), CallError> {
-        let Some(data) = &service.data_dir else { return Ok(()) };
+        let Some(data) = &service.storage.data_dir else { return Ok(()) };
         let member = format!("{data}/member");
-        let log = service.wal_dir.clone().unwrap_or_else(|| format!("{member}/wal"));
+        let log = service.storage.wal_dir.clone().unwrap_or_else(|| format!("{member}/wal"));
         let state = self.list_files(&member, &log).await?.database_state;
         if state.is_empty()
             || lock(&self.state.data_dir_cache).downloaded.get(&member).is_some_and(|(then, _)| *then == state)

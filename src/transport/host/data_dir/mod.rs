@@ -65,11 +65,11 @@ impl HostCall<'_> {
         }
 
         let mut data_dir = initial_state(&service);
-        let Some(data) = service.data_dir.clone() else {
+        let Some(data) = service.storage.data_dir.clone() else {
             return Ok(data_dir);
         };
 
-        let log = service.wal_dir.clone().unwrap_or_else(|| format!("{data}/member/wal"));
+        let log = service.storage.wal_dir.clone().unwrap_or_else(|| format!("{data}/member/wal"));
         let member = format!("{data}/member");
         let listing = self.list_files(&member, &log).await?;
         data_dir.has_data &= !listing.is_nothing();
@@ -213,14 +213,14 @@ impl HostCall<'_> {
 
 fn initial_state(service: &ServiceState) -> DataDirState {
     DataDirState {
-        data_dir: service.data_dir.clone(),
-        wal_dir: service.wal_dir.clone(),
-        has_data: service.data_dir_exists && !service.data_dir_empty,
-        running: service.main_pid.is_some() || !service.holders.is_empty(),
-        has_unit: service.exists,
-        fenced: service.fenced,
-        version: service.version,
-        has_etcd_binary: service.installed.keys().any(|path| path.ends_with("/etcd")),
+        data_dir: service.storage.data_dir.clone(),
+        wal_dir: service.storage.wal_dir.clone(),
+        has_data: service.storage.data_dir_exists && !service.storage.data_dir_empty,
+        running: service.process.main_pid.is_some() || !service.storage.holders.is_empty(),
+        has_unit: service.unit.exists,
+        fenced: service.changes.fenced,
+        version: service.software.version,
+        has_etcd_binary: service.software.installed.keys().any(|path| path.ends_with("/etcd")),
         ..DataDirState::default()
     }
 }

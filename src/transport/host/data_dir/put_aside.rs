@@ -86,12 +86,12 @@ impl HostCall<'_> {
         data: &str,
         service: &ServiceState,
     ) -> Result<(), CallError> {
-        let separate = service.wal_dir.as_ref().filter(|_| service.nested_wal_dir().is_none());
+        let separate = service.storage.wal_dir.as_ref().filter(|_| service.nested_wal_dir().is_none());
         let log = separate.map_or("", String::as_str);
         let query = Script::new(&[OWNER, read_data_dir::FUNCTIONS], "op_old_data")
             .with("data", data)
             .with("log", log)
-            .with("user", service.user.as_deref().unwrap_or_default());
+            .with("user", service.unit.user.as_deref().unwrap_or_default());
         let frame = self.run_query(&query).await?;
         data_dir.notes.extend(ignored(&frame, data));
 

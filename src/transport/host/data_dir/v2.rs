@@ -11,9 +11,10 @@ impl HostCall<'_> {
         if let Some((fault, reason)) = service.unknown_data_reason() {
             return Err(self.error(fault, reason));
         }
-        let data = service.data_dir.as_ref().ok_or_else(|| self.error(Fault::Missing, "data directory not found"))?;
+        let data =
+            service.storage.data_dir.as_ref().ok_or_else(|| self.error(Fault::Missing, "data directory not found"))?;
         let member = format!("{data}/member");
-        let log = service.wal_dir.clone().unwrap_or_else(|| format!("{member}/wal"));
+        let log = service.storage.wal_dir.clone().unwrap_or_else(|| format!("{member}/wal"));
         let listing =
             Listing { database: None, database_state: String::new(), ..self.list_files(&member, &log).await? };
         let (snap, _) = self.newest_snap(&format!("{member}/snap"), &listing, u64::MAX).await?;

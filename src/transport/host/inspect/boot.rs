@@ -18,7 +18,7 @@ pub(super) fn read(service: &mut ServiceState, frame: &Frame) {
         return;
     }
 
-    let own = [service.data_dir.as_ref(), service.wal_dir.as_ref()];
+    let own = [service.storage.data_dir.as_ref(), service.storage.wal_dir.as_ref()];
     for (directory, record) in titled(frame, "storage").into_iter().filter(|(path, _)| own.contains(&Some(path))) {
         let (fault, mount_point) = record.split_once(' ').unwrap_or_default();
         let fault = match fault {

@@ -17,7 +17,7 @@ const FOR_VOLUMES: [&str; 2] = ["/mnt", "/media"];
 
 /// The paths of the unit. `None`: etcd has no unit, or sees other paths than the host.
 fn unit_paths(host: &Host, service: &ServiceState, frame: &Frame) -> Option<UnitPaths> {
-    let has_unit = matches!(service.kind, ServiceKind::Systemd | ServiceKind::Container) && service.exists;
+    let has_unit = matches!(service.kind, ServiceKind::Systemd | ServiceKind::Container) && service.unit.exists;
     let machine = frame.text("hostname").unwrap_or_default();
     let specifiers = Specifiers { unit: host.service.unit.trim_end_matches(".service"), machine: machine.trim() };
     (has_unit && !frame.is_yes("private_paths")).then(|| UnitPaths::read(&service.config, specifiers))
@@ -33,7 +33,8 @@ pub(super) fn working_directory(host: &Host, service: &ServiceState, frame: &Fra
             .any(|word| matches!(word, "cd" | "pushd" | "-C") || word.starts_with("--chdir"))
     });
     let starts_etcd = config.arguments.first().is_some_and(|program| program.rsplit('/').next() == Some("etcd"));
-    let is_binary = service.installed.iter().any(|(path, size)| path.ends_with("/etcd") && *size >= MIN_BINARY);
+    let is_binary =
+        service.software.installed.iter().any(|(path, size)| path.ends_with("/etcd") && *size >= MIN_BINARY);
     let is_understood =
         config.container.is_none() && config.doubt_about_start().is_none() && config.missing_files.is_empty();
     if changes_directory || !(starts_etcd && is_binary && is_understood) {
@@ -82,12 +83,12 @@ struct Needed<'a> {
 impl<'a> Needed<'a> {
     fn of(host: &Host, service: &'a ServiceState, frame: &'a Frame) -> Option<Self> {
         let unit = unit_paths(host, service, frame).filter(|_| frame.is_yes("places_tested"))?;
-        let data = service.data_dir_link.as_deref().or(service.data_dir.as_deref());
+        let data = service.storage.data_dir_link.as_deref().or(service.storage.data_dir.as_deref());
         Some(Self { service, frame, unit, data, is_instance: host.service.unit.contains('@') })
     }
 
     fn own(&self) -> impl Iterator<Item = &str> {
-        self.data.into_iter().chain(self.service.wal_dir.as_deref()).filter(|path| path.starts_with('/'))
+        self.data.into_iter().chain(self.service.storage.wal_dir.as_deref()).filter(|path| path.starts_with('/'))
     }
 
     /// The paths without which systemd cannot start the unit, or etcd cannot write its data.
@@ -100,7 +101,7 @@ impl<'a> Needed<'a> {
 
     /// Whether etcd is known to be able to create this directory.
     fn etcd_creates(&self, path: &str) -> bool {
-        let is_root = self.service.user.as_deref().is_none_or(|user| matches!(user, "root" | "0"));
+        let is_root = self.service.unit.user.as_deref().is_none_or(|user| matches!(user, "root" | "0"));
         let is_open =
             self.frame.is_yes("access_tested") && !self.frame.all_texts("closed").iter().any(|one| one == path);
         self.service.config.container.is_none() && (is_root || is_open)
@@ -109,7 +110,7 @@ impl<'a> Needed<'a> {
     /// The paths that must exist before the start. etcd creates its WAL next to the final place, and then renames it.
     fn targets(&self) -> Vec<(&str, &str)> {
         let data = self.data.filter(|data| data.starts_with('/') && !self.etcd_creates(data));
-        let wal = self.service.wal_dir.as_deref().filter(|wal| !self.etcd_creates(wal));
+        let wal = self.service.storage.wal_dir.as_deref().filter(|wal| !self.etcd_creates(wal));
         let wal = wal.and_then(|wal| Some((wal.rsplit_once('/')?.0, wal)));
         let is_managed = |path: &str| {
             self.unit.managed.iter().any(|managed| is_within(managed, path))
@@ -152,7 +153,7 @@ impl<'a> Needed<'a> {
         for (path, tested) in self.targets().into_iter().filter(|_| !self.unit.has_dynamic_user) {
             let Some(place) = places.get(tested) else { continue };
             // A restore creates the target of a linked data directory, and a join is refused without it.
-            let is_data_link = self.service.data_dir_link.as_ref() == Some(&place.existing);
+            let is_data_link = self.service.storage.data_dir_link.as_ref() == Some(&place.existing);
             let exists = place.dangling.is_none() && place.existing.len() >= path.len();
             let is_left_to_unit = self.frame.is_yes("prepared") && self.may_be_file(path);
             if exists || is_left_to_unit || is_data_link && place.dangling.is_some() {

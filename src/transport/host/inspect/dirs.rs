@@ -58,48 +58,51 @@ pub(super) fn read(host: &Host, service: &mut ServiceState, frame: &Frame) {
     let data = configured("data-dir", &default);
     let configured_wal = configured("wal-dir", &host.wal_dir);
 
-    service.data_dir = data.as_ref().map(|path| without_links(path, frame));
-    service.data_dir_link = data.clone().filter(|_| data != service.data_dir);
-    let usual = service.data_dir.as_ref().map(|data| format!("{data}/member/wal"));
-    service.wal_dir =
+    service.storage.data_dir = data.as_ref().map(|path| without_links(path, frame));
+    service.storage.data_dir_link = data.clone().filter(|_| data != service.storage.data_dir);
+    let usual = service.storage.data_dir.as_ref().map(|data| format!("{data}/member/wal"));
+    service.storage.wal_dir =
         configured_wal.as_ref().map(|path| without_links(path, frame)).filter(|wal| Some(wal) != usual.as_ref());
 
-    if let Some(path) = &service.data_dir {
-        service.data_dir_exists = frame.all_texts("dir").contains(path);
-        service.data_dir_empty = frame.all_texts("dir_empty").contains(path);
-        service.data_dir_is_mount = frame.all_texts("dir_mount").contains(path);
+    if let Some(path) = &service.storage.data_dir {
+        service.storage.data_dir_exists = frame.all_texts("dir").contains(path);
+        service.storage.data_dir_empty = frame.all_texts("dir_empty").contains(path);
+        service.storage.data_dir_is_mount = frame.all_texts("dir_mount").contains(path);
     }
-    service.data_size = data_size(service, frame);
-    service.data_disk = service.data_dir.as_ref().and_then(|path| disk(path, frame));
-    service.wal_disk = service.wal_dir.as_ref().and_then(|path| disk(path, frame));
-    service.defrag_leftovers = defrag_left(service, frame);
-    if let Some(path) = &service.wal_dir {
-        service.wal_dir_is_mount = frame.all_texts("dir_mount").contains(path);
+    service.storage.data_size = data_size(service, frame);
+    service.storage.data_disk = service.storage.data_dir.as_ref().and_then(|path| disk(path, frame));
+    service.storage.wal_disk = service.storage.wal_dir.as_ref().and_then(|path| disk(path, frame));
+    service.storage.defrag_leftovers = defrag_left(service, frame);
+    if let Some(path) = &service.storage.wal_dir {
+        service.storage.wal_dir_is_mount = frame.all_texts("dir_mount").contains(path);
     }
 
-    let separate_wal = configured_wal.filter(|_| service.wal_dir.is_some());
-    service.directories = directories::read(host, service, frame);
-    service.create_data_error = explain_create_failure(service, frame, separate_wal.as_ref());
+    let separate_wal = configured_wal.filter(|_| service.storage.wal_dir.is_some());
+    service.storage.directories = directories::read(host, service, frame);
+    service.storage.create_data_error = explain_create_failure(service, frame, separate_wal.as_ref());
 
-    let ours = [service.data_dir.as_ref(), service.wal_dir.as_ref()];
+    let ours = [service.storage.data_dir.as_ref(), service.storage.wal_dir.as_ref()];
     let holders = titled(frame, "holder").into_iter().filter(|(path, _)| ours.contains(&Some(path)));
     let holders: BTreeSet<String> = holders.map(|(_, holder)| holder.trim().to_owned()).collect();
-    service.holders = holders.into_iter().collect();
+    service.storage.holders = holders.into_iter().collect();
 
-    service.raft_snapshot = titled(frame, "raft_snapshot").into_iter().find_map(|(dir, name)| {
+    service.storage.raft_snapshot = titled(frame, "raft_snapshot").into_iter().find_map(|(dir, name)| {
         let index = name.trim().strip_suffix(".snap")?.rsplit('-').next()?;
         let index = u64::from_str_radix(index, 16).ok()?;
-        (service.data_dir.as_ref() == Some(&dir)).then_some(index)
+        (service.storage.data_dir.as_ref() == Some(&dir)).then_some(index)
     });
-    service.has_v2_traces = frame.text("v2_traces").is_some();
-    service.ids = member_ids(service, frame);
+    service.storage.has_v2_traces = frame.text("v2_traces").is_some();
+    service.storage.ids = member_ids(service, frame);
     service.start_environment = read_start_environment(host, service, frame, working);
 }
 
 fn member_ids(service: &ServiceState, frame: &Frame) -> Option<MemberIds> {
     let on_disk = || {
-        let directory =
-            service.wal_dir.clone().or_else(|| Some(format!("{}/member/wal", service.data_dir.as_ref()?)))?;
+        let directory = service
+            .storage
+            .wal_dir
+            .clone()
+            .or_else(|| Some(format!("{}/member/wal", service.storage.data_dir.as_ref()?)))?;
         frame.all_bytes("wal_head").iter().find_map(|record| record.strip_prefix(format!("{directory}\n").as_bytes()))
     };
     let mut reader = SegmentReader::new(0, 0);
@@ -125,7 +128,8 @@ fn read_start_environment(host: &Host, service: &ServiceState, frame: &Frame, wo
     let log = dir("wal-dir", &host.wal_dir).filter(|log| Some(&log.path) != usual.as_ref());
 
     // k3s runs etcd in its own process.
-    let runs = (service.main_pid.is_some() || frame.bytes("held").is_some()) && service.process_read_error.is_none();
+    let runs =
+        (service.process.main_pid.is_some() || frame.bytes("held").is_some()) && service.process.read_error.is_none();
     // The script also reports the host's unrelated directory at the path that the data has in a container.
     let named = |path: &String| {
         let outside = service.config.mounts().and_then(|mounts| mounts.outside(path));
@@ -133,10 +137,10 @@ fn read_start_environment(host: &Host, service: &ServiceState, frame: &Frame, wo
     };
 
     Ground {
-        runs_on: service.data_dir.clone().filter(|_| runs),
-        logs_to: service.wal_dir.clone().filter(|_| runs),
+        runs_on: service.storage.data_dir.clone().filter(|_| runs),
+        logs_to: service.storage.wal_dir.clone().filter(|_| runs),
         elsewhere: frame.all_texts("dir_member").into_iter().filter(|path| !named(path)).collect(),
-        version: service.version,
+        version: service.software.version,
         addresses: addresses(frame),
         needs: Needs::default(),
         v2_request: v2_log::refused(service, frame),
@@ -164,8 +168,8 @@ fn addresses(frame: &Frame) -> Option<Vec<IpAddr>> {
 fn data_size(service: &ServiceState, frame: &Frame) -> Option<u64> {
     let sizes: BTreeMap<String, String> = titled(frame, "dir_size").into_iter().collect();
     let kibibytes = |path: &String| sizes.get(path)?.trim().parse::<u64>().ok();
-    let data = service.data_dir.as_ref().and_then(kibibytes)?;
-    Some((data + service.wal_dir.as_ref().and_then(kibibytes).unwrap_or(0)) * 1024)
+    let data = service.storage.data_dir.as_ref().and_then(kibibytes)?;
+    Some((data + service.storage.wal_dir.as_ref().and_then(kibibytes).unwrap_or(0)) * 1024)
 }
 
 /// The free and the whole space of a directory's file system: both in blocks, then the size of a block.
@@ -178,7 +182,7 @@ fn disk(path: &str, frame: &Frame) -> Option<DiskState> {
 
 /// What failed defragmentations have left in the data directory.
 fn defrag_left(service: &ServiceState, frame: &Frame) -> BTreeMap<String, u64> {
-    let own = service.data_dir.as_ref().map(|data| format!("{data}/member/snap/"));
+    let own = service.storage.data_dir.as_ref().map(|data| format!("{data}/member/snap/"));
     let files = titled(frame, "defrag_left").into_iter();
     let files = files.filter(|(path, _)| own.as_ref().is_some_and(|own| path.starts_with(own)));
     files.filter_map(|(path, size)| Some((path, size.trim().parse().ok()?))).collect()
@@ -187,19 +191,22 @@ fn defrag_left(service: &ServiceState, frame: &Frame) -> BTreeMap<String, u64> {
 /// Why etcd could not start without its present data. It creates a missing data directory, but not the target of a
 /// link. It creates a new WAL next to the final path, and then renames it. `wal_dir` is the configured path.
 fn explain_create_failure(service: &ServiceState, frame: &Frame, wal_dir: Option<&String>) -> Option<String> {
-    let user = service.user.as_deref().unwrap_or("root");
+    let user = service.unit.user.as_deref().unwrap_or("root");
     let closed = |key: &str, path: &String| frame.all_texts(key).contains(path);
 
-    if let Some(link) = service.data_dir_link.as_ref().filter(|_| !service.data_dir_exists) {
-        let to = service.data_dir.as_deref().unwrap_or_default();
+    if let Some(link) = service.storage.data_dir_link.as_ref().filter(|_| !service.storage.data_dir_exists) {
+        let to = service.storage.data_dir.as_deref().unwrap_or_default();
         return Some(format!("{link} is a link to {to}, which does not exist, and etcd does not create it"));
     }
 
-    if let Some(path) = service.data_dir_link.as_ref().or(service.data_dir.as_ref()) {
-        let stays = service.data_dir_empty || service.data_dir_is_mount || service.data_dir_link.is_some();
-        let kept = service.data_dir_exists && stays;
-        if !service.directories.lacks(path) && closed("closed", path) && (kept || closed("closed_around", path)) {
-            return Some(if service.data_dir_exists {
+    if let Some(path) = service.storage.data_dir_link.as_ref().or(service.storage.data_dir.as_ref()) {
+        let stays = service.storage.data_dir_empty
+            || service.storage.data_dir_is_mount
+            || service.storage.data_dir_link.is_some();
+        let kept = service.storage.data_dir_exists && stays;
+        if !service.storage.directories.lacks(path) && closed("closed", path) && (kept || closed("closed_around", path))
+        {
+            return Some(if service.storage.data_dir_exists {
                 format!("{path} exists, but etcd runs as {user}, who may not write in it")
             } else {
                 format!("{path} does not exist, and etcd runs as {user}, who may not create it")
@@ -208,12 +215,12 @@ fn explain_create_failure(service: &ServiceState, frame: &Frame, wal_dir: Option
     }
 
     let path = wal_dir?;
-    if service.wal_dir_is_mount {
+    if service.storage.wal_dir_is_mount {
         return Some(format!(
             "{path} is a mount point: etcd renames a new log to that name, which a mount point does not allow"
         ));
     }
-    let gets_parent = path.rsplit_once('/').is_some_and(|(parent, _)| service.directories.lacks(parent));
+    let gets_parent = path.rsplit_once('/').is_some_and(|(parent, _)| service.storage.directories.lacks(parent));
     (closed("closed_around", path) && !gets_parent).then(|| {
         format!("etcd creates a new log next to {path} and renames it, but runs as {user}, who may not do so there")
     })

@@ -39,7 +39,7 @@ pub(super) fn read(unit: &str, service: &ServiceState, frame: &Frame) -> Needs {
     needs.full = full(service, frame);
     needs.outside_unit = frame.text("outside_unit").and_then(|record| {
         let (pid, user) = record.split_once(' ')?;
-        let is_holder = service.holders.iter().any(|holder| holder.split(' ').next() == Some(pid));
+        let is_holder = service.storage.holders.iter().any(|holder| holder.split(' ').next() == Some(pid));
         Some(OutsideProcess { pid: pid.parse().ok().filter(|_| is_holder)?, user: user.to_owned() })
     });
 
@@ -74,7 +74,11 @@ pub(super) fn not_tested(service: &ServiceState, frame: &Frame) -> Vec<String> {
 pub(in super::super) fn new_flags(service: &ServiceState, frame: &Frame) -> Vec<String> {
     let flag = |word: &str| Some(format!("--{}", word.strip_prefix("--")?.split('=').next()?));
     let command = frame.text("cmdline").unwrap_or_default();
-    if service.version.is_none() || frame.bytes("binary").is_none() || frame.is_yes("wrapped") || command.is_empty() {
+    if service.software.version.is_none()
+        || frame.bytes("binary").is_none()
+        || frame.is_yes("wrapped")
+        || command.is_empty()
+    {
         return Vec::new();
     }
     let running: Vec<String> = command.split('\0').filter_map(flag).collect();
@@ -83,11 +87,11 @@ pub(in super::super) fn new_flags(service: &ServiceState, frame: &Frame) -> Vec<
 }
 
 fn unit_fault(unit: &str, service: &ServiceState, frame: &Frame) -> Option<UnitFault> {
-    if let Some(unit) = service.masked.clone().or_else(|| frame.text("unit_masked")) {
+    if let Some(unit) = service.unit.masked.clone().or_else(|| frame.text("unit_masked")) {
         return Some(UnitFault::Masked(unit));
     }
     let has_unit = matches!(service.kind, ServiceKind::Systemd | ServiceKind::Container);
-    let deleted = frame.text("unit_deleted").or_else(|| (has_unit && !service.exists).then(|| unit.to_owned()));
+    let deleted = frame.text("unit_deleted").or_else(|| (has_unit && !service.unit.exists).then(|| unit.to_owned()));
     deleted.map(UnitFault::Deleted).or_else(|| frame.text("no_account").map(UnitFault::NoAccount))
 }
 
@@ -166,11 +170,11 @@ fn sockets(frame: &Frame) -> Option<Sockets> {
 
 /// The data or WAL directory, if its file system has no blocks or no inodes left. Root may use the reserved blocks.
 fn full(service: &ServiceState, frame: &Frame) -> Option<String> {
-    let own = [service.data_dir.as_ref(), service.wal_dir.as_ref()];
+    let own = [service.storage.data_dir.as_ref(), service.storage.wal_dir.as_ref()];
     let is_full = |found: &str| {
         let numbers: Vec<u64> = found.split_ascii_whitespace().filter_map(|word| word.parse().ok()).collect();
         let [available, total, block, free, inodes, free_inodes] = numbers[..] else { return false };
-        let blocks = if service.user.as_deref().is_some_and(|user| user != "root") { available } else { free };
+        let blocks = if service.unit.user.as_deref().is_some_and(|user| user != "root") { available } else { free };
         total > 0 && blocks.saturating_mul(block) < MIN_FREE || inodes > 0 && free_inodes == 0
     };
     let mut disks = titled(frame, "dir_disk").into_iter();
@@ -179,10 +183,10 @@ fn full(service: &ServiceState, frame: &Frame) -> Option<String> {
 
 /// The member's files, or why they cannot be listed.
 fn data_files(service: &ServiceState, frame: &Frame) -> Result<DataFiles, &'static str> {
-    let data = service.data_dir.as_deref().filter(|path| path.starts_with('/'));
+    let data = service.storage.data_dir.as_deref().filter(|path| path.starts_with('/'));
     let data = data.ok_or("the data directory is unknown")?;
-    let on_disk = frame.text("on_disk").filter(|_| service.process_read_error.is_none()).ok_or(NEEDS_ROOT)?;
-    let wal_dir = service.wal_dir.clone().unwrap_or_else(|| format!("{data}/member/wal"));
+    let on_disk = frame.text("on_disk").filter(|_| service.process.read_error.is_none()).ok_or(NEEDS_ROOT)?;
+    let wal_dir = service.storage.wal_dir.clone().unwrap_or_else(|| format!("{data}/member/wal"));
     if !wal_dir.starts_with('/') {
         return Err("wal-dir is a relative path");
     }
@@ -204,7 +208,7 @@ fn data_files(service: &ServiceState, frame: &Frame) -> Result<DataFiles, &'stat
         stray_wal: stray.lines().find(|path| !is_db(path)).map(stray_file),
     });
     let has_db = on_disk.lines().any(|path| path == db);
-    Ok(DataFiles { has_db, wal, snapshot: service.raft_snapshot, open })
+    Ok(DataFiles { has_db, wal, snapshot: service.storage.raft_snapshot, open })
 }
 
 fn stray_file(link: &str) -> StrayFile {

@@ -8,7 +8,7 @@ use crate::host::settings::{ConfigState, running};
 /// the unit's settings are used.
 pub(super) fn read(service: &mut ServiceState, next: &ConfigState, frame: &Frame) {
     service.settings.clone_from(&next.settings);
-    let Some(pid) = service.main_pid else {
+    let Some(pid) = service.process.main_pid else {
         return;
     };
     // A process that has ended, and is still listed, has no command line.
@@ -17,10 +17,10 @@ pub(super) fn read(service: &mut ServiceState, next: &ConfigState, frame: &Frame
         Some((environment, command)) => {
             let files = Files::of(frame);
             let file = |path: &str, kind| files.get(path, kind);
-            service.settings = running::read(&environment, &command, service.version, &file, next);
+            service.settings = running::read(&environment, &command, service.software.version, &file, next);
         }
         None => {
-            service.process_read_error = Some(format!(
+            service.process.read_error = Some(format!(
                 "what etcd (process {pid}) was started with cannot be read from /proc/{pid}: that takes the rights of root or of etcd's own user (`become: sudo` in the inventory)"
             ));
         }
@@ -38,6 +38,7 @@ mod tests {
     use std::collections::BTreeMap;
 
     use super::*;
+    use crate::host::service::ProcessState;
     use crate::host::settings::{self, Setting, SettingFrom};
 
     /// A unit that sets the log level, with a process that has these records.
@@ -46,7 +47,10 @@ mod tests {
         let setting = Setting { value: "warn".to_owned(), from: SettingFrom::UnitEnvironment };
         let unit =
             ConfigState { settings: BTreeMap::from([("log-level".to_owned(), setting)]), ..ConfigState::default() };
-        let mut service = ServiceState { main_pid: Some(41), ..ServiceState::default() };
+        let mut service = ServiceState {
+            process: ProcessState { main_pid: Some(41), ..ProcessState::default() },
+            ..ServiceState::default()
+        };
         read(&mut service, &unit, &frame);
         service.at_next_start = settings::diff_settings(&service.settings, &unit.settings);
         service
@@ -56,11 +60,11 @@ mod tests {
     fn an_unreadable_process_does_not_count_as_up_to_date() {
         let whole = service_state("environ:21\nETCD_LOG_LEVEL=debug\0\ncmdline:5\netcd\0\n");
         assert_eq!(whole.settings["log-level"].value, "debug");
-        assert_eq!((whole.process_read_error.as_ref(), whole.is_outdated("log-level")), (None, Some(true)));
+        assert_eq!((whole.process.read_error.as_ref(), whole.is_outdated("log-level")), (None, Some(true)));
         for records in ["", "cmdline:5\netcd\0\n", "environ:21\nETCD_LOG_LEVEL=debug\0\n", "environ:0\n\ncmdline:0\n\n"]
         {
             let unread = service_state(records);
-            let reason = unread.process_read_error.clone().unwrap();
+            let reason = unread.process.read_error.clone().unwrap();
             assert!(reason.contains("(process 41)") && reason.contains("become: sudo"), "{reason}");
             assert_eq!(unread.is_outdated("log-level"), None, "{records}");
         }

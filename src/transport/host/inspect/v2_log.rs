@@ -18,13 +18,13 @@ const TAKES_NONE: Version = Version::new(3, 7, 0);
 
 /// A request that keeps the installed version from starting.
 pub(super) fn refused(service: &ServiceState, frame: &Frame) -> Option<String> {
-    let version = service.version.filter(|version| *version >= TAKES_ITS_OWN)?;
+    let version = service.software.version.filter(|version| *version >= TAKES_ITS_OWN)?;
     refused_by(version, service, frame)
 }
 
 /// A request with which the installed version starts, but the next stricter version would not.
 pub(super) fn before_upgrade(service: &ServiceState, frame: &Frame) -> Option<String> {
-    let next = match service.version? {
+    let next = match service.software.version? {
         version if version < TAKES_ITS_OWN => TAKES_ITS_OWN,
         version if version < TAKES_NONE => TAKES_NONE,
         _ => return None,
@@ -33,8 +33,8 @@ pub(super) fn before_upgrade(service: &ServiceState, frame: &Frame) -> Option<St
 }
 
 fn refused_by(version: Version, service: &ServiceState, frame: &Frame) -> Option<String> {
-    let usual = format!("{}/member/wal", service.data_dir.as_ref()?);
-    let log = service.wal_dir.as_ref().unwrap_or(&usual);
+    let usual = format!("{}/member/wal", service.storage.data_dir.as_ref()?);
+    let log = service.storage.wal_dir.as_ref().unwrap_or(&usual);
     let found = frame.all_bytes("v2_entries").iter().find_map(|bytes| {
         let (dir, rest) = line(bytes)?;
         let (snapshot, entries) = line(rest)?;
@@ -102,6 +102,7 @@ fn field(bytes: &mut &[u8], key: u8) -> Option<u64> {
 mod tests {
     use super::super::super::frame::encode_base64;
     use super::*;
+    use crate::host::service::{SoftwareState, StorageState};
 
     fn entry(index: u8, method: &str, path: &str) -> Vec<u8> {
         let mut bytes = vec![0x10, 2, 0x18, index, 0x22, 40, 0x08, 0x81, 0x01, 0x12];
@@ -120,8 +121,11 @@ mod tests {
         let text = [b"/d/member/wal\n0000000000000002-0000000000000010.snap\n".to_vec(), entries.concat()].concat();
         let records = format!("v2_entries!{}\nend x 0\n", encode_base64(&text));
         let frame = Frame::parse(records.as_bytes(), "x").unwrap();
-        let service =
-            ServiceState { version: Some(version), data_dir: Some("/d".to_owned()), ..ServiceState::default() };
+        let service = ServiceState {
+            software: SoftwareState { version: Some(version), ..SoftwareState::default() },
+            storage: StorageState { data_dir: Some("/d".to_owned()), ..StorageState::default() },
+            ..ServiceState::default()
+        };
         [refused(&service, &frame), before_upgrade(&service, &frame)]
     }
 

@@ -27,8 +27,8 @@ async fn a_trailing_slash_is_not_part_of_a_dirs_name() {
     fs::create_dir_all(format!("{data}/member")).unwrap();
     fs::create_dir(&log).unwrap();
     let found = inspect_service(&world, &[format!("--data-dir={data}//"), format!("--wal-dir={log}/")]).await;
-    assert!(found.data_dir_exists && !found.data_dir_empty, "{found:?}");
-    assert_eq!((found.data_dir, found.wal_dir), (Some(data), Some(log)));
+    assert!(found.storage.data_dir_exists && !found.storage.data_dir_empty, "{found:?}");
+    assert_eq!((found.storage.data_dir, found.storage.wal_dir), (Some(data), Some(log)));
 }
 
 #[tokio::test]
@@ -39,7 +39,7 @@ async fn a_log_configured_at_its_default_place_is_part_of_the_data() {
         let flags = [format!("--data-dir={data}"), format!("--wal-dir={data}/{log}")];
         let found = inspect_service(&world, &flags).await;
         assert_eq!(found.nested_wal_dir(), inside);
-        assert_eq!(found.wal_dir.is_some(), inside.is_some());
+        assert_eq!(found.storage.wal_dir.is_some(), inside.is_some());
         // After a change the service is inspected again.
         world.change(run("true"), log.rsplit('/').next().unwrap()).await.unwrap();
     }
@@ -54,8 +54,8 @@ async fn what_a_failed_defragmentation_has_left_is_found_and_one_that_runs_is_no
     write(&left, "half a database");
     let open = fs::File::create(&written).unwrap();
     let found = inspect_service(&world, &[format!("--data-dir={}", world.path("data"))]).await;
-    assert_eq!(found.defrag_leftovers, [(left, 15)].into());
-    let disk = found.data_disk.unwrap();
+    assert_eq!(found.storage.defrag_leftovers, [(left, 15)].into());
+    let disk = found.storage.data_disk.unwrap();
     assert!(disk.free <= disk.total && disk.total > 1 << 20, "{disk:?}");
     drop(open);
 }
@@ -68,9 +68,9 @@ async fn a_link_to_the_data_is_followed_and_leads_to_a_dir_when_the_data_is_move
     symlink(&data, &link).unwrap();
     let flags = [format!("--data-dir={link}/"), format!("--wal-dir={link}/wal")];
     let found = inspect_service(&world, &flags).await;
-    assert!(found.data_dir_exists && !found.data_dir_empty, "{found:?}");
+    assert!(found.storage.data_dir_exists && !found.storage.data_dir_empty, "{found:?}");
     assert_eq!(found.nested_wal_dir(), Some("wal"));
-    assert_eq!((found.data_dir.as_ref(), found.data_dir_link.as_ref()), (Some(&data), Some(&link)));
+    assert_eq!((found.storage.data_dir.as_ref(), found.storage.data_dir_link.as_ref()), (Some(&data), Some(&link)));
 
     let to = format!("{data}.old");
     let aside = op::MoveAside { path: data.clone(), to: to.clone() };
@@ -79,7 +79,7 @@ async fn a_link_to_the_data_is_followed_and_leads_to_a_dir_when_the_data_is_move
     assert_eq!(fs::read_dir(&link).unwrap().count(), 0, "etcd begins in what the link leads to");
 
     fs::remove_dir(&data).unwrap();
-    let reason = inspect_service(&world, &flags).await.create_data_error.unwrap();
+    let reason = inspect_service(&world, &flags).await.storage.create_data_error.unwrap();
     assert!(reason.contains("which does not exist"), "{reason}");
 }
 
@@ -89,7 +89,7 @@ async fn data_that_is_moved_aside_leaves_an_empty_dir_of_the_same_mode() {
     let world = World::new();
     let (data, to) = (world.path("data"), world.path("old"));
     fs::create_dir_all(format!("{data}/member")).unwrap();
-    assert!(inspect_service(&world, &[format!("--data-dir={data}")]).await.data_dir_exists);
+    assert!(inspect_service(&world, &[format!("--data-dir={data}")]).await.storage.data_dir_exists);
     fs::set_permissions(&data, fs::Permissions::from_mode(0o750)).unwrap();
     let aside = op::MoveAside { path: data.clone(), to: to.clone() };
     world.change(aside.into(), "aside").await.unwrap();
@@ -145,7 +145,7 @@ fn a_masked_unit_is_neither_missing_nor_without_data() {
     let records = format!("show:{}\n{shown}\nend x 0\n", shown.len());
     let frame = Frame::parse(records.as_bytes(), "x").unwrap();
     let service = inspect::read(&Host::named("h"), &frame);
-    assert!(!service.exists);
+    assert!(!service.unit.exists);
     let (fault, hidden) = service.unknown_data_reason().unwrap();
     assert_eq!(fault, Fault::Masked);
     for reason in [service.missing_unit_error().unwrap(), hidden] {

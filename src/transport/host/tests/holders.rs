@@ -75,7 +75,12 @@ async fn a_query_is_not_taken_for_a_running_etcd() {
         let inspect = Box::pin(world.ask(op::InspectService.into()));
         let response = reader.during(&world, &world.path("data/member/snap/db"), inspect).await;
         let Ok(HostResponse::Service(service)) = response else { panic!("{response:?}") };
-        assert_eq!(service.holders.len(), usize::from(reader.is_holder), "{reader:?}: {:?}", service.holders);
+        assert_eq!(
+            service.storage.holders.len(),
+            usize::from(reader.is_holder),
+            "{reader:?}: {:?}",
+            service.storage.holders
+        );
     }
 }
 

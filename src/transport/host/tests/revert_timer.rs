@@ -12,7 +12,7 @@ use super::super::shell::Scripts;
 use super::*;
 use crate::base::quote::quote;
 use crate::cluster::version::Version;
-use crate::host::service::ServiceState;
+use crate::host::service::{ServiceState, SoftwareState};
 use crate::host::settings::{Setting, SettingFrom};
 use crate::op;
 
@@ -44,8 +44,11 @@ fn revert_script_with(world: &World, version: Version, turn: u64, settings: &[(&
         (key.to_owned(), setting)
     };
     let service = ServiceState {
-        version: Some(version),
-        utilities: vec!["curl".to_owned()],
+        software: SoftwareState {
+            version: Some(version),
+            utilities: vec!["curl".to_owned()],
+            ..SoftwareState::default()
+        },
         settings: [("initial-advertise-peer-urls", "http://127.0.0.1:1")]
             .iter()
             .chain(settings)
@@ -212,8 +215,11 @@ fn longest_revert_script_fits_in_an_argument() {
     let setting = |value: &str| Setting { value: value.to_owned(), from: SettingFrom::Process };
     let urls = ["advertise-client-urls", "initial-advertise-peer-urls"];
     let service = ServiceState {
-        version: Some(Version::new(3, 6, 16)),
-        utilities: vec!["curl".to_owned()],
+        software: SoftwareState {
+            version: Some(Version::new(3, 6, 16)),
+            utilities: vec!["curl".to_owned()],
+            ..SoftwareState::default()
+        },
         settings: urls.map(|key| (key.to_owned(), setting("https://etcd-1.example.org:2379"))).into(),
         ..ServiceState::default()
     };

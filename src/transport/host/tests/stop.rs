@@ -26,7 +26,7 @@ async fn the_last_member_runs_while_another_one_is_connected() {
     let start = op::Start { enable: false, unfence: true };
     ask(start.into()).await;
     let runs = async || match ask(op::InspectService.into()).await {
-        HostResponse::Service(service) => service.main_pid.is_some(),
+        HostResponse::Service(service) => service.process.main_pid.is_some(),
         other => panic!("{other:?}"),
     };
 
@@ -54,13 +54,13 @@ async fn a_temporary_stop_ends_with_a_start_unless_a_permanent_one_follows() {
     let start = op::Start { enable: false, unfence: false };
     for ends_it in [stop(None), start.into()] {
         world.ask(stop(Some(3600))).await.unwrap();
-        assert!(service().await.restart_timer_armed, "before {ends_it:?}");
+        assert!(service().await.changes.restart_timer_armed, "before {ends_it:?}");
         world.ask(ends_it).await.unwrap();
-        assert!(!service().await.restart_timer_armed);
+        assert!(!service().await.changes.restart_timer_armed);
     }
     world.change(stop(Some(1)), "while").await.unwrap();
     let deadline = std::time::Instant::now() + TIMEOUT;
-    while service().await.main_pid.is_none() {
+    while service().await.process.main_pid.is_none() {
         assert!(std::time::Instant::now() < deadline, "the timer has not started it");
         tokio::time::sleep(Duration::from_millis(50)).await;
     }

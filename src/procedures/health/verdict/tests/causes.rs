@@ -3,6 +3,7 @@
 use super::*;
 use crate::etcd_files::manifest::tests::sample;
 use crate::etcd_files::{BackupList, StoredBackup};
+use crate::host::service::UnitState;
 use crate::observe::losses::{LossKind, UnexplainedLoss};
 use crate::observe::record::LastKnown;
 
@@ -43,7 +44,8 @@ fn a_start_that_systemd_ends_too_often_waits_for_the_other_members() {
         let mut host = crate::cluster::host::Host::named(&format!("h{number}"));
         host.peer_url = Some(format!("http://10.0.1.{number}:2380"));
         let ended = service("activating", &["etcd.service: start operation timed out. Terminating."]);
-        let between_two_starts = ServiceState { sub: "auto-restart".to_owned(), ..ended };
+        let between_two_starts =
+            ServiceState { unit: UnitState { sub: "auto-restart".to_owned(), ..ended.unit }, ..ended };
         evidence.services.insert(host.name.clone(), Ok(between_two_starts));
         cluster.hosts.push(host);
     }
@@ -261,7 +263,10 @@ fn a_crash_loop_on_a_corrupt_page_is_a_lost_quorum() {
     let panic = "panic: freepages: failed to get all reachable pages (page 90: multiple references)";
     let mut crashing = ended(panic);
     for found in crashing.services.values_mut() {
-        *found = Ok(ServiceState { sub: "auto-restart".to_owned(), ..service("activating", &[panic]) });
+        *found = Ok(ServiceState {
+            unit: UnitState { sub: "auto-restart".to_owned(), ..service("activating", &[panic]).unit },
+            ..service("activating", &[panic])
+        });
     }
     let health = judge(&crashing);
     assert_eq!(health.verdict, ClusterVerdict::NoQuorum, "{}", hints(&health));

@@ -1,9 +1,10 @@
 //! Members that run and do not work.
 
 use super::*;
+use crate::host::service::ProcessState;
 
 fn running(active: &str) -> ServiceState {
-    ServiceState { main_pid: Some(7), ..service(active, &[]) }
+    ServiceState { process: ProcessState { main_pid: Some(7), ..service(active, &[]).process }, ..service(active, &[]) }
 }
 
 #[test]

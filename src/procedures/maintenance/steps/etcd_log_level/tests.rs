@@ -1,5 +1,6 @@
 use super::*;
 use crate::cluster::host::Host;
+use crate::host::service::ProcessState;
 use crate::host::settings::{Setting, SettingFrom};
 use crate::op::Observation;
 use crate::op::host::{HostResponse, LogState};
@@ -74,7 +75,10 @@ fn logged(lines: &[&str]) -> LogState {
 
 #[test]
 fn a_level_that_may_have_been_set_before_the_log_begins_is_not_known() {
-    let service = ServiceState { started_at: Some(1_763_640_000), ..ServiceState::default() };
+    let service = ServiceState {
+        process: ProcessState { started_at: Some(1_763_640_000), ..ProcessState::default() },
+        ..ServiceState::default()
+    };
     let level = |from: &str| current(&service, &searched(from, &[]));
     assert_eq!(level("2025-11-20T12:00:02Z"), Level::Known("INFO".to_owned()));
     let Level::Unknown(reason) = level("2025-11-20T12:17:00Z") else {
@@ -86,7 +90,10 @@ fn a_level_that_may_have_been_set_before_the_log_begins_is_not_known() {
 
 #[test]
 fn the_last_level_since_the_start_counts() {
-    let service = ServiceState { started_at: Some(1_763_640_000), ..ServiceState::default() };
+    let service = ServiceState {
+        process: ProcessState { started_at: Some(1_763_640_000), ..ProcessState::default() },
+        ..ServiceState::default()
+    };
     let set = |times: &[&str]| {
         let lines: Vec<String> = times
             .iter()
@@ -104,7 +111,8 @@ fn the_last_level_since_the_start_counts() {
     assert_eq!(set(&["12:00:01"]), "");
     assert_eq!(set(&[]), "INFO");
     let told = |process: u32, time: &str| {
-        let service = ServiceState { main_pid: Some(process), ..service.clone() };
+        let mut service = service.clone();
+        service.process.main_pid = Some(process);
         let line = format!("2025-11-20T{time}Z etcd[1]: globalLogLevel set to \"DEBUG\"");
         let before = json!({ "process": super::process(&service), "told": line });
         (service, before, logged(&[&line]))
@@ -116,7 +124,10 @@ fn the_last_level_since_the_start_counts() {
     assert_eq!(level_set_since(&service_then, Some(&before), &same), None, "it was there before");
     assert_eq!(level_set_since(&other, Some(&before), &later), None, "another process was asked");
     assert_eq!(level_set_since(&service_then, None, &later), None, "no member was asked");
-    let unread = ServiceState { process_read_error: Some("cannot be read".to_owned()), ..service };
+    let unread = ServiceState {
+        process: ProcessState { read_error: Some("cannot be read".to_owned()), ..service.process },
+        ..service
+    };
     let doubtful = Level::Unknown("cannot be read".to_owned());
     assert_eq!(current(&unread, &logged(&[])), doubtful);
 }

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::cluster::observed::{MemberHealth, MemberState, Observed};
-use crate::host::service::ServiceState;
+use crate::host::service::{ServiceState, UnitState};
 use crate::op::data_dir::SetAsideData;
 
 fn recommended(choices: &Choices) -> Option<(&str, &str, String)> {
@@ -178,7 +178,10 @@ fn members_that_never_started_are_counted_and_not_waited_for() {
 #[test]
 fn failed_method_is_not_recommended_again() {
     let mut findings = found(&[Some(member_data(1, 9, 9)), Some(member_data(2, 9, 9)), None]);
-    findings.services.insert("etcd-1".to_owned(), ServiceState { exists: true, ..ServiceState::default() });
+    findings.services.insert(
+        "etcd-1".to_owned(),
+        ServiceState { unit: UnitState { exists: true, ..UnitState::default() }, ..ServiceState::default() },
+    );
     let mut after_failure_on = |hosts: &[&str]| {
         findings.failed_attempts = vec![FailedAttempt {
             run: "2026-11-20-1304-k3f9".parse().unwrap(),

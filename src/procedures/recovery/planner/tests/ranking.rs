@@ -1,7 +1,7 @@
 //! The recommendation, on every combination of what three hosts can have.
 
 use super::*;
-use crate::host::service::{DiskState, ServiceState};
+use crate::host::service::{DiskState, ServiceState, StorageState, UnitState};
 
 /// The data of this member in each state. The cluster has reached revision 30.
 fn list_data_dirs(number: u64) -> Vec<Option<DataDirState>> {
@@ -36,7 +36,10 @@ fn check(data_dirs: &[Option<DataDirState>], faulty: usize, backed_up: u64) {
             goal.dead.push(host.clone());
             continue;
         }
-        findings.services.insert(host.clone(), ServiceState { exists: true, ..ServiceState::default() });
+        findings.services.insert(
+            host.clone(),
+            ServiceState { unit: UnitState { exists: true, ..UnitState::default() }, ..ServiceState::default() },
+        );
         findings
             .refused_hosts
             .extend((faulty >> at & 1 == 1).then(|| HostFault::new(host, Basis::Guard, "broken", "")));
@@ -94,9 +97,14 @@ fn a_host_without_space_for_a_wal_file_gets_no_member() {
         let mut findings = found(&[Some(member_data(1, 9, 9)), Some(member_data(2, 9, 9)), Some(empty())]);
         for (host, free) in [("etcd-1", 1 << 30), ("etcd-2", 1 << 30), ("etcd-3", free)] {
             let data_disk = Some(DiskState { free, total: 2 << 30, device: None });
-            findings
-                .services
-                .insert(host.to_owned(), ServiceState { exists: true, data_disk, ..ServiceState::default() });
+            findings.services.insert(
+                host.to_owned(),
+                ServiceState {
+                    unit: UnitState { exists: true, ..UnitState::default() },
+                    storage: StorageState { data_disk, ..StorageState::default() },
+                    ..ServiceState::default()
+                },
+            );
         }
 
         let planner =

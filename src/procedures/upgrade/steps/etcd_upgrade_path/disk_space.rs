@@ -81,7 +81,7 @@ pub(super) fn needed(
     steps: &[WantedVersion],
     sent: Option<&[LocalBinary]>,
 ) -> Value {
-    let installed = units.values().map(|unit| unit.installed.values().sum::<u64>()).max().unwrap_or_default();
+    let installed = units.values().map(|unit| unit.software.installed.values().sum::<u64>()).max().unwrap_or_default();
     let (uploads, largest) = match sent {
         Some(binaries) => {
             let sizes = steps.iter().map(|step| size_of(binaries, *step));
@@ -97,8 +97,8 @@ pub(super) fn needed(
 /// The directories on each host in which the space is needed.
 pub(super) fn places(units: &BTreeMap<&str, &ServiceState>) -> Vec<Value> {
     let place = |(host, unit): (&&str, &&ServiceState)| {
-        let etcd = unit.installed.keys().find_map(|path| path.strip_suffix("/etcd"));
-        json!({ "host": host, "data_dir": unit.data_dir, "wal_dir": unit.wal_dir, "program_dir": etcd })
+        let etcd = unit.software.installed.keys().find_map(|path| path.strip_suffix("/etcd"));
+        json!({ "host": host, "data_dir": unit.storage.data_dir, "wal_dir": unit.storage.wal_dir, "program_dir": etcd })
     };
     units.iter().map(place).collect()
 }
@@ -106,6 +106,7 @@ pub(super) fn places(units: &BTreeMap<&str, &ServiceState>) -> Vec<Value> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::host::service::{SoftwareState, StorageState};
 
     const LISTED: &str = "20 /srv/etcd/3.5.35/etcd\n10 /srv/etcd/3.5.35/etcdctl\n25 /srv/etcd/etcd-v3.6.16-linux-amd64/etcd\n\
                           24 /srv/etcd/etcd-v3.6.16-linux-arm64/etcd\n7 /srv/etcd/etcd\n7 /srv/etcd/old/etcd\n9 /srv/etcd/3.7.3/etcdctl\n";
@@ -124,7 +125,11 @@ mod tests {
     #[test]
     fn space_is_needed_for_uploads_and_rollback() {
         let installed = BTreeMap::from([("/opt/bin/etcd".to_owned(), 28), ("/usr/bin/etcdctl".to_owned(), 12)]);
-        let unit = ServiceState { installed, data_dir: Some("/srv/data".to_owned()), ..ServiceState::default() };
+        let unit = ServiceState {
+            software: SoftwareState { installed, ..SoftwareState::default() },
+            storage: StorageState { data_dir: Some("/srv/data".to_owned()), ..StorageState::default() },
+            ..ServiceState::default()
+        };
         let units = BTreeMap::from([("etcd-1", &unit)]);
         let steps: Vec<WantedVersion> = ["3.5.35", "3.6.16"].iter().map(|step| step.parse().unwrap()).collect();
         let needs = |steps: &[WantedVersion], sent: Option<&[LocalBinary]>| {

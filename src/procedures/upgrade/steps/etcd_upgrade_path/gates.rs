@@ -249,7 +249,7 @@ impl<'a> PlannedHost<'a> {
 
     /// Why this version would not start here.
     fn faults(&self, next: Version) -> Vec<String> {
-        if self.service.version.is_none() {
+        if self.service.software.version.is_none() {
             let program = self.service.wrapper().unwrap_or("something");
             return vec![format!("{}: its unit starts {program}, which does not report its version", self.host)];
         }

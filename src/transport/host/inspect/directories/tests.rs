@@ -34,7 +34,7 @@ fn place(path: &str, existing: &str) -> String {
 }
 
 fn created(service: &ServiceState) -> Vec<(&str, bool)> {
-    service.directories.to_create().iter().map(|one| (one.path.as_str(), one.is_private)).collect()
+    service.storage.directories.to_create().iter().map(|one| (one.path.as_str(), one.is_private)).collect()
 }
 
 #[test]
@@ -48,11 +48,11 @@ fn the_default_data_directory_is_in_the_working_directory() {
         ("WorkingDirectory=/srv/e\nExecStart=/bin/sh -c 'cd /data; exec /usr/bin/etcd'", None),
     ] {
         let service = service_state(lines, &[]);
-        assert_eq!(service.data_dir.as_deref(), data, "{lines}");
+        assert_eq!(service.storage.data_dir.as_deref(), data, "{lines}");
         assert_eq!(service.start_environment.data.map(|next| next.path).as_deref(), data, "{lines}");
     }
     let host = Host { data_dir: Some("/listed".to_owned()), ..Host::named("h") };
-    assert_eq!(service_state_on(&host, "ExecStart=/usr/bin/etcd", &[]).0.data_dir.as_deref(), Some("/listed"));
+    assert_eq!(service_state_on(&host, "ExecStart=/usr/bin/etcd", &[]).0.storage.data_dir.as_deref(), Some("/listed"));
 }
 
 #[test]
@@ -70,7 +70,7 @@ fn a_directory_is_created_only_if_the_unit_cannot_start_without_it() {
         let records = if lines == "User=etcd" { &closed[..] } else { &closed[..1] };
         let service = service_state(&format!("{start}\n{lines}"), records);
         assert_eq!(created(&service), Vec::from_iter(is_created.then_some(("/var/lib/etcd", true))), "{lines}");
-        assert_eq!(service.create_data_error, None, "{lines}");
+        assert_eq!(service.storage.create_data_error, None, "{lines}");
     }
 }
 
@@ -91,7 +91,7 @@ fn only_the_directories_of_etcd_belong_to_its_user() {
     let expected =
         [("/data", false), ("/data/etcd", true), ("/data/etcd/default", true), ("/fast", false), ("/fast/a", true)];
     assert_eq!(created(&service), expected);
-    assert_eq!(service.create_data_error, None);
+    assert_eq!(service.storage.create_data_error, None);
 }
 
 #[test]
@@ -107,7 +107,7 @@ fn nothing_is_created_in_place_of_a_volume() {
     ] {
         let service = service_state(&unit(path), records);
         assert_eq!(created(&service), []);
-        let remedy = service.directories.obstacle.unwrap().remedy("etcd");
+        let remedy = service.storage.directories.obstacle.unwrap().remedy("etcd");
         assert!(remedy.contains(expected), "{remedy}");
     }
     let unrelated = service_state(&unit("/data/etcd"), &[("place", &declared), ("unmounted", "/etc/fstab\n/dat")]);
@@ -121,5 +121,5 @@ fn other_paths_of_the_unit_are_requested_and_a_file_is_not_created() {
     let (service, frame) = service_state_on(&host, lines, &[]);
     assert_eq!(not_tested(&host, &service, &frame), ["m/var/log/etcd.log"]);
     let service = service_state(lines, &[("place", &place("/var/log/etcd.log", "/var/log"))]);
-    assert!(matches!(service.directories.obstacle, Some(DirectoryObstacle::UnknownKind { .. })));
+    assert!(matches!(service.storage.directories.obstacle, Some(DirectoryObstacle::UnknownKind { .. })));
 }
