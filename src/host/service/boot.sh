@@ -32,7 +32,8 @@ boot_service() {
 }
 # Prints the type, the source and the mount point of the file system that holds path $1. A directory that is bound onto itself is skipped.
 mount_of() {
-  path=$1 awk '{ gsub(/\\040/, " ", $4); gsub(/\\040/, " ", $5); sub(/\/$/, "", $4); sub(/\/$/, "", $5) }
+  export path="$1"
+  exec awk '{ gsub(/\\040/, " ", $4); gsub(/\\040/, " ", $5); sub(/\/$/, "", $4); sub(/\/$/, "", $5) }
     index(ENVIRON["path"] "/", $5 "/") == 1 {
       for (i = 7; i < NF && $i != "-"; i++) continue
       parent[$1] = $2; point[$1] = $5; found[$1] = $(i + 1) " " $(i + 2) " " ($5 == "" ? "/" : $5)

@@ -56,7 +56,7 @@ manifests_of() {
 manifest_flag() { sed -n 's/^[^#]*--'"$1"'=\([^"'\'' ]*\).*/\1/p' "$2" | tail -n 1; }
 # Reports the etcd endpoints of an API server that is a static pod, also while etcdops holds its manifest.
 api_server_facts() {
-  [ "$init" = systemd ] && may_have_kubelet || return 0
+  [ "$init" = systemd ] || return 0
   find_kubelet
   [ -n "$kubelet" ] || return 0
   api_manifest=$(manifests_of kube-apiserver "$manifests"/* "$aside"/control-plane/* | head -n 1)

@@ -33,7 +33,11 @@ pub const REQUIREMENTS: &[Requirement] = &[
         actions: &[],
     },
     Requirement { name: "findutils", probe: "find / -maxdepth 0 -printf x", actions: &[] },
-    Requirement { name: "awk, grep and sed", probe: "echo x | awk 1 | sed -E 's/x+/y/' | grep -zq y", actions: &[] },
+    Requirement {
+        name: "awk, grep and sed",
+        probe: "awk 'BEGIN { print 1 }' | sed -E 's/1+/y/' | grep -zq y",
+        actions: &[],
+    },
     Requirement {
         name: "GNU tar 1.29 or later",
         probe: "tar --sort=name --hole-detection=raw --version",

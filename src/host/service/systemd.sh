@@ -158,9 +158,12 @@ unit_texts() {
   tr '\0' '\n' <"/proc/$pid/environ"
   tr '\0' ' ' <"/proc/$pid/cmdline"
 }
+may_log_to_files() {
+  case $1 in *Standard[OE]* | *LOG_OUTPUTS* | *log-outputs* | *CONFIG_FILE* | *config-file*) ;; *) return 1 ;; esac
+}
 # Prints the files that the unit or etcd logs to according to these texts, one on each line.
 log_files() {
-  case $1 in *Standard[OE]* | *LOG_OUTPUTS* | *log-outputs* | *CONFIG_FILE* | *config-file*) ;; *) return 0 ;; esac
+  may_log_to_files "$1" || return 0
   text=$(printf '%s\n' "$1" | grep -v '^[[:space:]]*[#;]')
   printf '%s\n' "$text" | sed -n -E 's/^Standard(Output|Error)=(file|append|truncate)://p'
   { printf '%s\n' "$text" | candidates LOG_OUTPUTS log-outputs
@@ -200,6 +203,7 @@ last_words() {
   restarted=no
   case $state.$sub.$restarts in activating.auto-restart*) ;; activating.*.[1-9]* | active.running.*) restarted=yes ;; esac
   journal_since_start "$unit.service" "$restarted"
+  may_log_to_files "$text" || return 0
   log_files "$text" | sort -u | while IFS= read -r f; do [ ! -f "$f" ] || log_since_start "$restarted" <"$f"; done 2>/dev/null
 }
 # Until the next daemon-reload, systemd knows neither a new drop-in nor the files that a changed unit names.
@@ -273,8 +277,8 @@ $l"; }
   ! fenced || put fence "$fence_conf"
   # If a command runs before the start, or systemd creates a folder, it does not matter whether etcd itself may create folders.
   [ -z "$before" ] || maker=
-  [ -z "$maker" ] || group=$(id -g -- "$maker" 2>/dev/null) || maker=
-  if [ "$state.$sub" != active.running ] || may_be_in_loop; then last_words | pute log; fi
+  [ -z "$maker" ] || maker_group=$(id -g -- "$maker" 2>/dev/null) || maker=
+  if [ "$state.$sub" != active.running ] || may_be_in_loop; then put_output log last_words; fi
 }
 # Finds etcd's program if the unit starts it through a shell or a script.
 find_program() {

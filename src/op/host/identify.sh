@@ -78,7 +78,8 @@ is_client() {
 # Sets $owner to the unit that has started the container. docker runs it outside the unit's control group.
 find_starter() {
   find_unit "$monitor" && is_dedicated "$monitor" && return 0
-  for client in $(pids_like '^(docker|podman|nerdctl|docker-compose)$'); do
+  find_processes docker podman nerdctl docker-compose
+  for client in $processes; do
     is_client "$client" && find_unit "$client" && is_dedicated "$client" && return 0
   done
   # The unit may have started it in the background.
@@ -90,7 +91,17 @@ find_starter() {
   owner=
   return 1
 }
-pids_like() { grep -slE "$1" /proc/[0-9]*/comm | cut -d/ -f3; }
+# Sets $processes to the PIDs of the processes whose name matches one of the patterns $@.
+find_processes() {
+  processes=
+  for process in /proc/[0-9]*; do
+    IFS= read -r comm <"$process/comm" || continue
+    for pattern; do
+      # shellcheck disable=SC2254 # a pattern
+      case $comm in $pattern) processes="$processes ${process#/proc/}" ;; esac
+    done
+  done 2>/dev/null
+}
 # Prints what runs the container of the server.
 describe_container() {
   box='' image='' project='' published='' arguments=''
@@ -107,10 +118,11 @@ describe_container() {
   [ -z "$owner$project$own_serves" ] && [ -n "$fragment" ] || return 0
   case $text in *"$box_engine "*) echo own ;; esac
 }
+print_if_listening() { ! is_listening "$1" || echo "socket $inode"; }
 # Prints the facts of the server with process $1.
 describe_server() {
   echo "pid $1"
-  printf '%s\n' "$descriptors" | sed -n "s|^/proc/$1/fd socket:.\([0-9]*\).\$|socket \1|p"
+  each_line print_if_listening "$(find "/proc/$1/fd" -maxdepth 1 -lname 'socket:*' -printf '%l\n')"
   if [ "$1" = "$server" ]; then
     echo own
     [ -z "$fragment" ] || return 0
@@ -149,7 +161,8 @@ other_units() {
   set --
   for d in $unit_dirs; do set -- "$@" "$d"/*.service; done
   listed=" $unit "
-  grep -lsE 'etcd([^o]|$)' "$@" | while read -r file; do
+  # shellcheck disable=SC2013 # the name of a unit has no blanks
+  for file in $(grep -lsE 'etcd([^o]|$)' "$@"); do
     name=${file##*/}; name=${name%.service}
     case $listed in *" $name "*) continue ;; esac
     listed="$listed$name "
@@ -192,15 +205,14 @@ other_services() {
   esac
   put other_containers "$(other_containers)"
 }
-# Sets $descriptors to the databases and listening sockets that these directories of /proc have, and $servers to the processes with a
-# database. A proxy in front of etcd has none.
+# Sets $servers to the processes with a database in these directories of /proc. A proxy in front of etcd has none.
 find_servers() {
-  descriptors='' servers=''
-  [ $# != 0 ] || return 0
-  set -- "$@" -maxdepth 1 \( -lname '*/member/snap/db*'
-  for f in $listen; do case $f in *=*) set -- "$@" -o -lname "socket:?${f#*=}?" ;; esac; done
-  descriptors=$(find "$@" \) -printf '%h %l\n')
-  servers=$(printf '%s\n' "$descriptors" | awk -F/ '/member\/snap\/db/ && !seen[$3]++ { printf " %s ", $3 }')
+  servers=
+  # shellcheck disable=SC2044 # these paths have no blanks
+  for f in $(find "$@" -maxdepth 1 -lname '*/member/snap/db*' -printf '%h\n'); do
+    f=${f#/proc/}; f=${f%/fd}
+    case $servers in *" $f "*) ;; *) servers="$servers $f " ;; esac
+  done
 }
 # Call this in a subshell, after `start_needs` has set $server.
 identify_service() {
@@ -211,8 +223,9 @@ identify_service() {
   case $cgroup in */init.scope) top_cgroup=${cgroup##* }; top_cgroup=${top_cgroup%/init.scope} ;; esac
   # Usually the service has the only server, and a search of all processes is not needed.
   if [ -n "$server" ]; then
+    find_processes 'etcd*'
     set --
-    for p in $server $(pids_like '^etcd'); do set -- "$@" "/proc/$p/fd"; done
+    for p in $server $processes; do set -- "$@" "/proc/$p/fd"; done
     find_servers "$@"
     case $servers in *" $server "*) own_serves=yes ;; esac
   fi

@@ -16,7 +16,7 @@ declared_volumes() {
   set --
   for f in /etc/fstab /etc/systemd/system/*.mount; do [ ! -f "$f" ] || set -- "$@" "$f"; done
   [ $# != 0 ] || return 0
-  awk 'FILENAME == "/etc/fstab" { if ($1 !~ /^#/ && $2 ~ /^\/./) { $0 = $2 "\t" $1 "\t" $4; gsub(/\\040/, " "); print FILENAME "\t" $0 }; next }
+  exec awk 'FILENAME == "/etc/fstab" { if ($1 !~ /^#/ && $2 ~ /^\/./) { $0 = $2 "\t" $1 "\t" $4; gsub(/\\040/, " "); print FILENAME "\t" $0 }; next }
     sub(/^[ \t]*Where[ \t]*=[ \t]*/, "") { sub(/[ \t\r]+$/, ""); print FILENAME "\t" $0 }' "$@" 2>/dev/null
 }
 report_if_unmounted() {

@@ -1,12 +1,25 @@
 # Reports raw facts about the service at once; etcdops interprets them. It runs often, so it starts as few programs as possible.
+# A function that only ever runs in a subshell ends with `exec`, which saves a process.
+
+# Reports the output of the command $2... as record $1. It takes one process less than a pipe into `pute`.
+put_output() { printf '%s!' "$1"; shift; "$@" | base64 -w0; echo; }
+# Sets $open_inodes to `DEVICE:INODE /proc/PID/fd` for each file and directory that any process has open.
+# This is slow on a busy host, so all directories of an inspection share one scan.
+scan_open_inodes() {
+  [ -z "${open_inodes:-}" ] || return 0
+  open_inodes=$(find -L /proc/[0-9]*/fd -maxdepth 1 \( -type f -o -type d \) -printf '%D:%i %h\n' 2>/dev/null)
+}
 # Sets $holders to the PIDs of the processes that have files in $1 open. Queries of etcdops do not count, because they
 # only read and can run at any time.
 find_holders() {
-  need_find
+  scan_open_inodes
+  # The scan finds at least this script's own directory of descriptors.
+  [ -n "$open_inodes" ] || need_find
   # Compared by device and inode, so that links, bind mounts and containers do not hide a process.
-  holders=$({ find "$1" -maxdepth 4 -printf 'D %D:%i\n'
-    find -L /proc/[0-9]*/fd -maxdepth 1 \( -type f -o -type d \) -printf 'P %D:%i %h\n'
-  } 2>/dev/null | awk '$1 == "D" { s[$2] = 1; next } s[$2] && $3 != "/proc" { split($3, a, "/"); print a[3] }' | sort -un |
+  holders=$({ find "$1" -maxdepth 4 -printf '%D:%i\n' 2>/dev/null; printf '%s\n' "$open_inodes"; } |
+    awk 'NF == 1 { inside[$1]; next } $1 in inside { split($2, path, "/"); print path[3] }')
+  [ -n "$holders" ] || return 0
+  holders=$(printf '%s\n' "$holders" | sort -un |
     while read -r holder; do [ "$holder" = $$ ] || is_look "$holder" || echo "$holder"; done)
 }
 # Whether the process has exited, or only reads for etcdops.
@@ -29,6 +42,8 @@ $holder $(tr '\0' ' ' <"/proc/$holder/cmdline" | cut -c1-200)"
 }
 # Fails if a process has files in $1 open. $2 says what was not done.
 refuse_if_open() {
+  # An earlier scan of this script may be outdated.
+  open_inodes=
   find_holders "$1"
   for holder in $holders; do
     fail refused "process $holder ($(cat "/proc/$holder/comm" 2>/dev/null)) has $1 open: $2"
@@ -39,7 +54,7 @@ closed() {
   [ -n "$maker" ] || return 0
   find_nearest "$1"; there=$p
   around=${1%/}; around=${around%/*}; find_nearest "${around:-/}"
-  case $(setpriv --reuid="$maker" --regid="$group" --init-groups sh -c 'test -w "$1"; a=$?; test -w "$2"; echo "$a$?"' sh "$there" "$p" 2>/dev/null) in
+  case $(setpriv --reuid="$maker" --regid="$maker_group" --init-groups sh -c 'test -w "$1"; a=$?; test -w "$2"; echo "$a$?"' sh "$there" "$p" 2>/dev/null) in
     11) put closed "$1"; put closed_around "$1" ;;
     10) put closed "$1" ;;
     01) put closed_around "$1" ;;
@@ -78,39 +93,55 @@ $(stat -f -c '%a %b %S %f %c %d' -- "$1" 2>/dev/null)"
   for f in "$1"/member/snap/db.tmp.*; do
     [ -f "$f" ] || continue
     size=$(stat -c '%d:%i %s' -- "$f")
-    find -L /proc/[0-9]*/fd -maxdepth 1 -type f -printf '%D:%i\n' 2>/dev/null | grep -qxF "${size% *}" || put defrag_left "$f
-${size#* }"
+    scan_open_inodes
+    case $nl$open_inodes in *"$nl${size% *} "*) ;; *) put defrag_left "$f$nl${size#* }" ;; esac
   done
   # While the member runs, it is known which process has them open.
   [ "${pid:-0}" != 0 ] || report_holders "$1"
 }
 on_path() { IFS=:; for d in $PATH; do [ -f "$d/$1" ] && [ -x "$d/$1" ] && { at=$d/$1; break; }; done; unset IFS; }
 # The program may belong to etcd's account, so it does not run as root: it could be anything that this account has put there.
-as_etcd() {
-  if ! switches_user; then "$@"; return; fi
-  own=$(id -g -- "$runs_as") || { setpriv --no-new-privs --reuid=65534 --regid=65534 --clear-groups "$@"; return; }
-  setpriv --no-new-privs --reuid="$runs_as" --regid="$own" --init-groups "$@"
+exec_as_etcd() {
+  switches_user || exec "$@"
+  if [ "$runs_as" = "${maker:-}" ]; then
+    own=$maker_group
+  elif ! own=$(id -g -- "$runs_as"); then
+    exec setpriv --no-new-privs --reuid=65534 --regid=65534 --clear-groups "$@"
+  fi
+  exec setpriv --no-new-privs --reuid="$runs_as" --regid="$own" --init-groups "$@"
 }
-tell_versions() {
-  {
-    [ "${1##*/}" != etcd ] || as_etcd env ETCD_UNSUPPORTED_ARCH=arm64 "$1" --version | head -n 1 &
-    "$etcdutl" version | head -n 1 &
-    env -u ETCDCTL_API "$etcdctl" version | grep -i 'etcdctl version' || "$etcdctl" --version | head -n 1 &
-    wait
-  } 2>/dev/null
+as_etcd() (exec_as_etcd "$@")
+# Starts the binaries in parallel. Call this in a subshell.
+print_versions() {
+  # Go starts threads for each processor that it may use.
+  export GOMAXPROCS=1
+  unset ETCDCTL_API
+  [ -z "$etcdutl" ] || { "$etcdutl" version & }
+  [ -z "$etcdctl" ] || { "$etcdctl" version & }
+  [ "${etcd##*/}" != etcd ] || exec_as_etcd env ETCD_UNSUPPORTED_ARCH=arm64 "$etcd" --version | head -n 1
+  wait
+}
+add_version() { case $1 in etcd*[Vv]ersion*) versions_then=${versions_then:+$versions_then$nl}$1 ;; esac; }
+# Sets $versions_then to one line for each binary that runs.
+read_versions() {
+  versions_then=
+  each_line add_version "$(print_versions 2>/dev/null)"
+  # Before 3.4, etcdctl has no such command by default.
+  case $versions_then in *'etcdctl version'*) return 0 ;; esac
+  [ -z "$etcdctl" ] || each_line add_version "$("$etcdctl" --version 2>/dev/null)"
 }
 # Programs are not started for their version again while their files are unchanged.
 versions() {
   etcd=$1
   set --
   [ "${etcd##*/}" != etcd ] || set -- "$etcd"
-  find_tool etcdutl; etcdutl=${at:-etcdutl}
+  find_tool etcdutl; etcdutl=$at
   if [ -n "$at" ]; then set -- "$@" "$at"; else execution_facts; fi
-  find_tool etcdctl; etcdctl=${at:-etcdctl}
+  find_tool etcdctl; etcdctl=$at
   [ -z "$at" ] || set -- "$@" "$at"
   [ $# = 0 ] || files_now=$(stat -L -c '%s %d:%i:%Y:%Z %n' -- "$@" 2>/dev/null)
   put programs_now "$files_now"
-  if [ -z "$files_now" ] || [ "$files_now" != "$programs_then" ]; then versions_then=$(tell_versions "$etcd"); fi
+  if [ -z "$files_now" ] || [ "$files_now" != "$programs_then" ]; then read_versions; fi
   put versions "$versions_then"
 }
 # Reports how many file descriptors process $1 has open, and their limit.
@@ -130,31 +161,50 @@ running() {
   put btime "$(sed -n 's/^btime //p' /proc/stat)"
   open_files "$1" 2>/dev/null
 }
-# All settings that may name a folder (`D`) or a config file (`C`); etcdops decides which of them count.
-named() {
-  set -- 's/.*ETCD_' '=\{0,1\}["'\'']\{0,1\}\([^ "'\'']*\).*/' 's/.*--\{0,1\}' '[= ]["'\'']\{0,1\}\([^ "'\'']*\).*/'
-  sed -n "h;${1}DATA_DIR${2}D\1/p;g;${3}data-dir${4}D\1/p;g;${1}WAL_DIR${2}D\1/p;g;${3}wal-dir${4}D\1/p;g;${1}CONFIG_FILE${2}C\1/p;g;${3}config-file${4}C\1/p"
+# Adds the value that follows the last match of pattern $2 in line $3 to $named, after the letter $1.
+add_named() {
+  case $3 in *$2*) v=${3##*$2} ;; *) return 0 ;; esac
+  v=${v#=}; v=${v#[\"\']}
+  named=$named$1${v%%[ \"\']*}$nl
+}
+# Finds all settings in line $1 that may name a directory (`D`) or a config file (`C`). etcdops decides which of them count.
+find_named() {
+  case $1 in *_DIR* | *-dir* | *CONFIG_FILE* | *-config-file*) ;; *) return 0 ;; esac
+  add_named D ETCD_DATA_DIR "$1"
+  add_named D '-data-dir[= ]' "$1"
+  add_named D ETCD_WAL_DIR "$1"
+  add_named D '-wal-dir[= ]' "$1"
+  add_named C ETCD_CONFIG_FILE "$1"
+  add_named C '-config-file[= ]' "$1"
+}
+# Adds the directory that line $1 of a config file names to $folders.
+add_configured_folder() {
+  v=${1#"${1%%[! ]*}"}
+  case $v in data-dir:* | wal-dir:*) v=${v#*:} ;; *) return 0 ;; esac
+  v=${v#"${v%%[! ]*}"}; v=${v#[\"\']}
+  folders=$folders$nl${v%%[\"\']*}
+}
+# $1 is a line of $named.
+follow_named() {
+  case $told in *"<$1>"*) return 0 ;; esac
+  told="$told<$1>"
+  f=${1#?}
+  case $1 in
+    D/*) folders=$folders$nl$f ;;
+    C?*)
+      need "r$f"
+      [ -f "$f" ] || return 0
+      l=$(cat "$f")
+      put config "$f$nl$l"
+      text=$text$nl$l
+      each_line add_configured_folder "$l" ;;
+  esac
 }
 # Reports the config files that $text names, and sets $folders to those that they and the other settings name.
 config_files() {
-  told= folders=
-  set -f; IFS='
-'
-  for l in $(printf '%s\n' "$text" | named); do
-    unset IFS; set +f
-    case $told in *"<$l>"*) continue ;; esac
-    told="$told<$l>"
-    f=${l#?}
-    case $l in
-      D/*) folders="$folders
-$f" ;;
-      C?*) need "r$f"; [ ! -f "$f" ] || { l=$(cat "$f"); put config "$f
-$l"; text="$text
-$l"; folders="$folders
-$(printf '%s\n' "$l" | sed -n 's/^ *\(data\|wal\)-dir: *["'\'']\{0,1\}\([^"'\'']*\).*/\2/p')"; } ;;
-    esac
-  done
-  unset IFS; set +f
+  told= folders= named=
+  each_line find_named "$text"
+  each_line follow_named "$named"
 }
 # Requests of the v2 API in the log: from 3.6 on etcd does not start with all of them. Looked for if another program than the one that runs
 # will read the log, or if $for_upgrade asks about the next version; not while etcd starts.
@@ -194,9 +244,13 @@ v2_entries() {
 }
 # The first search drops the zeros that fill most of a WAL file, for which -P is slow.
 v2_matches() { LC_ALL=C grep -zaE '(GET|PUT|POST|DELETE|SYNC)'"$(printf '\032')" "$1" | LC_ALL=C grep -zaoP '\x10[^\x00]{1,5}\x18[^\x00]{1,10}\x22[^\x00]{1,3}\x08[\x80-\xff]{1,9}[\x01-\x7f]\x12[\x03-\x06](QGET|GET|PUT|POST|DELETE|SYNC)\x1a[^\x00]{0,40}' | tail -c 65536; }
-# Reports requirement $1 if the command $2 fails.
-probe_tool() { said=$(eval "$2" 2>&1 >/dev/null) || put unmet_requirement "$1$nl$said"; }
-switches_user() { [ -n "$runs_as" ] && [ "$(id -u)" = 0 ]; }
+# Reports requirement $1 if the command $2 fails. Only then is it repeated in a subshell, for its message.
+probe_tool() {
+  eval "$2" >/dev/null 2>&1 || said=$(eval "$2" 2>&1 >/dev/null) || put unmet_requirement "$1$nl$said"
+}
+# Sets $me to the effective UID.
+find_own_uid() { while read -r field _ me _; do [ "$field" != Uid: ] || break; done </proc/self/status; }
+switches_user() { [ -n "$runs_as" ] && find_own_uid && [ "$me" = 0 ]; }
 # The kernel takes a while to list its listeners, so this runs in parallel.
 op_inspect() {
   # Listening sockets, then the addresses of the host, unless etcd may listen on others, too.
@@ -208,13 +262,15 @@ op_inspect() {
 }
 inspect() {
   binary=; pid=; text=; maker=; runs_as=; files_now=; data_dirs=; dirs_of_logs=; state=
-  needs=$nl; start_dirs=; server=; fragment=; engine=
+  needs=$nl; start_dirs=; server=; fragment=; engine=; open_inodes=
   facts
   [ -z "${peer_urls:-}" ] || start_probes
   eval "${tool_probes:-}"
   running "$pid"
-  [ "${pid:-0}" = 0 ] || text="$text
-$({ tr '\0' '\n' <"/proc/$pid/environ"; tr '\0' ' ' <"/proc/$pid/cmdline"; } 2>/dev/null)"
+  if [ "${pid:-0}" != 0 ]; then
+    text=$text$nl$(tr '\0' '\n' 2>/dev/null <"/proc/$pid/environ")
+    text=$text$nl$(tr '\0' ' ' 2>/dev/null <"/proc/$pid/cmdline")
+  fi
   find_program
   config_files
   told=
@@ -233,10 +289,9 @@ $({ tr '\0' '\n' <"/proc/$pid/environ"; tr '\0' ' ' <"/proc/$pid/cmdline"; } 2>/
   listen=$(cat <&6)
   put listen "$listen"
   start_needs
-  (identify_service) 2>/dev/null
-  (boot_facts) 2>/dev/null
+  (identify_service; boot_facts) 2>/dev/null
   # Only the inspection itself has the functions for kubelet.
-  ! command -v api_server_facts >/dev/null || (api_server_facts)
+  if command -v api_server_facts >/dev/null && may_have_kubelet; then (api_server_facts); fi
   traces
   versions "$binary"
   v2_entries
@@ -247,6 +302,6 @@ $(cat "$f")"; }
   done
   for f in "$ours"/*.lease; do [ ! -e "$f" ] || { n=${f##*/}; put lease "${n%.lease} $(cat "$f")"; }; done
   ! again_armed || put starts_again yes
-  [ "${with_leftovers:-}" != yes ] || all_leftovers own | pute leftovers
+  [ "${with_leftovers:-}" != yes ] || put_output leftovers all_leftovers own
   put inspected yes
 }

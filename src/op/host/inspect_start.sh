@@ -55,27 +55,44 @@ unit_needs() {
   case $start in *[%\$\\]*) ;; *) need "x${start#[-+!@:]}" ;; esac
   case $workdir in *[%\"\']*) ;; *) need "c$workdir" ;; esac
 }
+# Adds the paths in line $1 that follow a setting for a TLS file or a log. $use is that of the last setting, because a
+# list can continue on the next line.
+add_named_needs() {
+  case ${1#"${1%%[![:blank:]]*}"} in '#'*) return 0 ;; esac
+  set -f; IFS="[] 	=:,\"'"
+  # shellcheck disable=SC2086
+  set -- $1
+  unset IFS; set +f
+
+  for word; do
+    # A carriage return may end the line.
+    word=${word%[[:space:]]}
+    case $use:$word in
+      *: | l:- | l:default | l:stdout | l:stderr) ;;
+      l:/*) need "l$word" ;;
+      t:/*) need "t$word"; use= ;;
+      :/*) ;;
+      *CERT[-_]FILE | *KEY[-_]FILE | *CA[-_]FILE | *CRL[-_]FILE) use=t ;;
+      *cert[-_]file | *key[-_]file | *ca[-_]file | *crl[-_]file | *:priv-key | *:pub-key) use=t ;;
+      *LOG[-_]OUTPUTS | *log[-_]outputs) use=l ;;
+      *) use= ;;
+    esac
+  done
+}
 # Finds certificates, keys and log files in the settings. etcdops decides which of them count.
 named_needs() {
   case $text in *_FILE* | *-file* | *-key=* | *LOG_OUTPUTS* | *log-outputs*) ;; *) return 0 ;; esac
-  each_line need "$(printf '%s\n' "$text" | awk '/^[ \t]*#/ { next } {
-    n = split($0, words, /[][ \t\r=:,"'\'']+/)
-    for (i = 1; i <= n; i++) {
-      word = words[i]
-      if (word == "" || use == "l" && word ~ /^(-|default|stdout|stderr)$/) continue
-      if (word ~ /^\//) { if (use != "") print use word; if (use != "l") use = ""; continue }
-      word = tolower(word)
-      use = word ~ /(cert|key|ca|crl)[-_]file$|^(priv|pub)-key$/ ? "t" : word ~ /log[-_]outputs$/ ? "l" : ""
-    } }')"
+  use=
+  each_line add_named_needs "$text"
 }
-# Runs a shell script as etcd's user.
+# Replaces the subshell with a shell script that runs as etcd's user.
 as_account() {
-  if [ -z "$account" ] || [ "$me" != 0 ]; then sh -c "$@"; return; fi
-  setpriv --reuid="$account" --regid="${primary:-$own_group}" "$groups" sh -c "$@"
+  if [ -z "$account" ] || [ "$me" != 0 ]; then exec sh -c "$@"; fi
+  exec setpriv --reuid="$account" --regid="${primary:-$own_group}" "$groups" sh -c "$@"
 }
 # Sets the groups of etcd's user. Fails if the user or a group does not exist.
 find_groups() {
-  groups=--init-groups own_group=$group
+  groups=--init-groups own_group=${maker_group:-}
   if [ "$account" != "$maker" ] && ! own_group=$(id -g -- "$account" 2>/dev/null); then
     # A numeric ID needs no account.
     case $account in *[!0-9]*) put no_account "user $account"; return 1 ;; esac
@@ -147,7 +164,7 @@ test_needs() {
 # Prints the certificates in the files, and which private key belongs to which certificate. No part of a key is printed.
 # RSA keys and most EC keys contain their public key, so a part of the certificate's public key is searched in them.
 read_pem() {
-  awk 'function hex(text,   i, digit, bits, count, out) {
+  exec awk 'function hex(text,   i, digit, bits, count, out) {
       for (i = 1; i <= length(text); i++) {
         digit = index("ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/", substr(text, i, 1))
         if (!digit) continue
@@ -229,11 +246,16 @@ is_open_as() {
   # shellcheck disable=SC3013
   [ ! "$descriptor" -ef "$1" ] || { held=$held$1$nl; found=$1; }
 }
+# Whether $1, such as `socket:[123]`, is among the listening sockets. Sets $inode to its number.
+is_listening() {
+  inode=${1#*\[}; inode=${inode%\]}
+  case $listen$nl in *"=$inode$nl"*) ;; *) return 1 ;; esac
+}
 # $1: a descriptor of etcd, a space, and the name of its file.
 open_file() {
   descriptor=${1%% *} found='' v=${1#* }
   case $v in
-    socket:*) v=${v#*\[}; sockets="$sockets ${v%\]}"; return ;;
+    socket:*) ! is_listening "$v" || sockets="$sockets $inode"; return ;;
     # A defragmentation, and the first WAL of a new member.
     */db.tmp* | *.tmp/0*.wal) return ;;
   esac
@@ -245,17 +267,17 @@ open_file() {
 # Also finds etcd's listening sockets.
 compare_files() {
   on_disk='' held='' stray='' sockets='' holds_db='' holds_wal='' stray_wal='' open=''
-  set -- -lname '*/snap/db*' -o -lname '*/0???????????????-????????????????.wal*'
-  for f in $listen; do case $f in *=*) set -- "$@" -o -lname "socket:?${f#*=}?" ;; esac; done
+  set -- -lname 'socket:*' -o -lname '*/snap/db*' -o -lname '*/0???????????????-????????????????.wal*'
   [ -z "$server" ] || open=$(find "/proc/$server/fd" -maxdepth 1 \( "$@" \) -printf '%p %l\n' 2>/dev/null)
   each_line list_data "$start_dirs"
   each_line open_file "$open"
   [ -z "$holds_wal" ] || { [ -n "$holds_db" ] && [ -z "$stray_wal" ]; }
 }
+print_wal_head() { printf '%s\n' "${1%/*}"; exec head -c 128 -- "$1"; }
 # Each WAL file begins with the IDs of its member and its cluster.
 report_wal_head() {
   for f in "$1"/member/wal/*.wal "$1"/*.wal; do
-    [ ! -f "$f" ] || { { printf '%s\n' "${f%/*}"; head -c 128 -- "$f"; } 2>/dev/null | pute wal_head; break; }
+    [ ! -f "$f" ] || { put_output wal_head print_wal_head "$f" 2>/dev/null; break; }
   done
 }
 data_files() {
@@ -264,7 +286,7 @@ data_files() {
   tries=0
   until compare_files || [ -z "$start_dirs" ] || [ $tries = 2 ]; do tries=$((tries + 1)); sleep 0.15; done
   if [ -n "$holds_wal" ]; then
-    head -c 128 -- "$holds_wal" 2>/dev/null | pute open_wal_head
+    put_output open_wal_head head -c 128 -- "$holds_wal" 2>/dev/null
   else
     each_line report_wal_head "$start_dirs"
   fi
@@ -290,7 +312,7 @@ outside_unit() {
 }
 start_needs() {
   account='' primary='' extra='' workdir='' start='' commands='' prepared='' output='' errors='' unrestricted='' me='' is_own=''
-  while read -r f v me _; do [ "$f" != Uid: ] || break; done </proc/self/status
+  find_own_uid
   # A playground member has no unit, and belongs to the user who inspects it.
   # shellcheck disable=SC3067
   if [ -O "/proc/${pid:-0}" ] || [ -O "$folder/argv" ]; then is_own=yes; fi

@@ -12,7 +12,9 @@ traces() {
   each_line add_pki_dirs "$needs"
   [ -n "$pki_dirs" ] || return 0
   each_line add_certificates_in "$pki_dirs"
-  f=$(sed -n 's|^[^#]*--etcd-certfile=\(/[^ "'\'',]*\).*|\1|p' /etc/kubernetes/manifests*/kube-apiserver.y*ml 2>/dev/null)
+  set -- /etc/kubernetes/manifests*/kube-apiserver.y*ml
+  f=
+  [ ! -e "$1" ] && [ ! -L "$1" ] || f=$(sed -n 's|^[^#]*--etcd-certfile=\(/[^ "'\'',]*\).*|\1|p' "$@" 2>/dev/null)
   f=${f%%"$nl"*}
   put api_server_certificate "$f"
   add_certificate "$f"
@@ -41,7 +43,7 @@ add_certificate() {
 nearby_pem() {
   set -f; IFS=$nl
   # shellcheck disable=SC2086
-  awk 'FNR == 1 { print "file " FILENAME; on = 0; count = 0 }
+  exec awk 'FNR == 1 { print "file " FILENAME; on = 0; count = 0 }
     { sub(/[ \t\r]+$/, "") }
     /^-----BEGIN .*PRIVATE KEY-/ { print "key " FILENAME }
     /^-----BEGIN / { on = /BEGIN CERTIFICATE-/ && ++count <= 4; body = ""; next }

@@ -1,6 +1,19 @@
-find_nearest() { p=$1; while [ ! -e "$p" ] && [ "$p" != / ] && [ "$p" != . ]; do p=$(dirname -- "$p"); done; }
+# Sets $p to path $1, or to its nearest ancestor that exists.
+find_nearest() {
+  p=$1
+  while [ ! -e "$p" ] && [ "$p" != / ] && [ "$p" != . ]; do
+    p=${p%"${p##*[!/]}"}
+    case $p in
+      */*) p=${p%/*}; p=${p%"${p##*[!/]}"}; p=${p:-/} ;;
+      *) p=. ;;
+    esac
+  done
+}
 nearest() { find_nearest "$1"; printf '%s' "$p"; }
-is_mount() { [ -d "$1" ] && at=$(stat -c %m -- "$1" 2>/dev/null) && { [ "$at" = "$1" ] || [ "$at" = "$(cd -P -- "$1" && pwd -P)" ]; }; }
+is_mount() {
+  [ -d "$1" ] && at=$(stat -c %m -- "$1" 2>/dev/null) && [ "$at" -ef "$1" ] || return 1
+  [ "$at" = "$1" ] || [ "$at" = "$(cd -P -- "$1" && pwd -P)" ]
+}
 # The first place in a folder at which another file system is mounted.
 mounted_in() { awk -v top="$1/" 'index($5, top) == 1 { print $5; exit }' /proc/self/mountinfo; }
 # Gives the file at $1 the requested mode and owner, or those of the file that it replaces. The owner is changed last: after that the file may be in another account's hands.
