@@ -20,7 +20,9 @@ fn a_key_in_the_place_of_a_new_one_refuses_the_plan_like_the_run() {
     let key = cli.write("pki/ca.key", "an older key");
 
     for mode in ["--plan", "--yes"] {
-        cli.run(["create-cluster", "--tls", mode]).stderr_contains(&["ca.key exists already"]).code(3);
+        cli.run(["create-cluster", "--tls", mode])
+            .stderr_contains(&["ca.key exists already", "to keep the existing CA", "mv -i", "ca.key.old"])
+            .code(3);
     }
 
     assert_eq!(std::fs::read_to_string(key).unwrap(), "an older key");

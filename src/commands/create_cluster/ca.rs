@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 
 use super::CreateClusterArgs;
 use crate::base::files::{write_private, write_public};
+use crate::base::quote::join;
 use crate::cluster::certificate::{CertificateAuthority, Terms, decode_pem, new_ca};
 use crate::cluster::host::is_on_host;
 use crate::session::cert_args::{read_text_file, resolve_key_location};
@@ -56,7 +57,7 @@ pub(super) async fn prepare(
 
     let places: [&Path; 4] = [ca, &own, cert, key];
     if let Some(there) = places.iter().find(|path| path.exists()) {
-        return Err(Failure::refused(format!("{} exists already", there.display())).cause("nothing was changed"));
+        return Err(refuse_existing_file(there));
     }
 
     if args.act.is_dry_run() && args.act.plan_out.is_none() {
@@ -65,6 +66,17 @@ pub(super) async fn prepare(
         return Ok(ClusterCa { certificate: made[0].1.clone(), key: own.display().to_string(), written: false });
     }
     write(context, settings, args, places).await
+}
+
+fn refuse_existing_file(file: &Path) -> Failure {
+    let file = file.display().to_string();
+    // `-i` protects a key that was moved aside earlier.
+    let move_aside = join(["mv", "-i", &file, &format!("{file}.old")]);
+
+    Failure::refused(format!("{file} exists already")).cause("nothing was changed").hint(format!(
+        "to keep the existing CA, restore the files `tls.ca`, `tls.cert` and `tls.key` of the inventory\n\
+         to create a new CA, move the file aside and try again: {move_aside}"
+    ))
 }
 
 /// The CA, its key, the client certificate, its key: whether each is secret, and its content.
