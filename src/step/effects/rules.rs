@@ -80,6 +80,11 @@ impl Effects {
         matches!(self.service, Some(ServiceEffect::Stops { .. }))
     }
 
+    /// Whether it stops a member that is fenced or known to be damaged, and that must not be started again.
+    pub fn keeps_etcd_stopped(&self) -> bool {
+        matches!(self.service, Some(ServiceEffect::Stops { fence, keep_stopped, .. }) if fence || keep_stopped)
+    }
+
     /// Whether it fences a member of the cluster that the plan describes.
     pub fn fences_member(&self) -> bool {
         matches!(self.service, Some(ServiceEffect::Stops { fence: true, .. }))

@@ -121,9 +121,9 @@ impl Builder<'_> {
         }
 
         // A masked unit counts as missing, but can be stopped and fenced. It only cannot be started again.
-        let leaves_stopped =
-            matches!(effects.service, Some(ServiceEffect::Stops { fence, keep_stopped, .. }) if fence || keep_stopped);
-        if leaves_stopped && self.inspected_service(host).is_some_and(|service| service.unit.masked.is_some()) {
+        if effects.keeps_etcd_stopped()
+            && self.inspected_service(host).is_some_and(|service| service.unit.masked.is_some())
+        {
             return false;
         }
 

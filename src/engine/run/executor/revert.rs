@@ -10,7 +10,6 @@ use crate::engine::run::reverted;
 use crate::op::{self, Call, CallError, Observations};
 use crate::step::actions::service_start::ServiceStart;
 use crate::step::checks::next_start;
-use crate::step::effects::ServiceEffect;
 use crate::step::explain::missing_data_dir;
 use crate::step::{Action, NotDone, observation};
 
@@ -100,10 +99,7 @@ impl CallExecutor<'_, '_, '_> {
             return false;
         }
 
-        // A member that is fenced or known to be damaged is never started.
-        if let Some(ServiceEffect::Stops { fence, keep_stopped, .. }) = self.call.effects().service
-            && (fence || keep_stopped)
-        {
+        if self.call.effects().keeps_etcd_stopped() {
             return false;
         }
 
