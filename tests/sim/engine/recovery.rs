@@ -6,7 +6,7 @@ use etcdops::cluster::runs::summary::Effect;
 use etcdops::engine::plan::types::PlannedStep;
 use etcdops::engine::run::{left_behind, summary};
 use etcdops::op::host::Restore;
-use etcdops::op::{HostResponse, Reply};
+use etcdops::op::{CallError, Fault, HostResponse, Reply};
 
 const ENV: &str = "/etc/default/etcd";
 
@@ -150,6 +150,55 @@ fn with_v2_data_a_host_without_etcd_does_not_join() {
     world.remove_unit("etcd-3");
     recovered(&world, &cluster, "recover-from-v2-backup", &[("backup", "v2"), ("host", "etcd-1")]);
     assert_eq!(world.members().len(), 2);
+}
+
+/// The world, in which the bastion reaches only the client port of etcd-1, and the databases lag one write behind.
+struct PartlyReachable<'a>(&'a World);
+
+impl Transport for PartlyReachable<'_> {
+    fn perform<'a>(&'a self, call: &'a Call, watch: &'a dyn ProgressSink) -> transport::FutureReply<'a> {
+        Box::pin(async move {
+            if let CallTarget::Etcd { endpoint, .. } = &call.to
+                && !endpoint.contains("etcd-1")
+            {
+                return Err(CallError::new(Fault::Connect, "connect", endpoint.as_str(), "no route to host"));
+            }
+
+            let mut reply = self.0.perform(call, watch).await?;
+            if let Reply::Host(HostResponse::DataDir(data_dir)) = &mut reply {
+                data_dir.revision -= 1;
+            }
+            Ok(reply)
+        })
+    }
+
+    fn now(&self) -> jiff::Timestamp {
+        self.0.now()
+    }
+
+    fn pause<'a>(&'a self, how_long: Duration) -> Pin<Box<dyn Future<Output = ()> + Send + 'a>> {
+        self.0.pause(how_long)
+    }
+}
+
+#[test]
+fn a_v2_restore_keeps_the_failover_of_patroni_if_only_a_read_shows_the_quorum() {
+    let (world, cluster) = World::of("3.4.23".parse().unwrap(), 3).build();
+    world.add_patroni_data();
+    world.take_offline_backup("v2", "etcd-1");
+    for _ in 0..3 {
+        assert!(world.write());
+    }
+    world.advance(Duration::from_secs(60));
+
+    let parameters = BTreeMap::from([("backup".to_owned(), json!("v2")), ("host".to_owned(), json!("etcd-1"))]);
+    let plan = through(&world, &PartlyReachable(&world), &cluster, ("recover-from-v2-backup", &parameters), &[])
+        .unwrap_or_else(|reason| panic!("{reason:#?}"));
+
+    assert!(!plan.baseline.model.has_quorum());
+    let warnings = warnings(&plan);
+    assert!(warnings.contains("has quorum and is serving"), "{warnings}");
+    assert!(warnings.contains("keeps its failover settings"), "{warnings}");
 }
 
 /// The world, with databases of this size.

@@ -87,7 +87,7 @@ impl Action for RecoveryFromV2Backup {
         briefing.warn_of_unfenced_hosts(dead_have_quorum, &[]);
 
         let assessment = remains.assess(context, &self.known);
-        let last = LastState::of(&assessment, remains.model.has_quorum(), None);
+        let last = LastState::of(&assessment, remains.is_serving, None);
         let leased = leases::read_from_backup(observations, backup, self.leases, &last)?;
         let lease_plan = LeasePlan::new(&leased, self.leases, !loss.is_nothing(), &last);
         lease_plan.brief(&mut briefing);
