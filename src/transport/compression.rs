@@ -14,6 +14,15 @@ pub(super) enum Codec {
     Identity,
 }
 
+/// The original bytes per second on a slow core.
+pub(super) struct CodecRates {
+    pub(super) compress: u64,
+    pub(super) decompress: u64,
+}
+
+const ZSTD_RATES: CodecRates = CodecRates { compress: 200_000_000, decompress: 500_000_000 };
+pub(super) const GZIP_RATES: CodecRates = CodecRates { compress: 25_000_000, decompress: 80_000_000 };
+
 impl Codec {
     /// The name by which scripts select the tool.
     pub(super) fn name(self) -> &'static str {
@@ -21,6 +30,14 @@ impl Codec {
             Self::Zstd => "zstd",
             Self::Gzip => "gzip",
             Self::Identity => "identity",
+        }
+    }
+
+    pub(super) fn rates(self) -> Option<CodecRates> {
+        match self {
+            Self::Zstd => Some(ZSTD_RATES),
+            Self::Gzip => Some(GZIP_RATES),
+            Self::Identity => None,
         }
     }
 

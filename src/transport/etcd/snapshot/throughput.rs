@@ -2,14 +2,14 @@
 
 use std::time::Duration;
 
-use crate::transport::compression::CompressionEstimate;
+use crate::transport::compression::{CompressionEstimate, GZIP_RATES};
 
 /// TCP needs about this long to reach the rate of a distant link.
 const WARM_UP: Duration = Duration::from_millis(500);
 const MIN_MEASUREMENT: Duration = Duration::from_millis(500);
 const MIN_SAMPLED_BYTES: u64 = 256 << 10;
-/// The bytes per millisecond that etcd compresses on a slow core.
-const GZIP_RATE: u128 = 25_000;
+/// The bytes per millisecond that etcd compresses.
+const GZIP_RATE: u128 = GZIP_RATES.compress as u128 / 1000;
 /// The time that a restart loses to the data that is still in flight.
 const RESTART_MS: u128 = 500;
 

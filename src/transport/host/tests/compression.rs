@@ -11,6 +11,7 @@ use crate::base::hash::sha256_hex;
 use crate::op::ProgressSink;
 use crate::transport::compression::Codec;
 use crate::transport::compression::tests::random_bytes;
+use crate::transport::host::transfer::link::{LinkSpeed, MAX_PROBES};
 
 /// Local hosts that are treated as if they were behind a slow link.
 fn create_world() -> World {
@@ -19,7 +20,7 @@ fn create_world() -> World {
     for host in ["h", "other"] {
         let state = world.hosts.host_state(host, "").unwrap();
         state.transfer.codecs.set(vec![Codec::Gzip]).unwrap();
-        state.transfer.is_slow_link.set(true).unwrap();
+        *state.transfer.link.try_lock().unwrap() = LinkSpeed { probe_count: MAX_PROBES, rate: 1_000_000 };
         state.compresses_scripts.store(true, Ordering::Relaxed);
     }
     world
@@ -63,6 +64,27 @@ async fn uploads_relays_and_downloads_deliver_the_original_bytes() {
             world.hosts.read_part("h", &local, offset as u64, 4 << 20, TIMEOUT, &NoProgress).await.unwrap();
         assert!(bytes == content[offset..content.len().min(offset + (4 << 20))], "{offset}");
     }
+}
+
+#[tokio::test]
+async fn the_link_is_probed_only_when_enough_compressible_data_adds_up() {
+    let world = create_world();
+    let state = world.hosts.host_state("h", "").unwrap();
+    *state.transfer.link.lock().await = LinkSpeed::default();
+    let count_probes_after_upload = async |name: &str, content: &[u8]| {
+        let (local, path) = (world.path(name), world.path(&format!("state/{name}")));
+        write(&local, content);
+        world.change(put(&local, &path, &sha256_hex(content)), name).await.unwrap();
+        assert!(fs::read(&path).unwrap() == content, "{name}");
+        state.transfer.link.lock().await.probe_count
+    };
+
+    let compressible = vec![7; 12 << 20];
+    assert_eq!(count_probes_after_upload("random", &random_bytes(24 << 20)).await, 0);
+    assert_eq!(count_probes_after_upload("first", &compressible).await, 0);
+    let probe_count = count_probes_after_upload("second", &compressible).await;
+    assert!((1..=MAX_PROBES).contains(&probe_count), "{probe_count}");
+    assert_eq!(count_probes_after_upload("third", &compressible).await, probe_count);
 }
 
 #[tokio::test]

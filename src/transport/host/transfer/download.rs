@@ -30,7 +30,7 @@ impl HostCall<'_> {
         };
 
         if length >= MIN_COMPRESSED_LENGTH
-            && let codec @ (Codec::Zstd | Codec::Gzip) = choose_codec(&[self], TYPICAL_PERCENT).await?
+            && let codec @ (Codec::Zstd | Codec::Gzip) = choose_codec(&[self], length, TYPICAL_PERCENT).await?
             && let Some(part) = parse(self.run_query(&script(codec)).await?, codec)
         {
             return Ok(part);

@@ -2,55 +2,83 @@
 //! time. Sizes and digests always refer to the original bytes.
 
 mod download;
+mod estimate;
+pub(super) mod link;
 pub(super) mod relay;
 pub(super) mod upload;
 
-use std::time::{Duration, Instant};
+use std::sync::Mutex as PlainMutex;
+use std::time::Duration;
 
-use tokio::sync::OnceCell;
+use tokio::sync::{Mutex, OnceCell};
 
+use self::estimate::Transfer;
+use self::link::{LinkSpeed, MAX_PROBES};
 use super::HostCall;
 use super::request::nonce;
 use super::script::COMPRESSION;
-use super::shell::Feed;
 use crate::op::CallError;
 use crate::op::host::script::Script;
 use crate::transport::compression::Codec;
+use crate::transport::lock;
 
-/// Up to this compressed size, zstd takes less time than ssh would need for the saved bytes, even on a fast link.
-const MAX_PERCENT_ON_FAST_LINK: u64 = 50;
-const MAX_PERCENT_ON_SLOW_LINK: u64 = 90;
+/// The codecs that a host may have, the best first.
+const CODECS: [Codec; 2] = [Codec::Zstd, Codec::Gzip];
 /// The compressed size that is assumed for data that has not been sampled.
 const TYPICAL_PERCENT: u64 = 25;
-
-/// A link is slow if it needs longer than `SLOW_LINK_TIME` for this many bytes. gzip is faster than such a link.
-const LINK_PROBE_BYTES: usize = 2 << 20;
-const SLOW_LINK_TIME: Duration = Duration::from_millis(200);
+/// Measuring a link takes about this long, so it cannot pay off while less time is at stake.
+const MAX_UNMEASURED_LOSS: Duration = Duration::from_secs(1);
 
 /// What decides the codec for a host. Each part is probed when it is first needed.
 #[derive(Default)]
 pub(super) struct TransferProfile {
     pub(super) codecs: OnceCell<Vec<Codec>>,
-    pub(super) is_slow_link: OnceCell<bool>,
+    pub(super) link: Mutex<LinkSpeed>,
+    /// The time that guessed codecs may have wasted. It is a sum, because a download consists of many small transfers.
+    unmeasured_loss: PlainMutex<Duration>,
 }
 
-/// Chooses the codec for data that passes through these hosts and compresses to `percent` of its size.
-pub(super) async fn choose_codec(hosts: &[&HostCall<'_>], percent: u64) -> Result<Codec, CallError> {
-    if percent > MAX_PERCENT_ON_SLOW_LINK {
+impl TransferProfile {
+    /// Adds `loss` to the sum, unless that would exceed the limit.
+    fn try_accept_loss(&self, loss: Duration) -> bool {
+        let mut total = lock(&self.unmeasured_loss);
+        if *total + loss > MAX_UNMEASURED_LOSS {
+            return false;
+        }
+        *total += loss;
+        true
+    }
+}
+
+/// Chooses the codec for `size` bytes that pass through these hosts and compress to `percent` of their size.
+async fn choose_codec(hosts: &[&HostCall<'_>], size: u64, percent: u64) -> Result<Codec, CallError> {
+    let mut transfer = Transfer { size, percent, codecs: CODECS.to_vec() };
+    if transfer.guess_codec(hosts.len()).codec == Codec::Identity {
         return Ok(Codec::Identity);
     }
-    let mut common = vec![Codec::Zstd, Codec::Gzip];
+
     for host in hosts {
         let available = Box::pin(host.list_codecs()).await?;
-        common.retain(|codec| available.contains(codec));
+        transfer.codecs.retain(|codec| available.contains(codec));
     }
-    let Some(&best) = common.first() else { return Ok(Codec::Identity) };
-    for host in hosts {
-        if best == Codec::Zstd && percent <= MAX_PERCENT_ON_FAST_LINK || Box::pin(host.is_slow_link()).await? {
-            return Ok(best);
+    let guess = transfer.guess_codec(hosts.len());
+    if hosts.iter().all(|host| host.state.transfer.try_accept_loss(guess.max_loss)) {
+        return Ok(guess.codec);
+    }
+
+    // Another probe can only raise a rate, so only a decision to compress needs confirmation.
+    let mut codec = guess.codec;
+    for probe_count in 1..=MAX_PROBES {
+        let mut link_rates = Vec::new();
+        for host in hosts {
+            link_rates.push(Box::pin(host.measure_link(probe_count)).await?);
+        }
+        codec = transfer.find_fastest_codec(&link_rates);
+        if codec == Codec::Identity {
+            break;
         }
     }
-    Ok(Codec::Identity)
+    Ok(codec)
 }
 
 /// Gives a script the functions of `compression.sh`.
@@ -72,18 +100,8 @@ impl HostCall<'_> {
             }
             let names = self.run_query(&Script::new(&[COMPRESSION], "list_codecs")).await?.all_texts("codec");
             let is_listed = |codec: &Codec| names.iter().any(|name| name == codec.name());
-            Ok([Codec::Zstd, Codec::Gzip].into_iter().filter(is_listed).collect())
+            Ok(CODECS.into_iter().filter(is_listed).collect())
         };
         self.state.transfer.codecs.get_or_try_init(|| probe).await
-    }
-
-    async fn is_slow_link(&self) -> Result<bool, CallError> {
-        let probe = async {
-            let discard = Script::new(&[], "cat >/dev/null");
-            let started = Instant::now();
-            self.run(self.scripts().step(&discard, Feed::Bytes(vec![0; LINK_PROBE_BYTES]))).await?;
-            Ok(started.elapsed() > SLOW_LINK_TIME)
-        };
-        self.state.transfer.is_slow_link.get_or_try_init(|| probe).await.copied()
     }
 }

@@ -19,6 +19,8 @@ use crate::transport::host::script::RECEIVE;
 use crate::transport::host::shell::Feed;
 use crate::transport::host::wire::{Flow, Portion};
 
+/// The source announces the size only after the codec is chosen. This is etcd's default quota.
+const TYPICAL_SIZE: u64 = 2 << 30;
 /// How many portions one side may be ahead of the other.
 const AHEAD: usize = 16;
 /// The longest time without any transfer.
@@ -46,7 +48,7 @@ pub(in super::super) async fn stream(
     (from, read): (&HostCall<'_>, Script),
     (to, receive): (&HostCall<'_>, Script),
 ) -> Result<(String, u64), CallError> {
-    let codec = choose_codec(&[from, to], TYPICAL_PERCENT).await?;
+    let codec = choose_codec(&[from, to], TYPICAL_SIZE, TYPICAL_PERCENT).await?;
     let read = with_codec(read, codec);
     let receive = with_codec(receive, codec);
 

@@ -66,7 +66,7 @@ impl ChunkedFile {
     ) -> Result<Self, CallError> {
         let size = file.metadata().map_err(&read_error)?.len();
         let estimate = estimate_compression(&file, size).map_err(read_error)?;
-        let codec = choose_codec(&[host], estimate.percent()).await?;
+        let codec = choose_codec(&[host], size, estimate.percent()).await?;
         Ok(Self { file: Arc::new(file), size, codec, cache: Mutex::default() })
     }
 
@@ -141,19 +141,16 @@ impl HostCall<'_> {
         tag: Option<&Tag>,
         uploads: &Uploads,
     ) -> Result<(), CallError> {
-        let unreadable = |fault, error: io::Error| self.not_sent(fault, format!("cannot read {}: {error}", put.local));
-        let open = async {
-            std::fs::metadata(&put.local).map_err(|error| unreadable(Fault::Unsupported, error))?;
-            let file = directory::open(&put.local).map_err(|error| unreadable(Fault::Missing, error))?;
-            ChunkedFile::for_host(file, self, |error| unreadable(Fault::Missing, error)).await
-        };
-
-        let (is_needed, file) = tokio::join!(self.is_not_started(tag), open);
-        if !is_needed? {
+        if !self.is_not_started(tag).await? {
             return Ok(());
         }
 
-        let file = uploads.share(&put.local, file?);
+        let unreadable = |fault, error: io::Error| self.not_sent(fault, format!("cannot read {}: {error}", put.local));
+        std::fs::metadata(&put.local).map_err(|error| unreadable(Fault::Unsupported, error))?;
+        let file = directory::open(&put.local).map_err(|error| unreadable(Fault::Missing, error))?;
+        let file = ChunkedFile::for_host(file, self, |error| unreadable(Fault::Missing, error)).await?;
+        let file = uploads.share(&put.local, file);
+
         let receive = Script::new(&[FILE, RECEIVE], "receive").with("path", &put.path).with("sha256", &put.sha256);
         let receive = with_codec(receive.with("size", file.size), file.codec);
         let (sender, receiver) = mpsc::channel(1);
