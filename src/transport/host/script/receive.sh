@@ -12,8 +12,14 @@ drop_part() {
   [ -e "$part" ] || part_done
 }
 # A compressed file is hashed while it arrives. For an uncompressed one on a fast link, `tee` would cost more than it saves.
+# `digest` reuses the result only for a large file in $root.
+should_hash_part() {
+  [ "$codec" != identity ] && [ "$size" -ge 16777216 ] || return 1
+  case $part in "$root"/*) ;; *) return 1 ;; esac
+  { tee --output-error=exit && openssl dgst -sha256 -r; } </dev/null >/dev/null 2>&1
+}
 write_part() {
-  if [ "$codec" != identity ] && { tee --output-error=exit && openssl dgst -sha256 -r; } </dev/null >/dev/null 2>&1; then
+  if should_hash_part; then
     result=$({ decompress | tee --output-error=exit -- "$part" | openssl dgst -sha256 -r; } 2>&1)
     if printf '%s\n' "$result" | grep -v '^[0-9a-f]\{64\} '; then
       # If the file is complete despite a message, `op_put` reads it to compute the digest.
