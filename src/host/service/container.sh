@@ -8,26 +8,39 @@ find_engine() {
     *[/\ ]nerdctl\ *run\ *) engine=nerdctl ;;
     *) return 1 ;;
   esac
-  container=$(engine_options "$1" | sed -n 's/^name //p' | head -n 1)
+  read_engine_options "$1"
+  container=$run_name
 }
-# Prints name, volumes and environment files of a command line: one option on each line, without dashes.
-engine_options() {
-  printf '%s\n' "$1" | awk '{
-    for (i = 1; i <= NF && $i != "run"; i++);
-    for (i++; i <= NF; i++) {
-      if ($i == "-v") $i = "--volume"
-      if ($i !~ /^--(name|volume|env-file)(=|$)/) continue
-      key = $i; sub(/^--/, "", key)
-      if (!sub(/=/, " ", key)) key = key " " $(++i)
-      print key
-    }
-  }'
+# Sets $run_name, $run_volumes and $run_env_files to the values of these options in the command line $1.
+read_engine_options() {
+  run_name= run_volumes= run_env_files=
+  set -f; set -- $1; set +f
+  while [ $# != 0 ] && [ "$1" != run ]; do shift; done
+
+  option=
+  for word; do
+    case $option:$word in
+      :-v | :--name | :--volume | :--env-file) option=$word; continue ;;
+      :--name=* | :--volume=* | :--env-file=*) option=${word%%=*} word=${word#*=} ;;
+    esac
+    case $option in
+      --name) run_name=${run_name:-$word} ;;
+      -v | --volume) run_volumes="$run_volumes $word" ;;
+      --env-file) run_env_files="$run_env_files $word" ;;
+    esac
+    option=
+  done
 }
-# Prints the command line with the container's paths replaced by the host's.
+# Prints the command line with the container's paths replaced by the host's. Call this in a subshell.
 with_host_paths() {
-  engine_options "$1" | awk -v line="$1" '
-    $1 == "volume" { split($2, a, ":"); if (a[1] ~ /^\//) { sub(/\/$/, "", a[1]); sub(/\/$/, "", a[2]); n++; from[n] = a[2]; to[n] = a[1] } }
-    END {
+  read_engine_options "$1"
+  export run_volumes
+  exec awk -v line="$1" 'BEGIN {
+      count = split(ENVIRON["run_volumes"], volumes, " ")
+      for (i = 1; i <= count; i++) {
+        split(volumes[i], a, ":")
+        if (a[1] ~ /^\//) { sub(/\/$/, "", a[1]); sub(/\/$/, "", a[2]); n++; from[n] = a[2]; to[n] = a[1] }
+      }
       words = split(line, w, " ")
       for (i = 1; i <= words; i++) {
         at = index(w[i], "=/"); head = substr(w[i], 1, at); path = substr(w[i], at + 1); best = 0
@@ -48,10 +61,12 @@ descends_from_cgroup() {
 }
 # Prints the processes named etcd that run in a container and started after the unit ($1, in microseconds since the boot).
 container_candidates() {
+  earliest=$((${1:-0} / 10000 - 1))
   for candidate in $(pids_named etcd); do
-    [ "$(readlink "/proc/$candidate/ns/pid")" != "$(readlink /proc/self/ns/pid)" ] || continue
-    status=$(cat "/proc/$candidate/stat" 2>/dev/null) || continue
-    [ "$(echo "${status##*) }" | cut -d' ' -f20)" -lt $((${1:-0} / 10000 - 1)) ] || echo "$candidate"
+    [ ! "/proc/$candidate/ns/pid" -ef /proc/self/ns/pid ] || continue
+    read -r status 2>/dev/null <"/proc/$candidate/stat" || continue
+    set -- ${status##*) }
+    [ "${20}" -lt "$earliest" ] || echo "$candidate"
   done
 }
 # Sets $pid to the etcd process in the unit's container. $confirmed is set if systemd or the engine vouches for it. $1: the unit's start time.
@@ -106,8 +121,11 @@ $(head -c 65536 -- "$start_script_path")"
   case $state in active | activating | reloading | deactivating) find_in_container "$2" ;; esac
   put process "$pid"
   [ -z "$confirmed" ] || report_version
-  for f in $(engine_options "$1" | sed -n 's/^env-file //p'); do files="$files $f"; done
-  for f in $(engine_options "$1" | sed -n 's/^volume \([^/.$:][^:]*\):.*/\1/p'); do
+  read_engine_options "$1"
+  files=$files$run_env_files
+  for f in $run_volumes; do
+    # The source of a named volume is neither a path nor a variable.
+    case $f in [!/.\$:]*:*) f=${f%%:*} ;; *) continue ;; esac
     put volume "$f
 $("$engine" volume inspect -f '{{.Mountpoint}}' "$f" 2>/dev/null)"
   done

@@ -57,9 +57,11 @@ manifest_flag() { sed -n 's/^[^#]*--'"$1"'=\([^"'\'' ]*\).*/\1/p' "$2" | tail -n
 # Reports the etcd endpoints of an API server that is a static pod, also while etcdops holds its manifest.
 api_server_facts() {
   [ "$init" = systemd ] || return 0
-  find_kubelet
+  # The script of a static pod has searched already.
+  [ -n "${aside:-}" ] || find_kubelet
   [ -n "$kubelet" ] || return 0
-  api_manifest=$(manifests_of kube-apiserver "$manifests"/* "$aside"/control-plane/* | head -n 1)
+  api_manifest=$(manifests_of kube-apiserver "$manifests"/* "$aside"/control-plane/*)
+  api_manifest=${api_manifest%%"$nl"*}
   [ -z "$api_manifest" ] || put api_server_endpoints "$(manifest_flag etcd-servers "$api_manifest")"
 }
 # Whether process $1 belongs to a static pod of this host's kubelet. Only their UIDs have no dashes.

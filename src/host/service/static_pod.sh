@@ -23,17 +23,24 @@ find_manifests() {
   for f in "$manifests"/*; do [ ! -L "$f" ] || [ "$(readlink -- "$f")" != "$changed" ] || link=$f; done
   # The last override includes the settings of those before it.
   for f in "$ours"/*.yaml; do [ ! -e "$f" ] || next=$f; done
-  f=$(own_manifest)
+  find_own_manifest
+  f=$own_manifest
   # Settings that were changed while etcd ran. They are ignored if the manifest was written again since.
   later=$aside/.${f##*/}.later
   [ -n "$f" ] && [ "$later" -nt "$f" ] || later=
-  data_of_pod=$(candidates DATA_DIR data-dir <"${f:-/dev/null}" | head -n 1)
+  data_of_pod=$(candidates DATA_DIR data-dir <"${f:-/dev/null}")
+  data_of_pod=${data_of_pod%%"
+"*}
   pod=$(awk '/^metadata:/ { on = 1; next } /^[^ #]/ { on = 0 } on && $1 == "name:" { gsub(/["'\'']/, "", $2); print $2; exit }' "${f:-/dev/null}")
 }
 # Whether etcd runs in a static pod here: there is a manifest, or at least a kubelet and no unit of etcd.
 has_pod() { [ -n "$in$out" ] || { [ -n "$kubelet" ] && [ "$(systemctl show "$unit.service" -p LoadState --value 2>/dev/null)" = not-found ]; }; }
-# Prints the path of the administrator's manifest, not that of a changed copy.
-own_manifest() { if [ -n "$link" ]; then printf '%s\n' "$out"; else printf '%s\n' "${in:-$out}"; fi | head -n 1; }
+# Sets $own_manifest to the path of the administrator's manifest, not that of a changed copy.
+find_own_manifest() {
+  if [ -n "$link" ]; then own_manifest=$out; else own_manifest=${in:-$out}; fi
+  own_manifest=${own_manifest%%"
+"*}
+}
 # Finds the process of that pod. Other pods may run an etcd of their own.
 find_etcd() {
   pid=
@@ -178,7 +185,7 @@ wait_down() {
   # Keeps the end of the log, if kubelet has not removed it yet.
   keep_log
 }
-settings_files() { cat -- "${later:-$(own_manifest)}"; }
+settings_files() { find_own_manifest; cat -- "${later:-$own_manifest}"; }
 op_start() {
   as_judged || fail refused "the settings of etcd have changed since this start was planned"
   manifest
@@ -234,7 +241,7 @@ facts() {
   put kubelet "${kubelet:+yes}"
   put linked "${link:+yes}"
   put changed "${later:+yes}"
-  own=$(own_manifest)
+  find_own_manifest
   set -f; IFS='
 '
   for f in $in $out; do
@@ -242,8 +249,8 @@ facts() {
     [ "$f" != "$link" ] || continue
     l=$f
     # With an override, the next start uses the changed copy.
-    [ "$f" != "$own" ] || l=${next:-$f}
-    { printf 'manifest\nyes\n%s\n%s\n' "$f" "$l"; if [ "$l" = "$own" ]; then settings_files; else cat -- "$l"; fi; } | pute source
+    [ "$f" != "$own_manifest" ] || l=${next:-$f}
+    { printf 'manifest\nyes\n%s\n%s\n' "$f" "$l"; if [ "$l" = "$own_manifest" ]; then settings_files; else cat -- "$l"; fi; } | pute source
     text="$text
 $(cat -- "$l")"
   done
@@ -251,7 +258,7 @@ $(cat -- "$l")"
   ! fenced || put fence "$fence"
   find_etcd
   if [ -n "$pid" ]; then
-    s=$(cat "/proc/$pid/stat"); set -- ${s##*) }; put process "$pid ${20}"
+    s=; read -r s <"/proc/$pid/stat"; set -- ${s##*) }; put process "$pid ${20}"
   else
     { cat "$last_log" 2>/dev/null; pod_logs; } | awk '!s[$0]++' | cut -d' ' -f2- | log_since_start | pute log
     [ -z "$in" ] || kubelet_error "${pod:-etcd}" | pute kubelet_error

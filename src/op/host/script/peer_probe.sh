@@ -14,9 +14,11 @@ probe_by_curl() {
   if [ -n "$ca" ]; then set -- "$@" --cacert "$ca" --capath /dev/null; elif [ -z "${system_ca:-}" ]; then set -- "$@" -k; fi
   [ -z "$cert" ] || set -- "$@" --cert "$cert" --key "$key"
   tool=curl
-  out=$(${enter:-} curl "$@" "$scheme://$(bracketed "$address"):$port/members" 2>&1); code=$?
+  set_authority "$address"
+  out=$(${enter:-} curl "$@" "$scheme://$authority/members" 2>&1); code=$?
 }
-bracketed() { case $1 in *:*) printf '[%s]' "$1" ;; *) printf %s "$1" ;; esac; }
+# Sets $authority to the address $1 with the port.
+set_authority() { case $1 in *:*) authority="[$1]:$port" ;; *) authority=$1:$port ;; esac; }
 # Copies its input up to the end of the HTTP header, then ends the process that a line `pid N` names: etcd closes only after 5 s.
 until_reply() {
   cr=$(printf '\r')
@@ -36,7 +38,8 @@ until_reply() {
 }
 probe_by_openssl() {
   limit=$1
-  set -- -quiet -state -connect "$(bracketed "${pinned:-$address}"):$port"
+  set_authority "${pinned:-$address}"
+  set -- -quiet -state -connect "$authority"
   case $address in
     *:*) name=-verify_ip ;;
     *[!0-9.]*) name=-verify_hostname; set -- "$@" -servername "$address" ;;
