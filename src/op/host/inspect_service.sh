@@ -250,7 +250,8 @@ probe_tool() {
 }
 # Sets $me to the effective UID.
 find_own_uid() { while read -r field _ me _; do [ "$field" != Uid: ] || break; done </proc/self/status; }
-switches_user() { [ -n "$runs_as" ] && find_own_uid && [ "$me" = 0 ]; }
+# An unknown UID may be that of root, which must not run etcd's binary.
+switches_user() { find_own_uid; [ -n "$runs_as" ] && [ "${me:-0}" = 0 ]; }
 # The kernel takes a while to list its listeners, so this runs in parallel.
 op_inspect() {
   # Listening sockets, then the addresses of the host, unless etcd may listen on others, too.
