@@ -33,6 +33,7 @@ mod hint_loops;
 mod hints;
 mod host_tools;
 mod identity;
+mod image;
 mod init_outage;
 mod init_routes;
 mod installers;

@@ -2,10 +2,12 @@
 
 use serde_json::Value;
 
+use super::image::persist_writes;
 use super::kubelet::ends;
 use crate::support::lab::Lab;
 use crate::support::membership::{assert_healthy_with, members};
 use crate::support::runs::run_id;
+use crate::support::soak;
 use crate::support::writer::Writer;
 
 const HOSTS: [&str; 3] = ["etcd-1", "etcd-2", "etcd-3"];
@@ -51,10 +53,11 @@ fn pids(lab: &Lab) -> [String; 3] {
 }
 
 #[test]
-fn twenty_rolling_restarts_under_load_keep_every_promise() {
+fn rolling_restarts_under_load_keep_every_promise() {
     let lab = Lab::up(&["--members", "3", "--etcd", "3.6.16", "--tls"]);
     let writer = Writer::start(&lab, "3.6.16", &HOSTS);
-    for _ in 0..20 {
+    let rounds = if soak() { 20 } else { 3 };
+    for _ in 0..rounds {
         assert_restart_is_verified(&lab);
     }
     writer.end(&lab);
@@ -88,6 +91,7 @@ fn a_start_and_a_survivor_recovery_that_serve_older_data_fail() {
             lab.etcdops(&["move-leader", "etcd-2", "--yes"]).expect_success();
         }
         lab.etcdctl(&["put", "key", "old"]);
+        persist_writes(&lab, "etcd-1");
         lab.exec("etcd-1", "cp -a /var/lib/etcd/default /root/old");
         // After more than one entry, the forced start would already fail on its Raft index.
         lab.exec("etcd-1", "etcdctl put key new && systemctl stop etcd");

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use super::catalog::{self, Fault, MEMBER, host};
 use super::for_each_seed;
+use crate::lab::image::persist_writes;
 use crate::support::lab::{Finished, Lab};
 use crate::support::past::Past;
 use crate::support::rng::SeededRng;
@@ -93,7 +94,6 @@ impl Trial {
             for key in &keys {
                 lab.etcdctl(&[&["put", key, "value"], flags].concat());
             }
-            // Hashing commits the database of each member.
             wait_until("all members have the keys", || lab.keys_of_voters(&hosts).contains(&keys[9]));
             keys
         };
@@ -102,6 +102,7 @@ impl Trial {
         let mut required = write("early", &["--lease", granted.split(' ').nth(1).unwrap()]);
         lab.etcdops(&["backup", "--yes"]).expect_success();
         for host in self.hosts(Fault::needs_image) {
+            persist_writes(lab, &host);
             lab.freeze(&host);
             lab.exec(&host, &format!("cp -a {MEMBER} /root/image"));
             lab.thaw(&host);
