@@ -4,7 +4,7 @@ export PATH := $(HOME)/.cargo/bin:$(PATH)
 ETCDOPS = $${CARGO_TARGET_DIR:-target}/debug/etcdops
 PLAYGROUND = $${XDG_DATA_HOME:-$$HOME/.local/share}/etcdops/playground/inventory.yaml
 
-.PHONY: try recording quick test test-slow test-pods test-dist check lint-scripts soak sequences gameday bench lab dist
+.PHONY: try recording quick test test-slow test-sweep test-pods test-dist durations check lint-scripts soak sequences gameday bench lab dist
 
 # A local cluster with sample keys, a backup and spare hosts, and its health. The build leaves out what only a developer needs.
 try:
@@ -33,19 +33,28 @@ quick:
 	cargo nextest run --test main --filterset "$$(tests/tiers quick)"
 	ETCDOPS_SWEEP=restart cargo nextest run --test main sim::safety::every_embedded_runbook
 
-# tests/tiers says which tests the next three targets run. FILTER=REGEX selects tests by name, and PART=k/n one of n parts.
+# tests/tiers says which tests the next four targets run. FILTER=REGEX selects tests by name, and PART=k/n one of n parts.
 
 # Lints, the fast tests, and the main commands on real hosts. ALSO names more tiers.
 test:
 	tests/run test $(ALSO)
 
-# The tests that CI does not run. Needs micromamba, which installs Kubernetes.
+# The tests on real etcd and real hosts that CI does not run. Needs micromamba, which installs Kubernetes.
 test-slow:
 	tests/run slow
+
+# The long simulations. CI does not run these either.
+test-sweep:
+	tests/run sweep
 
 # The shorter tests with real Kubernetes, Patroni and container engines. Needs micromamba.
 test-pods:
 	tests/run pods
+
+# Merges the times of the runs so far into tests/durations.txt. That moves tests between parts, so finish all parts first.
+durations: REPORTS ?= target/reports/*.xml
+durations:
+	tests/parts record $(REPORTS)
 
 # Format, lints, and files that are generated from the code.
 check: lint-scripts
@@ -60,7 +69,7 @@ lint-scripts:
 
 # All tiers, with every variant instead of a sample. It takes hours, and also accepts FILTER and PART.
 soak:
-	PROPTEST_RNG_SEED=$$(date +%s) ETCDOPS_SOAK=1 NEXTEST_PROFILE=soak tests/run test ci slow soak
+	PROPTEST_RNG_SEED=$$(date +%s) ETCDOPS_SOAK=1 NEXTEST_PROFILE=soak tests/run test ci slow sweep soak
 
 # Seeded sequences of writes, faults and commands in the simulation.
 sequences: SEEDS ?= 1-2000
@@ -72,24 +81,24 @@ gameday: SEEDS ?= 1-20
 gameday:
 	SEEDS="$(SEEDS)" FILTER=^lab::gameday:: NEXTEST_PROFILE=soak NEXTEST_RETRIES=0 NEXTEST_SUCCESS_OUTPUT=immediate tests/run slow
 
-# etcdops beside etcdctl and ssh, on the lab.
-bench:
+# The binary of `make dist` beside etcdctl and ssh, on the lab. A failed benchmark does not stop the others.
+bench: BENCHMARKS ?= hosts run link recovery large defrag migrate fleet pods
+bench: dist
 	tests/setup pods
-	cargo build --release
-	tests/bench/run
-	tests/bench/link
-	tests/bench/recovery
-	tests/bench/defrag
-	tests/bench/migrate
-	tests/bench/fleet
-	tests/bench/pods
+	@env -u ETCDOPS tests/bench/machine
+	@failed=; \
+	for name in $(BENCHMARKS); do \
+		printf '\n== tests/bench/%s\n' "$$name"; \
+		env -u ETCDOPS PYTHONUNBUFFERED=1 "tests/bench/$$name" || failed="$$failed $$name"; \
+	done; \
+	[ -z "$$failed" ] || { echo "error: these benchmarks failed:$$failed" >&2; exit 1; }
 
 # A release in target/dist: the binary, a Debian package, an SBOM and checksums. ARCH=x86_64 or ARCH=arm64 cross-compiles.
 dist:
 	tests/setup dist
 	packaging/dist
 
-# Type-checks macOS, builds the release for both architectures, and runs it on the lab. CI does not run this.
+# Type-checks macOS, builds the release for both architectures, runs it on the lab, and tests `cargo install`. CI does not run this.
 test-dist:
 	tests/setup dist
 	packaging/cross aarch64-apple-darwin cargo-zigbuild check --locked --target aarch64-apple-darwin

@@ -50,8 +50,9 @@ pub(super) fn run_steps(context: &mut StepContext, names: &[&str]) {
     }
 }
 
-fn whole_chain(setup: &str) {
-    run(setup, &[], |_| true);
+/// Only `make soak` runs the steps in `soak_only`.
+fn sampled_chain(setup: &str, soak_only: &[&str]) {
+    run(setup, &[], |step| soak() || !soak_only.contains(&step.name));
 }
 
 /// To save time, this uses etcd's default election timeout and leaves out the recovery from a survivor.
@@ -61,9 +62,15 @@ fn short_chain(setup: &str) {
 }
 
 /// Runs any combination, for example with `ETCDOPS_SETUP='pigsty fish' ETCDOPS_STEPS='init logs'`.
+///
+/// The default is `requiretty`, which `init` refuses. After its advice, the hosts are those of any other chain.
 #[test]
 fn custom_setup() {
-    let setup = env::var("ETCDOPS_SETUP").unwrap_or_else(|_| "debian requiretty".to_owned());
+    let Ok(setup) = env::var("ETCDOPS_SETUP") else {
+        run("debian requiretty", &[], |step| soak() || ["init", "health"].contains(&step.name));
+        return;
+    };
+
     let steps = env::var("ETCDOPS_STEPS").ok();
     run(&setup, &[], |step| steps.as_ref().is_none_or(|names| names.split(' ').any(|name| name == step.name)));
 }
@@ -91,7 +98,7 @@ fn members_join_with_certificates_from_an_intermediate_ca() {
     }
 }
 
-/// The four layouts that differ most, with other conditions than below.
+/// The four layouts that differ most, with other conditions than below. For `make soak` and `make test-pods`.
 mod short {
     use super::short_chain;
 
@@ -117,33 +124,36 @@ mod short {
 }
 
 /// Every layout, and every condition on at least one layout. The stories cover `flatcar` and `wikimedia`.
+///
+/// Since etcd 3.5, `debug-log` and `survivor` both override a setting and restart the member, so most layouts leave one
+/// of them to `make soak`. Both run on older versions, and where one of them is refused.
 mod all {
     macro_rules! chains {
-        ($($name:ident: $setup:literal,)*) => {$(
+        ($($name:ident: $setup:literal $(without $step:literal)?,)*) => {$(
             #[test]
             fn $name() {
-                super::whole_chain($setup);
+                super::sampled_chain($setup, &[$($step)?]);
             }
         )*};
     }
 
     chains! {
-        autobase: "autobase max-sessions-1",
+        autobase: "autobase max-sessions-1" without "debug-log",
         cdist: "cdist no-openssl",
-        compose: "compose",
-        debian: "debian firewall slow-jump",
-        docker_script: "docker-script",
-        githubixx: "githubixx use-pty banner",
+        compose: "compose stopped-unit",
+        debian: "debian firewall slow-jump" without "survivor",
+        docker_script: "docker-script" without "survivor",
+        githubixx: "githubixx use-pty banner" without "survivor",
         hardway: "hardway secure-path tcsh",
         hardway_single: "hardway-single",
-        kubeasz: "kubeasz noexec",
-        kubespray: "kubespray v1-certificate max-sessions-4",
-        kubespray_docker: "kubespray-docker",
-        leftover: "leftover",
-        moved: "moved firewall no-forwarding",
-        pigsty: "pigsty fish hidepid",
+        kubeasz: "kubeasz noexec no-curl max-sessions-2" without "debug-log",
+        kubespray: "kubespray v1-certificate max-sessions-4" without "survivor",
+        kubespray_docker: "kubespray-docker" without "debug-log",
+        leftover: "leftover" without "survivor",
+        moved: "moved firewall no-forwarding" without "debug-log",
+        pigsty: "pigsty fish hidepid" without "survivor",
         rpm: "rpm german",
-        template: "template noexec-var",
-        two_instances: "two-instances firewall jump",
+        template: "template noexec-var" without "debug-log",
+        two_instances: "two-instances firewall jump umask" without "debug-log",
     }
 }

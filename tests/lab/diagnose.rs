@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use crate::support::lab::Lab;
 use crate::support::slowness::Slowness;
-use crate::support::wait_until;
+use crate::support::{soak, wait_until};
 
 const FAULTY: &str = "etcd-2";
 const SOUND: &str = "etcd-1";
@@ -122,8 +122,15 @@ fn a_slow_disk_a_crash_and_too_many_connections_are_named() {
     assert_eq!(revision(), before, "diagnose changed the data");
 }
 
+/// The leaders under which a fault is tested. Outside `make soak`, the two versions take turns, so that each fault
+/// still occurs on both versions and in both roles.
+fn select_leaders(turn: usize) -> Vec<&'static str> {
+    let leaders = [SOUND, FAULTY];
+    if soak() { leaders.to_vec() } else { vec![leaders[turn % leaders.len()]] }
+}
+
 /// `ETCDOPS_FAULTS=NAME,…` selects faults.
-fn every_fault(version: &str) {
+fn every_fault(version: &str, first_turn: usize) {
     let lab = up(version);
     drop(Slowness::start(&lab, FAULTY, "own_disk"));
     let _writes = Slowness::start(&lab, SOUND, "ordinary_writes");
@@ -131,8 +138,11 @@ fn every_fault(version: &str) {
     let mut wrong = Vec::new();
     make_leader(&lab, SOUND);
     wrong.extend(diagnose(&lab, &[], None).err());
-    for (name, cause, part) in FAULTS.iter().filter(|(name, ..)| chosen.as_ref().is_none_or(|all| all.contains(name))) {
-        for leader in [SOUND, FAULTY] {
+    for (turn, (name, cause, part)) in (first_turn..).zip(FAULTS) {
+        if chosen.as_ref().is_some_and(|names| !names.contains(name)) {
+            continue;
+        }
+        for leader in select_leaders(turn) {
             make_leader(&lab, leader);
             let _fault = Slowness::start(&lab, FAULTY, name);
             let case = format!("{version}, {name}, leader {leader}");
@@ -159,10 +169,10 @@ fn every_fault(version: &str) {
 
 #[test]
 fn every_cause_is_named_on_3_4() {
-    every_fault("3.4");
+    every_fault("3.4", 0);
 }
 
 #[test]
 fn every_cause_is_named_on_3_6() {
-    every_fault("3.6");
+    every_fault("3.6", 1);
 }

@@ -145,7 +145,7 @@ fn members_come_and_go_on_3_5() {
 
 #[test]
 fn members_come_and_go_on_3_3_which_has_no_learners() {
-    all_changes("3.3.25", &[]);
+    all_changes("3.3.25", &["--config", "dropin"]);
 }
 
 #[test]

@@ -5,8 +5,8 @@
 use serde_json::Value;
 
 use crate::support::lab::{Finished, Lab};
-use crate::support::runs::{kill_at_record, run_id, spawn_until_step};
-use crate::support::wait_until;
+use crate::support::runs::{journal, kill_run, run_id, spawn_until_step};
+use crate::support::{soak, wait_until};
 
 const DATA: &str = "/var/lib/etcd/default";
 const THREE: [&str; 3] = ["etcd-1", "etcd-2", "etcd-3"];
@@ -252,10 +252,25 @@ fn one_of_three_becomes_three(lab: &Lab, members: [&str; 3]) {
     assert_eq!(keys(lab, &members[2..], "three"), 10);
 }
 
-/// All data but the copy on etcd-1 is lost. The run is killed at each of these records, is resumed, and reaches three members.
-fn a_killed_recovery_is_resumed_to_the_same_end(lab: &Lab, kill_points: &[usize]) {
+/// Kills a recovery once the step has started its change. The start of the step would be too early, because its guards
+/// run first.
+fn kill_recovery_in_step(lab: &Lab, step: &str) {
+    let mut run = spawn_until_step(lab.bastion(), &["recover", "--force-new-cluster", "--yes"], step);
+    let path = journal(lab.bastion()).unwrap();
+    let end_of_step = format!("{step}\"");
+
+    wait_until(&format!("{step} starts its change"), || {
+        assert!(run.try_wait().unwrap().is_none(), "the run exited without a change in {step}");
+        let records = std::fs::read_to_string(&path).unwrap();
+        records.lines().any(|record| record.contains("\"call-started\"") && record.contains(&end_of_step))
+    });
+    kill_run(run);
+}
+
+/// Only etcd-1 keeps its data. The run is killed in each of these steps, is resumed, and reaches three members.
+fn a_killed_recovery_is_resumed_to_the_same_end(lab: &Lab, steps: &[&str]) {
     put(lab, "killed", 10);
-    for (round, at) in kill_points.iter().enumerate() {
+    for (round, at) in steps.iter().enumerate() {
         for host in ["etcd-2", "etcd-3"] {
             lab.exec(host, &format!("systemctl stop etcd && mv {DATA} {DATA}.lost{round}"));
         }
@@ -264,7 +279,7 @@ fn a_killed_recovery_is_resumed_to_the_same_end(lab: &Lab, kill_points: &[usize]
             let plan = lab.etcdops(&["recover", "--force-new-cluster", "--plan"]);
             plan.code == Some(0)
         });
-        kill_at_record(lab.bastion(), &["recover", "--force-new-cluster", "--yes"], *at);
+        kill_recovery_in_step(lab, at);
         let resumed = lab.etcdops(&["resume", &run_id(lab.bastion()), "--yes"]);
         assert_eq!(resumed.code, Some(0), "killed at {at}\n{}{}", resumed.stdout, resumed.stderr);
         healthy(lab, &THREE);
@@ -292,7 +307,7 @@ fn stale_members_and_learners_stay_out_on_3_4() {
 #[test]
 fn a_survivor_of_the_oldest_version_recovers_also_if_the_run_is_killed() {
     let lab = lab_of("3", &["--etcd", "3.3"]);
-    a_killed_recovery_is_resumed_to_the_same_end(&lab, &[29]);
+    a_killed_recovery_is_resumed_to_the_same_end(&lab, &["alone/forced/give-back"]);
     one_of_three_becomes_three(&lab, THREE);
 }
 
@@ -327,8 +342,21 @@ fn one_of_three_becomes_three_on_3_6() {
     one_of_three_becomes_three(&lab_of("3", &["--etcd", "3.6", "--auth", "--config", "dropin"]), THREE);
 }
 
+/// The simulation kills the run at every record, so two steps are enough outside `make soak`.
 #[test]
-fn a_recovery_is_resumed_after_a_kill_in_each_phase() {
+fn a_recovery_is_resumed_after_a_kill() {
+    let mut steps = vec!["alone/forced/start", "grow[etcd-2]/join/joined/add"];
+    if soak() {
+        steps.extend([
+            "old/stop",
+            "clients/archive",
+            "alone/forced/hold",
+            "alone/forced/give-back",
+            "alone/unforced/restart",
+            "grow[etcd-2]/join/joined/promote",
+        ]);
+    }
+
     let lab = lab_of("3", &["--etcd", "3.5", "--tls"]);
-    a_killed_recovery_is_resumed_to_the_same_end(&lab, &[6, 14, 21, 29, 36, 44, 53, 67]);
+    a_killed_recovery_is_resumed_to_the_same_end(&lab, &steps);
 }
