@@ -9,7 +9,7 @@ op_append_journal() {
   private_dir "$root/$run"
   IFS= read -r summary || fail lost "only a part of the records arrived"
   have=0
-  if [ -s "$journal" ]; then have=$(wc -l <"$journal"); else try touch "$journal"; sync "$root/$run" "$root"; fi
+  if [ -s "$journal" ]; then have=$(wc -l <"$journal"); else create_file "$journal"; sync "$root/$run" "$root"; fi
   if [ "$have" = $((from - 1)) ] && { [ ! -s "$journal" ] || [ -z "$(tail -c1 "$journal")" ]; }; then
     said=$( { cat >>"$journal" && write_summary && sync "$journal" "$root/$run/summary"; } 2>&1) || fail disk-full "$said"
   else

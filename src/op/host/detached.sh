@@ -4,9 +4,10 @@ dir=$root/$run/$key
 tell() {
   if [ -s "$dir/status" ]; then
     put state ended
-    put code "$(cat "$dir/status")"
-    head -c 1048576 "$dir/stdout" | pute stdout
-    tail -c 65536 "$dir/stderr" | pute stderr
+    read -r code <"$dir/status"
+    put code "$code"
+    [ ! -s "$dir/stdout" ] || head -c 1048576 "$dir/stdout" | pute stdout
+    [ ! -s "$dir/stderr" ] || tail -c 65536 "$dir/stderr" | pute stderr
   elif [ ! -e "$dir/started" ]; then
     put state absent
   elif ! flock -n -s "$dir/running" true; then
@@ -35,7 +36,7 @@ EOF
   [ -s "$dir/runner" ] || fail disk-full "cannot write $dir/runner"
   # A change that fills the disk needs room to say so.
   head -c 16384 /dev/zero 2>/dev/null >"$dir/reserve"
-  try touch "$dir/started"
+  create_file "$dir/started"
   if uses_systemd && [ "$(id -u)" = 0 ]; then
     said=$(systemd-run --quiet --collect --unit="$job" -p KillMode=process -- /bin/sh "$dir/runner" "$root/$run/lock" "$dir" 2>&1) || {
       rm -f "$dir/started"
@@ -51,8 +52,8 @@ EOF
 begin() {
   umask 077
   private_dir "$root"
-  try mkdir -p "$dir"
-  try touch "$dir/start"
+  [ -d "$dir" ] || try mkdir -p "$dir"
+  create_file "$dir/start"
   exec 7>>"$dir/start"
   flock 7
   [ -e "$dir/started" ] || launch

@@ -1,5 +1,6 @@
 op_disk() {
-  try df -P -B1 -- "$(nearest "$path")"
+  find_nearest "$path"
+  try df -P -B1 -- "$p"
   put disk "$said"
-  put device "$(stat -L -c %d -- "$(nearest "$path")" 2>/dev/null)"
+  put device "$(stat -L -c %d -- "$p" 2>/dev/null)"
 }

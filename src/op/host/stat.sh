@@ -16,7 +16,8 @@ op_stat() {
     put sha256 "$(digest "$path")"
     [ "$size" != 0 ] || put empty yes
   elif [ -d "$path" ]; then
-    put size "$(du -sb -- "$path" | cut -f1)"
+    size=$(du -sb -- "$path")
+    put size "${size%%[!0-9]*}"
     [ -n "$(ls -A -- "$path")" ] || put empty yes
     is_mount "$path" && put mount yes
   fi

@@ -3,7 +3,7 @@ guarded() {
   umask 077
   private_dir "$root"
   # If `exec` cannot open it, the shell ends without a message.
-  try touch "$root/.lock"
+  create_file "$root/.lock"
   exec 9>>"$root/.lock"
   flock -w 5 9 || fail refused "$root/.lock is held by another process"
   find_marker

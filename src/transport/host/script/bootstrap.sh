@@ -6,14 +6,15 @@ while IFS= read -r l; do [ "$l" = "$1" ] && break; done
 # $1 number, $2 lengths of the parts of the script, $3 what follows it, $4 seconds.
 k=$1
 # The script is passed in the environment: everybody on the host can read command lines. `head` of busybox would read more than it passes on.
-take() { dd bs="$1" count=1 iflag=fullblock 2>/dev/null; }
+# `take` replaces the subshell that calls it.
+take() { exec dd bs="$1" count=1 iflag=fullblock 2>/dev/null; }
 # A variable holds at most 128 KiB. A longer script is exported in parts, which $s joins. The dot keeps the newlines at the end of a part.
 parts=
-take_part() { case $1 in z*) take "${1#z}" | gzip -dc 2>/dev/null ;; *) take "$1" || : ;; esac; }
+take_part() { case $1 in z*) take "${1#z}" | gzip -dc 2>/dev/null ;; *) (take "$1") || : ;; esac; }
 take_script() {
   [ -z "$parts" ] || unset $parts
   parts= joined= left=$1,
-  case $1 in *,*) ;; *) s=$(take_part "$1"); return ;; esac
+  case $1 in *,*) ;; z*) s=$(take_part "$1"); return ;; *) s=$(take "$1"); return 0 ;; esac
   while [ -n "$left" ]; do
     s=$(take_part "${left%%,*}" && echo .) || return
     export "part${#left}=${s%.}"

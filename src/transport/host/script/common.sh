@@ -34,16 +34,19 @@ try() {
   esac
   fail refused "${said:-$1 ended with status $code}"
 }
+# Creates the file $1 unless it exists. `touch` runs only to report the reason for a failure.
+create_file() { true 2>/dev/null >>"$1" || try touch -- "$1"; }
 # The SHA-256 of a file. openssl is used for large files, if it is installed: it uses the processor's instructions for this, coreutils often does not.
 digest() {
   hex=
   if [ "$(stat -L -c %s -- "$1")" -ge 16777216 ]; then
     ! remembered "$1" || { printf '%s' "$hex"; return 0; }
-    hex=$(openssl dgst -sha256 -r <"$1" 2>/dev/null | cut -d' ' -f1)
+    hex=$(openssl dgst -sha256 -r <"$1" 2>/dev/null)
+    hex=${hex%% *}
   fi
   case $hex in *[!0-9a-f]*) hex= ;; esac
-  [ "${#hex}" = 64 ] || hex=$(sha256sum <"$1" | cut -d' ' -f1)
-  printf '%s' "$hex"
+  [ "${#hex}" = 64 ] || hex=$(sha256sum <"$1")
+  printf '%s' "${hex%% *}"
 }
 # The digest of a file in one of our folders is valid until the file is changed or the host restarts: it need not be computed again.
 remember() {
@@ -69,7 +72,7 @@ remembered() {
 }
 identity() {
   # Files in other places are synced to the disk before they are recorded: a restart loses none of them.
-  case $1 in "$root"/*) boot=$(cat /proc/sys/kernel/random/boot_id) ;; *) boot=on-disk ;; esac
+  case $1 in "$root"/*) read -r boot </proc/sys/kernel/random/boot_id ;; *) boot=on-disk ;; esac
   printf '%s %s' "$boot" "$(stat -L -c '%d %i %s %z' -- "$1")"
 }
 # Whether a TCP socket of port $1 is in this state, as the kernel numbers them: 0A listens, 01 is connected.
