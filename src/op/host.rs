@@ -24,6 +24,7 @@ pub mod inspect_control_plane;
 pub mod inspect_for_upgrade;
 pub mod inspect_pod;
 pub mod inspect_service;
+pub mod inspect_unit;
 pub mod inspect_with_links;
 pub mod issue_certificate;
 pub mod keep_files;
@@ -120,6 +121,11 @@ pub trait Op: Sync {
     /// Builds the script for this host. Multi-step operations have no script, and are implemented by the transport.
     fn script(&self, _host: &Host) -> Result<Script, String> {
         Err(format!("to {} takes several steps", self.description()))
+    }
+
+    /// Whether this is a query that waits for nothing, so that it can share a request with others.
+    fn is_brief(&self) -> bool {
+        false
     }
 
     /// The service inspection that `script_variables` needs, if any.
@@ -254,6 +260,7 @@ operations! {
         inspect_for_upgrade::InspectForUpgrade,
         inspect_pod::InspectPod,
         inspect_service::InspectService,
+        inspect_unit::InspectUnit,
         inspect_with_links::InspectWithLinks,
         issue_certificate::IssueCertificate,
         leftovers::Leftovers,

@@ -18,7 +18,7 @@ use crate::cluster::observed::Observed;
 use crate::etcd_files::leased::Leased;
 use crate::etcd_files::wal::{V2Kind, V2Name};
 use crate::etcd_files::{BackupList, StoredBackup};
-use crate::host::service::ServiceState;
+use crate::host::service::{ServiceState, UnitStatus};
 
 /// A borrowed response or error.
 pub type QueryResult<'a, T> = Result<&'a T, &'a CallError>;
@@ -64,6 +64,11 @@ impl Observations {
     /// The unit and process of a host.
     pub fn service(&self, host: &str) -> QueryResult<'_, ServiceState> {
         self.query_host(host, InspectService)
+    }
+
+    /// Only the state of a host's unit, which is much cheaper to read than its service.
+    pub fn unit(&self, host: &str) -> QueryResult<'_, UnitStatus> {
+        self.read(&Query::unit(host))
     }
 
     pub fn stat(&self, host: &str, path: &str) -> QueryResult<'_, PathState> {

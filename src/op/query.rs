@@ -84,6 +84,11 @@ impl Query {
         Self::on_host(host, super::InspectService)
     }
 
+    /// Only the state of a host's unit.
+    pub fn unit(host: &str) -> Self {
+        Self::on_host(host, super::InspectUnit)
+    }
+
     /// Finds an etcd binary on this machine.
     pub fn tool(name: &str) -> Self {
         Self::BackupStore(BackupStoreOp::Tool { name: name.to_owned() })

@@ -24,7 +24,7 @@ use crate::etcd_files::off_site::{OffSiteCopies, Sent};
 use crate::etcd_files::wal::V2OnDisk;
 use crate::etcd_files::{BackupList, StoredBackup};
 use crate::findings::{HealthSummary, Report};
-use crate::host::service::{DiskState, ServiceState};
+use crate::host::service::{DiskState, ServiceState, UnitStatus};
 use crate::host::settings::ConfigState;
 use crate::op::THIS_MACHINE;
 
@@ -155,6 +155,7 @@ host_responses! {
     ServiceRecords(Vec<String>),
     ServedCertificates(Vec<ServedCertificate>),
     Stat(PathState),
+    Unit(UnitStatus, in Box<UnitStatus>),
     UpgradeBackups(Vec<super::host::upgrade_backups::UpgradeBackup>),
     V2Names(V2OnDisk),
 }

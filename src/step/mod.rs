@@ -256,6 +256,16 @@ pub trait Action: Send + Sync {
     fn next_call(&self, _context: &StepContext<'_>, _observations: &Observations) -> Option<Call> {
         None
     }
+    /// A cheaper probe for the wait after a successful call. It agrees with `probe`, but returns only that the action is
+    /// done or still in progress. In any other state it returns `None`, and `probe` takes over.
+    fn quick_probe(
+        &self,
+        _context: &StepContext<'_>,
+        _before: Option<&Value>,
+        _observations: &Observations,
+    ) -> Option<Probe> {
+        None
+    }
     /// The host has accepted an earlier call and is still completing it. Meanwhile only the probe is repeated: no call is made, and an error
     /// that the earlier call reported does not fail the step.
     fn is_in_progress(&self, _context: &StepContext<'_>, _observations: &Observations) -> bool {

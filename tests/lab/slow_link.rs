@@ -48,6 +48,9 @@ fn health_backup_and_restore_stay_within_their_budgets() {
     assert!(restore.sent < 3 * DATA / 5, "{}", restore.sent);
     // Other requests poll, so their number depends on the machine.
     assert!(restore.trace.matches("host etcd-1 read the data directory").count() <= 7, "{}", restore.trace);
+    assert!(restore.trace.matches("host etcd-1 check the service").count() <= 8, "{}", restore.trace);
+    // The paths of one probe share a request.
+    assert!(restore.trace.matches("host etcd-1 check /").count() <= 8, "{}", restore.trace);
     assert_eq!(restore.trace.matches("ssh etcd-1 log in").count(), 1, "{}", restore.trace);
     assert!(read_data(&lab) == before);
 }

@@ -23,6 +23,7 @@ mod raised;
 mod records;
 mod recovery;
 mod refusals;
+mod requests;
 mod revert;
 mod settings;
 mod takeover;

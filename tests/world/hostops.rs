@@ -132,6 +132,7 @@ impl State {
                 service.start_environment.v2_before_upgrade = None;
                 service.into()
             }
+            HostOp::InspectUnit(_) => self.inspect(host).unit_status().into(),
             HostOp::InspectControlPlane(op) => self.inspect_control_plane(host, op.readyz).into(),
             HostOp::InspectForUpgrade(_) => self.inspect(host).into(),
             HostOp::InspectWithLinks(op) => self.inspect_with_links(host, op).into(),

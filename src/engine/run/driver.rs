@@ -4,6 +4,7 @@ mod cache;
 mod gate;
 mod halt;
 mod recheck;
+mod starts;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -20,6 +21,7 @@ use crate::transport::Transport;
 
 pub use self::halt::{Halt, RunResult};
 pub use self::recheck::{UndoneCall, find_undone_service_calls};
+pub(super) use self::starts::Preparation;
 use super::confirmation::Confirmation;
 use super::executor::{CallExecutor, add_duration};
 use super::interrupt::Interrupt;
@@ -48,6 +50,7 @@ pub struct Driver<'a, 'r> {
     /// The records that each host's journal copy still lacks. The mutex is held while sending, so that records arrive
     /// in order.
     unsent_records: tokio::sync::Mutex<BTreeMap<String, JournalTail>>,
+    preparations: starts::Preparations,
     cache: cache::QueryCache,
 }
 
@@ -72,6 +75,7 @@ impl<'a, 'r> Driver<'a, 'r> {
             outage: OutageTracker::default(),
             failed_hosts: FailedHosts::default(),
             unsent_records: tokio::sync::Mutex::default(),
+            preparations: starts::Preparations::default(),
             cache: cache::QueryCache::default(),
         }
     }
@@ -215,7 +219,8 @@ impl<'a, 'r> Driver<'a, 'r> {
         self.recorder.record(EventKind::StepStarted { step: step.path.clone() })?;
 
         let limit = step.at_once.map_or(step.calls.len(), |limit| limit as usize).max(1);
-        let calls = step.calls.iter().map(|call| self.run_call(step, call, refusal.as_ref()));
+        let calls =
+            step.calls.iter().map(|call| self.run_call(step, call, refusal.as_ref(), self.preparations.begin()));
         let ends = futures_util::stream::iter(calls).buffer_unordered(limit).collect::<Vec<_>>().await;
 
         let outcome = combine_call_ends(ends)?;
@@ -229,6 +234,7 @@ impl<'a, 'r> Driver<'a, 'r> {
         step: &PlannedStep,
         call: &PlannedCall,
         refusal: Option<&CallEnd>,
+        preparation: Preparation,
     ) -> Result<Outcome, Halt> {
         if self.recorder.with_state(|state| state.is_call_done(&step.path, call)) {
             return Ok(Outcome::Done);
@@ -236,7 +242,7 @@ impl<'a, 'r> Driver<'a, 'r> {
 
         let end = match (refusal, CallExecutor::new(self, step, call)) {
             (Some(refusal), _) => refusal.clone(),
-            (None, Ok(executor)) => Box::pin(executor.execute()).await?,
+            (None, Ok(executor)) => Box::pin(executor.execute(preparation)).await?,
             (None, Err(reason)) => CallEnd::failed(reason, None),
         };
         let outcome = match end {

@@ -32,7 +32,7 @@ use self::reply::check_exit_status;
 use self::retry::is_change_on_host;
 pub(super) use self::revert::{ELECTION_WAIT, find_start_hazard};
 use self::wait::STALL_TIMEOUT;
-use super::driver::{Driver, Halt};
+use super::driver::{Driver, Halt, Preparation};
 use super::state::CallState;
 use super::watchdog::{DeadEnd, Dependencies, Watchdog};
 
@@ -52,6 +52,10 @@ pub(super) struct CallExecutor<'d, 'a, 'r> {
     was_refused: bool,
     /// The last call got no reply and may still be running on the host. An earlier process may have made it.
     is_reply_lost: bool,
+    /// The last call has succeeded, and the action's quick probe has been conclusive since.
+    uses_quick_probe: bool,
+    /// Held until this call records its start, waits or ends. The calls of a step then share one copy of the journal.
+    preparation: Option<Preparation>,
     poll_interval: Duration,
     deadline: jiff::Timestamp,
     /// All calls made by this process, without tags.
@@ -96,6 +100,8 @@ impl<'d, 'a, 'r> CallExecutor<'d, 'a, 'r> {
             failure: None,
             was_refused: false,
             is_reply_lost,
+            uses_quick_probe: false,
+            preparation: None,
             poll_interval: MIN_POLL_INTERVAL,
             deadline,
             sent_calls: Vec::new(),
@@ -107,7 +113,8 @@ impl<'d, 'a, 'r> CallExecutor<'d, 'a, 'r> {
     }
 
     /// Makes the call, and waits for its end and the step's expectations.
-    pub(super) async fn execute(mut self) -> Result<CallEnd, Halt> {
+    pub(super) async fn execute(mut self, preparation: Preparation) -> Result<CallEnd, Halt> {
+        self.preparation = Some(preparation);
         let mut end = self.run_to_end().await?;
 
         // Lost quorum may be the root cause, because it makes guards fail and new members exit.
@@ -137,6 +144,7 @@ impl<'d, 'a, 'r> CallExecutor<'d, 'a, 'r> {
             match self.poll_once().await? {
                 Flow::Continue => self.pause().await?,
                 Flow::End(CallEnd::Done { output, already }) => {
+                    self.preparation = None;
                     if let Some(end) = Box::pin(self.revert_if_quorum_lost()).await? {
                         return Ok(end);
                     }
@@ -187,6 +195,10 @@ impl<'d, 'a, 'r> CallExecutor<'d, 'a, 'r> {
             return Ok(Flow::End(CallEnd::Done { output: Value::Null, already: true }));
         }
 
+        if let Some(flow) = self.poll_quickly(&call_state).await {
+            return Ok(flow);
+        }
+
         let ProbeRound { probe, observations, guards } = self.probe_with_guards(&call_state).await?;
         if !matches!(probe, Err(NotDone::Unknown(_))) {
             self.unknown_since = None;
@@ -213,6 +225,24 @@ impl<'d, 'a, 'r> CallExecutor<'d, 'a, 'r> {
             return Ok(Flow::End(end));
         }
         Ok(flow)
+    }
+
+    /// Follows a successful call with the action's quick probe. Returns `None` if the full probe must decide.
+    async fn poll_quickly(&mut self, call_state: &CallState) -> Option<Flow> {
+        if !self.uses_quick_probe {
+            return None;
+        }
+
+        let context = self.context();
+        let before = call_state.before.as_ref();
+        match self.driver.evaluate(|observations| self.action.quick_probe(&context, before, observations)).await {
+            Some(Ok(output)) => Some(Flow::End(CallEnd::Done { output, already: false })),
+            Some(Err(NotDone::NotYet(saw))) => Some(self.wait_for_effect(&saw)),
+            _ => {
+                self.uses_quick_probe = false;
+                None
+            }
+        }
     }
 
     fn is_before_first_call(&self, call_state: &CallState) -> bool {
@@ -375,7 +405,9 @@ impl<'d, 'a, 'r> CallExecutor<'d, 'a, 'r> {
         }
 
         let is_observable = self.action.has_observable_effect(&self.context());
-        match check_exit_status(reply, &tagged, &self.call.describe, &self.target_name()) {
+        let reply = check_exit_status(reply, &tagged, &self.call.describe, &self.target_name());
+        self.uses_quick_probe = reply.is_ok();
+        match reply {
             Ok(reply) => {
                 if !is_observable && let Some(output) = self.action.output_from_reply(&reply) {
                     return Flow::End(CallEnd::Done { output, already: false });
@@ -424,6 +456,7 @@ impl<'d, 'a, 'r> CallExecutor<'d, 'a, 'r> {
             return Err(Halt::Interrupted);
         }
 
+        self.preparation = None;
         let pause = self.poll_interval;
         // Back off slowly, so that polling adds at most about a fifth to the wait.
         self.poll_interval = (pause * 5 / 4).clamp(MIN_POLL_INTERVAL, MAX_POLL_INTERVAL);

@@ -64,6 +64,8 @@ fn query_health<'a>(
             is_explained: &may_be_intended,
             // Several hosts are examined only if the change depends on peer links, whose state is in etcd's metrics.
             metrics: hosts.len() > 1,
+            // No finding about the next version forbids a change, and the search reads up to 128 MB on each host.
+            for_upgrade: false,
             ..Request::new(limit.max(HOST_QUERY_TIMEOUT), Depth::Brief)
         };
         Observation::Health(examine(cluster, transport, request).await.health.report)

@@ -28,6 +28,7 @@ mod subjects;
 mod systemd;
 mod traces;
 mod unit_start;
+mod unit_status;
 
 use std::collections::BTreeMap;
 
@@ -50,6 +51,7 @@ pub use subjects::{
     UnitState,
 };
 pub use traces::{Absence, Agent, ClientCertificate, Traces};
+pub use unit_status::UnitStatus;
 
 /// A service operation that an operator can perform by hand. The commands depend on the service manager.
 #[derive(Clone, Copy, Debug)]

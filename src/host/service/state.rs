@@ -74,12 +74,11 @@ impl ServiceState {
     }
 
     pub fn is_active(&self) -> bool {
-        matches!(self.unit.active, ActiveState::Active | ActiveState::Activating | ActiveState::Reloading)
+        self.unit.is_active()
     }
 
-    /// etcd has exited, and systemd is about to restart it (`Restart=`). The unit still counts as active.
     pub fn is_restarting(&self) -> bool {
-        self.unit.active == ActiveState::Activating && self.unit.sub.starts_with("auto-restart")
+        self.unit.is_restarting()
     }
 
     /// Whether etcd's last start timed out and systemd is retrying. A start never completes without a quorum.

@@ -278,6 +278,7 @@ $l"; }
   # If a command runs before the start, or systemd creates a folder, it does not matter whether etcd itself may create folders.
   [ -z "$before" ] || maker=
   [ -z "$maker" ] || maker_group=$(id -g -- "$maker" 2>/dev/null) || maker=
+  [ "${with_log:-}" != no ] || return 0
   if [ "$state.$sub" != active.running ] || may_be_in_loop; then put_output log last_words; fi
 }
 # Finds etcd's program if the unit starts it through a shell or a script.

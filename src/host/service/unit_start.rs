@@ -1,7 +1,6 @@
 //! What systemd reports about starts that fail or repeat.
 
 use super::{ActiveState, ServiceState};
-use crate::cluster::host::ServiceKind;
 
 /// systemd's messages about a start that it did not attempt.
 const NOT_ATTEMPTED: [&str; 5] = [
@@ -29,12 +28,6 @@ impl ServiceState {
             self.unit.active == ActiveState::Activating || self.process.age.is_some_and(|age| age < STABLE_AFTER);
         let is_young = self.unit.restarts > 1 && self.is_active() && is_unstable;
         (self.is_restarting() || self.has_just_crashed() || is_young) && !self.start_timed_out()
-    }
-
-    /// systemd still waits for the notification that etcd is ready.
-    pub fn awaits_readiness(&self) -> bool {
-        let is_unit_of_etcd = matches!(self.kind, ServiceKind::Systemd | ServiceKind::Container);
-        is_unit_of_etcd && self.unit.active == ActiveState::Activating && self.unit.sub == "start"
     }
 
     /// systemd has given up restarting etcd.

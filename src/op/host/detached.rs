@@ -18,6 +18,10 @@ impl Op for Detached {
         format!("check the state of {}", self.tag.key)
     }
 
+    fn is_brief(&self) -> bool {
+        true
+    }
+
     fn script(&self, _host: &Host) -> Result<Script, String> {
         Ok(Script::new(&[FUNCTIONS], "tell"))
     }

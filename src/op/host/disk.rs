@@ -17,6 +17,10 @@ impl Op for Disk {
         format!("check the disk space for {}", self.path)
     }
 
+    fn is_brief(&self) -> bool {
+        true
+    }
+
     fn script(&self, _host: &Host) -> Result<Script, String> {
         Ok(Script::new(&[FILE, include_str!("disk.sh")], "op_disk").with("path", &self.path))
     }

@@ -44,6 +44,10 @@ impl Op for Leftovers {
         "list the leftovers of runs".to_owned()
     }
 
+    fn is_brief(&self) -> bool {
+        true
+    }
+
     fn script(&self, host: &Host) -> Result<Script, String> {
         let functions = [&[manager(host).script()][..], &FUNCTIONS].concat();
         let call = if self.any_freeze { "all_leftovers any" } else { "all_leftovers own" };

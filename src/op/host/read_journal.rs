@@ -16,6 +16,10 @@ impl Op for ReadJournal {
         "read the journal".to_owned()
     }
 
+    fn is_brief(&self) -> bool {
+        true
+    }
+
     fn script(&self, _host: &Host) -> Result<Script, String> {
         Ok(Script::new(&[RECORD, include_str!("read_journal.sh")], "op_read_journal"))
     }

@@ -15,6 +15,10 @@ impl Op for ReadMarker {
         "read the run marker".to_owned()
     }
 
+    fn is_brief(&self) -> bool {
+        true
+    }
+
     fn script(&self, _host: &Host) -> Result<Script, String> {
         Ok(Script::new(&[FUNCTIONS], "op_read_marker"))
     }

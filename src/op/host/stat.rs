@@ -16,6 +16,10 @@ impl Op for Stat {
         format!("check {}", self.path)
     }
 
+    fn is_brief(&self) -> bool {
+        true
+    }
+
     fn script(&self, _host: &Host) -> Result<Script, String> {
         Ok(Script::new(&[FILE, include_str!("stat.sh")], "op_stat").with("path", &self.path))
     }

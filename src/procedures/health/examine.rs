@@ -69,6 +69,8 @@ pub struct Request<'a> {
     pub try_write: bool,
     /// Read the metrics of every member.
     pub metrics: bool,
+    /// Search the WAL of each host for v2 requests that the next version of etcd would refuse.
+    pub for_upgrade: bool,
     /// The last known state of the cluster.
     pub before: Option<&'a LastKnown>,
     /// The runs of this account. With them, the hosts are also asked for their runs and for what those have left.
@@ -93,6 +95,7 @@ impl Request<'_> {
             hashing: HashPolicy::InDoubt,
             try_write: false,
             metrics: false,
+            for_upgrade: true,
             accept: false,
             before: None,
             runs: None,

@@ -35,7 +35,9 @@ pub(super) fn check(observed: &Observed, units: &[&UnitOnHost]) -> Vec<CheckResu
 fn check_readiness(observed: &Observed, units: &[&UnitOnHost]) -> Option<CheckResult> {
     let stuck = units.iter().filter(|(host, service)| {
         let serves = observed.on_host(host).is_some_and(|state| state.standing == MemberHealth::Healthy);
-        serves && service.awaits_readiness() && service.process.age.is_some_and(|age| age >= READY_SECONDS)
+        serves
+            && service.unit_status().awaits_readiness()
+            && service.process.age.is_some_and(|age| age >= READY_SECONDS)
     });
     let hosts: Vec<String> = stuck.map(|(host, _)| host.clone()).collect();
     let names = and_list(&hosts);

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::service_start;
-use crate::host::service::{ActiveState, ServiceState};
+use crate::host::service::UnitStatus;
 use crate::op::host::upgrade::SNAPSHOT_OVERRIDE;
 use crate::op::{self, Call, Observations};
 use crate::step::effects::ServiceEffect;
@@ -19,19 +19,23 @@ pub struct ServiceRestart {}
 pub const KIND: ActionKind = ActionKind::on_hosts::<ServiceRestart>("service.restart")
     .with_outputs(&[Output::text("invocation", "The ID of this start of the service.")]);
 
-/// The old process is exiting, or the new one is about to start.
-fn is_between_processes(service: &ServiceState) -> bool {
-    let is_starting = service.unit.active == ActiveState::Activating
-        && !service.is_restarting()
-        && service.process.main_pid.is_none();
-    // Between the stop and the start of a restart, the unit is inactive or failed for a moment.
-    let is_queued = service.unit.has_job && !service.is_active();
-    service.unit.active == ActiveState::Deactivating || is_starting || is_queued
-}
-
 /// Whether systemd is still working on a restart that this step has requested.
 pub(crate) fn is_being_restarted(context: &StepContext<'_>, observations: &Observations) -> bool {
-    context.attempts > 0 && observations.service(context.host_name()).is_ok_and(is_between_processes)
+    context.attempts > 0
+        && observations.service(context.host_name()).is_ok_and(|service| service.unit_status().is_between_processes())
+}
+
+/// Whether a process runs that has replaced the invocation `first`.
+fn is_restarted(status: &UnitStatus, first: &Value) -> bool {
+    let invocation = status.unit.invocation.as_deref();
+    let is_new = invocation.is_some() && invocation != first.as_str();
+
+    // A reboot also changes the invocation, but does not put a prepared manifest in place.
+    is_new && !status.has_pending_manifest && status.is_running()
+}
+
+fn describe_state(status: &UnitStatus) -> String {
+    status.pod_state.clone().unwrap_or_else(|| format!("unit is {} ({})", status.unit.active, status.unit.sub))
 }
 
 impl Action for ServiceRestart {
@@ -55,19 +59,33 @@ impl Action for ServiceRestart {
         let Some(first) = before.and_then(|before| before.get("invocation")) else {
             return not_yet("not restarted yet");
         };
-        // A reboot also changes the invocation, but does not put a prepared manifest in place.
-        let changes_wait = service.config.pending_manifest.as_ref().is_some_and(|later| later.exists);
-        let renewed =
-            !changes_wait && service.unit.invocation.is_some() && first.as_str() != service.unit.invocation.as_deref();
-        if renewed && service.is_active() && service.process.main_pid.is_some() {
-            return Ok(json!({ "invocation": service.unit.invocation }));
+
+        let status = service.unit_status();
+        if is_restarted(&status, first) {
+            return Ok(json!({ "invocation": status.unit.invocation }));
         }
-        if !is_between_processes(service) {
+        if !status.is_between_processes() {
             service_start::check_start_failure(context, observations, service, before)?;
         }
-        not_yet(
-            service.pod_state().unwrap_or_else(|| format!("unit is {} ({})", service.unit.active, service.unit.sub)),
-        )
+        not_yet(describe_state(&status))
+    }
+
+    fn quick_probe(
+        &self,
+        context: &StepContext<'_>,
+        before: Option<&Value>,
+        observations: &Observations,
+    ) -> Option<Probe> {
+        let first = before?.get("invocation")?;
+        let status = observations.unit(context.host_name()).ok()?;
+        if !status.unit.exists || status.fenced {
+            return None;
+        }
+
+        if is_restarted(status, first) {
+            return Some(Ok(json!({ "invocation": status.unit.invocation })));
+        }
+        status.is_between_processes().then(|| not_yet(describe_state(status)))
     }
 
     /// systemd restarts a unit after the call has returned. A second call would stop the new process.
@@ -94,7 +112,7 @@ impl Action for ServiceRestart {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::host::service::UnitState;
+    use crate::host::service::{ServiceState, UnitState};
     use crate::op::Observation;
     use crate::op::host::HostResponse;
     use crate::step::NotDone;
@@ -144,11 +162,9 @@ mod tests {
                 unit: UnitState { active: active.into(), sub: sub.to_owned(), ..UnitState::default() },
                 ..ServiceState::default()
             };
-            assert!(!is_between_processes(&service));
-            assert!(is_between_processes(&ServiceState {
-                unit: UnitState { has_job: true, ..service.unit },
-                ..service
-            }));
+            assert!(!service.unit_status().is_between_processes());
+            let queued = ServiceState { unit: UnitState { has_job: true, ..service.unit.clone() }, ..service };
+            assert!(queued.unit_status().is_between_processes());
         }
     }
 

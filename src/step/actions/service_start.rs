@@ -95,6 +95,23 @@ impl Action for ServiceStart {
         not_yet(describe_pending_start(context, service))
     }
 
+    fn quick_probe(
+        &self,
+        context: &StepContext<'_>,
+        before: Option<&Value>,
+        observations: &Observations,
+    ) -> Option<Probe> {
+        // Only an inspection shows whether the directories exist now.
+        if before?["creates_directories"] == true {
+            return None;
+        }
+
+        let status = observations.unit(context.host_name()).ok()?;
+        let must_enable = self.enable && status.unit.enabled == Some(false);
+        let is_done = status.unit.exists && !status.fenced && !must_enable && status.is_running();
+        is_done.then(|| Ok(json!({ "invocation": status.unit.invocation })))
+    }
+
     fn capture_before(&self, context: &StepContext<'_>, observations: &Observations) -> Value {
         let Ok(service) = observations.service(context.host_name()) else { return Value::Null };
         if service.storage.directories.to_create().is_empty() {

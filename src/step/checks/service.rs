@@ -10,7 +10,7 @@ use crate::cluster::model::Model;
 use crate::host::service::{Absence, DirectoryObstacle, ServiceState, override_conflict};
 use crate::host::settings::ConfigState;
 use crate::host::settings::next_start::needs::UnitFault;
-use crate::op::Observations;
+use crate::op::{Observations, Query};
 use crate::step::StepContext;
 use crate::step::condition::progress::{WaitContext, WaitProgress};
 use crate::step::condition::{Condition, ConditionKind, HostParameter, Unmet, Verdict, refuse, refuse_without_hint};
@@ -55,6 +55,11 @@ impl ServiceIs {
     fn host<'a>(&'a self, context: &'a StepContext<'_>) -> &'a str {
         self.on.as_deref().unwrap_or_else(|| context.host_name())
     }
+
+    /// Whether the condition asks only that etcd is running.
+    fn asks_only_if_running(&self) -> bool {
+        *self == Self { on: self.on.clone(), running: Some(true), ..Self::default() }
+    }
 }
 
 impl Condition for ServiceIs {
@@ -87,8 +92,16 @@ impl Condition for ServiceIs {
         observations: &Observations,
         _earlier: Option<&Observations>,
     ) -> Verdict {
-        let service = observations.service(self.host(context))?;
         let host = self.host(context);
+        // The service is inspected only to find out why etcd is not running.
+        if self.asks_only_if_running() && !observations.has(&Query::service(host)) {
+            let status = observations.unit(host)?;
+            if status.unit.is_active() {
+                return Ok(format!("{host}: unit is {}", status.unit.active));
+            }
+        }
+
+        let service = observations.service(host)?;
         let fail = |saw: String| refuse_without_hint(format!("{host}: {saw}"));
 
         let hides_data = self.data_dir_empty == Some(false) && service.storage.data_dir.is_none();
@@ -320,16 +333,34 @@ mod tests {
     use crate::host::service::{ActiveState, ChangesState, ProcessState, UnitState};
     use crate::host::settings::{Setting, SettingFrom};
     use crate::op::Observation;
-    use crate::op::host::HostResponse;
     use crate::step::condition::tests::ConditionTestExt;
     use crate::step::membership::tests::with_context;
 
     fn evaluate(condition: &ServiceIs, service: &ServiceState) -> Verdict {
         let condition = ServiceIs { on: Some("etcd-1".to_owned()), ..condition.clone() };
-        let observations = [Observation::Host(HostResponse::Service(Box::new(service.clone())))];
+        let observations: Observations =
+            [(Query::service("etcd-1"), Observation::Host(service.clone().into()))].into_iter().collect();
         let mut verdict = None;
-        with_context(|context| verdict = Some(condition.evaluate_with(context, &observations)));
+        with_context(|context| verdict = Some(condition.evaluate(context, &observations, None)));
         verdict.unwrap()
+    }
+
+    #[test]
+    fn a_wait_for_etcd_inspects_the_service_only_if_the_unit_is_not_active() {
+        let runs = ServiceIs { on: Some("etcd-1".to_owned()), running: Some(true), ..ServiceIs::default() };
+        with_context(|context| {
+            assert_eq!(runs.queries(context), [Query::unit("etcd-1")]);
+
+            for (active, missing) in [("activating", vec![]), ("failed", vec![Query::service("etcd-1")])] {
+                let unit = UnitState { active: active.into(), ..UnitState::default() };
+                let status = ServiceState { unit, ..ServiceState::default() }.unit_status();
+                let mut observations = Observations::default();
+                observations.add(Query::unit("etcd-1"), Observation::Host(status.into()));
+
+                assert_eq!(runs.evaluate(context, &observations, None).is_ok(), missing.is_empty(), "{active}");
+                assert_eq!(observations.take_missing(), missing, "{active}");
+            }
+        });
     }
 
     #[test]

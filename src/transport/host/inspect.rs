@@ -17,7 +17,7 @@ pub(super) use self::needs::new_flags;
 use super::frame::Frame;
 use crate::cluster::host::{Host, ServiceKind};
 use crate::cluster::version::Version;
-use crate::host::service::{self, Agent, ServiceState, Traces, parse_revert_timers, titled};
+use crate::host::service::{self, Agent, ServiceState, Traces, UnitStatus, parse_revert_timers, titled};
 use crate::host::settings::{self, ConfigState, Doubt};
 
 /// Reads the records of `inspect_service.sh`.
@@ -60,6 +60,11 @@ pub(super) fn read(host: &Host, frame: &Frame) -> ServiceState {
         agents: frame.all_texts("agent").iter().filter_map(|name| Agent::parse(name)).collect(),
     };
     service
+}
+
+/// The state of the unit alone, from the records of `inspect_unit.sh`.
+pub(super) fn read_unit(host: &Host, frame: &Frame) -> UnitStatus {
+    read(host, frame).unit_status()
 }
 
 /// The configuration alone, from the records of `read_config.sh`.

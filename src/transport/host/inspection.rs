@@ -6,8 +6,9 @@ use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use super::binaries::BinaryVersions;
-use super::{HostCall, inspect};
-use crate::host::service::{ServiceState, boot, kubelet, manager, requirements, signs};
+use super::frame::Frame;
+use super::{HostCall, ScriptVariables, inspect};
+use crate::host::service::{ServiceState, UnitStatus, boot, kubelet, manager, requirements, signs};
 use crate::host::settings::flag_check::FlagReport;
 use crate::op::host::check_flags::EtcdBinary;
 use crate::op::host::script::{FILE, Script};
@@ -35,6 +36,12 @@ impl HostCall<'_> {
         self.inspected(PARALLEL).await
     }
 
+    pub(super) async fn inspect_unit(&self) -> Result<UnitStatus, CallError> {
+        let frame = self.run(self.scripts().direct(&op::InspectUnit.into(), &ScriptVariables::new())).await?;
+        self.check_complete(&frame)?;
+        Ok(inspect::read_unit(&self.state.host, &frame))
+    }
+
     pub(super) async fn inspect_for_upgrade(&self) -> Result<ServiceState, CallError> {
         self.inspect_again(true, None).await
     }
@@ -54,6 +61,9 @@ impl HostCall<'_> {
         if let Some(last) = last.as_ref().filter(is_valid) {
             return Ok(last.service.clone());
         }
+
+        // The other queries of this round ask before the inspection starts, however long it takes to build its script.
+        tokio::task::yield_now().await;
         let started = Instant::now();
         let changes = changes.load(Ordering::Relaxed);
         let service = self.inspect_again(false, None).await?;
@@ -97,10 +107,7 @@ impl HostCall<'_> {
 
             let started = Instant::now();
             let frame = self.run_query(&inspect).await?;
-            if !frame.is_yes("inspected") {
-                let reason = "the inspection returned no result. Check that the host has coreutils with dd and timeout";
-                return Err(self.error(Fault::Missing, reason));
-            }
+            self.check_complete(&frame)?;
 
             *lock(&self.state.binary_versions) = BinaryVersions::read(&frame);
             let mut service = inspect::read(host, &frame);
@@ -123,6 +130,15 @@ impl HostCall<'_> {
             }
             dirs.extend(missed);
         }
+    }
+
+    /// A script that did not run reports nothing, which must not look like a host without etcd.
+    fn check_complete(&self, frame: &Frame) -> Result<(), CallError> {
+        if frame.is_yes("inspected") {
+            return Ok(());
+        }
+        let reason = "the inspection returned no result. Check that the host has coreutils with dd and timeout";
+        Err(self.error(Fault::Missing, reason))
     }
 
     /// Those of these flags that the installed binary rejects, each with its message.

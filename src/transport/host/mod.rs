@@ -1,6 +1,7 @@
 //! Runs operations on hosts, through ssh or the local shell.
 
 pub mod apply_wal;
+mod batch;
 mod binaries;
 mod data_dir;
 mod forwarder;
@@ -73,6 +74,7 @@ struct HostState {
     slots: Semaphore,
     response_count: AtomicU64,
     idle: idle::Idle,
+    queue: batch::Queue,
     /// Long scripts are compressed until the host reports that it has no gzip.
     compresses_scripts: AtomicBool,
     transfer: transfer::TransferProfile,
@@ -142,6 +144,7 @@ impl Hosts {
             HostOp::InspectService(_) => {
                 request.inspect().await.map(|service| HostResponse::Service(Box::new(service)))
             }
+            HostOp::InspectUnit(_) => request.inspect_unit().await.map(Into::into),
             HostOp::InspectForUpgrade(_) => request.inspect_for_upgrade().await.map(Into::into),
             HostOp::InspectWithLinks(op) => request.inspect_with_links(op).await.map(Into::into),
             HostOp::ReadConfig(_) => request.read_config().await.map(|config| HostResponse::Config(Box::new(config))),
@@ -341,6 +344,7 @@ impl Hosts {
             slots: Semaphore::new(MAX_CONCURRENT_CALLS),
             response_count: AtomicU64::default(),
             idle: idle::Idle::default(),
+            queue: batch::Queue::default(),
             last_inspection: Mutex::default(),
             abandoned_listener: PlainMutex::default(),
             change_count: AtomicU64::default(),

@@ -68,7 +68,8 @@ impl HostCall<'_> {
         match tag {
             Some(tag) if self.is_change && !is_bookkeeping(op) => self.detached(op, tag, values).await,
             _ => {
-                let frame = self.run(self.scripts().direct(op, values)).await?;
+                let script = self.scripts().direct(op, values);
+                let frame = if op.is_brief() { self.run_batched(script).await? } else { self.run(script).await? };
                 op.parse_response(&frame).map_err(|reason| self.error(Fault::InvalidResponse, reason))
             }
         }
@@ -146,7 +147,7 @@ impl HostCall<'_> {
         let service = self.inspected(if is_repeated { PARALLEL } else { SAME_PLAN }).await?;
         let named = certificates::list_certificate_files(&service);
         let script = self.scripts().direct(&op::Certificates.into(), &certificates::script_variables(&named));
-        let frame = self.run(script).await?;
+        let frame = self.run_batched(script).await?;
         let completed = |state: CertificatesState| CertificatesState {
             now: state.now,
             files: [state.files, certificates::list_client_certificates(&service)].concat(),
@@ -159,7 +160,7 @@ impl HostCall<'_> {
     }
 
     pub(super) async fn read_config(&self) -> Result<ConfigState, CallError> {
-        let frame = self.run(self.scripts().direct(&op::ReadConfig.into(), &ScriptVariables::new())).await?;
+        let frame = self.run_batched(self.scripts().direct(&op::ReadConfig.into(), &ScriptVariables::new())).await?;
         Ok(inspect::read_config(&self.state.host, &frame))
     }
 

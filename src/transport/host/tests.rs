@@ -1,5 +1,6 @@
 //! Every operation with a real shell on this machine, on a host of kind `process`: needs neither root nor systemd.
 
+mod batch;
 mod carry;
 mod certificates;
 mod cold;

@@ -1,6 +1,5 @@
 //! Runs the driver's queries. Service states are cached briefly, so that a step can reuse those of the previous step.
 
-use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use jiff::{SignedDuration, Timestamp};
@@ -18,13 +17,14 @@ const MAX_AGE_SINCE_REQUEST: SignedDuration = SignedDuration::from_secs(1);
 
 #[derive(Default)]
 pub(super) struct QueryCache {
-    /// The service state of each host.
-    services: Mutex<BTreeMap<String, CachedService>>,
+    /// The latest states of services and units.
+    services: Mutex<Vec<CachedService>>,
     /// The calls of a step start together and share one check.
     last_lock_check: tokio::sync::Mutex<Option<LockCheck>>,
 }
 
 struct CachedService {
+    query: Query,
     observation: Observation,
     expires: Timestamp,
 }
@@ -35,40 +35,42 @@ struct LockCheck {
 }
 
 impl QueryCache {
-    fn services(&self) -> MutexGuard<'_, BTreeMap<String, CachedService>> {
+    fn services(&self) -> MutexGuard<'_, Vec<CachedService>> {
         self.services.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn get(&self, query: &Query, now: Timestamp) -> Option<Observation> {
         let services = self.services();
-        let cached = services.get(inspected_host(query)?)?;
+        let cached = services.iter().find(|cached| cached.query == *query)?;
         (now <= cached.expires).then(|| cached.observation.clone())
     }
 
-    /// Keeps the observation only if it is a service state.
+    /// Keeps the observation only if it is the state of a service or a unit.
     fn store(&self, query: &Query, observation: &Observation, expires: Timestamp) {
-        if let Some(host) = inspected_host(query)
-            && !matches!(observation, Observation::Failed(_))
-        {
-            self.services().insert(host.clone(), CachedService { observation: observation.clone(), expires });
+        if inspected_host(query).is_none() || matches!(observation, Observation::Failed(_)) {
+            return;
         }
+
+        let mut services = self.services();
+        services.retain(|cached| cached.query != *query);
+        services.push(CachedService { query: query.clone(), observation: observation.clone(), expires });
     }
 
     /// Forgets the observations that a call may have made outdated.
     pub(super) fn invalidate(&self, call: &Call) {
         let mut services = self.services();
         if let CallTarget::Host { host, .. } = &call.to {
-            services.remove(host);
+            services.retain(|cached| inspected_host(&cached.query) != Some(host));
         } else {
             services.clear();
         }
     }
 }
 
-/// The host, if the query inspects its service.
+/// The host, if the query inspects its service or its unit.
 fn inspected_host(query: &Query) -> Option<&String> {
     match query {
-        Query::Host { host, op: HostOp::InspectService(_) } => Some(host),
+        Query::Host { host, op: HostOp::InspectService(_) | HostOp::InspectUnit(_) } => Some(host),
         _ => None,
     }
 }

@@ -161,6 +161,9 @@ impl<'d> CallExecutor<'d, '_, '_> {
 
     /// Copies the start record to the hosts, which also verifies the lock. Returns `Some` if the call must not be made.
     pub(super) async fn record_on_hosts(&mut self) -> Result<Option<CallEnd>, Halt> {
+        if let Some(preparation) = self.preparation.take() {
+            self.driver.wait_for_other_starts(preparation).await;
+        }
         if self.driver.copy_journal_before_change().await {
             return Ok(None);
         }

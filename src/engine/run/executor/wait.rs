@@ -214,8 +214,11 @@ impl CallExecutor<'_, '_, '_> {
             }
         }
 
+        let is_unreachable = |host: &String| {
+            [Query::service(host), Query::unit(host)].iter().any(|query| observations.has_failed(query))
+        };
         let needs = |model: &Model| Dependencies {
-            host: self.call.host.clone().filter(|host| observations.has_failed(&Query::service(host))),
+            host: self.call.host.clone().filter(is_unreachable),
             members: unmet.iter().flat_map(|one| conditions.0[one.index].awaited_hosts(&context, model)).collect(),
             quorum: observations.has(&Query::Cluster),
         };

@@ -186,7 +186,7 @@ impl Driver<'_, '_> {
 
     pub(super) async fn unit_issues(&self, expected: &ExpectedState<'_>) -> Vec<Issue> {
         self.evaluate(|observations| {
-            let units = observations.query_hosts(&expected.started, &op::InspectService).into_iter();
+            let units = observations.query_hosts(&expected.started, &op::InspectUnit).into_iter();
             units.filter_map(|(host, unit)| expected.check_unit(host, unit.ok()?)).collect()
         })
         .await

@@ -11,7 +11,7 @@ use crate::engine::plan::promises::{
     Checkpoint, ContentDigest, ExpectedData, InitialState, Promise, Promises, UnmetPromise,
 };
 use crate::engine::plan::types::{Plan, PlannedCall, PlannedStep};
-use crate::host::service::ServiceState;
+use crate::host::service::UnitStatus;
 use crate::observe::Evidence;
 use crate::observe::alarms::Alarm;
 use crate::observe::streams::{Stream, StreamState};
@@ -270,7 +270,7 @@ impl<'p> ExpectedState<'p> {
     }
 
     /// The issue if a started member serves, but its unit does not become active.
-    pub(super) fn check_unit(&self, host: &str, unit: &ServiceState) -> Option<Issue> {
+    pub(super) fn check_unit(&self, host: &str, unit: &UnitStatus) -> Option<Issue> {
         if !self.model.on_host(host)?.up || !unit.awaits_readiness() {
             return None;
         }

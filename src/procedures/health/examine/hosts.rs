@@ -45,19 +45,6 @@ fn timed_out(limit: Duration) -> Gap {
     Gap::Failed(format!("SSH timed out after {}s", seconds.trim_end_matches(".0")))
 }
 
-/// The one query that a host gets. `members` has the peer URLs that it should be able to reach.
-async fn inspect(
-    host: &str,
-    cluster: &ClusterConfig,
-    members: &[Member],
-    transport: &dyn Transport,
-    timeout: Span,
-    leftovers: bool,
-) -> Result<ServiceState, CallError> {
-    let peer_urls = urls_to_test(cluster, members, host);
-    query_host(host, op::InspectWithLinks { peer_urls, for_upgrade: true, leftovers }, transport, timeout).await
-}
-
 /// The inspection of all hosts of a cluster.
 pub(super) struct Inspection<'a> {
     cluster: &'a ClusterConfig,
@@ -149,16 +136,16 @@ impl<'a> Inspection<'a> {
     }
 
     fn send(&mut self, host: &'a str, members: &[Member]) {
-        let cluster = self.cluster;
         let transport = self.transport;
         let timeout = Span(self.request.limit.0.saturating_sub(self.elapsed()));
-        let leftovers = self.request.runs.is_some();
-        let members = members.to_vec();
+        let query = op::InspectWithLinks {
+            peer_urls: urls_to_test(self.cluster, members, host),
+            for_upgrade: self.request.for_upgrade,
+            leftovers: self.request.runs.is_some(),
+        };
 
         self.responses.remove(host);
-        self.pending.push(Box::pin(async move {
-            (host, inspect(host, cluster, &members, transport, timeout, leftovers).await)
-        }));
+        self.pending.push(Box::pin(async move { (host, query_host(host, query, transport, timeout).await) }));
     }
 
     fn record(&mut self, host: &'a str, response: Result<ServiceState, CallError>) {
