@@ -83,28 +83,18 @@ impl<'p> GuardedCall<'p> {
     /// The hosts that must be examined. `None`: the change does not affect the cluster.
     pub fn hosts(&self, model: &Model) -> Option<Vec<String>> {
         let mut hosts = Vec::new();
-        let mut may_have_healed = false;
         if self.change == Change::Stop {
-            let host = self.stopped_host(model)?;
-            hosts.push(host.to_owned());
-            may_have_healed = self.may_have_healed(host, model);
+            hosts.push(self.stopped_host(model)?.to_owned());
         }
 
-        if may_have_healed || self.remaining_voters(model).is_some() {
-            let voters = model.voters().filter(|voter| voter.up || may_have_healed);
+        if self.remaining_voters(model).is_some() {
+            let voters = model.voters().filter(|voter| voter.up);
             hosts.extend(voters.filter_map(|voter| voter.host.clone()));
         }
 
         hosts.sort_unstable();
         hosts.dedup();
         Some(hosts)
-    }
-
-    /// An earlier restart can heal members that the plan expects to be down. Then their links matter too.
-    fn may_have_healed(&self, host: &str, model: &Model) -> bool {
-        let is_expected_down = !model.has_quorum() || model.on_host(host).is_some_and(|member| !member.up);
-        let mut earlier_calls = self.earlier.iter().flat_map(|step| &step.calls);
-        is_expected_down && earlier_calls.any(PlannedCall::starts_member)
     }
 
     /// Whether anything can forbid the change, so that it is worth checking again during the run.

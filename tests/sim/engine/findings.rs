@@ -6,7 +6,7 @@ use etcdops::observe::Depth;
 use etcdops::procedures::health::examine::{self, examine};
 use etcdops::procedures::health::verdict::Health;
 
-use super::meanwhile::{At, told};
+use super::meanwhile::{At, is_done, told};
 use super::*;
 use crate::world::DataFile;
 
@@ -177,6 +177,42 @@ fn a_link_that_is_cut_during_the_run_stops_it_before_the_next_restart() {
     let (reason, _) = ended.failed.unwrap();
     assert!(reason.contains("etcd-1 and etcd-3 cannot reach each other"), "{reason}");
     assert_eq!(setting.0.start_count("etcd-2"), starts);
+}
+
+/// A cluster without quorum, and the plan to stop etcd-3.
+fn plan_stop_without_quorum() -> (World, Box<Plan>) {
+    let setting = with_fault(3, |world| {
+        world.isolate_from_peers("etcd-1");
+        world.isolate_from_peers("etcd-2");
+    });
+    let plan = plan(&setting, "stop", json!({ "hosts": "etcd-3" }), &[]).unwrap();
+    (setting.0, plan)
+}
+
+#[test]
+fn members_that_return_after_the_plan_do_not_block_a_stop() {
+    let (world, plan) = plan_stop_without_quorum();
+    let ended = told(&world, &plan, At::Begins("stop"), |world| {
+        world.heal_all();
+        world.advance(Duration::from_secs(30));
+    });
+
+    is_done(&ended);
+    assert_eq!(world.model().healthy_voters(), 2);
+}
+
+#[test]
+fn the_links_of_members_that_return_after_the_plan_are_tested() {
+    let (world, plan) = plan_stop_without_quorum();
+    let ended = told(&world, &plan, At::Begins("stop"), |world| {
+        world.heal_all();
+        world.advance(Duration::from_secs(30));
+        world.block_new_connections("etcd-1", "etcd-2");
+    });
+
+    let (reason, _) = ended.failed.unwrap();
+    assert!(reason.contains("etcd-1 cannot reach etcd-2"), "{reason}");
+    assert_eq!(world.model().healthy_voters(), 3);
 }
 
 #[test]

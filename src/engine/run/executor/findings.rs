@@ -2,14 +2,16 @@
 
 use super::CallExecutor;
 use super::conditions::CheckFailure;
+use crate::cluster::model::Model;
 use crate::engine::plan::guarded::{Concern, GuardedCall};
 use crate::findings::{Change, Report};
 use crate::op::{Observations, Query};
 
-/// A call that health findings can block, and the query for those findings.
+/// A call that health findings can block.
 pub(super) struct HealthGuard<'p> {
     guarded: GuardedCall<'p>,
-    query: Query,
+    /// The hosts that the change depends on if the cluster is as planned.
+    planned_hosts: Vec<String>,
 }
 
 impl<'d> CallExecutor<'d, '_, '_> {
@@ -31,9 +33,8 @@ impl<'d> CallExecutor<'d, '_, '_> {
             return None;
         }
 
-        let mut hosts = guarded.hosts(model)?;
-        hosts.retain(|host| !self.driver.plan.dead.contains(host));
-        Some(HealthGuard { guarded, query: Query::Health { hosts } })
+        let planned_hosts = guarded.hosts(model)?;
+        Some(HealthGuard { guarded, planned_hosts })
     }
 
     /// A stop or restart cannot harm a member that is down.
@@ -52,15 +53,30 @@ impl<'d> CallExecutor<'d, '_, '_> {
         guard: &HealthGuard<'_>,
         observations: &Observations,
     ) -> Option<CheckFailure> {
-        let (report, observed) = match (observations.read::<Report>(&guard.query), observations.cluster()) {
-            (Ok(report), Ok(observed)) => (report, observed),
-            (Err(error), _) | (_, Err(error)) => return Some(format!("not checked: {error}").into()),
+        let now = match observations.cluster() {
+            Ok(observed) => observed.model(),
+            Err(error) => return Some(format!("not checked: {error}").into()),
+        };
+        let report = match observations.read::<Report>(&self.health_query(guard, &now)) {
+            Ok(report) => report,
+            Err(error) => return Some(format!("not checked: {error}").into()),
         };
 
-        let concerns = guard.guarded.concerns(report, &report.links, &observed.model());
+        let concerns = guard.guarded.concerns(report, &report.links, &now);
         let concern = concerns.into_iter().find(|concern| self.is_blocking(concern))?;
         let hint = (!concern.hint.is_empty()).then(|| concern.hint.to_string());
         Some(CheckFailure { message: concern.text, hint })
+    }
+
+    /// Members that the plan expects to be down may have returned. Then the change depends on their hosts as well.
+    fn health_query(&self, guard: &HealthGuard<'_>, now: &Model) -> Query {
+        let mut hosts = guard.planned_hosts.clone();
+        hosts.extend(guard.guarded.hosts(now).unwrap_or_default());
+        hosts.retain(|host| !self.driver.plan.dead.contains(host));
+
+        hosts.sort_unstable();
+        hosts.dedup();
+        Query::Health { hosts }
     }
 
     fn is_blocking(&self, concern: &Concern) -> bool {
