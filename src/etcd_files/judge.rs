@@ -279,8 +279,12 @@ fn leased_json(leased: &Leased) -> String {
         ("patroni", &list(&leased.patroni, patroni_json)),
         ("with_locks", &key_list_json(&leased.with_locks)),
         ("others", &key_list_json(&leased.others)),
-        ("alarms", &list(&leased.alarms, |(member, kind)| format!("[{member},{kind}]"))),
+        ("alarms", &list(&leased.alarms, alarm_json)),
     ])
+}
+
+fn alarm_json((member, kind): &(u64, u64)) -> String {
+    format!("[{member},{kind}]")
 }
 
 fn lock_json(Lock { key, lease, holder }: &Lock) -> String {
@@ -311,6 +315,7 @@ fn log_json(log: &ReplayedLog) -> String {
         ("v2_changes", &list(&log.v2_changes, v2_change_json)),
         ("read", &log.read),
         ("leased", &list(&log.leased, pair_json)),
+        ("alarms", &list(&log.alarms, alarm_json)),
         ("last_request", &log.last_request),
         ("end", &pair_json(&log.end)),
         ("crc", &log.crc),

@@ -191,10 +191,15 @@ pub(super) fn big_endian(bytes: &[u8]) -> Option<u64> {
 
 /// The name of an alarm. It is stored as a key without value, which has the member and the kind.
 pub(super) fn alarm(key: &[u8]) -> Result<Option<String>, String> {
-    match proto::number(key, 2).ok_or("a key that is not an alarm")? {
-        0 => Ok(None),
-        1 => Ok(Some("NOSPACE".to_owned())),
-        2 => Ok(Some("CORRUPT".to_owned())),
-        other => Ok(Some(format!("ALARM-{other}"))),
+    Ok(alarm_name(proto::number(key, 2).ok_or("a key that is not an alarm")?))
+}
+
+/// The name of a kind of alarm. The kind 0 means no alarm.
+pub fn alarm_name(kind: u64) -> Option<String> {
+    match kind {
+        0 => None,
+        1 => Some("NOSPACE".to_owned()),
+        2 => Some("CORRUPT".to_owned()),
+        other => Some(format!("ALARM-{other}")),
     }
 }

@@ -5,7 +5,7 @@ mod raft_evidence;
 mod relation;
 
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use jiff::Timestamp;
 use serde::Serialize;
@@ -57,8 +57,10 @@ pub struct DataDirState {
     pub members: Vec<Member>,
     /// It contains keys of the v2 API, which are outside the database.
     pub v2_data: bool,
-    /// The active alarms, such as `NOSPACE`.
+    /// The alarms in the database, such as `NOSPACE`.
     pub alarms: Vec<String>,
+    /// The alarms that the unapplied requests raise.
+    pub unapplied_alarms: Vec<String>,
     pub auth_enabled: bool,
     /// Present members that the database also lists as removed: etcd 3.6 would remove them.
     pub wrongly_removed: Vec<Id>,
@@ -231,6 +233,11 @@ impl DataDirState {
     /// Whether the database is intact and has never had a key.
     pub fn is_blank(&self) -> bool {
         self.has_data && self.database_intact && self.revision <= 1 && self.unapplied == 0 && !self.v2_data
+    }
+
+    /// The alarms that may be active once etcd has applied the WAL.
+    pub fn alarms_after_replay(&self) -> BTreeSet<&str> {
+        self.alarms.iter().chain(&self.unapplied_alarms).map(String::as_str).collect()
     }
 
     /// Whether a restore also applies the entries that are only in the WAL.

@@ -7,6 +7,7 @@ use super::gameday::catalog::Fault::{
 };
 use super::gameday::catalog::{self, MEMBER};
 use super::gameday::faults::Trial;
+use super::image::persist_writes;
 use crate::lab::kubelet::ends;
 use crate::support::lab::Lab;
 use crate::support::runs::{kill_run, spawn_until_step, while_paused};
@@ -134,7 +135,7 @@ fn a_recovery_that_was_killed_in_its_forced_start_is_taken_over() {
 /// Writes until etcd raises NOSPACE. `$n` in `key` makes each write a new key, which no compaction frees.
 fn exceed_quota(lab: &Lab, key: &str) {
     let put = format!("head -c 300000 /dev/zero | tr '\\0' x | etcdctl put {key}");
-    lab.exec("etcd-1", &format!("for n in $(seq 99); do {put} || break; done; etcdctl alarm list | grep NOSPACE; etcdctl endpoint hashkv --cluster"));
+    lab.exec("etcd-1", &format!("for n in $(seq 99); do {put} || break; done; etcdctl alarm list | grep NOSPACE && etcdctl endpoint hashkv --cluster"));
 }
 
 #[test]
@@ -154,6 +155,21 @@ fn a_full_database_is_defragmented() {
         lab.etcdctl_at(voters, &["put", "key-0", "value"]).expect_success();
         assert_eq!(lab.keys_of_voters(voters), keys);
     }
+}
+
+#[test]
+fn an_alarm_that_is_only_in_the_wal_is_disarmed() {
+    let (lab, keys) = with_keys(&["--set", "ETCD_QUOTA_BACKEND_BYTES=4194304"]);
+    persist_writes(&lab, "etcd-1");
+    lab.exec("etcd-1", &format!("cp -a {MEMBER}/snap/db /root/db"));
+    exceed_quota(&lab, "key-0");
+    catalog::cause(&lab, &[Stopped, DatabaseDamaged, DatabaseDamaged]);
+    // As if etcd had been killed before it committed its database.
+    lab.exec("etcd-1", &format!("cp -a /root/db {MEMBER}/snap/db"));
+
+    ends(&lab, &FULL, 0);
+    lab.etcdctl_at(&THREE, &["put", "key-0", "value"]).expect_success();
+    assert_eq!(lab.keys_of_voters(&THREE), keys);
 }
 
 /// A recovery ends in this state if a new member gets a snapshot after the compaction.

@@ -2,11 +2,19 @@
 
 use std::collections::BTreeSet;
 
-use super::super::proto::{number, numbers};
+use super::super::proto::{first_bytes, number, numbers};
 use super::leases;
 use super::message::{ENTRY_CONF_CHANGE, HardState, LogEntry, MemberChange, OldRequest, kind};
 use super::span::WalSpan;
 use super::v2_keys::{V2Change, V2Requests};
+
+/// The field of a request that concerns alarms.
+const ALARM: u64 = 10;
+/// The field of its action, and the values of that field.
+const ALARM_ACTION: u64 = 1;
+const LIST_ALARMS: u64 = 0;
+const RAISE_ALARM: u64 = 1;
+const DISARM_ALARM: u64 = 2;
 
 /// A position in raft's log. Like in raft, the term is compared first.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -64,6 +72,8 @@ pub struct ReplayedLog {
     pub requests: Vec<u64>,
     /// The leases of these requests, each with its key if that may be a lock.
     pub leased: BTreeSet<(String, u64)>,
+    /// The member and the kind of each alarm that these requests raise, and do not disarm again.
+    pub alarms: BTreeSet<(u64, u64)>,
     /// The request ID of the last entry, or 0.
     pub last_request: u64,
     /// The last segment, and the offset after its last valid record.
@@ -191,8 +201,18 @@ impl ReplayedLog {
         if entry.index > self.applied && is_v3_request(entry.data) && !is_read_only(entry.data) {
             self.requests.push(entry.index);
             leases::collect(entry.data, &mut self.leased);
+            self.track_alarm(entry.data);
         }
         Ok(())
+    }
+
+    fn track_alarm(&mut self, request: &[u8]) {
+        let Some([action, member, kind]) = first_bytes(request, ALARM).and_then(numbers) else { return };
+        if action == RAISE_ALARM {
+            self.alarms.insert((member, kind));
+        } else if action == DISARM_ALARM {
+            self.alarms.remove(&(member, kind));
+        }
     }
 }
 
@@ -220,10 +240,6 @@ pub const AUTH_READS: [u64; 6] = [1012, 1013, 1102, 1106, 1107, 1202];
 /// Whether the request passes through Raft, but changes no data. etcd saves the consistent index only with a write or at
 /// a shutdown, so the logins and probes of a health check would look like data that the database lacks.
 fn is_read_only(request: &[u8]) -> bool {
-    const ALARM: u64 = 10;
-    const ALARM_ACTION: u64 = 1;
-    const LIST_ALARMS: u64 = 0;
-
     let is_query = |(field, message): (u64, &[u8])| {
         AUTH_READS.contains(&field) || field == ALARM && number(message, ALARM_ACTION) == Some(LIST_ALARMS)
     };

@@ -6,7 +6,7 @@ use super::MemberDir;
 use super::listing::Listing;
 use crate::cluster::member::{Id, Member};
 use crate::etcd_files::judge::Judged;
-use crate::etcd_files::summary::Summary;
+use crate::etcd_files::summary::{Summary, alarm_name};
 use crate::etcd_files::voters::{AppliedMembers, Voters, added_members};
 use crate::etcd_files::wal::FIRST_TERM;
 use crate::etcd_files::wal::ReplayedLog;
@@ -84,6 +84,7 @@ fn fill_from_database(data_dir: &mut DataDirState, dir: &MemberDir<'_>, log: &Re
     data_dir.consistent_index = summary.applied_index;
     data_dir.revision = summary.revision;
     data_dir.alarms.clone_from(&summary.alarms);
+    data_dir.unapplied_alarms = log.alarms.iter().filter_map(|(_, kind)| alarm_name(*kind)).collect();
     data_dir.auth_enabled = summary.auth;
     data_dir.kubernetes = summary.kubernetes;
     data_dir.leased.clone_from(&summary.leased);
