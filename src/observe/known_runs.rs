@@ -107,10 +107,18 @@ impl KnownRuns {
 
     /// Whether the last run on this host took it out of the cluster, so that its fence is meant to stay.
     pub fn has_departed(&self, host: &String) -> bool {
-        let last = self.summaries().find(|run| run.changes.settled.contains(host) || run.changes.joined.contains(host));
-        last.is_some_and(|run| {
-            run.is_done() && run.changes.departed.contains(host) && !run.changes.joined.contains(host)
-        })
+        let mut has_recovered_since = false;
+        for run in self.summaries() {
+            if run.changes.joined.contains(host) {
+                return false;
+            }
+            if run.changes.settled.contains(host) {
+                // A later recovery that succeeded without this host has finished the work of a run that failed.
+                return run.changes.departed.contains(host) && (run.is_done() || has_recovered_since);
+            }
+            has_recovered_since |= run.is_done() && run.is_recovery();
+        }
+        false
     }
 }
 
@@ -175,6 +183,25 @@ pub(crate) mod tests {
         let known = KnownRuns::default().with_host_summaries(&cluster(), [("etcd-1", &[neighbor, renamed][..])]);
         let [KnownRun { summary, .. }] = known.all() else { panic!("{known:?}") };
         assert_eq!((summary.hosts.as_slice(), summary.changes.unfenced.len()), (&["etcd-1".to_owned()][..], 0));
+    }
+
+    #[test]
+    fn a_host_that_a_failed_recovery_abandoned_has_departed_once_another_recovery_succeeds() {
+        let host = "etcd-2".to_owned();
+        let mut failed = ended(sample(2, "recover-full"), Some(RunOutcome::Failed));
+        failed.changes.settled = vec![host.clone()];
+        failed.changes.departed = vec![host.clone()];
+        let has_departed_with =
+            |other: RunSummary| KnownRuns::from_local(&cluster(), [failed.clone(), other]).has_departed(&host);
+
+        assert!(has_departed_with(sample(3, "recover-full")));
+        assert!(!has_departed_with(sample(1, "recover-full")));
+        assert!(!has_departed_with(sample(3, "backup")));
+        assert!(!has_departed_with(ended(sample(3, "recover-full"), Some(RunOutcome::Failed))));
+
+        let mut rejoined = sample(3, "recover-full");
+        rejoined.changes.joined = vec![host.clone()];
+        assert!(!has_departed_with(rejoined));
     }
 
     #[test]
