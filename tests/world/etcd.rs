@@ -173,7 +173,7 @@ impl State {
         if !self.hosts[host].up {
             return Err(refused(Fault::Connect, what, endpoint, "No route to host (os error 113)"));
         }
-        if !self.bastion_reaches(host) {
+        if !self.bastion_reaches(host) || self.latent.closed_client_ports.contains(&host) {
             return Err(CallError::new(Fault::Timeout, what, endpoint, "no answer within the bound"));
         }
 

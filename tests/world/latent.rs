@@ -17,6 +17,8 @@ pub(super) struct Latent {
     pub(super) auth_disabled: bool,
     pub(super) denies_hashes: bool,
     pub(super) drops_large_packets: BTreeSet<usize>,
+    /// The hosts on which a firewall drops the bastion's connections to etcd. SSH works.
+    pub(super) closed_client_ports: BTreeSet<usize>,
     pub(super) expired_ca: Option<Arc<Certificate>>,
     /// The hosts whose data volume is not in /etc/fstab.
     undeclared_mounts: BTreeSet<usize>,
@@ -60,6 +62,10 @@ impl World {
         let mut state = self.state();
         let host = state.find(host).unwrap();
         state.latent.drops_large_packets.insert(host);
+    }
+
+    pub fn close_client_port(&self, host: &str) {
+        self.with_host(host, |state, index| state.latent.closed_client_ports.insert(index));
     }
 
     /// From its next start, the member rejects ordinary writes.

@@ -46,6 +46,19 @@ fn a_start_is_suggested_instead_of_a_replacement_only_if_etcd_did_not_crash() {
     assert!(!suggests_start(&world));
 }
 
+#[test]
+fn a_restore_keeps_the_old_data_of_a_serving_cluster_whose_majority_is_out_of_reach() {
+    let (world, cluster) = backed_up(V35);
+    world.close_client_port("etcd-2");
+    world.close_client_port("etcd-3");
+
+    // The backup is current, but clients can write until the members stop.
+    let plan = Asked::default().planned(&world, &cluster);
+    assert!(plan.baseline.model.is_quorum_unreachable(), "{:#?}", plan.baseline.model);
+    let next_steps = afterwards(&plan);
+    assert!(next_steps.contains("It may have the only copy of the lost writes"), "{next_steps}");
+}
+
 /// As after a failed login, the plan sees no quorum that it could take away.
 #[test]
 fn fencing_all_members_needs_the_cluster_name_even_if_none_responds() {

@@ -289,7 +289,7 @@ impl<'a> Briefing<'a> {
         }
 
         let data = format!("the old data (*.etcdops-{}.old)", self.context.run);
-        if self.loss.is_in_old_data() || self.remains.model.has_quorum() {
+        if self.loss.is_in_old_data() || self.remains.is_serving {
             self.add_next_step(format!("Keep {data}. It may have the only copy of the lost writes."), "");
         } else {
             self.add_next_step(format!("Later, delete {data}"), "etcdops clean");

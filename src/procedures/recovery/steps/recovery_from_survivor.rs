@@ -243,8 +243,7 @@ impl<'a> Rebuild<'a> {
 
         // Discarded members that still serve may have accepted writes, which are lost as well.
         let mut loss = assessment.survivor_loss(data_dir);
-        let is_serving =
-            |host: &str| remains.model.has_quorum() && remains.model.on_host(host).is_some_and(|member| member.up);
+        let is_serving = |host: &str| remains.is_serving && remains.model.on_host(host).is_some_and(|member| member.up);
         let serving: Vec<String> =
             discarded.iter().copied().filter(|host| is_serving(host)).map(str::to_owned).collect();
         if !serving.is_empty() {

@@ -74,7 +74,7 @@ impl Revisions {
 
         // Without a quorum nothing adds to a WAL, and what it has beyond its database may be requests of clients.
         let reached = highest_after_replay(remains, kept, revision.cluster.or(known.cluster_id));
-        let in_logs = if remains.model.has_quorum() { 0 } else { reached.saturating_sub(lost.highest) };
+        let in_logs = if remains.is_serving { 0 } else { reached.saturating_sub(lost.highest) };
 
         let ever = highest_ever(remains, known, lost.highest);
         let raise = wanted.raise.unwrap_or(kubernetes || backup.rewound().is_some());
