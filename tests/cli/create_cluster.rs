@@ -1,5 +1,7 @@
 //! What `etcdops create-cluster` refuses before it connects to a host.
 
+use std::process::Command;
+
 use crate::support::cli::Cli;
 
 const INVENTORY: &str = "\
@@ -27,4 +29,19 @@ fn a_key_in_the_place_of_a_new_one_refuses_the_plan_like_the_run() {
 
     assert_eq!(std::fs::read_to_string(key).unwrap(), "an older key");
     assert!(!cli.work().join("pki/ca.crt").exists());
+}
+
+#[test]
+fn the_hint_for_an_existing_key_moves_it_aside() {
+    let cli = Cli::new();
+    cli.write("etcdops.yaml", INVENTORY);
+    let key = cli.write("pki/ca.key", "an older key");
+    let refusal = cli.run(["create-cluster", "--tls", "--plan"]).code(3).stderr;
+
+    let hint = &refusal[refusal.find("mv -i").unwrap()..];
+    let status = Command::new("sh").args(["-c", hint]).current_dir(cli.work()).status().unwrap();
+    assert!(status.success(), "{hint}");
+
+    assert_eq!(std::fs::read_to_string(key.with_extension("key.old")).unwrap(), "an older key");
+    cli.run(["create-cluster", "--tls", "--plan"]).stderr_contains(&["A new CA will be created"]);
 }

@@ -1,7 +1,8 @@
 //! Sends the brief queries that reach a host at the same moment as one request.
 //!
 //! Each query adds itself to the host's queue and yields once, so that the other queries of its round can do the same.
-//! The first one that continues sends them all. The host runs them one after another, each in its own subshell.
+//! The first one that continues sends them all. The host runs them one after another, each in its own subshell. A query
+//! that fails does not affect the others, but one that hangs makes them all time out.
 
 use std::sync::Mutex;
 use std::time::{Duration, Instant};

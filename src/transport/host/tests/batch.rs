@@ -1,11 +1,13 @@
 //! Queries that share a request.
 
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use futures_util::FutureExt;
 use futures_util::future::join_all;
 
 use super::*;
+use crate::op::host::script::Script;
+use crate::transport::host::shell::Feed;
 
 impl World {
     fn count_requests(&self) -> u64 {
@@ -50,6 +52,21 @@ async fn a_failed_query_does_not_affect_the_others_of_its_request() {
     assert_eq!((error.fault, error.operation.as_str()), (Fault::InvalidResponse, "read the run marker"));
     assert_eq!(invalid.unwrap_err().fault, Fault::Unsupported);
     assert_eq!(state.content.as_ref(), Some(&paths[0]));
+    assert_eq!(world.count_requests(), 1);
+}
+
+#[tokio::test]
+async fn a_script_that_exits_on_the_host_does_not_end_the_others_of_its_request() {
+    let world = World::new();
+    let paths = world.create_files(1);
+    let state = world.hosts.host_state("h", "exit").unwrap();
+    let queued_ms = AtomicU64::new(0);
+    let call = world.hosts.new_call(&state, "exit".to_owned(), TIMEOUT, &queued_ms, &NoProgress);
+    let exit = call.scripts().step(&Script::new(&[], "exit 7"), Feed::Lifeline);
+
+    let (exited, other) = tokio::join!(biased; call.run_batched(exit), world.stat(&paths[0]));
+    assert_eq!(exited.unwrap_err().message, "the host's shell exited with status 7");
+    assert_eq!(other.content.as_ref(), Some(&paths[0]));
     assert_eq!(world.count_requests(), 1);
 }
 
