@@ -15,6 +15,8 @@ use std::collections::HashMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use futures_util::future::select_ok;
+
 use self::link::Link;
 use self::rpc::carry_out;
 use self::stream_timeout::StallDetector;
@@ -111,44 +113,51 @@ impl Etcd {
             }
         }
 
-        let token = match link.log_in(credentials, op.description()).await {
-            Err(error) if errors::of_learner(&error) => self.log_in_elsewhere(link, credentials, op, error).await?,
-            ended => ended?,
-        };
+        let token = self.log_in(link, credentials, op.description()).await?;
 
         // Authentication may have been enabled since.
         let has_no_token = link.is_auth_disabled().await;
         match carry_out(link, op, watch).await {
             Err(error) if errors::token_expired(&error) || has_no_token && error.fault == Fault::Auth => {
                 link.forget(token).await;
-                link.log_in(credentials, op.description()).await?;
+                self.log_in(link, credentials, op.description()).await?;
                 carry_out(link, op, watch).await
             }
             ended => ended,
         }
     }
 
-    /// Logs in at another member: a learner accepts no login, but knows the tokens that voters issue.
-    async fn log_in_elsewhere(
-        &self,
-        link: &Link,
-        credentials: &Guarded<Credentials>,
-        op: &EtcdOp,
-        mut error: CallError,
-    ) -> Result<u64, CallError> {
-        let others: Vec<Arc<Link>> =
+    /// Returns the number of the login. A learner accepts no login, but knows the tokens that voters issue.
+    async fn log_in(&self, link: &Link, credentials: &Guarded<Credentials>, what: &str) -> Result<u64, CallError> {
+        let mut error = match link.log_in(credentials, what).await {
+            Err(error) if errors::of_learner(&error) => error,
+            ended => return ended,
+        };
+
+        let mut others: Vec<Arc<Link>> =
             lock(&self.links).values().filter(|other| other.endpoint != link.endpoint).cloned().collect();
-        for other in others {
-            if !link.log_in_at(&other).await {
-                continue;
-            }
-            match link.log_in(credentials, op.description()).await {
+        while let Some(index) = log_in_to_any(&others, credentials, what).await {
+            link.send_logins_to(&others.swap_remove(index));
+            match link.log_in(credentials, what).await {
                 Err(again) => error = again,
                 ended => return ended,
             }
         }
         Err(error)
     }
+}
+
+/// The index of the first link that has a login. All are tried at once, because any of them may hang.
+async fn log_in_to_any(links: &[Arc<Link>], credentials: &Guarded<Credentials>, what: &str) -> Option<usize> {
+    if links.is_empty() {
+        return None;
+    }
+
+    let logins = links
+        .iter()
+        .enumerate()
+        .map(|(index, link)| Box::pin(async move { link.log_in(credentials, what).await.map(|_| index) }));
+    select_ok(logins).await.ok().map(|(index, _)| index)
 }
 
 /// Drops the connection and the login of a call that was cancelled or got no response: after a restore etcd does not refuse a token of

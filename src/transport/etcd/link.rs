@@ -138,13 +138,9 @@ impl Link {
         Ok(login.count)
     }
 
-    /// Sends logins to this other endpoint from now on. `false`: it has no login itself, so it may not be allowed the password.
-    pub(super) async fn log_in_at(&self, other: &Self) -> bool {
-        let has_login = other.logged_in().await;
-        if has_login {
-            *lock(&self.elsewhere) = Some(other.channel.clone());
-        }
-        has_login
+    /// Sends logins to this other endpoint from now on. It must have logged in itself, which shows that it is allowed the password.
+    pub(super) fn send_logins_to(&self, other: &Self) {
+        *lock(&self.elsewhere) = Some(other.channel.clone());
     }
 
     /// The token of this login is no longer accepted.

@@ -6,7 +6,7 @@ use etcdops::base::duration::Span;
 use etcdops::base::secret::Secret;
 use etcdops::cluster::observed::CauseKind;
 use etcdops::observe::{Depth, Evidence, observe_with_evidence};
-use etcdops::op::{Call, CallTarget, EtcdOp, NoProgress};
+use etcdops::op::{Call, CallTarget, EtcdOp, EtcdResponse, NoProgress, Reply};
 use etcdops::procedures::health::verdict::ClusterVerdict;
 use etcdops::transport::Transport;
 use etcdops::transport::etcd::Credentials;
@@ -56,6 +56,29 @@ async fn a_member_that_also_advertises_a_url_without_tls_gets_no_password_there(
     let heard = heard.lock().unwrap();
     let message = String::from_utf8_lossy(&heard);
     assert!(!message.contains("secret"), "{message}");
+}
+
+/// A learner accepts no login. The status of etcd 3.4 needs none, so the voter is known but has not been logged in to.
+#[tokio::test]
+async fn a_learner_can_be_queried_before_any_login_to_a_voter() {
+    let mut etcds = Etcds::start("3.4.23", 1, false, &[]);
+    until(&cluster_of(&etcds), "healthy", all_healthy).await;
+    etcds.control(0, &["put", "key", "value"]);
+    with_auth(&etcds);
+    let learner = etcds.prepare("e2");
+    let peer_url = etcds.peer_url(learner);
+    etcds.control(0, &["--user=root:secret", "member", "add", "e2", "--learner", "--peer-urls", &peer_url]);
+    etcds.start_again(learner);
+    let cluster = cluster_of(&etcds);
+    until(&cluster, "the learner responds", all_healthy).await;
+
+    let credentials = Credentials { user: "root".to_owned(), password: Secret::new("secret".to_owned()) };
+    let transport = transport(&cluster, Some(credentials));
+    let call = |index, op| Call { to: CallTarget::Etcd { endpoint: etcds.url(index), op }, timeout: Span::seconds(30) };
+    transport.perform(&call(0, EtcdOp::Status), &NoProgress).await.unwrap();
+    let counted = transport.perform(&call(learner, EtcdOp::CountKeys { revision: 0 }), &NoProgress).await;
+
+    assert!(matches!(counted, Ok(Reply::Etcd(EtcdResponse::Counted { keys: 1, .. }))), "{counted:?}");
 }
 
 /// Each row says that it is a matter of who asks, and nothing that is secret.
