@@ -104,6 +104,15 @@ impl Leased {
         self.patroni.iter().find(|cluster| cluster.prefix == prefix)
     }
 
+    /// Adds the alarms that only the WAL raises.
+    pub fn add_unapplied_alarms(&mut self, alarms: &BTreeSet<(u64, u64)>) {
+        for alarm in alarms {
+            if !self.alarms.contains(alarm) {
+                self.alarms.push(*alarm);
+            }
+        }
+    }
+
     /// Adds requests that only the WAL has: each put with its lease or 0, and each grant with an empty key.
     pub fn add_unapplied<'a>(&mut self, requests: impl IntoIterator<Item = &'a (String, u64)>) {
         let mut known: BTreeSet<u64> = self.leases.iter().copied().collect();

@@ -7,9 +7,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
 use super::leased::{Leased, Patroni, UNREACHED};
-
-/// `AlarmRequest.action`.
-const DEACTIVATE: u64 = 2;
+use super::wal::DISARM_ALARM;
 
 /// The changes that etcd applies to recovered data before it serves clients.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -86,7 +84,7 @@ impl Revocation {
     /// The encoded requests. Their IDs are `base + 1`, `base + 2` and so on, and so are those of new leases.
     pub fn requests(&self, base: u64, recovered: &Leased) -> Vec<Vec<u8>> {
         let disarm = self.alarms.iter().map(|&(member, kind)| Request {
-            alarm: Some(Numbers { first: DEACTIVATE, second: member, third: kind }),
+            alarm: Some(Numbers { first: DISARM_ALARM, second: member, third: kind }),
             ..Request::default()
         });
         let revoke = self

@@ -57,7 +57,7 @@ pub struct DataDirState {
     pub members: Vec<Member>,
     /// It contains keys of the v2 API, which are outside the database.
     pub v2_data: bool,
-    /// The alarms in the database, such as `NOSPACE`.
+    /// The alarms in the database, such as `NOSPACE`. Most callers need [`Self::alarms_after_replay`].
     pub alarms: Vec<String>,
     /// The alarms that the unapplied requests raise.
     pub unapplied_alarms: Vec<String>,
@@ -236,8 +236,8 @@ impl DataDirState {
     }
 
     /// The alarms that may be active once etcd has applied the WAL.
-    pub fn alarms_after_replay(&self) -> BTreeSet<&str> {
-        self.alarms.iter().chain(&self.unapplied_alarms).map(String::as_str).collect()
+    pub fn alarms_after_replay(&self) -> BTreeSet<&String> {
+        self.alarms.iter().chain(&self.unapplied_alarms).collect()
     }
 
     /// Whether a restore also applies the entries that are only in the WAL.

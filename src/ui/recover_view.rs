@@ -46,7 +46,7 @@ fn data_dir_document((host, data_dir): &(String, Result<DataDirState, CallError>
         "revision": data.map(|data_dir| data_dir.revision),
         "db_size": data.map(|data_dir| data_dir.db_size),
         "v2_data": data.map(|data_dir| data_dir.v2_data),
-        "alarms": lines(|data_dir| &data_dir.alarms),
+        "alarms": read.map(DataDirState::alarms_after_replay).unwrap_or_default(),
         "damage": lines(|data_dir| &data_dir.damage),
         "notes": lines(|data_dir| &data_dir.notes),
         "cause": data_dir.as_ref().err().map(|error| &error.message),

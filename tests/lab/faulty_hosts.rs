@@ -157,8 +157,7 @@ fn a_full_database_is_defragmented() {
     }
 }
 
-#[test]
-fn an_alarm_that_is_only_in_the_wal_is_disarmed() {
+fn recover_with_an_alarm_only_in_the_wal(command: &[&str]) {
     let (lab, keys) = with_keys(&["--set", "ETCD_QUOTA_BACKEND_BYTES=4194304"]);
     persist_writes(&lab, "etcd-1");
     lab.exec("etcd-1", &format!("cp -a {MEMBER}/snap/db /root/db"));
@@ -167,9 +166,22 @@ fn an_alarm_that_is_only_in_the_wal_is_disarmed() {
     // As if etcd had been killed before it committed its database.
     lab.exec("etcd-1", &format!("cp -a /root/db {MEMBER}/snap/db"));
 
-    ends(&lab, &FULL, 0);
+    let menu: serde_json::Value = serde_json::from_str(&lab.etcdops(&["recover", "-o", "json"]).stdout).unwrap();
+    assert_eq!(menu["copies"][0]["alarms"], serde_json::json!(["NOSPACE"]), "{menu:#}");
+
+    ends(&lab, command, 0);
     lab.etcdctl_at(&THREE, &["put", "key-0", "value"]).expect_success();
     assert_eq!(lab.keys_of_voters(&THREE), keys);
+}
+
+#[test]
+fn an_alarm_that_is_only_in_the_wal_is_disarmed() {
+    recover_with_an_alarm_only_in_the_wal(&FULL);
+}
+
+#[test]
+fn an_alarm_that_is_only_in_the_wal_does_not_survive_a_restore() {
+    recover_with_an_alarm_only_in_the_wal(&["recover", "--from-copy", "etcd-1", "--yes"]);
 }
 
 /// A recovery ends in this state if a new member gets a snapshot after the compaction.

@@ -8,14 +8,12 @@ use prost::Message;
 use super::super::proto::numbers;
 use super::super::source::FileSource;
 use super::super::summary::big_endian;
-use super::super::wal::Entries;
+use super::super::wal::{DISARM_ALARM, Entries, RAISE_ALARM};
 use super::replica::Replica;
 use super::request::{AlarmRequest, Grant, RaftRequest, Txn};
 
 const NOSPACE: u64 = 1;
 const CORRUPT: u64 = 2;
-const RAISE: i32 = 1;
-const DISARM: i32 = 2;
 const MAX_LEASE_SECONDS: i64 = 9_000_000_000;
 
 /// Of several verdicts on one request, the greatest applies.
@@ -91,7 +89,7 @@ impl Admission {
             {
                 state.has_auth = None;
             }
-            if request.alarm.is_some_and(|alarm| matches!(alarm.action, RAISE | DISARM)) {
+            if request.alarm.is_some_and(|alarm| matches!(alarm.action, RAISE_ALARM | DISARM_ALARM)) {
                 state.alarms = None;
             }
             if let Some(grant) = request.grant {
@@ -180,11 +178,14 @@ impl Admission {
     fn track_alarm(&mut self, request: AlarmRequest) {
         let Some(alarms) = &mut self.alarms else { return };
         let alarm = (request.member, request.kind);
-        if request.action == RAISE {
+        if request.action == RAISE_ALARM {
             alarms.insert(alarm);
         }
         // Some versions stop enforcing the other kind as well, until their next start.
-        if request.action == DISARM && alarms.remove(&alarm) && alarms.iter().any(|(_, kind)| *kind != request.kind) {
+        if request.action == DISARM_ALARM
+            && alarms.remove(&alarm)
+            && alarms.iter().any(|(_, kind)| *kind != request.kind)
+        {
             self.alarms = None;
         }
     }

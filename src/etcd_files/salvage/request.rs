@@ -174,8 +174,8 @@ pub(super) struct Revoke {
 #[derive(Clone, Copy, PartialEq, prost::Message)]
 pub(super) struct AlarmRequest {
     /// 1: raised, 2: disarmed.
-    #[prost(int32, tag = "1")]
-    pub(super) action: i32,
+    #[prost(uint64, tag = "1")]
+    pub(super) action: u64,
     #[prost(uint64, tag = "2")]
     pub(super) member: u64,
     /// 1: no space, 2: corrupt.

@@ -4,6 +4,7 @@
 //! bytes of padding), then a record. Each record has the CRC-32C over the data of all records so far, across segments. The last segment is
 //! preallocated with zeros, so a length of zero marks its end.
 
+mod alarms;
 #[cfg(not(etcdops_reader))]
 mod append;
 #[cfg(not(etcdops_reader))]
@@ -25,6 +26,8 @@ mod v2_names;
 #[cfg(test)]
 pub(super) mod tests;
 
+#[cfg(not(etcdops_reader))]
+pub use alarms::{DISARM_ALARM, RAISE_ALARM};
 #[cfg(not(etcdops_reader))]
 pub use append::{Appendix, SegmentWriter};
 #[cfg(not(etcdops_reader))]

@@ -114,6 +114,7 @@ impl SegmentReader {
     pub fn finish(mut self) -> ReplayedLog {
         self.log.count_unapplied();
         self.log.settle_v2_keys();
+        self.log.settle_alarms();
         self.log.end = (self.segment, self.at);
         self.log.crc = self.crc;
         self.log

@@ -2,19 +2,12 @@
 
 use std::collections::BTreeSet;
 
-use super::super::proto::{first_bytes, number, numbers};
+use super::super::proto::{number, numbers};
+use super::alarms::{ALARM_FIELD, AlarmRequests, LIST_ALARMS};
 use super::leases;
 use super::message::{ENTRY_CONF_CHANGE, HardState, LogEntry, MemberChange, OldRequest, kind};
 use super::span::WalSpan;
 use super::v2_keys::{V2Change, V2Requests};
-
-/// The field of a request that concerns alarms.
-const ALARM: u64 = 10;
-/// The field of its action, and the values of that field.
-const ALARM_ACTION: u64 = 1;
-const LIST_ALARMS: u64 = 0;
-const RAISE_ALARM: u64 = 1;
-const DISARM_ALARM: u64 = 2;
 
 /// A position in raft's log. Like in raft, the term is compared first.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -72,8 +65,11 @@ pub struct ReplayedLog {
     pub requests: Vec<u64>,
     /// The leases of these requests, each with its key if that may be a lock.
     pub leased: BTreeSet<(String, u64)>,
-    /// The member and the kind of each alarm that these requests raise, and do not disarm again.
+    /// The member and the kind of each alarm that these requests may leave active.
     pub alarms: BTreeSet<(u64, u64)>,
+    /// The state from which `alarms` is derived.
+    #[cfg_attr(not(etcdops_reader), serde(skip))]
+    pub alarm_requests: AlarmRequests,
     /// The request ID of the last entry, or 0.
     pub last_request: u64,
     /// The last segment, and the offset after its last valid record.
@@ -95,6 +91,11 @@ impl ReplayedLog {
     /// Decides which v2 deletions have taken effect.
     pub(super) fn settle_v2_keys(&mut self) {
         self.v2_changes = std::mem::take(&mut self.v2_requests).into_changes(self.state.commit.max(self.applied));
+    }
+
+    /// Decides which alarms may be active.
+    pub(super) fn settle_alarms(&mut self) {
+        self.alarms = std::mem::take(&mut self.alarm_requests).into_raised(self.state.commit);
     }
 
     /// Applies a record. The error is its fault.
@@ -177,6 +178,7 @@ impl ReplayedLog {
         }
         if entry.index < next {
             self.v2_requests.truncate(entry.index);
+            self.alarm_requests.truncate(entry.index);
         }
         if entry.index != next {
             self.term_starts.retain(|start| start.index < entry.index && entry.index < next);
@@ -201,18 +203,9 @@ impl ReplayedLog {
         if entry.index > self.applied && is_v3_request(entry.data) && !is_read_only(entry.data) {
             self.requests.push(entry.index);
             leases::collect(entry.data, &mut self.leased);
-            self.track_alarm(entry.data);
+            self.alarm_requests.apply(entry.index, entry.data);
         }
         Ok(())
-    }
-
-    fn track_alarm(&mut self, request: &[u8]) {
-        let Some([action, member, kind]) = first_bytes(request, ALARM).and_then(numbers) else { return };
-        if action == RAISE_ALARM {
-            self.alarms.insert((member, kind));
-        } else if action == DISARM_ALARM {
-            self.alarms.remove(&(member, kind));
-        }
     }
 }
 
@@ -240,8 +233,10 @@ pub const AUTH_READS: [u64; 6] = [1012, 1013, 1102, 1106, 1107, 1202];
 /// Whether the request passes through Raft, but changes no data. etcd saves the consistent index only with a write or at
 /// a shutdown, so the logins and probes of a health check would look like data that the database lacks.
 fn is_read_only(request: &[u8]) -> bool {
+    const ALARM_ACTION: u64 = 1;
+
     let is_query = |(field, message): (u64, &[u8])| {
-        AUTH_READS.contains(&field) || field == ALARM && number(message, ALARM_ACTION) == Some(LIST_ALARMS)
+        AUTH_READS.contains(&field) || field == ALARM_FIELD && number(message, ALARM_ACTION) == Some(LIST_ALARMS)
     };
     leases::messages(request).any(is_query) || is_read_only_transaction(request)
 }

@@ -130,6 +130,31 @@ fn a_lock_is_found_after_any_number_of_leased_keys() {
 }
 
 #[test]
+fn an_alarm_counts_unless_it_is_overwritten_or_certainly_disarmed() {
+    const RAISE: &[u8] = b"\x52\x06\x08\x01\x10\x07\x18\x01";
+    const DISARM: &[u8] = b"\x52\x06\x08\x02\x10\x07\x18\x01";
+    const PUT: &[u8] = b"\x22\x03\x0a\x01k";
+
+    for (entries, commit, is_raised) in [
+        (&[(1, RAISE)][..], 0, true),
+        (&[(1, RAISE), (2, DISARM)], 2, false),
+        (&[(1, RAISE), (2, DISARM)], 1, true),
+        (&[(1, RAISE), (2, DISARM), (2, PUT)], 2, true),
+        (&[(1, PUT), (2, RAISE), (2, PUT)], 2, false),
+    ] {
+        let mut writer = Writer::begin(0);
+        for (term, (index, request)) in (1..).zip(entries) {
+            writer.entry(term, *index, request);
+        }
+        writer.state(3, commit);
+
+        let log = read(&[writer.with_tail(64)], 1 << 20).unwrap();
+
+        assert_eq!(log.alarms.contains(&(7, 1)), is_raised, "{entries:x?} with the commit index {commit}");
+    }
+}
+
+#[test]
 fn a_request_is_unapplied_only_if_it_can_write() {
     for (request, expected) in [
         // The nested transaction compares a key, puts it, or deletes it.

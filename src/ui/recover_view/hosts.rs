@@ -93,8 +93,8 @@ fn notes(data_dir: Result<&DataDirState, &CallError>, verbose: bool) -> Vec<Stri
         Err(error) if verbose || error.is_removable_obstacle() => return vec![error.message.clone()],
         Err(_) => return Vec::new(),
     };
-    let found = data_dir.damage.iter().chain(&data_dir.unread_reason).chain(&data_dir.notes).chain(&data_dir.alarms);
-    let mut notes: Vec<String> = found.cloned().collect();
+    let found = data_dir.damage.iter().chain(&data_dir.unread_reason).chain(&data_dir.notes);
+    let mut notes: Vec<String> = found.chain(data_dir.alarms_after_replay()).cloned().collect();
     if data_dir.v2_data {
         notes.push("has data of the v2 API, which snapshots do not contain".to_owned());
     }

@@ -15,7 +15,7 @@ impl BackupStore {
             revision: data_dir.revision_after_replay(),
             database_size: data_dir.db_size,
             members: data_dir.members.clone(),
-            alarms: data_dir.alarms.clone(),
+            alarms: data_dir.alarms_after_replay().into_iter().cloned().collect(),
             auth: data_dir.auth_enabled,
             clients: Some(ClientData { kubernetes: data_dir.kubernetes, ..ClientData::default() }),
             ..BackupContent::default()

@@ -317,7 +317,7 @@ impl Findings {
     pub(super) fn is_out_of_space(&self, sequence: &Sequence, backup: Option<&BackupFound>) -> bool {
         let on_source_host = sequence.source.as_ref().and_then(|host| self.data_dir_on(host));
         match on_source_host.or(backup.map(|backup| &backup.data)) {
-            Some(data) => data.alarms_after_replay().contains(NOSPACE),
+            Some(data) => data.alarms_after_replay().into_iter().any(|alarm| alarm == NOSPACE),
             None => self.evidence.alarms.iter().any(|alarm| alarm.kind == NOSPACE),
         }
     }

@@ -176,7 +176,7 @@ fn describe_data_dir(data_dir: &DataDirState, reason: &str) -> String {
     if data_dir.v2_data {
         text.push_str("; holds v2 data");
     }
-    for note in data_dir.unread_reason.iter().chain(&data_dir.notes).chain(&data_dir.alarms) {
+    for note in data_dir.unread_reason.iter().chain(&data_dir.notes).chain(data_dir.alarms_after_replay()) {
         text.push_str("; ");
         text.push_str(note);
     }

@@ -89,6 +89,7 @@ fn fill_from_database(data_dir: &mut DataDirState, dir: &MemberDir<'_>, log: &Re
     data_dir.kubernetes = summary.kubernetes;
     data_dir.leased.clone_from(&summary.leased);
     data_dir.leased.add_unapplied(&log.leased);
+    data_dir.leased.add_unapplied_alarms(&log.alarms);
     data_dir.samples = summary.sample.iter().cloned().collect();
     data_dir.database_intact = summary.fully_verified;
     if !summary.fully_verified {
