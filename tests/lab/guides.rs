@@ -27,7 +27,8 @@ impl Guide {
     }
 }
 
-fn follow_setup(station: &Workstation<'_>) {
+/// Returns the commands that precede an uninstallation.
+fn follow_setup(station: &Workstation<'_>) -> &'static str {
     let mut guide = Guide::parse(include_str!("../../docs/guide/setup.md"));
     // `lab::dist` and `lab::packages` test the two builds.
     station.run("root", &guide.take("make dist").replace("make dist", "")).expect_success();
@@ -39,7 +40,9 @@ fn follow_setup(station: &Workstation<'_>) {
     guide.take("hosts:");
     station.run("operator-a", guide.take("config check")).expect_success();
     station.run("operator-a", &format!("{}complete -p etcdops", guide.take("completions"))).expect_success();
+    let uninstall = guide.take("--remove-timer");
     assert_eq!(guide.0.next(), None);
+    uninstall
 }
 
 /// Returns the monitor's commands.
@@ -79,7 +82,7 @@ fn following_the_guides_leaves_a_quiet_monitor() {
     package(&built);
     lab.put(&built, "etcd-4", "/root/target/dist/etcdops_0_amd64.deb", "644");
     lab.etcdctl(&["put", "/guide/first", "v"]);
-    follow_setup(&station);
+    let uninstall = follow_setup(&station);
     let monitor = follow_team(&station);
     let assert_quiet = || assert!(station.run("monitor", monitor).expect_success().starts_with("ETCD OK"));
     assert_quiet();
@@ -100,6 +103,16 @@ fn following_the_guides_leaves_a_quiet_monitor() {
     wait_until("the timer has ended", || lab.exec("etcd-3", "find /run/etcdops -name 'debug-log*'").is_empty());
     assert_quiet();
     station.run("operator-b", "etcdops backup --offline etcd-3 --yes").expect_success();
+    assert_quiet();
+
+    let count_old_data = || {
+        let found = ["etcd-1", "etcd-2", "etcd-3"].map(|host| lab.exec(host, "find /var/lib/etcd -name '*.old'"));
+        found.concat().lines().count()
+    };
+    assert_eq!(count_old_data(), 3);
+    let confirmed = uninstall.replace(" off", " off --yes").replace("clean", "clean --all-hosts --yes");
+    station.run("operator-a", &confirmed).expect_success();
+    assert_eq!(count_old_data(), 1, "no backup has /guide/third");
     assert_quiet();
 
     let before = lab.exec("etcd-4", &format!("cat {INVENTORY}"));
