@@ -1,11 +1,13 @@
 //! Files and scripts from the users of earlier releases keep working. `tests/released/README.md` says how they were made.
 
+mod overrides;
 mod recovery;
 mod transcript;
 mod v0_2;
 mod v0_3;
 mod v0_4;
 mod v0_5;
+mod v0_6;
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -38,7 +40,7 @@ impl Release {
         format!("{}/{name}", self.0)
     }
 
-    /// The run that was killed.
+    /// The ID of the unfinished run.
     fn run(self) -> String {
         let journal = text(&self.file("journal.jsonl"));
         let first: Value = serde_json::from_str(journal.lines().next().unwrap()).unwrap();
@@ -48,6 +50,10 @@ impl Release {
     /// The user's `~/.local/state/etcdops`.
     fn put_state(self, state: &Path) {
         unpack(&self.file("state.tar.gz"), state);
+        self.put_journal(state);
+    }
+
+    fn put_journal(self, state: &Path) {
         let run = state.join("runs").join(self.run());
         fs::create_dir_all(&run).unwrap();
         let journal = text(&self.file("journal.jsonl"));
@@ -57,6 +63,13 @@ impl Release {
     /// The hosts and the bastion as the killed run has left them. `notice`: what it has written on the first two hosts.
     fn put_run(self, lab: &Lab, notice: &str) {
         self.put_state(&lab.bastion().home().join(".local/state/etcdops"));
+        self.put_host_files(lab);
+        lab.exec("etcd-1", &format!("echo '{notice}' >/etc/notice"));
+        lab.exec("etcd-2", &format!("echo '{notice}' >/etc/notice; touch /run/frozen"));
+    }
+
+    /// Replaces `/var/lib/etcdops` on each host.
+    fn put_host_files(self, lab: &Lab) {
         let journal = format!("/var/lib/etcdops/{}/journal", self.run());
         for host in HOSTS {
             lab.exec(host, "rm -rf /var/lib/etcdops; mkdir -m 700 /var/lib/etcdops; rm -f /run/frozen /run/read");
@@ -65,8 +78,6 @@ impl Release {
             lab.exec(host, &unpacked);
             lab.put(&fixture(&self.file("journal.jsonl")), host, &journal, "600");
         }
-        lab.exec("etcd-1", &format!("echo '{notice}' >/etc/notice"));
-        lab.exec("etcd-2", &format!("echo '{notice}' >/etc/notice; touch /run/frozen"));
     }
 
     /// The commands of `alone.txt` give the same results for the release's inventory and runbook.
@@ -134,11 +145,8 @@ fn every_command_and_flag_is_still_taken() {
     let mut now = etcdops::cli::command();
     now.build();
     let mut wrong = Vec::new();
-    for line in ["commands.txt", "0.2.0/commands.txt", "0.3.0/commands.txt", "0.4.0/commands.txt", "0.5.0/commands.txt"]
-        .map(text)
-        .concat()
-        .lines()
-    {
+    let directories = [".", "0.2.0", "0.3.0", "0.4.0", "0.5.0", "0.6.0"];
+    for line in directories.map(|directory| text(&Release(directory).file("commands.txt"))).concat().lines() {
         let words: Vec<&str> = line.split(' ').skip(1).collect();
         let end = words.iter().position(|word| !word.starts_with(char::is_lowercase));
         let (path, arguments) = words.split_at(end.unwrap_or(words.len()));

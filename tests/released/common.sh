@@ -73,14 +73,19 @@ kill_a_run() {
   await lab exec etcd-2 grep -rqs "$started" /var/lib/etcdops
   kill -9 "$(sed -n '1s/.*"pid":\([0-9]*\),.*/\1/p' "$journal")"
   wait "$run" || true
+  save_run "$here"
+}
 
-  cat "$journal" >"$here/journal.jsonl"
+# Saves $journal and the files on the hosts in the directory $1.
+save_run() {
+  cat "$journal" >"$1/journal.jsonl"
+  rm -rf "$home/hosts"
   for host in etcd-1 etcd-2 etcd-3; do
     mkdir -p "$home/hosts/$host"
     lab exec "$host" tar -C /var/lib/etcdops -c . | tar -C "$home/hosts/$host" -x
   done
   # The hosts' copies of the journal are the same as journal.jsonl.
-  pack -C "$home/hosts" --exclude=journal -c . >"$here/hosts.tar.gz"
+  pack -C "$home/hosts" --exclude=journal -c . >"$1/hosts.tar.gz"
 }
 
 # A history snapshot, an undo record, and a saved plan with its list of keys. `lab_with_keys` repeats these writes.
@@ -95,6 +100,36 @@ restore_keys() {
   lab etcdctl del /app/b
   etcdops restore-keys --prefix /app/b --from "$snapshot" --plan-out keys.plan
   cat "$home/keys.plan" >"$here/keys.plan.json"
+}
+
+# Saves the plans, a killed run and the state directory, and then finishes that run. Sets $backup.
+record_plans_and_state() {
+  restore_keys
+  etcdops backup --yes
+  backup=$(basename "$state"/backups/lab/*-snapshot)
+  etcdops health
+  etcdops replace-member etcd-3 --plan-out replace.plan
+  cat "$home/replace.plan" >"$here/replace.plan.json"
+  etcdops recover --from-backup "$backup" --plan-out recover.plan
+  cat "$home/recover.plan" >"$here/recover.plan.json"
+
+  kill_a_run
+  killed=$(basename "$(dirname "$journal")")
+  pack -C "$state" --exclude="./runs/$killed" -c . >"$here/state.tar.gz"
+
+  lab exec etcd-2 touch /run/read
+  lab exec etcd-3 touch /run/read
+  etcdops resume "$killed" --yes
+}
+
+# Saves a run of inspect.yaml that waits at its manual step, and then finishes that run.
+pause_a_run() {
+  cp "$here/inspect.yaml" "$home"
+  etcdops run ./inspect.yaml --set host=etcd-2 --yes </dev/null || [ $? = 5 ]
+  journal=$(grep -rl '"step":"frozen/inspect"' "$state"/runs/2*)
+  mkdir -p "$here/paused"
+  save_run "$here/paused"
+  etcdops resume "$(basename "$(dirname "$journal")")" --acknowledge frozen/inspect --yes
 }
 
 # A restore that has built the new data directories, and is killed while it waits for the clients to stop.

@@ -7,6 +7,7 @@ use etcdops::observe::record::LastKnown;
 use serde_json::Value;
 
 use super::{HOSTS, Release, add_to_inventory, fixture, lab_with_keys, left, text, unpack};
+use crate::support::cli::Cli;
 use crate::support::lab::Lab;
 
 const STATE: &str = ".local/state/etcdops";
@@ -24,7 +25,7 @@ pub(super) fn round_trip_plans_and_state(release: Release) {
     assert_eq!(serde_json::to_string_pretty(&LastKnown::parse(stored.as_bytes()).unwrap()).unwrap(), stored);
 }
 
-fn lab_with_state(release: Release) -> Lab {
+pub(super) fn lab_with_state(release: Release) -> Lab {
     let lab = lab_with_keys();
     unpack(&release.file("state.tar.gz"), &lab.bastion().home().join(STATE));
     lab
@@ -77,4 +78,20 @@ pub(super) fn resume_recovery(release: Release) {
     fs::create_dir(&directory).unwrap();
     fs::rename(journal, directory.join("journal.jsonl")).unwrap();
     assert_restores(&lab, &["resume", run, "--yes"]);
+}
+
+pub(super) fn assert_pin_keeps_backup(release: Release) {
+    let cli = Cli::new();
+    cli.write("etcdops.yaml", "clusters: {lab: {endpoints: ['http://127.0.0.1:1']}}\n");
+    let state = cli.dir("state").join("etcdops");
+    release.put_state(&state);
+
+    let stored = text(&release.file("pin.json"));
+    let pin: Value = serde_json::from_str(&stored).unwrap();
+    let run = pin["run"].as_str().unwrap();
+    let backup = pin["backups"][0].as_str().unwrap();
+    std::fs::write(state.join(format!("backups/lab/.pin-{run}")), stored).unwrap();
+
+    let _ = cli.run(["backups", "remove", backup, "--yes"]).code(3).stderr_contains(&[run]);
+    assert!(state.join("backups/lab").join(backup).exists());
 }

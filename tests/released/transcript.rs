@@ -13,6 +13,10 @@ use crate::support::lab::Finished;
 /// With this variable the transcripts are written again, by the program that it names: the released one.
 const RELEASED: &str = "ETCDOPS_RELEASED";
 
+pub fn is_recording() -> bool {
+    std::env::var_os(RELEASED).is_some()
+}
+
 pub fn program() -> PathBuf {
     std::env::var_os(RELEASED).map_or_else(|| crate::support::cli::binary_path().to_owned(), PathBuf::from)
 }
@@ -62,7 +66,7 @@ pub fn holds(path: &Path, mut ask: impl FnMut(&Asked<'_>) -> Finished) {
         }
         anew.push(format!("{}\n{}\n", asked.line, found.join("\n")));
     }
-    if std::env::var_os(RELEASED).is_some() {
+    if is_recording() {
         etcdops::base::files::write_private(path, anew.join("\n").as_bytes()).unwrap();
         return;
     }

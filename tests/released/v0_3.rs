@@ -1,13 +1,10 @@
 //! The fixtures of release 0.3.0.
 
 use std::fs;
-use std::path::Path;
 
-use etcdops::engine::runbook::Catalogue;
-use etcdops::engine::runbook::embedded::{EMBEDDED, PARTS};
 use serde_json::Value;
 
-use super::{HOSTS, Release, lab_with_keys, unpack};
+use super::{HOSTS, Release, lab_with_keys, overrides, unpack};
 use crate::support::cli::Cli;
 use crate::support::s3::entries;
 
@@ -71,48 +68,10 @@ fn on_hosts_key_lists_undo_records_and_remembered_services_are_used() {
 
 #[test]
 fn no_copy_of_a_built_in_runbook_makes_another_runbook_invalid() {
-    let copies = tempfile::tempdir().unwrap();
-    unpack(&RELEASE.file("runbooks.tar.gz"), copies.path());
-    let assert_valid = |directory: &Path| {
-        let catalogue = Catalogue::open(directory).unwrap();
-        for entry in catalogue.entries() {
-            assert_eq!(catalogue.first_error(entry), None, "{} with {:?}", entry.name, entries(directory));
-        }
-    };
-    assert_valid(copies.path());
-    let is_included = |file: &String| {
-        let include = format!("include: {}", file.trim_end_matches(".yaml"));
-        EMBEDDED.iter().chain(PARTS).any(|(_, text)| text.contains(&include))
-    };
-    for name in entries(copies.path()).into_iter().filter(is_included) {
-        let alone = tempfile::tempdir().unwrap();
-        fs::copy(copies.path().join(&name), alone.path().join(&name)).unwrap();
-        assert_valid(alone.path());
-    }
+    overrides::assert_runbooks_stay_valid(RELEASE);
 }
 
 #[test]
 fn on_hosts_a_cluster_is_repaired_despite_copies_of_all_built_in_runbooks() {
-    let lab = lab_with_keys();
-    let directory = lab.bastion().home().join(".config/etcdops/runbooks");
-    unpack(&RELEASE.file("runbooks.tar.gz"), &directory);
-    lab.etcdops(&["backup", "--yes"]).expect_success();
-    fs::write(directory.join("backup.yaml"), "title: Nightly backup\nsteps: [{id: take, do: {backup.take: {}}}]")
-        .unwrap();
-    let warnings = |words: &[&str]| {
-        let plan: Value =
-            serde_json::from_str(&lab.etcdops(&[words, &["--plan", "-o", "json"]].concat()).expect_success()).unwrap();
-        plan["summary"]["warnings"].to_string()
-    };
-    let named = warnings(&["replace-member", "etcd-3"]);
-    assert!(named.contains("join-member.yaml overrides") && named.contains("`backup` is used instead of"), "{named}");
-    assert!(!named.contains("defrag.yaml"), "{named}");
-
-    for host in ["etcd-2", "etcd-3"] {
-        lab.exec(host, "systemctl stop etcd && rm -r /var/lib/etcd/*");
-    }
-    assert!(warnings(&["recover", "--from-backup"]).contains("recover-from-backup.yaml"));
-    assert!(warnings(&["recover", "--from-survivor", "etcd-1"]).contains("recover-from-survivor.yaml"));
-    lab.etcdops(&["recover", "--full", "--yes"]).expect_success();
-    assert_eq!(lab.etcdctl(&["--endpoints", "etcd-3:2379", "get", "kept", "--print-value-only"]), "yes\n");
+    overrides::repair_cluster(RELEASE, &lab_with_keys());
 }

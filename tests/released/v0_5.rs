@@ -1,6 +1,6 @@
 //! The fixtures of release 0.5.0.
 
-use super::{Release, lab_with_keys, recovery, text};
+use super::{Release, lab_with_keys, recovery};
 use crate::support::cli::Cli;
 
 const RELEASE: Release = Release("0.5.0");
@@ -37,17 +37,5 @@ fn on_hosts_run_summaries_are_listed_and_a_killed_recovery_is_resumed() {
 
 #[test]
 fn a_pin_keeps_its_backup() {
-    let cli = Cli::new();
-    cli.write("etcdops.yaml", "clusters: {lab: {endpoints: ['http://127.0.0.1:1']}}\n");
-    let state = cli.dir("state").join("etcdops");
-    RELEASE.put_state(&state);
-
-    let stored = text(&RELEASE.file("pin.json"));
-    let pin: serde_json::Value = serde_json::from_str(&stored).unwrap();
-    let run = pin["run"].as_str().unwrap();
-    let backup = pin["backups"][0].as_str().unwrap();
-    std::fs::write(state.join(format!("backups/lab/.pin-{run}")), stored).unwrap();
-
-    let _ = cli.run(["backups", "remove", backup, "--yes"]).code(3).stderr_contains(&[run]);
-    assert!(state.join("backups/lab").join(backup).exists());
+    recovery::assert_pin_keeps_backup(RELEASE);
 }
