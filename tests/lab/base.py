@@ -11,7 +11,9 @@ from system import CACHE, LabError, locked, need_root, need_tools, read, run, wr
 SUITES = {"11": "bullseye", "12": "bookworm", "13": "trixie"}
 DEFAULT = "12"
 PACKAGES = ("systemd,systemd-sysv,dbus,openssh-server,sudo,iproute2,nftables,curl,openssl,procps,util-linux,"
-            "ca-certificates,less,zstd")
+            "ca-certificates,less,zstd,libpam-oath,libpam-ssh-agent-auth")
+# Installed next to sudo and GNU coreutils. Only the conditions `sudo-rs` and `uutils` make them the default.
+RUST_TOOLS = "sudo-rs,rust-coreutils"
 SUDO_PASSWORD = "lab-sudo-password"
 
 # Timers that would do something of their own while a test looks, and terminals that nobody sits at.
@@ -47,9 +49,13 @@ rm -rf /var/lib/apt/lists/* /usr/share/doc/* /usr/share/man/* /usr/share/locale/
 """
 
 
+def packages_of(suite: str) -> str:
+    return f"{PACKAGES},{RUST_TOOLS}" if suite == SUITES["13"] else PACKAGES
+
+
 def path(release: str) -> str:
     """Where the image lies; another recipe is another folder, so a stale image is never used."""
-    recipe = hashlib.sha256((SUITES[release] + PACKAGES + RECIPE).encode()).hexdigest()[:12]
+    recipe = hashlib.sha256((SUITES[release] + packages_of(SUITES[release]) + RECIPE).encode()).hexdigest()[:12]
     return os.path.join(CACHE, f"base-{recipe}")
 
 
@@ -95,7 +101,7 @@ def remove_unused():
 def build(work: str, suite: str) -> None:
     log = os.path.join(CACHE, "debootstrap.log")
     with open(log, "w") as output:
-        done = subprocess.run(["debootstrap", "--variant=minbase", f"--include={PACKAGES}", suite, work, mirror()],
+        done = subprocess.run(["debootstrap", "--variant=minbase", f"--include={packages_of(suite)}", suite, work, mirror()],
                               stdin=subprocess.DEVNULL, stdout=output, stderr=subprocess.STDOUT)
     if done.returncode != 0:
         raise LabError("debootstrap failed:\n" + "\n".join(read(log).splitlines()[-10:]))

@@ -8,6 +8,7 @@ import subprocess
 import sys
 
 import base
+import credentials
 import doors
 import kubeadm
 import layouts
@@ -18,7 +19,7 @@ import options
 import ready
 import rootfs
 import spec
-from system import LabError, need_root, network_of, run
+from system import LabError, need_root, network_of, read, run
 
 FILLER = ".lab-filler"
 FILL_TRIES = 20
@@ -181,6 +182,35 @@ def join(arguments):
     kubeadm.join(lab, lab.host(arguments.host))
 
 
+def show_logins(arguments: argparse.Namespace) -> None:
+    lab = opened(arguments)
+    print(json.dumps(credentials.count_logins(into_host(lab, lab.host(arguments.host)), lab)))
+
+
+def show_code(arguments: argparse.Namespace) -> None:
+    lab = opened(arguments)
+    print(credentials.generate_code(lab, lab.host(arguments.host), arguments.sudo))
+
+
+def show_touches(arguments: argparse.Namespace) -> None:
+    print(read(credentials.touch_log(opened(arguments))).count("\n"))
+
+
+def change_key(arguments: argparse.Namespace) -> None:
+    lab = opened(arguments)
+    credentials.authorize_key(into_host(lab, lab.host(arguments.host)), lab, arguments.command == "restore-key")
+
+
+def change_session(arguments: argparse.Namespace) -> None:
+    lab = opened(arguments)
+    if "proxy-session" not in lab.conditions:
+        raise LabError("`session` needs the condition proxy-session or proxy-browser")
+    if arguments.action == "renew":
+        credentials.renew_session(lab)
+    else:
+        credentials.expire_session(lab)
+
+
 def status(arguments):
     lab = opened(arguments)
     pid = lifecycle.supervisor_of(lab)["pid"]
@@ -189,10 +219,13 @@ def status(arguments):
     for host, row in zip(lab.hosts, rows):
         with network_of(pid):
             cable = "" if network.link_is_up(host) or row.endswith("off") else ", cable out"
-        print(f"  {host.name}  {host.ip}  {'member' if host.member else 'spare '}  {row}{cable}")
+        role = "member" if host.member else "jump" if host.name == spec.JUMP else "spare"
+        print(f"  {host.name:6}  {host.ip}  {role:6}  {row}{cable}")
 
 
 def describe(lab, host):
+    if host.name == spec.JUMP:
+        return "on" if ready.init_of(lab, host) else "off"
     if ready.init_of(lab, host) is None:
         return f"etcd {host.etcd}, off"
     enter = into_host(lab, host)
@@ -212,4 +245,6 @@ COMMANDS = {
     "status": status, "ssh": ssh, "exec": exec_in_host, "bastion": exec_in_bastion, "etcdctl": etcdctl,
     "kill": kill, "start": start, "cut": cut, "heal": heal, "freeze": signal_etcd, "thaw": signal_etcd,
     "fill": fill, "unfill": unfill, "use": use, "join": join, "link": exec_behind_link,
+    "logins": show_logins, "code": show_code, "touches": show_touches, "session": change_session,
+    "revoke-key": change_key, "restore-key": change_key,
 }

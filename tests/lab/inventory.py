@@ -50,7 +50,7 @@ def ssh_config(lab):
 
 def needed_hosts(lab):
     """The spare hosts, and the SSH aliases of the members that a layout knows by address."""
-    spares = [host for host in lab.hosts if not host.member]
+    spares = [host for host in lab.etcd_hosts if not host.member]
     listed = [f"      {host.ip}: {{ssh: {host.name}}}" for host in lab.members if lab.layout and not lab.loopback_only]
     listed += [f"      {host.name}: {{peer_url: \"{lab.peer_url(host)}\"}}" for host in spares]
     return ["    hosts:"] + listed if listed else []

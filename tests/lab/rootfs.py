@@ -55,6 +55,8 @@ def login(lab, host):
         write(f"{root}/root/.ssh/authorized_keys", allowed, mode=0o600)
     else:
         write(f"{root}/home/ops/.ssh/authorized_keys", allowed, mode=0o600, owner=base.ids_of(lab.image, "ops"))
+    # By default sshd logs no rejected keys, which `lab logins` counts.
+    write(f"{root}/etc/ssh/sshd_config.d/log.conf", "LogLevel VERBOSE\n")
     rights = {"nopasswd": "ops ALL=(ALL:ALL) NOPASSWD: ALL\n", "password": "ops ALL=(ALL:ALL) ALL\n"}
     if lab.sudo in rights:
         write(f"{root}/etc/sudoers.d/ops", rights[lab.sudo], mode=0o440)

@@ -11,6 +11,7 @@ from system import CACHE, LABS, LabError, read, write
 NETWORK = "10.77.0"
 BASTION = "bastion"
 BASTION_IP = f"{NETWORK}.1"
+JUMP = "jump"  # the host of the condition jump-host, which has no etcd
 ROOT_PASSWORD = "lab-root-password"  # etcd's user root, with --auth
 
 
@@ -18,7 +19,7 @@ ROOT_PASSWORD = "lab-root-password"  # etcd's user root, with --auth
 class Host:
     name: str
     ip: str
-    member: bool  # False: a spare
+    member: bool  # False: a spare, or the jump host
     etcd: str     # version
 
 
@@ -77,6 +78,10 @@ class Lab:
     @property
     def members(self):
         return [host for host in self.hosts if host.member]
+
+    @property
+    def etcd_hosts(self) -> list[Host]:
+        return [host for host in self.hosts if host.name != JUMP]
 
     @property
     def scheme(self):
@@ -159,6 +164,8 @@ def from_options(options):
         name = f"etcd-{number}"
         hosts.append(Host(name=name, ip=f"{NETWORK}.{10 + number}", member=number <= options.members,
                           etcd=choose_version(per_host.pop(name)) if name in per_host else version))
+    if "jump-host" in options.condition:
+        hosts.append(Host(name=JUMP, ip=f"{NETWORK}.10", member=False, etcd=version))
     if per_host:
         raise LabError(f"--etcd-per-host names hosts that the lab does not have: {', '.join(per_host)}")
     if options.v2 and any(numbers(host.etcd) >= (3, 6, 0) for host in hosts):

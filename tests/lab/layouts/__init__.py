@@ -5,17 +5,18 @@ test to tests/lab/chain.rs and a row to docs/platforms/supported-setups.md.
 """
 
 import argparse
+import os
 import subprocess
 
 import doors
-from spec import Host, Lab
-from system import LabError, read, run, write
+from spec import JUMP, Host, Lab
+from system import LabError, caller_ids, read, run, write
 
-from . import ansible, certificates, conditions, docker, facts, manual, packages
+from . import ansible, certificates, conditions, docker, facts, logins, manual, packages
 from .model import Disk, lines
 
 LAYOUTS = {layout.name: layout for module in (packages, ansible, manual, docker) for layout in module.LAYOUTS}
-CONDITIONS = {condition.name: condition for condition in conditions.CONDITIONS}
+CONDITIONS = {condition.name: condition for module in (conditions, logins) for condition in module.CONDITIONS}
 
 # Options of `up` that a layout decides or does not support.
 EXCLUDED_OPTIONS = ("pods", "kubeadm", "engine", "spare", "tls", "v2", "data_mount", "no_start")
@@ -49,6 +50,27 @@ def complete_options(options: argparse.Namespace) -> None:
     if layout.loopback_only:
         options.members = 1
 
+    options.condition = resolve_conditions([*options.condition, *layout.conditions])
+    for name in options.condition:
+        vars(options).update(CONDITIONS[name].options)
+
+
+def resolve_conditions(requested: list[str]) -> list[str]:
+    """Adds the implied conditions at the end, where their ssh options have the lowest priority."""
+    names = []
+    pending = list(requested)
+    while pending:
+        name = pending.pop(0)
+        if name not in names:
+            names.append(name)
+            pending += CONDITIONS[name].implies
+
+    for name in names:
+        for other in CONDITIONS[name].excludes:
+            if other in names:
+                raise LabError(f"the conditions {name} and {other} cannot be combined")
+    return names
+
 
 def conditions_of(lab: Lab) -> list[conditions.Condition]:
     return [CONDITIONS[name] for name in lab.conditions]
@@ -63,6 +85,11 @@ def prepare(lab: Lab) -> None:
     layout = LAYOUTS[lab.layout]
     if layout.certificates:
         certificates.issue_for_members(lab, layout.certificates)
+
+    # For the sockets and files that the operator's own processes create.
+    os.mkdir(lab.path("operator"))
+    os.chown(lab.path("operator"), *caller_ids())
+
     ssh_config = ""
     for condition in conditions_of(lab):
         if condition.prepare:
@@ -77,6 +104,12 @@ def prepare(lab: Lab) -> None:
 def install(lab: Lab, host: Host) -> None:
     """Writes the files of the conditions and of the layout to the host's disk."""
     disk = disk_of(lab, host)
+    if host.name == JUMP:
+        for condition in conditions_of(lab):
+            if condition.install_on_jump:
+                condition.install_on_jump(disk)
+        return
+
     for condition in conditions_of(lab):
         if condition.install:
             condition.install(disk)
@@ -101,9 +134,13 @@ def start(lab: Lab) -> None:
 def finish(lab: Lab) -> None:
     """Applies the parts of the layout and of the conditions that follow the first start."""
     command = LAYOUTS[lab.layout].once_healthy
-    for host in lab.hosts:
+    for host in lab.etcd_hosts:
         if command:
             run([doors.door(lab, host.name), "sh", "-c", command])
         for condition in conditions_of(lab):
             if condition.apply:
                 condition.apply(lab, host)
+
+    for condition in conditions_of(lab):
+        if condition.finish:
+            condition.finish(lab)

@@ -1,15 +1,15 @@
-"""Conditions of hardened or unusual hosts. Each can be combined with any layout."""
+"""Conditions of hardened or unusual hosts. logins.py has those that make ssh or sudo prompt."""
 
 import os
 import re
 import shutil
 from collections.abc import Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from functools import partial
 
 import doors
 import network
-from spec import BASTION, Host, Lab
+from spec import BASTION, JUMP, Host, Lab
 from system import CACHE, locked, need_tools, read, run
 
 from . import certificates
@@ -26,10 +26,15 @@ class Condition:
 
     name: str
     summary: str
+    implies: tuple[str, ...] = ()
+    excludes: tuple[str, ...] = ()
+    options: dict[str, str] = field(default_factory=dict)  # overrides options of `up`
     prepare: Callable[[Lab], None] | None = None  # once, before the hosts exist
     ssh_config: Callable[[Lab], str] | None = None  # returns text for the bastion's ssh_config
-    install: Callable[[Disk], None] | None = None  # on each disk, before the first boot
-    apply: Callable[[Lab, Host], None] | None = None  # on each host, when the cluster is healthy
+    install: Callable[[Disk], None] | None = None  # on each etcd host's disk, before the first boot
+    install_on_jump: Callable[[Disk], None] | None = None  # the same for the host of jump-host
+    apply: Callable[[Lab, Host], None] | None = None  # on each etcd host, when the cluster is healthy
+    finish: Callable[[Lab], None] | None = None  # once, at the end
     bystander: str = ""  # as in Layout
 
 
@@ -113,23 +118,40 @@ def block_etcd_ports(lab: Lab, host: Host) -> None:
         network.cut([doors.door(lab, host.name)], lab, BASTION, port)
 
 
+def jump_host(lab: Lab) -> Host:
+    return lab.host(JUMP) if "jump-host" in lab.conditions else lab.hosts[0]
+
+
 def block_direct_ssh(lab: Lab, host: Host) -> None:
-    if host != lab.hosts[0]:
+    if host != jump_host(lab):
         network.cut([doors.door(lab, host.name)], lab, BASTION, 22)
 
 
-def behind_first_host(lab: Lab, option: str) -> str:
-    names = " ".join(f"{host.name} {host.ip}" for host in lab.hosts[1:])
+def behind_jump_host(lab: Lab, option: str) -> str:
+    names = " ".join(f"{host.name} {host.ip}" for host in lab.hosts if host != jump_host(lab))
     return lines(f"Host {names}", f"  {option}") if names else ""
 
 
 def jump(lab: Lab) -> str:
-    return behind_first_host(lab, f"ProxyJump {lab.hosts[0].name}")
+    return behind_jump_host(lab, f"ProxyJump {jump_host(lab).name}")
 
 
 def slow_jump(lab: Lab) -> str:
-    forward = f"ssh -F {lab.path('ssh', 'config')} -W %h:%p {lab.hosts[0].name}"
-    return behind_first_host(lab, f"ProxyCommand sh -c 'sleep 3 && exec {forward}'")
+    forward = f"ssh -F {lab.path('ssh', 'config')} -W %h:%p {jump_host(lab).name}"
+    return behind_jump_host(lab, f"ProxyCommand sh -c 'sleep 3 && exec {forward}'")
+
+
+def use_sudo_rs(disk: Disk) -> None:
+    disk.link("/usr/bin/sudo", "/usr/bin/sudo-rs")
+
+
+def use_uutils(disk: Disk) -> None:
+    directory = "/usr/lib/cargo/bin/coreutils"
+    provided = os.listdir(disk.outside(directory))
+    for path in read(disk.outside("/var/lib/dpkg/info/coreutils.list")).splitlines():
+        parent, name = os.path.split(path)
+        if parent in ("/usr/bin", "/usr/sbin") and name in provided:
+            disk.link(path, f"{directory}/{name}")
 
 
 SCRATCH = ("/tmp", "/var/tmp", "/dev/shm", "/home")
@@ -144,6 +166,7 @@ CONDITIONS = (
     Condition("max-sessions-2", "MaxSessions 2", install=sshd("MaxSessions 2", "MaxStartups 10:30:60")),
     Condition("max-sessions-4", "MaxSessions 4", install=sshd("MaxSessions 4", "MaxStartups 10:30:60")),
     Condition("jump", "the first host is the jump host of the others", ssh_config=jump, apply=block_direct_ssh),
+    Condition("jump-host", f"all members are behind a separate host named {JUMP}", implies=("jump",)),
     Condition("slow-jump", "like jump, and each login takes 3 s longer", ssh_config=slow_jump, apply=block_direct_ssh),
     Condition(
         "no-forwarding",
@@ -163,6 +186,14 @@ CONDITIONS = (
     Condition("requiretty", "sudo requires a terminal", install=sudo("requiretty")),
     Condition("use-pty", "sudo uses a pty and logs input and output", install=sudo("use_pty, log_input, log_output")),
     Condition("secure-path", "sudo's PATH lacks /usr/local", install=sudo("secure_path=/sbin:/bin:/usr/sbin:/usr/bin")),
+    Condition(
+        "sudo-rs",
+        "sudo is sudo-rs, on Debian 13",
+        excludes=("use-pty", "requiretty", "umask"),
+        options={"debian": "13"},
+        install=use_sudo_rs,
+    ),
+    Condition("uutils", "coreutils are those of uutils, on Debian 13", options={"debian": "13"}, install=use_uutils),
     Condition("banner", "sshd and .bashrc print text at each login", install=banner),
     Condition("tcsh", "the login shell is tcsh", install=partial(login_shell, name="tcsh")),
     Condition("fish", "the login shell is fish", install=partial(login_shell, name="fish")),

@@ -41,6 +41,7 @@ class Layout:
     container: str = ""  # set if etcd runs in a container that has no unit
     engine: str = ""
     ssh_user: str = "ops"
+    conditions: tuple[str, ...] = ()  # those that are part of the layout
     loopback_only: bool = False  # one member, which listens only on 127.0.0.1
     first_start: str = ""  # a command; the default starts the unit
     once_healthy: str = ""  # a command that the installer runs after the cluster has formed

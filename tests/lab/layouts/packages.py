@@ -88,6 +88,14 @@ LAYOUTS = (
         data_dir="/var/lib/etcd/default",
     ),
     Layout(
+        "ubuntu",
+        "like debian, with sudo-rs and uutils on Debian 13",
+        debian,
+        certificates=Certificates(),
+        data_dir="/var/lib/etcd/default",
+        conditions=("sudo-rs", "uutils"),
+    ),
+    Layout(
         "cdist",
         "Debian's etcd-server without etcdctl, auto-TLS for peers",
         cdist,
