@@ -24,6 +24,7 @@ pub mod inspect_control_plane;
 pub mod inspect_for_upgrade;
 pub mod inspect_pod;
 pub mod inspect_service;
+mod inspect_sudo;
 pub mod inspect_unit;
 pub mod inspect_with_links;
 pub mod issue_certificate;
@@ -99,6 +100,7 @@ pub use command::{Command, RunOutput};
 pub use detached::DetachedState;
 pub use find_ca::{CaKey, CaState};
 pub use inspect_pod::{PodExit, PodState};
+pub use inspect_sudo::SudoIoLog;
 pub use log::LogState;
 pub use old_data::OldDataState;
 pub use old_data_dirs::{OldDataDir, OldDataDirList};
@@ -260,6 +262,7 @@ operations! {
         inspect_for_upgrade::InspectForUpgrade,
         inspect_pod::InspectPod,
         inspect_service::InspectService,
+        inspect_sudo::InspectSudo,
         inspect_unit::InspectUnit,
         inspect_with_links::InspectWithLinks,
         issue_certificate::IssueCertificate,

@@ -148,6 +148,7 @@ host_responses! {
     Part(FilePart),
     Peer(PeerState),
     PemFiles(super::host::PemFiles),
+    SudoIoLog(super::host::SudoIoLog),
     Pod(super::host::PodState),
     RecentLog(RecentLog),
     Sample(super::host::sample::HostSample, in Box<super::host::sample::HostSample>),

@@ -84,7 +84,9 @@ pub enum SettingsEffect {
     Applies,
     InstallsVersion,
     /// Writes a new key pair or the trusted CAs, which etcd reads at its next start.
-    WritesTlsFiles,
+    WritesTlsFiles {
+        has_key: bool,
+    },
     /// Replaces certificates that the running etcd reloads.
     RenewsCertificates,
 }
@@ -119,7 +121,9 @@ pub enum DataEffect {
     /// Configures etcd to start a new, empty cluster.
     Bootstraps,
     /// Copies the data directory to another host.
-    SendsDataDir,
+    SendsDataDir {
+        to: String,
+    },
     DeletesDataDir,
     RaisesRevision {
         to: u64,

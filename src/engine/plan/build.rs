@@ -18,6 +18,7 @@ mod root_role;
 mod services;
 mod skipped;
 mod steps;
+mod sudo_log;
 mod summary;
 mod targets;
 
@@ -96,6 +97,7 @@ pub fn build_plan(request: &Request<'_>, observations: &Observations) -> BuildRe
         builder.check_root_role();
         builder.check_findings();
         builder.check_facts_have_sources();
+        builder.warn_of_sudo_log();
     }
 
     // A check skips what it could not read, so neither a plan nor a refusal is valid while a query is missing.

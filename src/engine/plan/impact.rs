@@ -96,7 +96,7 @@ fn describe_lost_writes(call: &PlannedCall) -> Option<String> {
         DataEffect::RestoresKeys { .. } | DataEffect::DropsV2Keys => call.loses.clone(),
         DataEffect::Stages { .. }
         | DataEffect::Bootstraps
-        | DataEffect::SendsDataDir
+        | DataEffect::SendsDataDir { .. }
         | DataEffect::DeletesDataDir
         | DataEffect::RaisesRevision { .. }
         | DataEffect::RevokesLeases

@@ -112,7 +112,7 @@ impl Effects {
         match &self.settings {
             // A new override only adds a setting.
             Some(SettingsEffect::Overrides(temporary)) => temporary.is_removed,
-            Some(SettingsEffect::WritesTlsFiles | SettingsEffect::RenewsCertificates) => true,
+            Some(SettingsEffect::WritesTlsFiles { .. } | SettingsEffect::RenewsCertificates) => true,
             _ => self.affects_next_start(),
         }
     }
@@ -137,7 +137,7 @@ impl Effects {
             DataEffect::KeepsSurvivor { .. } => Some(Replacement::Survivor),
             DataEffect::Bootstraps => Some(Replacement::Bootstrap),
             DataEffect::Stages { .. }
-            | DataEffect::SendsDataDir
+            | DataEffect::SendsDataDir { .. }
             | DataEffect::DeletesDataDir
             | DataEffect::RaisesRevision { .. }
             | DataEffect::RevokesLeases
@@ -200,7 +200,7 @@ impl DataEffect {
             Self::Bootstraps => ChangeLevel::Service,
             // These leave the data directory alone, or write through etcd.
             Self::Stages { .. }
-            | Self::SendsDataDir
+            | Self::SendsDataDir { .. }
             | Self::RestoresKeys { .. }
             | Self::CopiesV2Keys
             | Self::DropsV2Keys => ChangeLevel::Nothing,

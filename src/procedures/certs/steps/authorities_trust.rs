@@ -45,7 +45,7 @@ impl AuthoritiesTrust {
 
 impl Action for AuthoritiesTrust {
     fn effects(&self) -> Effects {
-        SettingsEffect::WritesTlsFiles.into()
+        SettingsEffect::WritesTlsFiles { has_key: false }.into()
     }
 
     fn brief(&self) -> Brief {

@@ -65,7 +65,7 @@ impl CertificatesMake {
 
 impl Action for CertificatesMake {
     fn effects(&self) -> Effects {
-        SettingsEffect::WritesTlsFiles.into()
+        SettingsEffect::WritesTlsFiles { has_key: true }.into()
     }
 
     fn brief(&self) -> Brief {

@@ -90,7 +90,7 @@ impl EtcdSendData {
 
 impl Action for EtcdSendData {
     fn effects(&self) -> Effects {
-        DataEffect::SendsDataDir.into()
+        DataEffect::SendsDataDir { to: self.to.clone() }.into()
     }
 
     fn brief(&self) -> Brief {
