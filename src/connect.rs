@@ -8,7 +8,8 @@ use std::time::{Duration, Instant};
 
 use crate::base::clock;
 use crate::base::duration::Span;
-use crate::base::secret::{Secret, find_in_command, register};
+use crate::base::secret::{find_in_command, register};
+use crate::base::timeouts;
 use crate::cluster::host::{ClusterConfig, Route, TlsFiles};
 use crate::cluster::inventory::address::Address;
 use crate::cluster::url_policy::{Guarded, UrlPolicy};
@@ -23,6 +24,7 @@ use crate::procedures::v2::migration::Migration;
 use crate::transport::dial::Dialer;
 use crate::transport::etcd::{Credentials, Etcd};
 use crate::transport::host::Hosts;
+use crate::transport::host::login::Logins;
 use crate::transport::host_access::HostAccess;
 use crate::transport::http::Http;
 use crate::transport::kubernetes::{Forwards, Pods};
@@ -57,18 +59,16 @@ pub struct RealTransport {
 
 impl RealTransport {
     /// Access to a cluster, hosts included. Reads the certificate files; does not connect yet.
-    ///
-    /// `sudo_password`: given to sudo, on its input only, if it asks for one.
     pub fn of_cluster(
         cluster: &ClusterConfig,
         credentials: Option<Credentials>,
-        sudo_password: Option<Secret<String>>,
+        logins: &Logins,
     ) -> Result<Self, TlsError> {
         let in_commands = cluster.commands();
-        for secret in in_commands.into_iter().flat_map(find_in_command).chain(sudo_password.clone()) {
+        for secret in in_commands.into_iter().flat_map(find_in_command) {
             register(None, &secret);
         }
-        let hosts = Hosts::new(Arc::new(cluster.clone()), sudo_password);
+        let hosts = Hosts::new(Arc::new(cluster.clone()), logins.clone());
         Self::new(cluster, credentials, Some(Arc::new(hosts)))
     }
 
@@ -246,7 +246,7 @@ impl RealTransport {
         });
 
         // `Hosts` ends the call in time itself, and knows whether anything was sent.
-        let ended = tokio::time::timeout(timeout + BACKSTOP, call).await;
+        let ended = timeouts::timeout(timeout + BACKSTOP, call).await;
         ended.unwrap_or_else(|_| Err(failed(Fault::Timeout, "timed out")))
     }
 }
@@ -302,7 +302,7 @@ impl Transport for RealTransport {
     fn await_login<'a>(&'a self, to: &CallTarget, timeout: Duration) -> Option<FutureLogin<'a>> {
         if let Some((forwards, target)) = self.find_forwarded_target(to) {
             return Some(Box::pin(async move {
-                tokio::time::timeout(timeout, forwards.resolve(&target)).await.is_ok_and(|opened| opened.is_ok())
+                timeouts::timeout(timeout, forwards.resolve(&target)).await.is_ok_and(|opened| opened.is_ok())
             }));
         }
         let hosts = self.hosts.as_ref().filter(|_| self.simulation.is_none())?;
@@ -350,7 +350,7 @@ impl Transport for RealTransport {
     fn pause<'a>(&'a self, how_long: Duration) -> Pin<Box<dyn Future<Output = ()> + Send + 'a>> {
         match &self.simulation {
             Some(simulation) => simulation.pause(how_long),
-            None => Box::pin(tokio::time::sleep(how_long)),
+            None => Box::pin(timeouts::sleep(how_long)),
         }
     }
 }

@@ -25,4 +25,5 @@ pub mod secret;
 pub mod size;
 pub mod suggest;
 pub mod text;
+pub mod timeouts;
 pub mod yaml;

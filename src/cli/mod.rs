@@ -1,5 +1,6 @@
 //! Parses the command line, runs the command, and returns its exit code.
 
+mod attendance;
 mod candidates;
 mod complete;
 mod examples;
@@ -25,7 +26,9 @@ use self::home::FollowUp;
 use crate::base::quote;
 use crate::commands::backups::BackupsCommand;
 use crate::session::settings::GlobalOptions;
-use crate::session::{Context, Exit, Failure};
+use crate::session::{Context, Exit, Failure, logins};
+use crate::transport::host::login::{LoginRequests, Logins};
+use crate::transport::host::run_as_askpass;
 use crate::transport::trace;
 use crate::ui::{Format, OutputOptions, Ui, program_path};
 use scan::Scan;
@@ -42,6 +45,8 @@ struct Cli {
     // Without a subcommand, etcdops shows the status of the default cluster.
     #[command(subcommand)]
     command: Option<CliCommand>,
+    #[arg(skip)]
+    may_change_cluster: bool,
 }
 
 /// The clap command tree, for completion, man pages and tests.
@@ -60,12 +65,15 @@ pub fn validate_argv(argv: &[impl AsRef<std::ffi::OsStr>]) -> Result<(), clap::E
 
 /// Runs etcdops and returns the exit code. Never exits or panics. `argv[0]` is the binary name.
 pub fn run(argv: impl IntoIterator<Item = OsString>) -> u8 {
+    let argv: Vec<OsString> = argv.into_iter().collect();
+    if let Some(result) = run_as_askpass(&argv) {
+        return result.map_or(Exit::Failed, |()| Exit::Done).code();
+    }
     if let Some(shell) = complete::requesting_shell() {
         complete::print_completions(shell, argv.into_iter(), command());
         return Exit::Done.code();
     }
     install_panic_hook();
-    let argv: Vec<OsString> = argv.into_iter().collect();
     let for_monitoring = nagios::is_requested(&argv);
     let outcome = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| parse_and_run(argv, for_monitoring)));
     match outcome {
@@ -98,6 +106,7 @@ fn parse(argv: &mut Vec<OsString>) -> Result<Cli, Rejected> {
         let mut cli = Cli::from_arg_matches(&matches)?;
         let names = std::iter::successors(matches.subcommand(), |(_, inner)| inner.subcommand());
         cli.global.command = names.map(|(name, _)| name).collect::<Vec<_>>().join(" ");
+        cli.may_change_cluster = attendance::may_change_cluster(&matches);
         Ok(cli)
     };
     if let Ok(cli) = parse_strictly(argv) {
@@ -144,7 +153,8 @@ fn parse_and_run(mut argv: Vec<OsString>, for_monitoring: bool) -> Exit {
         Err(rejected) => return handle_rejected(&argv, rejected, for_monitoring),
     };
 
-    let context = Context::new(cli.global);
+    let (logins, requests) = Logins::new(attendance::detect(cli.may_change_cluster));
+    let context = Context::new(cli.global, logins);
     if let Some(path) = std::env::var(program_path::VARIABLE).ok().filter(|path| !path.is_empty()) {
         context.ui.set_program_path(path);
     }
@@ -153,7 +163,7 @@ fn parse_and_run(mut argv: Vec<OsString>, for_monitoring: bool) -> Exit {
         return Exit::Usage;
     }
 
-    let result = execute(&context, cli.command.as_ref());
+    let result = execute(&context, cli.command.as_ref(), requests);
     context.ui.status(None);
     match result {
         Ok(FollowUp::Command(argv)) => {
@@ -187,7 +197,7 @@ fn unsupported_format(format: Format, command: Option<&CliCommand>) -> Option<Fa
 }
 
 /// Runs the command, or shows the cluster's status if there is none.
-fn execute(context: &Context, command: Option<&CliCommand>) -> Result<FollowUp, Failure> {
+fn execute(context: &Context, command: Option<&CliCommand>, requests: LoginRequests) -> Result<FollowUp, Failure> {
     if context.global.no_ssh {
         no_ssh::check(command)?;
     }
@@ -201,10 +211,13 @@ fn execute(context: &Context, command: Option<&CliCommand>) -> Result<FollowUp, 
         tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build().map_err(|error| {
             Failure::new(Exit::Refused, "failed to start the async runtime").cause(error.to_string())
         })?;
-    let result = match command {
-        Some(command) => runtime.block_on(dispatch(context, command)).map(FollowUp::End),
-        None => runtime.block_on(home::run(context)),
-    };
+    let work = Box::pin(async {
+        match command {
+            Some(command) => Box::pin(dispatch(context, command)).await.map(FollowUp::End),
+            None => Box::pin(home::run(context)).await,
+        }
+    });
+    let result = runtime.block_on(logins::run_with_prompts(context, requests, work));
     // Do not wait for blocking calls that may hang, such as DNS lookups.
     runtime.shutdown_background();
     result

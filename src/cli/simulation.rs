@@ -6,6 +6,7 @@ use std::sync::Arc;
 use super::{Cli, Rejected, dispatch, parse};
 use crate::session::{Context, Exit, Failure};
 use crate::transport::Transport;
+use crate::transport::host::login::Logins;
 use crate::ui::screen::Screen;
 use crate::ui::{OutputOptions, Ui};
 
@@ -24,9 +25,15 @@ pub async fn simulate(argv: &[String], cluster: Arc<dyn Transport>) -> Simulated
     let manner = parsed.as_ref().map_or_else(|_| OutputOptions::default(), |cli| cli.global.output_options());
     let (ui, output) = Ui::captured(manner, Screen::plain(80));
     let result = match parsed {
-        Ok(Cli { global, command: Some(command) }) => {
-            let context =
-                Context { ui: Arc::clone(&ui), global, simulation: Some(cluster), skips_password: false, fleet: None };
+        Ok(Cli { global, command: Some(command), .. }) => {
+            let context = Context {
+                ui: Arc::clone(&ui),
+                global,
+                logins: Logins::default(),
+                simulation: Some(cluster),
+                skips_password: false,
+                fleet: None,
+            };
             Box::pin(dispatch(&context, &command)).await
         }
         Ok(_) => Err(Failure::usage("missing command")),

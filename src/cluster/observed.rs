@@ -60,8 +60,12 @@ pub enum Symptom {
     ClientCertificateRejected,
     /// etcd rejects the user name or the password.
     LoginRejected,
-    /// sshd rejects the login, as opposed to etcd.
+    /// The SSH login was rejected or not completed, as opposed to that to etcd.
     SshDenied,
+    /// The jump host or the proxy has failed, so nothing is known about the host behind it.
+    ProxyFailed,
+    /// A change was not sent, because a login has waited for the operator since its guards were checked.
+    ChecksOutdated,
     /// sshd responds, but the connection, the session or the shell is refused.
     SshRestricted,
     /// sshd responds, but does not forward connections to etcd's port.
@@ -78,6 +82,13 @@ pub enum Symptom {
     V2DataRemains,
     /// A migration could not copy every key.
     KeysNotCopied,
+}
+
+impl Symptom {
+    /// Whether an SSH login has failed, which says nothing about etcd or its host.
+    pub const fn is_failed_login(self) -> bool {
+        matches!(self, Self::SshDenied | Self::ProxyFailed)
+    }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

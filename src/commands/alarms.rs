@@ -1,10 +1,9 @@
 //! `alarms`: lists etcd's alarms with their meaning and their cure; `alarms disarm` takes them back once their cause is gone.
 
-use std::time::Instant;
-
 use serde_json::json;
 
 use crate::base::duration::Span;
+use crate::base::timeouts::Instant;
 use crate::cluster::observed::{MemberHealth, MemberState};
 use crate::findings::problem::{Code, Problem};
 use crate::observe::Evidence;

@@ -223,7 +223,7 @@ impl<'a> BackupCommands<'a> {
         // No member is asked: the files of the certificates may be missing.
         settings.cluster.tls = TlsFiles::default();
         settings.cluster.hosts.iter_mut().for_each(|host| host.tls = None);
-        let transport = RealTransport::of_cluster(&settings.cluster, None, None)
+        let transport = RealTransport::of_cluster(&settings.cluster, None, &context.logins)
             .map_err(|error| Failure::from_error(Exit::Usage, &error))?;
         Ok(Self { context, settings, transport })
     }

@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 
 use crate::base::duration::Span;
 use crate::base::files::write_private;
+use crate::base::timeouts;
 use crate::cluster::proxy::USE_MEMBERS;
 use crate::observe::{Depth, observe_with_evidence};
 use crate::procedures::diagnosis::archive;
@@ -58,6 +59,8 @@ pub async fn run(context: &Context, args: &DiagnoseArgs) -> Result<Exit, Failure
     }
     evidence.apply_last_known_members(cluster, &last_known(&cluster.name).members);
 
+    // The time for an answer must not count as latency.
+    timeouts::wait_until_running().await;
     let request = Request { window: args.window, logs: args.since, timeout, inventory: settings.knows_hosts };
     let samples =
         Box::pin(collect(&settings.cluster, &transport, &evidence.with_last_known_members(cluster), request)).await;

@@ -64,8 +64,7 @@ pub struct InitArgs {
 impl Connect for Secrets {
     fn connect(&self, cluster: &ClusterConfig) -> Result<Box<dyn Transport>, DiscoveryError> {
         let credentials = self.credentials.clone();
-        let sudo = self.sudo_password.clone();
-        Ok(Box::new(RealTransport::of_cluster(cluster, credentials, sudo).map_err(DiscoveryError::Tls)?))
+        Ok(Box::new(RealTransport::of_cluster(cluster, credentials, &self.logins).map_err(DiscoveryError::Tls)?))
     }
 }
 
@@ -323,5 +322,6 @@ fn select_new_cluster(context: &Context, place: &write::InventoryFile, draft: &C
         verbose: context.global.verbose,
         ..GlobalOptions::default()
     };
-    Context::new(global)
+    context.ui.set_cluster_flags(global.cluster_flags());
+    Context { global, ..context.clone() }
 }

@@ -109,6 +109,8 @@ pub struct Evidence {
     pub key_counts: BTreeMap<String, KeyCount>,
     /// The metrics by endpoint. They are read only if they are needed.
     pub metrics: BTreeMap<String, Metrics>,
+    /// When the survey received the last of them.
+    pub metrics_read_at: Option<jiff::Timestamp>,
     /// Members that serve a cluster of their own.
     pub separate_clusters: Vec<SeparateCluster>,
     /// The reachable hosts that have no member and can take a new one.

@@ -53,9 +53,14 @@ impl<'a> PeerWatch<'a> {
     /// Waits for one interval, and updates the report.
     pub(super) async fn poll(&mut self) {
         self.transport.pause(POLL_INTERVAL).await;
+        self.update(1).await;
+    }
+
+    /// Updates the report after this many intervals have passed.
+    pub(super) async fn update(&mut self, intervals: usize) {
         let Some(member) = self.member else { return };
         let metrics = fetch_metrics(self.peers, self.transport).await;
-        self.polls_since_baseline += 1;
+        self.polls_since_baseline += intervals;
 
         if self.has_sent(member, &metrics) {
             self.report = PeerReport::Seen;

@@ -12,6 +12,7 @@ use futures_util::future::join_all;
 
 use super::Evidence;
 use super::member_lists::member_label;
+use super::peer_watch::{POLL_INTERVAL, PeerReport, PeerWatch, SILENT_POLLS};
 use super::streams::is_active;
 use crate::base::duration::Span;
 use crate::cluster::host::ClusterConfig;
@@ -29,6 +30,8 @@ pub(super) async fn consult_peers(evidence: &mut Evidence, cluster: &ClusterConf
     if !evidence.observed.members.iter().any(has_no_connection) {
         return;
     }
+
+    find_members_lost_during_survey(evidence, transport).await;
 
     let is_quorum_unreachable = evidence.observed.model().is_quorum_unreachable();
     let is_candidate = |state: &MemberState| {
@@ -60,6 +63,28 @@ pub(super) async fn consult_peers(evidence: &mut Evidence, cluster: &ClusterConf
         state.is_out_of_reach =
             peers.as_ref().map_or(is_quorum_unreachable, |peers| !peers.is_empty() && is_candidate(state));
         state.connected_peers = peers;
+    }
+}
+
+/// A login to a dead host behind a proxy can use up the timeout, which leaves no time to watch the heartbeats. The
+/// metrics from the start of such a survey are old enough to compare with.
+async fn find_members_lost_during_survey(evidence: &Evidence, transport: &dyn Transport) {
+    let Some(read_at) = evidence.metrics_read_at else { return };
+    let intervals = transport.now().duration_since(read_at).unsigned_abs().as_millis() / POLL_INTERVAL.as_millis();
+    if intervals < SILENT_POLLS as u128 {
+        return;
+    }
+
+    let peers = healthy_members(&evidence.observed);
+    let mut baseline = evidence.metrics.clone();
+    baseline.retain(|endpoint, _| peers.iter().any(|peer| peer.endpoint == *endpoint));
+
+    for state in evidence.observed.members.iter().filter(|state| has_no_connection(state)) {
+        let mut watch = PeerWatch::new(state.id(), &peers, baseline.clone(), transport);
+        watch.update(SILENT_POLLS).await;
+        if watch.report == PeerReport::Lost {
+            transport.set_responsiveness(&state.endpoint, Responsiveness::LostByPeers);
+        }
     }
 }
 

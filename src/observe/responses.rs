@@ -72,6 +72,7 @@ pub struct EndpointResponses {
     pub started: Option<f64>,
     /// All metrics, if the survey reads them.
     pub all_metrics: Option<Metrics>,
+    pub metrics_read_at: Option<jiff::Timestamp>,
     pub v2_keys: Option<Result<HttpResponse, CallError>>,
     pub keys: Option<KeyCount>,
     pub leased: Option<LeasedCount>,

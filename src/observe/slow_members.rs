@@ -35,11 +35,11 @@ pub struct Deadline {
 
 impl Deadline {
     pub fn start(transport: &dyn Transport, timeout: Span) -> Self {
-        Self { started: transport.now(), timeout: timeout.0 }
+        Self { started: transport.timeout_clock(), timeout: timeout.0 }
     }
 
     pub fn remaining(self, transport: &dyn Transport) -> Duration {
-        self.timeout.saturating_sub(transport.now().duration_since(self.started).unsigned_abs())
+        self.timeout.saturating_sub(transport.timeout_clock().duration_since(self.started).unsigned_abs())
     }
 
     /// The timeout of the check that follows a wait.

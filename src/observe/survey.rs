@@ -83,7 +83,7 @@ pub struct Survey<'a> {
 
 impl<'a> Survey<'a> {
     pub fn new(cluster: &'a ClusterConfig, transport: &'a dyn Transport, timeout: Span, depth: Depth) -> Self {
-        let started = transport.now();
+        let started = transport.timeout_clock();
         Self {
             cluster,
             transport,
@@ -187,7 +187,7 @@ impl<'a> Survey<'a> {
             return self.pending.next().await;
         }
 
-        let elapsed = self.transport.now().duration_since(self.round_started).unsigned_abs();
+        let elapsed = self.transport.timeout_clock().duration_since(self.round_started).unsigned_abs();
         let silent_for = |(endpoint, _): &(usize, EndpointQuery)| {
             self.transport.silent_for(&self.responses.endpoints[*endpoint].url)
         };
@@ -221,7 +221,7 @@ impl<'a> Survey<'a> {
     }
 
     fn remaining(&self) -> Duration {
-        let elapsed = self.transport.now().duration_since(self.started).unsigned_abs();
+        let elapsed = self.transport.timeout_clock().duration_since(self.started).unsigned_abs();
         self.timeout.saturating_sub(elapsed)
     }
 
@@ -287,9 +287,9 @@ impl<'a> Survey<'a> {
             }
 
             let call = Call { to, timeout: Span(timeout) };
-            let before = transport.now();
+            let before = transport.timeout_clock();
             let reply = transport.perform(&call, &NoProgress).await;
-            let took_ms = transport.now().duration_since(before).as_secs_f64() * 1000.0;
+            let took_ms = transport.timeout_clock().duration_since(before).as_secs_f64() * 1000.0;
             drop(delayed);
             Response { endpoint, query, took_ms, reply }
         }));
@@ -368,6 +368,7 @@ impl<'a> Survey<'a> {
                     entry.refused_writes = follow_up::has_refused_writes(&response.body);
                     entry.started = follow_up::parse_metric(&response.body, "process_start_time_seconds");
                     entry.all_metrics = self.reads_metrics.then(|| Metrics::parse(&response.body));
+                    entry.metrics_read_at = self.reads_metrics.then(|| self.transport.now());
                 }
             }
             EndpointQuery::PeerMembers => {

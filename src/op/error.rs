@@ -139,6 +139,12 @@ impl CallError {
         }
     }
 
+    /// The error of a change that was not sent. It can be repeated after its guards.
+    pub fn checks_outdated(operation: &str, target: &str) -> Self {
+        let message = "a login has delayed the change, so its checks are outdated";
+        Self::new(Fault::Refused, operation, target, message).with_symptom(Symptom::ChecksOutdated)
+    }
+
     /// Sets the symptom. `None` keeps the present one.
     #[must_use]
     pub fn with_symptom(self, symptom: impl Into<Option<Symptom>>) -> Self {
@@ -149,16 +155,20 @@ impl CallError {
         self.rejection == Some(rejection)
     }
 
-    /// Whether the host is up, and the query failed for a reason that the operator can fix. Such a host cannot be
-    /// declared dead.
+    /// Whether the query failed for a reason that the operator can fix. That is no reason to declare the host dead.
     pub fn is_removable_obstacle(&self) -> bool {
         matches!(self.fault, Fault::Auth | Fault::HostKey | Fault::Sudo | Fault::Missing | Fault::Masked)
-            || self.is_ssh_limit()
+            || self.is_ssh_obstacle()
     }
 
     /// The host's sshd responded, and its configuration refused the request.
     pub fn is_ssh_limit(&self) -> bool {
         matches!(self.symptom, Some(Symptom::SshRestricted | Symptom::ForwardingDisabled))
+    }
+
+    /// SSH has failed for a reason other than the host's power or network.
+    fn is_ssh_obstacle(&self) -> bool {
+        self.is_ssh_limit() || self.symptom.is_some_and(Symptom::is_failed_login)
     }
 
     /// Whether this account cannot use kubectl, whatever the state of the pods.
@@ -178,7 +188,7 @@ impl CallError {
 
     /// Whether the other side could not be reached at all.
     pub fn is_unreachable(&self) -> bool {
-        !self.is_ssh_limit()
+        !self.is_ssh_obstacle()
             && !self.is_kubectl_access()
             && (self.is_connection_fault() || matches!(self.fault, Fault::Dns | Fault::NoResponse))
     }
@@ -200,12 +210,10 @@ impl CallError {
             _ if self.symptom == Some(Symptom::KubectlDenied) => format!("ask for the Role in {MANUAL}"),
             Fault::Tls => "check --cacert, --cert and --key, or `tls:` in the inventory".to_owned(),
             Fault::Auth if self.symptom != Some(Symptom::SshDenied) => "check --user and --password-file".to_owned(),
-            Fault::Sudo => "grant the SSH user sudo, or use -K to enter the password\n\
-                if the user does not need sudo, set `ssh: {become: none}` in the inventory"
-                .to_owned(),
             Fault::DiskFull => format!("free up disk space on {target}"),
-            // `Auth` is from ssh here, whose message already ends with advice.
+            // The messages of ssh and sudo already end with advice.
             Fault::Auth
+            | Fault::Sudo
             | Fault::Dns
             | Fault::Connect
             | Fault::Timeout
@@ -222,7 +230,7 @@ impl CallError {
 
     pub fn cause(&self) -> Cause {
         let kind = match self.fault {
-            _ if self.is_ssh_limit() => CauseKind::Shell,
+            _ if self.is_ssh_obstacle() => CauseKind::Shell,
             Fault::Dns => CauseKind::Dns,
             Fault::Connect | Fault::ConnectionLost => CauseKind::Connect,
             Fault::Timeout | Fault::NoResponse => CauseKind::Timeout,

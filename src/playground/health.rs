@@ -11,6 +11,7 @@ use crate::cluster::observed::{MemberHealth, MemberState, Observed, Role};
 use crate::connect::RealTransport;
 use crate::observe::{Depth, observe};
 use crate::transport::Transport;
+use crate::transport::host::login::Logins;
 
 /// The timeout of one query. Loopback responds in milliseconds, and a member without quorum never does.
 const TIMEOUT: Span = Span::seconds(2);
@@ -34,7 +35,7 @@ pub enum MemberResponse {
 
 /// The transport to the playground's cluster.
 pub fn connect(root: &Path, state: &PlaygroundState) -> RealTransport {
-    RealTransport::of_cluster(&cluster_config(root, state), None, None)
+    RealTransport::of_cluster(&cluster_config(root, state), None, &Logins::default())
         .expect("the playground has written its own certificates")
 }
 

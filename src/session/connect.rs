@@ -6,15 +6,16 @@ use super::settings::{PasswordSource, Settings};
 use super::{Context, Exit, Failure, dirs};
 use crate::base::duration::Span;
 use crate::base::secret::{Secret, SecretSource, lookup, register};
-use crate::cluster::host::Credentials;
+use crate::cluster::host::{ClusterConfig, Credentials};
 use crate::connect::RealTransport;
+use crate::transport::host::login::Logins;
 use crate::transport::tls::TlsError;
 use crate::ui::prompt::Prompt;
 
-/// The etcd and sudo passwords, if needed.
+/// The credentials for etcd, and the logins to the hosts.
 pub(crate) struct Secrets {
     pub(crate) credentials: Option<Credentials>,
-    pub(crate) sudo_password: Option<Secret<String>>,
+    pub(crate) logins: Logins,
 }
 
 fn tls_failure(error: &TlsError) -> Failure {
@@ -49,18 +50,24 @@ impl Context {
         let transport = if self.global.no_ssh {
             RealTransport::new(&settings.cluster, self.credentials(settings).await?, None)
         } else {
-            let Secrets { credentials, sudo_password } = self.secrets(settings).await?;
-            RealTransport::of_cluster(&settings.cluster, credentials, sudo_password)
+            let Secrets { credentials, logins } = self.secrets(settings).await?;
+            RealTransport::of_cluster(&settings.cluster, credentials, &logins)
         };
         let transport = with_records(transport)?.or_simulated(self.simulation.clone());
         super::statefulset::check_forwards(settings, &transport).await?;
         Ok(transport)
     }
 
+    /// A transport that has no etcd password, for reading the records on the hosts.
+    pub(super) async fn connect_to_hosts(&self, cluster: &ClusterConfig) -> Result<RealTransport, Failure> {
+        self.ask_sudo_password(Some(&cluster.name)).await?;
+        RealTransport::of_cluster(cluster, None, &self.logins).map_err(|error| tls_failure(&error))
+    }
+
     pub(crate) async fn secrets(&self, settings: &Settings) -> Result<Secrets, Failure> {
         let credentials = self.credentials(settings).await?;
-        let sudo_password = self.sudo_password(self.fleet.is_none().then_some(&settings.cluster.name)).await?;
-        Ok(Secrets { credentials, sudo_password })
+        self.ask_sudo_password(Some(&settings.cluster.name)).await?;
+        Ok(Secrets { credentials, logins: self.logins.clone() })
     }
 
     async fn credentials(&self, settings: &Settings) -> Result<Option<Credentials>, Failure> {
@@ -75,16 +82,19 @@ impl Context {
         settings.credentials(ask).await
     }
 
-    /// The password that `-K` prompts for. Without `cluster`, it is for all clusters.
-    pub(super) async fn sudo_password(&self, cluster: Option<&str>) -> Result<Option<Secret<String>>, Failure> {
-        if !self.global.ask_sudo_password {
-            return Ok(None);
+    /// With `-K`, prompts before sudo does. Without `cluster`, the password is for all clusters.
+    pub(super) async fn ask_sudo_password(&self, cluster: Option<&str>) -> Result<(), Failure> {
+        if !self.global.ask_sudo_password || self.logins.was_given_sudo_password() {
+            return Ok(());
         }
+
         let question = format!("Password of sudo on the hosts of {}", cluster.unwrap_or("all clusters"));
-        self.ask_secret(&question).await.map(Some).ok_or_else(|| {
+        let password = self.ask_secret(&question).await.ok_or_else(|| {
             Failure::refused("cannot prompt for the sudo password (-K): no terminal or no input")
                 .hint("run the command in a terminal, or configure passwordless sudo")
-        })
+        })?;
+        self.logins.offer_sudo_password(password);
+        Ok(())
     }
 
     /// Prompts for a secret, and caches it for later prompts with the same question.

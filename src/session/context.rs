@@ -7,6 +7,7 @@ use super::settings::{GlobalOptions, LoadedInventory};
 use crate::base::clock;
 use crate::engine::run::store::Store;
 use crate::transport::Transport;
+use crate::transport::host::login::Logins;
 use crate::ui::Ui;
 
 /// The common inputs of all commands.
@@ -14,19 +15,21 @@ use crate::ui::Ui;
 pub struct Context {
     pub ui: Arc<Ui>,
     pub global: GlobalOptions,
+    pub logins: Logins,
     /// In tests, the simulated cluster that replaces the network and the clock.
     pub simulation: Option<Arc<dyn Transport>>,
     /// Connections to etcd use no password, and none is read or asked for.
     pub skips_password: bool,
-    /// The inventory, if this is one of the clusters of `--all`. Then nothing is prompted for.
+    /// The inventory, if this is one of the clusters of `--all`. Then only logins can prompt.
     pub fleet: Option<Arc<LoadedInventory>>,
 }
 
 impl Context {
-    pub fn new(global: GlobalOptions) -> Self {
+    pub fn new(global: GlobalOptions, logins: Logins) -> Self {
         Self {
             ui: Ui::for_cluster(global.output_options(), global.cluster_flags()),
             global,
+            logins,
             simulation: None,
             skips_password: false,
             fleet: None,

@@ -22,6 +22,7 @@ pub(crate) mod fleet;
 pub(crate) mod hosts;
 pub(crate) mod install_options;
 pub(crate) mod inventory_change;
+pub(crate) mod logins;
 pub(crate) mod manual;
 pub(crate) mod misplaced;
 pub(crate) mod new_host;

@@ -16,18 +16,16 @@ use std::time::Duration;
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 
-use super::settings::Settings;
 use super::{Context, Failure};
 use crate::base::duration::Span;
 use crate::base::id::{self, RunId};
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::observed::Observed;
 use crate::cluster::runs::summary::RunSummary;
-use crate::connect::RealTransport;
 use crate::engine::run::other_run::{OtherRun, RunProgress};
 use crate::findings::Gap;
 use crate::observe::known_runs::{HostLeftovers, KnownRun, KnownRuns};
-use crate::op;
+use crate::op::{self, CallError};
 use crate::transport::{Transport, query_host};
 
 pub(crate) use publish::{copy_to_hosts, share_settled_hosts};
@@ -85,13 +83,13 @@ pub(crate) async fn query_leftovers(
     let mut pending: FuturesUnordered<_> = asked.collect();
 
     let mut responses: Vec<HostLeftovers> = Vec::new();
-    let began = transport.now();
+    let began = transport.timeout_clock();
     while responses.iter().all(|(_, left)| left.is_err()) {
         let Some(response) = pending.next().await else { return responses };
         responses.push(response);
     }
 
-    let late = transport.pause(MIN_GRACE_PERIOD.max(transport.now().duration_since(began).unsigned_abs()));
+    let late = transport.pause(MIN_GRACE_PERIOD.max(transport.timeout_clock().duration_since(began).unsigned_abs()));
     let mut late = std::pin::pin!(late);
     loop {
         tokio::select! {
@@ -123,21 +121,29 @@ pub(crate) async fn load_known_runs(
 /// The runs of the selected cluster, for a command that has no connection. Empty without an inventory.
 pub(crate) async fn load_selected_cluster_runs(context: &Context) -> KnownRuns {
     let Ok(settings) = context.settings().await else { return KnownRuns::default() };
-    let Some(transport) = connect(context, &settings) else { return KnownRuns::default() };
+    if context.global.no_ssh || !settings.knows_hosts {
+        return KnownRuns::default();
+    }
+
     let cluster = &settings.cluster;
+    let warn = |cause: &str| context.ui.warn(&format!("runs of other accounts are not known: {cause}"));
+    let transport = match context.connect_to_hosts(cluster).await {
+        Ok(transport) => transport.or_simulated(context.simulation.clone()),
+        Err(failure) => {
+            warn(&failure.message);
+            return KnownRuns::default();
+        }
+    };
+
     let responses = query_leftovers(cluster, &[], &transport).await;
-    if !responses.is_empty() && responses.iter().all(|(_, left)| left.is_err()) {
-        context.ui.warn(&format!("no host of {} responds, so runs of other accounts are not known", cluster.name));
+    let errors: Vec<&CallError> = responses.iter().filter_map(|(_, left)| left.as_ref().err()).collect();
+    if !errors.is_empty() && errors.len() == responses.len() {
+        match errors.iter().find(|error| !error.is_unreachable()) {
+            Some(error) => warn(&format!("failed to access {}: {}", error.target, error.message)),
+            None => warn(&format!("no host of {} responds", cluster.name)),
+        }
     }
     LocalRuns::read(context).for_cluster(cluster).with_leftovers(cluster, &Observed::default(), &responses)
-}
-
-/// Never asks for a password.
-fn connect(context: &Context, settings: &Settings) -> Option<RealTransport> {
-    if context.global.no_ssh || !settings.knows_hosts {
-        return None;
-    }
-    Some(RealTransport::of_cluster(&settings.cluster, None, None).ok()?.or_simulated(context.simulation.clone()))
 }
 
 /// Finds another account's run by its ID, or by a prefix or suffix of the ID.

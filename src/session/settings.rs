@@ -67,7 +67,7 @@ pub struct GlobalOptions {
     #[arg(long, global = true, value_name = "FILE", help_heading = "Credentials")]
     pub identity: Option<PathBuf>,
 
-    /// Prompt for the sudo password of the hosts
+    /// Prompt for the sudo password at the start
     #[arg(short = 'K', long, global = true, help_heading = "Credentials")]
     pub ask_sudo_password: bool,
 

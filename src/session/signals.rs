@@ -8,6 +8,8 @@ use tokio::signal::unix::{SignalKind, signal};
 use crate::engine::run::interrupt::Interrupt;
 use crate::ui::Ui;
 
+static SHARED: OnceLock<Arc<Interrupt>> = OnceLock::new();
+
 /// Resolves on SIGINT, SIGTERM or SIGHUP.
 pub(crate) async fn wait_for_shutdown() {
     let wait = |kind: SignalKind| async move {
@@ -27,8 +29,11 @@ pub(crate) async fn wait_for_shutdown() {
 
 /// Listens from now on, in the background. All runs of a command share the result: a Ctrl-C between two of them stops the second one.
 pub(crate) fn listen(ui: &Arc<Ui>) -> Arc<Interrupt> {
-    static SHARED: OnceLock<Arc<Interrupt>> = OnceLock::new();
     Arc::clone(SHARED.get_or_init(|| install_handlers(ui)))
+}
+
+pub(super) fn has_run_started() -> bool {
+    SHARED.get().is_some()
 }
 
 fn install_handlers(ui: &Arc<Ui>) -> Arc<Interrupt> {

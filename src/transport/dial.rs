@@ -27,6 +27,7 @@ use super::kubernetes::Forwards;
 use super::stream::{Sniffed, Socket, Stream, inner_tls};
 use super::target::{DialError, target_of};
 use super::tls::{self, Protocol, Tls};
+use crate::base::timeouts;
 use crate::cluster::certificate::Certificate;
 use crate::cluster::host::Route;
 use crate::cluster::inventory::address::Address;
@@ -95,7 +96,7 @@ impl Dialer {
     /// Connects, with TLS if the URL requires it.
     pub async fn dial(&self, target: &Address, protocol: Protocol, notes: &SharedNotes) -> Result<Stream, DialError> {
         with_notes(notes, Notes::reconnect);
-        let attempt = tokio::time::timeout(self.dial_timeout, self.attempt(target, protocol, notes));
+        let attempt = timeouts::timeout(self.dial_timeout, self.attempt(target, protocol, notes));
         let ended = attempt.await.unwrap_or_else(|_| Err(timeout_error(notes, self.dial_timeout)));
         if let Err(error) = &ended {
             with_notes(notes, |notes| notes.broke = Some(error.clone()));
@@ -210,7 +211,12 @@ async fn forward_through_ssh(hosts: &Hosts, target: &Address, notes: &SharedNote
     with_notes(notes, |notes| notes.stage = Stage::Connecting);
     let forward = hosts.forward_to(&target.host, target.port).await;
     forward.map_err(|error| {
-        DialError::new(error.fault, format!("through ssh: {}", error.message)).with_symptom(error.symptom)
+        let message = format!("through ssh: {}", error.message.trim_start_matches("ssh: "));
+        match error.fault {
+            // In a call to etcd, these would mean that etcd has responded.
+            Fault::Auth | Fault::HostKey => DialError::new(Fault::Connect, message).with_symptom(Symptom::SshDenied),
+            fault => DialError::new(fault, message).with_symptom(error.symptom),
+        }
     })
 }
 

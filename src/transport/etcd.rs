@@ -22,6 +22,7 @@ use self::rpc::carry_out;
 use self::stream_timeout::StallDetector;
 use super::dial::{Dialer, timeout_error, with_notes};
 use super::lock;
+use crate::base::timeouts;
 pub use crate::cluster::host::Credentials;
 use crate::cluster::url_policy::Guarded;
 use crate::op::{CallError, EtcdOp, EtcdResponse, Fault, ProgressSink};
@@ -75,7 +76,7 @@ impl Etcd {
             let ended = detector.run_until_stalled(self.stall, call).await;
             ended.ok_or_else(|| detector.stall_error(&link.notes, self.stall))
         } else {
-            let ended = tokio::time::timeout(timeout, call).await;
+            let ended = timeouts::timeout(timeout, call).await;
             ended.map_err(|_| timeout_error(&link.notes, timeout))
         };
         let ended = in_time.map_err(|late| late.in_call(what, endpoint))?;

@@ -8,13 +8,13 @@ use std::time::Duration;
 use reqwest::header::{ACCEPT_ENCODING, CONTENT_ENCODING, CONTENT_TYPE};
 use reqwest::{Method, StatusCode};
 use tokio::io::AsyncReadExt;
-use tokio::time::{sleep, timeout};
 
 use super::compression::Codec;
 use super::dial::{Dialer, SharedNotes, timeout_error, with_notes};
 use super::error_chain;
 use super::target::{DialError, target_of};
 use super::tls::Protocol;
+use crate::base::timeouts::{sleep, timeout};
 use crate::cluster::host::Credentials;
 use crate::cluster::inventory::address::Address;
 use crate::cluster::metrics::parse_member_id;

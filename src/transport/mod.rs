@@ -25,6 +25,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use crate::base::duration::Span;
+use crate::base::timeouts;
 use crate::op::{Call, CallError, CallTarget, HostQuery, NoProgress, ProgressSink, Reply, extract_response};
 
 /// A boxed future, so that `Transport` can be used as a trait object.
@@ -59,7 +60,7 @@ pub trait Transport: Send + Sync {
     /// Performs one call within its timeout, without retrying.
     fn perform<'a>(&'a self, call: &'a Call, watch: &'a dyn ProgressSink) -> FutureReply<'a>;
 
-    /// Hints that these hosts will be called soon, so that slow connections can be opened early. Sends no requests.
+    /// Hints that these hosts will be called soon, so that slow logins can start early. Sends no requests.
     fn preconnect(&self, _hosts: &[&str]) {}
 
     /// Waits for the login that a call to `to` needs if ssh connects through a proxy, so that the login does not use up the time limit of
@@ -93,7 +94,13 @@ pub trait Transport: Send + Sync {
     /// The bastion's clock.
     fn now(&self) -> jiff::Timestamp;
 
-    /// Sleeps. A simulation advances its clock instead.
+    /// The clock for deadlines. It falls behind `now` while a login waits for the operator, so never store or show it.
+    fn timeout_clock(&self) -> jiff::Timestamp {
+        let now = self.now();
+        now.checked_sub(timeouts::stopped_time()).unwrap_or(now)
+    }
+
+    /// Sleeps by the clock for deadlines. A simulation advances its clock instead.
     fn pause<'a>(&'a self, duration: Duration) -> Pin<Box<dyn Future<Output = ()> + Send + 'a>>;
 }
 

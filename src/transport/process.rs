@@ -2,9 +2,10 @@
 
 use std::ffi::OsString;
 use std::io;
-use std::process::{ExitStatus, Output, Stdio};
+use std::process::{Output, Stdio};
 use std::time::Duration;
 
+use process_wrap::std::{CommandWrap, CommandWrapper, ProcessSession};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt};
 use tokio::process::{Child, ChildStdin, Command};
 
@@ -38,14 +39,6 @@ pub async fn run(argv: &[&str], env: &[(&str, &str)], timeout: Duration) -> io::
         .unwrap_or_else(|_| Err(io::Error::new(io::ErrorKind::TimedOut, "it did not end in time")))
 }
 
-/// Runs a program that leaves a part of itself in the background. It gets no streams, because that part would keep them open. Killed if
-/// the caller stops waiting.
-pub(super) async fn launch(argv: &[&str]) -> io::Result<ExitStatus> {
-    let mut command = command(argv)?;
-    command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
-    command.status().await
-}
-
 /// Starts a program with all three streams piped.
 pub(crate) fn spawn(argv: &[&str]) -> io::Result<Child> {
     command(argv)?.stdin(Stdio::piped()).spawn()
@@ -59,6 +52,7 @@ printf '%s\n' "$input" 2>/dev/null | "$@" 3<&-
 status=$?
 { kill -s KILL $!; wait; } 2>/dev/null
 exit $status"#;
+const TETHERED: [&str; 4] = ["/bin/sh", "-c", TETHER, "sh"];
 
 /// A process that cannot outlive this value, even if etcdops is killed.
 pub(super) struct Tethered {
@@ -69,7 +63,18 @@ pub(super) struct Tethered {
 impl Tethered {
     /// `input` must be a single line.
     pub(super) async fn spawn(argv: &[&str], env: &[(&str, OsString)], input: &str) -> io::Result<Self> {
-        let mut command = command(&[&["/bin/sh", "-c", TETHER, "sh"], argv].concat())?;
+        Self::start(command(&[&TETHERED, argv].concat())?, env, input).await
+    }
+
+    /// Starts the program in a new session. It then cannot open the terminal, which would suspend it.
+    pub(super) async fn spawn_without_terminal(argv: &[&str], env: &[(&str, OsString)]) -> io::Result<Self> {
+        let mut command = command_without_secrets(&[&TETHERED, argv].concat())?;
+        ProcessSession.pre_spawn(command.as_std_mut(), &CommandWrap::with_new("", |_| {}))?;
+        command.stdout(Stdio::null());
+        Self::start(command, env, "").await
+    }
+
+    async fn start(mut command: Command, env: &[(&str, OsString)], input: &str) -> io::Result<Self> {
         let mut child = command.envs(env.iter().cloned()).stdin(Stdio::piped()).spawn()?;
         let mut tether = child.stdin.take().ok_or(io::ErrorKind::BrokenPipe)?;
         tether.write_all(format!("{input}\n").as_bytes()).await?;
@@ -143,12 +148,18 @@ pub(crate) fn of_etcdctl() -> Vec<(&'static str, String)> {
 }
 
 /// A command without our secrets, and with its own process group, so that Ctrl-C at the terminal does not reach it.
-#[expect(clippy::disallowed_methods, reason = "this is the one place that starts processes")]
 fn command(argv: &[&str]) -> io::Result<Command> {
+    let mut command = command_without_secrets(argv)?;
+    command.process_group(0);
+    Ok(command)
+}
+
+#[expect(clippy::disallowed_methods, reason = "this is the one place that starts processes")]
+fn command_without_secrets(argv: &[&str]) -> io::Result<Command> {
     let (program, arguments) =
         argv.split_first().ok_or_else(|| io::Error::new(io::ErrorKind::InvalidInput, "no program to start"))?;
     let mut command = Command::new(program);
-    command.args(arguments).stdout(Stdio::piped()).stderr(Stdio::piped()).process_group(0).kill_on_drop(true);
+    command.args(arguments).stdout(Stdio::piped()).stderr(Stdio::piped()).kill_on_drop(true);
     for name in SECRET {
         command.env_remove(name);
     }

@@ -36,13 +36,18 @@ pub(super) struct Bars {
 
 impl Bars {
     pub(super) fn new(screen: Screen, talk: &Talk) -> Self {
-        let target = if screen.live {
-            let bottom = Bottom { talk: Arc::clone(talk), columns: screen.talk_width(), drawn: Mutex::default() };
-            ProgressDrawTarget::term_like_with_hz(Box::new(bottom), DRAWS_PER_SECOND)
-        } else {
-            ProgressDrawTarget::hidden()
-        };
-        Self { all: MultiProgress::with_draw_target(target), open: Mutex::default() }
+        Self { all: MultiProgress::with_draw_target(draw_target(screen, talk)), open: Mutex::default() }
+    }
+
+    /// Erases the lines. They still change, but are not drawn until `reveal`.
+    pub(super) fn hide(&self) {
+        // `Bottom` never fails.
+        let _ = self.all.clear();
+        self.all.set_draw_target(ProgressDrawTarget::hidden());
+    }
+
+    pub(super) fn reveal(&self, screen: Screen, talk: &Talk) {
+        self.all.set_draw_target(draw_target(screen, talk));
     }
 
     pub(super) fn wait(&self, host: &str, text: &str) {
@@ -112,6 +117,14 @@ impl Bars {
         line.enable_steady_tick(TICK);
         open.insert(host.to_owned(), (line, template));
     }
+}
+
+fn draw_target(screen: Screen, talk: &Talk) -> ProgressDrawTarget {
+    if !screen.live {
+        return ProgressDrawTarget::hidden();
+    }
+    let bottom = Bottom { talk: Arc::clone(talk), columns: screen.talk_width(), drawn: Mutex::default() };
+    ProgressDrawTarget::term_like_with_hz(Box::new(bottom), DRAWS_PER_SECOND)
 }
 
 fn style(template: &str) -> ProgressStyle {

@@ -7,14 +7,26 @@ use std::time::Duration;
 use rustix::fs::{Mode, OFlags};
 use rustix::termios::{LocalModes, OptionalActions, SpecialCodeIndex, Termios, tcgetattr, tcgetpgrp, tcsetattr};
 
+use super::Ui;
+
 const POLL: Duration = Duration::from_millis(50);
 
 /// Resolves when `q` is pressed, and never without a terminal. The terminal is restored when the future ends or is dropped.
-pub async fn quit() {
+pub async fn quit(ui: &Ui) {
     let Some(mut keys) = Keys::open() else { return std::future::pending().await };
-    while !keys.pressed().iter().any(|key| key.eq_ignore_ascii_case(&b'q')) {
+    loop {
+        let terminal = ui.lock_terminal().await;
+        if keys.pressed().iter().any(|key| key.eq_ignore_ascii_case(&b'q')) {
+            return;
+        }
+        drop(terminal);
         tokio::time::sleep(POLL).await;
     }
+}
+
+/// Whether this process can read the terminal without being suspended.
+pub fn is_foreground_job() -> bool {
+    Keys::open().is_some_and(|keys| keys.is_in_foreground())
 }
 
 struct Keys {

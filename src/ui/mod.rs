@@ -24,6 +24,7 @@ pub mod keys;
 pub(crate) mod line_buffer;
 pub mod lines;
 pub mod live;
+pub mod login_view;
 pub mod object_view;
 mod page;
 pub mod paint;
@@ -42,6 +43,7 @@ pub mod screen;
 pub mod settings_view;
 mod step_description;
 pub mod step_output;
+mod suspend;
 pub mod table;
 pub mod text;
 pub(crate) mod transfer_progress;
@@ -57,6 +59,7 @@ use cluster_flags::ClusterFlags;
 use paint::Paint;
 use screen::{ColorWhen, Screen};
 use serde::Serialize;
+use suspend::DeferredOutput;
 
 use crate::base::hint::Hint;
 use crate::base::printable::{escape_hidden_in_json, sanitize_for_terminal};
@@ -101,6 +104,10 @@ pub struct Ui {
     stderr: Talk,
     bars: Bars,
     stdout: Mutex<StdoutState>,
+    /// Held while a question is open.
+    terminal: tokio::sync::Mutex<()>,
+    /// Collects all output while a login has the terminal.
+    deferred: Mutex<Option<Vec<DeferredOutput>>>,
 }
 
 struct StdoutState {
@@ -182,6 +189,8 @@ impl Ui {
             program: OnceLock::new(),
             bars: Bars::new(screen, &stderr),
             stderr,
+            terminal: tokio::sync::Mutex::default(),
+            deferred: Mutex::default(),
             stdout: Mutex::new(StdoutState {
                 data,
                 data_closed: false,
@@ -200,7 +209,7 @@ impl Ui {
     /// Writes bytes to stdout without escaping or a final newline. Use it only for machine-readable output, or at the
     /// operator's request.
     pub fn raw(&self, bytes: &[u8]) {
-        self.write_results(true, |out| out.write_all(bytes).and_then(|()| out.flush()));
+        self.write_results(bytes, true);
     }
 
     /// Prints a JSON document. Panics if it cannot be serialized, which is a bug.
@@ -230,16 +239,20 @@ impl Ui {
     }
 
     fn write_data(&self, text: &str, is_result: bool) {
-        self.write_results(is_result, |out| write_line(out, text));
+        self.write_results(end_line(text).as_bytes(), is_result);
     }
 
-    fn write_results(&self, is_result: bool, write: impl FnOnce(&mut dyn Write) -> std::io::Result<()>) {
+    fn write_results(&self, bytes: &[u8], is_result: bool) {
+        if let Some(deferred) = lock(&self.deferred).as_mut() {
+            return deferred.push(DeferredOutput::Stdout { bytes: bytes.to_vec(), is_result });
+        }
+
         let error = self.bars.above(|| {
             let mut results = lock(&self.stdout);
             if results.data_closed {
                 return None;
             }
-            let error = write(&mut results.data).err()?;
+            let error = write_and_flush(&mut results.data, bytes).err()?;
             results.data_closed = true;
             results.data_lost = is_result && error.kind() != std::io::ErrorKind::BrokenPipe;
             Some(error)
@@ -306,9 +319,17 @@ impl Ui {
 
     /// Prints a message on stderr, even with `--quiet`.
     pub fn eprint(&self, text: &str) {
+        self.write_messages(end_line(&self.printable(text)).as_bytes());
+    }
+
+    fn write_messages(&self, bytes: &[u8]) {
+        if let Some(deferred) = lock(&self.deferred).as_mut() {
+            return deferred.push(DeferredOutput::Stderr(bytes.to_vec()));
+        }
+
         self.bars.above(|| {
             // An error cannot be reported: stderr is gone.
-            let _ = write_line(&mut *lock(&self.stderr), &self.printable(text));
+            let _ = write_and_flush(&mut *lock(&self.stderr), bytes);
         });
     }
 
@@ -348,12 +369,12 @@ fn lock<T: ?Sized>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-fn write_line(out: &mut dyn Write, text: &str) -> std::io::Result<()> {
-    let mut line = text.to_owned();
-    if !line.ends_with('\n') {
-        line.push('\n');
-    }
-    out.write_all(line.as_bytes())?;
+fn end_line(text: &str) -> String {
+    format!("{}\n", text.strip_suffix('\n').unwrap_or(text))
+}
+
+fn write_and_flush(out: &mut dyn Write, bytes: &[u8]) -> std::io::Result<()> {
+    out.write_all(bytes)?;
     out.flush()
 }
 

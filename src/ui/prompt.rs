@@ -77,7 +77,7 @@ impl Prompt {
     }
 
     async fn ask_for_confirmation(&self, question: &Question) -> OperatorAnswer {
-        let Ok(terminal) = self.terminal() else {
+        let Ok(terminal) = self.terminal().await else {
             return OperatorAnswer::NoTerminal;
         };
 
@@ -108,7 +108,7 @@ impl Prompt {
     }
 
     /// Reads a whole line. dialoguer's own yes-or-no question would take every word with a `y` for a yes.
-    async fn line(&self, terminal: &Terminal, tail: &str) -> Typed<String> {
+    async fn line(&self, terminal: &Terminal<'_>, tail: &str) -> Typed<String> {
         let tail = leave_room_for_answer(tail, self.ui.screen.talk_width());
         let (above, prompt) = tail.rsplit_once('\n').unwrap_or(("", &tail));
         if !above.is_empty() {
@@ -124,7 +124,7 @@ impl Prompt {
 
     /// Asks to choose one of these options (name, meaning). `None`: declined or not answered.
     pub async fn choose(&self, question: &str, options: &[(String, String)]) -> Result<Option<usize>, NoTerminal> {
-        let terminal = self.terminal()?;
+        let terminal = self.terminal().await?;
         let columns = self.ui.screen.talk_width();
         let menu = Menu::new(question, options, columns);
         let chosen = terminal.ask(self.timeout, move |term| Ok(menu.interact(term)?));
@@ -137,13 +137,13 @@ impl Prompt {
 
     /// Asks for a line of text. `None`: declined or not answered.
     pub async fn text(&self, question: &str) -> Result<Option<String>, NoTerminal> {
-        let terminal = self.terminal()?;
+        let terminal = self.terminal().await?;
         Ok(self.line(&terminal, question).await.answer())
     }
 
     /// Asks for a secret, which is not shown. `None`: declined or not answered.
     pub async fn password(&self, question: &str) -> Result<Option<Secret<String>>, NoTerminal> {
-        let terminal = self.terminal()?;
+        let terminal = self.terminal().await?;
         let prompt = sanitize_for_terminal(&format!("{question}: ")).into_owned();
         let typed = terminal.ask(self.timeout, move |term| {
             let password = Password::with_theme(&AsWritten).with_prompt(prompt).with_mask('*');
@@ -152,8 +152,8 @@ impl Prompt {
         Ok(self.closed(typed.await).answer())
     }
 
-    fn terminal(&self) -> Result<Terminal, NoTerminal> {
-        let terminal = Terminal::open(!self.ui.screen.live)?;
+    async fn terminal(&self) -> Result<Terminal<'_>, NoTerminal> {
+        let terminal = Terminal::open(!self.ui.screen.live, self.ui.lock_terminal().await)?;
         self.ui.status(None);
         Ok(terminal)
     }

@@ -44,7 +44,7 @@ fn ssh_does_not_inherit_passwords_and_is_started_only_if_allowed() {
 
     let _ = query(&[]);
     let observed = std::fs::read_to_string(observed).unwrap();
-    assert!(observed.contains("StrictHostKeyChecking=yes") && observed.contains("\nPATH="), "{observed}");
+    assert!(observed.contains("ControlPersist=no") && observed.contains("\nPATH="), "{observed}");
     assert!(!observed.contains("hunter2"), "{observed}");
     assert!(observed.contains("AWS_SECRET_ACCESS_KEY=for-the-proxy-command"), "a ProxyCommand may need it");
 }

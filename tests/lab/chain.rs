@@ -63,11 +63,11 @@ fn short_chain(setup: &str) {
 
 /// Runs any combination, for example with `ETCDOPS_SETUP='pigsty fish' ETCDOPS_STEPS='init logs'`.
 ///
-/// The default is `requiretty`, which `init` refuses. After its advice, the hosts are those of any other chain.
+/// The default is `requiretty`.
 #[test]
 fn custom_setup() {
     let Ok(setup) = env::var("ETCDOPS_SETUP") else {
-        run("debian requiretty", &[], |step| soak() || ["init", "health"].contains(&step.name));
+        run("debian requiretty", &[], |_| true);
         return;
     };
 
@@ -155,5 +155,6 @@ mod all {
         rpm: "rpm german",
         template: "template noexec-var" without "debug-log",
         two_instances: "two-instances firewall jump umask" without "debug-log",
+        ubuntu: "ubuntu" without "survivor",
     }
 }

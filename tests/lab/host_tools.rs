@@ -1,10 +1,10 @@
 //! Hosts whose system tools are older, newer or broken.
 
 use super::kubelet::{ends, said};
-use super::ways::{SUDO_PASSWORD, with_password};
+use super::ways::with_password;
 use crate::support::cache;
 use crate::support::cli::binary_path;
-use crate::support::lab::Lab;
+use crate::support::lab::{Lab, PASSWORD};
 
 const HOSTS: [&str; 3] = ["etcd-1", "etcd-2", "etcd-3"];
 
@@ -87,7 +87,7 @@ fn a_host_that_accepts_the_connection_is_not_offered_as_dead() {
     let occupy_sshd = "systemd-run -p Type=notify -p NotifyAccess=all bash -c \
         'exec 3<>/dev/tcp/127.0.0.1/22; read <&3; systemd-notify --ready; sleep 100'";
     for (fault, cause) in [
-        ("sed -i s/NOPASSWD:// /etc/sudoers.d/ops".to_owned(), "-K"),
+        ("sed -i s/NOPASSWD:// /etc/sudoers.d/ops".to_owned(), "sudo password"),
         ("sed -i '/^ops:/s|/bin/bash|/usr/sbin/nologin|' /etc/passwd".to_owned(), "not available"),
         ("sed -i '/^ops:/s|/usr/sbin/nologin|/bin/false|' /etc/passwd".to_owned(), "exited with status 1"),
         (configure_sshd("Ciphers 3des-cbc"), "no matching cipher"),
@@ -107,6 +107,6 @@ fn sudo_rs_accepts_the_password() {
         lab.put(&cache().join("extras/sudo-rs"), host, "/usr/local/bin/sudo", "4755");
     }
     let before = read_units(&lab);
-    let output = with_password(&lab, &["restart", "etcd-2", "--yes", "-K", "--timeout", "30s"], SUDO_PASSWORD);
+    let output = with_password(&lab, &["restart", "etcd-2", "--yes", "-K", "--timeout", "30s"], PASSWORD);
     assert_ne!(read_units(&lab)[1], before[1], "{output}");
 }

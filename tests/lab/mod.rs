@@ -40,6 +40,7 @@ mod installers;
 mod keys;
 mod kubelet;
 mod leases;
+mod logins;
 mod logs;
 mod lost_authentication;
 mod lost_password;

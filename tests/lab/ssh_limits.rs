@@ -9,7 +9,7 @@ use crate::support::lab::{Finished, Lab};
 
 const HOSTS: [&str; 3] = ["etcd-1", "etcd-2", "etcd-3"];
 
-fn configure_sshd(lab: &Lab, host: &str, line: &str) {
+pub(super) fn configure_sshd(lab: &Lab, host: &str, line: &str) {
     let listens = "until grep -q ':0016 00000000:0000 0A' /proc/net/tcp; do sleep 0.1; done";
     lab.exec(host, &format!("echo '{line}' >/etc/ssh/sshd_config.d/00-limit.conf; systemctl restart ssh; {listens}"));
 }

@@ -44,8 +44,22 @@ impl Terminal {
     /// Waits for this text, and returns the output before it.
     #[track_caller]
     pub fn wait_for_text(&mut self, text: &str) -> String {
-        match self.poll_for(text) {
-            Ok(found) => String::from_utf8_lossy(found.before()).into_owned(),
+        String::from_utf8_lossy(self.wait_for(text, text).before()).into_owned()
+    }
+
+    /// Waits for a regular expression. Returns the output before its first match, and that match.
+    #[track_caller]
+    pub fn wait_for_match(&mut self, pattern: &str) -> (String, String) {
+        // Only a match from the start consumes no later ones.
+        let found = self.wait_for(expectrl::Regex(format!(r"\A((?s-u:.*?))({pattern})")), pattern);
+        let group = |index| String::from_utf8_lossy(found.get(index).unwrap()).into_owned();
+        (group(1), group(2))
+    }
+
+    #[track_caller]
+    fn wait_for(&mut self, needle: impl Needle, text: &str) -> Captures {
+        match self.poll_for(needle) {
+            Ok(found) => found,
             Err(error) => {
                 let shown = self.0.check(expectrl::Regex("(?s).+"));
                 let shown = shown.map(|found| String::from_utf8_lossy(found.as_bytes()).into_owned());

@@ -1,12 +1,13 @@
 //! One health check: the examination of the cluster, and what the records of this machine add to it.
 
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use super::Mode;
 use super::backups::BackupStoreReading;
 use super::preview::Preview;
 use crate::base::duration::Span;
+use crate::base::timeouts::{Instant, observe_after_logins};
 use crate::cluster::host::Host;
 use crate::cluster::observed::Observed;
 use crate::findings::problem::Code;
@@ -117,7 +118,7 @@ pub(super) async fn examine(
     let searched: Vec<&Host> = cluster.hosts.iter().filter(|_| is_searched && transport.can_reach_hosts()).collect();
 
     let (Examined { mut evidence, mut health, mut hosts, record, runs }, left, old_data_dirs) = tokio::join!(
-        Box::pin(examine_with_slow_members(context, settings, transport, request, &preview, mode)),
+        observe_after_logins(|| examine_with_slow_members(context, settings, transport, request, &preview, mode)),
         leftovers::ask(&searched, transport, timeout),
         old_data_dirs::ask(&searched, transport, timeout, false)
     );

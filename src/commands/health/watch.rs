@@ -1,12 +1,13 @@
 //! `health --watch`: repeats the check. On a terminal it also shows overdue responses, events and a run in progress.
 
 use std::convert::Infallible;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use tokio::signal::unix::{SignalKind, signal};
 
 use super::{LATE, Mode, Rounds, examine, exit, once, with_flags};
 use crate::base::duration::Span;
+use crate::base::timeouts::{self, Instant};
 use crate::cluster::observed::{MemberHealth, MemberState, Observed};
 use crate::engine::run::other_run::{OtherRun, RunProgress};
 use crate::observe::{Depth, observe};
@@ -29,6 +30,7 @@ pub(super) async fn run(
     interval: Span,
     mut rounds: Rounds,
 ) -> Exit {
+    context.logins.retry_rejected_keys();
     let is_live = context.ui.options.format == Format::Table && context.ui.can_refresh();
     let mut screen = Screen { context, settings, transport, check: None, events: Events::default() };
     let mut observed = Exit::Unknown;
@@ -42,7 +44,7 @@ pub(super) async fn run(
                 once(context, settings, transport, settings.query_timeout(), &mut rounds, Mode::Again).await
             };
             if !context.ui.data_closed() {
-                tokio::time::sleep(interval.0.saturating_sub(begun.elapsed())).await;
+                timeouts::sleep(interval.0.saturating_sub(begun.elapsed())).await;
             }
         }
     };
@@ -52,7 +54,7 @@ pub(super) async fn run(
         biased;
         () = signals::wait_for_shutdown() => {}
         () = quit_signal(), if is_live => {}
-        () = keys::quit(), if is_live => {}
+        () = keys::quit(&context.ui), if is_live => {}
         () = watch => {}
     }
     observed
@@ -99,12 +101,12 @@ impl Screen<'_> {
     /// Redraws each second while a check is late. A check waits its whole timeout for a silent member, so brief queries name it sooner.
     async fn show_overdue(&self) -> Infallible {
         let begun = Instant::now();
-        tokio::time::sleep(LATE).await;
+        timeouts::sleep(LATE).await;
         let mut silent = Vec::new();
         loop {
             self.draw(Some(&Overdue { waited: begun.elapsed(), silent }));
             let brief = observe(&self.settings.cluster, self.transport, Span(LATE), Depth::Brief);
-            let (now, ()) = tokio::join!(brief, tokio::time::sleep(Duration::from_secs(1)));
+            let (now, ()) = tokio::join!(brief, timeouts::sleep(Duration::from_secs(1)));
             silent = self.check.as_ref().map(|check| fell_silent(&check.observed, &now)).unwrap_or_default();
         }
     }

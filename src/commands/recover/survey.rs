@@ -4,6 +4,7 @@ use futures_util::future::join;
 
 use super::{BACKUP_TIMEOUT, Restorer, off_site};
 use crate::base::humanize::and_list;
+use crate::base::timeouts::observe_after_logins;
 use crate::cluster::host::Host;
 use crate::cluster::inventory::Origin;
 use crate::cluster::proxy::USE_MEMBERS;
@@ -75,7 +76,7 @@ impl Survey {
             join(planner::find_without(cluster, dead, transport, timeout), leftovers::ask(&hosts, transport, timeout))
         };
         let deadline = Deadline::start(transport, timeout);
-        let (mut found, mut leftovers) = query().await;
+        let (mut found, mut leftovers) = observe_after_logins(query).await;
         if wait_for_slow_members(context, &found.evidence, dead, transport, deadline).await != WaitResult::Unchanged {
             (found, leftovers) = query().await;
         }

@@ -8,6 +8,7 @@ use crate::cluster::inventory::address::{Address, parse_url};
 use crate::cluster::member::Member;
 use crate::cluster::member_lookup::host_of;
 use crate::cluster::observed::Observed;
+use crate::cluster::observed::Symptom;
 use crate::cluster::url_policy::UrlPolicy;
 use crate::host::service::ServiceState;
 use crate::host::settings::understood::Known;
@@ -96,7 +97,9 @@ pub(super) fn peek_data_dir<'a>(observations: &'a Observations, host: &str) -> O
 fn is_unreachable(observations: &Observations, host: &str) -> bool {
     observations.all().any(|made| match made {
         (Query::Host { host: asked, .. }, Observation::Failed(error)) => {
-            asked == host && matches!(error.fault, Fault::Dns | Fault::Connect | Fault::Timeout)
+            asked == host
+                && error.symptom != Some(Symptom::ProxyFailed)
+                && matches!(error.fault, Fault::Dns | Fault::Connect | Fault::Timeout)
         }
         _ => false,
     })

@@ -262,7 +262,7 @@ impl<'a, 'r> Driver<'a, 'r> {
     }
 
     pub(super) fn deadline(&self, span: Span) -> jiff::Timestamp {
-        add_duration(self.transport.now(), span.0)
+        add_duration(self.transport.timeout_clock(), span.0)
     }
 
     /// Returns `Some` if this process has lost the lock.

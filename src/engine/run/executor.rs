@@ -18,11 +18,13 @@ use std::time::Duration;
 
 use serde_json::Value;
 
+use crate::base::timeouts::{self, Freshness};
+use crate::cluster::observed::Symptom;
 use crate::engine::event::{CallEnd, EventKind};
 use crate::engine::plan::types::{PlannedCall, PlannedStep};
 use crate::engine::registry;
 use crate::op::host::Tag;
-use crate::op::{CHECK_CONNECTIONS_HINT, Call, CallError, CallTarget, Observations, Query};
+use crate::op::{CHECK_CONNECTIONS_HINT, Call, CallError, CallTarget, Observation, Observations, Query, Reply};
 use crate::step::{Action, Invocation, NotDone, Probe, Risk, StepContext, deferred};
 
 use self::conditions::CheckFailure;
@@ -57,6 +59,8 @@ pub(super) struct CallExecutor<'d, 'a, 'r> {
     /// Held until this call records its start, waits or ends. The calls of a step then share one copy of the journal.
     preparation: Option<Preparation>,
     poll_interval: Duration,
+    /// Covers the gate of the step, the probe and the guards.
+    checks: Freshness,
     deadline: jiff::Timestamp,
     /// All calls made by this process, without tags.
     sent_calls: Vec<Call>,
@@ -103,6 +107,7 @@ impl<'d, 'a, 'r> CallExecutor<'d, 'a, 'r> {
             uses_quick_probe: false,
             preparation: None,
             poll_interval: MIN_POLL_INTERVAL,
+            checks: Freshness::start(),
             deadline,
             sent_calls: Vec::new(),
             last_progress_at: Mutex::default(),
@@ -264,9 +269,9 @@ impl<'d, 'a, 'r> CallExecutor<'d, 'a, 'r> {
     /// Retries an inconclusive probe for up to [`STALL_TIMEOUT`]. After that, the call is in doubt if it was started,
     /// and fails otherwise.
     fn handle_unknown(&mut self, mut reason: String, call_state: &CallState, observations: &Observations) -> Flow {
-        let now = self.driver.transport.now();
+        let now = self.driver.transport.timeout_clock();
         let since = *self.unknown_since.get_or_insert(now);
-        if self.has_time() {
+        if self.has_time() && !self.has_lost_login(observations) {
             if now < add_duration(since, STALL_TIMEOUT.0) {
                 self.show_waiting(&reason);
                 return Flow::Continue;
@@ -279,6 +284,16 @@ impl<'d, 'a, 'r> CallExecutor<'d, 'a, 'r> {
         }
         let hint = self.action.unknown_state_hint(observations).unwrap_or_else(|| CHECK_CONNECTIONS_HINT.to_owned());
         Flow::End(CallEnd::failed(reason, Some(hint)))
+    }
+
+    /// A rejected login is never repeated, so waiting cannot help.
+    fn has_lost_login(&self, observations: &Observations) -> bool {
+        observations.all().any(|observed| match observed {
+            (Query::Host { host, .. }, Observation::Failed(error)) => {
+                self.call.host.as_ref() == Some(host) && error.symptom == Some(Symptom::SshDenied)
+            }
+            _ => false,
+        })
     }
 
     async fn handle_not_yet(
@@ -350,6 +365,13 @@ impl<'d, 'a, 'r> CallExecutor<'d, 'a, 'r> {
             return Ok(Flow::End(to_guard_failure(refusal)));
         }
 
+        // A login can wait minutes for the operator, and another member may have failed in that time.
+        timeouts::wait_until_running().await;
+        if self.checks.is_lost() {
+            self.checks = Freshness::start();
+            return Ok(Box::pin(self.driver.check_loss(self.step)).await?.map_or(Flow::Continue, Flow::End));
+        }
+
         let attempt = call_state.last_attempt() + 1;
         let before = match &call_state.before {
             Some(before) => before.clone(),
@@ -398,7 +420,7 @@ impl<'d, 'a, 'r> CallExecutor<'d, 'a, 'r> {
         self.was_refused = false;
         self.poll_interval = MIN_POLL_INTERVAL;
 
-        let reply = self.driver.perform(&tagged, self).await;
+        let reply = self.perform_if_checks_hold(&tagged).await;
         // The call has its own timeout, and must not shorten the wait for its effect.
         if is_new {
             self.deadline = self.new_deadline();
@@ -424,6 +446,15 @@ impl<'d, 'a, 'r> CallExecutor<'d, 'a, 'r> {
         Flow::Continue
     }
 
+    /// Copying the journal to the hosts may also have needed a login.
+    async fn perform_if_checks_hold(&self, call: &Call) -> Result<Reply, CallError> {
+        timeouts::wait_until_running().await;
+        if self.checks.is_lost() {
+            return Err(CallError::checks_outdated(&self.call.describe, &self.target_name()));
+        }
+        self.driver.perform(call, self).await
+    }
+
     /// Tags a change on a host, so that `wait_for_detached_call` can find it while it runs.
     fn add_tag(&self, mut call: Call, attempt: u32) -> Call {
         if let CallTarget::Host { op, tag, .. } = &mut call.to
@@ -443,7 +474,7 @@ impl<'d, 'a, 'r> CallExecutor<'d, 'a, 'r> {
     }
 
     fn has_time(&self) -> bool {
-        self.driver.transport.now() < self.deadline
+        self.driver.transport.timeout_clock() < self.deadline
     }
 
     /// After the first Ctrl-C, calls that have not started are skipped unless they release a hold.

@@ -7,6 +7,7 @@ use futures_util::future::{Either, LocalBoxFuture, join_all, select};
 use futures_util::stream::FuturesUnordered;
 
 use crate::base::duration::Span;
+use crate::base::timeouts::observe_after_logins;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::observed::{MemberState, Observed, Symptom};
 use crate::cluster::proxy::USE_MEMBERS;
@@ -19,7 +20,7 @@ use crate::observe::peer_ports::listeners_to_restart;
 use crate::observe::{self, Depth};
 use crate::op::host::HostOp;
 use crate::op::query::HOST_QUERY_TIMEOUT;
-use crate::op::{ALLOW_FORWARDING_HINT, CallError, Fault, Observation, Observations, Query};
+use crate::op::{ALLOW_FORWARDING_HINT, CHECK_CONNECTIONS_HINT, CallError, Fault, Observation, Observations, Query};
 use crate::transport::Transport;
 
 /// The maximum number of rounds: facts may depend on other facts, and each slow host may need a round of its own.
@@ -39,40 +40,42 @@ pub type PlanResult = Result<Box<Plan>, Vec<Refusal>>;
 /// Runs queries in parallel until the plan is complete. The future is boxed, so that it is not compiled again in each
 /// crate that awaits it.
 pub fn prepare_plan<'a>(request: &'a Request<'a>, transport: &'a dyn Transport) -> LocalBoxFuture<'a, PlanResult> {
-    Box::pin(async move {
-        let mut known = Observations::default();
-        let mut scheduler = QueryScheduler::new(request, transport);
-        if request.runbook.works_on_hosts() {
-            let hosts = request.cluster.hosts.iter().map(|host| host.name.as_str());
-            let hosts: Vec<&str> = hosts.filter(|host| !request.is_dead(host)).collect();
-            transport.preconnect(&hosts);
-            scheduler.start_queries(list_named_host_queries(request));
-            scheduler.start_queries(list_prefetch_queries(request));
+    Box::pin(observe_after_logins(move || query_and_build(request, transport)))
+}
+
+async fn query_and_build(request: &Request<'_>, transport: &dyn Transport) -> PlanResult {
+    let mut known = Observations::default();
+    let mut scheduler = QueryScheduler::new(request, transport);
+    if request.runbook.works_on_hosts() {
+        let hosts = request.cluster.hosts.iter().map(|host| host.name.as_str());
+        let hosts: Vec<&str> = hosts.filter(|host| !request.is_dead(host)).collect();
+        transport.preconnect(&hosts);
+        scheduler.start_queries(list_named_host_queries(request));
+        scheduler.start_queries(list_prefetch_queries(request));
+    }
+
+    for _ in 0..MAX_ROUNDS {
+        if let Some(observed) = known.peek(&Query::Cluster)
+            && let Some(refusal) = refuse_hidden_cluster(request, observed)
+        {
+            return Err(vec![refusal]);
         }
 
-        for _ in 0..MAX_ROUNDS {
-            if let Some(observed) = known.peek(&Query::Cluster)
-                && let Some(refusal) = refuse_hidden_cluster(request, observed)
-            {
-                return Err(vec![refusal]);
-            }
+        let missing = match build_plan(request, &known) {
+            BuildResult::Plan(plan) => return Ok(plan),
+            BuildResult::Refused(refusals) => return Err(refusals),
+            BuildResult::Missing(missing) => missing,
+        };
 
-            let missing = match build_plan(request, &known) {
-                BuildResult::Plan(plan) => return Ok(plan),
-                BuildResult::Refused(refusals) => return Err(refusals),
-                BuildResult::Missing(missing) => missing,
-            };
-
-            scheduler.start_queries(missing);
-            scheduler.start_speculative_queries(&known);
-            if !scheduler.wait_for_responses(&mut known).await {
-                break;
-            }
+        scheduler.start_queries(missing);
+        scheduler.start_speculative_queries(&known);
+        if !scheduler.wait_for_responses(&mut known).await {
+            break;
         }
+    }
 
-        let reason = "planning does not finish because a fact depends on itself".to_owned();
-        Err(vec![Refusal::at("", reason)])
-    })
+    let reason = "planning does not finish because a fact depends on itself".to_owned();
+    Err(vec![Refusal::at("", reason)])
 }
 
 /// Refuses if a proxy or sshd hides the cluster or a requested member, which the planner would mistake for being down.
@@ -80,6 +83,11 @@ fn refuse_hidden_cluster(request: &Request<'_>, observed: &Observed) -> Option<R
     let refusal = |reason: String, hint: &str| Refusal { hint: Some(hint.to_owned()), ..Refusal::at("", reason) };
     if let Some(proxy) = observed.hidden_by_proxy() {
         return Some(refusal(proxy, USE_MEMBERS));
+    }
+
+    let has_no_login = |state: &MemberState| state.symptom().is_some_and(Symptom::is_failed_login);
+    if !observed.member_list_known && request.dead.is_empty() && observed.members.iter().all(has_no_login) {
+        return Some(refusal(observed.members.first()?.cause.as_ref()?.message.clone(), CHECK_CONNECTIONS_HINT));
     }
 
     let is_blocked = |state: &MemberState| state.symptom() == Some(Symptom::ForwardingDisabled);
@@ -276,7 +284,7 @@ async fn query_until_stable(
     transport: &dyn Transport,
     time_limit: Span,
 ) -> Observation {
-    let until = transport.now().checked_add(MAX_ELECTION_TIME);
+    let until = transport.timeout_clock().checked_add(MAX_ELECTION_TIME);
     loop {
         let observation =
             super::queries::dispatch_query(query, cluster, transport, query_timeout(query, time_limit)).await;
@@ -285,7 +293,7 @@ async fn query_until_stable(
             Observation::Cluster(observed) => is_electing(observed) || has_slow_voters(observed),
             _ => false,
         };
-        if !is_transient || until.as_ref().is_ok_and(|until| transport.now() >= *until) {
+        if !is_transient || until.as_ref().is_ok_and(|until| transport.timeout_clock() >= *until) {
             return observation;
         }
         transport.pause(POLL_INTERVAL).await;

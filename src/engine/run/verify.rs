@@ -233,13 +233,13 @@ impl Driver<'_, '_> {
         expected: &ExpectedState<'_>,
         progress: &mut Progress,
     ) -> Result<Vec<Issue>, Halt> {
-        let limit = add_duration(self.transport.now(), TIME_LIMIT);
+        let limit = add_duration(self.transport.timeout_clock(), TIME_LIMIT);
         let mut timer = IssueTimer { first_seen: BTreeMap::new(), limit };
         let mut watchdog = Watchdog::new(self, expected.step());
         let mut pause = FIRST_PAUSE;
 
         loop {
-            let now = self.transport.now();
+            let now = self.transport.timeout_clock();
             let mut issues = Box::pin(self.verify_once(expected, progress)).await;
             timer.update(&issues, now);
 

@@ -101,7 +101,7 @@ impl<'d, 'a, 'r> Watchdog<'d, 'a, 'r> {
         Self {
             driver,
             step,
-            checked_at: driver.transport.now(),
+            checked_at: driver.transport.timeout_clock(),
             has_reported_quorum_loss: false,
             failed_since: BTreeMap::new(),
             restarts: BTreeMap::new(),
@@ -110,7 +110,7 @@ impl<'d, 'a, 'r> Watchdog<'d, 'a, 'r> {
 
     /// Checks the hosts if that is due. `needs` gets the cluster as the plan expects it after the step.
     pub(super) async fn check(&mut self, needs: impl FnOnce(&Model) -> Dependencies) -> Option<DeadEnd> {
-        if self.driver.transport.now() < add_duration(self.checked_at, INTERVAL) {
+        if self.driver.transport.timeout_clock() < add_duration(self.checked_at, INTERVAL) {
             return None;
         }
 
@@ -146,7 +146,7 @@ impl<'d, 'a, 'r> Watchdog<'d, 'a, 'r> {
     /// With `has_waited`, every failure counts at once, because the step has already failed.
     async fn find_dead_end(&mut self, needs: &Dependencies, model: &Model, has_waited: bool) -> Option<DeadEnd> {
         let driver = self.driver;
-        let began = driver.transport.now();
+        let began = driver.transport.timeout_clock();
         let (Inspection { failures, is_leaderless }, observations) =
             driver.observe(|observations| self.inspect_hosts(needs, model, observations)).await;
         self.record_check(&failures, &observations, began);
@@ -217,7 +217,7 @@ impl<'d, 'a, 'r> Watchdog<'d, 'a, 'r> {
     }
 
     fn record_check(&mut self, failures: &[Failure], observations: &Observations, began: Timestamp) {
-        self.checked_at = self.driver.transport.now();
+        self.checked_at = self.driver.transport.timeout_clock();
 
         let since = |host: &String| self.failed_since.get(host).copied().unwrap_or(began);
         self.failed_since = failures.iter().map(|failure| (failure.host.clone(), since(&failure.host))).collect();
@@ -278,7 +278,7 @@ impl<'d, 'a, 'r> Watchdog<'d, 'a, 'r> {
         let Some(baseline) = self.restarts.get(host) else { return false };
 
         let has_restarted = unit.unit.restarts.saturating_sub(baseline.count) >= LOOP_RESTARTS;
-        let has_had_time = self.driver.transport.now() >= add_duration(baseline.at, STOPPED_AFTER);
+        let has_had_time = self.driver.transport.timeout_clock() >= add_duration(baseline.at, STOPPED_AFTER);
         has_restarted && has_had_time && (unit.is_restarting() || unit.has_just_crashed())
     }
 

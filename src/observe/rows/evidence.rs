@@ -86,6 +86,7 @@ pub fn build_evidence(cluster: &ClusterConfig, responses: Responses) -> Evidence
         v2: collect_v2_keys(&endpoints),
         alarms: builder.alarms(),
         key_counts: counts.collect(),
+        metrics_read_at: endpoints.iter().filter_map(|endpoint| endpoint.metrics_read_at).max(),
         metrics: endpoints
             .iter()
             .filter_map(|endpoint| Some((endpoint.url.clone(), endpoint.all_metrics.clone()?)))

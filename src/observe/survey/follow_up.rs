@@ -177,7 +177,7 @@ impl Survey<'_> {
             return false;
         }
         if self.outstanding.is_empty() {
-            self.round_started = self.transport.now();
+            self.round_started = self.transport.timeout_clock();
             for endpoint in 0..self.responses.endpoints.len() {
                 if self.retried.insert((endpoint, EndpointQuery::Status)) {
                     let entry = &mut self.responses.endpoints[endpoint];

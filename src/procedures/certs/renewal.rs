@@ -4,13 +4,14 @@
 mod create;
 mod signer;
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use rustls::pki_types::CertificateDer;
 
 use self::signer::{Signer, issuers};
 use crate::base::files::{MAX_TEXT_FILE_SIZE, read_limited};
 use crate::base::hash::sha256_hex;
+use crate::base::timeouts::Instant;
 use crate::cluster::certificate::{Certificate, Terms, decode_pem, encode_pem};
 use crate::host::service::ServiceState;
 use crate::op::host::{

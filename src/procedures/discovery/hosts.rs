@@ -152,12 +152,11 @@ pub(crate) async fn find(
 
     let names: Vec<String> = wanted.iter().flat_map(|one| one.names.clone()).collect();
     let cluster = with_hosts(draft, &names)?;
-    let states = inspect(&cluster, connector, &names).await?;
+    let transport = connector.connect(&cluster)?;
+    let responses = join_all(wanted.iter().map(|one| try_names(&cluster, &*transport, &one.names))).await;
 
-    let mut service = names.iter().cloned().zip(states);
     let mut found: Vec<FoundHost> = Vec::new();
-    for one in wanted {
-        let responses: Vec<_> = service.by_ref().take(one.names.len()).collect();
+    for (one, responses) in wanted.into_iter().zip(responses) {
         let is_free = |name: &str| found.iter().all(|other| other.name != name);
         let next = from_responses(one, responses, &is_free);
         found.push(next);
@@ -167,6 +166,21 @@ pub(crate) async fn find(
         choose_services(draft, connector, &host.service, &mut found).await?;
     }
     Ok(found)
+}
+
+/// Tries the other names only if the first does not work, because each login may ask for a code.
+async fn try_names(
+    cluster: &ClusterConfig,
+    transport: &dyn Transport,
+    names: &[String],
+) -> Vec<(String, ServiceResponse)> {
+    let Some((first, others)) = names.split_first() else { return Vec::new() };
+
+    let mut responses = vec![inspect_host(cluster, transport, first).await];
+    if responses[0].is_err() {
+        responses.extend(join_all(others.iter().map(|name| inspect_host(cluster, transport, name))).await);
+    }
+    names.iter().cloned().zip(responses).collect()
 }
 
 /// Adds the services to the draft that differ from `listed`, and inspects those instead.

@@ -154,7 +154,7 @@ pub fn examine<'a>(
     request: Request<'a>,
 ) -> LocalBoxFuture<'a, Examined> {
     Box::pin(async move {
-        let began = transport.now();
+        let began = transport.timeout_clock();
         let mut inspection = Inspection::new(cluster, transport, request);
 
         let (tap, first_list) = MemberListTap::new(cluster, transport);
@@ -202,7 +202,7 @@ pub fn examine<'a>(
         }
 
         let hosts = inspection.responses();
-        let left = request.limit.0.saturating_sub(transport.now().duration_since(began).unsigned_abs());
+        let left = request.limit.0.saturating_sub(transport.timeout_clock().duration_since(began).unsigned_abs());
         let has_links =
             |response: &&HostResponse| response.1.as_ref().is_ok_and(|service| !service.network.peer_links.is_empty());
         let readable: Vec<String> = hosts.iter().filter(has_links).map(|(host, _)| host.clone()).collect();
@@ -221,7 +221,7 @@ pub fn examine<'a>(
         if let Some(recent) = request.v2 {
             *state.evidence.v2 = recent.clone();
         } else if request.depth != Depth::Brief {
-            let left = request.limit.0.saturating_sub(transport.now().duration_since(began).unsigned_abs());
+            let left = request.limit.0.saturating_sub(transport.timeout_clock().duration_since(began).unsigned_abs());
             Box::pin(v2_store::complete_content(&mut state.evidence, &hosts, transport, Span(left))).await;
         }
 
@@ -232,8 +232,9 @@ pub fn examine<'a>(
 }
 
 async fn query_etcd(cluster: &ClusterConfig, transport: &dyn Transport, request: Request<'_>) -> EtcdState {
-    let started = transport.now();
-    let remaining = || Span(request.limit.0.saturating_sub(transport.now().duration_since(started).unsigned_abs()));
+    let started = transport.timeout_clock();
+    let remaining =
+        || Span(request.limit.0.saturating_sub(transport.timeout_clock().duration_since(started).unsigned_abs()));
     // A silent member uses up the time of the queries, and the write must not time out because of that.
     let limit = if request.try_write { Span(request.limit.0 / 2) } else { request.limit };
     let mut evidence = observe_with_metrics(cluster, transport, limit, request.depth, request.metrics).await;

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use futures_util::future::{join, join_all};
 
 use crate::base::duration::Span;
+use crate::base::timeouts;
 use crate::cluster::host::ClusterConfig;
 use crate::connect::RealTransport;
 use crate::engine::registry;
@@ -31,7 +32,7 @@ pub(crate) fn may_be_outdated(row: &RunRow) -> bool {
 }
 
 impl Connections {
-    /// Connects to the clusters of runs about which hosts may know more. Never asks for a password.
+    /// Connects to the clusters of runs about which hosts may know more.
     pub(crate) async fn for_runs(context: &Context, runs: impl Iterator<Item = &StoredRun>) -> Self {
         if context.global.no_ssh {
             return Self::default();
@@ -40,12 +41,7 @@ impl Connections {
         for stored in runs.filter(|stored| may_be_outdated(&runs_view::row(stored))) {
             let cluster = &stored.plan.cluster;
             if !connections.contains_key(&cluster.name) {
-                let settings = context.settings_for_run(cluster).await.ok();
-                let connection = settings.and_then(|settings| {
-                    let transport = RealTransport::of_cluster(&settings.cluster, None, None).ok()?;
-                    Some((settings.cluster, transport))
-                });
-                connections.insert(cluster.name.clone(), connection);
+                connections.insert(cluster.name.clone(), connect_for_run(context, cluster).await);
             }
         }
         Self(connections)
@@ -59,12 +55,18 @@ impl Connections {
             return row;
         };
         let asked = join(fetch_newer_record(stored, transport), remaining_leftovers(stored, cluster, transport));
-        match tokio::time::timeout(HOST_TIMEOUT.0, asked).await {
+        match timeouts::timeout(HOST_TIMEOUT.0, asked).await {
             Ok((Some(later), _)) => runs_view::row(&later),
             Ok((None, left)) => RunRow { left, ..row },
             Err(_) => row,
         }
     }
+}
+
+async fn connect_for_run(context: &Context, cluster: &ClusterConfig) -> Option<(ClusterConfig, RealTransport)> {
+    let settings = context.settings_for_run(cluster).await.ok()?;
+    let transport = context.connect_to_hosts(&settings.cluster).await.ok()?;
+    Some((settings.cluster, transport))
 }
 
 /// Returns the hosts' record if another bastion has continued the run, or else `stored`. Waits at most `HOST_TIMEOUT`.
@@ -74,7 +76,7 @@ pub(crate) async fn fetch_latest_record(context: &Context, stored: StoredRun) ->
         return stored;
     };
     let asked = fetch_newer_record(&stored, &transport);
-    let later = tokio::time::timeout(HOST_TIMEOUT.0, asked).await.ok().flatten();
+    let later = timeouts::timeout(HOST_TIMEOUT.0, asked).await.ok().flatten();
     later.unwrap_or(stored)
 }
 

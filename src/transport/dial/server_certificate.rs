@@ -9,6 +9,7 @@ use tokio::net::UnixStream;
 use tokio_rustls::TlsConnector;
 
 use super::{Dialer, SharedNotes};
+use crate::base::timeouts;
 use crate::cluster::inventory::address::Address;
 use crate::cluster::observed::Symptom;
 use crate::op::Fault;
@@ -24,7 +25,7 @@ impl Dialer {
     pub async fn server_certificate(&self, url: &str, host: &str) -> Result<CertificateDer<'static>, DialError> {
         let target = target_of(url)?;
         let late = || DialError::new(Fault::Timeout, "TLS handshake timed out");
-        let attempt = tokio::time::timeout(TIMEOUT, self.handshake(&target, host));
+        let attempt = timeouts::timeout(TIMEOUT, self.handshake(&target, host));
         attempt.await.unwrap_or_else(|_| Err(late()))
     }
 
@@ -43,7 +44,7 @@ impl Dialer {
             (!matches!(error.symptom, Some(Symptom::ClientCertificateExpired | Symptom::CaExpired)))
                 .then_some(error.message)
         };
-        tokio::time::timeout(TIMEOUT, attempt).await.ok()?
+        timeouts::timeout(TIMEOUT, attempt).await.ok()?
     }
 
     async fn open_socket(&self, target: &Address, host: &str) -> Result<Box<dyn Socket>, DialError> {

@@ -5,9 +5,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use tokio::sync::Notify;
-use tokio::time::timeout;
 
 use crate::base::duration::format_elapsed;
+use crate::base::timeouts::timeout;
 use crate::op::{Fault, ProgressSink};
 use crate::transport::dial::{SharedNotes, timeout_error};
 use crate::transport::target::DialError;

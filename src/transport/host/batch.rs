@@ -5,7 +5,7 @@
 //! that fails does not affect the others, but one that hangs makes them all time out.
 
 use std::sync::Mutex;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use tokio::sync::oneshot;
 
@@ -13,6 +13,7 @@ use super::HostCall;
 use super::frame::Frame;
 use super::request::nonce;
 use super::shell::{Feed, Payload};
+use crate::base::timeouts::Instant;
 use crate::op::{CallError, Fault};
 use crate::transport::lock;
 

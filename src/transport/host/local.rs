@@ -1,9 +1,10 @@
 //! The shell of this machine.
 
+use super::login::LoginError;
 use super::wire::Pipes;
 use crate::base::machine;
 use crate::cluster::host::{Host, Shell};
-use crate::op::{CallError, Fault};
+use crate::op::Fault;
 use crate::transport::process;
 
 /// A host of the playground has no shell while its directory contains this file.
@@ -15,8 +16,8 @@ pub(super) fn is_powered_off(host: &Host) -> bool {
 }
 
 /// Starts the command line with `sh` here.
-pub(super) fn open(place: &str, what: &str, command_line: &str) -> Result<Pipes, CallError> {
-    let refused = |reason: String| CallError::new(Fault::Missing, what, place, reason);
+pub(super) fn open(command_line: &str) -> Result<Pipes, LoginError> {
+    let refused = |reason: String| LoginError::new(Fault::Missing, reason);
     machine::require_linux("a local host").map_err(|error| refused(error.to_string()))?;
     let mut child = process::spawn(&["sh", "-c", command_line]).map_err(|error| refused(error.to_string()))?;
     let (Some(stdin), Some(stdout), Some(stderr)) = (child.stdin.take(), child.stdout.take(), child.stderr.take())
@@ -24,7 +25,6 @@ pub(super) fn open(place: &str, what: &str, command_line: &str) -> Result<Pipes,
         return Err(refused("the shell has no streams".to_owned()));
     };
     Ok(Pipes {
-        first: None,
         stdin: Box::new(stdin),
         stdout: Box::new(stdout),
         stderr: Box::new(stderr),

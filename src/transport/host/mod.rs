@@ -5,11 +5,13 @@ mod batch;
 mod binaries;
 mod data_dir;
 mod forwarder;
-mod idle;
 mod inspect;
 mod inspection;
+mod launcher;
 mod local;
+pub mod login;
 pub mod manual;
+mod multiplexer;
 mod old_data;
 mod old_data_dirs;
 mod raise_revision;
@@ -18,6 +20,7 @@ mod request;
 mod revert_timer;
 mod script;
 mod shell;
+mod shells;
 mod ssh;
 mod sudo;
 mod test_listener;
@@ -30,16 +33,17 @@ mod tests;
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::sync::{Arc, Mutex as PlainMutex};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use tokio::sync::{Mutex, Semaphore};
 
+use self::login::{LoginError, Logins};
 use crate::base::frame;
-use crate::base::secret::Secret;
-use crate::cluster::host::{ClusterConfig, Host, Route, Shell};
+use crate::base::timeouts::{self, Freshness, Instant};
+use crate::cluster::host::{Become, ClusterConfig, Host, Route, Shell};
 use crate::op::host::script::ScriptVariables;
 use crate::op::host::{FilePart, HostOp, HostResponse, Tag};
-use crate::op::{self, CallError, Fault, HostQuery, ProgressSink, Reply, extract_response};
+use crate::op::{self, CallError, Fault, HostQuery, NoProgress, ProgressSink, Reply, extract_response};
 use crate::transport::dial::silent::Silent;
 use crate::transport::lock;
 use crate::transport::target::target_of;
@@ -47,7 +51,7 @@ use crate::transport::target::target_of;
 pub use local::POWERED_OFF_FILE;
 pub use manual::manual;
 pub use received::read_all;
-pub use ssh::{Forward, SshAliases};
+pub use ssh::{Forward, SshAliases, run_as_askpass};
 
 /// The limit per host. This many calls fit on one connection with sshd's default `MaxSessions` of 10.
 const MAX_CONCURRENT_CALLS: usize = 8;
@@ -58,8 +62,7 @@ const FIRST_CONTACT_TIMEOUT: Duration = Duration::from_secs(20);
 /// The hosts of one cluster. Connects to each on first use.
 pub struct Hosts {
     cluster: Arc<ClusterConfig>,
-    sudo_password: Option<Secret<String>>,
-    control: Arc<ssh::ControlDir>,
+    logins: Logins,
     states: PlainMutex<HashMap<String, Arc<HostState>>>,
     uploads: transfer::upload::Uploads,
     /// Ports that the dialer found unresponsive. ssh times out sooner for a host whose etcd port is among them.
@@ -73,7 +76,7 @@ struct HostState {
     ssh: Option<ssh::Connection>,
     slots: Semaphore,
     response_count: AtomicU64,
-    idle: idle::Idle,
+    shells: Arc<shells::Shells>,
     queue: batch::Queue,
     /// Long scripts are compressed until the host reports that it has no gzip.
     compresses_scripts: AtomicBool,
@@ -92,9 +95,11 @@ struct HostState {
 struct HostCall<'a> {
     state: &'a HostState,
     cluster: &'a ClusterConfig,
-    sudo_password: Option<&'a Secret<String>>,
+    logins: &'a Logins,
     description: String,
     is_change: bool,
+    /// Set for a change whose guards were checked just before this call.
+    checks: Option<Freshness>,
     deadline: Instant,
     /// Time spent waiting for a slot. It extends the deadline, because other calls caused the wait.
     queued_ms: &'a AtomicU64,
@@ -104,17 +109,15 @@ struct HostCall<'a> {
 impl<'a> HostCall<'a> {
     /// Creates a read-only call to this or another host, with the same deadline.
     fn subquery(&self, state: &'a HostState, what: impl Into<String>) -> Self {
-        Self { state, description: what.into(), is_change: false, ..*self }
+        Self { state, description: what.into(), is_change: false, checks: None, ..*self }
     }
 }
 
 impl Hosts {
-    /// `sudo_password` is sent only on sudo's stdin, and only if sudo asks for it.
-    pub fn new(cluster: Arc<ClusterConfig>, sudo_password: Option<Secret<String>>) -> Self {
+    pub fn new(cluster: Arc<ClusterConfig>, logins: Logins) -> Self {
         Self {
             cluster,
-            sudo_password,
-            control: Arc::default(),
+            logins,
             states: PlainMutex::default(),
             uploads: transfer::upload::Uploads::default(),
             silent_ports: Arc::default(),
@@ -137,8 +140,12 @@ impl Hosts {
         let description = op.description();
         let state = self.host_state(host, &description)?;
         let queued = AtomicU64::new(0);
-        let request =
-            HostCall { is_change: op.is_change(), ..self.new_call(&state, description, timeout, &queued, watch) };
+        let checks = (tag.is_some() && !request::is_bookkeeping(op)).then(Freshness::start);
+        let request = HostCall {
+            is_change: op.is_change(),
+            checks,
+            ..self.new_call(&state, description, timeout, &queued, watch)
+        };
 
         match op {
             HostOp::InspectService(_) => {
@@ -220,9 +227,10 @@ impl Hosts {
         HostCall {
             state,
             cluster: &self.cluster,
-            sudo_password: self.sudo_password.as_ref(),
+            logins: &self.logins,
             description,
             is_change: false,
+            checks: None,
             deadline: Instant::now() + timeout,
             queued_ms,
             watch,
@@ -263,29 +271,19 @@ impl Hosts {
             let reason = "this host is reached without ssh";
             return Err(ssh::not_sent_error(Fault::Unsupported, &what, host, reason));
         };
-        tokio::time::timeout(timeout, connection.forward(target, port, timeout))
-            .await
-            .unwrap_or_else(|_| Err(ssh::not_sent_error(Fault::Timeout, &what, host, "timed out")))
+        let forward = timeouts::timeout(timeout, connection.forward(target, port, timeout)).await;
+        let forward = forward.unwrap_or_else(|_| Err(LoginError::new(Fault::Timeout, "timed out")));
+        forward.map_err(|error| error.into_call_error(&what, host))
     }
 
-    /// Closes all ssh connections. Otherwise they close after a minute of inactivity.
-    pub async fn close(&self) {
-        let states: Vec<Arc<HostState>> = lock(&self.states).drain().map(|(_, state)| state).collect();
-        for state in states {
-            state.idle.end();
-            if let Some(connection) = &state.ssh {
-                connection.close().await;
-            }
-        }
-    }
-
-    /// Connects to a host, if there is no connection. Later requests to the host report the result.
+    /// Logs in to a host, including sudo, so that all its questions come early. Later requests report the result.
     pub async fn connect(&self, host: &str) {
-        if let Ok(state) = self.host_state(host, "reach it")
-            && let Some(connection) = &state.ssh
-        {
-            connection.connect().await;
-        }
+        let Ok(state) = self.host_state(host, "log in") else { return };
+        let Some(timeout) = state.ssh.as_ref().map(|connection| connection.login_timeout) else { return };
+
+        let queued = AtomicU64::new(0);
+        let call = self.new_call(&state, "log in".to_owned(), timeout, &queued, &NoProgress);
+        let _ = timeouts::timeout(timeout, call.log_in()).await;
     }
 
     /// Gives the next login to a host its whole timeout.
@@ -330,10 +328,18 @@ impl Hosts {
                     user: user.clone(),
                     port: *port,
                     config: config.clone(),
+                    jump_hosts: None,
                 };
                 let call_timeout = self.cluster.call_timeout.0;
-                Some(ssh::Connection::new(name, target, self.control.clone(), self.etcd_port(&host), call_timeout))
+                Some(ssh::Connection::new(name, target, &self.logins, self.etcd_port(&host), call_timeout))
             }
+        };
+
+        let shells = match (&ssh, host.elevate) {
+            (Some(ssh), Become::Sudo) => ssh.server.root_shells.clone(),
+            (Some(ssh), Become::None) => ssh.server.user_shells.clone(),
+            (None, Become::Sudo) => self.logins.local_root_shells(),
+            (None, Become::None) => Arc::default(),
         };
 
         let state = Arc::new(HostState {
@@ -343,7 +349,7 @@ impl Hosts {
             ssh,
             slots: Semaphore::new(MAX_CONCURRENT_CALLS),
             response_count: AtomicU64::default(),
-            idle: idle::Idle::default(),
+            shells,
             queue: batch::Queue::default(),
             last_inspection: Mutex::default(),
             abandoned_listener: PlainMutex::default(),

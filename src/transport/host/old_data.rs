@@ -1,10 +1,11 @@
 //! Moves old data to another host, as an archive. It is deleted only while that archive is intact.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use super::shell::Feed;
 use super::transfer::relay::stream;
 use super::{HostCall, ScriptVariables};
+use crate::base::timeouts::Instant;
 use crate::op::host::HostResponse;
 use crate::op::{self, CallError, Fault};
 

@@ -3,7 +3,7 @@
 use std::hash::{BuildHasher, Hasher, RandomState};
 use std::pin::pin;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use tokio::sync::SemaphorePermit;
 
@@ -11,11 +11,10 @@ use super::frame::Frame;
 use super::inspection::{PARALLEL, RECENT, SAME_PLAN};
 use super::shell::{Feed, Payload, Scripts};
 use super::wire::encoding::{EncodedScript, NO_GZIP};
-use super::wire::{Exchange, ExchangeError, Flow, Sudo};
+use super::wire::{Exchange, ExchangeError, Flow, explain_missing_shell};
 use super::{HostCall, ScriptVariables, inspect, local, revert_timer, ssh, sudo};
 use crate::base::clock;
-use crate::cluster::host::Become;
-use crate::cluster::observed::Symptom;
+use crate::base::timeouts::{self, Instant};
 use crate::host::settings::ConfigState;
 use crate::op::host::script::Script;
 use crate::op::host::{
@@ -46,7 +45,7 @@ impl HostCall<'_> {
 
     pub(super) fn left(&self) -> Duration {
         let deadline = self.deadline + Duration::from_millis(self.queued_ms.load(Ordering::Relaxed));
-        deadline.saturating_duration_since(Instant::now())
+        deadline - Instant::now()
     }
 
     pub(super) async fn perform(&self, op: &HostOp, tag: Option<&Tag>) -> Result<HostResponse, CallError> {
@@ -130,7 +129,7 @@ impl HostCall<'_> {
         let script = self.scripts().direct(&op::Clock.into(), &ScriptVariables::new());
         // The first exchange may have to connect; only the second is timed.
         self.exchange(script.clone()).await?;
-        let before = Instant::now();
+        let before = std::time::Instant::now();
         let began = clock::now();
         let frame = self.exchange(script).await?;
         let round_trip_ms = before.elapsed().as_secs_f64() * 1000.0;
@@ -203,15 +202,19 @@ impl HostCall<'_> {
         let _slot = self.slot().await?;
         let _traced = TracedRequest::start("host", &self.state.host.name, &self.description);
         let sent = AtomicBool::new(false);
-        match tokio::time::timeout(self.left(), self.exchange_in_slot(&script, flow, &sent)).await {
+        match timeouts::timeout(self.left(), self.exchange_in_slot(&script, flow, &sent)).await {
             Ok(response) => {
                 self.state.response_count.fetch_add(u64::from(response.is_ok()), Ordering::Relaxed);
                 response
             }
-            Err(_) => Err(CallError {
-                maybe_done: self.is_change && sent.load(Ordering::Relaxed),
-                ..self.error(Fault::Timeout, "timed out")
-            }),
+            Err(_) => Err(self.timeout_error(sent.load(Ordering::Relaxed))),
+        }
+    }
+
+    fn timeout_error(&self, is_sent: bool) -> CallError {
+        match self.state.ssh.as_ref().and_then(ssh::Connection::find_obstacle) {
+            Some(obstacle) if !is_sent => self.login_error(obstacle),
+            _ => CallError { maybe_done: self.is_change && is_sent, ..self.error(Fault::Timeout, "timed out") },
         }
     }
 
@@ -223,7 +226,7 @@ impl HostCall<'_> {
         let mut next = pin!(self.state.slots.acquire());
         let slot = loop {
             let before = self.state.response_count.load(Ordering::Relaxed);
-            let slot = tokio::time::timeout(timeout, next.as_mut()).await;
+            let slot = timeouts::timeout(timeout, next.as_mut()).await;
             if slot.is_ok() || self.state.response_count.load(Ordering::Relaxed) == before {
                 break slot;
             }
@@ -239,7 +242,6 @@ impl HostCall<'_> {
 
     async fn exchange_in_slot(&self, script: &Payload, flow: &Flow, sent: &AtomicBool) -> Result<Frame, CallError> {
         let state = self.state;
-        let name = &state.host.name;
         if local::is_powered_off(&state.host) {
             return Err(self.not_sent(Fault::Connect, "the host is powered off"));
         }
@@ -250,31 +252,21 @@ impl HostCall<'_> {
             script,
             encoded: EncodedScript::new(&script.text, may_compress),
             flow,
-            sudo: match (state.host.elevate, self.sudo_password) {
-                (Become::None, _) => Sudo::No,
-                (Become::Sudo, None) => Sudo::Silent,
-                (Become::Sudo, Some(password)) => Sudo::Password(password),
-            },
             nonce: nonce(),
             limit: self.left().as_secs().max(1) + 1,
             sent,
         };
 
+        let mut has_retried_sudo = false;
         loop {
-            let shell = state.idle.take();
-            let was_idle = shell.is_some();
-            let pipes = match (shell, &state.ssh) {
-                (Some(shell), _) => shell,
-                (None, Some(ssh)) => {
-                    match Box::pin(ssh.open(&self.description, &exchange.command_line(), self.left())).await? {
-                        Some(shell) => shell,
-                        None => continue,
-                    }
-                }
-                (None, None) => local::open(name, &self.description, &exchange.command_line())?,
-            };
+            let shell = Box::pin(self.acquire_shell()).await?;
+            let was_idle = shell.has_responded;
+            if self.checks.is_some_and(timeouts::Freshness::is_lost) {
+                state.shells.keep(shell);
+                return Err(CallError::checks_outdated(&self.description, &state.host.name));
+            }
 
-            let (response, shell) = exchange.run(pipes).await;
+            let (response, shell) = exchange.run(shell).await;
             if may_compress && response.as_ref().is_ok_and(|frame| frame.bytes(NO_GZIP).is_some()) {
                 may_compress = false;
                 state.compresses_scripts.store(false, Ordering::Relaxed);
@@ -282,10 +274,22 @@ impl HostCall<'_> {
                 continue;
             }
 
-            state.idle.keep(shell);
+            if let Some(shell) = shell {
+                state.shells.keep(shell);
+            }
             match response {
                 // The idle shell had ended, so another one is used.
                 Err(ExchangeError::NotStarted(_)) if was_idle => {}
+                // sudo's timestamp has expired, or its rules have changed.
+                Err(ExchangeError::NotStarted(message))
+                    if sudo::needs_authentication(&message) && !has_retried_sudo =>
+                {
+                    state.shells.forget_sudo_mode();
+                    has_retried_sudo = true;
+                    if !matches!(flow, Flow::Nothing) {
+                        return Err(self.not_sent(Fault::Sudo, message));
+                    }
+                }
                 response => return response.map_err(|error| self.call_error(error)),
             }
         }
@@ -293,16 +297,8 @@ impl HostCall<'_> {
 
     fn call_error(&self, error: ExchangeError) -> CallError {
         match error {
-            ExchangeError::Sudo(message) => {
-                let hint = sudo::hint(&message, self.sudo_password.is_some());
-                self.not_sent(Fault::Sudo, format!("{message}; {hint}"))
-            }
-            ExchangeError::NotStarted(message) if message.is_empty() => {
-                self.not_sent(Fault::Connect, "the host's shell produced no output")
-            }
-            // Whatever the text says, the host has sent it after the login.
             ExchangeError::NotStarted(message) => {
-                self.not_sent(Fault::Connect, message).with_symptom(Symptom::SshRestricted)
+                self.login_error(sudo::explain_refusal(&message).unwrap_or_else(|| explain_missing_shell(message)))
             }
             ExchangeError::Disconnected => CallError {
                 maybe_done: self.is_change,

@@ -5,5 +5,6 @@ pub(super) const BOOTSTRAP: &str = include_str!("script/bootstrap.sh");
 /// The beginning of every script.
 pub(super) const COMMON: &str = include_str!("script/common.sh");
 pub(super) const COMPRESSION: &str = include_str!("script/compression.sh");
+pub(super) const MULTIPLEXER: &str = include_str!("script/multiplexer.sh");
 pub(super) const REVERT_TIMER: &str = include_str!("script/lease.sh");
 pub(super) const RECEIVE: &str = include_str!("script/receive.sh");

@@ -34,6 +34,7 @@ use crate::op::host::{
     Command, DetachedState, FileState, HostOp, HostResponse, Marker, PathState, Restore, RunOutput, Tag,
 };
 use crate::op::{self, CallError, Fault, NoProgress};
+use crate::transport::host::login::Logins;
 
 /// Longer than any of this takes on a busy machine.
 const TIMEOUT: Duration = Duration::from_mins(2);
@@ -78,7 +79,7 @@ struct World {
 impl World {
     fn new() -> Self {
         let dir = tempfile::Builder::new().prefix("it's a $(x) ").tempdir().unwrap();
-        let hosts = Hosts::new(cluster(dir.path()), None);
+        let hosts = Hosts::new(cluster(dir.path()), Logins::default());
         Self { dir, hosts }
     }
 

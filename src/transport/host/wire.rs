@@ -4,8 +4,8 @@ pub(super) mod encoding;
 mod outflow;
 
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
-use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use memchr::memmem;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
@@ -14,28 +14,51 @@ use tokio::sync::{Mutex, mpsc, watch};
 use self::encoding::EncodedScript;
 use self::outflow::Outflow;
 use super::frame::{Frame, FrameError};
+use super::login::LoginError;
 use super::script::BOOTSTRAP;
 use super::shell::{Feed, Payload};
-use super::sudo;
-use crate::base::quote::{join, quote};
-use crate::base::secret::Secret;
+use crate::base::quote::join;
+use crate::cluster::observed::Symptom;
+use crate::op::Fault;
 
 /// The longest reply of a script, in bytes.
 const MAX_RESPONSE_BYTES: usize = 64 * 1024 * 1024;
 const LONGEST_ERROR: usize = 64 * 1024;
+/// How long the last error output and the exit code may follow the end of the output.
+const EXIT_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// Decodes its first argument, which `portable` has encoded, and runs it with the other arguments.
 const DECODE: &str = r#"b=$1; shift; eval "$(printf %b "$b")""#;
 
 /// The three streams of a shell, and its process.
 pub(super) struct Pipes {
-    /// The nonce of its first exchange, if it has responded and waits for another script.
-    pub(super) first: Option<String>,
     pub(super) stdin: Box<Input>,
     pub(super) stdout: Box<dyn AsyncRead + Send + Unpin>,
     pub(super) stderr: Box<dyn AsyncRead + Send + Unpin>,
     /// Owns the process, and waits for its exit code. A lost connection has none.
     pub(super) exit_code: BoxFuture<'static, Option<i32>>,
+}
+
+/// Whether a session has a terminal on the host.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Tty {
+    No,
+    Yes,
+}
+
+/// A shell that runs the bootstrap, or is about to.
+pub(super) struct RunningShell {
+    pub(super) pipes: Pipes,
+    /// Each request begins with it.
+    pub(super) nonce: String,
+    pub(super) has_responded: bool,
+}
+
+impl RunningShell {
+    /// The request for a short script that reads all further input itself.
+    pub(super) fn request_last_script(&self, script: &str) -> String {
+        format!("{0} {0} {1} rest 0\n{script}", self.nonce, script.len())
+    }
 }
 
 /// The input of a shell.
@@ -54,21 +77,11 @@ pub(super) enum Flow {
 /// Bytes of a flow, and the uncompressed length of the whole flow.
 pub(super) type Portion = (Vec<u8>, u64);
 
-/// How the shell becomes root.
-#[derive(Clone, Copy)]
-pub(super) enum Sudo<'a> {
-    No,
-    /// With `sudo -n`, which asks for no password.
-    Silent,
-    Password(&'a Secret<String>),
-}
-
 /// One script to send.
 pub(super) struct Exchange<'a> {
     pub(super) script: &'a Payload,
     pub(super) encoded: EncodedScript,
     pub(super) flow: &'a Flow,
-    pub(super) sudo: Sudo<'a>,
     /// Marks the reply in the output of the shell.
     pub(super) nonce: String,
     /// The host ends a query itself after this many seconds.
@@ -80,8 +93,6 @@ pub(super) struct Exchange<'a> {
 /// Why there is no reply.
 #[derive(Debug)]
 pub(super) enum ExchangeError {
-    /// sudo refused, with this message.
-    Sudo(String),
     /// The shell did not start; its output.
     NotStarted(String),
     Disconnected,
@@ -90,12 +101,33 @@ pub(super) enum ExchangeError {
     Incomplete(String),
 }
 
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum WireStage {
-    Quiet,
-    /// sudo has asked for the password this many times.
-    Asked(usize),
-    Begun,
+/// The command line for the host's login shell.
+pub(super) fn bootstrap_command(nonce: &str) -> String {
+    join(["sh", "-c", DECODE, "etcdops", &portable(BOOTSTRAP), nonce])
+}
+
+/// What the bootstrap prints first.
+pub(super) fn hello_line(nonce: &str) -> String {
+    format!("\nhello {nonce}\n")
+}
+
+/// The end of the output of a shell that did not start.
+pub(super) fn last_line(output: &[u8]) -> String {
+    String::from_utf8_lossy(output).trim().lines().last().unwrap_or_default().chars().take(200).collect()
+}
+
+/// Returns an empty text if the connection was lost.
+pub(super) async fn describe_exit(exit_code: BoxFuture<'static, Option<i32>>) -> String {
+    let code = tokio::time::timeout(EXIT_TIMEOUT, exit_code).await.ok().flatten();
+    code.map(|code| format!("the login shell exited with status {code}")).unwrap_or_default()
+}
+
+pub(super) fn explain_missing_shell(output: String) -> LoginError {
+    if output.is_empty() {
+        return LoginError::new(Fault::Connect, "the host's shell produced no output");
+    }
+    // Whatever the text says, the host has sent it after the login.
+    LoginError::new(Fault::Connect, output).with_symptom(Symptom::SshRestricted)
 }
 
 /// Encodes what login shells treat differently inside quotes: csh allows no line break there and replaces `!`, fish halves backslashes.
@@ -114,7 +146,7 @@ impl Exchange<'_> {
         !matches!(self.flow, Flow::Nothing)
     }
 
-    /// The arguments of the bootstrap script: nonce, lengths of the script's parts, what follows it, time limit.
+    /// The first line of the request: nonce, lengths of the script's parts, what follows it, time limit.
     fn head(&self) -> [String; 4] {
         let follows = match &self.script.feed {
             _ if self.is_last() => "rest".to_owned(),
@@ -124,115 +156,65 @@ impl Exchange<'_> {
         [self.nonce.clone(), self.encoded.lengths.clone(), follows, self.limit.to_string()]
     }
 
-    /// The command line for the host's login shell.
-    pub(super) fn command_line(&self) -> String {
-        let head = self.head();
-        let bootstrap = portable(BOOTSTRAP);
-        let argv = ["sh", "-c", DECODE, "etcdops", &bootstrap];
-        let shell = join(argv.into_iter().chain(head.iter().map(String::as_str)));
-        match self.sudo {
-            Sudo::No => shell,
-            // ssh passes on the language of this machine, and etcdops has to recognise sudo's messages.
-            Sudo::Silent => format!("env LC_ALL=C sudo -n -- {shell}"),
-            Sudo::Password(_) => format!("env LC_ALL=C sudo -S -p {} -- {shell}", quote(&self.prompt())),
-        }
-    }
-
-    fn prompt(&self) -> String {
-        format!("password-{}", self.nonce)
-    }
-
-    /// Sends the script and reads the reply. Also returns the streams if the shell waits for another script.
-    pub(super) async fn run(&self, mut pipes: Pipes) -> (Result<Frame, ExchangeError>, Option<Pipes>) {
-        let (stages, stage) = watch::channel(WireStage::Quiet);
+    /// Sends the script and reads the reply. Also returns the shell if it waits for another script.
+    pub(super) async fn run(&self, shell: RunningShell) -> (Result<Frame, ExchangeError>, Option<RunningShell>) {
+        let RunningShell { mut pipes, nonce, has_responded } = shell;
+        let (ready, is_ready) = watch::channel(false);
         let mut message = Vec::new();
         let mut stdin = Some(pipes.stdin);
-        let first = pipes.first.take();
 
         let result = {
-            let send = self.send(&mut stdin, first.as_deref(), stage);
-            let errors = self.read_errors(&mut pipes.stderr, &mut message, &stages);
-            // An error of these ends the exchange at once: sudo would wait for another password.
-            let writing = async { tokio::try_join!(send, errors.map(Ok)).map(|_| ()) };
+            let confirmation = (has_responded && !self.script.is_repeatable).then_some(is_ready);
+            let send = self.send(&mut stdin, &nonce, confirmation);
+            let writing = async { tokio::join!(send, read_errors(&mut pipes.stderr, &mut message)) };
             tokio::pin!(writing);
-            let response = self.read_response(&mut pipes.stdout, &stages);
+            let response = self.read_response(&mut pipes.stdout, &nonce, &ready);
             tokio::pin!(response);
 
-            let mut writing_done = false;
-            loop {
-                tokio::select! {
-                    response = &mut response => {
-                        // Another shell replaces an idle one that had ended.
-                        let is_replaced = first.is_some() && matches!(response, Err(ExchangeError::NotStarted(_)));
-                        if response.is_err() && !writing_done && !is_replaced {
-                            // The last error output explains why there is no reply.
-                            let _ = tokio::time::timeout(std::time::Duration::from_millis(500), &mut writing).await;
-                        }
-                        break response;
+            tokio::select! {
+                response = &mut response => {
+                    // Another shell replaces an idle one that had ended.
+                    let is_replaced = has_responded && matches!(response, Err(ExchangeError::NotStarted(_)));
+                    if response.is_err() && !is_replaced {
+                        // The last error output explains why there is no reply.
+                        let _ = tokio::time::timeout(EXIT_TIMEOUT, &mut writing).await;
                     }
-                    written = &mut writing, if !writing_done => {
-                        writing_done = true;
-                        if let Err(error) = written {
-                            break Err(error);
-                        }
-                    }
+                    response
                 }
+                _ = &mut writing => response.await,
             }
         };
 
         match (result, stdin) {
             (Ok((frame, true)), Some(stdin)) if !self.is_last() => {
-                let pipes = Pipes { first: first.or_else(|| Some(self.nonce.clone())), stdin, ..pipes };
-                (Ok(frame), Some(pipes))
+                (Ok(frame), Some(RunningShell { pipes: Pipes { stdin, ..pipes }, nonce, has_responded: true }))
             }
             (Ok((frame, _)), _) => (Ok(frame), None),
-            (Err(error @ ExchangeError::NotStarted(_)), _) if first.is_some() => (Err(error), None),
+            (Err(error @ ExchangeError::NotStarted(_)), _) if has_responded => (Err(error), None),
             (Err(ExchangeError::NotStarted(printed)), _) if printed.is_empty() && message.is_empty() => {
-                let code = tokio::time::timeout(std::time::Duration::from_millis(500), pipes.exit_code).await;
-                let reason = code.ok().flatten().map(|code| format!("the login shell exited with status {code}"));
-                (Err(ExchangeError::NotStarted(reason.unwrap_or_default())), None)
+                (Err(ExchangeError::NotStarted(describe_exit(pipes.exit_code).await)), None)
             }
-            (Err(error), _) => (Err(self.explain(error, &String::from_utf8_lossy(&message))), None),
+            (Err(error), _) => (Err(add_error_output(error, String::from_utf8_lossy(&message).trim())), None),
         }
     }
 
-    fn explain(&self, error: ExchangeError, message: &str) -> ExchangeError {
-        let message = message.replace(&self.prompt(), "").trim().to_owned();
-        match error {
-            ExchangeError::NotStarted(_) if !message.is_empty() => {
-                sudo::refusal(&message).map_or(ExchangeError::NotStarted(message), ExchangeError::Sudo)
-            }
-            ExchangeError::Incomplete(_) if message.is_empty() => ExchangeError::Disconnected,
-            ExchangeError::Incomplete(reason) => ExchangeError::Incomplete(format!("{reason}: {message}")),
-            other => other,
-        }
-    }
-
-    /// `first`: the first nonce of a shell that is used again. Unless the script is repeatable, the shell must first
-    /// confirm that it still runs, which costs a round trip.
+    /// With `confirmation`, the shell must first show that it still runs, which costs a round trip.
     async fn send(
         &self,
         open: &mut Option<Box<Input>>,
-        first: Option<&str>,
-        mut stage: watch::Receiver<WireStage>,
-    ) -> Result<(), ExchangeError> {
-        let Some(stdin) = open.as_mut() else {
-            return Ok(());
-        };
+        shell_nonce: &str,
+        confirmation: Option<watch::Receiver<bool>>,
+    ) {
+        let Some(stdin) = open.as_mut() else { return };
 
-        let mut request = match first {
-            Some(first) => format!("{first} {}\n", self.head().join(" ")).into_bytes(),
-            None => format!("{}\n", self.nonce).into_bytes(),
-        };
-        if first.is_some() && !self.script.is_repeatable {
+        let mut request = format!("{shell_nonce} {}\n", self.head().join(" ")).into_bytes();
+        if let Some(mut is_ready) = confirmation {
             if stdin.write_all(&std::mem::take(&mut request)).await.is_err() || stdin.flush().await.is_err() {
-                return Ok(());
+                return;
             }
-            if stage.wait_for(|stage| *stage == WireStage::Begun).await.is_err() {
-                return Ok(());
+            if is_ready.wait_for(|is_ready| *is_ready).await.is_err() {
+                return;
             }
-        } else if let (None, Sudo::Password(password)) = (first, self.sudo) {
-            send_password(stdin.as_mut(), password, &mut stage).await?;
         }
 
         self.sent.store(true, Ordering::Relaxed);
@@ -244,7 +226,7 @@ impl Exchange<'_> {
         // If the shell is gone, `read_response` notices it.
         let is_gone = stdin.write_all(&request).await.is_err() || stdin.flush().await.is_err();
         if is_gone || self.script.feed == Feed::Lifeline || !self.is_last() {
-            return Ok(());
+            return;
         }
 
         if let Flow::In(portions) | Flow::Both(portions, _) = self.flow {
@@ -260,41 +242,16 @@ impl Exchange<'_> {
         let _ = stdin.flush().await;
         // The pipe is closed only when it is dropped.
         *open = None;
-        Ok(())
-    }
-
-    async fn read_errors(
-        &self,
-        stderr: &mut (dyn AsyncRead + Send + Unpin),
-        message: &mut Vec<u8>,
-        stages: &watch::Sender<WireStage>,
-    ) {
-        let prompt = self.prompt();
-        let mut buffer = vec![0; 4096];
-        while let Ok(count) = stderr.read(&mut buffer).await {
-            if count == 0 {
-                return;
-            }
-            let to_keep = LONGEST_ERROR.saturating_sub(message.len()).min(count);
-            message.extend_from_slice(&buffer[..to_keep]);
-            let asked = String::from_utf8_lossy(message).matches(&prompt).count();
-            stages.send_if_modified(|stage| {
-                let news = *stage != WireStage::Begun && asked > 0 && *stage != WireStage::Asked(asked);
-                if news {
-                    *stage = WireStage::Asked(asked);
-                }
-                news
-            });
-        }
     }
 
     /// Reads the reply; the second value: whether the shell is ready for another script.
     async fn read_response(
         &self,
         stdout: &mut (dyn AsyncRead + Send + Unpin),
-        stages: &watch::Sender<WireStage>,
+        shell_nonce: &str,
+        is_ready: &watch::Sender<bool>,
     ) -> Result<(Frame, bool), ExchangeError> {
-        let hello = format!("\nhello {}\n", self.nonce);
+        let hello = hello_line(shell_nonce);
         let ready = format!("\nready {}\n", self.nonce);
         let end = format!("\nend {} ", self.nonce);
 
@@ -313,7 +270,7 @@ impl Exchange<'_> {
             }
             if !begun && (start.is_some() || memmem::find(&output, hello.as_bytes()).is_some()) {
                 begun = true;
-                stages.send_replace(WireStage::Begun);
+                is_ready.send_replace(true);
             }
 
             if let (Flow::Out(to) | Flow::Both(_, to), Some(start)) = (self.flow, start) {
@@ -346,9 +303,11 @@ impl Exchange<'_> {
             }
 
             if count == 0 {
-                let printed = String::from_utf8_lossy(&output);
-                let last_line = printed.trim().lines().last().unwrap_or_default().chars().take(200).collect();
-                return Err(if begun { ExchangeError::Disconnected } else { ExchangeError::NotStarted(last_line) });
+                return Err(if begun {
+                    ExchangeError::Disconnected
+                } else {
+                    ExchangeError::NotStarted(last_line(&output))
+                });
             }
             if output.len() > MAX_RESPONSE_BYTES {
                 return Err(ExchangeError::Malformed("the response is too long".to_owned()));
@@ -357,31 +316,20 @@ impl Exchange<'_> {
     }
 }
 
-/// Sends the password when sudo asks for it, and returns when the shell has started.
-async fn send_password(
-    stdin: &mut Input,
-    password: &Secret<String>,
-    stage: &mut watch::Receiver<WireStage>,
-) -> Result<(), ExchangeError> {
-    let mut answered = 0;
-    loop {
-        let now = *stage.borrow_and_update();
-        match now {
-            WireStage::Begun => return Ok(()),
-            // Never sent twice: each wrong attempt counts against the account.
-            WireStage::Asked(times) if times > answered && answered > 0 => {
-                return Err(ExchangeError::Sudo("sudo does not accept the password".to_owned()));
-            }
-            WireStage::Asked(times) if times > answered => {
-                answered = times;
-                let _ = stdin.write_all(format!("{}\n", password.expose()).as_bytes()).await;
-                let _ = stdin.flush().await;
-            }
-            _ => {}
-        }
-        if stage.changed().await.is_err() {
-            return Ok(());
-        }
+async fn read_errors(stderr: &mut (dyn AsyncRead + Send + Unpin), message: &mut Vec<u8>) {
+    let mut buffer = vec![0; 4096];
+    while let Ok(count @ 1..) = stderr.read(&mut buffer).await {
+        let to_keep = LONGEST_ERROR.saturating_sub(message.len()).min(count);
+        message.extend_from_slice(&buffer[..to_keep]);
+    }
+}
+
+fn add_error_output(error: ExchangeError, message: &str) -> ExchangeError {
+    match error {
+        ExchangeError::NotStarted(_) if !message.is_empty() => ExchangeError::NotStarted(message.to_owned()),
+        ExchangeError::Incomplete(_) if message.is_empty() => ExchangeError::Disconnected,
+        ExchangeError::Incomplete(reason) => ExchangeError::Incomplete(format!("{reason}: {message}")),
+        other => other,
     }
 }
 

@@ -10,25 +10,26 @@ use std::time::Duration;
 use console::Term;
 use rustix::termios::{OptionalActions, QueueSelector, Termios, tcflush, tcgetattr, tcsetattr};
 use tokio::signal::unix::{SignalKind, signal};
-use tokio::sync::oneshot;
+use tokio::sync::{MutexGuard, oneshot};
 
 use super::{NoTerminal, Typed};
 
 /// The terminal itself, even if stdin is a pipe: a pipe cannot answer.
-pub(super) struct Terminal {
+pub(super) struct Terminal<'a> {
     file: File,
     /// It cannot move its cursor.
     dumb: bool,
+    _lock: MutexGuard<'a, ()>,
 }
 
-impl Terminal {
+impl<'a> Terminal<'a> {
     /// Questions are drawn on stderr: if that is not a terminal, they cannot be seen.
-    pub(super) fn open(dumb: bool) -> Result<Self, NoTerminal> {
+    pub(super) fn open(dumb: bool, lock: MutexGuard<'a, ()>) -> Result<Self, NoTerminal> {
         if !crate::ui::can_prompt() {
             return Err(NoTerminal);
         }
         let file = File::open("/dev/tty").map_err(|_| NoTerminal)?;
-        Ok(Self { file, dumb })
+        Ok(Self { file, dumb, _lock: lock })
     }
 
     /// Asks with dialoguer. Ctrl-C ends the question, not the program.
@@ -79,7 +80,7 @@ struct OpenQuestion {
 }
 
 impl OpenQuestion {
-    fn new(terminal: &Terminal) -> io::Result<Self> {
+    fn new(terminal: &Terminal<'_>) -> io::Result<Self> {
         let file = terminal.file.try_clone()?;
         let before = tcgetattr(&file)?;
         let mut by_key = before.clone();

@@ -36,14 +36,11 @@ impl Outcome {
 }
 
 /// Conditions under which etcdops cannot work, the setting that it must advise, and a command that applies the advice.
-const OBSTACLES: [(&[&str], &str, &str); 2] = [
-    (&["requiretty"], "!requiretty", "echo 'Defaults:ops !requiretty' >>/etc/sudoers.d/ops"),
-    (
-        &["firewall", "no-forwarding"],
-        "AllowTcpForwarding",
-        "sed -i 's/AllowTcpForwarding no/AllowTcpForwarding local/' /etc/ssh/sshd_config.d/* && systemctl restart ssh",
-    ),
-];
+const OBSTACLES: [(&[&str], &str, &str); 1] = [(
+    &["firewall", "no-forwarding"],
+    "AllowTcpForwarding",
+    "sed -i 's/AllowTcpForwarding no/AllowTcpForwarding local/' /etc/ssh/sshd_config.d/* && systemctl restart ssh",
+)];
 
 fn mentions(output: &str, fragment: &str) -> Checked {
     require(output.contains(fragment), || format!("expected `{fragment}` in:\n{output}"))

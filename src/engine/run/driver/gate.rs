@@ -9,6 +9,7 @@ use futures_util::future::join_all;
 use super::{Driver, Halt, RunResult};
 use crate::base::duration::Span;
 use crate::base::humanize::and_list;
+use crate::base::timeouts::Freshness;
 use crate::engine::event::{CallEnd, RunOutcome};
 use crate::engine::plan::targets::Target;
 use crate::engine::plan::types::{PlannedCall, PlannedStep, StepCall};
@@ -86,7 +87,7 @@ impl Driver<'_, '_> {
     /// Compares the disks with the plan's loss limit before a step stops etcd or changes its data. All hosts are read
     /// first, so that a step never replaces the data of only some. Returns the failure to record if the calls must not
     /// be made.
-    pub(super) async fn check_loss(&self, step: &PlannedStep) -> Result<Option<CallEnd>, Halt> {
+    pub(in crate::engine::run) async fn check_loss(&self, step: &PlannedStep) -> Result<Option<CallEnd>, Halt> {
         let changes_data = step.calls.iter().any(|call| self.changes_data(call));
         let stops_member = step.calls.iter().any(|call| call.takes_member_down);
         if step.releases_hold() || !(changes_data || stops_member) {
@@ -99,7 +100,12 @@ impl Driver<'_, '_> {
         let until = self.deadline(READ_TIMEOUT);
 
         loop {
+            let disks = Freshness::start();
             let DiskComparison { excess, read_error } = self.read_disks(&marks, is_before_stop).await;
+            if disks.is_lost() {
+                continue;
+            }
+
             if !excess.reasons.is_empty() {
                 if can_roll_back {
                     return Err(Halt::LossExceeded(excess));
@@ -114,7 +120,7 @@ impl Driver<'_, '_> {
                 return Ok(None);
             }
 
-            if self.transport.now() >= until {
+            if self.transport.timeout_clock() >= until {
                 return Ok(Some(CallEnd::failed(reason, Some("etcdops config check".to_owned()))));
             }
             self.transport.pause(Duration::from_secs(1)).await;

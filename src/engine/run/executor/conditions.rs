@@ -56,7 +56,7 @@ impl CallExecutor<'_, '_, '_> {
     /// Polls the `expect` conditions until they have held often enough in a row, or the [`WaitTracker`] ends the wait.
     pub(super) async fn wait_for_expectations(&mut self, output: Value, already: bool) -> Result<CallEnd, Halt> {
         let within = self.step.within.unwrap_or(DEFAULT_EXPECT_TIMEOUT);
-        let mut tracker = WaitTracker::new(within, self.driver.transport.now());
+        let mut tracker = WaitTracker::new(within, self.driver.transport.timeout_clock());
         self.output = output;
         self.poll_interval = STABLE_POLL_INTERVAL;
 

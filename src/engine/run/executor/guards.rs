@@ -133,7 +133,7 @@ impl<'d> CallExecutor<'d, '_, '_> {
                 return Ok(None);
             };
 
-            if self.driver.transport.now() >= until {
+            if self.driver.transport.timeout_clock() >= until {
                 return Ok(Some(refusal));
             }
             self.show_waiting(&format!("waiting for a safety check: {}", refusal.message));
@@ -223,7 +223,7 @@ impl<'d> CallExecutor<'d, '_, '_> {
                 None => return Ok(end),
             };
 
-            if self.driver.transport.now() >= until {
+            if self.driver.transport.timeout_clock() >= until {
                 return Ok(CallEnd::Failed {
                     why: format!("etcd on {} started, but {reason}", self.target_name()),
                     hint: Some("do not start another member until you know the cause: etcdops health".to_owned()),

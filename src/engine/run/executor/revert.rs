@@ -119,7 +119,7 @@ impl CallExecutor<'_, '_, '_> {
                 _ => previous = evidence,
             }
 
-            if self.driver.transport.now() >= until {
+            if self.driver.transport.timeout_clock() >= until {
                 return false;
             }
             self.show_waiting("waiting for quorum");
@@ -147,7 +147,7 @@ impl CallExecutor<'_, '_, '_> {
                 }
                 Err(NotDone::NotYet(reason) | NotDone::Unknown(reason)) => reason,
             };
-            if self.driver.transport.now() >= until {
+            if self.driver.transport.timeout_clock() >= until {
                 return Ok(Some(CallEnd::InDoubt { why: format!("{lost}: {reason}") }));
             }
 

@@ -191,7 +191,7 @@ impl CallExecutor<'_, '_, '_> {
         earlier: Option<&Observations>,
         saw: &str,
     ) -> Result<String, CheckFailure> {
-        let now = self.driver.transport.now();
+        let now = self.driver.transport.timeout_clock();
         let context = self.context();
 
         // Most waits end within seconds and need no progress queries.

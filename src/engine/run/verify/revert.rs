@@ -94,7 +94,7 @@ impl Driver<'_, '_> {
     /// Disarms the NOSPACE alarm of the member on this host. Returns whether the cluster accepts writes.
     async fn disarm(&self, host: &str) -> bool {
         let until = self.deadline(DISARM_TIMEOUT);
-        while self.transport.now() < until {
+        while self.transport.timeout_clock() < until {
             let (evidence, alarms) = self.cluster_and_alarms().await;
             let observed = &evidence.observed;
 

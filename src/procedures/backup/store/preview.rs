@@ -98,6 +98,10 @@ impl Transport for PreviewTransport<'_> {
         self.world.records_dir()
     }
 
+    fn timeout_clock(&self) -> jiff::Timestamp {
+        self.world.timeout_clock()
+    }
+
     fn now(&self) -> jiff::Timestamp {
         self.world.now()
     }

@@ -95,7 +95,7 @@ impl<'a> Inspection<'a> {
             cluster,
             transport,
             request,
-            started: transport.now(),
+            started: transport.timeout_clock(),
             wanted,
             peer_urls: None,
             pending,
@@ -105,7 +105,7 @@ impl<'a> Inspection<'a> {
     }
 
     fn elapsed(&self) -> Duration {
-        self.transport.now().duration_since(self.started).unsigned_abs()
+        self.transport.timeout_clock().duration_since(self.started).unsigned_abs()
     }
 
     /// Sends the queries. They are sent again only if `members` has new peer URLs and there is enough time left.

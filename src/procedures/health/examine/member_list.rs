@@ -75,6 +75,10 @@ impl Transport for MemberListTap<'_> {
         self.transport.records_dir()
     }
 
+    fn timeout_clock(&self) -> jiff::Timestamp {
+        self.transport.timeout_clock()
+    }
+
     fn now(&self) -> jiff::Timestamp {
         self.transport.now()
     }

@@ -13,7 +13,7 @@ use crate::transport::Transport;
 /// Lists the alarms through Raft, which takes a WAL sync on a quorum. It also reveals the alarms of etcd 3.3.
 /// Then sends a test write through each voter.
 pub(super) async fn run(evidence: &mut Evidence, transport: &dyn Transport, timeout: Span) {
-    let started = transport.now();
+    let started = transport.timeout_clock();
     let members = evidence.observed.members.iter();
     let candidates = members
         .filter(|state| is_started_voter(state) && (state.standing == MemberHealth::Healthy || state.leader.is_some()));
@@ -24,7 +24,7 @@ pub(super) async fn run(evidence: &mut Evidence, transport: &dyn Transport, time
     evidence.test_write = Some(match transport.perform(&call, &NoProgress).await {
         Ok(Reply::Etcd(EtcdResponse::Alarms(alarms))) => {
             replace_alarms(evidence, alarms);
-            let elapsed = transport.now().duration_since(started).unsigned_abs();
+            let elapsed = transport.timeout_clock().duration_since(started).unsigned_abs();
             write_through_voters(evidence, transport, Span(timeout.0.saturating_sub(elapsed))).await
         }
         Ok(_) => Err(CallError::new(

@@ -175,6 +175,7 @@ fn code(state: &MemberState, reason: Option<Reason>) -> Code {
     match (state.symptom(), state.cause.as_ref().map(|cause| cause.kind)) {
         (Some(Symptom::CertificateExpired | Symptom::ClientCertificateExpired), _) => Code::CertificateExpired,
         (Some(Symptom::ClockSkew), _) => Code::CertificateNotYetValid,
+        (Some(Symptom::SshDenied), _) => Code::AuthenticationFailed,
         (Some(Symptom::NotEtcd), _) => Code::NotEtcd,
         _ if state.role == Some(Role::Unstarted) => Code::MemberUnstarted,
         (_, Some(CauseKind::Dns)) => Code::NameNotResolved,
@@ -195,6 +196,10 @@ fn check_log_hint(state: &MemberState) -> Hint {
         Some(_) => etcdops("logs").arg(HOST).into(),
         None => Hint::text("Check the etcd log on the member's host, which is not in the inventory."),
     }
+}
+
+fn fix_login_hint() -> Hint {
+    Hint::when("Fix the login, then run", etcdops("health"))
 }
 
 fn suggest_longer_timeout(cluster: &ClusterConfig) -> Hint {
@@ -222,6 +227,7 @@ fn remedy(
     }
     match state.symptom() {
         Some(Symptom::ForwardingDisabled) => return Hint::text(format!("To reach etcd, {ALLOW_FORWARDING_HINT}.")),
+        Some(symptom) if symptom.is_failed_login() => return fix_login_hint(),
         Some(Symptom::SshRestricted) => return Hint::when("Test the connection", etcdops("config check")),
         _ => {}
     }

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use crate::cluster::host::{Host, Shell};
 use crate::cluster::inventory::address::parse_url;
 use crate::cluster::member::Member;
+use crate::cluster::observed::Symptom;
 use crate::op::host::Command;
 use crate::op::http::HttpRequest;
 use crate::op::{self, CallError, Fault, Observations, QueryResult};
@@ -89,7 +90,17 @@ impl Dead {
     fn describe_responding_hosts(&self, context: &StepContext<'_>, observations: &Observations) -> Vec<String> {
         let mut messages = Vec::new();
         for host in self.hosts.iter().filter_map(|name| context.cluster.host(name)) {
-            if let Some(service) = self.list_responding_services(context, observations, host).first() {
+            let responding = self.list_responding_services(context, observations, host);
+
+            // The rejection may come from a jump host or a proxy, so it does not show that the host is up.
+            if let Err(error) = observations.service(&host.name)
+                && error.symptom == Some(Symptom::SshDenied)
+            {
+                messages.push(format!(
+                    "{} may be running, because only the login has failed: {}",
+                    host.name, error.message
+                ));
+            } else if let Some(service) = responding.first() {
                 messages.push(format!("{} is not dead: {service} responds", host.name));
             }
         }

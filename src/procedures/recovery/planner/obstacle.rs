@@ -20,7 +20,7 @@ pub enum Obstacle {
         host: String,
         obstacle: SurvivorObstacle,
     },
-    /// A host responds, but etcd can be neither restored nor stopped there.
+    /// A host may be running, but etcd can be neither restored nor stopped there.
     HostUnusable(Unread),
     NoHostReachable,
     HostFault(HostFault),
@@ -46,7 +46,7 @@ impl fmt::Display for Obstacle {
             ),
             Self::Survivor { host, obstacle } => describe_survivor_obstacle(host, obstacle),
             Self::HostUnusable(Unread { host, error }) => format!(
-                "{host} responds, but etcd can be neither stopped nor restored there: {}",
+                "etcd can be neither stopped nor restored on {host}: {}",
                 error.message
             ),
             Self::NoHostReachable => "no host is reachable".to_owned(),

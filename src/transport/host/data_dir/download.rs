@@ -45,7 +45,7 @@ impl HostCall<'_> {
         }
 
         let source = FileSource::new(file).map_err(failed)?;
-        let depth = ReadingDepth::All(self.deadline);
+        let depth = ReadingDepth::All(std::time::Instant::now() + self.left());
         let read =
             tokio::task::spawn_blocking(move || summary::read(&source, depth).map_err(|damage| damage.to_string()));
         let found = read.await.map_err(|error| failed(io::Error::other(error)))?;

@@ -1,9 +1,5 @@
 LC_ALL=C; export LC_ALL
 printf "\nhello %s\n" "$1"
-l=
-while IFS= read -r l; do [ "$l" = "$1" ] && break; done
-[ "$l" = "$1" ] || exit 125
-# $1 number, $2 lengths of the parts of the script, $3 what follows it, $4 seconds.
 k=$1
 # The script is passed in the environment: everybody on the host can read command lines. `head` of busybox would read more than it passes on.
 # `take` replaces the subshell that calls it.
@@ -23,7 +19,10 @@ take_script() {
   s="eval \"unset$parts; $joined\""
 }
 e='eval "unset s; $s"'
-while :; do
+# A request must begin with the number of this shell: anything else is input that the last script has not read.
+while read -r l a b c d && [ "$l" = "$k" ]; do
+  # $1 number, $2 lengths of the parts of the script, $3 what follows it, $4 seconds.
+  set -- "$a" "$b" "$c" "$d"
   printf "\nready %s\n" "$1"
   take_script "$2" || { printf "no_gzip:0\n\nend %s 0\n" "$1"; exit 0; }
   case $3 in
@@ -38,7 +37,5 @@ while :; do
     *) take "$3" | { s=$s sh -c "$e" etcdops; r=$?; { [ $r = 0 ] && ! read -r l; } || cat >/dev/null; exit $r; }; r=$? ;;
   esac
   printf "\nend %s %s\n" "$1" "$r"
-  # Another script must begin with the first number: anything else is input that this script has not read.
-  [ "$3" != rest ] && read -r l a b c d && [ "$l" = "$k" ] || exit 0
-  set -- "$a" "$b" "$c" "$d"
+  [ "$3" != rest ] || exit 0
 done

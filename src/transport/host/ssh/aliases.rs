@@ -47,7 +47,7 @@ impl SshAliases {
     }
 
     async fn settings(&self, name: &str) -> Option<SshSettings> {
-        let target = SshTarget { destination: name.to_owned(), user: None, port: None, config: self.config.clone() };
+        let target = SshTarget { destination: name.to_owned(), config: self.config.clone(), ..SshTarget::default() };
         target.checked().ok()?;
         SshSettings::of(&target.arguments()).await
     }

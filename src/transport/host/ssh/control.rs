@@ -33,6 +33,10 @@ impl ControlDir {
         *kept = Some(dir);
         Ok(path)
     }
+
+    pub(in crate::transport::host) fn remove(&self) {
+        lock(&self.0).take();
+    }
 }
 
 fn make(parent: &Path, process: u32) -> io::Result<tempfile::TempDir> {

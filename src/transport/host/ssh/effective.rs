@@ -1,5 +1,6 @@
 //! The settings that ssh would use, as `ssh -G` reports them.
 
+use std::path::Path;
 use std::time::Duration;
 
 use crate::transport::process;
@@ -27,6 +28,25 @@ impl SshSettings {
     /// The jump host or the command through which ssh connects.
     pub(super) fn proxy(&self) -> Option<&str> {
         ["proxyjump", "proxycommand"].iter().find_map(|key| self.get(key).filter(|proxy| *proxy != "none"))
+    }
+
+    pub(super) fn jump_hosts(&self) -> Option<&str> {
+        self.get("proxyjump").filter(|hosts| *hosts != "none")
+    }
+
+    /// The socket of the operator's own connection, if it exists.
+    pub(super) fn control_path(&self) -> Option<&Path> {
+        self.get("controlpath").map(Path::new).filter(|path| path.exists())
+    }
+
+    /// The value can also be the path of another agent.
+    pub(super) fn forwards_agent(&self) -> bool {
+        self.get("forwardagent").is_some_and(|value| value != "no")
+    }
+
+    /// Whether the operator has turned off the warnings of ssh.
+    pub(super) fn is_quiet(&self) -> bool {
+        matches!(self.get("loglevel"), Some("QUIET" | "SILENT" | "FATAL" | "ERROR"))
     }
 
     /// ssh uses the first value of a setting.

@@ -1,52 +1,121 @@
-//! Logins that run in the background, so that a caller with a short time limit does not abort a slow one.
+//! Logins run in the background, so that a caller with a short timeout aborts neither a slow one nor a question.
 
-use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use futures_util::FutureExt;
 use futures_util::future::{BoxFuture, Shared};
 
-use super::session_cache::FRESH;
+use super::availability::FRESH;
+use super::messages::explain_wait;
+use super::transcript::{Stage, Transcript};
+use crate::base::timeouts;
+use crate::transport::host::login::{LoginError, Logins};
+use crate::transport::lock;
 
 /// How long a caller waits for a host whose last login failed slowly.
 const WAIT_AFTER_FAILURE: Duration = Duration::from_millis(500);
 
-/// The connection, or the message of ssh.
-type Outcome<S> = Result<Arc<S>, String>;
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Failure {
+    Error(LoginError),
+    /// It says nothing about the host, so the next caller starts another login.
+    Abandoned,
+}
+
+impl From<LoginError> for Failure {
+    fn from(error: LoginError) -> Self {
+        Self::Error(error)
+    }
+}
+
+type Outcome<S> = Result<Arc<S>, Failure>;
+
+/// What a running login and its callers know about each other.
+#[derive(Default)]
+pub(super) struct Progress {
+    /// Each caller that waits holds a clone.
+    callers: Arc<()>,
+    ends_without_callers: AtomicBool,
+    has_response: AtomicBool,
+    obstacle: Mutex<Option<LoginError>>,
+}
+
+impl Progress {
+    pub(super) fn update(&self, transcript: &Transcript) {
+        self.has_response.store(transcript.stage != Stage::Connecting, Ordering::Relaxed);
+        self.set_obstacle(explain_wait(transcript));
+    }
+
+    /// Sets the error of a caller that times out, if the cause is not the host or its network.
+    pub(super) fn set_obstacle(&self, obstacle: Option<LoginError>) {
+        *lock(&self.obstacle) = obstacle;
+    }
+
+    pub(super) fn is_abandoned(&self) -> bool {
+        self.ends_without_callers.load(Ordering::Relaxed)
+            && !self.has_response.load(Ordering::Relaxed)
+            && Arc::strong_count(&self.callers) == 1
+    }
+}
 
 /// One login. Any number of callers can wait for it.
 pub(super) struct Login<S> {
     /// The outcome, and when it was known.
     ended: Shared<BoxFuture<'static, (Outcome<S>, Instant)>>,
     started: Instant,
+    progress: Arc<Progress>,
     /// The error of the login before this one, if that took long to fail.
-    earlier_failure: Option<String>,
+    earlier_failure: Option<LoginError>,
 }
 
 impl<S> Clone for Login<S> {
     fn clone(&self) -> Self {
-        Self { ended: self.ended.clone(), started: self.started, earlier_failure: self.earlier_failure.clone() }
+        Self {
+            ended: self.ended.clone(),
+            started: self.started,
+            progress: self.progress.clone(),
+            earlier_failure: self.earlier_failure.clone(),
+        }
     }
 }
 
 impl<S: Send + Sync + 'static> Login<S> {
-    /// The login to wait for: `last` if it is still running, has succeeded or has only just failed, and otherwise a new one.
-    pub(super) fn current<F>(last: Option<Self>, log_in: impl FnOnce() -> F) -> Self
+    /// The login to wait for. That is `last`, unless it has failed a while ago and may be repeated.
+    pub(super) fn current<F>(last: Option<Self>, logins: &Logins, log_in: impl FnOnce(Arc<Progress>) -> F) -> Self
     where
-        F: Future<Output = Result<S, String>> + Send + 'static,
+        F: Future<Output = Result<S, Failure>> + Send + 'static,
     {
         let mut earlier_failure = None;
         if let Some(last) = last {
             match last.ended.peek() {
-                Some((Err(message), at)) if at.elapsed() >= FRESH => {
-                    earlier_failure = (*at - last.started >= FRESH).then(|| message.clone());
+                Some((Err(Failure::Abandoned), _)) => {}
+                Some((Err(Failure::Error(error)), at)) if at.elapsed() >= FRESH && logins.may_retry(error, *at) => {
+                    earlier_failure = (*at - last.started >= FRESH).then(|| error.clone());
                 }
                 _ => return last,
             }
         }
-        let ended = log_in().map(|outcome| (outcome.map(Arc::new), Instant::now())).boxed().shared();
+
+        // The login has a task of its own, so that it does not depend on a caller being polled.
+        let progress = Arc::<Progress>::default();
+        let ended = log_in(progress.clone()).map(|outcome| (outcome.map(Arc::new), Instant::now())).boxed().shared();
         tokio::spawn(ended.clone().map(drop));
-        Self { ended, started: Instant::now(), earlier_failure }
+        Self { ended, started: Instant::now(), progress, earlier_failure }
+    }
+
+    pub(super) fn is_running(&self) -> bool {
+        self.ended.peek().is_none()
+    }
+
+    /// Whether the login is running, and either has reached the host or has another caller.
+    pub(super) fn is_awaited(&self) -> bool {
+        self.is_running() && !self.progress.is_abandoned()
+    }
+
+    pub(super) fn has_just_failed(&self) -> bool {
+        matches!(self.ended.peek(), Some((Err(Failure::Error(_)), at)) if at.elapsed() < FRESH)
     }
 
     /// The connection, if the login has already succeeded.
@@ -54,13 +123,32 @@ impl<S: Send + Sync + 'static> Login<S> {
         self.ended.peek()?.0.clone().ok()
     }
 
-    /// Waits for the outcome. `None`: the login is still running. A dead host delays its callers only once: during later logins they get
-    /// the earlier error.
-    pub(super) async fn wait(self, timeout: Duration) -> Option<Outcome<S>> {
+    pub(super) fn error(&self) -> Option<&LoginError> {
+        match self.ended.peek()? {
+            (Err(Failure::Error(error)), _) => Some(error),
+            _ => None,
+        }
+    }
+
+    pub(super) fn obstacle(&self) -> Option<LoginError> {
+        lock(&self.progress.obstacle).clone()
+    }
+
+    /// Waits for the outcome. If all such callers give up on a silent host, the login ends: TCP retransmits ever more
+    /// rarely, so a new attempt notices sooner that the host is back.
+    pub(super) async fn wait(&self) -> Outcome<S> {
+        let _caller = self.progress.callers.clone();
+        self.progress.ends_without_callers.store(true, Ordering::Relaxed);
+        self.ended.clone().await.0
+    }
+
+    /// Returns `None` if the login is still running. It continues then, because nothing tells a slow proxy from a dead
+    /// host behind it. A dead host delays its callers only once: during later logins they get the earlier error.
+    pub(super) async fn wait_for_proxy(&self, timeout: Duration) -> Option<Outcome<S>> {
         let timeout = if self.earlier_failure.is_some() { timeout.min(WAIT_AFTER_FAILURE) } else { timeout };
-        match tokio::time::timeout(timeout, self.ended).await {
+        match timeouts::timeout(timeout, self.ended.clone()).await {
             Ok((outcome, _)) => Some(outcome),
-            Err(_) => self.earlier_failure.map(Err),
+            Err(_) => Some(Err(self.earlier_failure.clone()?.into())),
         }
     }
 }
@@ -72,34 +160,50 @@ mod tests {
     use tokio::sync::oneshot;
 
     use super::*;
+    use crate::op::Fault;
 
     const LONG: Duration = Duration::from_mins(5);
 
-    /// A login that took `took` seconds and failed `ago` seconds ago.
-    async fn failed(took: u64, ago: u64) -> Login<u8> {
-        let at = Instant::now().checked_sub(Duration::from_secs(ago)).unwrap();
-        let ended = async move { (Err("No route to host".to_owned()), at) }.boxed().shared();
+    fn no_route() -> Failure {
+        LoginError::new(Fault::Connect, "No route to host").into()
+    }
+
+    /// A login that took `took` seconds and failed two seconds ago.
+    async fn failed(took: u64, failure: Failure) -> Login<u8> {
+        let at = Instant::now().checked_sub(Duration::from_secs(2)).unwrap();
+        let ended = async move { (Err(failure), at) }.boxed().shared();
         let _outcome = ended.clone().await;
-        Login { ended, started: at.checked_sub(Duration::from_secs(took)).unwrap(), earlier_failure: None }
+        let started = at.checked_sub(Duration::from_secs(took)).unwrap();
+        Login { ended, started, progress: Arc::default(), earlier_failure: None }
     }
 
     #[tokio::test]
     async fn a_login_outlives_a_caller_that_stops_waiting() {
+        let logins = Logins::default();
         let (finish, finished) = oneshot::channel();
-        let login = Login::current(None, || async { Ok(finished.await.unwrap()) });
-        assert_eq!(login.clone().wait(Duration::from_millis(1)).await, None);
-        let again = Login::current(Some(login), pending);
+        let login = Login::current(None, &logins, |_| async { Ok(finished.await.unwrap()) });
+        assert_eq!(login.wait_for_proxy(Duration::from_millis(1)).await, None);
+
+        let again = Login::current(Some(login), &logins, |_| pending());
         finish.send(7_u8).unwrap();
-        assert_eq!(again.wait(LONG).await, Some(Ok(Arc::new(7))));
+        assert_eq!(again.wait_for_proxy(LONG).await, Some(Ok(Arc::new(7))));
     }
 
     #[tokio::test]
     async fn a_slow_failure_is_reported_again_while_the_next_login_runs() {
-        let next = Login::current(Some(failed(20, 2).await), pending);
-        assert_eq!(next.wait(LONG).await, Some(Err("No route to host".to_owned())));
-        let next = Login::current(Some(failed(20, 2).await), || async { Ok(7) });
-        assert_eq!(next.wait(LONG).await, Some(Ok(Arc::new(7))), "the host is back");
-        let next = Login::current(Some(failed(0, 2).await), pending);
-        assert_eq!(next.wait(Duration::from_millis(1)).await, None, "a quick failure is not remembered");
+        let logins = Logins::default();
+        let next = Login::current(Some(failed(20, no_route()).await), &logins, |_| pending());
+        assert_eq!(next.wait_for_proxy(LONG).await, Some(Err(no_route())));
+        let next = Login::current(Some(failed(20, no_route()).await), &logins, |_| async { Ok(7) });
+        assert_eq!(next.wait_for_proxy(LONG).await, Some(Ok(Arc::new(7))), "the host is back");
+        let next = Login::current(Some(failed(0, no_route()).await), &logins, |_| pending());
+        assert_eq!(next.wait_for_proxy(Duration::from_millis(1)).await, None, "a quick failure is not remembered");
+    }
+
+    #[tokio::test]
+    async fn a_rejected_login_is_not_repeated() {
+        let rejection = Failure::from(LoginError::denied("Permission denied"));
+        let next = Login::current(Some(failed(0, rejection.clone()).await), &Logins::default(), |_| async { Ok(7) });
+        assert_eq!(next.wait().await, Err(rejection));
     }
 }

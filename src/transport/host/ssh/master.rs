@@ -1,95 +1,134 @@
-//! The ssh process that holds the connection to a host. Like all our processes, it is started without our passwords, and so is what it
-//! starts itself (`ProxyCommand`).
+//! A connection that is logged in. Sessions and forwards are requested through its control socket.
 
-use std::io;
-use std::path::Path;
-use std::time::{Duration, Instant};
+use std::borrow::Cow;
+use std::os::fd::AsRawFd;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
 
-use openssh::Session;
+use openssh_mux_client::{Connection, Error, EstablishedSession, NonZeroByteVec, Session, SessionStatus};
 use tempfile::TempDir;
+use tokio::net::unix::pipe::pipe;
 
+use super::Server;
 use super::effective::SshSettings;
-use super::messages::{PORT_IS_OPEN, is_dropped_before_login, is_unrecognized};
-use super::port_probe::{accepts_connection, ssh_port};
-use super::session_cache::FRESH;
-use super::{ALIVE, IDLE, SshTarget};
-use crate::transport::process;
+use super::forwards::Forwards;
+use super::messages::is_session_refused;
+use super::process::{SOCKET, SshProcess};
+use crate::transport::host::wire::{Pipes, Tty};
 
-/// The file in which ssh reports errors, next to its control socket.
-pub(super) const LOG: &str = "log";
+/// The operator's connection may have outlived its network, as after a change of VPN.
+const BORROW_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// The pause before another attempt, if sshd has dropped the connection.
-const RETRY_AFTER: Duration = Duration::from_millis(200);
+/// The size of the pipe to ssh: it holds data while the next portion of a file is read. A lower limit for unprivileged users does no
+/// harm.
+#[cfg(target_os = "linux")]
+const PIPE_SIZE: usize = 1024 * 1024;
 
-/// Logs in and leaves ssh in the background; the error is the message of ssh. `timeout`: the time limit, which ssh counts in whole
-/// seconds.
-///
-/// Beyond its `MaxStartups`, sshd drops new connections at random. Such a connection is tried again.
-pub(super) async fn start(
-    target: &SshTarget,
-    settings: Option<&SshSettings>,
-    control: &Path,
-    timeout: Duration,
-) -> Result<Session, String> {
-    let ciphers = super::cipher::preferred(settings).await;
-    let started = Instant::now();
-    loop {
-        match attempt(target, ciphers.as_deref(), control, timeout).await {
-            Err(message)
-                if is_dropped_before_login(&message) && started.elapsed() + RETRY_AFTER < FRESH.min(timeout / 2) =>
-            {
-                tokio::time::sleep(RETRY_AFTER).await;
-            }
-            Err(message) if is_unrecognized(&message) && accepts_connection(&ssh_port(settings), timeout / 2).await => {
-                return Err(format!("{message}; {PORT_IS_OPEN}"));
-            }
-            ended => return ended,
+pub(in crate::transport::host) struct Master {
+    socket: PathBuf,
+    /// `None` for the operator's connection, which therefore cannot be closed.
+    ssh: Option<SshProcess>,
+    /// Holds the sockets of the forwards.
+    pub(super) dir: TempDir,
+    pub(super) forwards: Forwards,
+    pub(in crate::transport::host) forwards_agent: bool,
+    /// Another login to this host may need the operator.
+    pub(in crate::transport::host) needs_person: bool,
+    /// Keeps the connection to the jump host open.
+    _jump_host: Option<Arc<Server>>,
+}
+
+impl Master {
+    fn new(socket: PathBuf, dir: TempDir, settings: Option<&SshSettings>) -> Self {
+        Self {
+            socket,
+            ssh: None,
+            dir,
+            forwards: Forwards::default(),
+            forwards_agent: settings.is_some_and(SshSettings::forwards_agent),
+            needs_person: true,
+            _jump_host: None,
         }
     }
+
+    pub(super) fn own(
+        ssh: SshProcess,
+        dir: TempDir,
+        settings: Option<&SshSettings>,
+        jump_host: Option<Arc<Server>>,
+        needs_person: bool,
+    ) -> Self {
+        Self {
+            ssh: Some(ssh),
+            needs_person,
+            _jump_host: jump_host,
+            ..Self::new(dir.path().join(SOCKET), dir, settings)
+        }
+    }
+
+    /// Returns the operator's connection if the host responds on it. A jump host need not allow a session, whereas
+    /// another host must have one left.
+    pub(super) async fn borrow(
+        socket: &Path,
+        dir: TempDir,
+        settings: &SshSettings,
+        is_jump_host: bool,
+    ) -> Option<Self> {
+        let master = Self::new(socket.to_owned(), dir, Some(settings));
+        let session = tokio::time::timeout(BORROW_TIMEOUT, master.start_session("true", Tty::No)).await.ok()?;
+
+        let is_usable = session.err().is_none_or(|error| is_jump_host && is_session_refused(&error.to_string()));
+        is_usable.then_some(master)
+    }
+
+    pub(super) fn socket(&self) -> &Path {
+        &self.socket
+    }
+
+    pub(super) fn is_borrowed(&self) -> bool {
+        self.ssh.is_none()
+    }
+
+    pub(super) async fn is_running(&self) -> bool {
+        let Ok(mut connection) = Connection::connect(&self.socket).await else { return false };
+        connection.send_alive_check().await.is_ok()
+    }
+
+    pub(super) fn count_forward_failures(&self) -> usize {
+        self.ssh.as_ref().map_or(0, |ssh| ssh.output.transcript().forward_failure_count)
+    }
+
+    /// Returns `None` for the operator's connection, whose messages go elsewhere.
+    pub(super) fn forward_failures_since(&self, count: usize) -> Option<Vec<String>> {
+        Some(self.ssh.as_ref()?.output.transcript().forward_failures_since(count))
+    }
+
+    pub(super) async fn start_session(&self, command_line: &str, tty: Tty) -> Result<Pipes, Error> {
+        let (stdin, far_stdin) = pipe()?;
+        let (far_stdout, stdout) = pipe()?;
+        let (far_stderr, stderr) = pipe()?;
+        let far_ends = [far_stdin.into_blocking_fd()?, far_stdout.into_blocking_fd()?, far_stderr.into_blocking_fd()?];
+        #[cfg(target_os = "linux")]
+        let _ = rustix::pipe::fcntl_setpipe_size(&stdin, PIPE_SIZE);
+
+        let command = Cow::Owned(NonZeroByteVec::from_bytes_remove_nul(command_line.into()));
+        let request = Session::builder().cmd(command).agent(self.forwards_agent).tty(tty == Tty::Yes).build();
+        let connection = Connection::connect(&self.socket).await?;
+        let session = connection.open_new_session(&request, &far_ends.each_ref().map(AsRawFd::as_raw_fd)).await?;
+
+        Ok(Pipes {
+            stdin: Box::new(stdin),
+            stdout: Box::new(stdout),
+            stderr: Box::new(stderr),
+            exit_code: Box::pin(wait_for_exit(session)),
+        })
+    }
 }
 
-async fn attempt(
-    target: &SshTarget,
-    ciphers: Option<&str>,
-    control: &Path,
-    timeout: Duration,
-) -> Result<Session, String> {
-    let failed = |error: io::Error| format!("failed to start ssh: {error}");
-    // The `openssh` crate expects the socket `master` in this directory, and removes the directory when the session ends.
-    let dir = tempfile::Builder::new().prefix("").tempdir_in(control).map_err(failed)?;
-    let [socket, log] = ["master", LOG].map(|name| dir.path().join(name).to_string_lossy().into_owned());
-
-    let mut argv: Vec<String> = ["ssh", "-E", &log, "-S", &socket, "-M", "-f", "-N"].map(str::to_owned).to_vec();
-    let options = [
-        format!("ControlPersist={IDLE}s"),
-        "BatchMode=yes".to_owned(),
-        "StrictHostKeyChecking=yes".to_owned(),
-        // Forwards in the user's configuration may be in use by a session of the user's own, and ssh could end for that.
-        "ClearAllForwardings=yes".to_owned(),
-        // Its messages distinguish a host that refuses a login from a dead one. `LogLevel QUIET` would hide them.
-        "LogLevel=INFO".to_owned(),
-        format!("ConnectTimeout={}", timeout.as_secs().max(1)),
-        format!("ServerAliveInterval={}", ALIVE.as_secs()),
-    ];
-    for option in options.into_iter().chain(ciphers.map(|list| format!("Ciphers={list}"))) {
-        argv.extend(["-o".to_owned(), option]);
+async fn wait_for_exit(session: EstablishedSession) -> Option<i32> {
+    match session.wait().await.ok()? {
+        SessionStatus::Exited { exit_value } => exit_value?.try_into().ok(),
+        SessionStatus::TtyAllocFail(_) => None,
     }
-    argv.extend(target.arguments());
-
-    let argv: Vec<&str> = argv.iter().map(String::as_str).collect();
-    let status = process::launch(&argv).await.map_err(failed)?;
-    if status.success() {
-        return Ok(Session::new_native_mux(dir));
-    }
-    Err(read_log(&dir).unwrap_or_else(|| format!("failed without a message ({status})")))
-}
-
-/// The content of ssh's log, on one line.
-fn read_log(dir: &TempDir) -> Option<String> {
-    let bytes = std::fs::read(dir.path().join(LOG)).ok()?;
-    let text = String::from_utf8_lossy(&bytes);
-    let lines = text.lines().map(str::trim).filter(|line| !line.is_empty());
-    let text = lines.collect::<Vec<_>>().join("; ");
-    let text = text.strip_prefix("ssh: ").unwrap_or(&text);
-    (!text.is_empty()).then(|| text.to_owned())
 }

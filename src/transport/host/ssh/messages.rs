@@ -1,27 +1,24 @@
 //! The messages of ssh: what they say, and what they mean.
 
+use super::SshTarget;
+use super::transcript::{Stage, Transcript};
 use crate::cluster::observed::Symptom;
 use crate::op::Fault;
-use crate::transport::error_chain;
+use crate::transport::host::login::{Credential, LoginError, Question, QuestionKind, Retry, Unanswered};
 use crate::transport::target::DialError;
 
-/// The error with all its causes, without repetitions.
-pub(super) fn chain(error: &openssh::Error) -> String {
-    let mut text = String::new();
-    for cause in error_chain(error).skip(1) {
-        let line = cause.to_string().trim().replace("\r\n", "; ").replace('\n', "; ");
-        if !text.contains(&line) {
-            if !text.is_empty() {
-                text.push_str(": ");
-            }
-            text.push_str(&line);
-        }
-    }
-    if text.is_empty() { error.to_string() } else { text }
+pub(super) const TIMED_OUT: &str = "ssh: Connection timed out";
+
+/// The most lines of a proxy that an error quotes. The operator has seen all of them.
+const QUOTED_LINES: usize = 3;
+
+/// The lines as one message.
+pub(super) fn join(lines: &[String]) -> String {
+    lines.join("; ").trim_start_matches("ssh: ").to_owned()
 }
 
 /// Shortens ssh's long warning about a changed key to the two keys; other messages only lose their final period.
-pub(super) fn shortened(message: &str) -> String {
+fn shortened(message: &str) -> String {
     if !message.contains("HOST IDENTIFICATION HAS CHANGED") {
         return message.replace(".; ", ". ").trim_end_matches('.').to_owned();
     }
@@ -38,69 +35,169 @@ pub(super) fn shortened(message: &str) -> String {
     format!("Host key verification failed: the host sent the key{sent}{known}")
 }
 
-/// The fault behind a message of ssh, and advice. `{}` in the advice is replaced by the arguments of ssh.
-pub(super) fn classify(message: &str) -> (Fault, &'static str) {
-    let has = |words: &[&str]| words.iter().any(|word| message.contains(word));
+fn contains_any(message: &str, fragments: &[&str]) -> bool {
+    fragments.iter().any(|fragment| message.contains(fragment))
+}
+
+/// Why ssh has exited before the login was complete.
+pub(super) fn explain_failure(transcript: &Transcript, target: &SshTarget) -> LoginError {
+    let message = join(&transcript.messages);
+    let has = |fragments: &[&str]| contains_any(&message, fragments);
+    let error = |fault, advice: &str| LoginError::new(fault, format!("ssh: {}{advice}", shortened(&message)));
+    let ssh = target.command(&[]);
+
     if has(&["HOST IDENTIFICATION HAS CHANGED", "Offending"]) {
-        (Fault::HostKey, ". Find out why the host key changed before you connect")
-    } else if has(&["Host key verification failed", "No ED25519 host key is known", "host key is known"]) {
-        (Fault::HostKey, ". Connect once with `ssh {}` and verify the fingerprint")
-    } else if has(&["Permission denied", "Too many authentication failures"]) {
-        (
-            Fault::Auth,
-            ". Check `ssh: {user: …}` in the inventory. A key with a passphrase must be in the agent (`ssh-add -l`)",
-        )
+        return error(Fault::HostKey, ". Find out why the host key changed before you connect")
+            .with_retry(Retry::WhileWatching);
+    }
+    if has(&["Host key verification failed", "host key is known"]) {
+        let advice = format!(". Connect once with `{ssh}` and verify the fingerprint");
+        return error(Fault::HostKey, &advice).with_retry(Retry::WhileWatching);
+    }
+    if has(&["Permission denied (", "Too many authentication failures"]) {
+        let advice = format!(". Check the user and the credentials with `{ssh}`");
+        return error(Fault::Auth, &advice).with_symptom(Symptom::SshDenied).with_retry(Retry::WhileWatching);
+    }
+
+    if transcript.stage != Stage::Connecting && !is_timeout(&message) {
+        return error(Fault::Connect, "").with_symptom(Symptom::SshRestricted);
+    }
+    // An ssh that acts as the proxy has given its own reason, after the banner of the jump host.
+    if transcript.stage == Stage::Connecting && !transcript.proxy_output.is_empty() && !has(&["open failed"]) {
+        return explain_proxy_failure(&transcript.proxy_output);
+    }
+
+    if message.is_empty() {
+        LoginError::new(Fault::Connect, "ssh: failed without a message")
     } else if has(&["Could not resolve", "not known", "Name or service"]) {
-        (Fault::Dns, ". If SSH knows the host by another name, set `ssh: NAME` for it in the inventory")
-    } else if has(&["timed out", "Timeout"]) {
-        (Fault::Timeout, "")
-    } else if is_dropped_before_login(message) && has(&[PROXY]) {
-        (Fault::Connect, ". Either the jump host or the host behind it is unreachable")
-    } else if is_dropped_before_login(message) {
-        (Fault::Connect, ". The host responds, but drops the connection. Check MaxStartups in its sshd_config")
+        error(Fault::Dns, ". If SSH knows the host by another name, set `ssh: NAME` for it in the inventory")
+    } else if is_timeout(&message) {
+        error(Fault::Timeout, "")
+    } else if is_dropped(&message) && transcript.has_proxy {
+        error(Fault::Connect, ". Either the jump host or the host behind it is unreachable")
+    } else if is_dropped(&message) {
+        let advice = ". The host responds, but drops the connection. Check MaxStartups and PerSourcePenalties in its sshd_config";
+        error(Fault::Connect, advice).with_symptom(Symptom::SshRestricted)
     } else {
-        (Fault::Connect, "")
+        error(Fault::Connect, "").with_symptom(has(&["Connection refused"]).then_some(Symptom::ConnectionRefused))
     }
 }
 
-/// The symptom behind a message of ssh with this fault.
-pub(super) fn symptom(fault: Fault, message: &str) -> Option<Symptom> {
-    match fault {
-        Fault::Auth => Some(Symptom::SshDenied),
-        Fault::Connect if message.contains("Connection refused") => Some(Symptom::ConnectionRefused),
-        Fault::Connect if is_dropped_before_login(message) && !message.contains(PROXY) => Some(Symptom::SshRestricted),
-        Fault::Connect if message.contains(PORT_IS_OPEN) => Some(Symptom::SshRestricted),
-        _ => None,
+/// Only a proxy that names a network error says anything about the host.
+fn explain_proxy_failure(output: &[String]) -> LoginError {
+    const NETWORK: [&str; 8] = [
+        "no route to host",
+        "unreachable",
+        "connection timed out",
+        "i/o timeout",
+        "connection refused",
+        "host is down",
+        "offline",
+        "not connected",
+    ];
+    const LOGIN: [&str; 9] =
+        ["expired", "denied", "login", "log in", "logged in", "credential", "authenticat", "authoriz", "/dev/tty"];
+
+    let quoted = quote_output(output);
+    let message = format!("ssh: the proxy failed: {quoted}");
+    let quoted = quoted.to_lowercase();
+    if contains_any(&quoted, &NETWORK) {
+        LoginError::new(Fault::Connect, message)
+    } else if contains_any(&quoted, &LOGIN) {
+        LoginError::denied(message).with_retry(Retry::WhileWatching)
+    } else {
+        LoginError::new(Fault::Connect, message).with_symptom(Symptom::ProxyFailed)
     }
 }
 
-/// How ssh names the other side if it connects through a proxy.
-const PROXY: &str = "UNKNOWN port 65535";
+fn quote_output(lines: &[String]) -> String {
+    shortened(&join(&lines[lines.len().saturating_sub(QUOTED_LINES)..]))
+}
 
-/// Follows a message of ssh that is not recognized, if a direct connection to the port succeeds.
-pub(super) const PORT_IS_OPEN: &str = "the SSH port is open";
+/// The error of a login that times out now, if it waits for a person.
+pub(super) fn explain_wait(transcript: &Transcript) -> Option<LoginError> {
+    if !transcript.may_wait_for_person() {
+        return None;
+    }
+
+    let message = match transcript.stage {
+        Stage::Connecting => format!("ssh: the proxy waits for a login: {}", quote_output(&transcript.proxy_output)),
+        Stage::Signing => {
+            "ssh: the host responds, but the login is incomplete. The key may need a touch or a confirmation".to_owned()
+        }
+        Stage::Negotiating | Stage::Interactive => {
+            "ssh: the host responds, but the login is incomplete. It may need an approval".to_owned()
+        }
+    };
+    let symptom = if transcript.stage == Stage::Connecting { Symptom::ProxyFailed } else { Symptom::SshRestricted };
+    Some(LoginError::new(Fault::Connect, message).with_symptom(symptom))
+}
+
+pub(super) fn explain_unanswered(question: &Question, reason: Unanswered, target: &SshTarget) -> LoginError {
+    let message = format!("ssh: {}", reason.describe(question));
+    if reason != Unanswered::NoTerminal {
+        return LoginError::denied(message);
+    }
+
+    match question.kind {
+        QuestionKind::Confirmation => {
+            let advice =
+                format!("Connect once with `{}` and verify the fingerprint of the host key", target.command(&[]));
+            LoginError::new(Fault::HostKey, format!("{message}. {advice}")).with_retry(Retry::WhileWatching)
+        }
+        QuestionKind::Reusable(Credential::Passphrase { .. }) => {
+            LoginError::denied(format!("{message}. Add the key to the agent with `ssh-add`"))
+                .with_retry(Retry::WhileWatching)
+        }
+        QuestionKind::Reusable(_) | QuestionKind::OneTime => LoginError::denied(message),
+    }
+}
+
+/// A failed login to the jump host says nothing about the hosts behind it.
+pub(super) fn blame_jump_host(name: &str, mut error: LoginError) -> LoginError {
+    error.message = format!("ssh: jump host {name}: {}", error.message.trim_start_matches("ssh: "));
+    if !matches!(error.fault, Fault::Auth | Fault::HostKey) {
+        error.fault = Fault::Connect;
+        error.symptom = Some(Symptom::ProxyFailed);
+    }
+    error
+}
+
+/// `reasons` may include those for other hosts, so they count only if they agree.
+pub(super) fn explain_jump_refusal(name: &str, reasons: &[String]) -> LoginError {
+    let message = format!("ssh: jump host {name} cannot connect to the host");
+    let Some(reason) = reasons.first().filter(|first| reasons.iter().all(|other| other == *first)) else {
+        return LoginError::new(Fault::Connect, message);
+    };
+
+    let error =
+        LoginError::new(Fault::Connect, format!("{message}: {}", reason.trim_start_matches("connect failed: ")));
+    error.with_symptom(reason.contains("administratively prohibited").then_some(Symptom::ProxyFailed))
+}
+
+pub(super) fn is_timeout(message: &str) -> bool {
+    contains_any(message, &["timed out", "Timeout"])
+}
 
 /// Whether the message leaves it open if ssh has reached the host.
 pub(super) fn is_unrecognized(message: &str) -> bool {
-    classify(message).0 == Fault::Connect && !is_dropped_before_login(message) && !message.contains("connect to host")
+    !is_dropped(message) && !message.contains("connect to host")
 }
 
-/// Whether the other side accepted the connection, and closed it before the login.
-pub(super) fn is_dropped_before_login(message: &str) -> bool {
-    let signs = ["exchange_identification", "Connection closed by", "Connection reset by"];
-    signs.iter().any(|sign| message.contains(sign)) && !message.contains("timed out")
+/// Whether the other side accepted the connection, and closed it.
+pub(super) fn is_dropped(message: &str) -> bool {
+    contains_any(message, &["exchange_identification", "Connection closed by", "Connection reset by"])
+        && !is_timeout(message)
 }
 
-/// Whether the connection works, but sshd refuses another session on it.
+/// Whether the connection works, but sshd refuses another channel on it.
 pub(super) fn is_session_refused(message: &str) -> bool {
     message.contains("Session open refused")
 }
 
-/// Why the host did not open a forward to `place`, from the newest of these lines of ssh's log that is about one.
-pub(super) fn forward_failure(log: &str, place: &str) -> Option<DialError> {
-    let (_, reason) = log.lines().rev().find_map(|line| line.split_once(": open failed: "))?;
+pub(super) fn explain_forward_failure(reason: &str, place: &str) -> DialError {
     let error = |message: String| DialError::new(Fault::Connect, message);
-    Some(if reason.contains("administratively prohibited") {
+    if reason.contains("administratively prohibited") {
         let message = format!("the host responds, but its sshd does not allow forwarding to {place}");
         error(message).with_symptom(Symptom::ForwardingDisabled)
     } else if reason.contains("Connection refused") {
@@ -108,34 +205,82 @@ pub(super) fn forward_failure(log: &str, place: &str) -> Option<DialError> {
     } else {
         let reason = reason.trim_start_matches("connect failed: ").trim();
         error(format!("through ssh: the host cannot connect to {place}: {reason}"))
-    })
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
+    const THROUGH_PROXY: &str = "debug1: Executing proxy command: exec proxy\r\n";
+
+    fn explain(output: &str) -> LoginError {
+        let mut transcript = Transcript::default();
+        transcript.append(format!("{output}\r\n").as_bytes());
+        explain_failure(&transcript, &SshTarget::default())
+    }
+
+    #[test]
+    fn messages_of_ssh_are_classified() {
+        for (message, fault) in [
+            ("Host key verification failed.", Fault::HostKey),
+            ("REMOTE HOST IDENTIFICATION HAS CHANGED!; Host key verification failed.", Fault::HostKey),
+            ("ops@h: Permission denied (publickey).", Fault::Auth),
+            ("Could not resolve hostname nope: Name or service not known", Fault::Dns),
+            ("connect to host 10.0.0.1 port 22: Connection timed out", Fault::Timeout),
+            ("connect to host h port 22: Connection refused", Fault::Connect),
+            ("connect to host h port 22: No route to host", Fault::Connect),
+        ] {
+            assert_eq!(explain(message).fault, fault, "{message}");
+        }
+    }
+
+    #[test]
+    fn the_warning_about_a_changed_key_is_shortened_to_both_keys() {
+        let message = "@@@@@; @ WARNING: REMOTE HOST IDENTIFICATION HAS CHANGED! @; @@@@@; IT IS POSSIBLE THAT SOMEONE IS DOING SOMETHING NASTY!; \
+                    The fingerprint for the ED25519 key sent by the remote host is; SHA256:v5kd.; Offending ED25519 key in /s/known_hosts:2; \
+                    Host key verification failed.";
+        assert_eq!(
+            shortened(message),
+            "Host key verification failed: the host sent the key SHA256:v5kd, not the known ED25519 key in /s/known_hosts:2"
+        );
+        assert_eq!(explain(message).fault, Fault::HostKey);
+        assert_eq!(shortened("Connection refused"), "Connection refused");
+        assert_eq!(shortened("No key is known.; Verification failed."), "No key is known. Verification failed");
+    }
+
     #[test]
     fn a_dropped_connection_proves_a_live_host_only_without_a_proxy() {
-        // OpenSSH 10 omits the first line.
+        // OpenSSH 7.4 prints only the first line, and OpenSSH 10 only one of the others.
         for dropped in [
-            "kex_exchange_identification: Connection closed by remote host; Connection closed by",
-            "Connection closed by",
-            "Connection reset by",
+            "ssh_exchange_identification: Connection closed by remote host",
+            "Connection closed by 10.0.0.1 port 22",
+            "Connection reset by 10.0.0.1 port 22",
         ] {
-            assert_eq!(symptom(Fault::Connect, &format!("{dropped} 10.0.0.1 port 22")), Some(Symptom::SshRestricted));
-            assert_eq!(symptom(Fault::Connect, &format!("{dropped} UNKNOWN port 65535")), None);
+            assert_eq!(explain(dropped).symptom, Some(Symptom::SshRestricted));
+            assert_eq!(explain(&format!("{THROUGH_PROXY}{dropped}")).symptom, None);
+        }
+    }
+
+    #[test]
+    fn a_failed_proxy_is_quoted_and_blames_the_host_only_for_a_network_error() {
+        for (output, is_unreachable, retry) in [
+            ("your session has expired. Run: corp-login", false, Retry::WhileWatching),
+            ("unexpected status 502", false, Retry::Allowed),
+            ("nc: connect to etcd-1 port 22 (tcp) failed: No route to host", true, Retry::Allowed),
+        ] {
+            let error = explain(&format!("{THROUGH_PROXY}{output}\nConnection closed by UNKNOWN port 65535"));
+            assert!(error.message.contains(output), "{error:?}");
+            assert_eq!(error.retry, retry, "{output}");
+            assert_eq!(error.into_call_error("log in", "etcd-1").is_unreachable(), is_unreachable, "{output}");
         }
     }
 
     #[test]
     fn disabled_forwarding_differs_from_a_closed_port() {
-        let symptom = |log: &str| forward_failure(log, "etcd-1:2379").map(|error| error.symptom);
-        let prohibited = "channel 2: open failed: administratively prohibited: open failed\r\n";
-        let refused = "channel 3: open failed: connect failed: Connection refused\r\n";
-        assert_eq!(symptom(prohibited), Some(Some(Symptom::ForwardingDisabled)));
-        assert_eq!(symptom(&format!("{prohibited}{refused}")), Some(Some(Symptom::ConnectionRefused)));
-        assert_eq!(symptom("channel 2: open failed: connect failed: No route to host\r\n"), Some(None));
-        assert_eq!(symptom("Authorized users only\r\n"), None);
+        let symptom = |reason: &str| explain_forward_failure(reason, "etcd-1:2379").symptom;
+        assert_eq!(symptom("administratively prohibited: open failed"), Some(Symptom::ForwardingDisabled));
+        assert_eq!(symptom("connect failed: Connection refused"), Some(Symptom::ConnectionRefused));
+        assert_eq!(symptom("connect failed: No route to host"), None);
     }
 }

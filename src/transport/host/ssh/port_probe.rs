@@ -84,6 +84,7 @@ mod tests {
         let target = SshTarget {
             destination: "127.0.0.1".to_owned(),
             user: None,
+            jump_hosts: None,
             port: Some(listener.local_addr().unwrap().port()),
             config: Some("/dev/null".into()),
         };

@@ -60,9 +60,9 @@ impl<S> Sessions<S> {
         self.connections.len()
     }
 
-    /// Forgets the connections, but not the limit.
-    pub(super) fn clear(&mut self) -> Vec<Arc<S>> {
-        self.connections.drain(..).map(|slot| slot.connection).collect()
+    /// Forgets the connection, but not the limit.
+    pub(super) fn remove(&mut self, connection: &Arc<S>) {
+        self.connections.retain(|known| !Arc::ptr_eq(&known.connection, connection));
     }
 }
 

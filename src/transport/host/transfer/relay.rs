@@ -10,6 +10,7 @@ use tokio::sync::{Mutex, mpsc, oneshot};
 
 use super::{TYPICAL_PERCENT, choose_codec, with_codec};
 use crate::base::hash::{Sha256, hex};
+use crate::base::timeouts;
 use crate::op::host::read_data_dir;
 use crate::op::host::script::{FILE, Script};
 use crate::op::{CallError, Fault, ProgressSink};
@@ -151,5 +152,5 @@ async fn unless_stalled<T>(request: &HostCall<'_>, step: impl Future<Output = T>
         let reason = format!("nothing has moved for {} s", STALLED.as_secs());
         request.error(Fault::Timeout, reason)
     };
-    tokio::time::timeout(STALLED, step).await.map_err(|_| stalled())
+    timeouts::timeout(STALLED, step).await.map_err(|_| stalled())
 }

@@ -1,9 +1,6 @@
-//! What is remembered of the ssh connection to a host.
+//! How long to wait for a host, given how it has responded so far.
 
-use std::sync::Arc;
 use std::time::{Duration, Instant};
-
-use openssh::Session;
 
 use crate::transport::SILENCE_THRESHOLD;
 use crate::transport::silence::{Silence, SilenceLimits};
@@ -19,23 +16,6 @@ const PROBE_AGAIN: Duration = Duration::from_millis(150);
 /// For this time the result of an attempt also applies to later callers.
 pub(super) const FRESH: Duration = Duration::from_secs(1);
 
-/// The connection, or the error of the last attempt.
-#[derive(Default)]
-pub(super) struct CachedSession {
-    pub(super) session: Option<Arc<Session>>,
-    /// When the last attempt failed, and the message of ssh.
-    pub(super) failed: Option<(Instant, String)>,
-}
-
-impl CachedSession {
-    /// The error of an attempt that has just failed: it is not repeated at once, nor by callers that have waited for it.
-    pub(super) fn just_failed(&self, asked: Instant) -> Option<&str> {
-        let (at, message) = self.failed.as_ref()?;
-        (*at >= asked || at.elapsed() < FRESH).then_some(message)
-    }
-}
-
-/// How long to wait for the host. Separate from the connection, which is locked while it is being made.
 #[derive(Default)]
 pub(super) struct Availability {
     silence: Silence,
@@ -100,16 +80,6 @@ impl Availability {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn a_failure_applies_to_waiting_callers_and_for_a_moment() {
-        let ago = |seconds| Instant::now().checked_sub(Duration::from_secs(seconds));
-        let failed =
-            CachedSession { failed: ago(5).map(|at| (at, "no route to host".to_owned())), ..CachedSession::default() };
-        assert_eq!(failed.just_failed(Instant::now()), None, "it is tried again");
-        let waited = Instant::now().checked_sub(Duration::from_secs(9)).unwrap();
-        assert_eq!(failed.just_failed(waited), Some("no route to host"));
-    }
 
     #[test]
     fn host_is_unreachable_without_etcd_and_ssh() {

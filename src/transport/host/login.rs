@@ -1,0 +1,132 @@
+//! The logins of one command. All its transports share them, so that no host asks twice and no rejection is forgotten.
+
+mod conversation;
+mod credentials;
+mod error;
+mod operator;
+
+use std::collections::HashMap;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex};
+use std::time::{Duration, Instant};
+
+use futures_util::future::{join, join_all};
+use tokio::sync::mpsc;
+
+pub(super) use self::conversation::{Conversation, PERSON_TIMEOUT, Question, QuestionKind, Unanswered};
+pub(super) use self::credentials::Credential;
+pub(super) use self::error::{LoginError, Retry};
+use self::operator::Operator;
+pub use self::operator::{Attendance, LoginQuestion, LoginRequest};
+use super::shells::Shells;
+use super::ssh::{ControlDir, Server, SshTarget};
+use crate::base::secret::Secret;
+use crate::transport::lock;
+
+/// This is rare enough for sshd's `PerSourcePenalties` and for the defaults of fail2ban.
+const RETRY_REJECTED_AFTER: Duration = Duration::from_mins(5);
+
+/// The longest time that closing may add to a command.
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Closing it cancels all further questions.
+pub type LoginRequests = mpsc::UnboundedReceiver<LoginRequest>;
+
+/// A shared handle. The default has no operator, so every question fails.
+#[derive(Clone, Default)]
+pub struct Logins(Arc<State>);
+
+#[derive(Default)]
+struct State {
+    operator: Operator,
+    servers: Mutex<HashMap<SshTarget, Arc<Server>>>,
+    local_root_shells: Arc<Shells>,
+    control: ControlDir,
+    retries_rejected_keys: AtomicBool,
+}
+
+impl Logins {
+    /// The caller must show or answer each request.
+    pub fn new(attendance: Attendance) -> (Self, LoginRequests) {
+        let (sender, requests) = mpsc::unbounded_channel();
+        let state = State { operator: Operator::new(attendance, sender), ..State::default() };
+        (Self(Arc::new(state)), requests)
+    }
+
+    /// Provides the password before sudo asks for it. Only the first call has an effect, because a host may have
+    /// rejected the password since.
+    pub fn offer_sudo_password(&self, password: Secret<String>) {
+        self.0.operator.credentials().offer(Credential::SudoPassword, password);
+    }
+
+    pub fn was_given_sudo_password(&self) -> bool {
+        self.0.operator.credentials().was_given(&Credential::SudoPassword)
+    }
+
+    /// For a command that runs until the operator ends it.
+    pub fn retry_rejected_keys(&self) {
+        self.0.retries_rejected_keys.store(true, Ordering::Relaxed);
+    }
+
+    /// Removes the sockets, and the forwards on the operator's own connections.
+    pub async fn close(&self) {
+        let servers: Vec<Arc<Server>> = lock(&self.0.servers).drain().map(|(_, server)| server).collect();
+        let closing = join(join_all(servers.iter().map(|server| server.close())), self.0.local_root_shells.close());
+
+        // The ssh processes of this command end with it in any case.
+        let _ = tokio::time::timeout(CLOSE_TIMEOUT, closing).await;
+        self.0.control.remove();
+    }
+
+    /// `name` is what questions call a server that is not known yet.
+    pub(super) fn server(&self, name: &str, target: SshTarget) -> Arc<Server> {
+        let mut servers = lock(&self.0.servers);
+        let new_server = |target: &SshTarget| Arc::new(Server::new(name, target.clone()));
+        let server = servers.entry(target).or_insert_with_key(new_server).clone();
+
+        // A command for many clusters must not stay connected to all their hosts.
+        servers.retain(|_, server| Arc::strong_count(server) > 1 || server.is_worth_keeping());
+        server
+    }
+
+    pub(super) fn local_root_shells(&self) -> Arc<Shells> {
+        self.0.local_root_shells.clone()
+    }
+
+    pub(super) fn control_dir(&self) -> &ControlDir {
+        &self.0.control
+    }
+
+    pub(super) fn start_conversation<'a>(&'a self, host: &'a str) -> Conversation<'a> {
+        Conversation::new(&self.0.operator, host)
+    }
+
+    pub(super) fn may_retry(&self, error: &LoginError, failed_at: Instant) -> bool {
+        match error.retry {
+            Retry::Allowed => true,
+            Retry::WhileWatching => {
+                self.0.retries_rejected_keys.load(Ordering::Relaxed) && failed_at.elapsed() >= RETRY_REJECTED_AFTER
+            }
+            Retry::Never => false,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_watch_retries_a_rejected_key_and_only_after_minutes() {
+        let logins = Logins::default();
+        let key = LoginError::denied("Permission denied (publickey)").with_retry(Retry::WhileWatching);
+        let password = LoginError::denied("Permission denied (password)");
+        let long_ago = Instant::now().checked_sub(RETRY_REJECTED_AFTER).unwrap();
+        assert!(!logins.may_retry(&key, long_ago));
+
+        logins.retry_rejected_keys();
+        assert!(logins.may_retry(&key, long_ago));
+        assert!(!logins.may_retry(&key, Instant::now()));
+        assert!(!logins.may_retry(&password, long_ago));
+    }
+}

@@ -1,0 +1,46 @@
+//! A failed login, and whether it may be repeated.
+
+use crate::cluster::observed::Symptom;
+use crate::op::{CallError, Fault};
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(in crate::transport::host) enum Retry {
+    /// No credential was rejected.
+    Allowed,
+    /// The operator can fix the cause outside this command, for example with a new certificate.
+    WhileWatching,
+    Never,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(in crate::transport::host) struct LoginError {
+    pub(in crate::transport::host) fault: Fault,
+    pub(in crate::transport::host) symptom: Option<Symptom>,
+    pub(in crate::transport::host) message: String,
+    pub(in crate::transport::host) retry: Retry,
+}
+
+impl LoginError {
+    pub(in crate::transport::host) fn new(fault: Fault, message: impl Into<String>) -> Self {
+        Self { fault, symptom: None, message: message.into(), retry: Retry::Allowed }
+    }
+
+    /// An SSH login that was rejected, or whose question was not answered.
+    pub(in crate::transport::host) fn denied(message: impl Into<String>) -> Self {
+        Self::new(Fault::Auth, message).with_symptom(Symptom::SshDenied).with_retry(Retry::Never)
+    }
+
+    pub(in crate::transport::host) fn with_symptom(self, symptom: impl Into<Option<Symptom>>) -> Self {
+        Self { symptom: symptom.into(), ..self }
+    }
+
+    pub(in crate::transport::host) fn with_retry(self, retry: Retry) -> Self {
+        Self { retry, ..self }
+    }
+
+    /// The call was never sent, so it cannot have changed anything.
+    pub(in crate::transport::host) fn into_call_error(self, operation: &str, host: &str) -> CallError {
+        let error = CallError::new(self.fault, operation, host, self.message).with_symptom(self.symptom);
+        CallError { maybe_done: false, ..error }
+    }
+}

@@ -1,0 +1,224 @@
+//! Obtains a connection: the operator's own if there is one, and otherwise a new one, after that to the jump host.
+
+use std::io;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use super::attempt::{Attempt, AttemptError};
+use super::availability::FRESH;
+use super::effective::SshSettings;
+use super::login::{Failure, Progress};
+use super::master::Master;
+use super::port_probe::{accepts_connection, ssh_port};
+use super::process::{KeepAlive, SOCKET, SshCommand};
+use super::transcript::{Stage, Transcript};
+use super::{Server, SshTarget, messages};
+use crate::cluster::observed::Symptom;
+use crate::op::Fault;
+use crate::transport::host::login::{Conversation, Credential, LoginError, Logins, Retry};
+use crate::transport::trace::TracedRequest;
+
+/// The pause before another attempt, if sshd has dropped the connection.
+const RETRY_AFTER: Duration = Duration::from_millis(200);
+
+pub(super) struct Connector {
+    pub(super) server: Arc<Server>,
+    pub(super) logins: Logins,
+    /// The hosts that wait for this one as their jump host.
+    pub(super) behind: Vec<SshTarget>,
+    pub(super) timeout: Duration,
+    pub(super) progress: Arc<Progress>,
+}
+
+struct Jump {
+    server: Arc<Server>,
+    master: Arc<Master>,
+}
+
+struct FailedAttempt {
+    error: AttemptError,
+    transcript: Transcript,
+}
+
+impl Connector {
+    pub(super) async fn connect(self) -> Result<Master, Failure> {
+        if let Some(settings) = self.server.settings().await
+            && let Some(socket) = settings.control_path()
+            && let Some(master) = Master::borrow(socket, self.create_dir()?, settings, !self.behind.is_empty()).await
+        {
+            return Ok(master);
+        }
+        self.log_in().await
+    }
+
+    pub(super) async fn log_in(self) -> Result<Master, Failure> {
+        let jump = self.connect_to_jump_host().await?;
+        let refusals_before = jump.as_ref().map_or(0, |jump| jump.master.count_forward_failures());
+
+        let _traced = TracedRequest::start("ssh", &self.server.target.destination, "log in");
+        let mut conversation = self.logins.start_conversation(&self.server.name);
+        let started = Instant::now();
+        let mut keep_alive = KeepAlive::Normal;
+        let mut is_restarted = false;
+
+        let failed = loop {
+            let failed = match self.attempt(jump.as_ref(), keep_alive, &mut conversation).await? {
+                Ok(master) => return Ok(master),
+                Err(failed) => failed,
+            };
+
+            if !is_restarted && has_expired_while_waiting(&failed, &conversation) {
+                conversation.discard_answers();
+                conversation.show("The connection ended during the login. Logging in again.");
+                is_restarted = true;
+                if messages::is_timeout(&messages::join(&failed.transcript.messages)) {
+                    keep_alive = KeepAlive::Slow;
+                }
+            } else if self.may_be_throttled(&failed) && started.elapsed() + RETRY_AFTER < FRESH {
+                tokio::time::sleep(RETRY_AFTER).await;
+            } else {
+                break failed;
+            }
+        };
+
+        if let Some(jump) = &jump
+            && messages::is_session_refused(&messages::join(&failed.transcript.messages))
+        {
+            let reasons = jump.master.forward_failures_since(refusals_before).unwrap_or_default();
+            return Err(messages::explain_jump_refusal(&jump.server.name, &reasons).into());
+        }
+        Err(self.explain(failed, &conversation).await)
+    }
+
+    /// All hosts share one connection to their jump host, so that it asks once, and sees a rejected key once.
+    async fn connect_to_jump_host(&self) -> Result<Option<Jump>, LoginError> {
+        let own = &self.server.target;
+        let route = self.server.settings().await.and_then(SshSettings::jump_hosts);
+        let Some(target) = route.and_then(|route| own.last_jump_host(route)) else { return Ok(None) };
+
+        let behind = [&self.behind[..], std::slice::from_ref(own)].concat();
+        if behind.contains(&target) {
+            let message = format!("ssh: the ProxyJump settings of {} form a loop", target.destination);
+            return Err(LoginError::new(Fault::Connect, message).with_symptom(Symptom::ProxyFailed));
+        }
+
+        let server = self.logins.server(&target.destination, target.clone());
+        let timeout = LoginError::new(Fault::Timeout, messages::TIMED_OUT);
+        self.progress.set_obstacle(Some(messages::blame_jump_host(&server.name, timeout)));
+
+        let master = server.connect_as_jump_host(&self.logins, behind, self.timeout).await;
+        let master = master.map_err(|error| messages::blame_jump_host(&server.name, error))?;
+        self.progress.set_obstacle(None);
+        Ok(Some(Jump { server, master }))
+    }
+
+    async fn attempt(
+        &self,
+        jump: Option<&Jump>,
+        keep_alive: KeepAlive,
+        conversation: &mut Conversation<'_>,
+    ) -> Result<Result<Master, FailedAttempt>, LoginError> {
+        let settings = self.server.settings().await;
+        let dir = self.create_dir()?;
+        let command = SshCommand {
+            target: &self.server.target,
+            settings,
+            jump_socket: jump.map(|jump| jump.master.socket()),
+            keep_alive,
+            is_attended: conversation.is_attended(),
+        };
+        let (mut ssh, askpass) = command.spawn(dir.path()).await.map_err(|error| explain_local_error(&error))?;
+
+        let attempt = Attempt {
+            ssh: &mut ssh,
+            askpass,
+            socket: dir.path().join(SOCKET),
+            conversation,
+            progress: &self.progress,
+            password: &self.password_credential(settings),
+            timeout: self.timeout,
+        };
+        if let Err(error) = attempt.run().await {
+            return Ok(Err(FailedAttempt { error, transcript: std::mem::take(&mut ssh.output.transcript()) }));
+        }
+
+        if !settings.is_some_and(SshSettings::is_quiet) {
+            let mut warnings = ssh.output.transcript().messages.clone();
+            warnings.retain(|line| line.starts_with("Warning: "));
+            conversation.show_output(&warnings);
+        }
+        let jump_host = jump.map(|jump| jump.server.clone());
+        Ok(Ok(Master::own(ssh, dir, settings, jump_host, conversation.needs_person())))
+    }
+
+    fn create_dir(&self) -> Result<tempfile::TempDir, LoginError> {
+        let parent = self.logins.control_dir().path();
+        let dir = parent.and_then(|parent| tempfile::Builder::new().prefix("").tempdir_in(parent));
+        dir.map_err(|error| explain_local_error(&error))
+    }
+
+    fn password_credential(&self, settings: Option<&SshSettings>) -> Credential {
+        let user = settings.and_then(|settings| settings.get("user")).unwrap_or_default();
+        if self.behind.is_empty() {
+            Credential::SshPassword { user: user.to_owned() }
+        } else {
+            Credential::JumpPassword { account: format!("{user}@{}", self.server.target.destination) }
+        }
+    }
+
+    /// Beyond its `MaxStartups`, sshd drops new connections at random, before it has seen a credential.
+    fn may_be_throttled(&self, failed: &FailedAttempt) -> bool {
+        let FailedAttempt { error, transcript } = failed;
+        let message = messages::join(&transcript.messages);
+
+        matches!(error, AttemptError::Failed)
+            && transcript.stage == Stage::Connecting
+            && messages::is_dropped(&message)
+            && !messages::is_session_refused(&message)
+            && messages::explain_failure(transcript, &self.server.target).retry == Retry::Allowed
+    }
+
+    async fn explain(&self, failed: FailedAttempt, conversation: &Conversation<'_>) -> Failure {
+        let FailedAttempt { error, transcript } = failed;
+        let target = &self.server.target;
+
+        let mut error = match error {
+            AttemptError::Abandoned => return Failure::Abandoned,
+            AttemptError::Unanswered(question, reason) => messages::explain_unanswered(&question, reason, target),
+            AttemptError::TimedOut => messages::explain_wait(&transcript)
+                .unwrap_or_else(|| LoginError::new(Fault::Timeout, messages::TIMED_OUT)),
+            AttemptError::Failed => messages::explain_failure(&transcript, target),
+        };
+
+        // Each further attempt would interrupt the operator again.
+        if conversation.has_pending_answers() || conversation.needs_person() {
+            error.retry = Retry::Never;
+        }
+
+        let is_unexplained = error.fault == Fault::Connect && error.symptom.is_none();
+        if is_unexplained
+            && messages::is_unrecognized(&error.message)
+            && accepts_connection(&ssh_port(self.server.settings().await), self.timeout / 2).await
+        {
+            error.message.push_str("; the SSH port is open");
+            error.symptom = Some(Symptom::SshRestricted);
+        }
+        error.into()
+    }
+}
+
+/// sshd's `LoginGraceTime` and ssh's keep-alive also run while the operator is busy with another host.
+fn has_expired_while_waiting(failed: &FailedAttempt, conversation: &Conversation<'_>) -> bool {
+    let message = messages::join(&failed.transcript.messages);
+    let is_cut_off =
+        messages::is_dropped(&message) || messages::is_timeout(&message) || message.contains("Broken pipe");
+
+    matches!(failed.error, AttemptError::Failed)
+        && failed.transcript.stage != Stage::Connecting
+        && is_cut_off
+        && conversation.has_waited()
+}
+
+fn explain_local_error(error: &io::Error) -> LoginError {
+    LoginError::new(Fault::Connect, format!("ssh: failed to start ssh: {error}"))
+}

@@ -1,0 +1,194 @@
+//! The connections to one account on one sshd. All transports of a command share them.
+
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use futures_util::future::BoxFuture;
+use tokio::sync::OnceCell;
+
+use super::connect::Connector;
+use super::effective::SshSettings;
+use super::login::{Failure, Login};
+use super::master::Master;
+use super::messages::is_session_refused;
+use super::sessions::Sessions;
+use super::{PROXIED_CONTACT, SshTarget};
+use crate::transport::host::MAX_CONCURRENT_CALLS;
+use crate::transport::host::launcher::StartError;
+use crate::transport::host::login::{LoginError, Logins, Retry};
+use crate::transport::host::shells::Shells;
+use crate::transport::host::wire::{Pipes, Tty};
+use crate::transport::lock;
+
+pub(in crate::transport::host) struct Server {
+    /// What questions and errors call it.
+    pub(super) name: String,
+    pub(super) target: SshTarget,
+    pub(in crate::transport::host) root_shells: Arc<Shells>,
+    pub(in crate::transport::host) user_shells: Arc<Shells>,
+    settings: OnceCell<Option<SshSettings>>,
+    login: Mutex<Option<Login<Master>>>,
+    /// The login for one more connection, while the others have no free session.
+    further_login: Mutex<Option<Login<Master>>>,
+    sessions: Mutex<Sessions<Master>>,
+}
+
+impl Server {
+    pub(in crate::transport::host) fn new(name: &str, target: SshTarget) -> Self {
+        Self {
+            name: name.to_owned(),
+            target,
+            root_shells: Arc::default(),
+            user_shells: Arc::default(),
+            settings: OnceCell::new(),
+            login: Mutex::default(),
+            further_login: Mutex::default(),
+            sessions: Mutex::default(),
+        }
+    }
+
+    /// The settings of ssh for this host. `None`: ssh does not show them.
+    pub(super) async fn settings(&self) -> Option<&SshSettings> {
+        let read = async || {
+            self.target.checked().ok()?;
+            SshSettings::of(&self.target.arguments()).await
+        };
+        self.settings.get_or_init(read).await.as_ref()
+    }
+
+    /// Whether starting over could ask the operator again, or repeat a rejected credential.
+    pub(in crate::transport::host) fn is_worth_keeping(&self) -> bool {
+        let Some(login) = self.last_login() else { return false };
+
+        login.error().is_some_and(|error| error.retry != Retry::Allowed)
+            || login.connection().is_some_and(|master| master.needs_person)
+            || self.root_shells.is_worth_keeping()
+    }
+
+    pub(super) fn last_login(&self) -> Option<Login<Master>> {
+        lock(&self.login).clone()
+    }
+
+    /// Starts a login unless the last one still applies.
+    pub(super) fn current_login(
+        self: &Arc<Self>,
+        logins: &Logins,
+        behind: Vec<SshTarget>,
+        timeout: Duration,
+    ) -> Login<Master> {
+        let mut last = lock(&self.login);
+        let login = Login::current(last.take(), logins, |progress| {
+            Connector { server: self.clone(), logins: logins.clone(), behind, timeout, progress }.connect()
+        });
+        last.insert(login).clone()
+    }
+
+    pub(super) async fn connect(
+        self: &Arc<Self>,
+        logins: &Logins,
+        behind: &[SshTarget],
+        timeout: Duration,
+    ) -> Result<Arc<Master>, LoginError> {
+        loop {
+            match self.current_login(logins, behind.to_vec(), timeout).wait().await {
+                Ok(master) => return Ok(master),
+                Err(Failure::Error(error)) => return Err(error),
+                Err(Failure::Abandoned) => {}
+            }
+        }
+    }
+
+    /// The future is boxed, because a jump host can have a jump host.
+    pub(super) fn connect_as_jump_host<'a>(
+        self: &'a Arc<Self>,
+        logins: &'a Logins,
+        behind: Vec<SshTarget>,
+        timeout: Duration,
+    ) -> BoxFuture<'a, Result<Arc<Master>, LoginError>> {
+        Box::pin(async move {
+            self.forget_if_exited().await;
+            self.connect(logins, &behind, timeout).await
+        })
+    }
+
+    pub(super) async fn forget_if_exited(&self) {
+        if let Some(master) = self.last_login().and_then(|login| login.connection())
+            && !master.is_running().await
+        {
+            self.forget(&master);
+        }
+    }
+
+    fn forget(&self, lost: &Arc<Master>) {
+        let is_lost = |login: &mut Login<Master>| login.connection().is_some_and(|master| Arc::ptr_eq(&master, lost));
+        lock(&self.login).take_if(is_lost);
+        lock(&self.sessions).remove(lost);
+    }
+
+    /// Lets the next call try again at once. A rejection is never forgotten.
+    pub(super) fn forget_network_failure(&self) {
+        lock(&self.login).take_if(|login| login.error().is_some_and(|error| error.retry == Retry::Allowed));
+    }
+
+    /// Starts the command line in a session of `first`, or of a further connection if that is full.
+    pub(in crate::transport::host) async fn start_session(
+        &self,
+        first: &Arc<Master>,
+        command_line: &str,
+        tty: Tty,
+    ) -> Result<Pipes, StartError> {
+        let slot = {
+            let mut sessions = lock(&self.sessions);
+            sessions.add(first);
+            sessions.take().ok_or(StartError::SessionsInUse)?
+        };
+
+        let pipes = match slot.connection.start_session(command_line, tty).await {
+            Ok(pipes) => pipes,
+            Err(error) if is_session_refused(&error.to_string()) => {
+                // A session has tested the operator's connection.
+                let allows_some = lock(&self.sessions).refused(&slot) || first.is_borrowed();
+                return Err(if allows_some { StartError::SessionRefused } else { StartError::NoSessionAllowed });
+            }
+            Err(error) => {
+                self.forget(&slot.connection);
+                return Err(StartError::ConnectionLost(error.to_string()));
+            }
+        };
+
+        lock(&self.sessions).opened();
+        let exit_code = Box::pin(async move {
+            let code = pipes.exit_code.await;
+            drop(slot);
+            code
+        });
+        Ok(Pipes { exit_code, ..pipes })
+    }
+
+    /// Logs in once more in the background, and adds the connection of the last such login if it is ready.
+    pub(in crate::transport::host) fn add_connection(self: &Arc<Self>, logins: &Logins) {
+        let mut sessions = lock(&self.sessions);
+        let mut login = lock(&self.further_login);
+        if let Some(connection) = login.as_ref().and_then(Login::connection) {
+            sessions.add(&connection);
+            *login = None;
+        } else if sessions.connections() < MAX_CONCURRENT_CALLS {
+            *login = Some(Login::current(login.take(), logins, |progress| {
+                let server = self.clone();
+                Connector { server, logins: logins.clone(), behind: Vec::new(), timeout: PROXIED_CONTACT, progress }
+                    .log_in()
+            }));
+        }
+    }
+
+    pub(in crate::transport::host) async fn close(&self) {
+        self.root_shells.close().await;
+        self.user_shells.close().await;
+
+        if let Some(master) = self.last_login().and_then(|login| login.connection())
+            && master.is_borrowed()
+        {
+            master.cancel_forwards().await;
+        }
+    }
+}

@@ -1,0 +1,40 @@
+//! The messages and questions of logins. Each starts with the name of its host.
+
+use std::sync::Arc;
+
+use super::prompt::Prompt;
+use super::{Ui, text};
+use crate::base::secret::Secret;
+use crate::transport::host::login::LoginQuestion;
+
+pub fn introduce(ui: &Ui) {
+    ui.info("Logging in. Press Enter to skip a host, or Ctrl-C to cancel.");
+}
+
+/// Also prints with `--quiet` if a person is there, because the login may wait for what the text says. The line is not
+/// wrapped, so that a URL can be copied.
+pub fn show(ui: &Ui, host: &str, message: &str) {
+    if !ui.options.quiet || super::can_prompt() {
+        ui.eprint(&add_host(host, message));
+    }
+}
+
+/// Returns `None` if the operator cancels.
+pub async fn ask(ui: &Arc<Ui>, question: &LoginQuestion) -> Option<Secret<String>> {
+    let (above, last) = question.text.rsplit_once('\n').unwrap_or(("", &question.text));
+    for line in above.lines() {
+        show(ui, &question.host, line);
+    }
+
+    let prompt = Prompt::new(ui);
+    let last = add_host(&question.host, last);
+    if question.is_secret {
+        prompt.password(last.trim_end_matches(':')).await.ok()?
+    } else {
+        prompt.text(&format!("{last} ")).await.ok()?.map(Secret::new)
+    }
+}
+
+fn add_host(host: &str, line: &str) -> String {
+    text::escape_line(&format!("{host}: {line}"))
+}
