@@ -62,6 +62,8 @@ pub enum Symptom {
     LoginRejected,
     /// The SSH login was rejected or not completed, as opposed to that to etcd.
     SshDenied,
+    /// A question of sudo was not answered, or the answer was rejected.
+    SudoDenied,
     /// The jump host or the proxy has failed, so nothing is known about the host behind it.
     ProxyFailed,
     /// A change was not sent, because a login has waited for the operator since its guards were checked.

@@ -70,7 +70,7 @@ codes! {
     }
     "Connections" {
         NameNotResolved: "The name of an endpoint does not resolve.",
-        AuthenticationFailed: "etcd requires credentials, or rejects the given ones. See [Reset a lost root password](recovery.md#reset-a-lost-root-password).",
+        AuthenticationFailed: "etcd requires credentials, or rejects the given ones. See [Reset a lost root password](recovery.md#reset-a-lost-root-password). With `api: ssh`, also a failed [SSH login](../guide/logins.md#if-a-login-fails).",
         AuthenticationDisabled: "An etcd user is configured, but authentication is disabled, as after `recover --disable-auth`.",
         TlsFailed: "The TLS handshake with a member failed.",
         NotEtcd: "Another server responds at the endpoint.",

@@ -210,7 +210,9 @@ impl<'a> ConnectedCluster<'a> {
     async fn is_unreachable(&self, host: &str) -> bool {
         let query = Query::service(host);
         let service = observe::execute_query(&query, &self.settings.cluster, &self.transport, HOST_QUERY_TIMEOUT).await;
-        let is_away = |error: &CallError| matches!(error.fault, Fault::Dns | Fault::Connect | Fault::Timeout);
+        let is_away = |error: &CallError| {
+            matches!(error.fault, Fault::Dns | Fault::Connect | Fault::Timeout) && error.is_unreachable()
+        };
         matches!(&service, Observation::Failed(error) if is_away(error))
     }
 

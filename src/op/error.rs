@@ -171,6 +171,11 @@ impl CallError {
         self.is_ssh_limit() || self.symptom.is_some_and(Symptom::is_failed_login)
     }
 
+    /// The command does not repeat such a login, so waiting cannot help.
+    pub fn is_final_login_failure(&self) -> bool {
+        self.fault == Fault::HostKey || matches!(self.symptom, Some(Symptom::SshDenied | Symptom::SudoDenied))
+    }
+
     /// Whether this account cannot use kubectl, whatever the state of the pods.
     pub fn is_kubectl_access(&self) -> bool {
         matches!(self.symptom, Some(Symptom::KubectlMissing | Symptom::KubectlLoginFailed | Symptom::KubectlDenied))

@@ -26,7 +26,7 @@ const BACKUP: &str = "2026-12-26-1833-m6jj-take";
 /// A machine whose `ssh` only logs this message and fails. Its paths are the same in every run.
 fn machine(ssh_error: &str) -> Cli {
     let mut cli = Cli::new();
-    let script = format!("#!/bin/sh\n[ \"$1\" = -E ] && echo '{ssh_error}' >\"$2\"\nexit 255\n");
+    let script = format!("#!/bin/sh\necho '{ssh_error}' >&2\nexit 255\n");
     fs::set_permissions(cli.write("bin/ssh", &script), fs::Permissions::from_mode(0o755)).unwrap();
     cli.set("PATH", &format!("{}/bin", cli.work().display()));
     cli.set("XDG_CONFIG_HOME", "/nonexistent/.config");

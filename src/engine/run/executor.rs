@@ -254,16 +254,31 @@ impl<'d, 'a, 'r> CallExecutor<'d, 'a, 'r> {
         call_state.attempts == 0 && self.last_call.is_none()
     }
 
-    /// Ends the call if its host has died, or if its probe depends on a cluster that has lost quorum.
+    /// Ends the call if its host has died or rejects the login, or if its probe depends on a cluster that has lost quorum.
     async fn check_dead_end(&mut self, observations: &Observations) -> Option<CallEnd> {
         let quorum = observations.has(&Query::Cluster) && self.step.keeps_quorum() && !self.step.releases_hold();
         let has_failed_query = observations.all().any(|(query, _)| observations.has_failed(query));
         let host = if has_failed_query { self.call.host.clone() } else { None };
         let needs = Dependencies { host, quorum, ..Dependencies::default() };
 
-        let DeadEnd { reason, hint } = self.watchdog.check(|_| needs).await?;
+        let DeadEnd { reason, hint } = match self.find_lost_login(observations) {
+            Some(dead_end) => dead_end,
+            None => self.watchdog.check(|_| needs).await?,
+        };
         let is_in_doubt = self.with_call_state(CallState::is_in_doubt) && !self.was_refused;
         Some(if is_in_doubt { CallEnd::InDoubt { why: reason } } else { CallEnd::failed(reason, Some(hint)) })
+    }
+
+    fn find_lost_login(&self, observations: &Observations) -> Option<DeadEnd> {
+        observations.all().find_map(|observed| match observed {
+            (Query::Host { host, .. }, Observation::Failed(error))
+                if self.call.host.as_ref() == Some(host) && error.is_final_login_failure() =>
+            {
+                let reason = format!("failed to log in to {host}: {}", error.message);
+                Some(DeadEnd { reason, hint: CHECK_CONNECTIONS_HINT.to_owned() })
+            }
+            _ => None,
+        })
     }
 
     /// Retries an inconclusive probe for up to [`STALL_TIMEOUT`]. After that, the call is in doubt if it was started,
@@ -271,7 +286,7 @@ impl<'d, 'a, 'r> CallExecutor<'d, 'a, 'r> {
     fn handle_unknown(&mut self, mut reason: String, call_state: &CallState, observations: &Observations) -> Flow {
         let now = self.driver.transport.timeout_clock();
         let since = *self.unknown_since.get_or_insert(now);
-        if self.has_time() && !self.has_lost_login(observations) {
+        if self.has_time() {
             if now < add_duration(since, STALL_TIMEOUT.0) {
                 self.show_waiting(&reason);
                 return Flow::Continue;
@@ -284,16 +299,6 @@ impl<'d, 'a, 'r> CallExecutor<'d, 'a, 'r> {
         }
         let hint = self.action.unknown_state_hint(observations).unwrap_or_else(|| CHECK_CONNECTIONS_HINT.to_owned());
         Flow::End(CallEnd::failed(reason, Some(hint)))
-    }
-
-    /// A rejected login is never repeated, so waiting cannot help.
-    fn has_lost_login(&self, observations: &Observations) -> bool {
-        observations.all().any(|observed| match observed {
-            (Query::Host { host, .. }, Observation::Failed(error)) => {
-                self.call.host.as_ref() == Some(host) && error.symptom == Some(Symptom::SshDenied)
-            }
-            _ => false,
-        })
     }
 
     async fn handle_not_yet(
@@ -434,6 +439,11 @@ impl<'d, 'a, 'r> CallExecutor<'d, 'a, 'r> {
                 if !is_observable && let Some(output) = self.action.output_from_reply(&reply) {
                     return Flow::End(CallEnd::Done { output, already: false });
                 }
+            }
+            Err(error) if error.symptom == Some(Symptom::ChecksOutdated) => {
+                self.driver.recorder.withdraw_first_attempt(&self.step.path, self.call.host.as_deref());
+                self.last_call = None;
+                self.was_refused = true;
             }
             Err(error) => {
                 self.is_reply_lost = error.maybe_done && is_change_on_host(&tagged);

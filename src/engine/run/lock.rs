@@ -293,7 +293,7 @@ impl MarkerWriter<'_> {
         if !needed {
             return format!("fix the cause, or power off {host}");
         }
-        if !matches!(error.fault, Fault::Connect | Fault::Timeout) {
+        if !matches!(error.fault, Fault::Connect | Fault::Timeout) || !error.is_unreachable() {
             return "fix the cause, because the run has steps on that host".to_owned();
         }
 

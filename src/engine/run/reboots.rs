@@ -29,6 +29,10 @@ pub(super) async fn wait_for_hosts(recorder: &Recorder<'_>, interrupt: &Interrup
             let observation =
                 observe::execute_query(&Query::stat(host, BOOT_ID), &plan.cluster, transport, HOST_QUERY_TIMEOUT).await;
             let Observation::Failed(error) = observation else { break };
+            if error.is_final_login_failure() {
+                break;
+            }
+
             recorder.show(EventKind::Waiting {
                 step: step.path.clone(),
                 host: Some(host.to_owned()),

@@ -63,6 +63,10 @@ impl<'a> Recorder<'a> {
         Ok(())
     }
 
+    pub(super) fn withdraw_first_attempt(&self, step: &str, host: Option<&str>) {
+        self.lock().state.withdraw_first_attempt(step, host);
+    }
+
     pub(super) fn load_other_run(&self, run: &RunId) -> Option<StoredRun> {
         self.lock().journal.load_other_run(run)
     }

@@ -25,6 +25,8 @@ pub struct CallState {
     pub end: Option<CallEnd>,
     /// The last attempt reverts the call instead of making it.
     pub reverting: bool,
+    /// How many of `earlier_attempts` this process has recorded without sending them.
+    pub unsent_attempts: u32,
 }
 
 impl CallState {
@@ -413,7 +415,17 @@ impl State {
     /// Like `is_call_started`, but also counts the attempts before the call was reset.
     pub(super) fn was_ever_attempted(&self, step: &str, call: &PlannedCall) -> bool {
         let call = self.call(step, call.host.as_deref());
-        call.is_some_and(|call| call.last_attempt() > 0)
+        call.is_some_and(|call| call.last_attempt() > call.unsent_attempts)
+    }
+
+    /// Lets the checks before a first attempt apply again, because that attempt was never sent. The journal keeps
+    /// its record, so another process still assumes that it may have been.
+    pub(super) fn withdraw_first_attempt(&mut self, step: &str, host: Option<&str>) {
+        let call = self.calls.get_mut(&(step.to_owned(), host.map(str::to_owned)));
+        if let Some(call) = call.filter(|call| call.attempts == 1) {
+            let unsent_attempts = call.unsent_attempts + 1;
+            *call = CallState { earlier_attempts: call.last_attempt(), unsent_attempts, ..CallState::default() };
+        }
     }
 
     /// The value of a deferred slot.

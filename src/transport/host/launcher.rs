@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use super::local;
 use super::login::LoginError;
-use super::ssh::{Master, Server};
+use super::ssh::{Master, Server, SshTarget};
 use super::wire::{Pipes, Tty};
 
 #[derive(Clone)]
@@ -35,6 +35,14 @@ impl Launcher {
         match self {
             Self::Local => Ok(local::open(command_line)?),
             Self::Ssh { server, master } => server.start_session(master, command_line, tty).await,
+        }
+    }
+
+    /// An empty target stands for this machine.
+    pub(super) fn target(&self) -> SshTarget {
+        match self {
+            Self::Local => SshTarget::default(),
+            Self::Ssh { server, .. } => server.target.clone(),
         }
     }
 

@@ -97,8 +97,8 @@ impl Logins {
         &self.0.control
     }
 
-    pub(super) fn start_conversation<'a>(&'a self, host: &'a str) -> Conversation<'a> {
-        Conversation::new(&self.0.operator, host)
+    pub(super) fn start_conversation<'a>(&'a self, host: &'a str, target: SshTarget) -> Conversation<'a> {
+        Conversation::new(&self.0.operator, host, target)
     }
 
     pub(super) fn may_retry(&self, error: &LoginError, failed_at: Instant) -> bool {

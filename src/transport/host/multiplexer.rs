@@ -20,7 +20,7 @@ use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncReadExt, AsyncWriteExt, BufRead
 use tokio::sync::{Semaphore, mpsc};
 
 use super::request::nonce;
-use super::script::{BOOTSTRAP, COMMON, MULTIPLEXER};
+use super::script::{BOOTSTRAP, MULTIPLEXER};
 use super::wire::{Input, Pipes, RunningShell};
 use crate::base::quote::quote;
 use crate::transport::lock;
@@ -54,8 +54,7 @@ impl Multiplexer {
         let (messages, outgoing) = mpsc::unbounded_channel();
         let inboxes = Arc::new(Mutex::new(Some(HashMap::new())));
 
-        let script =
-            format!("bootstrap={}\nwindow={OUTPUT_WINDOW}\n{COMMON}{MULTIPLEXER}multiplex\n", quote(BOOTSTRAP));
+        let script = format!("bootstrap={}\nwindow={OUTPUT_WINDOW}\n{MULTIPLEXER}multiplex\n", quote(BOOTSTRAP));
         send(&messages, shell.request_last_script(&script));
         tokio::spawn(run_connection(shell.pipes, outgoing, inboxes.clone()));
         Self { messages, inboxes, next_id: AtomicU64::default() }

@@ -119,7 +119,7 @@ impl Shells {
         logins: Logins,
         host: String,
     ) -> Result<(), StartError> {
-        let mut conversation = logins.start_conversation(&host);
+        let mut conversation = logins.start_conversation(&host, launcher.target());
         let (shell, mode) = loop {
             let mode = lock(&self.state).mode;
             match sudo::elevate(&launcher, mode, &mut conversation).await? {

@@ -16,6 +16,7 @@ use super::login::{Conversation, Credential, LoginError, PERSON_TIMEOUT, Questio
 use super::request::nonce;
 use super::ssh::is_instruction;
 use super::wire::{Pipes, RunningShell, Tty, bootstrap_command, describe_exit, explain_missing_shell};
+use crate::cluster::observed::Symptom;
 use crate::op::Fault;
 
 /// sudo can hang for a while if DNS or a directory service is down.
@@ -124,10 +125,18 @@ impl Dialog<'_, '_> {
                 Event::Silence if last_answer.elapsed() < self.timeout => self.wait_if_instructed(),
                 Event::Silence => {
                     self.cancel().await;
-                    let retry = if self.conversation.needs_person() { Retry::Never } else { Retry::Allowed };
-                    return Err(LoginError::new(Fault::Timeout, "sudo timed out").with_retry(retry));
+                    return Err(self.explain_timeout());
                 }
             }
+        }
+    }
+
+    /// Another attempt could send another push.
+    fn explain_timeout(&self) -> LoginError {
+        let error = LoginError::new(Fault::Sudo, "sudo: the login timed out");
+        match self.mode {
+            SudoMode::Asking(_) => error.with_symptom(Symptom::SudoDenied).with_retry(Retry::WhileWatching),
+            SudoMode::Unknown | SudoMode::Silent => error,
         }
     }
 
@@ -200,6 +209,10 @@ impl Dialog<'_, '_> {
             return Ok(Elevation::Needs(self.mode));
         }
 
+        // sudo checks its rules only after the password.
+        if messages::is_not_allowed(&message) {
+            self.conversation.accept_answers();
+        }
         if let Some(refusal) = explain_refusal(&message) {
             // Even without a question, PAM may have tried the forwarded agent.
             let is_rejection = matches!(self.mode, SudoMode::Asking(_)) || messages::is_wrong_answer(&message);

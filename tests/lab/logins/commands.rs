@@ -25,7 +25,11 @@ steps:
     do: {service.restart: {}}
 ";
 
-fn write_runbook(lab: &Lab) {
+/// With another leader, the restart is the first change after the wait.
+fn prepare_run(lab: &Lab) {
+    let members = lab.etcdctl(&["member", "list"]);
+    let first = members.lines().find(|line| line.contains(", etcd-1,")).unwrap();
+    lab.etcdctl(&["move-leader", first.split(',').next().unwrap()]);
     write_private(&lab.bastion().home().join("wait.yaml"), WAIT_AND_RESTART.as_bytes()).unwrap();
 }
 
@@ -75,7 +79,7 @@ fn a_replacement_and_a_guided_recovery_ask_each_host_once() {
 #[test]
 fn a_run_asks_again_after_a_lost_connection() {
     let lab = start_lab("ssh-code");
-    write_runbook(&lab);
+    prepare_run(&lab);
     let before = read_invocation(&lab, "etcd-2");
 
     let mut operator = lab.attend("run ./wait.yaml --yes");
@@ -93,7 +97,7 @@ fn a_run_asks_again_after_a_lost_connection() {
 #[test]
 fn a_member_that_fails_during_a_question_stops_the_next_change() {
     let lab = start_lab("ssh-code");
-    write_runbook(&lab);
+    prepare_run(&lab);
     let before = read_invocation(&lab, "etcd-2");
 
     let mut operator = lab.attend("run ./wait.yaml --yes");
@@ -110,10 +114,27 @@ fn a_member_that_fails_during_a_question_stops_the_next_change() {
 }
 
 #[test]
+fn a_host_that_is_still_booting_is_awaited_without_another_question() {
+    let lab = start_lab("ssh-password");
+    prepare_run(&lab);
+    let before = read_invocation(&lab, "etcd-2");
+
+    let mut operator = lab.attend("run ./wait.yaml --yes");
+    operator.answer_until("Downtime");
+    lab.exec("etcd-2", "echo 'System is booting up.' >/run/nologin");
+    disconnect_during_run(&lab);
+    wait_until("the host refuses a login", || lab.login_counts("etcd-2").ssh_failed > 0);
+    lab.exec("etcd-2", "rm /run/nologin");
+
+    operator.finish(0, 1);
+    assert_ne!(read_invocation(&lab, "etcd-2"), before);
+}
+
+#[test]
 fn a_key_that_is_revoked_during_a_run_is_tried_once_and_a_colleague_resumes() {
     let lab = start_lab("sudo-password");
     super::configure_sshd(&lab, "PasswordAuthentication no");
-    write_runbook(&lab);
+    prepare_run(&lab);
     let before = read_invocation(&lab, "etcd-2");
 
     let mut operator = lab.attend("run ./wait.yaml --yes");

@@ -5,7 +5,6 @@ use std::time::Duration;
 use jiff::Timestamp;
 
 use super::{CallExecutor, Flow, MAX_POLL_INTERVAL, MIN_POLL_INTERVAL, add_duration};
-use crate::cluster::observed::Symptom;
 use crate::engine::event::CallEnd;
 use crate::engine::run::driver::Halt;
 use crate::op::host::{DetachedState, HostResponse};
@@ -14,8 +13,7 @@ use crate::op::{self, Call, CallError, CallTarget, Fault, Observation, Observati
 impl CallExecutor<'_, '_, '_> {
     /// Decides whether to retry a failed call whose effect the probe does not show.
     pub(super) fn handle_failure(&mut self, error: &CallError, saw: &str, observations: &Observations) -> Flow {
-        let can_retry =
-            error.maybe_done || error.symptom == Some(Symptom::ChecksOutdated) || self.action.is_temporary(error);
+        let can_retry = error.maybe_done || self.action.is_temporary(error);
         if can_retry && self.has_time() {
             self.show_waiting(&format!("{error}; {saw}"));
 

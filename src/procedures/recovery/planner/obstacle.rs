@@ -6,6 +6,7 @@ use serde::{Serialize, Serializer};
 
 use super::{Basis, HostFault};
 use crate::cluster::model;
+use crate::cluster::observed::Symptom;
 use crate::procedures::recovery::assess::text::{self, list};
 use crate::procedures::recovery::assess::{Shortfall, StartObstacle, SurvivorObstacle, Unread};
 use crate::procedures::recovery::checks::strangers::UnmanagedVoters;
@@ -20,7 +21,7 @@ pub enum Obstacle {
         host: String,
         obstacle: SurvivorObstacle,
     },
-    /// A host may be running, but etcd can be neither restored nor stopped there.
+    /// A host responds, but etcd can be neither restored nor stopped there.
     HostUnusable(Unread),
     NoHostReachable,
     HostFault(HostFault),
@@ -45,8 +46,11 @@ impl fmt::Display for Obstacle {
                 list(hosts)
             ),
             Self::Survivor { host, obstacle } => describe_survivor_obstacle(host, obstacle),
+            Self::HostUnusable(Unread { host, error }) if error.symptom.is_some_and(Symptom::is_failed_login) => {
+                format!("the login to {host} has failed: {}", error.message)
+            }
             Self::HostUnusable(Unread { host, error }) => format!(
-                "etcd can be neither stopped nor restored on {host}: {}",
+                "{host} responds, but etcd can be neither stopped nor restored there: {}",
                 error.message
             ),
             Self::NoHostReachable => "no host is reachable".to_owned(),

@@ -8,6 +8,7 @@ use super::credentials::Credential;
 use super::operator::{Attendance, Operator, Turn};
 use crate::base::secret::Secret;
 use crate::base::timeouts;
+use crate::transport::host::ssh::SshTarget;
 
 /// The default of ssh, sudo and `pam_faillock`.
 const MAX_ATTEMPTS: u32 = 3;
@@ -65,7 +66,9 @@ struct SentAnswer {
 pub(in crate::transport::host) struct Conversation<'a> {
     operator: &'a Operator,
     host: &'a str,
-    /// The answers whose result is not known yet. They count as rejected if the conversation ends that way.
+    /// Identifies the host, because different clusters may use the same names.
+    target: SshTarget,
+    /// The answers whose result is not known yet.
     pending: Vec<SentAnswer>,
     rejection_count: u32,
     needs_person: bool,
@@ -74,8 +77,17 @@ pub(in crate::transport::host) struct Conversation<'a> {
 }
 
 impl<'a> Conversation<'a> {
-    pub(super) fn new(operator: &'a Operator, host: &'a str) -> Self {
-        Self { operator, host, pending: Vec::new(), rejection_count: 0, needs_person: false, turn: None, stop: None }
+    pub(super) fn new(operator: &'a Operator, host: &'a str, target: SshTarget) -> Self {
+        Self {
+            operator,
+            host,
+            target,
+            pending: Vec::new(),
+            rejection_count: 0,
+            needs_person: false,
+            turn: None,
+            stop: None,
+        }
     }
 
     pub(in crate::transport::host) fn is_attended(&self) -> bool {
@@ -87,9 +99,8 @@ impl<'a> Conversation<'a> {
         self.needs_person
     }
 
-    /// Whether this login has waited for the operator, or for another login that did.
-    pub(in crate::transport::host) fn has_waited(&self) -> bool {
-        self.turn.is_some() || self.needs_person
+    pub(in crate::transport::host) fn has_had_question(&self) -> bool {
+        self.turn.is_some()
     }
 
     pub(in crate::transport::host) fn has_pending_answers(&self) -> bool {
@@ -103,7 +114,7 @@ impl<'a> Conversation<'a> {
             return false;
         }
 
-        if !self.operator.credentials().is_accepted_by(credential, self.host) {
+        if !self.operator.credentials().is_accepted_by(credential, &self.target) {
             self.take_turn().await;
         }
         self.can_provide(credential)
@@ -111,7 +122,7 @@ impl<'a> Conversation<'a> {
 
     fn can_provide(&self, credential: &Credential) -> bool {
         self.is_attended() && !self.operator.has_canceled()
-            || self.operator.credentials().find(credential, self.host).is_some()
+            || self.operator.credentials().find(credential, &self.target).is_some()
     }
 
     /// `context` is what the host has printed since the last question.
@@ -137,7 +148,7 @@ impl<'a> Conversation<'a> {
 
     /// PAM does not tell which of several answers was wrong, so none of them is used again.
     fn handle_rejection(&mut self, first_answer: usize) -> Result<(), Unanswered> {
-        self.discard_answers_from(first_answer);
+        self.reject_answers_from(first_answer);
         self.rejection_count += 1;
         if self.rejection_count >= MAX_ATTEMPTS || !self.is_attended() {
             return Err(Unanswered::Rejected);
@@ -154,7 +165,7 @@ impl<'a> Conversation<'a> {
     async fn find_known_answer(&mut self, question: &Question) -> Option<Secret<String>> {
         let QuestionKind::Reusable(credential) = &question.kind else { return None };
         self.prepare_answer(credential).await;
-        self.operator.credentials().find(credential, self.host)
+        self.operator.credentials().find(credential, &self.target)
     }
 
     async fn ask_operator(&mut self, question: &Question, context: &[String]) -> Result<Secret<String>, Unanswered> {
@@ -164,7 +175,11 @@ impl<'a> Conversation<'a> {
 
         self.take_turn().await;
         self.show_output(context);
-        self.needs_person |= question.kind == QuestionKind::OneTime;
+        self.needs_person |= match &question.kind {
+            QuestionKind::Reusable(credential) => self.operator.credentials().is_single_use(credential),
+            QuestionKind::OneTime => true,
+            QuestionKind::Confirmation => false,
+        };
 
         let is_secret = question.kind != QuestionKind::Confirmation;
         let answer = self.operator.ask(self.host, &question.text, is_secret).await.ok_or(Unanswered::Skipped)?;
@@ -204,19 +219,28 @@ impl<'a> Conversation<'a> {
     pub(in crate::transport::host) fn accept_answers(&mut self) {
         for SentAnswer { question, answer } in self.pending.drain(..) {
             if let QuestionKind::Reusable(credential) = question.kind {
-                self.operator.credentials().accept(credential, self.host, answer);
+                self.operator.credentials().accept(credential, &self.target, answer);
             }
         }
     }
 
+    /// For a login that has ended without a verdict on the answers.
     pub(in crate::transport::host) fn discard_answers(&mut self) {
-        self.discard_answers_from(0);
+        for SentAnswer { question, answer } in self.pending.drain(..) {
+            if let QuestionKind::Reusable(credential) = question.kind {
+                self.operator.credentials().doubt(credential, &answer);
+            }
+        }
     }
 
-    fn discard_answers_from(&mut self, first: usize) {
+    pub(in crate::transport::host) fn reject_answers(&mut self) {
+        self.reject_answers_from(0);
+    }
+
+    fn reject_answers_from(&mut self, first: usize) {
         for SentAnswer { question, answer } in self.pending.drain(first..) {
             if let QuestionKind::Reusable(credential) = question.kind {
-                self.operator.credentials().reject(credential, self.host, &answer);
+                self.operator.credentials().reject(credential, &self.target, &answer);
             }
         }
     }
@@ -258,7 +282,8 @@ mod tests {
     /// Asks until it gets the right answer, and returns all answers that the host has received.
     async fn log_in(logins: &Logins, host: &str, kind: QuestionKind, right: &str) -> Vec<String> {
         let question = Question { kind, text: "Secret:".to_owned() };
-        let mut conversation = logins.start_conversation(host);
+        let mut conversation =
+            logins.start_conversation(host, SshTarget { destination: host.to_owned(), ..SshTarget::default() });
         let mut received = Vec::new();
         while let Ok(answer) = conversation.answer(&question, &[]).await {
             tokio::task::yield_now().await;
@@ -300,12 +325,12 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_changed_password_costs_one_failure() {
-        let (logins, _operator) = attend(&["old", "new"]);
+    async fn a_password_that_stops_working_is_treated_like_a_code() {
+        let (logins, _operator) = attend(&["old", "new", "newer"]);
         join_all(["a", "b"].map(|host| log_in(&logins, host, PASSWORD, "old"))).await;
 
         assert_eq!(log_in(&logins, "a", PASSWORD, "new").await, ["old", "new"]);
-        assert_eq!(log_in(&logins, "b", PASSWORD, "new").await, ["new"]);
+        assert_eq!(log_in(&logins, "b", PASSWORD, "newer").await, ["newer"]);
     }
 
     #[tokio::test]

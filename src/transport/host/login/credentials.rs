@@ -3,6 +3,7 @@
 use std::collections::HashMap;
 
 use crate::base::secret::Secret;
+use crate::transport::host::ssh::SshTarget;
 
 /// What a reusable answer unlocks. A one-time code has no variant, so it cannot be stored.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -27,9 +28,11 @@ pub(super) struct Credentials(HashMap<Credential, Known>);
 struct Known {
     /// The answer to try on a host that has not accepted one yet.
     shared: Option<Secret<String>>,
-    accepted_by: HashMap<String, Secret<String>>,
+    accepted_by: HashMap<SshTarget, Secret<String>>,
     /// Another guess would only add a failed attempt on each host.
     differs_between_hosts: bool,
+    /// A host has rejected what it had accepted. The password has changed, or it contains a code.
+    is_single_use: bool,
 }
 
 impl Credentials {
@@ -42,33 +45,44 @@ impl Credentials {
         self.0.contains_key(credential)
     }
 
-    pub(super) fn is_accepted_by(&self, credential: &Credential, host: &str) -> bool {
+    pub(super) fn is_accepted_by(&self, credential: &Credential, host: &SshTarget) -> bool {
         self.0.get(credential).is_some_and(|known| known.accepted_by.contains_key(host))
     }
 
-    pub(super) fn find(&self, credential: &Credential, host: &str) -> Option<Secret<String>> {
+    pub(super) fn find(&self, credential: &Credential, host: &SshTarget) -> Option<Secret<String>> {
         let known = self.0.get(credential)?;
         known.accepted_by.get(host).or(known.shared.as_ref()).cloned()
     }
 
-    pub(super) fn accept(&mut self, credential: Credential, host: &str, answer: Secret<String>) {
+    pub(super) fn accept(&mut self, credential: Credential, host: &SshTarget, answer: Secret<String>) {
         let known = self.0.entry(credential).or_default();
-        if known.accepted_by.get(host) == Some(&answer) {
+        if known.is_single_use || known.accepted_by.get(host) == Some(&answer) {
             return;
         }
 
         known.differs_between_hosts |= known.accepted_by.values().any(|other| *other != answer);
         known.shared = (!known.differs_between_hosts).then(|| answer.clone());
-        known.accepted_by.insert(host.to_owned(), answer);
+        known.accepted_by.insert(host.clone(), answer);
     }
 
-    pub(super) fn reject(&mut self, credential: Credential, host: &str, answer: &Secret<String>) {
+    pub(super) fn reject(&mut self, credential: Credential, host: &SshTarget, answer: &Secret<String>) {
         let known = self.0.entry(credential).or_default();
         known.shared.take_if(|shared| shared == answer);
 
-        // The password has changed, probably in a directory service that counts the failures of all hosts.
         if known.accepted_by.get(host) == Some(answer) {
-            known.accepted_by.retain(|_, accepted| accepted != answer);
+            *known = Known { is_single_use: true, ..Known::default() };
         }
+    }
+
+    /// After a login with an unknown result, an answer is used again only if some host has accepted it.
+    pub(super) fn doubt(&mut self, credential: Credential, answer: &Secret<String>) {
+        let known = self.0.entry(credential).or_default();
+        if !known.accepted_by.values().any(|accepted| accepted == answer) {
+            known.shared.take_if(|shared| shared == answer);
+        }
+    }
+
+    pub(super) fn is_single_use(&self, credential: &Credential) -> bool {
+        self.0.get(credential).is_some_and(|known| known.is_single_use)
     }
 }

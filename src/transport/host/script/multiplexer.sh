@@ -57,7 +57,7 @@ close_all() {
 }
 
 multiplex() {
-  spool=$(new_scratch) && mkfifo "$spool/lock" || exit 1
+  spool=$(mktemp -d -p /dev/shm 2>/dev/null || mktemp -d -p /run) && mkfifo "$spool/lock" || exit 1
   trap close_all EXIT
   trap exit HUP INT TERM
   exec 3>&1 4<>"$spool/lock" >/dev/null 2>&1

@@ -77,7 +77,7 @@ impl Attempt<'_, '_> {
             if has_exited || timers.last_output.elapsed() >= STOP_CLOCK_AFTER {
                 self.ssh.output.transcript().end_line();
             }
-            self.read_output(&mut passed_steps)?;
+            self.read_output(&mut passed_steps, question.is_some())?;
 
             if has_exited {
                 return Err(locked_key.unwrap_or(AttemptError::Failed));
@@ -97,13 +97,17 @@ impl Attempt<'_, '_> {
         }
     }
 
-    fn read_output(&mut self, passed_steps: &mut u32) -> Result<(), AttemptError> {
+    fn read_output(&mut self, passed_steps: &mut u32, has_question: bool) -> Result<(), AttemptError> {
         let transcript = self.ssh.output.transcript();
         self.conversation.show_output(&transcript.proxy_output);
         self.progress.update(&transcript);
 
         // With `StrictHostKeyChecking no`, ssh would only warn.
         if transcript.has_changed_host_key && transcript.messages.iter().any(|line| line.starts_with("Offending")) {
+            return Err(AttemptError::Failed);
+        }
+        // Another question would look like a rejection.
+        if transcript.is_rebooting && has_question {
             return Err(AttemptError::Failed);
         }
 

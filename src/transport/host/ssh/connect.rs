@@ -56,7 +56,7 @@ impl Connector {
         let refusals_before = jump.as_ref().map_or(0, |jump| jump.master.count_forward_failures());
 
         let _traced = TracedRequest::start("ssh", &self.server.target.destination, "log in");
-        let mut conversation = self.logins.start_conversation(&self.server.name);
+        let mut conversation = self.logins.start_conversation(&self.server.name, self.server.target.clone());
         let started = Instant::now();
         let mut keep_alive = KeepAlive::Normal;
         let mut is_restarted = false;
@@ -74,6 +74,9 @@ impl Connector {
                 if messages::is_timeout(&messages::join(&failed.transcript.messages)) {
                     keep_alive = KeepAlive::Slow;
                 }
+            } else if !is_restarted && is_closed_during_login(&failed) && !conversation.has_pending_answers() {
+                is_restarted = true;
+                tokio::time::sleep(FRESH).await;
             } else if self.may_be_throttled(&failed) && started.elapsed() + RETRY_AFTER < FRESH {
                 tokio::time::sleep(RETRY_AFTER).await;
             } else {
@@ -87,7 +90,7 @@ impl Connector {
             let reasons = jump.master.forward_failures_since(refusals_before).unwrap_or_default();
             return Err(messages::explain_jump_refusal(&jump.server.name, &reasons).into());
         }
-        Err(self.explain(failed, &conversation).await)
+        Err(self.explain(failed, &mut conversation).await)
     }
 
     /// All hosts share one connection to their jump host, so that it asks once, and sees a rejected key once.
@@ -178,7 +181,9 @@ impl Connector {
             && messages::explain_failure(transcript, &self.server.target).retry == Retry::Allowed
     }
 
-    async fn explain(&self, failed: FailedAttempt, conversation: &Conversation<'_>) -> Failure {
+    async fn explain(&self, failed: FailedAttempt, conversation: &mut Conversation<'_>) -> Failure {
+        let is_refused_account = is_closed_during_login(&failed);
+        let has_exited = matches!(failed.error, AttemptError::Failed);
         let FailedAttempt { error, transcript } = failed;
         let target = &self.server.target;
 
@@ -190,9 +195,18 @@ impl Connector {
             AttemptError::Failed => messages::explain_failure(&transcript, target),
         };
 
-        // Each further attempt would interrupt the operator again.
-        if conversation.has_pending_answers() || conversation.needs_person() {
+        if transcript.is_rebooting {
+            return error.into();
+        }
+
+        // Each further attempt would interrupt the operator again, or count as another failure.
+        if conversation.has_pending_answers() {
             error.retry = Retry::Never;
+        } else if error.retry == Retry::Allowed && (conversation.needs_person() || is_refused_account) {
+            error.retry = Retry::WhileWatching;
+        }
+        if has_exited && error.fault == Fault::Auth {
+            conversation.reject_answers();
         }
 
         let is_unexplained = error.fault == Fault::Connect && error.symptom.is_none();
@@ -216,7 +230,19 @@ fn has_expired_while_waiting(failed: &FailedAttempt, conversation: &Conversation
     matches!(failed.error, AttemptError::Failed)
         && failed.transcript.stage != Stage::Connecting
         && is_cut_off
-        && conversation.has_waited()
+        && !failed.transcript.is_rebooting
+        && conversation.is_attended()
+        && (conversation.has_had_question() || failed.transcript.stage == Stage::Interactive)
+}
+
+/// Once, this can be a restart of sshd. If it happens again, PAM refuses the account.
+fn is_closed_during_login(failed: &FailedAttempt) -> bool {
+    let FailedAttempt { error, transcript } = failed;
+
+    matches!(error, AttemptError::Failed)
+        && transcript.stage != Stage::Connecting
+        && !transcript.is_rebooting
+        && messages::is_dropped(&messages::join(&transcript.messages))
 }
 
 fn explain_local_error(error: &io::Error) -> LoginError {

@@ -27,7 +27,7 @@ impl Forward {
     /// not pass it on.
     pub fn failure(&self) -> Option<DialError> {
         let Some(reasons) = self.master.forward_failures_since(self.earlier_failures) else {
-            let message = format!("through ssh: the connection to {} was refused or closed", self.place);
+            let message = format!("through ssh: nothing listens on {}, or sshd does not allow forwarding", self.place);
             return Some(DialError::new(Fault::Connect, message));
         };
         Some(explain_forward_failure(reasons.first()?, &self.place))

@@ -54,11 +54,18 @@ pub(super) fn explain_failure(transcript: &Transcript, target: &SshTarget) -> Lo
         let advice = format!(". Connect once with `{ssh}` and verify the fingerprint");
         return error(Fault::HostKey, &advice).with_retry(Retry::WhileWatching);
     }
+    if transcript.is_rebooting {
+        let error = LoginError::new(Fault::Connect, "ssh: the host is starting or shutting down");
+        return error.with_symptom(Symptom::SshRestricted);
+    }
     if has(&["Permission denied (", "Too many authentication failures"]) {
-        let advice = format!(". Check the user and the credentials with `{ssh}`");
+        let advice = format!(". Test the login with `{ssh}`");
         return error(Fault::Auth, &advice).with_symptom(Symptom::SshDenied).with_retry(Retry::WhileWatching);
     }
 
+    if let Some(wait) = explain_wait(transcript).filter(|_| is_timeout(&message)) {
+        return wait;
+    }
     if transcript.stage != Stage::Connecting && !is_timeout(&message) {
         return error(Fault::Connect, "").with_symptom(Symptom::SshRestricted);
     }
@@ -95,8 +102,16 @@ fn explain_proxy_failure(output: &[String]) -> LoginError {
         "offline",
         "not connected",
     ];
-    const LOGIN: [&str; 9] =
-        ["expired", "denied", "login", "log in", "logged in", "credential", "authenticat", "authoriz", "/dev/tty"];
+    // The output may also be a banner, so a word such as "unauthorized" proves nothing.
+    const LOGIN: [&str; 7] = [
+        "expired",
+        "access denied",
+        "not logged in",
+        "please log in",
+        "login required",
+        "invalid credentials",
+        "/dev/tty",
+    ];
 
     let quoted = quote_output(output);
     let message = format!("ssh: the proxy failed: {quoted}");
@@ -130,7 +145,10 @@ pub(super) fn explain_wait(transcript: &Transcript) -> Option<LoginError> {
         }
     };
     let symptom = if transcript.stage == Stage::Connecting { Symptom::ProxyFailed } else { Symptom::SshRestricted };
-    Some(LoginError::new(Fault::Connect, message).with_symptom(symptom))
+
+    // Another attempt could send another push, or open another browser window.
+    let retry = if transcript.stage == Stage::Signing { Retry::Allowed } else { Retry::WhileWatching };
+    Some(LoginError::new(Fault::Connect, message).with_symptom(symptom).with_retry(retry))
 }
 
 pub(super) fn explain_unanswered(question: &Question, reason: Unanswered, target: &SshTarget) -> LoginError {
@@ -266,6 +284,7 @@ mod tests {
     fn a_failed_proxy_is_quoted_and_blames_the_host_only_for_a_network_error() {
         for (output, is_unreachable, retry) in [
             ("your session has expired. Run: corp-login", false, Retry::WhileWatching),
+            ("Authorized users only", false, Retry::Allowed),
             ("unexpected status 502", false, Retry::Allowed),
             ("nc: connect to etcd-1 port 22 (tcp) failed: No route to host", true, Retry::Allowed),
         ] {

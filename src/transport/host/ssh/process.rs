@@ -78,7 +78,7 @@ impl SshCommand<'_> {
     async fn list_options(&self) -> Vec<String> {
         let keep_alive = match self.keep_alive {
             KeepAlive::Normal => "ServerAliveInterval=5",
-            KeepAlive::Slow => "ServerAliveInterval=30",
+            KeepAlive::Slow => "ServerAliveInterval=45",
         };
         let fixed = [
             // ssh would otherwise go to the background, and discard the output of a proxy.

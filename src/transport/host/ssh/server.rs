@@ -23,7 +23,7 @@ use crate::transport::lock;
 pub(in crate::transport::host) struct Server {
     /// What questions and errors call it.
     pub(super) name: String,
-    pub(super) target: SshTarget,
+    pub(in crate::transport::host) target: SshTarget,
     pub(in crate::transport::host) root_shells: Arc<Shells>,
     pub(in crate::transport::host) user_shells: Arc<Shells>,
     settings: OnceCell<Option<SshSettings>>,

@@ -40,6 +40,8 @@ pub(super) struct Transcript {
     /// Output since the last progress has told the operator to do something.
     pub(super) has_instruction: bool,
     pub(super) has_changed_host_key: bool,
+    /// `pam_nologin` refuses everyone while the host starts or shuts down.
+    pub(super) is_rebooting: bool,
     forward_failures: VecDeque<String>,
     pub(super) forward_failure_count: usize,
 }
@@ -78,7 +80,7 @@ impl Transcript {
         } else if message.starts_with("Remote protocol version") {
             self.passed_steps += 1;
             self.enter(Stage::Negotiating);
-        } else if message.starts_with("Server accepts key") {
+        } else if message.starts_with("Server accepts key") && may_need_touch(message) {
             self.enter(Stage::Signing);
         } else if let Some(method) = message.strip_prefix("Next authentication method: ") {
             self.enter(if method.starts_with("keyboard-interactive") {
@@ -108,7 +110,7 @@ impl Transcript {
             self.forward_failure_count += 1;
         }
         self.has_changed_host_key |= line.contains("HOST IDENTIFICATION HAS CHANGED");
-        self.has_instruction |= is_instruction(line);
+        self.recognize_notice(line);
         push_line(&mut self.messages, line);
         push_line(&mut self.context, line);
     }
@@ -118,7 +120,7 @@ impl Transcript {
             return;
         }
 
-        self.has_instruction |= is_instruction(line);
+        self.recognize_notice(line);
         let lines = match self.stage {
             Stage::Connecting if self.has_proxy => &mut self.proxy_output,
             // An error of the shell that starts ssh, or of a wrapper.
@@ -126,6 +128,11 @@ impl Transcript {
             _ => &mut self.context,
         };
         push_line(lines, line);
+    }
+
+    fn recognize_notice(&mut self, line: &str) {
+        self.has_instruction |= is_instruction(line);
+        self.is_rebooting |= line.contains("System is booting up") || line.contains("System is going down");
     }
 
     pub(super) fn may_wait_for_person(&self) -> bool {
@@ -145,11 +152,21 @@ fn push_line(lines: &mut Vec<String>, line: &str) {
     lines.push(line.to_owned());
 }
 
-/// Whether the line sends the operator to a browser or to a device.
+/// A key in a plain file never does. Old versions print `pkalg`, and do not say where the key is.
+fn may_need_touch(accepted_key: &str) -> bool {
+    accepted_key.split_whitespace().any(|word| matches!(word, "agent" | "token" | "authenticator" | "pkalg"))
+}
+
+/// Whether the line sends the operator to a browser or to a device. A mere link, as in a banner, does not.
 pub(in crate::transport::host) fn is_instruction(line: &str) -> bool {
     let line = line.to_lowercase();
-    let mut words = line.split(|letter: char| !letter.is_alphabetic());
-    words.any(|word| matches!(word, "http" | "https" | "browser" | "tap" | "touch" | "approve" | "push" | "pushed"))
+    let has_word =
+        |wanted: &[&str]| line.split(|letter: char| !letter.is_alphabetic()).any(|word| wanted.contains(&word));
+
+    let has_link = has_word(&["http", "https", "url"]);
+    has_link && has_word(&["open", "log", "login", "sign", "authenticate", "auth", "authorize", "sso", "device"])
+        || has_word(&["tap", "touch"]) && has_word(&["key", "yubikey", "device"])
+        || has_word(&["browser", "approve", "push", "pushed"])
 }
 
 #[cfg(test)]
@@ -180,7 +197,9 @@ mod tests {
             ("Starting session 17\n", false),
             ("Open https://example.com/login\n", true),
             ("debug1: Remote protocol version 2.0\r\n", false),
-            ("debug1: Server accepts key: id_ed25519_sk\r\n", true),
+            ("Get in touch at https://example.com/policy\n", false),
+            ("debug1: Server accepts key: id_ed25519 explicit\r\n", false),
+            ("debug1: Server accepts key: id_ed25519_sk authenticator\r\n", true),
         ] {
             transcript.append(output.as_bytes());
             assert_eq!(transcript.may_wait_for_person(), expected, "{output}");

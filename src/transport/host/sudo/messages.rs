@@ -2,6 +2,7 @@
 
 use super::output::PASSWORD_PROMPT;
 use super::password_question;
+use crate::cluster::observed::Symptom;
 use crate::op::Fault;
 use crate::transport::host::login::{LoginError, Question, QuestionKind, Retry, Unanswered};
 
@@ -21,7 +22,9 @@ pub(super) fn parse_prompt(prompt: &str, follows_password: bool) -> Question {
 }
 
 pub(super) fn explain_unanswered(question: &Question, reason: Unanswered) -> LoginError {
-    LoginError::new(Fault::Sudo, format!("sudo: {}", reason.describe(question))).with_retry(Retry::Never)
+    LoginError::new(Fault::Sudo, format!("sudo: {}", reason.describe(question)))
+        .with_symptom(Symptom::SudoDenied)
+        .with_retry(Retry::Never)
 }
 
 /// Whether `sudo -n` has refused only because it may not ask.
@@ -35,6 +38,11 @@ pub(super) fn needs_tty(message: &str) -> bool {
 
 pub(super) fn is_wrong_answer(message: &str) -> bool {
     message.contains("incorrect") || message.contains("PAM error")
+}
+
+pub(super) fn is_not_allowed(message: &str) -> bool {
+    let denials = ["is not allowed to execute", "not in the sudoers", "I'm afraid I can't do that"];
+    denials.iter().any(|fragment| message.contains(fragment))
 }
 
 pub(super) fn has_prompt_expired(message: &str) -> bool {
@@ -60,13 +68,11 @@ fn refusal(message: &str) -> Option<String> {
 }
 
 fn hint(message: &str) -> Option<&'static str> {
-    let denials = ["is not allowed to execute", "not in the sudoers", "I'm afraid I can't do that"];
-
     if message.contains("sudo: not found") {
         Some("install sudo on the host, or set `ssh: {become: none}` in the inventory")
     } else if needs_tty(message) {
         Some("add `Defaults:USER !requiretty` to sudoers on the host")
-    } else if denials.iter().any(|fragment| message.contains(fragment)) {
+    } else if is_not_allowed(message) {
         Some("add `USER ALL=(ALL) ALL` to sudoers on the host (a list of commands is not enough)")
     } else {
         None

@@ -25,7 +25,7 @@ fn restore_skips_only_hosts_that_are_gone() {
     let mut shut = found(&[Some(empty()), None, None]);
     shut.data_dirs[2].1 = Err(CallError::new(Fault::Sudo, "read", "etcd-3", "a password is required"));
     let refused = from_backup(&shut, &[backup(1)]).remove(0).refusal().unwrap();
-    assert!(refused.starts_with("etcd can be neither stopped nor restored on etcd-3"), "{refused}");
+    assert!(refused.starts_with("etcd-3 responds, but etcd can be neither stopped"), "{refused}");
 
     // A masked unit, or an unknown data directory, only matters if the member comes back on that host.
     for fault in [Fault::Missing, Fault::Masked] {
