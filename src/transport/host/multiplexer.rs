@@ -235,6 +235,17 @@ mod tests {
     }
 
     #[tokio::test]
+    async fn closing_a_shell_in_the_middle_of_its_output_harms_no_other() {
+        let multiplexer = start();
+        for _ in 0..50 {
+            let mut pipes = start_script(&multiplexer, "exec yes").await;
+            let mut output = vec![0; 1000];
+            tokio::time::timeout(TIMEOUT, pipes.stdout.read_exact(&mut output)).await.unwrap().unwrap();
+        }
+        assert!(multiplexer.is_running());
+    }
+
+    #[tokio::test]
     async fn a_shell_ends_when_its_streams_are_dropped() {
         let multiplexer = start();
         let mut pipes = start_script(&multiplexer, "echo $$ >&2; exec yes").await;

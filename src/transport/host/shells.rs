@@ -103,6 +103,8 @@ impl Shells {
             match login.peek() {
                 None => return login.clone(),
                 Some((Err(StartError::Failed(error)), at)) if !logins.may_retry(error, *at) => return login.clone(),
+                // It has ended just after the caller looked for a shell.
+                Some((Ok(()), _)) if state.multiplexer.is_some() => return login.clone(),
                 Some(_) => {}
             }
         }

@@ -28,7 +28,7 @@ fn a_mistyped_password_reaches_one_host_and_the_right_one_is_reused() {
 fn a_passphrase_is_asked_once() {
     let lab = start_lab("key-passphrase jump-host");
     assert_all_checked(&lab.attend(HEALTH).finish(0, 1));
-    lab.etcdops(&["restart", "etcd-1", "--yes"]).assert_output(3, &["Enter passphrase", "ssh-add"]);
+    lab.etcdops(&["restart", "etcd-1", "--yes"]).assert_output(3, &["passphrase for key", "ssh-add"]);
 }
 
 #[test]

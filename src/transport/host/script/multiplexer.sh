@@ -3,13 +3,16 @@
 # Each part of a stream waits in a file in memory, so that a shell that does not read holds up no other.
 # The FIFOs are opened for both reading and writing, which never blocks. Descriptor 4 holds the lock of the output.
 
-# Sends the message $1, followed by the size and the content of the file $2.
+# Sends the message $1, followed by the size and the content of the file $2. The file is opened first, because its
+# shell can be closed at any moment, and half a message would break all shells.
 send() {
-  read -r _ <&4
-  { printf '%s ' "$1" && if [ -n "$2" ]; then wc -c <"$2" && cat "$2"; else echo 0; fi; } >&3
-  sent=$?
-  echo >&4
-  return $sent
+  {
+    read -r _ <&4
+    { printf '%s ' "$1" && if [ -n "$2" ]; then wc -c <&8 && cat <&9; else echo 0; fi; } >&3
+    sent=$?
+    echo >&4
+    return $sent
+  } 8<"${2:-/dev/null}" 9<"${2:-/dev/null}"
 }
 
 # Writes the input of shell $id. Descriptor 5 has the numbers of the parts.

@@ -14,7 +14,10 @@ pub(super) fn parse_question(purpose: Purpose, text: &str, stage: Stage, passwor
             return question(QuestionKind::Confirmation, text);
         }
         if let Some(key_file) = text.strip_prefix("Enter passphrase for key ") {
-            return question(QuestionKind::Reusable(Credential::Passphrase { key_file: key_file.to_owned() }), text);
+            // The whole path would leave no room for the answer.
+            let name = key_file.rsplit('/').next().unwrap_or(key_file).trim_start_matches('\'');
+            let passphrase = Credential::Passphrase { key_file: key_file.to_owned() };
+            return question(QuestionKind::Reusable(passphrase), &format!("passphrase for key '{name}"));
         }
     }
 
