@@ -45,6 +45,9 @@ fn a_script_is_never_asked_and_causes_no_failed_attempt() {
     assert_eq!(count_failures(&lab), 0);
     lab.attend("restart etcd-1 --yes | cat").finish(0, 3);
     assert_ne!(read_invocation(&lab, "etcd-1"), before);
+
+    lab.exec("etcd-3", "systemctl stop etcd");
+    assert_no_host_is_blamed(&lab.etcdops(&["health"]).assert_output(10, &["Fix the login"]));
 }
 
 #[test]

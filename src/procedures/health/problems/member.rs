@@ -198,6 +198,12 @@ fn check_log_hint(state: &MemberState) -> Hint {
     }
 }
 
+/// Every command that could repair the member would need that login too.
+fn has_failed_login(evidence: &Evidence, state: &MemberState) -> bool {
+    let Some(Err(error)) = state.host.as_ref().and_then(|host| evidence.services.get(host)) else { return false };
+    error.is_final_login_failure() || error.symptom == Some(Symptom::ProxyFailed)
+}
+
 fn fix_login_hint() -> Hint {
     Hint::when("Fix the login, then run", etcdops("health"))
 }
@@ -290,6 +296,7 @@ fn remedy(
         }
         Some(CauseKind::Etcd) if state.raft_term.is_some() => check_log_hint(state),
         _ if verdict == ClusterVerdict::NoQuorum => etcdops("recover").into(),
+        _ if has_failed_login(evidence, state) => fix_login_hint(),
         Some(CauseKind::Connect | CauseKind::Timeout | CauseKind::Shell) => match &state.host {
             Some(_) if quorum.voters == 1 && verdict == ClusterVerdict::Unknown => {
                 Hint::from(start).line(if_host_is_lost(etcdops("recover")))
