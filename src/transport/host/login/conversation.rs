@@ -27,8 +27,8 @@ pub(in crate::transport::host) enum QuestionKind {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(in crate::transport::host) struct Question {
-    pub(in crate::transport::host) kind: QuestionKind,
-    pub(in crate::transport::host) text: String,
+    pub(crate) kind: QuestionKind,
+    pub(crate) text: String,
 }
 
 impl Question {
@@ -47,7 +47,7 @@ pub(in crate::transport::host) enum Unanswered {
 }
 
 impl Unanswered {
-    pub(in crate::transport::host) fn describe(self, question: &Question) -> String {
+    pub(crate) fn describe(self, question: &Question) -> String {
         let text = question.text.split_whitespace().collect::<Vec<_>>().join(" ");
         let text = text.trim_end_matches(':');
         match self {
@@ -90,26 +90,26 @@ impl<'a> Conversation<'a> {
         }
     }
 
-    pub(in crate::transport::host) fn is_attended(&self) -> bool {
+    pub(crate) fn is_attended(&self) -> bool {
         self.operator.attendance == Attendance::Attended
     }
 
     /// Whether another login to this host would need the operator again.
-    pub(in crate::transport::host) fn needs_person(&self) -> bool {
+    pub(crate) fn needs_person(&self) -> bool {
         self.needs_person
     }
 
-    pub(in crate::transport::host) fn has_had_question(&self) -> bool {
+    pub(crate) fn has_had_question(&self) -> bool {
         self.turn.is_some()
     }
 
-    pub(in crate::transport::host) fn has_pending_answers(&self) -> bool {
+    pub(crate) fn has_pending_answers(&self) -> bool {
         !self.pending.is_empty()
     }
 
     /// Waits for the other logins, unless this host has accepted the credential before. Returns whether a question for
     /// it can be answered.
-    pub(in crate::transport::host) async fn prepare_answer(&mut self, credential: &Credential) -> bool {
+    pub(crate) async fn prepare_answer(&mut self, credential: &Credential) -> bool {
         if !self.can_provide(credential) {
             return false;
         }
@@ -126,7 +126,7 @@ impl<'a> Conversation<'a> {
     }
 
     /// `context` is what the host has printed since the last question.
-    pub(in crate::transport::host) async fn answer(
+    pub(crate) async fn answer(
         &mut self,
         question: &Question,
         context: &[String],
@@ -196,27 +196,27 @@ impl<'a> Conversation<'a> {
     }
 
     /// Stops the timeouts for the rest of this login, because the operator may be acting outside the terminal.
-    pub(in crate::transport::host) fn wait_for_person(&mut self) {
+    pub(crate) fn wait_for_person(&mut self) {
         self.stop.get_or_insert_with(timeouts::stop);
     }
 
     /// Records that the login has waited for a touch or an approval.
-    pub(in crate::transport::host) fn note_approval(&mut self) {
+    pub(crate) fn note_approval(&mut self) {
         self.needs_person = true;
     }
 
-    pub(in crate::transport::host) fn show(&self, text: &str) {
+    pub(crate) fn show(&self, text: &str) {
         self.operator.show(self.host, text);
     }
 
     /// Shows the lines of ssh, a proxy or sudo that the operator has not seen yet.
-    pub(in crate::transport::host) fn show_output(&self, lines: &[String]) {
+    pub(crate) fn show_output(&self, lines: &[String]) {
         for line in lines {
             self.operator.show_once(self.host, line);
         }
     }
 
-    pub(in crate::transport::host) fn accept_answers(&mut self) {
+    pub(crate) fn accept_answers(&mut self) {
         for SentAnswer { question, answer } in self.pending.drain(..) {
             if let QuestionKind::Reusable(credential) = question.kind {
                 self.operator.credentials().accept(credential, &self.target, answer);
@@ -225,7 +225,7 @@ impl<'a> Conversation<'a> {
     }
 
     /// For a login that has ended without a verdict on the answers.
-    pub(in crate::transport::host) fn discard_answers(&mut self) {
+    pub(crate) fn discard_answers(&mut self) {
         for SentAnswer { question, answer } in self.pending.drain(..) {
             if let QuestionKind::Reusable(credential) = question.kind {
                 self.operator.credentials().doubt(credential, &answer);
@@ -233,7 +233,7 @@ impl<'a> Conversation<'a> {
         }
     }
 
-    pub(in crate::transport::host) fn reject_answers(&mut self) {
+    pub(crate) fn reject_answers(&mut self) {
         self.reject_answers_from(0);
     }
 

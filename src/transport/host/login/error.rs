@@ -14,32 +14,32 @@ pub(in crate::transport::host) enum Retry {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(in crate::transport::host) struct LoginError {
-    pub(in crate::transport::host) fault: Fault,
-    pub(in crate::transport::host) symptom: Option<Symptom>,
-    pub(in crate::transport::host) message: String,
-    pub(in crate::transport::host) retry: Retry,
+    pub(crate) fault: Fault,
+    pub(crate) symptom: Option<Symptom>,
+    pub(crate) message: String,
+    pub(crate) retry: Retry,
 }
 
 impl LoginError {
-    pub(in crate::transport::host) fn new(fault: Fault, message: impl Into<String>) -> Self {
+    pub(crate) fn new(fault: Fault, message: impl Into<String>) -> Self {
         Self { fault, symptom: None, message: message.into(), retry: Retry::Allowed }
     }
 
     /// An SSH login that was rejected, or whose question was not answered.
-    pub(in crate::transport::host) fn denied(message: impl Into<String>) -> Self {
+    pub(crate) fn denied(message: impl Into<String>) -> Self {
         Self::new(Fault::Auth, message).with_symptom(Symptom::SshDenied).with_retry(Retry::Never)
     }
 
-    pub(in crate::transport::host) fn with_symptom(self, symptom: impl Into<Option<Symptom>>) -> Self {
+    pub(crate) fn with_symptom(self, symptom: impl Into<Option<Symptom>>) -> Self {
         Self { symptom: symptom.into(), ..self }
     }
 
-    pub(in crate::transport::host) fn with_retry(self, retry: Retry) -> Self {
+    pub(crate) fn with_retry(self, retry: Retry) -> Self {
         Self { retry, ..self }
     }
 
     /// The call was never sent, so it cannot have changed anything.
-    pub(in crate::transport::host) fn into_call_error(self, operation: &str, host: &str) -> CallError {
+    pub(crate) fn into_call_error(self, operation: &str, host: &str) -> CallError {
         let error = CallError::new(self.fault, operation, host, self.message).with_symptom(self.symptom);
         CallError { maybe_done: false, ..error }
     }

@@ -32,9 +32,9 @@ pub(in crate::transport::host) struct Master {
     /// Holds the sockets of the forwards.
     pub(super) dir: TempDir,
     pub(super) forwards: Forwards,
-    pub(in crate::transport::host) forwards_agent: bool,
+    pub(crate) forwards_agent: bool,
     /// Another login to this host may need the operator.
-    pub(in crate::transport::host) needs_person: bool,
+    pub(crate) needs_person: bool,
     /// Keeps the connection to the jump host open.
     _jump_host: Option<Arc<Server>>,
 }

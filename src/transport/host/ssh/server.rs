@@ -23,9 +23,9 @@ use crate::transport::lock;
 pub(in crate::transport::host) struct Server {
     /// What questions and errors call it.
     pub(super) name: String,
-    pub(in crate::transport::host) target: SshTarget,
-    pub(in crate::transport::host) root_shells: Arc<Shells>,
-    pub(in crate::transport::host) user_shells: Arc<Shells>,
+    pub(crate) target: SshTarget,
+    pub(crate) root_shells: Arc<Shells>,
+    pub(crate) user_shells: Arc<Shells>,
     settings: OnceCell<Option<SshSettings>>,
     login: Mutex<Option<Login<Master>>>,
     /// The login for one more connection, while the others have no free session.
@@ -34,7 +34,7 @@ pub(in crate::transport::host) struct Server {
 }
 
 impl Server {
-    pub(in crate::transport::host) fn new(name: &str, target: SshTarget) -> Self {
+    pub(crate) fn new(name: &str, target: SshTarget) -> Self {
         Self {
             name: name.to_owned(),
             target,
@@ -57,7 +57,7 @@ impl Server {
     }
 
     /// Whether starting over could ask the operator again, or repeat a rejected credential.
-    pub(in crate::transport::host) fn is_worth_keeping(&self) -> bool {
+    pub(crate) fn is_worth_keeping(&self) -> bool {
         let Some(login) = self.last_login() else { return false };
 
         login.error().is_some_and(|error| error.retry != Retry::Allowed)
@@ -131,7 +131,7 @@ impl Server {
     }
 
     /// Starts the command line in a session of `first`, or of a further connection if that is full.
-    pub(in crate::transport::host) async fn start_session(
+    pub(crate) async fn start_session(
         &self,
         first: &Arc<Master>,
         command_line: &str,
@@ -166,7 +166,7 @@ impl Server {
     }
 
     /// Logs in once more in the background, and adds the connection of the last such login if it is ready.
-    pub(in crate::transport::host) fn add_connection(self: &Arc<Self>, logins: &Logins) {
+    pub(crate) fn add_connection(self: &Arc<Self>, logins: &Logins) {
         let mut sessions = lock(&self.sessions);
         let mut login = lock(&self.further_login);
         if let Some(connection) = login.as_ref().and_then(Login::connection) {
@@ -181,7 +181,7 @@ impl Server {
         }
     }
 
-    pub(in crate::transport::host) async fn close(&self) {
+    pub(crate) async fn close(&self) {
         self.root_shells.close().await;
         self.user_shells.close().await;
 

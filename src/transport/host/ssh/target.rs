@@ -6,12 +6,12 @@ use crate::base::quote;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(in crate::transport::host) struct SshTarget {
-    pub(in crate::transport::host) destination: String,
-    pub(in crate::transport::host) user: Option<String>,
-    pub(in crate::transport::host) port: Option<u16>,
-    pub(in crate::transport::host) config: Option<PathBuf>,
+    pub(crate) destination: String,
+    pub(crate) user: Option<String>,
+    pub(crate) port: Option<u16>,
+    pub(crate) config: Option<PathBuf>,
     /// The jump hosts before this one, if it is the last of several in one `ProxyJump`.
-    pub(in crate::transport::host) jump_hosts: Option<String>,
+    pub(crate) jump_hosts: Option<String>,
 }
 
 impl SshTarget {
