@@ -200,7 +200,11 @@ impl CallError {
 
     /// What the operator can do about it.
     pub fn next_step(&self) -> Option<String> {
-        if self.is_unreachable() { Some(CHECK_CONNECTIONS_HINT.to_owned()) } else { self.remedy() }
+        if self.is_unreachable() || self.fault == Fault::Sudo {
+            Some(CHECK_CONNECTIONS_HINT.to_owned())
+        } else {
+            self.remedy()
+        }
     }
 
     /// The fix, if the fault itself implies one.

@@ -273,10 +273,7 @@ fn what_goes_wrong_on_the_new_host_is_told_and_resumed() {
             // A shell that is already root continues: it ends with its login.
             |lab, host| drop(lab.exec(host, "mv /etc/sudoers.d /etc/sudoers.gone && pkill -KILL -u ops sshd")),
             |lab, host| drop(lab.exec(host, "mv /etc/sudoers.gone /etc/sudoers.d")),
-            &[
-                "sudo: a password is required",
-                "hint: test the connections: etcdops config check|hint: grant the SSH user sudo",
-            ],
+            &["sudo password", "hint: test the connections: etcdops config check"],
         ),
         (
             "the bastion is cut off",
