@@ -293,7 +293,7 @@ pub fn observe_with_metrics<'a>(
             }
         }
 
-        Box::pin(reach::consult_peers(&mut evidence, cluster, transport)).await;
+        Box::pin(reach::consult_peers(&mut evidence, cluster, transport, timeout)).await;
         evidence.mark_processes_down();
         evidence.observed.recorded_revision = record.as_ref().and_then(|record| record.revision);
         if let Some(record) = record {

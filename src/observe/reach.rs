@@ -26,12 +26,17 @@ use crate::transport::{Responsiveness, Transport};
 const METRICS_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Sets `connected_peers` and `is_out_of_reach` of the members to which no connection was made.
-pub(super) async fn consult_peers(evidence: &mut Evidence, cluster: &ClusterConfig, transport: &dyn Transport) {
+pub(super) async fn consult_peers(
+    evidence: &mut Evidence,
+    cluster: &ClusterConfig,
+    transport: &dyn Transport,
+    timeout: Span,
+) {
     if !evidence.observed.members.iter().any(has_no_connection) {
         return;
     }
 
-    find_members_lost_during_survey(evidence, transport).await;
+    find_members_lost_during_survey(evidence, transport, timeout).await;
 
     let is_quorum_unreachable = evidence.observed.model().is_quorum_unreachable();
     let is_candidate = |state: &MemberState| {
@@ -68,10 +73,11 @@ pub(super) async fn consult_peers(evidence: &mut Evidence, cluster: &ClusterConf
 
 /// A login to a dead host behind a proxy can use up the timeout, which leaves no time to watch the heartbeats. The
 /// metrics from the start of such a survey are old enough to compare with.
-async fn find_members_lost_during_survey(evidence: &Evidence, transport: &dyn Transport) {
+async fn find_members_lost_during_survey(evidence: &Evidence, transport: &dyn Transport, timeout: Span) {
     let Some(read_at) = evidence.metrics_read_at else { return };
-    let intervals = transport.now().duration_since(read_at).unsigned_abs().as_millis() / POLL_INTERVAL.as_millis();
-    if intervals < SILENT_POLLS as u128 {
+    let age = transport.now().duration_since(read_at).unsigned_abs();
+    let is_old_enough = age.as_millis() / POLL_INTERVAL.as_millis() >= SILENT_POLLS as u128;
+    if !is_old_enough || age < timeout.0 / 2 {
         return;
     }
 

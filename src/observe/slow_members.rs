@@ -16,7 +16,7 @@ use super::reach::{fetch_metrics, has_no_connection};
 use crate::base::duration::Span;
 use crate::base::humanize::and_list;
 use crate::cluster::metrics::Metrics;
-use crate::cluster::observed::{CauseKind, MemberHealth, MemberState, Symptom};
+use crate::cluster::observed::{CauseKind, MemberHealth, MemberState, Role, Symptom};
 use crate::op::comparison::host_or_endpoint;
 use crate::op::{Call, CallTarget, EtcdOp, Fault, NoProgress};
 use crate::transport::{Responsiveness, Transport};
@@ -68,7 +68,7 @@ pub struct SlowMembers<'a> {
     /// The metrics of the peers, by endpoint.
     metrics: BTreeMap<String, Metrics>,
     awaited: Vec<&'a MemberState>,
-    /// The survey saw peer connections to a member that has lost them since.
+    /// The survey saw a member as connected or as the leader, and its peers have lost it since.
     is_outdated: bool,
 }
 
@@ -82,8 +82,11 @@ impl<'a> SlowMembers<'a> {
     ) -> Self {
         let members = &evidence.observed.members;
         let peers = members.iter().filter(|state| state.raft_term.is_some()).collect();
-        let mut found =
-            Self { transport, deadline, peers, metrics: BTreeMap::new(), awaited: Vec::new(), is_outdated: false };
+        // The others have elected a new leader since they reported this one.
+        let is_outdated = members.iter().any(|state| {
+            state.role == Some(Role::Leader) && transport.responsiveness(&state.endpoint) == Responsiveness::LostByPeers
+        });
+        let mut found = Self { transport, deadline, peers, metrics: BTreeMap::new(), awaited: Vec::new(), is_outdated };
 
         let is_dead = |state: &MemberState| state.host.as_ref().is_some_and(|host| dead.contains(host));
         let candidates = members.iter().filter(|state| may_be_running(evidence, state, transport) && !is_dead(state));

@@ -37,6 +37,7 @@ fn a_long_timeout_waits_for_a_slow_connection() {
 #[test]
 fn only_a_member_that_its_peers_have_lost_may_be_declared_dead() {
     let lab = Lab::up(&["--members", "3"]);
+    lab.etcdops(&["move-leader", "etcd-2", "--yes"]).expect_success();
     lab.cut("etcd-2", &["--from", "bastion"]);
     for command in [&["health"][..], &["recover", "--plan"], &["remove-member", "etcd-2", "--plan"]] {
         let ended = lab.etcdops(command);

@@ -78,3 +78,12 @@ fn a_power_cut_behind_a_jump_host_is_not_blamed_on_this_machine() {
     let output = lab.etcdops(&["health"]).assert_output(10, &["Check the power"]);
     assert!(!output.contains("active peer connection") && !output.contains("not checked:"), "{output}");
 }
+
+#[test]
+fn a_power_cut_of_the_leader_behind_a_jump_host_is_not_an_outage() {
+    let lab = start_lab("jump-host");
+    lab.etcdops(&["move-leader", "etcd-3", "--yes"]).expect_success();
+    lab.cut("etcd-3", &[]);
+
+    lab.etcdops(&["health", "--timeout", "20s"]).assert_output(10, &["Check the power"]);
+}
