@@ -1,6 +1,8 @@
 # The line with which etcd ended, unless it has run again since. The lines after it only say where in its code.
+# Go repeats a logged panic without its error, such as a full disk, so the logged line is kept.
 why_ended() {
-  awk '/^panic: |"level":"(panic|fatal)"| C [|] / { said = $0; next } /"level":"info"| I [|] / { said = "" } END { print said }'
+  awk '/^panic: / && said ~ /"level":"panic"/ && index(said, substr($0, 8)) { next }
+    /^panic: |"level":"(panic|fatal)"| C [|] / { said = $0; next } /"level":"info"| I [|] / { said = "" } END { print said }'
 }
 # Names, sizes and change times of the files in the folder `member` and its log; nothing is written or locked.
 op_list() {

@@ -54,6 +54,24 @@ fn intact_data_dir_reports_last_entry_and_voters() {
     assert_eq!(data_dir.voters.len(), 3);
 }
 
+/// The damage that the log of etcd shows, if it ends with this panic.
+#[expect(clippy::disallowed_methods, reason = "the shell function is under test")]
+fn damage_after_panic(message: &str, error: &str) -> Option<String> {
+    let log = format!("{{\"level\":\"panic\",\"msg\":\"{message}\",\"error\":\"{error}\"}}\npanic: {message}\n");
+    let script = format!("{}\nprintf %s \"$0\" | why_ended", read_data_dir::FUNCTIONS);
+    let output = std::process::Command::new("sh").args(["-c", &script, &log]).output().unwrap();
+
+    let exit_message = String::from_utf8(output.stdout).ok();
+    refused_by_etcd(&Listing { changed: Some(1), ended: Some(2), exit_message, ..Listing::default() })
+}
+
+#[test]
+fn a_panic_on_a_full_disk_is_no_damage() {
+    assert_eq!(damage_after_panic("failed to open database", "write db: no space left on device"), None);
+    assert_eq!(damage_after_panic("failed to open database", "open db: permission denied"), None);
+    assert!(damage_after_panic("failed to open database", "invalid database").unwrap().ends_with("invalid database"));
+}
+
 /// Two members were added and have never started; the log does not call the second change committed yet, the database has applied it.
 #[test]
 fn every_member_that_the_database_has_counts() {
