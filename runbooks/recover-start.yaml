@@ -2,7 +2,7 @@ title: Start the stopped members of ${{ cluster.name }}
 description: |
   Restores quorum by starting etcd on every reachable host whose data is intact. A hung process is restarted. A member with missing or corrupt
   data is skipped, because it would vote without any data. A fence from an abandoned recovery is lifted if the member is still a voter and every
-  host could be read. Other fences stay.
+  host could be read. Other fences stay. If nothing shows that the leader has all writes of a member, that member's data is saved first.
 parameters:
   hosts:
     type: host
@@ -16,15 +16,19 @@ facts:
   plane: {do: {control_plane.inspect: {among: "${{ [] if cluster.has_quorum else hosts }}"}}}
 let:
   hung: ${{ (facts.hosts.hung + restart) | unique | list }}
-  named: ${{ ((facts.hosts.stopped + hung) or facts.hosts.started) | unique | sort | join(', ') }}
+  named: ${{ ((facts.hosts.stopped + facts.hosts.uncompared + hung) or facts.hosts.started) | unique | sort | join(', ') }}
 requires:
   - startable: {hosts: "${{ facts.hosts.current }}", seen: "${{ facts.hosts.seen }}", of_cluster: "${{ cluster.known_id }}"}
   - dead: {hosts: "${{ run.dead }}", asked_from: "${{ hosts }}", quorum: "${{ facts.dead.quorum }}", members: "${{ facts.dead.members }}"}
 steps:
-  - {id: impact, do: {plan.impact: {data_loss: "${{ facts.hosts.data_loss }}"}}}
+  - {id: impact, do: {plan.impact: {data_loss: "${{ facts.hosts.other_data_loss }}"}}}
   - id: hangs
     for_each: hung
     do: {plan.warn: {text: "etcd on ${{ item }} does not respond, and is restarted."}}
+  - id: save
+    for_each: facts.hosts.uncompared
+    steps:
+      - {id: own_writes, include: parts/save-own-writes, with: {host: "${{ item }}", assume: true, rejoins: true}}
   - id: hung
     phase: &start
       title: Start etcd on ${{ named }}

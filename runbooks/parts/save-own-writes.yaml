@@ -1,21 +1,24 @@
 title: Save the writes that only ${{ host.name }} has
 description: |
   A host outside the serving cluster may have writes that the cluster lacks. Unless a comparison rules that out, the host
-  is fenced, and its data is saved as a suspect backup before its data directory is renamed.
+  is fenced, and its data is saved as a suspect backup before its data directory is renamed. A member that rejoins with its
+  data is only stopped.
 parameters:
   host: {type: host, help: The host whose data directory is replaced later.}
   assume: {type: bool, default: false, help: The host is already known to have such writes.}
+  rejoins: {type: bool, default: false, help: "The member is started again, and the leader may then overwrite its data."}
   take_backup: {type: bool, default: true, help: Take the backup. Otherwise the plan only declares the loss.}
 facts:
   own: {do: {recovery.own_writes: {on: "${{ host }}", assume: "${{ assume }}", known: "${{ cluster.known }}"}}}
 let:
   writes: ${{ 'any writes' if assume or facts.own.unverified else 'writes' }}
+  saved: ${{ ' (saved as a backup, except those that are only in its WAL)' if facts.own.omits_wal else ' (saved as a backup)' }}
 steps:
   - id: impact
     when: facts.own.found
     do:
       plan.impact:
-        data_loss: "${{ writes }} that only ${{ host.name }} has${{ ' (saved as a backup)' if take_backup else '' }}"
+        data_loss: "${{ writes }} that only ${{ host.name }} has${{ saved if take_backup else '' }}"
   - id: unreadable
     when: facts.own.unreadable
     do:
@@ -24,14 +27,15 @@ steps:
   - id: save
     when: facts.own.found and take_backup
     phase:
-      title: Fence ${{ host.name }} and save its data as a backup
+      title: ${{ 'Save the data of ' ~ host.name if rejoins else 'Fence ' ~ host.name ~ ' and save its data' }} as a backup
       running: Saving the data of ${{ host.name }}
       done: Saved the data of ${{ host.name }}
     hosts: ${{ host }}
     if_stuck: >-
-      to continue without this backup, abandon the run and rename the data directory on ${{ host.name }}
+      to continue without this backup, abandon the run and
+      ${{ 'run: etcdops start' if rejoins else 'rename the data directory on' }} ${{ host.name }}
     steps:
-      - {id: stop, do: {service.stop: {fence: true}}, within: 2m}
+      - {id: stop, do: {service.stop: {fence: "${{ not rejoins }}"}}, within: 2m}
       - id: database
         when: not facts.own.with_wal
         do:
@@ -52,7 +56,7 @@ steps:
           - {id: verify, do: {backup.verify: {backup: "${{ steps.fetch.name }}"}}, timeout: 1h}
           - {id: clear, do: {file.discard: {path: "${{ steps.copy.path }}"}}}
       - id: next
-        when: not facts.own.unverified
+        when: not facts.own.unverified and not rejoins
         do:
           plan.next_step:
             text: Check the old-history backups for keys that you still need

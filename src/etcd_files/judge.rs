@@ -15,7 +15,9 @@ use super::key_sample::{KeySample, WriteDigest};
 use super::leased::{KeyList, Leased, Lock, Patroni};
 use super::source::FileSource;
 use super::summary::{self, ReadingDepth, Summary};
-use super::wal::{Demand, MemberChange, Position, ReplayedLog, SegmentName, SegmentReader, V2Change, WalSpan};
+use super::wal::{
+    Demand, EntryId, MemberChange, Position, ReplayedLog, SegmentName, SegmentReader, V2Change, WalSample, WalSpan,
+};
 
 /// The number of bytes of a file that are read at a time.
 const STRIDE: usize = 1 << 20;
@@ -35,6 +37,8 @@ pub struct Task {
     pub database: String,
     /// Absolute path.
     pub log: String,
+    /// The indexes of the entries to look up.
+    pub indexes: Vec<u64>,
     /// Names of the log's segments from that snapshot on.
     pub segments: Vec<String>,
 }
@@ -61,6 +65,7 @@ impl Task {
             self.covered.to_string(),
             self.database.clone(),
             self.log.clone(),
+            self.indexes.iter().map(u64::to_string).collect::<Vec<_>>().join(","),
         ];
         argv.extend(self.segments.iter().cloned());
         argv
@@ -74,6 +79,7 @@ impl Task {
             covered: argv.next()?.parse().ok()?,
             database: argv.next()?,
             log: argv.next()?,
+            indexes: argv.next()?.split_terminator(',').map(|word| word.parse().ok()).collect::<Option<_>>()?,
             segments: argv.collect(),
         })
     }
@@ -88,7 +94,7 @@ impl Task {
             }
         }
         let applied = found.database.as_ref().map_or(0, |summary| summary.applied_index);
-        let mut reader = SegmentReader::new(self.covered, applied);
+        let mut reader = SegmentReader::new(self.covered, applied).with_lookup(self.indexes.clone());
         let failed =
             self.segments.iter().find_map(|name| Some((name.clone(), self.read_segment(&mut reader, name).err()?)));
         (found.damaged_segment, found.log_damage) = failed.unzip();
@@ -317,6 +323,7 @@ fn log_json(log: &ReplayedLog) -> String {
         ("leased", &list(&log.leased, pair_json)),
         ("alarms", &list(&log.alarms, alarm_json)),
         ("last_request", &log.last_request),
+        ("sample", &wal_sample_json(&log.sample)),
         ("end", &pair_json(&log.end)),
         ("crc", &log.crc),
         ("span", &optional(log.span.as_ref(), span_json)),
@@ -324,6 +331,11 @@ fn log_json(log: &ReplayedLog) -> String {
         ("unapplied", &object(&[("committed", &unapplied.committed), ("uncertain", &unapplied.uncertain)])),
         ("torn", &optional(log.torn.as_ref(), pair_json)),
     ])
+}
+
+fn wal_sample_json(WalSample { entries, last_request }: &WalSample) -> String {
+    let entry = |EntryId { term, index, request }: &EntryId| format!("[{term},{index},{request}]");
+    object(&[("entries", &list(entries, entry)), ("last_request", &optional(last_request.as_ref(), entry))])
 }
 
 fn member_change_json(MemberChange { index, kind, member, context }: &MemberChange) -> String {

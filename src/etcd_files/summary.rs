@@ -119,6 +119,23 @@ pub fn read<S: ReadAt + ?Sized>(source: &S, depth: ReadingDepth) -> Result<Summa
     Ok(found)
 }
 
+/// Whether etcd has created this database, but has never set up its key store or applied an entry.
+pub fn is_unused<S: ReadAt + ?Sized>(source: &S) -> Result<bool, Damage> {
+    let database = Database::open(source)?;
+
+    for bucket in database.buckets(&mut database.nothing_visited())? {
+        let is_used = match bucket.name.as_slice() {
+            b"meta" => parse_leading_number(database.get(&bucket, b"consistent_index")?) > 0,
+            b"cluster" | b"members" | b"members_removed" => false,
+            _ => true,
+        };
+        if is_used {
+            return Ok(false);
+        }
+    }
+    Ok(true)
+}
+
 /// Takes a sample at each of these revisions.
 pub fn read_samples<S: ReadAt + ?Sized>(source: &S, revisions: &[u64]) -> Result<Vec<KeySample>, Damage> {
     let database = Database::open(source)?;

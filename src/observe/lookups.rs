@@ -1,4 +1,4 @@
-//! Takes the samples at earlier revisions that a comparison of histories needs.
+//! Takes the samples at earlier revisions and Raft indexes that a comparison of histories needs.
 //!
 //! A failed lookup is not an error. Without its sample the comparison gives no proof, so the data is kept.
 
@@ -12,6 +12,11 @@ use crate::transport::{Transport, query_host};
 
 /// Makes these data directories, each given with its host, comparable with each other.
 pub async fn sample_data_dirs(data_dirs: &mut [(&str, &mut DataDirState)], transport: &dyn Transport) {
+    sample_keys(data_dirs, transport).await;
+    look_up_entries(data_dirs, transport).await;
+}
+
+async fn sample_keys(data_dirs: &mut [(&str, &mut DataDirState)], transport: &dyn Transport) {
     let lookups = data_dirs.iter().map(async |(host, data_dir)| {
         let lookup = data_dir.plan_lookup(data_dirs.iter().map(|(_, other)| &**other))?;
         query_host(host, lookup, transport, READ_DATA_DIR_TIMEOUT).await.ok()
@@ -20,6 +25,18 @@ pub async fn sample_data_dirs(data_dirs: &mut [(&str, &mut DataDirState)], trans
 
     for ((_, data_dir), samples) in data_dirs.iter_mut().zip(results) {
         data_dir.samples.extend(samples.unwrap_or_default());
+    }
+}
+
+async fn look_up_entries(data_dirs: &mut [(&str, &mut DataDirState)], transport: &dyn Transport) {
+    let lookups = data_dirs.iter().map(async |(host, data_dir)| {
+        let lookup = data_dir.plan_entry_lookup(data_dirs.iter().map(|(_, other)| &**other))?;
+        query_host(host, lookup, transport, READ_DATA_DIR_TIMEOUT).await.ok()
+    });
+    let results = join_all(lookups).await;
+
+    for ((_, data_dir), entries) in data_dirs.iter_mut().zip(results) {
+        data_dir.looked_up_entries.extend(entries.unwrap_or_default());
     }
 }
 

@@ -1,5 +1,6 @@
 //! The state of a member's data directory.
 
+mod entry_evidence;
 mod key_evidence;
 mod raft_evidence;
 mod relation;
@@ -18,7 +19,7 @@ use crate::cluster::version::Version;
 use crate::etcd_files::Manifest;
 use crate::etcd_files::key_sample::KeySample;
 use crate::etcd_files::leased::Leased;
-use crate::etcd_files::wal::{Position, WalSpan};
+use crate::etcd_files::wal::{EntryId, Position, WalSample, WalSpan};
 
 /// The content of a host's data directory. Read without changing it; while etcd runs it may be a moment old.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -96,6 +97,9 @@ pub struct DataDirState {
     pub samples: Vec<KeySample>,
     /// Where the terms begin in the part of the WAL that was read.
     pub term_starts: Vec<Position>,
+    pub wal_sample: WalSample,
+    /// Its own entries at the indexes of other members' samples.
+    pub looked_up_entries: Vec<EntryId>,
 }
 
 /// The position at which new records are appended to a WAL.

@@ -274,6 +274,7 @@ operations! {
         peer_reach::PeerReach,
         read_certificates::ReadCertificates,
         read_config::ReadConfig,
+        read_data_dir::LookUpEntries,
         read_data_dir::ReadCurrentData,
         read_data_dir::ReadV2Names,
         read_data_dir::ReadDataDir,

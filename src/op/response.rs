@@ -21,6 +21,7 @@ use crate::cluster::observed::Observed;
 use crate::etcd_files::key_sample::KeySample;
 use crate::etcd_files::leased::Leased;
 use crate::etcd_files::off_site::{OffSiteCopies, Sent};
+use crate::etcd_files::wal::EntryId;
 use crate::etcd_files::wal::V2OnDisk;
 use crate::etcd_files::{BackupList, StoredBackup};
 use crate::findings::{HealthSummary, Report};
@@ -131,6 +132,7 @@ responses! {
 host_responses! {
     Ca(CaState),
     KeySamples(Vec<KeySample>),
+    WalEntries(Vec<EntryId>),
     Certificates(CertificatesState),
     Clock(ClockState),
     Config(ConfigState, in Box<ConfigState>),

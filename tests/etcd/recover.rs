@@ -2,6 +2,7 @@
 
 mod again;
 mod encrypted;
+mod lagging;
 mod newest;
 mod off_site;
 mod other_inventory;

@@ -3,6 +3,7 @@
 mod advice;
 mod busy;
 mod cases;
+mod lagging;
 mod rare_states;
 mod screens;
 mod testbed;

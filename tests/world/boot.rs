@@ -287,6 +287,7 @@ impl State {
             was_killed: false,
             sends_snapshot: false,
             raft_snapshot: 0,
+            purged: 0,
             has_wrongly_removed_members: false,
         })
     }
@@ -372,6 +373,7 @@ pub(super) fn bootstrap_member_data(
         was_killed: false,
         sends_snapshot: false,
         raft_snapshot: 0,
+        purged: 0,
         has_wrongly_removed_members: false,
     };
     member_data.commit_to(count);

@@ -29,6 +29,8 @@ pub(super) struct MemberData {
     pub(super) sends_snapshot: bool,
     /// The last entry that the newest raft snapshot covers.
     pub(super) raft_snapshot: usize,
+    /// The number of entries at the start of the log that are not in the WAL.
+    pub(super) purged: usize,
     /// While it replayed the whole log, 3.5 has marked its members as removed. 3.6 then refuses to start.
     pub(super) has_wrongly_removed_members: bool,
 }

@@ -116,6 +116,7 @@ impl State {
 
         state.samples = applied.key_history().sample(&[applied.revision()]);
         state.term_starts = member_data.list_term_starts();
+        state.wal_sample = member_data.sample_wal();
         state.auth_enabled = self.latent.has_auth;
         state.restored = member_data.entries.iter().take_while(|entry| entry.term == 1).any(|entry| is_write(&entry));
         if self.damaged.contains(&index) {

@@ -196,6 +196,7 @@ impl State {
             HostOp::ListOldDataDirs(op::ListOldDataDirs { read_contents: true }) => {
                 self.list_old_data_dirs(host).into()
             }
+            HostOp::LookUpEntries(op) => self.look_up_entries(host, op)?.into(),
             HostOp::SampleKeys(op) => self.sample_keys(host, op)?.into(),
             HostOp::ReadV2Names(_) => self.read_v2_names().into(),
             HostOp::UpgradeBackups(_) => HostResponse::UpgradeBackups(Vec::new()),

@@ -63,6 +63,7 @@ impl State {
             data.entries = source.entries.clone();
             data.applied = source.applied.clone();
             (data.commit, data.sends_snapshot) = (source.commit, true);
+            data.purged = source.commit;
             return true;
         }
 

@@ -49,6 +49,7 @@ mod trace;
 mod traffic;
 mod upgrade;
 mod v2;
+mod wal;
 
 use std::collections::BTreeSet;
 use std::future::Future;

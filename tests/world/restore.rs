@@ -123,6 +123,7 @@ impl State {
             was_killed: false,
             sends_snapshot: false,
             raft_snapshot: 0,
+            purged: 0,
             has_wrongly_removed_members: false,
         };
         data.commit_to(data.entries.len());

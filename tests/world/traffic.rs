@@ -8,7 +8,7 @@ use etcdops::etcd_files::key_sample::{KeySample, WriteDigest};
 
 use super::World;
 use super::data::{Change, Entry};
-use crate::support::past::Past;
+use crate::support::past::{MANY_WRITES, Past};
 use crate::support::sequence::{Record, Store};
 
 /// A burst updates this many keys in turn.
@@ -26,7 +26,7 @@ pub(super) struct Span {
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) struct Burst {
-    id: u64,
+    pub(super) id: u64,
     pub(super) past: Past,
 }
 
@@ -173,6 +173,9 @@ impl World {
                 let data = &mut state.data_dirs[data];
                 data.raft_snapshot = data.commit;
                 data.sends_snapshot = true;
+                if past.writes > MANY_WRITES {
+                    data.purge_wal();
+                }
             }
         });
     }

@@ -11,6 +11,7 @@ mod append;
 mod bootstrap;
 #[cfg(not(etcdops_reader))]
 mod entries;
+mod entry_ids;
 mod leases;
 mod message;
 mod name;
@@ -34,6 +35,7 @@ pub use append::{Appendix, SegmentWriter};
 pub use bootstrap::{Bootstrap, FIRST_TERM};
 #[cfg(not(etcdops_reader))]
 pub use entries::{Entries, check_segment_size};
+pub use entry_ids::{EntryId, WalSample};
 pub use message::{HardState, MemberChange};
 pub use name::{SegmentName, SnapName, needed};
 pub use reader::{Broken, Demand, SegmentReader};

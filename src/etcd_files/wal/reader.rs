@@ -3,6 +3,7 @@
 use std::fmt;
 
 use super::super::crc;
+use super::entry_ids::WalSampler;
 use super::message::{LogRecord, frame_size, kind};
 use super::name::SegmentName;
 use super::replay::ReplayedLog;
@@ -69,6 +70,13 @@ impl SegmentReader {
         }
     }
 
+    /// Adds the entries with these indexes to the sample.
+    #[must_use]
+    pub fn with_lookup(mut self, indexes: Vec<u64>) -> Self {
+        self.log.sampler = WalSampler::new(indexes);
+        self
+    }
+
     /// Begins a segment of `size` bytes. `last`: it is the last segment, so its end may be torn.
     pub fn open(&mut self, name: SegmentName, size: u64, last: bool) {
         if self.log.identity.is_none() {
@@ -115,6 +123,7 @@ impl SegmentReader {
         self.log.count_unapplied();
         self.log.settle_v2_keys();
         self.log.settle_alarms();
+        self.log.sample = std::mem::take(&mut self.log.sampler).finish();
         self.log.end = (self.segment, self.at);
         self.log.crc = self.crc;
         self.log

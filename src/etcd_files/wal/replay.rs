@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use super::super::proto::{number, numbers};
 use super::alarms::{ALARM_FIELD, AlarmRequests, LIST_ALARMS};
+use super::entry_ids::{EntryId, WalSample, WalSampler};
 use super::leases;
 use super::message::{ENTRY_CONF_CHANGE, HardState, LogEntry, MemberChange, OldRequest, kind};
 use super::span::WalSpan;
@@ -72,6 +73,10 @@ pub struct ReplayedLog {
     pub alarm_requests: AlarmRequests,
     /// The request ID of the last entry, or 0.
     pub last_request: u64,
+    pub sample: WalSample,
+    /// The state from which `sample` is derived.
+    #[cfg_attr(not(etcdops_reader), serde(skip))]
+    pub sampler: WalSampler,
     /// The last segment, and the offset after its last valid record.
     pub end: (String, u64),
     /// The checksum of that record.
@@ -121,6 +126,7 @@ impl ReplayedLog {
                     return Err(format!("raft's term {} follows term {}", state.term, self.state.term));
                 }
                 self.state = state;
+                self.sampler.commit(state.commit);
             }
             kind::ENTRY => self.entry(&LogEntry::read(data).ok_or_else(|| unreadable("an entry"))?)?,
             kind::SNAPSHOT => {
@@ -134,6 +140,9 @@ impl ReplayedLog {
                 if let Some(span) = self.span.as_mut().filter(|_| is_ahead || term == 1) {
                     span.after = span.after.max(index);
                 }
+                if is_ahead || self.has_other_term_at(found) {
+                    self.sampler.forget_entries();
+                }
                 if is_ahead {
                     self.last = Some(found);
                     self.term_starts = vec![found];
@@ -142,6 +151,12 @@ impl ReplayedLog {
             other => return Err(format!("a record of unknown kind {other}")),
         }
         Ok(())
+    }
+
+    /// A member snapshots its own entries, so a snapshot with another term came from a leader.
+    fn has_other_term_at(&self, snapshot: Position) -> bool {
+        let start = self.term_starts.iter().rfind(|start| start.index <= snapshot.index);
+        start.is_some_and(|start| start.term != snapshot.term)
     }
 
     fn entry(&mut self, entry: &LogEntry<'_>) -> Result<(), String> {
@@ -190,6 +205,11 @@ impl ReplayedLog {
         }
         self.last = Some(position);
         self.last_request = leases::request_id(entry.data);
+
+        if entry.index > next {
+            self.sampler.forget_entries();
+        }
+        self.sampler.push(EntryId { term: entry.term, index: entry.index, request: self.last_request });
 
         if entry.kind == ENTRY_CONF_CHANGE {
             let change = MemberChange::read(entry.index, entry.data).ok_or("a change of membership cannot be read")?;

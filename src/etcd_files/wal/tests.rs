@@ -436,3 +436,55 @@ fn no_changed_bit_goes_unnoticed() {
         }
     }
 }
+
+/// A request with this ID, which must be below 128.
+fn request(id: u8) -> [u8; 5] {
+    [0xa2, 0x06, 2, 0x08, id]
+}
+
+/// The index and the ID of each sampled entry, and of the last request.
+fn sample(writer: Writer, indexes: &[u64]) -> Vec<(u64, u64)> {
+    let bytes = writer.with_tail(64);
+    let mut reader = SegmentReader::new(u64::MAX, 0).with_lookup(indexes.to_vec());
+    reader.open(SegmentName { seq: 0, index: 0 }, bytes.len() as u64, true);
+    reader.feed(&bytes).unwrap();
+    reader.finish().sample.iter().map(|entry| (entry.index, entry.request)).collect()
+}
+
+/// Entries 1 to 4 of term 2, of which the first two are committed.
+fn four_requests() -> Writer {
+    let mut writer = Writer::begin(0);
+    for index in 1..=4 {
+        writer.entry(2, index.into(), &request(10 + index));
+    }
+    writer.state(2, 2);
+    writer
+}
+
+#[test]
+fn a_sample_has_the_first_request_of_each_term_and_the_last_one() {
+    let mut writer = four_requests();
+    writer.snapshot(2, 2);
+    writer.entry(3, 5, b"");
+    writer.entry(3, 6, &request(16));
+    writer.entry(3, 7, &request(17));
+    writer.entry(4, 8, b"");
+    writer.state(4, 8);
+    assert_eq!(sample(writer, &[3, 5]), [(1, 11), (3, 13), (5, 0), (6, 16), (7, 17)]);
+}
+
+#[test]
+fn a_replaced_request_leaves_the_sample() {
+    let mut writer = four_requests();
+    writer.entry(3, 3, b"");
+    assert_eq!(sample(writer, &[4]), [(1, 11), (2, 12)]);
+}
+
+#[test]
+fn a_snapshot_from_a_leader_voids_the_earlier_requests() {
+    for (term, index) in [(2, 9), (3, 3)] {
+        let mut writer = four_requests();
+        writer.snapshot(term, index);
+        assert_eq!(sample(writer, &[2]), []);
+    }
+}

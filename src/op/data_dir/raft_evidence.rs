@@ -38,7 +38,7 @@ impl DataDirState {
         if self.is_separate_from(kept) && !self.was_removed_normally(kept) {
             return false;
         }
-        if self.has_conflicting_terms(kept) {
+        if self.has_conflicting_terms(kept) || self.has_conflicting_entries(kept) {
             return false;
         }
 

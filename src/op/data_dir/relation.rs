@@ -30,6 +30,7 @@ enum Basis {
     NoWrites,
     SameData,
     SameLastWrite,
+    SameLastRequest,
     SameRaftEntry,
     Overwritten,
 }
@@ -51,7 +52,8 @@ impl Relation {
 }
 
 impl DataDirState {
-    /// The result is `Unknown` more often if the newer side lacks the samples of [`Self::plan_lookup`].
+    /// The result is `Unknown` more often if the newer side lacks the results of [`Self::plan_lookup`] and
+    /// [`Self::plan_entry_lookup`].
     pub fn relation_to(&self, kept: &Self) -> Relation {
         if self.has_no_writes() {
             return Relation::Contained(Proof(Basis::NoWrites));
@@ -102,16 +104,17 @@ impl DataDirState {
         }
 
         let is_older = self.revision <= kept.revision;
-        if is_older {
-            if keys == KeyEvidence::SameLastWrite {
-                return Some(Basis::SameLastWrite);
-            }
-            // Another history can have later versions of the same keys too.
-            if keys == KeyEvidence::Overwritten && self.may_be_peer_of(kept) {
-                return Some(Basis::Overwritten);
-            }
-        } else if self.is_raised_copy_of(kept) {
+        let has_same_last_write =
+            if is_older { keys == KeyEvidence::SameLastWrite } else { self.is_raised_copy_of(kept) };
+        if has_same_last_write {
             return Some(Basis::SameLastWrite);
+        }
+        if self.has_last_request_in(kept) {
+            return Some(Basis::SameLastRequest);
+        }
+        // Another history can have later versions of the same keys too.
+        if is_older && keys == KeyEvidence::Overwritten && self.may_be_peer_of(kept) {
+            return Some(Basis::Overwritten);
         }
 
         // Terms and indexes can repeat, so Raft decides only about writes that are not in two readable databases.

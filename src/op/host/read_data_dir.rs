@@ -2,7 +2,7 @@
 
 use super::{HostQuery, Op};
 use crate::etcd_files::key_sample::KeySample;
-use crate::etcd_files::wal::V2OnDisk;
+use crate::etcd_files::wal::{EntryId, V2OnDisk};
 use crate::op::DataDirState;
 
 pub const FUNCTIONS: &str = include_str!("read_copy.sh");
@@ -77,4 +77,22 @@ impl Op for SampleKeys {
 
 impl HostQuery for SampleKeys {
     type Response = Vec<KeySample>;
+}
+
+/// Looks up entries in all segments of a WAL, including those before the last Raft snapshot.
+#[derive(Clone, Debug, PartialEq)]
+pub struct LookUpEntries {
+    pub data_dir: String,
+    pub wal_dir: Option<String>,
+    pub indexes: Vec<u64>,
+}
+
+impl Op for LookUpEntries {
+    fn description(&self) -> String {
+        format!("look up earlier WAL entries of {}", self.data_dir)
+    }
+}
+
+impl HostQuery for LookUpEntries {
+    type Response = Vec<EntryId>;
 }

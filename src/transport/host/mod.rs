@@ -162,6 +162,7 @@ impl Hosts {
                 let (bytes, size) = request.read_range(path, *offset, *length).await?;
                 Ok(HostResponse::Part(FilePart { bytes, size }))
             }
+            HostOp::LookUpEntries(op) => Box::pin(request.look_up_entries(op)).await.map(Into::into),
             HostOp::SampleKeys(op) => Box::pin(request.sample_keys(op)).await.map(Into::into),
             HostOp::UpgradeBackups(op) => request.upgrade_backups(&op.prefix).await.map(Into::into),
             HostOp::ReadDataDir(_) | HostOp::ReadCurrentData(_) | HostOp::VerifyDataDir(_) | HostOp::ReadV2Names(_) => {

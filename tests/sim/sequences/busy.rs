@@ -52,6 +52,9 @@ fn clean_saves_data_that_a_later_compaction_has_made_incomparable() {
         cluster.given(&[Write(2), Traffic]);
         cluster.expect(0, "replace-member etcd-3 --no-backup", 0, "Data loss none");
         cluster.given(&[Traffic]);
+        for host in ["etcd-1", "etcd-2", "etcd-3"] {
+            cluster.testbed.world.purge_wal(host);
+        }
 
         cluster.expect(0, "clean --all-hosts", 0, "Deleted 1 old copy");
         assert!(cluster.testbed.run(0, &["backups", "list"]).output.contains("-old-data"));

@@ -53,9 +53,7 @@ impl<T: Testbed> Runner<T> {
     pub fn a_member_that_was_down_for_long_is_replaced_and_its_space_is_freed(&mut self) {
         self.given(&[Write(2), Traffic, On(vec![3], Stop), Traffic, Write(2), Traffic]);
 
-        // Once the last keys of the member have expired and are compacted, nothing is left to compare.
-        let is_comparable = !(self.setup.past.has_leases && self.setup.past.compacts);
-        self.expect(0, "replace-member etcd-3", 0, if is_comparable { "Data loss none" } else { "" });
+        self.expect(0, "replace-member etcd-3", 0, "Data loss none");
         self.given(&[Traffic]);
         self.expect(0, "clean --all-hosts", 0, "Deleted 1 old copy");
         self.assert_serves_all_but(3, &Writes::new());

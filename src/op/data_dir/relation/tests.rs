@@ -1,11 +1,11 @@
 use std::collections::BTreeMap;
 
-use super::Basis::{NoWrites, Overwritten, SameLastWrite, SameRaftEntry};
+use super::Basis::{NoWrites, Overwritten, SameLastRequest, SameLastWrite, SameRaftEntry};
 use super::Relation::{Ahead, Diverged, Unknown};
 use super::*;
 use crate::cluster::member::Id;
 use crate::etcd_files::key_sample::{KeySample, WriteDigest};
-use crate::etcd_files::wal::{Position, WalSpan};
+use crate::etcd_files::wal::{EntryId, Position, WalSample, WalSpan};
 
 fn contained(basis: Basis) -> Relation {
     Relation::Contained(Proof(basis))
@@ -141,4 +141,57 @@ fn only_a_full_bump_counts_as_revisions_without_writes() {
         raised.samples[0].revision += bump;
         assert_eq!(raised.relation_to(&data(2, "ab")), expected);
     }
+}
+
+/// Both WALs have one term, and the request of each entry has the ID `first_request + index`.
+fn with_requests(data: DataDirState, first_request: u64) -> DataDirState {
+    let entry = |index| EntryId { term: 2, index, request: first_request + index };
+    DataDirState {
+        wal_sample: WalSample { entries: vec![entry(2)], last_request: Some(entry(data.last_index)) },
+        looked_up_entries: (2..=data.last_index).map(entry).collect(),
+        ..data
+    }
+}
+
+#[test]
+fn requests_decide_what_a_compaction_has_erased() {
+    let own = with_requests(data(1, "ax"), 100);
+    let same_history = with_requests(data(2, "axXa|"), 100);
+    assert_eq!(own.relation_to(&same_history), contained(SameLastRequest));
+    assert_eq!(own.relation_to(&with_requests(data(2, "aaaa|"), 900)), Unknown);
+
+    let not_looked_up = DataDirState { looked_up_entries: Vec::new(), ..same_history };
+    assert_eq!(own.relation_to(&not_looked_up), Unknown);
+    assert_eq!(not_looked_up.plan_entry_lookup([&own]).unwrap().indexes, [3]);
+}
+
+#[test]
+fn other_requests_overrule_overwritten_keys() {
+    let own = with_requests(data(1, "aaa"), 100);
+    let kept = with_requests(data(2, "aaaaaa|"), 900);
+    assert_eq!(own.relation_to(&kept), Unknown);
+    assert!(!own.may_be_peer_of(&kept));
+}
+
+#[test]
+fn the_same_last_request_is_not_always_a_proof() {
+    let own = || with_requests(data(1, "ax"), 100);
+    let kept = || with_requests(data(2, "axXa|"), 100);
+    let damage = || vec!["log: crc mismatch".to_owned()];
+    let mut mixed = own();
+    mixed.wal_sample.entries[0].request = 902;
+
+    for (case, own, kept) in [
+        ("its earlier entries are of another history", mixed, kept()),
+        ("its WAL is corrupt", DataDirState { damage: damage(), ..own() }, kept()),
+        ("its database is ahead of its WAL", DataDirState { consistent_index: 4, ..own() }, kept()),
+        ("it has v2 data", DataDirState { v2_data: true, ..own() }, kept()),
+        ("it was restored", DataDirState { restored: true, ..own() }, kept()),
+        ("the other WAL is corrupt", own(), DataDirState { damage: damage(), ..kept() }),
+        ("the other cluster has another ID", own(), DataDirState { cluster: Some(Id(8)), ..kept() }),
+    ] {
+        assert_eq!(own.relation_to(&kept), Unknown, "{case}");
+    }
+
+    assert_eq!(own().relation_to(&with_requests(data(2, "ayz"), 100)), Diverged);
 }

@@ -47,6 +47,8 @@ pub enum OtherLoss {
     OtherHistory(Vec<String>),
     /// Nothing shows whether the kept data has all writes of these hosts.
     NotCompared(Vec<String>),
+    /// The same, but their old data directories are kept.
+    KeptUncompared(Vec<String>),
     /// The same, but the recovery saves their data as a backup.
     SavedUncompared(Vec<String>),
     /// Somebody has taken these hosts back to an earlier state, and the recovery reverts that.
@@ -76,6 +78,7 @@ impl OtherLoss {
             self,
             Self::OtherHistory(_)
                 | Self::NotCompared(_)
+                | Self::KeptUncompared(_)
                 | Self::SavedUncompared(_)
                 | Self::StepBack(_)
                 | Self::Superseded(_)
@@ -118,9 +121,22 @@ impl Loss {
         Self { revisions: highest.saturating_sub(revision), ..Self::default() }
     }
 
-    /// Nothing is lost, and nothing may be. Only such a recovery is chosen without the operator.
+    /// Nothing is lost, and nothing may be.
     pub fn is_nothing(&self) -> bool {
         *self == Self::default()
+    }
+
+    /// No write is known to be missing afterwards, and data that may have one is saved as a backup first. Only such a
+    /// recovery is chosen without the operator.
+    pub fn is_nothing_or_saved(&self) -> bool {
+        self.without_saved().is_nothing()
+    }
+
+    #[must_use]
+    pub fn without_saved(&self) -> Self {
+        let mut rest = self.clone();
+        rest.other.retain(|other| !matches!(other, OtherLoss::SavedUncompared(_)));
+        rest
     }
 
     /// Whether it ends a history that may be the one that the operator wants.

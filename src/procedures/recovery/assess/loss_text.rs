@@ -40,6 +40,7 @@ impl Loss {
             _ if self.other.contains(&OtherLoss::V2Data) => "loses all data of the v2 API",
             _ if self.needs_choice() => "ends another history",
             None if self.entries == 0 => "loses nothing",
+            _ if self.is_nothing_or_saved() => "saves unverified data first",
             Some(OtherLoss::SinceBackup { .. } | OtherLoss::AfterRevision(_)) => "loses any later writes",
             Some(OtherLoss::SinceBootstrap { .. } | OtherLoss::SinceRollback(_)) => "loses the current data",
             Some(OtherLoss::UnreadablePages) => "loses unreadable keys",
@@ -87,6 +88,9 @@ impl Loss {
             OtherLoss::OtherHistory(hosts) => format!("the writes of another history on {}", list(hosts)),
             OtherLoss::NotCompared(hosts) => {
                 format!("any writes that exist only on {} (cannot be compared)", list(hosts))
+            }
+            OtherLoss::KeptUncompared(hosts) => {
+                format!("any writes that exist only on {} (cannot be compared, so the old data is kept)", list(hosts))
             }
             OtherLoss::SavedUncompared(hosts) => {
                 format!("any writes that exist only on {} (saved as a backup)", list(hosts))

@@ -42,7 +42,6 @@ pub const FULL_RECOVERY: &str = "recover-full";
 
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::{Id, Member};
-use crate::etcd_files::key_sample::KeySample;
 use crate::op::data_dir::DataDirState;
 use crate::op::{self, CallError, Observations, Query, QueryResult};
 
@@ -109,11 +108,10 @@ impl<'a> Assessment<'a> {
             let (host, Ok(data_dir)) = &self.hosts[index] else { continue };
             let in_place = self.data_dirs().read.into_iter().map(|(_, other)| other);
             let superseded = self.superseded().map(|(_, old)| old);
-            let samples = look_up(observations, host, data_dir, in_place.chain(superseded));
+            let others: Vec<&DataDirState> = in_place.chain(superseded).collect();
 
-            if let (_, Ok(data_dir)) = &mut self.hosts[index] {
-                data_dir.samples.extend_from_slice(samples);
-            }
+            let sampled = add_lookups(observations, host, data_dir, &others);
+            self.hosts[index].1 = Ok(sampled);
         }
         self
     }
@@ -232,16 +230,28 @@ pub fn read_data_dir<'a>(observations: &'a Observations, host: &str) -> QueryRes
     }
 }
 
-/// The samples that `data_dir` needs to be compared with older data. After a failed lookup, that comparison gives no
-/// proof.
-pub fn look_up<'o, 'd>(
-    observations: &'o Observations,
+/// Returns `data_dir` with the samples that it needs to be compared with older data. After a failed lookup, that
+/// comparison gives no proof.
+pub fn add_lookups(
+    observations: &Observations,
     host: &str,
     data_dir: &DataDirState,
-    others: impl IntoIterator<Item = &'d DataDirState>,
-) -> &'o [KeySample] {
-    let Some(lookup) = data_dir.plan_lookup(others) else { return &[] };
-    observations.query_host(host, lookup).map_or(&[], Vec::as_slice)
+    others: &[&DataDirState],
+) -> DataDirState {
+    let mut sampled = data_dir.clone();
+
+    if let Some(lookup) = sampled.plan_lookup(others.iter().copied()) {
+        // The keys usually decide, and cost less to read than a whole WAL.
+        let Ok(samples) = observations.query_host(host, lookup) else { return sampled };
+        sampled.samples.extend_from_slice(samples);
+    }
+
+    if let Some(lookup) = sampled.plan_entry_lookup(others.iter().copied())
+        && let Ok(entries) = observations.query_host(host, lookup)
+    {
+        sampled.looked_up_entries.extend_from_slice(entries);
+    }
+    sampled
 }
 
 fn to_strings(hosts: &[&str]) -> Vec<String> {

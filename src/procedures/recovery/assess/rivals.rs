@@ -173,16 +173,16 @@ impl<'a> Assessment<'a> {
         }
     }
 
-    /// The possible loss on those hosts that are no rivals, but whose data could not be compared with `kept`.
-    pub fn unverified_loss(
+    /// The hosts that are no rivals, but whose data could not be compared with `kept`.
+    pub(super) fn list_uncompared_hosts(
         &self,
         kept: &DataDirState,
         counts: impl Fn(&str, &DataDirState) -> bool,
-    ) -> Option<OtherLoss> {
+    ) -> Vec<String> {
         let hosts = self.data_dirs().hosts(|host, data_dir| {
             counts(host, data_dir) && self.judge_replacement(data_dir, kept) == Replacement::Unverified
         });
-        (!hosts.is_empty()).then(|| OtherLoss::NotCompared(super::to_strings(&hosts)))
+        super::to_strings(&hosts)
     }
 
     /// The refusal to choose the data on this host for the operator, if it has rivals.
@@ -203,7 +203,11 @@ impl<'a> Assessment<'a> {
         counts: impl Fn(&str, &DataDirState) -> bool,
     ) -> Vec<OtherLoss> {
         let mut losses: Vec<OtherLoss> = self.rivals_among(kept, &counts).into_iter().map(Rival::loss).collect();
-        losses.extend(self.unverified_loss(kept, counts));
+
+        let uncompared = self.list_uncompared_hosts(kept, counts);
+        if !uncompared.is_empty() {
+            losses.push(OtherLoss::KeptUncompared(uncompared));
+        }
 
         let not_contained = self.superseded().filter(|(_, old)| old.relation_to(kept).proof().is_none());
         let hosts: Vec<String> = not_contained.map(|(host, _)| host.to_owned()).collect();

@@ -14,8 +14,21 @@ pub struct Start {
     pub stopped: Vec<String>,
     /// Those of them whose fence is lifted.
     pub unfenced: Vec<String>,
+    /// Those of them whose data is saved first, because nothing shows that the leader has all its writes.
+    pub uncompared: Vec<String>,
     pub loss: Loss,
     pub outcome: Result<StartedQuorum, StartObstacle>,
+}
+
+impl Start {
+    /// The loss if the data in [`Self::uncompared`] is not saved.
+    pub fn loss_without_backup(&self) -> Loss {
+        let mut loss = self.loss.without_saved();
+        if !self.uncompared.is_empty() {
+            loss.other.push(OtherLoss::NotCompared(self.uncompared.clone()));
+        }
+        loss
+    }
 }
 
 /// The quorum that a start restores.
@@ -103,6 +116,7 @@ impl Assessment<'_> {
             Err(obstacle) => Err(obstacle),
         };
 
+        let mut uncompared = Vec::new();
         if let Some((_, newest)) = data_dirs.newest() {
             if let (Some(found), Some(last)) = (newest.cluster, self.history.last_cluster)
                 && found != last
@@ -110,11 +124,16 @@ impl Assessment<'_> {
                 loss.other.push(OtherLoss::NotLastCluster { found, last });
             }
 
-            // The leader overwrites the data of a member that is behind.
+            // The leader overwrites the data of a member that is behind, also if that member already waits for it.
+            let brings_leader = !self.quorum_runs();
             let is_overwritten = |host: &str, data_dir: &DataDirState| {
-                is_started(host, data_dir) && data_dir.last_index < newest.committed()
+                let meets_leader = is_started(host, data_dir) || (brings_leader && will_run(host, data_dir));
+                meets_leader && data_dir.last_index < newest.committed()
             };
-            loss.other.extend(self.unverified_loss(newest, is_overwritten));
+            uncompared = self.list_uncompared_hosts(newest, is_overwritten);
+        }
+        if !uncompared.is_empty() {
+            loss.other.push(OtherLoss::SavedUncompared(uncompared.clone()));
         }
 
         let mut running = data_dirs.hosts(|host, data_dir| will_run(host, data_dir) && !data_dir.fenced);
@@ -123,6 +142,7 @@ impl Assessment<'_> {
             running: to_strings(&running),
             stopped: to_strings(&data_dirs.hosts(is_started)),
             unfenced: to_strings(&to_unfence),
+            uncompared,
             loss,
             outcome,
         }

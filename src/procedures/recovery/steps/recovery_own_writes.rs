@@ -7,7 +7,7 @@ use crate::cluster::observed::{LastKnownState, MemberHealth, Observed};
 use crate::host::service::cold_copy;
 use crate::op::data_dir::Relation;
 use crate::op::{self, DataDirState, Observations};
-use crate::procedures::recovery::assess::{Footprint, look_up, read_data_dir};
+use crate::procedures::recovery::assess::{Footprint, add_lookups, read_data_dir};
 use crate::step::{Action, ActionKind, Effects, Output, Probe, Risk, StepContext};
 
 /// Determines whether a host outside the serving cluster has writes that the cluster lacks. Read-only.
@@ -32,6 +32,7 @@ const OUTPUT: &[Output] = &[
     Output::bool("unverified", "The comparison found neither such writes nor evidence that there are none."),
     Output::bool("unreadable", "The host has data that can be neither compared nor saved."),
     Output::bool("with_wal", "Some of them may be only in the WAL, and the host has the disk space for an archive."),
+    Output::bool("omits_wal", "Some of them may be only in the WAL, which cannot be archived."),
     Output::text("database", "The path of the database."),
     Output::text("cluster_id", "The cluster ID of the data in hex."),
 ];
@@ -63,6 +64,7 @@ impl Action for RecoveryOwnWrites {
             "unverified": matches!(comparison, OwnWrites::Possible(_)),
             "unreadable": matches!(comparison, OwnWrites::Unreadable),
             "with_wal": with_wal,
+            "omits_wal": !with_wal && found.is_some_and(|data_dir| data_dir.unapplied > 0),
             "database": found.and_then(|data_dir| data_dir.data_dir.as_ref()).map(|path| format!("{path}/member/snap/db")),
             "cluster_id": found.and_then(|data_dir| data_dir.cluster.or(self.known.cluster_id)),
         }))
@@ -137,10 +139,7 @@ fn read_serving_data(older: &DataDirState, observed: &Observed, observations: &O
         return DataDirState::default();
     };
     let Ok(kept) = read_data_dir(observations, host) else { return DataDirState::default() };
-
-    let mut sampled = kept.clone();
-    sampled.samples.extend_from_slice(look_up(observations, host, kept, [older]));
-    sampled
+    add_lookups(observations, host, kept, &[older])
 }
 
 /// Whether the host's database was read, or its query has not run yet.

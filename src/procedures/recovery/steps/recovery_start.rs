@@ -33,6 +33,8 @@ const OUTPUT: &[Output] = &[
     Output::list("current", "All hosts but those with data from before a recorded recovery."),
     Output::list("unfenced", "The hosts whose fence will be lifted."),
     Output::number("seen", "The highest revision from the last check or the newest backup."),
+    Output::list("uncompared", "The hosts with intact data that may have writes which the leader lacks."),
+    Output::text("other_data_loss", "Like `data_loss`, but without the hosts in `uncompared`."),
     DATA_LOSS,
 ];
 
@@ -73,7 +75,9 @@ impl Action for RecoveryStart {
             "current": self.among.iter().filter(|host| !assessment.is_superseded_on(host)).collect::<Vec<_>>(),
             "unfenced": start.unfenced,
             "seen": assessment.recorded_revision(),
-            "data_loss": start.loss.summary(),
+            "uncompared": start.uncompared,
+            "other_data_loss": start.loss.without_saved().summary(),
+            "data_loss": start.loss_without_backup().summary(),
         }))
     }
 }

@@ -66,6 +66,11 @@ impl Listing {
     pub(super) fn is_nothing(&self) -> bool {
         self.segments.is_empty() && self.snaps.is_empty() && self.database.is_none()
     }
+
+    /// Whether anything but the database shows that a member has used this directory.
+    pub(super) fn has_raft_files(&self) -> bool {
+        !self.segments.is_empty() || !self.snaps.is_empty() || !self.received.is_empty() || self.other_log.is_some()
+    }
 }
 
 fn files(frame: &Frame, key: &str) -> Vec<(u64, String)> {

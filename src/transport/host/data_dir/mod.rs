@@ -16,6 +16,7 @@ mod tests;
 
 use super::HostCall;
 use crate::etcd_files::judge::Judged;
+use crate::etcd_files::summary;
 use crate::etcd_files::voters::Voters;
 use crate::etcd_files::wal::{self, Position, ReplayedLog, SegmentName, Snap, V2OnDisk, V2Paths};
 use crate::host::service::{ServiceState, manager};
@@ -72,7 +73,9 @@ impl HostCall<'_> {
         let log = service.storage.wal_dir.clone().unwrap_or_else(|| format!("{data}/member/wal"));
         let member = format!("{data}/member");
         let listing = self.list_files(&member, &log).await?;
-        data_dir.has_data &= !listing.is_nothing();
+        if listing.is_nothing() || self.is_left_by_failed_start(&member, &listing).await? {
+            data_dir.has_data = false;
+        }
 
         let mut has_no_snapshot = false;
         if data_dir.has_data {
@@ -107,6 +110,19 @@ impl HostCall<'_> {
             self.put_aside(&mut data_dir, &data, &service).await?;
         }
         Ok(data_dir)
+    }
+
+    /// etcd creates its database before it finds out that it can neither join nor bootstrap a cluster. Such a file has
+    /// never had a write.
+    async fn is_left_by_failed_start(&self, member: &str, listing: &Listing) -> Result<bool, CallError> {
+        let Some(size) = listing.database.filter(|_| !listing.has_raft_files()) else { return Ok(false) };
+        if size == 0 {
+            return Ok(true);
+        }
+
+        let is_unused = self.pages(&format!("{member}/snap/db"), size, summary::is_unused).await?;
+        // An unreadable database is reported as damage later.
+        Ok(is_unused.unwrap_or(false))
     }
 
     /// Reads one `member` directory, and adds the results to `data_dir`.

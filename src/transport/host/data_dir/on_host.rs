@@ -7,7 +7,7 @@ use crate::base::quote::join;
 use crate::etcd_files::judge::{Judged, Lookup, Task};
 use crate::etcd_files::key_sample::KeySample;
 use crate::etcd_files::summary::Summary;
-use crate::etcd_files::wal::SegmentName;
+use crate::etcd_files::wal::{EntryId, SegmentName};
 use crate::op::host::read_data_dir;
 use crate::op::host::script::Script;
 use crate::op::{self, CallError, Fault};
@@ -64,6 +64,7 @@ impl HostCall<'_> {
             covered: dir.snapshot_index(),
             database: if has_database { format!("{}/snap/db", dir.member) } else { String::new() },
             log: dir.log.to_owned(),
+            indexes: Vec::new(),
             segments: names.iter().map(ToString::to_string).collect(),
         };
         let response = self.run_reader(reader, task.to_argv()).await?;
@@ -84,13 +85,46 @@ impl HostCall<'_> {
     pub(in super::super) async fn sample_keys(&self, op: &op::SampleKeys) -> Result<Vec<KeySample>, CallError> {
         let member = format!("{}/member", op.data_dir);
         let listing = self.list_files(&member, &format!("{member}/wal")).await?;
-        let reader = find_reader(&listing.machine).ok_or_else(|| {
-            self.error(Fault::Unsupported, format!("this build has no reader for {}", listing.machine))
-        })?;
+        let reader = self.require_reader(&listing.machine)?;
 
         let lookup = Lookup { database: format!("{member}/snap/db"), revisions: op.revisions.clone() };
         let response = self.run_reader(reader, lookup.to_argv()).await?;
         serde_json::from_str(&response).map_err(|_| self.error(Fault::InvalidResponse, "the reader returned no result"))
+    }
+
+    pub(in super::super) async fn look_up_entries(&self, op: &op::LookUpEntries) -> Result<Vec<EntryId>, CallError> {
+        let member = format!("{}/member", op.data_dir);
+        let log = op.wal_dir.clone().unwrap_or_else(|| format!("{member}/wal"));
+        let listing = self.list_files(&member, &log).await?;
+        let reader = self.require_reader(&listing.machine)?;
+
+        // etcd may have purged the segments of some indexes.
+        let names: Vec<SegmentName> = listing.segments.keys().copied().collect();
+        let find_segment = |index: &u64| names.iter().rposition(|name| name.index <= *index);
+        let Some(first) = op.indexes.iter().filter_map(find_segment).min() else { return Ok(Vec::new()) };
+
+        // The WAL is read to its end, because a later leader may have replaced the entries or the whole database.
+        let task = Task {
+            // Nothing has to be applied, so no request is decoded.
+            covered: u64::MAX,
+            log,
+            indexes: op.indexes.clone(),
+            segments: names[first..].iter().map(ToString::to_string).collect(),
+            ..Task::default()
+        };
+        let response = self.run_reader(reader, task.to_argv()).await?;
+        let judged: Judged = serde_json::from_str(&response)
+            .map_err(|_| self.error(Fault::InvalidResponse, "the reader returned no result"))?;
+
+        match judged.log_damage {
+            Some(damage) => Err(self.error(Fault::InvalidResponse, format!("failed to read the WAL: {damage}"))),
+            None => Ok(judged.log.sample.entries),
+        }
+    }
+
+    fn require_reader(&self, architecture: &str) -> Result<&'static [u8], CallError> {
+        find_reader(architecture)
+            .ok_or_else(|| self.error(Fault::Unsupported, format!("this build has no reader for {architecture}")))
     }
 
     /// The output is empty if the reader cannot run.

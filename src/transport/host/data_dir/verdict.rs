@@ -29,6 +29,7 @@ pub(super) fn fill(data_dir: &mut DataDirState, dir: &MemberDir<'_>, judged: &Ju
     data_dir.restored = dir.listing.snaps.keys().any(|name| name.term == FIRST_TERM);
     data_dir.term = log.state.term;
     data_dir.term_starts.clone_from(&log.term_starts);
+    data_dir.wal_sample.clone_from(&log.sample);
     data_dir.commit = log.state.commit;
     data_dir.wal_end = WalEnd {
         segment: format!("{}/{}", dir.log, log.end.0),
