@@ -19,6 +19,9 @@ parameters:
     type: text
     default: "'locks'"
     help: "The leases to revoke before clients connect: locks (recognized leader keys and locks, if writes may be lost), all or none."
+  thaw: {type: host, many: true, default: "${{ [] }}", help: The hosts that an earlier recovery has left frozen.}
+  control_planes: {type: host, many: true, default: "${{ [] }}", help: The hosts whose control plane an earlier recovery has left stopped.}
+  start_clients: {type: bool, default: false, help: An earlier recovery has left the clients stopped.}
 facts:
   copies: {hosts: "${{ inventory.alive }}", do: {etcd.survey: {old_data_of: "${{ of_cluster }}"}}}
   plane: {do: {control_plane.inspect: {among: "${{ inventory.alive }}"}}}
@@ -38,7 +41,8 @@ let:
   replaced: ${{ found | rejectattr('empty') | map(attribute='host') | list }}
   swapped: ${{ back | reject('in', facts.old.joiners) | list }}
   with_log: ${{ found | selectattr('beside_log') | map(attribute='host') | select('in', swapped) | list }}
-  usable: ${{ facts.copies.all | selectattr('intact') | selectattr('voter') | rejectattr('blank') | map(attribute='host') | list }}
+  same_cluster: ${{ facts.copies.all | selectattr('cluster_id', 'eq', facts.old.cluster_id) | list }}
+  usable: ${{ same_cluster | selectattr('intact') | selectattr('voter') | rejectattr('blank') | map(attribute='host') | list }}
   ready: ${{ usable | reject('in', back) | list }}
 requires:
   - old_copies:
@@ -117,6 +121,9 @@ steps:
         expect: [{service: {running: true}}]
         within: 2m
       - {id: verify, do: {wait: {}}, expect: [{cluster: {quorum: true, leader: true}}], within: 5m}
+  - id: release
+    include: parts/release-holds
+    with: {thaw: "${{ thaw }}", control_planes: "${{ control_planes }}", start_clients: "${{ start_clients }}"}
   - id: control_plane
     when: facts.plane.hosts | length > 0
     include: parts/await-control-plane

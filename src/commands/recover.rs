@@ -21,13 +21,16 @@ use serde_json::json;
 
 use self::survey::Survey;
 use crate::base::duration::Span;
+use crate::cluster::member::Id;
+use crate::cluster::observed::Observed;
 use crate::connect::RealTransport;
 use crate::playground::drill;
 use crate::procedures::recovery::method::{Flag, Method};
 use crate::session::act::{non_empty_parameters, plan_and_run_on};
 use crate::session::act_options::{ActOptions, Parameters};
 use crate::session::settings::Settings;
-use crate::session::{Context, Exit, Failure};
+use crate::session::takeover::FailedRecoveries;
+use crate::session::{Context, Exit, Failure, runs};
 use crate::ui::{Format, can_prompt};
 
 /// The time limit for reading and verifying a backup.
@@ -108,6 +111,10 @@ pub struct RecoverArgs {
     #[arg(long, value_name = "HOST", value_delimiter = ',', num_args = 0.., group = "method")]
     #[arg(help_heading = "Recovery methods")]
     pub put_back: Option<Vec<String>>,
+    /// With --put-back, the cluster ID of the old data, if another cluster may have newer data
+    #[arg(long, value_name = "ID", requires = "put_back")]
+    #[arg(help_heading = "Recovery methods")]
+    pub of_cluster: Option<Id>,
     /// Back up the rebuilt survivor, then restore all members from that backup with a new cluster ID
     #[arg(long)]
     #[arg(help_heading = "Flags for --force-new-cluster")]
@@ -196,6 +203,16 @@ impl Restorer<'_> {
         plan_and_run_on(self.context, self.options, self.settings, self.transport, runbook, parameters).await?;
         Ok(Exit::Done)
     }
+
+    /// The parameters that resume what unfinished recoveries have paused.
+    async fn list_pending_releases(&self) -> Parameters {
+        let Self { context, options, settings, transport, .. } = *self;
+        let cluster = &settings.cluster;
+
+        let runs = runs::load_known_runs(context, cluster, &Observed::default(), &options.dead, transport).await;
+        let attempts = FailedRecoveries::read(context, cluster, &runs, transport).await;
+        non_empty_parameters(attempts.list_releases(|host| !options.dead.contains(host)))
+    }
 }
 
 /// `survey`: the one from which the menu has offered this method.
@@ -223,7 +240,9 @@ async fn run_method(
         Method::Start => restorer.act("recover-start", &Parameters::new()).await,
         Method::PutBack { hosts, of_cluster } => {
             let hosts = (!hosts.is_empty()).then(|| hosts.join(","));
+            let of_cluster = of_cluster.or(args.of_cluster);
             parameters.extend(non_empty_parameters([("hosts", json!(hosts)), ("of_cluster", json!(of_cluster))]));
+            parameters.extend(restorer.list_pending_releases().await);
             restorer.act("recover-put-back", &parameters).await
         }
         Method::Survivor(host) => {

@@ -34,7 +34,10 @@ pub fn question(choices: &Choices) -> &'static str {
 
 /// The label and the loss of each possible option.
 pub fn menu_rows(choices: &Choices) -> Vec<(String, String)> {
-    let row = |choice: &Choice| (choice.label.clone(), choice.loss.headline() + mark(choices, choice));
+    let row = |choice: &Choice| {
+        let label = choice.menu_label.as_ref().unwrap_or(&choice.label);
+        (label.clone(), choice.loss.headline() + mark(choices, choice))
+    };
     choices.offered().map(row).collect()
 }
 

@@ -73,7 +73,7 @@ fn old_data_of_another_cluster_than_the_last_returns_only_if_that_is_named() {
         ..Asked::default()
     };
     let refusal = asked(json!({})).refused(&world, &cluster, "cluster f00d may have newer data");
-    let named = format!("of_cluster={}", id.unwrap());
+    let named = format!("--of-cluster {}", id.unwrap());
     assert!(refusal.hint.as_ref().unwrap().contains(&named), "{refusal:?}");
     let plan = asked(json!({"of_cluster": id})).planned(&world, &cluster);
     assert!(saw(&plan, "old_copies").contains(".1 on etcd-1"), "{}", saw(&plan, "old_copies"));

@@ -140,7 +140,7 @@ fn old_data_that_may_not_be_the_newest_is_not_recommended() {
         cluster.given(&[On(vec![2, 3], Stop), Write(0)]);
 
         let plan = cluster.testbed.run(0, &["recover", "--plan"]).output;
-        assert!(plan.contains("recover-put-back --set of_cluster=") && !plan.contains("recover --put-back"), "{plan}");
+        assert!(plan.contains("recover --put-back") && plan.contains("--of-cluster"), "{plan}");
         cluster.given(&[FollowAdvice(0)]);
     });
 }

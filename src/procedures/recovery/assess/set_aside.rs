@@ -23,6 +23,16 @@ impl<'a> OldData<'a> {
     pub fn hosts(&self) -> Vec<&'a str> {
         self.directories.iter().map(|(host, _)| *host).collect()
     }
+
+    /// Whether a voter that keeps its data has removed one of the members that would return, and would reject it.
+    pub fn revives_removed_member(&self, data_dirs: &DataDirs<'_>) -> bool {
+        let hosts = self.hosts();
+        data_dirs.read.iter().any(|(host, kept)| {
+            let is_kept_voter = kept.is_intact_voter() && kept.cluster == Some(self.cluster) && !hosts.contains(host);
+            let mut returning = self.directories.iter().filter_map(|(_, old)| old.member);
+            is_kept_voter && returning.any(|member| kept.removed.contains(&member))
+        })
+    }
 }
 
 impl Assessment<'_> {
@@ -105,11 +115,16 @@ impl<'a> DataDirs<'a> {
         cluster: Id,
         may_return: impl Fn(&str) -> bool,
     ) -> Option<Vec<(&'a str, &'a SetAsideData)>> {
-        let has_quorum_in_place = self.newest().is_some_and(|(_, newest)| self.quorum(newest).is_some());
+        // An interrupted restore has left its data on some hosts, and the old data on the others.
+        let is_restore_unused = self.states().any(|data_dir| is_unused_restore(data_dir, cluster))
+            && self.find_other_cluster_in_use(cluster).is_none();
+        let has_quorum_in_place =
+            !is_restore_unused && self.newest().is_some_and(|(_, newest)| self.quorum(newest).is_some());
 
         let mut directories = Vec::new();
         for &(host, data_dir) in &self.read {
-            if !may_return(host) || !can_be_replaced(data_dir, has_quorum_in_place) {
+            let is_replaceable = is_unused_restore(data_dir, cluster) || can_be_replaced(data_dir, has_quorum_in_place);
+            if !may_return(host) || !is_replaceable {
                 continue;
             }
             // The newest directory comes first.
@@ -175,7 +190,9 @@ impl<'a> DataDirs<'a> {
 
         // A manual copy may carry the time at which it was copied, so all data of the other cluster must be older.
         let oldest_change = self.old_data().filter(|old| old.cluster == Some(cluster)).map(|old| old.modified).min();
-        let later = self.old_data().find(|old| old.cluster != Some(cluster) && Some(old.modified) >= oldest_change)?;
+        // A directory that a restore has only staged has no writes of its own.
+        let mut used = self.old_data().filter(|old| !old.is_staged());
+        let later = used.find(|old| old.cluster != Some(cluster) && Some(old.modified) >= oldest_change)?;
         later.cluster
     }
 
@@ -207,6 +224,12 @@ impl<'a> DataDirs<'a> {
     pub(super) fn old_data(&self) -> impl Iterator<Item = &'a SetAsideData> {
         self.read.iter().flat_map(|(_, data_dir)| &data_dir.set_aside)
     }
+}
+
+/// Whether etcdops has restored this data in place of that of `cluster`, and etcd has not served it.
+fn is_unused_restore(data_dir: &DataDirState, cluster: Id) -> bool {
+    let is_unused = data_dir.restored && !data_dir.has_served() && data_dir.fenced;
+    is_unused && data_dir.has_unit && data_dir.cluster != Some(cluster)
 }
 
 /// Whether old data may take the place of this data directory.

@@ -117,7 +117,7 @@ fn refuse_uncertain_order(candidates: &[OldData<'_>]) -> Verdict {
 pub fn put_back_command(of: Option<Id>, hosts: &[&str]) -> String {
     let hosts = quote(&hosts.join(","));
     match of {
-        Some(of) => format!("etcdops run recover-put-back --set of_cluster={of} --set hosts={hosts}"),
+        Some(of) => format!("etcdops recover --put-back {hosts} --of-cluster {of}"),
         None => format!("etcdops recover --put-back {hosts}"),
     }
 }

@@ -15,9 +15,12 @@ pub struct Choice {
     pub method: Method,
     /// The complete description.
     pub what: String,
-    /// The row of the menu: `Rebuild from etcd-1 (force-new-cluster)`.
+    /// A short imperative: `Rebuild from etcd-1 (force-new-cluster)`.
     #[serde(skip)]
     pub label: String,
+    /// Replaces the label in the menu, where it has to differ from the full recovery with the same method.
+    #[serde(skip)]
+    pub menu_label: Option<String>,
     /// A sentence that the label has no space for.
     #[serde(skip)]
     pub detail: Option<String>,
@@ -72,6 +75,7 @@ impl Choice {
             method,
             what: label.clone(),
             label,
+            menu_label: None,
             detail: None,
             command,
             loss: Loss::default(),

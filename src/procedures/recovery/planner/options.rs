@@ -2,6 +2,7 @@
 
 use super::states::{Data, MemberCondition, Process, Reach, Service, Situation};
 use super::{Basis, Choice, Impasse, Obstacle, Planner};
+use crate::base::humanize::format_count;
 use crate::base::quote::quote;
 use crate::op::data_dir::DataDirState;
 use crate::procedures::recovery::assess::text::{dead_flags, list, peer_urls_gone, without_flags};
@@ -27,7 +28,7 @@ impl Planner<'_> {
             _ => self.list_data_in_place(assessment, situation, can_start),
         };
         let has_data = all.iter().any(|choice| choice.can_complete);
-        all.extend(self.assess_put_back().old_data(None, |_| true).into_iter().map(offer_put_back));
+        all.extend(self.list_old_data());
         all.extend(self.list_backups(assessment, situation, has_data));
 
         // A quorum that is only fenced still has all data.
@@ -48,6 +49,13 @@ impl Planner<'_> {
             all.extend(offer_salvage(assessment));
         }
         all
+    }
+
+    fn list_old_data(self) -> Vec<Choice> {
+        let assessment = self.assess_put_back();
+        let mut found = assessment.old_data(None, |_| true);
+        found.retain(|old| !old.revives_removed_member(&assessment.data_dirs()));
+        found.into_iter().map(offer_put_back).collect()
     }
 
     /// Whether the state of the cluster calls for this option.
@@ -188,7 +196,10 @@ impl Planner<'_> {
 
         let command = format!("etcdops recover --force-new-cluster {}{}", quote(host), dead_flags(&dead));
         let label = format!("Rebuild from {host} (force-new-cluster)");
+        let rejoining = situation.names(|member| member.votes() && member.reach == Reach::Reachable);
+        let members = format_count(rejoining.len().max(1) as u64, "member", "members");
         Choice {
+            menu_label: Some(format!("force-new-cluster only ({members})")),
             loss: assessment.survivor_loss(data_dir),
             refused: obstacle.map(|obstacle| Obstacle::Survivor { host: host.to_owned(), obstacle }),
             starts: vec![host.to_owned()],

@@ -47,7 +47,12 @@ fn except(hosts: &[String], left_out: &[String]) -> Vec<String> {
 impl Sequence {
     /// The row of the menu.
     pub fn label(&self) -> String {
-        match (self.voters.len(), self.size) {
+        let voters = self.voters.len();
+        if matches!(self.method, Some(Method::Survivor(_))) && voters > 1 {
+            return format!("force-new-cluster, back to {voters} members");
+        }
+
+        match (voters, self.size) {
             (0, 0) | (1, 1) => "Recover fully and take a backup".to_owned(),
             (voters, size) if voters == size => format!("Recover fully, to {size} members"),
             (voters, size) => format!("Recover {voters} of {size} members"),

@@ -51,8 +51,8 @@ const OUTPUT: &[Output] = &[
         "The revision to which the newest old data is raised. 0: all old data returns as it is.",
     ),
     Output::list("joiners", "The hosts that join the raised member instead of using their own old data."),
+    Output::text("cluster_id", "The cluster ID of the old data in hex."),
     Output::text("member_id", "The ID of the raised member in hex."),
-    Output::text("cluster_id", "Its cluster ID in hex."),
     Output::text("name", "Its name."),
     Output::text("peer_url", "Its peer URL."),
     Output::number("commit", "Its commit index."),
@@ -96,6 +96,7 @@ impl Action for RecoveryPutBack {
             "data_loss": found.first().map(|old| old.loss.summary()).unwrap_or_default(),
         });
         let Some(old) = found.first() else { return Ok(output) };
+        output["cluster_id"] = json!(old.cluster.to_string());
 
         let has_stale_caches = old.directories.iter().any(|(_, data)| data.kubernetes) && !old.loss.is_nothing();
         let raised = if has_stale_caches && self.raise { RaisedMember::choose(old) } else { None };
@@ -182,7 +183,6 @@ impl<'a> RaisedMember<'a> {
         output["raise_to"] = json!(raise_to);
         output["joiners"] = json!(joiners);
         output["member_id"] = json!(member.id.to_string());
-        output["cluster_id"] = json!(old.cluster.to_string());
         output["name"] = json!(member.name);
         output["peer_url"] = json!(member.peer_urls.first());
         output["commit"] = json!(data.commit);

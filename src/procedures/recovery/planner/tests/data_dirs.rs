@@ -423,7 +423,7 @@ fn old_data_of_the_newest_cluster_is_put_back_and_older_data_is_never_recommende
     let put_back = choices.all.iter().find(|choice| choice.method.name() == "put-back").unwrap();
     assert_eq!(put_back.loses(), "writes that only cluster 9 has, which may be newer");
     assert_contains(&put_back.what, "the old data of cluster 8 (revision 50, last written 1970-01-01 00:00 UTC)");
-    assert_contains(&put_back.command, "etcdops run recover-put-back --set of_cluster=8 --set hosts=");
+    assert_contains(&put_back.command, " --of-cluster 8");
     assert_eq!(choices.recommended, None, "a person decides");
 }
 

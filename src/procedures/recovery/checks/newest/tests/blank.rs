@@ -98,7 +98,7 @@ fn old_data_that_may_not_be_the_newest_returns_only_if_its_cluster_is_named() {
 
         let only_before = || [1, 2, 3].map(|number| vec![before(number)]);
         let saw = refused(judged(only_before(), None, Some("c1"), nothing()), "cluster c1 may have newer data");
-        assert!(saw.contains("--set of_cluster=c0 --set hosts=etcd-1,etcd-2,etcd-3"), "{saw}");
+        assert!(saw.contains("--put-back etcd-1,etcd-2,etcd-3 --of-cluster c0"), "{saw}");
         let damaged = DataDirState { damage: vec!["database: page 7".to_owned()], ..member_data(4, 9, (2, 9), 2) };
         refused(judged(only_before(), None, None, damaged), "cluster c1 may have newer data");
         let restored = DataDirState { damage: vec!["log: page 7".to_owned()], ..member_data(4, 5, (1, 5), 1) };
@@ -107,7 +107,7 @@ fn old_data_that_may_not_be_the_newest_returns_only_if_its_cluster_is_named() {
         let rest_of_newer = [vec![after(1), before(1)], vec![before(2)], vec![before(3)]];
         refused(judged(rest_of_newer, None, None, nothing()), "cluster c1 may have newer data");
         let unclear = [vec![copied_by_hand(1), after(1)], vec![after(2), before(2)], vec![after(3), before(3)]];
-        let saw = refused(judged(unclear, None, None, nothing()), "of_cluster=c0");
-        assert!(saw.contains("of_cluster=c1"), "{saw}");
+        let saw = refused(judged(unclear, None, None, nothing()), "--of-cluster c0");
+        assert!(saw.contains("--of-cluster c1"), "{saw}");
     });
 }
