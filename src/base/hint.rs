@@ -2,6 +2,7 @@
 //! them and run them without parsing text.
 
 mod command;
+mod next_step;
 mod parse;
 #[cfg(test)]
 mod tests;
@@ -12,6 +13,7 @@ use std::ops::Add;
 use serde::Serialize;
 
 pub use self::command::{Command, etcdops};
+pub use self::next_step::NextStep;
 pub use self::parse::SUBCOMMANDS;
 use super::quote::quote;
 

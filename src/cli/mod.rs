@@ -13,6 +13,7 @@ mod scan;
 mod simulation;
 mod spellings;
 mod subcommands;
+mod trial;
 mod usage_errors;
 mod values;
 
@@ -26,13 +27,13 @@ use self::home::FollowUp;
 use crate::base::quote;
 use crate::commands::backups::BackupsCommand;
 use crate::session::settings::GlobalOptions;
-use crate::session::{Context, Exit, Failure, logins};
+use crate::session::{Context, Exit, Failure, logins, next_step};
 use crate::transport::host::login::{LoginRequests, Logins};
 use crate::transport::host::run_as_askpass;
 use crate::transport::trace;
 use crate::ui::{Format, OutputOptions, Ui, program_path};
 use scan::Scan;
-pub use simulation::{Simulated, simulate};
+pub use simulation::{Simulated, simulate, simulate_ctrl_c};
 use subcommands::{CliCommand, dispatch};
 
 /// Run etcd maintenance and recovery procedures over SSH
@@ -154,7 +155,7 @@ fn parse_and_run(mut argv: Vec<OsString>, for_monitoring: bool) -> Exit {
     };
 
     let (logins, requests) = Logins::new(attendance::detect(cli.may_change_cluster));
-    let context = Context::new(cli.global, logins);
+    let context = Context::new(cli.global, logins, trial::try_command);
     if let Some(path) = std::env::var(program_path::VARIABLE).ok().filter(|path| !path.is_empty()) {
         context.ui.set_program_path(path);
     }
@@ -213,7 +214,7 @@ fn execute(context: &Context, command: Option<&CliCommand>, requests: LoginReque
         })?;
     let work = Box::pin(async {
         match command {
-            Some(command) => Box::pin(dispatch(context, command)).await.map(FollowUp::End),
+            Some(command) => dispatch_and_advise(context, command).await.map(FollowUp::End),
             None => Box::pin(home::run(context)).await,
         }
     });
@@ -221,6 +222,14 @@ fn execute(context: &Context, command: Option<&CliCommand>, requests: LoginReque
     // Do not wait for blocking calls that may hang, such as DNS lookups.
     runtime.shutdown_background();
     result
+}
+
+/// Runs the command, and chooses the next step if it fails.
+async fn dispatch_and_advise(context: &Context, command: &CliCommand) -> Result<Exit, Failure> {
+    match Box::pin(dispatch(context, command)).await {
+        Ok(exit) => Ok(exit),
+        Err(failure) => Err(Box::pin(next_step::advise(context, failure)).await),
+    }
 }
 
 /// Reports panics as bugs, on one line with the source location.

@@ -3,8 +3,8 @@
 use std::ffi::OsString;
 use std::sync::Arc;
 
-use super::{Cli, Rejected, dispatch, parse};
-use crate::session::{Context, Exit, Failure};
+use super::{Cli, Rejected, dispatch_and_advise, parse, trial};
+use crate::session::{Context, Exit, Failure, signals};
 use crate::transport::Transport;
 use crate::transport::host::login::Logins;
 use crate::ui::screen::Screen;
@@ -33,8 +33,9 @@ pub async fn simulate(argv: &[String], cluster: Arc<dyn Transport>) -> Simulated
                 simulation: Some(cluster),
                 skips_password: false,
                 fleet: None,
+                try_command: Some(trial::try_command),
             };
-            Box::pin(dispatch(&context, &command)).await
+            dispatch_and_advise(&context, &command).await
         }
         Ok(_) => Err(Failure::usage("missing command")),
         Err(Rejected::Parser(error)) => Err(Failure::usage(error.to_string())),
@@ -44,5 +45,15 @@ pub async fn simulate(argv: &[String], cluster: Arc<dyn Transport>) -> Simulated
         failure.show(&ui);
         failure.exit
     });
+    if let Some(interrupt) = signals::find_interrupt() {
+        interrupt.reset();
+    }
     Simulated { exit, stdout: output.data(), stderr: output.talk() }
+}
+
+/// Interrupts the run of the command that is being simulated.
+pub fn simulate_ctrl_c() {
+    if let Some(interrupt) = signals::find_interrupt() {
+        interrupt.press();
+    }
 }

@@ -10,10 +10,12 @@ mod watch;
 
 use std::time::Duration;
 
+use self::preview::Preview;
 use self::round::{Rounds, examine};
 use crate::base::duration::Span;
 use crate::base::humanize::and_list;
 use crate::base::humanize::format_count;
+use crate::base::timeouts::Instant;
 use crate::findings::problem::{Code, Problem, Severity};
 use crate::observe::Evidence;
 use crate::observe::compare::Comparison;
@@ -22,7 +24,7 @@ use crate::procedures::health::notes::{self, Note};
 use crate::procedures::health::verdict::{ClusterVerdict, Health};
 use crate::procedures::health::{unchecked, unfenced};
 use crate::session::settings::Settings;
-use crate::session::{Context, Exit, Failure};
+use crate::session::{Context, Exit, Failure, next_step};
 use crate::transport::Transport;
 use crate::ui::cluster_flags::ClusterFlags;
 use crate::ui::{Format, fleet_view, health_view};
@@ -109,7 +111,9 @@ pub(crate) async fn run_with_suggestions(context: &Context) -> Result<(Exit, Vec
     let (settings, transport) = context.load_and_connect().await?;
     let timeout = settings.query_timeout();
     let mut rounds = Rounds::default();
-    let (evidence, health) = examine(context, &settings, &transport, timeout, &mut rounds, Mode::Once).await;
+    let deadline = Instant::now() + timeout.0;
+    let (evidence, mut health) = examine(context, &settings, &transport, timeout, &mut rounds, Mode::Once).await;
+    choose_next_step(context, &settings, &evidence, &mut health, deadline).await;
     show(context, &settings, &evidence, &health, &advice(context, &settings, &evidence, &health, &rounds), false);
     Ok((exit(context.ui.options.format, &health), with_flags(&health, &context.ui.cluster_flags()).problems()))
 }
@@ -122,7 +126,12 @@ async fn once(
     rounds: &mut Rounds,
     mode: Mode,
 ) -> Exit {
-    let (evidence, health) = examine(context, settings, transport, timeout, rounds, mode).await;
+    let deadline = Instant::now() + timeout.0;
+    let (evidence, mut health) = examine(context, settings, transport, timeout, rounds, mode).await;
+    if mode != Mode::Again {
+        choose_next_step(context, settings, &evidence, &mut health, deadline).await;
+    }
+
     if mode == Mode::Deep
         && let Some(same) = evidence.comparison.as_ref().and_then(same_data)
     {
@@ -131,6 +140,29 @@ async fn once(
     let notes = if mode == Mode::Again { Vec::new() } else { advice(context, settings, &evidence, &health, rounds) };
     show(context, settings, &evidence, &health, &notes, mode == Mode::Again);
     exit(context.ui.options.format, &health)
+}
+
+/// Replaces the advice for the first problem of a bad `health` if its command would be refused.
+async fn choose_next_step(
+    context: &Context,
+    settings: &Settings,
+    evidence: &Evidence,
+    health: &mut Health,
+    deadline: Instant,
+) {
+    let Some(first) = health.alerting().next().filter(|_| health.is_bad()).cloned() else { return };
+    if first.hint.command_to_run_now().is_none() {
+        return;
+    }
+
+    let preview = Preview::new(context, settings, true);
+    preview.show_message(evidence, health, "Checking the next step...");
+    let chosen = Box::pin(next_step::choose(context, &first.hint, deadline - Instant::now())).await;
+    preview.end();
+
+    if let Some(problem) = health.problems_mut().find(|problem| **problem == first) {
+        problem.hint = chosen;
+    }
 }
 
 /// The notes about a cluster. Only one of the inventory gets advice, and the playground is temporary.
@@ -184,12 +216,9 @@ fn show(context: &Context, settings: &Settings, evidence: &Evidence, health: &He
         }
         Format::Table if again => {
             let when = crate::base::clock::rfc3339(context.now());
-            ui.data(&format!("{when}\n{}\n", health_view::health_text(ui, cluster, observed, &health)));
+            ui.data(&format!("{when}\n{}\n", health_view::health_text(ui, cluster, observed, &health, notes)));
         }
-        Format::Table | Format::Yaml => {
-            let text = health_view::health_text(ui, cluster, observed, &health);
-            ui.data(&format!("{text}{}", health_view::notes_text(ui, notes)));
-        }
+        Format::Table | Format::Yaml => ui.data(&health_view::health_text(ui, cluster, observed, &health, notes)),
     }
 }
 

@@ -4,7 +4,7 @@ mod choice;
 
 use crate::session::act::ConfirmMode;
 use crate::session::inventory_change::UpdateMode;
-use crate::session::resume::{ResumeOptions, resume};
+use crate::session::resume::{ResumeOptions, resume, show_plan};
 use crate::session::{Context, Exit, Failure};
 
 #[derive(Clone, Debug, clap::Args)]
@@ -20,6 +20,9 @@ pub struct ResumeArgs {
     /// Update the endpoints in the inventory, even if the run has finished
     #[arg(long)]
     pub write_inventory: bool,
+    /// Show the remaining steps and exit
+    #[arg(long, conflicts_with_all = ["acknowledge", "write_inventory"])]
+    pub plan: bool,
     /// Skip confirmation (safety checks still apply)
     #[arg(long, short = 'y')]
     pub yes: bool,
@@ -27,6 +30,11 @@ pub struct ResumeArgs {
 
 pub async fn run(context: &Context, args: &ResumeArgs) -> Result<Exit, Failure> {
     let (run, from) = choice::find(context, args.run.as_deref(), args.from.clone()).await?;
+    if args.plan {
+        Box::pin(show_plan(context, run, from.is_some())).await?;
+        return Ok(Exit::Done);
+    }
+
     let options = ResumeOptions {
         from,
         acknowledge: args.acknowledge.as_deref(),

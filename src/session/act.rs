@@ -90,8 +90,11 @@ pub(crate) async fn plan_and_run_on(
     if !options.is_dry_run() {
         run_plan(context, options, settings, transport, &plan).await?;
     } else if let Err(refusal) = lock.and_then(|()| check_store(&plan)) {
+        if context.ui.is_trial() {
+            return Err(refusal);
+        }
         context.ui.warn(&format!("this plan cannot run now: {}", refusal.message));
-        refusal.hint.inspect(|hint| context.ui.hint(hint));
+        refusal.hint.inspect(|hint| context.ui.suggest_next_step(hint));
     }
     Ok(plan)
 }

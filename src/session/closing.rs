@@ -61,10 +61,12 @@ pub(crate) async fn report_outcome(
     ui.status(None);
 
     if ending.outcome != RunOutcome::Done {
-        return Err(failure_from_ending(
-            ending,
-            observed.as_ref().map(|observed| (plan.cluster.name.as_str(), observed)),
-        ));
+        let cluster = observed.as_ref().map(|observed| (plan.cluster.name.as_str(), observed));
+        let failure = failure_from_ending(ending, cluster);
+        return Err(match context.runs().load(&plan.run) {
+            Ok(stored) if failure.has_run_record => super::runs::advise_after_run(failure, &stored),
+            _ => failure,
+        });
     }
 
     super::runs::share_settled_hosts(context, plan, transport).await;
@@ -209,6 +211,7 @@ pub fn failure_from_ending(ending: RunResult, cluster: Option<(&str, &Observed)>
             Failure {
                 needs_new_plan: ending.is_auto_abandoned,
                 is_paused: ending.is_paused,
+                has_run_record: exit != Exit::Refused && !ending.is_paused,
                 ..Failure::new(exit, ending.headline)
             },
             Failure::cause,
@@ -219,7 +222,9 @@ pub fn failure_from_ending(ending: RunResult, cluster: Option<(&str, &Observed)>
 /// Whether clients are still served.
 fn describe_availability(cluster: &str, observed: &Observed) -> String {
     let model = observed.model();
-    match model.fault_tolerance().filter(|_| observed.member_list_known && !summary::is_unverified(observed)) {
+    let is_serving =
+        observed.member_list_known && !summary::is_unverified(observed) && summary::find_alarm(observed).is_none();
+    match model.fault_tolerance().filter(|_| is_serving) {
         Some(spare) => {
             let up = model.healthy_voters();
             let voters = model.voter_count();
@@ -275,6 +280,13 @@ mod tests {
         };
         assert_eq!(causes(&[true, true, false]), ["c is still serving: 2 of 3 voters up, can lose 0."]);
         assert!(causes(&[true, false, false])[0].starts_with("c has no quorum"));
+    }
+
+    #[test]
+    fn a_cluster_that_refuses_writes_is_not_called_serving() {
+        let mut full = observed(&[true; 3]);
+        full.members[1].alarms = Some(vec!["NOSPACE".to_owned()]);
+        assert_eq!(describe_availability("c", &full), "c refuses all writes (alarm NOSPACE): 3 of 3 members up.");
     }
 
     #[test]

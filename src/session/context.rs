@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use super::dirs;
+use super::next_step::TryCommand;
 use super::settings::{GlobalOptions, LoadedInventory};
 use crate::base::clock;
 use crate::engine::run::store::Store;
@@ -22,10 +23,12 @@ pub struct Context {
     pub skips_password: bool,
     /// The inventory, if this is one of the clusters of `--all`. Then only logins can prompt.
     pub fleet: Option<Arc<LoadedInventory>>,
+    /// Checks a command before it is suggested. `None`: this command is itself being checked.
+    pub try_command: Option<TryCommand>,
 }
 
 impl Context {
-    pub fn new(global: GlobalOptions, logins: Logins) -> Self {
+    pub fn new(global: GlobalOptions, logins: Logins, try_command: TryCommand) -> Self {
         Self {
             ui: Ui::for_cluster(global.output_options(), global.cluster_flags()),
             global,
@@ -33,6 +36,7 @@ impl Context {
             simulation: None,
             skips_password: false,
             fleet: None,
+            try_command: Some(try_command),
         }
     }
 

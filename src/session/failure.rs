@@ -5,7 +5,7 @@ use crate::base::machine::NeedsLinux;
 use crate::op::CallError;
 use crate::procedures::recovery::planner::HostFault;
 use crate::ui::Ui;
-use crate::ui::error_view::ErrorView;
+use crate::ui::error_view::{Details, ErrorView};
 
 /// The documented exit codes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -105,6 +105,8 @@ pub struct Failure {
     pub needs_new_plan: bool,
     /// The run waits at a manual step, and has not failed.
     pub is_paused: bool,
+    /// A run has ended with this failure, after it began its changes.
+    pub has_run_record: bool,
     /// A host that `--dead` names has responded.
     pub is_dead_host_alive: bool,
     /// The hosts that the checks of a plan have found unfit for etcd.
@@ -122,6 +124,7 @@ impl Failure {
             no_cluster: None,
             needs_new_plan: false,
             is_paused: false,
+            has_run_record: false,
             is_dead_host_alive: false,
             unfit_hosts: Box::default(),
         }
@@ -190,7 +193,13 @@ impl Failure {
             hint: hint.as_deref(),
             exhibit: self.snippet.as_deref(),
         };
-        if self.is_paused { ui.paused(view) } else { ui.error(view) }
+        match self.exit {
+            _ if self.is_paused => ui.paused(view),
+            // Its hint lists the correct forms of a command.
+            Exit::Usage => ui.error(view),
+            _ if self.has_run_record => ui.error_with_next_step(view, Details::InRunRecord),
+            _ => ui.error_with_next_step(view, Details::InVerboseOutput),
+        }
     }
 
     pub fn hint_text(&self) -> Option<String> {

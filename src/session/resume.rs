@@ -11,7 +11,9 @@ use super::closing::{InventoryUpdate, report_outcome};
 use super::inventory_change::{self, UpdateMode};
 use super::settings::Settings;
 use super::{Context, Exit, Failure, pins, secrets, signals};
+use crate::cluster::host::ClusterConfig;
 use crate::cluster::model::Model;
+use crate::connect::RealTransport;
 use crate::engine::event::{CallEnd, RunOutcome};
 use crate::engine::plan::types::Plan;
 use crate::engine::run::begin::{self, RunContext};
@@ -72,11 +74,7 @@ pub(crate) async fn resume(context: &Context, mut run: AdoptedRun, options: Resu
 
     // A manual step can take hours and reboot hosts, so the connections are opened after it.
     let acknowledged = manual_step::acknowledge(context, &run.stored, options.acknowledge).await?;
-    let settings = context.settings_for_run(&run.stored.plan.cluster).await?;
-    act::fill_inventory_commands(&mut run.stored.plan, &settings)?;
-    let transport = context.connect(&settings).await?;
-    // The inventory may have been corrected since, because the run lacked something.
-    let planned = std::mem::replace(&mut run.stored.plan.cluster, settings.cluster.clone());
+    let Reconnected { settings, transport, planned } = reconnect(context, &mut run).await?;
     let stored = &run.stored;
 
     if options.from.is_none()
@@ -112,6 +110,49 @@ pub(crate) async fn resume(context: &Context, mut run: AdoptedRun, options: Resu
     conclude(context, &stored.plan, &transport, ending, inventory).await
 }
 
+/// Shows what a resume would do, or why it would be refused. `is_from_host`: the journal is a host's copy.
+pub(crate) async fn show_plan(context: &Context, mut run: AdoptedRun, is_from_host: bool) -> Result<(), Failure> {
+    if run.stored.state.ended == Some(RunOutcome::Done) {
+        context.ui.info(&describe_finished(&run.stored));
+        return Ok(());
+    }
+    if run.stored.state.abandoned {
+        return Err(abandoned_error(&run.stored));
+    }
+    adopt::refuse_if_running(&run.stored)?;
+
+    let Reconnected { settings, transport, planned } = reconnect(context, &mut run).await?;
+    if !is_from_host && let Some(later) = adopt::find_remote_completion(&run, &transport).await? {
+        context.ui.info(&adopt::describe_remote_completion(&later));
+        return Ok(());
+    }
+
+    let now = query_again(context, &settings, &planned, &run.stored, &transport).await?;
+    show_remaining(context, &run.stored, &transport, now.as_ref(), ConfirmMode::Prompt).await;
+    Ok(())
+}
+
+struct Reconnected {
+    settings: Settings,
+    transport: RealTransport,
+    /// The inventory at planning time.
+    planned: ClusterConfig,
+}
+
+/// Gives the run the present inventory, which may have been corrected because the run lacked something.
+async fn reconnect(context: &Context, run: &mut AdoptedRun) -> Result<Reconnected, Failure> {
+    let settings = context.settings_for_run(&run.stored.plan.cluster).await?;
+    act::fill_inventory_commands(&mut run.stored.plan, &settings)?;
+    let transport = context.connect(&settings).await?;
+
+    let planned = std::mem::replace(&mut run.stored.plan.cluster, settings.cluster.clone());
+    Ok(Reconnected { settings, transport, planned })
+}
+
+fn describe_finished(stored: &StoredRun) -> String {
+    format!("Run {} is already done. Nothing to resume.", stored.id)
+}
+
 fn abandoned_error(stored: &StoredRun) -> Failure {
     Failure::refused(format!("cannot resume run {}: it was abandoned", stored.id)).cause("nothing was changed")
 }
@@ -120,7 +161,7 @@ fn abandoned_error(stored: &StoredRun) -> Failure {
 async fn tidy_up_finished(context: &Context, stored: &StoredRun, write_inventory: bool) -> Result<(), Failure> {
     pins::release(context, &stored.plan).await;
     if !clear_old_markers(context, stored).await? {
-        context.ui.info(&format!("Run {} is already done. Nothing to resume.", stored.id));
+        context.ui.info(&describe_finished(stored));
     }
 
     if write_inventory {

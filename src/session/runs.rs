@@ -7,6 +7,7 @@
 //! | The latest journal of one run | [`fetch_latest_record`] |
 //! | The runs that lock the cluster | [`find_marked_runs`] |
 
+mod advice;
 mod publish;
 mod refresh;
 mod unfinished;
@@ -28,13 +29,14 @@ use crate::observe::known_runs::{HostLeftovers, KnownRun, KnownRuns};
 use crate::op::{self, CallError};
 use crate::transport::{Transport, query_host};
 
+pub use advice::advise_after_run;
 pub(crate) use publish::{copy_to_hosts, share_settled_hosts};
 pub(crate) use refresh::{Connections, fetch_latest_record, may_be_outdated};
 #[cfg(test)]
 pub(crate) use unfinished::locking_commands;
 pub(crate) use unfinished::{
-    check_lock, find_marked_runs, hint_for_run, prioritize_unfinished_runs, refuse_if_unfinished, stopped_run_note,
-    stopped_run_problem,
+    check_lock, find_marked_runs, hint_for_run, prioritize_unfinished_runs, refuse_if_unfinished, report_stopped_run,
+    stopped_run_note,
 };
 
 /// The time limit of each host.

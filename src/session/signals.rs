@@ -27,9 +27,24 @@ pub(crate) async fn wait_for_shutdown() {
     }
 }
 
+/// Resolves on the next Ctrl-C, or at once if the operator has asked to stop now. Until a run starts, Ctrl-C ends the
+/// process instead.
+pub(super) async fn wait_for_further_signal() {
+    match SHARED.get() {
+        Some(interrupt) if interrupt.is_abort_requested() => {}
+        Some(_) => wait_for_shutdown().await,
+        None => std::future::pending().await,
+    }
+}
+
 /// Listens from now on, in the background. All runs of a command share the result: a Ctrl-C between two of them stops the second one.
 pub(crate) fn listen(ui: &Arc<Ui>) -> Arc<Interrupt> {
     Arc::clone(SHARED.get_or_init(|| install_handlers(ui)))
+}
+
+/// The Ctrl-C of this process, once a run has started.
+pub(crate) fn find_interrupt() -> Option<&'static Interrupt> {
+    SHARED.get().map(Arc::as_ref)
 }
 
 pub(super) fn has_run_started() -> bool {

@@ -1,8 +1,10 @@
 //! A `Ui` that keeps its output in memory.
 
 use std::io::Write;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 
+use super::cluster_flags::ClusterFlags;
 use super::screen::Screen;
 use super::{OutputOptions, Ui, lock};
 use crate::base::printable::mark_trusted_colours;
@@ -73,6 +75,22 @@ impl Ui {
         if !talk.is_empty() {
             self.eprint(&if has_heading { format!("{talk}\n\n") } else { format!("{heading}\n{talk}\n\n") });
         }
+    }
+
+    /// The `Ui` of a command that is only tried. It prints nothing and asks nothing.
+    pub fn for_trial(flags: ClusterFlags) -> Arc<Self> {
+        let sink = || Box::new(std::io::sink());
+        let ui = Self::with_streams(OutputOptions::default(), Screen::plain(80), sink(), sink());
+        Arc::new(Self { flags: flags.into(), trial: Some(AtomicBool::new(false)), ..ui })
+    }
+
+    pub fn is_trial(&self) -> bool {
+        self.trial.is_some()
+    }
+
+    /// Whether this is a trial whose command needed an answer.
+    pub fn has_skipped_question(&self) -> bool {
+        self.trial.as_ref().is_some_and(|has_question| has_question.load(Ordering::Relaxed))
     }
 
     /// For tests: both streams are kept in memory.

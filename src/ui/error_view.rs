@@ -1,6 +1,7 @@
 //! An error for people: the attempt and its place, the response, its meaning, the next command.
 
-use super::{Ui, text};
+use super::{SCREEN_LINES, Ui, text};
+use crate::base::hint::{Hint, NextStep};
 
 /// The parts of an error, outermost first.
 #[derive(Clone, Copy, Debug)]
@@ -11,30 +12,94 @@ pub struct ErrorView<'a> {
     pub exhibit: Option<&'a str>,
 }
 
+/// Where the operator finds what a short error leaves out.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Details {
+    /// Nothing was changed, so the command can be repeated.
+    InVerboseOutput,
+    InRunRecord,
+}
+
+impl Details {
+    pub(super) const fn describe(self) -> &'static str {
+        match self {
+            Self::InVerboseOutput => "(Add -v for details and other options.)",
+            Self::InRunRecord => "(`runs show` has details and other options.)",
+        }
+    }
+}
+
+/// An error as it is printed. Each part can have several lines.
+struct WrappedError {
+    head: Vec<String>,
+    causes: Vec<String>,
+    tail: Vec<String>,
+}
+
+impl WrappedError {
+    fn count_lines(&self) -> usize {
+        self.head.iter().chain(&self.causes).chain(&self.tail).map(|part| part.lines().count()).sum()
+    }
+
+    /// Omits the later causes, except for the last, which is the state of the cluster.
+    fn fit_to_screen(&mut self) {
+        let mut omitted = 0;
+        while self.count_lines() + usize::from(omitted > 0) > SCREEN_LINES && self.causes.len() > 2 {
+            omitted += self.causes.remove(self.causes.len() - 2).lines().count();
+        }
+        if omitted > 0 {
+            self.causes.insert(self.causes.len() - 1, format!("  ... ({})", text::count(omitted, "more line")));
+        }
+    }
+
+    fn join(self) -> String {
+        [self.head, self.causes, self.tail].concat().join("\n")
+    }
+}
+
 impl Ui {
     /// Prints an error on stderr.
     pub fn error(&self, view: ErrorView<'_>) {
-        self.print_ending(&self.paint_stderr().red("error:"), view);
+        self.eprint(&self.wrap_error(&self.paint_stderr().red("error:"), view).join());
+    }
+
+    /// Like `error`, but on one screen and with one next step, unless the operator has asked for more.
+    pub fn error_with_next_step(&self, view: ErrorView<'_>, details: Details) {
+        if self.shows_alternatives() {
+            return self.error(view);
+        }
+
+        let hint = view.hint.map(|hint| self.cluster_flags().adapt(&Hint::parse(hint)));
+        let NextStep { step, alternatives } = hint.unwrap_or_default().split_next_step();
+        let step = (!step.is_empty()).then(|| step.to_string());
+
+        let paint = self.paint_stderr();
+        let mut wrapped = self.wrap_error(&paint.red("error:"), ErrorView { hint: step.as_deref(), ..view });
+        if !alternatives.is_empty() || wrapped.count_lines() > SCREEN_LINES {
+            wrapped.tail.push(paint.dim(details.describe()));
+        }
+        wrapped.fit_to_screen();
+        self.eprint(&wrapped.join());
     }
 
     /// Prints what a paused run waits for, which is not an error.
     pub fn paused(&self, view: ErrorView<'_>) {
-        self.print_ending(&self.paint_stderr().yellow("paused:"), view);
+        self.eprint(&self.wrap_error(&self.paint_stderr().yellow("paused:"), view).join());
     }
 
-    fn print_ending(&self, label: &str, view: ErrorView<'_>) {
-        let paint = self.paint_stderr();
+    fn wrap_error(&self, label: &str, view: ErrorView<'_>) -> WrappedError {
         let exhibit = view.exhibit.map(|shown| format!("{}\n", shown.trim_end()));
-        let mut parts = Vec::from_iter(exhibit);
-        parts.push(self.wrap_for_stderr(&format!("{label} "), &text::escape_controls(view.what)));
-        parts.extend(view.causes.iter().map(|cause| {
-            let (head, body) = cause.strip_prefix("- ").map_or(("  ", cause.as_str()), |item| ("  - ", item));
-            self.wrap_for_stderr(head, &text::escape_controls(body))
-        }));
-        parts.extend(
-            view.hint.map(|hint| self.wrap_for_stderr(&format!("{} ", paint.cyan("hint:")), &self.adapt_hint(hint))),
-        );
-        self.eprint(&parts.join("\n"));
+        let mut head = Vec::from_iter(exhibit);
+        head.push(self.wrap_for_stderr(&format!("{label} "), &text::escape_controls(view.what)));
+
+        let causes = view.causes.iter().map(|cause| {
+            let (indent, body) = cause.strip_prefix("- ").map_or(("  ", cause.as_str()), |item| ("  - ", item));
+            self.wrap_for_stderr(indent, &text::escape_controls(body))
+        });
+
+        let hint_label = format!("{} ", self.paint_stderr().cyan("hint:"));
+        let hint = view.hint.map(|hint| self.wrap_for_stderr(&hint_label, &self.adapt_hint(hint)));
+        WrappedError { head, causes: causes.collect(), tail: Vec::from_iter(hint) }
     }
 
     /// Reports a bug in etcdops itself.
@@ -56,7 +121,37 @@ mod tests {
     use crate::ui::screen::Screen;
     use crate::ui::{OutputOptions, Ui};
 
-    use super::ErrorView;
+    use super::{Details, ErrorView};
+
+    fn print_refusal(verbose: u8) -> String {
+        let (ui, captured) = Ui::captured(OutputOptions { verbose, ..OutputOptions::default() }, Screen::plain(80));
+        let mut causes: Vec<String> = (1..=40).map(|number| format!("- host-{number} is full")).collect();
+        causes.push("nothing was changed".to_owned());
+        let hint = Some("etcdops clean host-1\nor abandon it: etcdops recover --without host-1");
+        let view = ErrorView { what: "cannot recover", causes: &causes, hint, exhibit: None };
+
+        ui.error_with_next_step(view, Details::InVerboseOutput);
+        captured.talk()
+    }
+
+    #[test]
+    fn a_long_error_fits_on_one_screen_with_one_step() {
+        let shown = print_refusal(0);
+        assert_eq!(shown.lines().count(), 23, "{shown}");
+        let end = "  - host-18 is full
+  ... (22 more lines)
+  nothing was changed
+hint: etcdops clean host-1
+(Add -v for details and other options.)
+";
+        assert!(shown.ends_with(end), "{shown}");
+    }
+
+    #[test]
+    fn verbose_output_omits_nothing() {
+        let shown = print_refusal(1);
+        assert!(shown.contains("host-40") && shown.ends_with("etcdops recover --without host-1\n"), "{shown}");
+    }
 
     #[test]
     fn shows_all_parts_and_wraps_between_words() {

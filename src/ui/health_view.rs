@@ -3,15 +3,15 @@
 mod checks;
 mod document;
 pub mod log_levels;
+mod one_screen;
 pub mod watch;
 
 pub(super) use document::health_document;
 pub use document::{health_json, members_json};
 
-use super::Ui;
 use super::paint::{Paint, Tone};
 use super::table::{Cell, Column, Table};
-use super::text;
+use super::{SCREEN_LINES, Ui, text};
 use crate::base::clock;
 use crate::base::hint::Hint;
 use crate::cluster::host::ClusterConfig;
@@ -152,20 +152,24 @@ fn entry(label: &str, body: &str, hint: &Hint, columns: usize) -> String {
 
 /// One paragraph for each problem, with its advice.
 pub fn problem_lines(problems: &[Problem], paint: Paint, columns: usize) -> Vec<String> {
-    let paragraph = |problem: &Problem| {
-        let label = match problem.severity {
-            Severity::Critical => paint.red("critical:"),
-            Severity::Warning | Severity::Notice => paint.yellow("warning:"),
-        };
-        entry(&label, &problem.text, &problem.hint, columns)
-    };
-    problems.iter().map(paragraph).collect()
+    problems.iter().map(|problem| entry(&label(problem, paint), &problem.text, &problem.hint, columns)).collect()
+}
+
+fn label(problem: &Problem, paint: Paint) -> String {
+    match problem.severity {
+        Severity::Critical => paint.red("critical:"),
+        Severity::Warning | Severity::Notice => paint.yellow("warning:"),
+    }
+}
+
+fn first_sentence(text: &str) -> &str {
+    text.split_inclusive(". ").next().unwrap_or_default().trim_end()
 }
 
 /// The code and the first sentence of each ignored problem. `None`: there is none.
 fn ignored_lines(ui: &Ui, health: &Health) -> Option<String> {
     let line = |problem: &Problem| {
-        let first = problem.text.split_inclusive(". ").next().unwrap_or_default().trim_end();
+        let first = first_sentence(&problem.text);
         entry(
             &ui.paint().dim("ignored:"),
             &format!("{}: {first}", problem.code),
@@ -183,38 +187,50 @@ fn overview(ui: &Ui, cluster: &ClusterConfig, observed: &Observed, health: &Heal
 }
 
 /// Health for people, without a line feed at its end.
-pub fn health_text(ui: &Ui, cluster: &ClusterConfig, observed: &Observed, health: &Health) -> String {
-    let prose = ui.screen.prose_width();
-    let mut parts = vec![overview(ui, cluster, observed, health)];
-    parts.extend(problem_lines(&health.problems(), ui.paint(), prose));
-    if ui.options.verbose > 0 {
-        parts.insert(1, checks::table(ui, &health.report));
+pub fn health_text(ui: &Ui, cluster: &ClusterConfig, observed: &Observed, health: &Health, notes: &[Note]) -> String {
+    let overview = overview(ui, cluster, observed, health);
+    let gaps = not_checked_lines(ui, &unchecked::phrases(health, observed));
+
+    let complete = complete_text(ui, &overview, health, gaps.as_deref(), notes);
+    let is_short_enough = !health.is_bad() && complete.lines().count() <= SCREEN_LINES;
+    if ui.shows_alternatives() || is_short_enough {
+        return complete;
     }
+
+    let footers: Vec<String> = ignored_lines(ui, health).into_iter().chain(gaps).collect();
+    one_screen::render(ui, &overview, health, &footers, notes)
+}
+
+/// Every problem and note with all its advice.
+fn complete_text(ui: &Ui, overview: &str, health: &Health, gaps: Option<&str>, notes: &[Note]) -> String {
+    let prose = ui.screen.prose_width();
+    let mut parts = vec![overview.to_owned()];
+    if ui.options.verbose > 0 {
+        parts.push(checks::table(ui, &health.report));
+    }
+    parts.extend(problem_lines(&health.problems(), ui.paint(), prose));
     parts.extend(ignored_lines(ui, health));
-    parts.extend(not_checked_lines(ui, &unchecked::phrases(health, observed)));
+    parts.extend(gaps.map(str::to_owned));
+
     let now = clock::now();
     if let Some(rehearsed) = health.rehearsed.as_ref().filter(|last| last.problems(now).is_empty()) {
         parts.push(text::wrap("", &rehearsed.describe(now), prose));
     }
+    for note in notes {
+        parts.push(entry(&ui.paint().cyan("note:"), &note.text, &ui.cluster_flags().adapt(&note.hint), prose));
+    }
     parts.join("\n\n")
 }
 
-/// What is known while `awaited` hosts have not responded yet.
+/// What is known while hosts have not responded yet. It has no advice, because that may still change.
 pub fn preview_text(ui: &Ui, cluster: &ClusterConfig, observed: &Observed, health: &Health, waiting: &str) -> String {
     let prose = ui.screen.prose_width();
     let mut parts = vec![overview(ui, cluster, observed, health)];
-    parts.extend(problem_lines(&health.problems(), ui.paint(), prose));
+    for problem in health.alerting().filter(|problem| !health.run_symptoms.contains(&problem.text)) {
+        parts.push(entry(&label(problem, ui.paint()), &problem.text, &Hint::default(), prose));
+    }
     parts.push(ui.paint().dim(&text::cut(&text::escape_line(waiting), prose)));
     parts.join("\n\n")
-}
-
-/// The notes that follow `health_text`, each behind an empty line.
-pub fn notes_text(ui: &Ui, notes: &[Note]) -> String {
-    let paragraph = |note: &Note| {
-        let hint = ui.cluster_flags().adapt(&note.hint);
-        format!("\n\n{}", entry(&ui.paint().cyan("note:"), &note.text, &hint, ui.screen.prose_width()))
-    };
-    notes.iter().map(paragraph).collect()
 }
 
 /// The result of `alarms`. `none_active`: the members report their alarms, and there are none.

@@ -100,6 +100,7 @@ fn health() -> Health {
         verdict: ClusterVerdict::Degraded,
         quorum: Quorum::default(),
         writes: Writes::default(),
+        run_symptoms: Vec::new(),
         alert: None,
         report: std::iter::once(Problem {
             severity: Severity::Critical,
@@ -132,7 +133,7 @@ fn read_only_views() {
             is_harmless(view, &captured.data());
         };
         show("health", &|ui| {
-            ui.data(&health_view::health_text(ui, &cluster, &observed, &health));
+            ui.data(&health_view::health_text(ui, &cluster, &observed, &health, &[]));
         });
         show("health as JSON", &|ui| {
             health_view::health_json(ui, &cluster, &observed, &health, false);

@@ -51,6 +51,7 @@ mod transfer_rate;
 
 use std::borrow::Cow;
 use std::io::{IsTerminal, Write};
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use bars::{Bars, Talk};
@@ -64,6 +65,9 @@ use suspend::DeferredOutput;
 use crate::base::hint::Hint;
 use crate::base::printable::{escape_hidden_in_json, sanitize_for_terminal};
 use crate::cluster::host::ClusterConfig;
+
+/// The lines of a failure or a report. They fit on a screen of 24 lines, together with the shell's prompt.
+const SCREEN_LINES: usize = 23;
 
 /// The format of results.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, clap::ValueEnum)]
@@ -108,6 +112,8 @@ pub struct Ui {
     terminal: tokio::sync::Mutex<()>,
     /// Collects all output while a login has the terminal.
     deferred: Mutex<Option<Vec<DeferredOutput>>>,
+    /// Set for a command that is only tried. It becomes true if the command has a question.
+    trial: Option<AtomicBool>,
 }
 
 struct StdoutState {
@@ -191,6 +197,7 @@ impl Ui {
             stderr,
             terminal: tokio::sync::Mutex::default(),
             deferred: Mutex::default(),
+            trial: None,
             stdout: Mutex::new(StdoutState {
                 data,
                 data_closed: false,
@@ -308,6 +315,17 @@ impl Ui {
     pub fn hint(&self, hint: &(impl std::fmt::Display + ?Sized)) {
         let head = self.paint_stderr().cyan("hint:");
         self.info(&self.wrap_for_stderr(&format!("{head} "), &self.adapt_hint(&hint.to_string())));
+    }
+
+    /// Like `hint`, but the alternatives need `-v`.
+    pub fn suggest_next_step(&self, hint: &Hint) {
+        let hint = self.cluster_flags().adapt(hint);
+        self.hint(&if self.shows_alternatives() { hint } else { hint.split_next_step().step });
+    }
+
+    /// Whether advice has all its options, instead of one next step.
+    pub fn shows_alternatives(&self) -> bool {
+        self.options.verbose > 0 || self.options.format != Format::Table
     }
 
     /// Prints a message on stderr if `-v` is set.

@@ -7,6 +7,7 @@ use std::fmt;
 use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use dialoguer::theme::Theme;
@@ -153,6 +154,11 @@ impl Prompt {
     }
 
     async fn terminal(&self) -> Result<Terminal<'_>, NoTerminal> {
+        if let Some(has_question) = &self.ui.trial {
+            has_question.store(true, Ordering::Relaxed);
+            return Err(NoTerminal);
+        }
+
         let terminal = Terminal::open(!self.ui.screen.live, self.ui.lock_terminal().await)?;
         self.ui.status(None);
         Ok(terminal)

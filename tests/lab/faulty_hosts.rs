@@ -58,7 +58,7 @@ fn without_enough_spare_hosts_the_operator_repairs_or_abandons() {
     let (lab, keys) = with_keys(&["--spare", "1"]);
     catalog::cause(&lab, &[Sound, ReadOnlyDisk, Masked]);
     wait_for_lost_quorum(&lab);
-    let refusal = flat(&ends(&lab, &FULL, 3));
+    let refusal = flat(&ends(&lab, &[&FULL[..], &["-v"]].concat(), 3));
     let (cures, alternative) = refusal.split_once("or abandon").expect(&refusal);
     assert!(cures.contains("remount,rw") && cures.contains("systemctl unmask"), "{refusal}");
     assert!(alternative.ends_with("etcdops recover --full --without etcd-2 --without etcd-3"), "{refusal}");

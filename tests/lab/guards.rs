@@ -22,7 +22,7 @@ fn a_stop_that_depends_on_a_cut_link_is_refused_and_is_reverted_if_forced() {
     lab.cut("etcd-3", &["--from", "etcd-2"]);
     let before = invocations(&lab);
     for command in [&["stop", "etcd-1", "--yes"][..], &["restart", "etcd-1", "etcd-2", "etcd-3", "--yes"]] {
-        let refused = lab.etcdops(command);
+        let refused = lab.etcdops(&[command, &["-v"]].concat());
         assert_eq!(refused.code, Some(3), "{refused:#?}");
         let text = flat(&refused);
         assert!(

@@ -53,7 +53,7 @@ fn a_user_without_the_root_role_is_refused_before_any_change() {
     expect(&format!("restart etcd-1 --accept quorum --yes {user}"), 3, "root role is required to move leadership");
     expect(&format!("restart etcd-2 --accept quorum --plan {user}"), 0, "Restart etcd on etcd-2");
     expect(&format!("remove-member etcd-2 --no-backup --yes {user}"), 3, "root role");
-    expect(&format!("recover --from-backup --yes {user}"), 3, "--accept root_role");
+    expect(&format!("recover --from-backup --yes -v {user}"), 3, "--accept root_role");
     expect(&format!("recover --from-backup --plan --accept root_role {user}"), 0, "root role");
 
     lab.exec("etcd-2", "systemctl stop etcd; mv /var/lib/etcd/default /root/data");
@@ -98,7 +98,7 @@ fn access_is_regained_without_losing_an_acknowledged_write() {
         assert!(lab.bastion().command("curl", &request.split(' ').collect::<Vec<_>>()).status().unwrap().success());
     };
     v2("PUT");
-    let refused = lab.etcdops(&["recover", "--from-copy", "--disable-auth", "--yes"]);
+    let refused = lab.etcdops(&["recover", "--from-copy", "--disable-auth", "--yes", "-v"]);
     assert!(refused.code == Some(3) && output(&refused).contains("--accept v2_data"), "{refused:#?}");
     v2("DELETE");
     let before = acknowledged(&lab).len();

@@ -240,8 +240,7 @@ fn a_power_cut_in_the_middle_stops_the_run_before_it_makes_things_worse() {
         &[
             // Whichever step it was about to begin.
             "a safety check failed before this step: 2 healthy voters, the plan expects at least 3",
-            "hint: etcdops health",
-            "continue with: etcdops resume",
+            "etcdops resume",
         ],
     );
     lab.start("etcd-2");
@@ -273,7 +272,7 @@ fn what_goes_wrong_on_the_new_host_is_told_and_resumed() {
             // A shell that is already root continues: it ends with its login.
             |lab, host| drop(lab.exec(host, "mv /etc/sudoers.d /etc/sudoers.gone && pkill -KILL -u ops sshd")),
             |lab, host| drop(lab.exec(host, "mv /etc/sudoers.gone /etc/sudoers.d")),
-            &["sudo password", "hint: test the connections: etcdops config check"],
+            &["sudo password", "then run: etcdops resume"],
         ),
         (
             "the bastion is cut off",
@@ -281,7 +280,7 @@ fn what_goes_wrong_on_the_new_host_is_told_and_resumed() {
             |lab, host| lab.heal(host),
             &[
                 "ssh: Connection timed out|ssh: connect to host",
-                "hint: test the connections: etcdops config check|hint: check the power and network of etcd-4",
+                "hint: fix the cause, then run: etcdops resume|hint: check the power and network of etcd-4",
             ],
         ),
     ];

@@ -111,7 +111,7 @@ fn a_leftover_unit_is_never_used_and_a_deliberate_move_is_possible() {
     let text = fs::read_to_string(&moved).unwrap();
     fs::write(&moved, text.replace("{ssh: etcd-3}", "{ssh: etcd-3, service: {unit: kv}}")).unwrap();
     let start = ["--config", &moved, "start", "10.77.0.13", "--yes"];
-    assert_ends(&lab.etcdops(&start), 3, &["last ran in", "--accept service_moved"]);
+    assert_ends(&lab.etcdops(&[&start[..], &["-v"]].concat()), 3, &["last ran in", "--accept service_moved"]);
     lab.etcdops(&[&start[..], &["--accept", "service_moved"]].concat()).expect_success();
     wait_for_key(&lab, "etcd-3");
     lab.exec("etcd-3", "systemctl stop kv");

@@ -93,7 +93,7 @@ fn no_snapshot_in_its_place(lab: &Lab, snapshot: &str) {
         &["recover", "--from-backup", snapshot, "--yes"][..],
         &["recover", "--force-new-cluster", "--then-restore", "--yes"],
     ] {
-        let refused = lab.etcdops(words);
+        let refused = lab.etcdops(&[words, &["-v"]].concat());
         let message = refused.stderr.split_whitespace().collect::<Vec<_>>().join(" ");
         assert!(
             refused.code == Some(3) && message.contains("data of the v2 API") && message.contains("--accept v2_data"),

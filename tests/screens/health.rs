@@ -55,7 +55,7 @@ impl Prod {
 
     fn health(&self) -> String {
         let (evidence, health) = self.examine();
-        health_view::health_text(&self.ui, &self.cluster, &evidence.observed, &health)
+        health_view::health_text(&self.ui, &self.cluster, &evidence.observed, &health, &[])
     }
 
     fn check(&self, events: &mut Events, at: &str) -> Check {
@@ -143,7 +143,7 @@ fn a_single_member_without_a_backup_has_notes_and_no_problems() {
         single(&[]).unwrap(),
         notes::no_backup(&prod.cluster, &health, &BackupList::default(), &KnownRuns::default()).unwrap(),
     ];
-    screen("notes", &format!("{}{}", prod.health(), health_view::notes_text(&prod.ui, &notes)));
+    screen("notes", &health_view::health_text(&prod.ui, &prod.cluster, &evidence.observed, &health, &notes));
 }
 
 #[test]

@@ -20,8 +20,8 @@ use etcdops::engine::run::store::StoredRun;
 use etcdops::engine::runbook::catalogue::Catalogue;
 use etcdops::observe::{Depth, observe};
 use etcdops::session::closing::failure_from_ending;
+use etcdops::session::runs::advise_after_run;
 use etcdops::ui::closing::{self, Closing};
-use etcdops::ui::error_view::ErrorView;
 use etcdops::ui::prompt::Prompt;
 use etcdops::ui::report::{self, ReportForm};
 use etcdops::ui::screen::Screen;
@@ -168,9 +168,7 @@ impl Run {
             ui.event(&Closing { plan, took, health: Some(&health) }.screen(&ui));
         } else {
             let failure = failure_from_ending(ending, Some((name, &observed)));
-            let hint = failure.hint_text();
-            let (what, causes, hint) = (failure.message.as_str(), failure.causes.as_slice(), hint.as_deref());
-            ui.error(ErrorView { what, causes, hint, exhibit: None });
+            advise_after_run(failure, &self.stored()).show(&ui);
         }
         format!("{}{}", captured.data(), captured.talk())
     }

@@ -6,7 +6,9 @@
 pub(super) mod bastion;
 mod colleague;
 mod faults;
+mod next_step;
 mod operator;
+mod screen;
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;

@@ -100,6 +100,23 @@ pub struct Progress {
     pub left: Vec<String>,
     /// The files and old data that it has left on hosts.
     pub data: Vec<String>,
+    /// Set if the operator has interrupted the restore of a cluster that was serving.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub revert: Option<RestoreRevert>,
+}
+
+/// What brings a cluster back to its state before an interrupted restore.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum RestoreRevert {
+    /// The members and their clients still run.
+    Abandon,
+    /// The old data is still in place.
+    Start,
+    /// The old data of this cluster may have been moved aside.
+    PutBack { cluster: Id },
+    /// The old data was moved off the hosts.
+    RestoreOldData,
 }
 
 /// What a run has changed, or may have.

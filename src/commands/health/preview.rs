@@ -3,7 +3,7 @@
 use std::cell::Cell;
 use std::convert::Infallible;
 
-use super::{LATE, with_flags};
+use super::LATE;
 use crate::base::duration::Span;
 use crate::base::humanize::and_list;
 use crate::cluster::observed::MemberHealth;
@@ -47,11 +47,16 @@ impl<'a> Preview<'a> {
         }
     }
 
+    pub(super) fn show_message(&self, evidence: &Evidence, health: &Health, message: &str) {
+        if self.enabled {
+            self.draw(evidence, health, message);
+        }
+    }
+
     fn draw(&self, evidence: &Evidence, health: &Health, message: &str) {
         let ui = &self.context.ui;
         let cluster = &self.settings.cluster;
-        let health = with_flags(health, &ui.cluster_flags());
-        ui.preview(&preview_text(ui, cluster, &evidence.with_last_known_members(cluster), &health, message));
+        ui.preview(&preview_text(ui, cluster, &evidence.with_last_known_members(cluster), health, message));
     }
 
     /// Runs the examination. It waits its whole time limit for a silent member, so a brief query shows the others first.

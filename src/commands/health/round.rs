@@ -329,5 +329,5 @@ async fn add_runs(
     unfenced::add(health, runs, &settings.cluster, &evidence.observed, &left);
     failed_starts::replace_advice(runs, context.now(), health);
     runs::prioritize_unfinished_runs(health, evidence, &marked);
-    health.add(runs::stopped_run_problem(runs, &marked).into_iter().collect());
+    runs::report_stopped_run(health, evidence, runs, &marked);
 }

@@ -2,6 +2,7 @@
 
 use super::survey::{self, Survey};
 use super::{RecoverArgs, Restorer, full, run_method};
+use crate::base::hint::Hint;
 use crate::findings::login::lost_password_hint;
 use crate::findings::problem::Severity;
 use crate::procedures::health::summary::predicate;
@@ -194,10 +195,12 @@ fn report_no_recovery(restorer: &Restorer<'_>, survey: &Survey, choices: &Choice
     let critical = health.report.problems().find(|problem| problem.severity == Severity::Critical);
     if !must_fence_first && let Some(problem) = critical {
         ui.warn(&problem.text);
-        ui.hint(&problem.hint);
-        if let Some(repair) = repair.filter(|repair| repair.sound) {
-            ui.hint(&format!("recommended: {}", repair.command));
-        }
+        ui.suggest_next_step(&match repair.filter(|repair| repair.sound) {
+            Some(repair) => {
+                Hint::text(format!("recommended: {}", repair.command)).line(problem.hint.clone().into_alternative())
+            }
+            None => problem.hint.clone(),
+        });
         return if health.verdict == ClusterVerdict::Unknown { Exit::Unknown } else { Exit::Degraded };
     }
 

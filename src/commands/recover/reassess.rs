@@ -3,8 +3,10 @@
 use super::Restorer;
 use super::survey::Survey;
 use crate::base::hint::{Command, Hint};
+use crate::engine::run::interrupt::Interrupt;
+use crate::procedures::recovery::assess::text::PLAN_AGAIN;
 use crate::procedures::recovery::method::Method;
-use crate::procedures::recovery::planner::Choices;
+use crate::procedures::recovery::planner::{Choice, Choices};
 use crate::session::act_options::ActOptions;
 use crate::session::{Exit, Failure, signals};
 
@@ -15,7 +17,8 @@ pub(super) async fn advise(restorer: &Restorer<'_>, method: &Method, failure: Fa
     if !has_failed && !is_method_refused {
         return failure;
     }
-    if signals::listen(&restorer.context.ui).is_abort_requested() {
+    // The operator does not want to wait, or wants to revert the run.
+    if signals::find_interrupt().is_some_and(Interrupt::is_stop_requested) {
         return failure;
     }
 
@@ -37,28 +40,40 @@ pub(super) async fn advise(restorer: &Restorer<'_>, method: &Method, failure: Fa
 
 /// Puts the new advice first, and keeps the hints of the run that still apply.
 fn advise_after_failed_run(failure: Failure, choices: &Choices) -> Failure {
-    let mut lines = Vec::from_iter(choices.better.clone());
-    lines.push(
-        describe_next(choices).unwrap_or_else(|| "plan again from the present state: etcdops recover".to_owned()),
-    );
+    let own = failure.hint.iter().flat_map(Hint::lines).filter(|line| !line.commands().any(is_superseded));
+    let own: Hint = own.collect();
+    let repairs = choices.better.as_deref().map(Hint::parse).unwrap_or_default();
 
-    for line in failure.hint.iter().flat_map(Hint::lines) {
-        if !line.commands().any(is_superseded) {
-            lines.push(line.to_string());
-        }
-    }
-    failure.hint(lines.join("\n"))
+    let advice = match choices.preferred() {
+        Some(choice) => repairs.line(describe_recommendation(choice)),
+        None if repairs.is_empty() => list_repairs(&own).line(PLAN_AGAIN).line(describe_last_resort(choices)),
+        None => repairs.line(format!("then {PLAN_AGAIN}")).line(describe_last_resort(choices)),
+    };
+    let alternatives = own.lines().filter(|line| advice.lines().all(|known| known != *line));
+    let alternatives: Hint = alternatives.map(Hint::into_alternative).collect();
+    failure.hint(advice.line(alternatives))
 }
 
-/// Drops the hints that name a method which would be refused too, and adds the recommendation.
-fn advise_after_refusal(failure: Failure, choices: &Choices) -> Failure {
-    let Some(next) = describe_next(choices) else { return failure };
+/// The lines that the operator follows by hand.
+fn list_repairs(hint: &Hint) -> Hint {
+    hint.split_next_step().step.lines().filter(|line| line.commands().next().is_none()).collect()
+}
 
-    let is_refused = |line: &str| choices.all.iter().any(|choice| choice.refused.is_some() && choice.command == line);
-    let mut lines: Vec<String> = failure.hint.iter().flat_map(Hint::lines).map(|line| line.to_string()).collect();
-    lines.retain(|line| !is_refused(line));
-    lines.push(next);
-    failure.hint(lines.join("\n"))
+/// Drops the hints that name a method which would be refused too, and puts the recommendation first.
+fn advise_after_refusal(failure: Failure, choices: &Choices) -> Failure {
+    if choices.preferred().is_none() && choices.full.is_none() {
+        return failure;
+    }
+
+    let is_refused =
+        |line: &Hint| choices.all.iter().any(|choice| choice.refused.is_some() && choice.command == line.to_string());
+    let own = failure.hint.iter().flat_map(Hint::lines).filter(|line| !is_refused(line));
+
+    let advice = match choices.preferred() {
+        Some(choice) => own.map(Hint::into_alternative).fold(describe_recommendation(choice), Hint::line),
+        None => own.collect::<Hint>().line(describe_last_resort(choices)),
+    };
+    failure.hint(advice)
 }
 
 /// The new advice takes the failed run over, and names a method.
@@ -85,10 +100,12 @@ async fn survey_again(restorer: &Restorer<'_>) -> Result<Survey, Failure> {
     Box::pin(Survey::take_quietly(&Restorer { options, ..*restorer }, &options.dead)).await
 }
 
-/// The recommended command, or else the full recovery with the decision that it needs.
-fn describe_next(choices: &Choices) -> Option<String> {
-    if let Some(choice) = choices.preferred() {
-        return Some(format!("recommended now: {}", choice.command));
-    }
-    choices.full.as_ref().map(|full| format!("to recover with what is left: {}", full.command))
+fn describe_recommendation(choice: &Choice) -> Hint {
+    Hint::parse(&format!("recommended now: {}", choice.command))
+}
+
+/// The full recovery with the decision that it needs.
+fn describe_last_resort(choices: &Choices) -> Hint {
+    let describe = |full: &Choice| Hint::parse(&format!("or recover with what is left: {}", full.command));
+    choices.full.as_ref().map(describe).unwrap_or_default()
 }

@@ -6,14 +6,17 @@ mod restart;
 
 use self::restart::Restarts;
 use super::{changed_settings, find};
+use crate::base::hint::{Hint, etcdops};
 use crate::base::quote::quote;
 use crate::cluster::host::{ClusterConfig, Host};
 use crate::cluster::member::{Id, Member};
+use crate::cluster::runs::summary::RestoreRevert;
 use crate::connect::RealTransport;
 use crate::engine::plan::types::CALL_TIMEOUT;
 use crate::engine::run::confirmation::{Question, QuestionKind};
 use crate::engine::run::journal::FileJournal;
 use crate::engine::run::left_behind;
+use crate::engine::run::other_run::suggest_revert;
 use crate::engine::run::store::StoredRun;
 use crate::observe::{Depth, observe};
 use crate::procedures::health::leftovers;
@@ -223,14 +226,27 @@ fn report_fenced_hosts(context: &Context, stored: &StoredRun, left: &[leftovers:
     if !fenced.is_empty() {
         let hosts = fenced.join(", ");
         ui.warn(&format!("etcd is stopped and fenced on {hosts}, and will not start by itself"));
-        let restores = stored.plan.has_effect(Effects::stages_data);
-        let is_restored = restores && left_behind::has_replaced_cluster(&stored.plan, &stored.state);
-        ui.hint(if is_restored {
-            "to see all options, including the data from before the run: etcdops recover\nto start with the restored data: etcdops recover --start"
-        } else {
-            "to start the members unchanged: etcdops recover --start\nto see other options: etcdops recover\nto rejoin a host that was removed: etcdops add-member"
-        });
+        ui.suggest_next_step(&advise_on_fences(stored));
     }
+}
+
+fn advise_on_fences(stored: &StoredRun) -> Hint {
+    let list_options = etcdops("recover");
+    let start = etcdops("recover").arg("--start");
+
+    if let Some(revert) = stored.summary().progress.revert.filter(|revert| *revert != RestoreRevert::Abandon) {
+        return suggest_revert(revert, list_options.clone()).line(Hint::when("or see other options", list_options));
+    }
+
+    let restores = stored.plan.has_effect(Effects::stages_data);
+    if restores && left_behind::has_replaced_cluster(&stored.plan, &stored.state) {
+        return Hint::when("to see all options, including the data from before the run", list_options)
+            .line(Hint::when("to start with the restored data", start));
+    }
+
+    Hint::when("to start the members unchanged", start)
+        .line(Hint::when("to see other options", list_options))
+        .line(Hint::when("to rejoin a host that was removed", etcdops("add-member")))
 }
 
 fn report_manual_steps(context: &Context, stored: &StoredRun) {

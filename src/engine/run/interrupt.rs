@@ -21,6 +21,11 @@ impl Interrupt {
         count
     }
 
+    /// For a process that runs several simulated commands.
+    pub fn reset(&self) {
+        self.count.store(0, Ordering::SeqCst);
+    }
+
     pub fn is_stop_requested(&self) -> bool {
         self.count.load(Ordering::SeqCst) >= 1
     }

@@ -297,14 +297,12 @@ impl MarkerWriter<'_> {
             return "fix the cause, because the run has steps on that host".to_owned();
         }
 
-        let abandon_hint = if self.adopt {
-            format!("if it is gone for good, abandon the run: etcdops runs abandon {}\n", self.plan.run)
+        let if_gone = if self.adopt {
+            format!("if it is gone for good, abandon the run: etcdops runs abandon {}", self.plan.run)
         } else {
-            String::new()
+            "if it is gone for good, see how to replace it: etcdops health".to_owned()
         };
-        format!(
-            "power on {host}, then test the connection: etcdops config check\n{abandon_hint}to see how to replace it: etcdops health"
-        )
+        format!("power on {host}, then repeat this command\n{if_gone}\nto test the connection: etcdops config check")
     }
 }
 

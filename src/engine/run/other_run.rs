@@ -10,7 +10,7 @@ use super::store::{Store, StoredRun};
 use crate::base::hint::{Command, Hint, etcdops};
 use crate::base::id::RunId;
 use crate::base::quote::quote;
-use crate::cluster::runs::summary::RunSummary;
+use crate::cluster::runs::summary::{RestoreRevert, RunSummary};
 use crate::engine::event::{EventKind, RunOutcome};
 use crate::op::host::Marker;
 use crate::op::{self};
@@ -47,6 +47,7 @@ pub struct OtherRun {
     pub progress: RunProgress,
     /// The host to pass to `--from`, or `None` if this machine has the journal.
     pub from: Option<String>,
+    pub revert: Option<RestoreRevert>,
 }
 
 impl OtherRun {
@@ -56,7 +57,7 @@ impl OtherRun {
 
     /// `from` is the host that provided the summary, or `None` for a local run.
     pub fn from_summary(summary: &RunSummary, from: Option<String>) -> Self {
-        Self { run: summary.run.clone(), progress: classify_progress(summary), from }
+        Self { run: summary.run.clone(), progress: classify_progress(summary), from, revert: summary.progress.revert }
     }
 
     /// Looks up the run of a marker. Uses the local journal `own` if it is current, and otherwise the copies on
@@ -75,13 +76,14 @@ impl OtherRun {
         // With `--from` the longest copy counts, whichever host is named.
         let longest = copies.iter().max_by_key(|copy| copy.stored.state.last_seq);
         if let (Some(first), Some(longest)) = (copies.first(), longest) {
-            return Self { run, progress: classify_copy(&longest.stored), from: Some(first.host.to_owned()) };
+            let found = Self::from_summary(&longest.stored.summary(), Some(first.host.to_owned()));
+            return Self { progress: classify_copy(&longest.stored), ..found };
         }
 
         if own.is_some() {
-            return Self { run, progress: RunProgress::Elsewhere, from: None };
+            return Self { run, progress: RunProgress::Elsewhere, from: None, revert: None };
         }
-        Self { run, progress: RunProgress::Unrecorded, from: hosts.first().copied().map(str::to_owned) }
+        Self { run, progress: RunProgress::Unrecorded, from: hosts.first().copied().map(str::to_owned), revert: None }
     }
 
     /// Whether the local journal shows that the run's marker is stale.
@@ -110,6 +112,12 @@ impl OtherRun {
     pub fn hint(&self) -> Hint {
         let resume = self.command("resume");
         let abandon = self.command("runs abandon");
+
+        let has_ended = matches!(self.progress, RunProgress::Resumable | RunProgress::Unfinished(_));
+        if has_ended && let Some(revert) = self.revert {
+            return suggest_revert(revert, abandon).line(Hint::when("or finish the restore", resume));
+        }
+
         match &self.progress {
             // `runs show` would fail, because another account has the journal.
             RunProgress::Running if self.from.is_some() => {
@@ -124,6 +132,24 @@ impl OtherRun {
             }
             RunProgress::Unrecorded => Hint::when("if it is no longer running", abandon),
         }
+    }
+}
+
+/// `abandon`: the command that abandons the run.
+pub fn suggest_revert(revert: RestoreRevert, abandon: Command) -> Hint {
+    let start = etcdops("recover").arg("--start");
+    match revert {
+        RestoreRevert::Abandon => Hint::when("to keep the current data", abandon),
+        RestoreRevert::Start => Hint::when("to go back to the data from before the restore", start),
+        RestoreRevert::PutBack { cluster } => {
+            let put_back = etcdops("recover").args(["--put-back", "--of-cluster", &cluster.to_string()]);
+            Hint::when("to go back to the data from before the restore", put_back)
+                .line(Hint::when("if no directory was renamed yet", start))
+        }
+        RestoreRevert::RestoreOldData => Hint::when(
+            "to go back, fetch an archive of the old data from where --old-data-to put it, then run",
+            etcdops("recover").arg("--from-backup").placeholder("FILE"),
+        ),
     }
 }
 

@@ -9,7 +9,7 @@ use super::state::{CallState, State, TimeRange};
 use crate::base::hint::etcdops;
 use crate::cluster::member::{Id, Member};
 use crate::cluster::runs::summary::{
-    Changes, Effect, Progress, RunBackup, RunOutcome, RunSummary, SCHEMA, UnfencedHost,
+    Changes, Effect, Progress, RestoreRevert, RunBackup, RunOutcome, RunSummary, SCHEMA, UnfencedHost,
 };
 use crate::engine::plan::types::{Plan, PlannedCall, StepCall};
 use crate::step::Effects;
@@ -51,9 +51,32 @@ pub fn summarize_run(plan: &Plan, state: &State) -> RunSummary {
             holds: left_behind::list_blockers(plan, state),
             left: left_behind::describe_leftovers(plan, state),
             data: left_behind::describe_leftover_data(plan, state),
+            revert: find_restore_revert(plan, state),
         },
         changes: collect_changes(plan, state),
     }
+}
+
+/// An operator who interrupts the restore of a serving cluster has probably started it by mistake.
+fn find_restore_revert(plan: &Plan, state: &State) -> Option<RestoreRevert> {
+    let restores_serving_cluster =
+        plan.is_recovery() && plan.has_effect(Effects::stages_data) && plan.baseline.model.has_quorum();
+    let is_open = !state.abandoned && state.ended != Some(RunOutcome::Done);
+    if !state.stopping || !state.changes_began || !is_open || !restores_serving_cluster {
+        return None;
+    }
+
+    let has_started =
+        |is_wanted: fn(&Effects) -> bool| state.started_calls(plan).any(|(_, call)| is_wanted(&call.effects()));
+    if has_started(|effects| effects.data == Some(DataEffect::DeletesDataDir)) {
+        return Some(RestoreRevert::RestoreOldData);
+    }
+    if has_started(|effects| effects.rebuilds_cluster() || effects.displaces_files()) {
+        return plan.baseline.model.cluster_id.map(|cluster| RestoreRevert::PutBack { cluster });
+    }
+
+    let holds_nothing = left_behind::find_leftovers(plan, state).is_empty();
+    Some(if holds_nothing { RestoreRevert::Abandon } else { RestoreRevert::Start })
 }
 
 /// A call that is done.

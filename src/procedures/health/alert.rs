@@ -19,6 +19,8 @@ pub enum Alert {
     DataDiffers,
     ClientCertificateExpired,
     ChainRejected,
+    /// A recovery has replaced the cluster or holds its members, and has not finished.
+    PartlyRecovered,
 }
 
 impl Alert {
@@ -36,6 +38,7 @@ impl Alert {
             Self::DataDiffers => "has inconsistent data".to_owned(),
             Self::ClientCertificateExpired => "has an expired client certificate".to_owned(),
             Self::ChainRejected => "has an invalid certificate chain".to_owned(),
+            Self::PartlyRecovered => "is only partly recovered".to_owned(),
         }
     }
 
@@ -52,6 +55,7 @@ impl Alert {
             Self::DataDiffers => "members hold different data".to_owned(),
             Self::ClientCertificateExpired => "client certificate expired".to_owned(),
             Self::ChainRejected => "certificate chain invalid".to_owned(),
+            Self::PartlyRecovered => "recovery unfinished".to_owned(),
         }
     }
 }

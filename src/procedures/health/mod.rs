@@ -25,6 +25,7 @@ pub mod peer_links;
 pub mod problems;
 mod requirements;
 pub mod risk;
+pub mod run_symptoms;
 mod settings_drift;
 pub mod summary;
 pub mod trends;

@@ -25,7 +25,7 @@ pub fn sentence(cluster: &str, observed: &Observed) -> String {
     if is_healthy(observed) {
         return format!("{cluster} is healthy: {}.", members_up(observed, quorum));
     }
-    if has_quorum && let Some(alarm) = alarm(observed) {
+    if has_quorum && let Some(alarm) = find_alarm(observed) {
         return format!("{cluster} refuses all writes (alarm {alarm}): {}.", members_up(observed, quorum));
     }
 
@@ -42,7 +42,7 @@ fn count_up(observed: &Observed) -> usize {
     voters.filter(|state| state.standing == MemberHealth::Healthy || state.is_up_for_peers()).count()
 }
 
-fn alarm(observed: &Observed) -> Option<&String> {
+pub fn find_alarm(observed: &Observed) -> Option<&String> {
     observed.members.iter().find_map(|state| state.alarms.as_ref()?.first())
 }
 
@@ -82,6 +82,7 @@ pub fn headline(health: &Health, observed: &Observed) -> (String, String) {
         return (alert.predicate(), members_up(observed, health.quorum));
     }
     let state = match health.verdict {
+        ClusterVerdict::Healthy if health.starts_with_unfinished_run() => "has an unfinished run",
         ClusterVerdict::Healthy if risk::is_at_risk(health) => "is healthy but at risk",
         ClusterVerdict::Healthy if !unchecked::failed_to_run(health).is_empty() => "is healthy (partly checked)",
         verdict => predicate(verdict),
@@ -104,7 +105,7 @@ pub fn is_healthy(observed: &Observed) -> bool {
     observed.member_list_known
         && count_up(observed) == model.voter_count()
         && !is_unverified(observed)
-        && alarm(observed).is_none()
+        && find_alarm(observed).is_none()
 }
 
 /// The text after the cluster name.

@@ -14,7 +14,7 @@ use crate::cluster::model::quorum_size;
 use crate::cluster::observed::{CauseKind, MemberHealth, MemberState, Role};
 use crate::etcd_files::BackupList;
 use crate::findings::login::lost_password_hint;
-use crate::findings::problem::{Code, Problem, critical};
+use crate::findings::problem::{Code, Problem, Severity, critical};
 use crate::findings::{CheckResult, Outcome, Report};
 use crate::host::service::{ActiveState, ServiceState};
 use crate::observe::Evidence;
@@ -77,6 +77,8 @@ pub struct Health {
     pub newest_backup: Option<Timestamp>,
     /// For the endpoint of each member, when the first of its certificates expires.
     pub certificate_ends: BTreeMap<String, Timestamp>,
+    /// The texts of the problems that an unfinished run explains.
+    pub run_symptoms: Vec<String>,
 }
 
 impl Health {
@@ -88,6 +90,20 @@ impl Health {
     /// Whether the report has a problem with this code.
     pub fn has(&self, code: Code) -> bool {
         self.report.problems().any(|problem| problem.code == code)
+    }
+
+    /// Whether an unfinished run comes before all other problems.
+    pub fn starts_with_unfinished_run(&self) -> bool {
+        let first = self.alerting().next();
+        first.is_some_and(|problem| problem.code == Code::RunUnfinished && problem.severity != Severity::Notice)
+    }
+
+    /// Whether the operator has to act now. The problems of other clusters are separate tasks, in any order.
+    pub fn is_bad(&self) -> bool {
+        self.verdict != ClusterVerdict::Healthy
+            || self.alert.is_some()
+            || self.starts_with_unfinished_run()
+            || self.alerting().any(|problem| problem.severity == Severity::Critical)
     }
 
     /// A cluster that has a leader needs no recovery.
@@ -135,7 +151,7 @@ impl Health {
         self.report.add(problems.into_iter().map(|problem| CheckResult::failed(Vec::new(), problem)));
     }
 
-    /// Adds a critical problem whose cure comes before all others.
+    /// Adds a problem whose cure comes before all others of its severity.
     pub fn add_first(&mut self, problem: Problem) {
         self.report.results.insert(0, CheckResult::failed(Vec::new(), problem));
         self.report.add([]);

@@ -2,11 +2,13 @@
 //!
 //! A run that stopped without active holds has no marker and blocks nothing. Only its summary shows that it can be resumed.
 
+use super::advice::put_repairs_first;
 use super::{LocalRuns, query_leftovers};
 use crate::base::hint::{Hint, etcdops};
 use crate::base::humanize::and_list;
 use crate::base::id::RunId;
 use crate::cluster::observed::{MemberHealth, Observed};
+use crate::cluster::runs::summary::RunSummary;
 use crate::engine::plan::types::Plan;
 use crate::engine::run::other_run::{OtherRun, RunProgress};
 use crate::engine::runbook::command::COMMANDS;
@@ -17,7 +19,8 @@ use crate::observe::known_runs::KnownRuns;
 use crate::op::host::Marker;
 use crate::procedures::health::leftovers::{self, HostLeftovers};
 use crate::procedures::health::notes::Note;
-use crate::procedures::health::verdict::Health;
+use crate::procedures::health::run_symptoms::{is_obstacle, is_symptom};
+use crate::procedures::health::verdict::{Alert, ClusterVerdict, Health};
 use crate::session::{Context, Failure, takeover};
 use crate::transport::Transport;
 
@@ -50,7 +53,7 @@ pub(crate) fn locking_commands() -> impl Iterator<Item = &'static str> {
 }
 
 /// Whether the hint suggests a command that needs the lock.
-fn is_blocked(hint: &Hint) -> bool {
+pub(super) fn is_blocked(hint: &Hint) -> bool {
     hint.commands().any(|command| locking_commands().any(|name| name == command.name()))
 }
 
@@ -59,8 +62,8 @@ pub(crate) struct MarkedRun {
     marker: Marker,
     hosts: Vec<String>,
     other: OtherRun,
-    /// The run cannot be resumed while one of these hosts is down.
-    needed_hosts: Vec<String>,
+    /// `None`: an earlier version has recorded the run.
+    summary: Option<RunSummary>,
     /// `recover` can take it over.
     is_failed_recovery: bool,
 }
@@ -85,11 +88,11 @@ pub(crate) async fn find_marked_runs(
             OtherRun::find(marker, context.runs().load(&marker.run).ok(), &asked, transport).await
         };
 
-        let needed_hosts = known.map(|run| run.summary.needed_hosts.clone()).unwrap_or_default();
+        let summary = known.map(|run| run.summary.clone());
         let has_ended = !matches!(other.progress, RunProgress::Running | RunProgress::Elsewhere);
         let is_failed_recovery = has_ended && known.is_some_and(takeover::can_take_over);
         let hosts = hosts.into_iter().map(str::to_owned).collect();
-        found.push(MarkedRun { marker: marker.clone(), hosts, other, needed_hosts, is_failed_recovery });
+        found.push(MarkedRun { marker: marker.clone(), hosts, other, summary, is_failed_recovery });
     }
     found
 }
@@ -141,6 +144,61 @@ impl MarkedRun {
             hint: self.other.hint(),
         }
     }
+
+    /// What has to be repaired first, and the commands that end the run.
+    fn advise(&self, health: &Health, evidence: &Evidence) -> Hint {
+        let mut hint = self.other.hint();
+        if self.is_failed_recovery {
+            hint = hint.line(Hint::when("or plan again from the present state", etcdops("recover")));
+        }
+
+        let is_waiting = matches!(self.other.progress, RunProgress::Unfinished(_));
+        match &self.summary {
+            Some(run) if is_waiting => add_repairs(&hint, run, health, evidence),
+            _ => hint,
+        }
+    }
+}
+
+fn add_repairs(hint: &Hint, run: &RunSummary, health: &Health, evidence: &Evidence) -> Hint {
+    let missing: Vec<&String> = run.needed_hosts.iter().filter(|host| is_host_down(evidence, host)).collect();
+    if !missing.is_empty() {
+        return Hint::text(format!("Bring {} back first.", and_list(&missing))).line(hint.clone());
+    }
+
+    let mut results = health.report.results.iter();
+    let obstacle = results.find(|result| is_obstacle(result, run) && !is_symptom(result, run, evidence));
+    match obstacle.map(|result| &result.outcome) {
+        Some(Outcome::Failed(problem)) => put_repairs_first(&problem.hint.split_next_step().step, hint),
+        _ => hint.clone(),
+    }
+}
+
+/// Notes the problems that the run explains, and withdraws their advice. Returns the severity of the worst one.
+fn mark_symptoms(health: &mut Health, run: &RunSummary, evidence: &Evidence) -> Option<Severity> {
+    let mut severities = Vec::new();
+    for result in &mut health.report.results {
+        if is_symptom(result, run, evidence)
+            && let Outcome::Failed(problem) = &mut result.outcome
+        {
+            problem.hint = suggest_check_after(&run.run);
+            health.run_symptoms.push(problem.text.clone());
+            severities.push(problem.severity);
+        }
+    }
+    severities.into_iter().min()
+}
+
+fn suggest_check_after(run: &RunId) -> Hint {
+    Hint::when(format!("once run {run} has finished"), etcdops("health"))
+}
+
+/// The members that serve so far are not the cluster that the operator has asked for.
+fn mark_partly_recovered(health: &mut Health) {
+    if matches!(health.verdict, ClusterVerdict::Healthy | ClusterVerdict::Degraded) {
+        health.verdict = ClusterVerdict::Degraded;
+        health.alert.get_or_insert(Alert::PartlyRecovered);
+    }
 }
 
 /// Lists unfinished runs before all other problems, and replaces the hints that they would block.
@@ -149,34 +207,32 @@ pub(crate) fn prioritize_unfinished_runs(health: &mut Health, evidence: &Evidenc
     // The next run removes stale markers.
     health.add(runs.iter().filter(is_over).map(|marked| marked.problem(Severity::Notice)).collect());
 
-    if let Some(first) = runs.iter().find(|marked| !is_over(marked)) {
-        for problem in health.problems_mut() {
-            if is_blocked(&problem.hint) {
-                problem.hint = Hint::when(format!("once run {} has finished", first.other.run), etcdops("health"));
-            }
-        }
-    }
-
     // Problems stay in the order of their severity.
     let severity = health.problems().first().map_or(Severity::Warning, |worst| worst.severity.min(Severity::Warning));
-    let open = runs.iter().filter(|marked| !is_over(marked)).map(|marked| {
-        let mut problem = marked.problem(severity);
-        let missing: Vec<&String> = marked.needed_hosts.iter().filter(|host| is_host_down(evidence, host)).collect();
-        let is_unfinished = matches!(marked.other.progress, RunProgress::Unfinished(_));
-        if is_unfinished && !missing.is_empty() {
-            problem.hint = Hint::text(format!("Bring {} back first.", and_list(&missing))).line(problem.hint);
+    let open: Vec<&MarkedRun> = runs.iter().filter(|marked| !is_over(marked)).collect();
+    let mut first = Vec::new();
+    for marked in &open {
+        let problem = Problem { hint: marked.advise(health, evidence), ..marked.problem(severity) };
+        first.push(CheckResult::failed(marked.hosts.clone(), problem));
+    }
+
+    for run in open.iter().filter_map(|marked| marked.summary.as_ref()) {
+        mark_symptoms(health, run, evidence);
+        if run.is_recovery() && run.rewrites_history() {
+            mark_partly_recovered(health);
         }
-        if marked.is_failed_recovery {
-            problem.hint = problem.hint.line(Hint::when("or plan again from the present state", etcdops("recover")));
+    }
+    if let Some(marked) = open.first() {
+        for problem in health.problems_mut().filter(|problem| is_blocked(&problem.hint)) {
+            problem.hint = suggest_check_after(marked.run());
         }
-        CheckResult::failed(marked.hosts.clone(), problem)
-    });
+    }
 
     health
         .report
         .results
         .retain(|result| result.check != Check::Runs || result.outcome != Outcome::Passed || runs.is_empty());
-    health.report.results.splice(..0, open.collect::<Vec<_>>());
+    health.report.results.splice(..0, first);
 }
 
 /// Whether the host has a member, and responds neither to etcd requests nor to SSH.
@@ -200,23 +256,52 @@ pub(crate) fn refuse_if_unfinished(runs: &[MarkedRun], takes_over: bool) -> Resu
         .hint(other.hint().to_string()))
 }
 
-/// Reports the newest stopped run, unless it is already in `marked`.
-pub(crate) fn stopped_run_problem(runs: &KnownRuns, marked: &[MarkedRun]) -> Option<Problem> {
-    let (other, text) = newest_stopped_run(runs, true)?;
-    (!marked.iter().any(|marked| *marked.run() == other.run)).then(|| notice(Code::RunUnfinished, text, other.hint()))
+/// Reports the newest stopped run, unless it is already in `marked`. It blocks nothing, so it comes first only among
+/// the problems that are no worse than its symptoms.
+pub(crate) fn report_stopped_run(health: &mut Health, evidence: &Evidence, runs: &KnownRuns, marked: &[MarkedRun]) {
+    let Some(StoppedRun { summary, other, text }) = newest_stopped_run(runs, true) else { return };
+    let known = marked.iter().find(|marked| *marked.run() == other.run);
+    if known.is_some_and(|marked| !marked.other.progress.blocks_nothing()) {
+        return;
+    }
+
+    let mut problem = notice(Code::RunUnfinished, text, other.hint());
+    let is_locked = marked.iter().any(|marked| !marked.other.progress.blocks_nothing());
+    let worst_symptom = if is_locked { None } else { mark_symptoms(health, summary, evidence) };
+    let Some(severity) = worst_symptom else {
+        if known.is_none() {
+            health.add(vec![problem]);
+        }
+        return;
+    };
+
+    // Its stale marker has been reported as a notice.
+    if let Some(stale) = known.map(|marked| marked.problem(Severity::Notice)) {
+        health.report.results.retain(|result| result.outcome != Outcome::Failed(stale.clone()));
+    }
+    problem.severity = severity;
+    problem.hint = add_repairs(&problem.hint, summary, health, evidence);
+    health.add_first(problem);
 }
 
 /// Reports a stopped run that only writes to the backup store. Other accounts cannot see it, so it is a note rather
 /// than a cluster problem.
 pub(crate) fn stopped_run_note(runs: &KnownRuns) -> Option<Note> {
-    newest_stopped_run(runs, false).map(|(other, text)| Note { text, hint: other.hint() })
+    newest_stopped_run(runs, false).map(|run| Note { text: run.text, hint: run.other.hint() })
 }
 
-fn newest_stopped_run(runs: &KnownRuns, locks_hosts: bool) -> Option<(OtherRun, String)> {
+struct StoppedRun<'a> {
+    summary: &'a RunSummary,
+    other: OtherRun,
+    text: String,
+}
+
+fn newest_stopped_run(runs: &KnownRuns, locks_hosts: bool) -> Option<StoppedRun<'_>> {
     runs.unfinished().filter(|run| run.summary.locks_hosts == locks_hosts).find_map(|run| {
         let other = OtherRun::from_summary(&run.summary, run.source_host.clone());
         let text = format!("Run {} ({}) {}.", other.run, run.summary.title, other.describe_state());
-        matches!(other.progress, RunProgress::Resumable | RunProgress::Unfinished(_)).then_some((other, text))
+        let is_stopped = matches!(other.progress, RunProgress::Resumable | RunProgress::Unfinished(_));
+        is_stopped.then_some(StoppedRun { summary: &run.summary, other, text })
     })
 }
 
@@ -241,8 +326,8 @@ mod tests {
         MarkedRun {
             marker,
             hosts: vec!["etcd-3".to_owned()],
-            other: OtherRun { run, progress, from: None },
-            needed_hosts: Vec::new(),
+            other: OtherRun { run, progress, from: None, revert: None },
+            summary: None,
             is_failed_recovery: false,
         }
     }

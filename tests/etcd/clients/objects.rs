@@ -116,7 +116,10 @@ fn delete_shop(kubernetes: &Kubernetes, cli: &Cli) {
         r#"patch -n shop configmap/conf --type merge -p {"metadata":{"finalizers":["example.com/hold"]}}"#,
     );
     kubectl(kubernetes, "delete namespace/shop --wait=false");
-    let _ = cli.run(SHOP).code(3).stderr_contains(&["namespace/shop is still terminating", "--accept terminating"]);
+    let _ = cli
+        .run(SHOP.iter().chain(&["-v"]))
+        .code(3)
+        .stderr_contains(&["namespace/shop is still terminating", "--accept terminating"]);
     kubectl(kubernetes, r#"patch -n shop configmap/conf --type merge -p {"metadata":{"finalizers":null}}"#);
     kubectl(kubernetes, "delete pv/delete crd/widgets.example.com");
     wait_until("the namespace is deleted", || is_gone(kubernetes, "namespace/shop"));
@@ -126,7 +129,7 @@ fn refuse_taken_addresses(kubernetes: &Kubernetes, cli: &Cli) {
     kubectl(kubernetes, "create service nodeport port-user --tcp=80 --node-port=30080");
     kubectl(kubernetes, "create service clusterip ip-user --tcp=80 --clusterip=10.96.0.77");
     let expected = ["node port 30080", "port-user", "cluster IP 10.96.0.77", "ip-user", "--accept service_address"];
-    let _ = cli.run(SHOP).code(3).stderr_contains(&expected);
+    let _ = cli.run(SHOP.iter().chain(&["-v"])).code(3).stderr_contains(&expected);
     assert!(is_gone(kubernetes, "namespace/shop"));
     kubectl(kubernetes, "delete service port-user ip-user");
 }
@@ -147,7 +150,8 @@ fn refuse_a_removed_encryption_key(kubernetes: &mut Kubernetes, cli: &Cli) {
     kubernetes.restart_api_server(&["key2"]);
     kubectl(kubernetes, "create secret generic current");
     let words = ["restore-keys", "/registry/secrets/default/token", "--from", "before", "--yes"];
-    let _ = cli.run(words).code(3).stderr_contains(&["aescbc key key1", "--accept encryption_key"]);
+    let _ =
+        cli.run(words.iter().chain(&["-v"])).code(3).stderr_contains(&["aescbc key key1", "--accept encryption_key"]);
     kubectl(kubernetes, "get secrets --all-namespaces");
 
     let forced = cli.run(words.iter().chain(&["--accept", "encryption_key"])).code(0);

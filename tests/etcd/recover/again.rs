@@ -37,7 +37,7 @@ fn a_recovery_that_is_given_up_leaves_a_way_back_that_loses_nothing() {
     let _ = play.run(&["run", book.to_str().unwrap(), "--yes"]).code(1);
     let run = play.json(&["runs", "list"])["runs"][0]["id"].as_str().unwrap().to_owned();
 
-    let told = play.run(&["recover"]).code(3);
+    let told = play.run(&["recover", "-v"]).code(3);
     let message = told.stderr.split_whitespace().collect::<Vec<_>>().join(" ");
     for words in ["unfinished run {}", "etcdops resume {}", "etcdops runs abandon {}"] {
         assert!(message.contains(&words.replace("{}", &run)), "{words}: {message}");

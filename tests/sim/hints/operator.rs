@@ -4,6 +4,7 @@ use etcdops::session::Exit;
 use serde_json::Value;
 
 use super::bastion::Bastion;
+use super::screen::Screen;
 use super::{SETTLE, colleague};
 use crate::support::hints::{Advice, ROUNDS, Step};
 use crate::world::World;
@@ -82,12 +83,26 @@ impl<'a> Operator<'a> {
         let document = self.json("health")?;
         let advice = Advice::first(&document);
         colleague::compare(self.bastion, &document).map_err(|difference| self.failure(&difference))?;
+        if document["verdict"] != "healthy" {
+            self.check_screen()?;
+        }
         if let Some(Advice { code, text, hint, .. }) = &advice {
             self.transcript += &format!("[{code}] {text}\n  > {}\n", hint.replace('\n', "\n  > "));
         } else if document["verdict"] != "healthy" {
             return Err(self.failure(&format!("no problem explains the verdict {}", document["verdict"])));
         }
         Ok(advice)
+    }
+
+    /// A person gets one screen with one command, whose plan passes unless a repair has to come first.
+    fn check_screen(&self) -> Result<(), String> {
+        let screen = Screen::of_health(&self.bastion.run(&["etcdops", "health"]));
+        screen.check().map_err(|fault| self.failure(&fault))?;
+
+        if screen.words().contains("would be refused") {
+            return Err(self.failure(&format!("the first advice is refused:\n{}", screen.text)));
+        }
+        Ok(())
     }
 
     /// The commands of the hint. The menu of `recover` is replaced by the option to choose there.

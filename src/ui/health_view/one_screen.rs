@@ -1,0 +1,113 @@
+//! The report of `health` on one screen: the first problem with its next step, and the other findings without advice.
+
+use super::{entry, first_sentence, label};
+use crate::base::hint::{Hint, NextStep};
+use crate::findings::problem::{Problem, Severity};
+use crate::procedures::health::notes::Note;
+use crate::procedures::health::verdict::Health;
+use crate::ui::error_view::Details;
+use crate::ui::{SCREEN_LINES, Ui, text};
+
+/// A problem or a note that is not the first.
+struct Finding<'a> {
+    label: String,
+    text: &'a str,
+    /// The number of further problems with the same code.
+    similar: usize,
+}
+
+/// `footers`: what was ignored or not checked, which is never omitted.
+pub(super) fn render(ui: &Ui, overview: &str, health: &Health, footers: &[String], notes: &[Note]) -> String {
+    let width = ui.screen.prose_width();
+    let mut problems = health.problems();
+    problems.retain(|problem| !health.run_symptoms.contains(&problem.text));
+
+    let mut parts = vec![overview.to_owned()];
+    let mut has_omissions = problems.len() > 1 || !health.run_symptoms.is_empty() || !notes.is_empty();
+    if let Some(first) = problems.first() {
+        let NextStep { step, alternatives } = first.hint.split_next_step();
+        parts.push(entry(&label(first, ui.paint()), &first.text, &step, width));
+        has_omissions |= !alternatives.is_empty();
+    }
+
+    // Each part is followed by an empty line, and the pointer by none.
+    let used: usize = parts.iter().chain(footers).map(|part| part.lines().count() + 1).sum();
+    let available = SCREEN_LINES.saturating_sub(used + 2);
+    let others = list_other_findings(ui, &problems, notes, available);
+    if !others.is_empty() {
+        parts.push(others.join("\n"));
+    }
+
+    parts.extend_from_slice(footers);
+    if has_omissions {
+        parts.push(ui.paint().dim(Details::InVerboseOutput.describe()));
+    }
+    parts.join("\n\n")
+}
+
+/// The findings after the first problem, in as much detail as `available` lines allow.
+fn list_other_findings(ui: &Ui, problems: &[Problem], notes: &[Note], available: usize) -> Vec<String> {
+    let width = ui.screen.prose_width();
+    let others = problems.get(1..).unwrap_or_default();
+
+    // During an outage, warnings would distract from its cause.
+    let is_outage = problems.first().is_some_and(|first| first.severity == Severity::Critical);
+    let mut complete = Vec::new();
+    for finding in collect_findings(ui, others, notes, is_outage) {
+        complete.push(entry(&finding.label, &finding.describe(finding.text), &Hint::default(), width));
+    }
+    if complete.iter().map(|paragraph| paragraph.lines().count()).sum::<usize>() <= available {
+        return complete;
+    }
+
+    let mut lines: Vec<String> =
+        collect_findings(ui, others, notes, true).iter().map(|finding| finding.fit_to_line(width)).collect();
+    if lines.len() > available.max(1) {
+        let omitted = lines.split_off(available.saturating_sub(1)).len();
+        lines.push(format!("... ({})", text::count(omitted, "more finding")));
+    }
+    lines
+}
+
+/// With `merges_warnings`, the warnings of one code become one finding with only its first sentence.
+fn collect_findings<'a>(
+    ui: &Ui,
+    problems: &'a [Problem],
+    notes: &'a [Note],
+    merges_warnings: bool,
+) -> Vec<Finding<'a>> {
+    let mut findings = Vec::new();
+    for (index, problem) in problems.iter().enumerate() {
+        let label = label(problem, ui.paint());
+        if !merges_warnings || problem.severity == Severity::Critical {
+            findings.push(Finding { label, text: &problem.text, similar: 0 });
+            continue;
+        }
+
+        let is_similar = |other: &&Problem| other.code == problem.code && other.severity != Severity::Critical;
+        if !problems[..index].iter().any(|earlier| is_similar(&earlier)) {
+            let similar = problems[index + 1..].iter().filter(is_similar).count();
+            findings.push(Finding { label, text: first_sentence(&problem.text), similar });
+        }
+    }
+
+    for note in notes {
+        findings.push(Finding { label: ui.paint().cyan("note:"), text: &note.text, similar: 0 });
+    }
+    findings
+}
+
+impl Finding<'_> {
+    fn describe(&self, text: &str) -> String {
+        match self.similar {
+            0 => text.to_owned(),
+            count => format!("{text} ({count} more like this)"),
+        }
+    }
+
+    fn fit_to_line(&self, width: usize) -> String {
+        let reserved = text::width(&self.label) + 1 + self.describe("").len();
+        let sentence = text::cut(&text::escape_line(first_sentence(self.text)), width.saturating_sub(reserved));
+        format!("{} {}", self.label, self.describe(&sentence))
+    }
+}
