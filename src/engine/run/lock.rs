@@ -265,6 +265,10 @@ impl MarkerWriter<'_> {
                 let error = LockError::Unreadable { host: host.to_owned(), reason: unread.message };
                 refuse(MarkerState::NotWritten, error)
             }
+            // No other run has the host, and its full disk must not keep the other members from being repaired.
+            Ok(None) if !needed && failed.fault == Fault::DiskFull => {
+                accept(MarkerState::Unreachable { maybe_written: false })
+            }
             // The host stopped responding, possibly after writing the marker.
             Err(_) if !needed => accept(MarkerState::Unreachable { maybe_written: failed.maybe_done }),
             found => {
