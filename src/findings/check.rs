@@ -120,14 +120,16 @@ impl Check {
             | Code::InventoryMismatch
             | Code::MemberOutsideUnit
             | Code::NeverCompacted
+            | Code::ClockSkew
             | Code::SettingsDiffer => Self::Configuration,
             Code::CertificateExpiring
             | Code::CertificateExpired
             | Code::CertificateNotYetValid
+            | Code::ClockBreaksTls
             | Code::CertificateChainInvalid
             | Code::ClientCertificateExpired => Self::Certificates,
             Code::DataFilesLost | Code::DataNotPersistent => Self::DataFiles,
-            Code::DiskNearlyFull | Code::DefragLeftover => Self::DiskSpace,
+            Code::DiskNearlyFull | Code::DefragLeftover | Code::SnapshotLeftover => Self::DiskSpace,
             Code::HostUnreachable
             | Code::OldData
             | Code::RunUnfinished

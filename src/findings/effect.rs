@@ -86,7 +86,9 @@ impl Code {
             Self::DataFilesLost => Effect::StopLosesData,
             Self::DataNotPersistent => Effect::RebootLosesData,
             Self::ServiceNotEnabled | Self::ServiceNotReady => Effect::DownAfterBoot,
-            Self::CertificateExpired | Self::CertificateNotYetValid => Effect::PreventsStart(Override::Certificates),
+            Self::CertificateExpired | Self::CertificateNotYetValid | Self::ClockBreaksTls => {
+                Effect::PreventsStart(Override::Certificates)
+            }
 
             // `step::majority` guards membership changes, because it knows which member has which data.
             Self::DataDiffers | Self::RevisionDecreased | Self::SplitBrain => Effect::DisputesData(&[]),
@@ -165,6 +167,8 @@ impl Code {
             | Self::WriteFailed
             | Self::MembersRemoved
             | Self::DefragLeftover
+            | Self::SnapshotLeftover
+            | Self::ClockSkew
             | Self::OldData
             | Self::CertificateExpiring
             | Self::ClientCertificateExpired

@@ -66,6 +66,12 @@ impl Report {
         });
     }
 
+    /// Adds a problem that causes others, so that it comes first among those of its severity.
+    pub fn add_first(&mut self, result: CheckResult) {
+        self.results.insert(0, result);
+        self.add([]);
+    }
+
     fn drop_contradicted_passes(&mut self) {
         let (passes, others): (Vec<_>, Vec<_>) =
             std::mem::take(&mut self.results).into_iter().partition(|result| result.outcome == Outcome::Passed);

@@ -3,6 +3,7 @@
 
 mod investigation;
 mod line;
+mod measured;
 mod peers;
 pub mod pod;
 mod schemes;
@@ -13,13 +14,14 @@ use crate::cluster::host::ServiceKind;
 use crate::cluster::observed::{MemberState, Symptom};
 use crate::findings::Check;
 use crate::host::service::signs::{
-    self, PORT_IN_USE, READY, START_TIMED_OUT, STOP_TIMED_OUT, STOPPING, Sign, When, logs, start, then_start,
+    self, Fact, PORT_IN_USE, READY, START_TIMED_OUT, STOP_TIMED_OUT, STOPPING, Sign, When, logs, start, then_start,
 };
-use crate::host::service::{Absence, ActiveState, DirectoryObstacle, ServiceState};
+use crate::host::service::{Absence, ActiveState, DirectoryObstacle, Repair, ServiceState};
 use crate::host::settings::next_start::SharedPort;
 
 pub use self::investigation::{Investigation, MemberEvidence};
 use self::line::{extract_message, is_fatal, match_sign};
+use self::measured::{describe_needed_version, describe_repaired, explain_repair};
 pub use crate::host::service::signs::{HOST, MEMBER, Reason, SINGLE_HOST};
 
 /// A reason and its remedy. `{host}` and `{member}` stay as placeholders, so that equal explanations of several hosts can be combined.
@@ -30,7 +32,7 @@ pub struct Explanation {
     pub reason: Reason,
     /// The fault stays until someone repairs it, so waiting does not help.
     pub is_permanent: bool,
-    /// The log line that shows the cause, as a sentence without a full stop.
+    /// The log line or the measurement that shows the cause, as a sentence without a full stop.
     pub evidence: Option<String>,
 }
 
@@ -74,28 +76,43 @@ pub fn logs_recoverable_fault(service: &ServiceState) -> bool {
     find_known_sign(service).is_some_and(|(sign, _)| !sign.rules_out_host)
 }
 
+/// Whether the fault that ended etcd is measured to be gone.
+pub fn is_logged_fault_repaired(service: &ServiceState) -> bool {
+    find_known_sign(service).is_some_and(|(sign, line)| describe_repaired(sign, line, service).is_some())
+}
+
 /// Builds the explanation for a log line that matched `sign`.
 fn from_sign(sign: &Sign, line: &str, service: &ServiceState, is_new: bool) -> Explanation {
+    let evidence = Some(format!("Log: {}", extract_message(line)));
+    if let Some(now) = describe_repaired(sign, line, service) {
+        let text = format!("{}, but {now}", sign.text.split(". ").next().unwrap_or_default());
+        return Explanation { evidence, ..new_explanation(Reason::Stopped, text, start()) };
+    }
+    if sign.fact == Some(Fact::FreeSpace)
+        && let Some(volume) = service.list_volumes().into_iter().find(|volume| !volume.has_space_for_wal())
+    {
+        return explain_repair(Repair::Disk(volume));
+    }
+
     let (text, hint) = match sign.reason {
         // The host has a member with a new ID, but etcd runs with the old ID from its data directory or from initial-cluster.
         Reason::Removed if !is_new => {
             ("etcd starts with the ID of a member that was removed".to_owned(), signs::replace().into())
         }
-        _ => interpret_sign(sign, service),
+        _ => interpret_sign(sign, line, service),
     };
-    let evidence = Some(format!("Log: {}", extract_message(line)));
     Explanation { text, hint, reason: sign.reason, is_permanent: sign.is_permanent, evidence }
 }
 
 /// What a sign means on this host, and the remedy.
-fn interpret_sign(sign: &Sign, service: &ServiceState) -> (String, Hint) {
+fn interpret_sign(sign: &Sign, line: &str, service: &ServiceState) -> (String, Hint) {
     let own = SharedPort::find(|key| service.config.value(key)).filter(|_| sign.fragments == [PORT_IN_USE]);
     match own {
         Some(shared) => {
             let hint = then_start("Use a separate port for each setting on {host}");
             (format!("the configuration has a port conflict ({shared})"), hint)
         }
-        None => (sign.text.to_owned(), fill_service_hint(&(sign.hint)(), service)),
+        None => (sign.text.to_owned(), fill_service_hint(&(sign.hint)(), line, service)),
     }
 }
 
@@ -155,7 +172,7 @@ fn describe_exit_template(service: &ServiceState) -> String {
     let fatal = newest_first().find(|line| is_fatal(line));
     match (find_known_sign(service), fatal.or_else(|| newest_first().find(is_specific))) {
         (Some((sign, line)), _) => {
-            format!("{status}: {}. Log: {}", interpret_sign(sign, service).0, extract_message(line))
+            format!("{status}: {}. Log: {}", interpret_sign(sign, line, service).0, extract_message(line))
         }
         (None, Some(line)) if service.process.exit_status != Some(0) => {
             format!("{status}. The cause is unknown. Last log line: {}", extract_message(line))
@@ -174,7 +191,19 @@ pub fn is_hung(state: &MemberState, service: &ServiceState) -> bool {
 
 /// The cause that the files on the host or the log of the last start show.
 pub fn specific_cause(service: &ServiceState, is_new: bool) -> Option<Explanation> {
-    find_cause_on_disk(service, is_new).or_else(|| logged_cause(service, is_new)).or_else(|| find_oom_kill(service))
+    let repair = find_repair_of_member(service).map(explain_repair);
+    repair.or_else(|| find_cause_on_host(service, is_new)).or_else(|| find_oom_kill(service))
+}
+
+fn find_cause_on_host(service: &ServiceState, is_new: bool) -> Option<Explanation> {
+    find_cause_on_disk(service, is_new).or_else(|| logged_cause(service, is_new))
+}
+
+/// The measured fault that keeps a member with data from starting. No repair of the host brings back lost data.
+pub fn find_repair_of_member(service: &ServiceState) -> Option<Repair> {
+    let repair = service.find_repair().filter(|_| service.missing_data().is_none())?;
+    let is_lost = find_cause_on_host(service, false).is_some_and(|cause| cause.reason.is_lost());
+    (!is_lost).then_some(repair)
 }
 
 /// The cause that the log of the last start shows.
@@ -187,11 +216,19 @@ pub fn fill_member_hint(hint: &Hint, host: &str, member: &str) -> Hint {
     hint.fill(HOST, &[host]).fill(SINGLE_HOST, &[host]).fill(MEMBER, &[member])
 }
 
-/// Replaces `{data}` and `{user}`.
-fn fill_service_hint(hint: &Hint, service: &ServiceState) -> Hint {
+/// Replaces `{data}`, `{user}`, `{data version}` and `{previous version}`.
+fn fill_service_hint(hint: &Hint, line: &str, service: &ServiceState) -> Hint {
     let data = service.storage.data_dir.as_deref().unwrap_or("/var/lib/etcd");
     let user = service.unit.user.as_deref().unwrap_or("root");
-    hint.fill("{data}", &[data]).fill_text("{user}", user)
+    let previous = match service.software.version {
+        Some(installed) => format!("etcd {}.{}", installed.major, installed.minor.saturating_sub(1)),
+        None => "the previous minor version of etcd".to_owned(),
+    };
+
+    hint.fill("{data}", &[data])
+        .fill_text("{user}", user)
+        .fill_text("{data version}", &describe_needed_version(line, service))
+        .fill_text("{previous version}", &previous)
 }
 
 fn new_explanation(reason: Reason, text: impl Into<String>, hint: impl Into<Hint>) -> Explanation {

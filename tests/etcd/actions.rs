@@ -131,7 +131,7 @@ fn an_etcd_that_ends_at_its_start_is_told_at_once_and_started_at_resume() {
     let shown = failed.stderr.split_whitespace().collect::<Vec<_>>().join(" ");
     // Noticed at once, or only during the wait: both messages contain the cause.
     let (at_once, later) = ("etcd exited after it started", "etcd on etcd-3 is inactive");
-    let told = "another process is using an etcd port. Log: discovery failed: listen tcp";
+    let told = "another process was using an etcd port. Log: discovery failed: listen tcp";
     assert!([at_once, later].iter().any(|observed| shown.contains(&format!("{observed}: {told}"))), "{shown}");
     let _ = failed.stderr_contains(&["etcdops resume"]);
     drop(guest);

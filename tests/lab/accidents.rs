@@ -1,6 +1,8 @@
 //! Accidents as operators report them, on real hosts, and handled as a tired operator would: `health`, then its hint to the letter, until the
 //! cluster is well. What the hint leaves to a person is done by the test.
 
+mod measured;
+
 use serde_json::Value;
 
 use crate::support::hints::Advice;
@@ -103,7 +105,7 @@ fn three_full_disks_are_one_problem_and_lose_nothing() {
     let observed: Value = serde_json::from_str(&observed.stdout).unwrap();
     assert_eq!(observed["problems"].as_array().unwrap().len(), 1, "{observed:#}");
     let advice = Advice::first(&observed).unwrap();
-    assert!(advice.hint.starts_with("Free disk space on etcd-1, etcd-2, etcd-3, then run: "), "{advice:#?}");
+    assert!(advice.hint.starts_with("Free disk space on etcd-1, etcd-2, etcd-3 (other files use "), "{advice:#?}");
     for host in HOSTS {
         lab.unfill(host);
     }

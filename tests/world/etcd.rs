@@ -9,6 +9,7 @@ use super::state::State;
 use etcdops::base::hash::sha256_hex;
 use etcdops::cluster::member::Id;
 use etcdops::cluster::version::Version;
+use etcdops::host::settings::quota;
 use etcdops::op::etcd::{EndpointStatus, TEST_WRITE_BYTES};
 use etcdops::op::{CallError, EtcdOp, EtcdResponse, Fault};
 
@@ -16,9 +17,6 @@ use etcdops::op::{CallError, EtcdOp, EtcdResponse, Fault};
 pub(super) const DB_SIZE: u64 = 20_480;
 
 const CLIENT_WRITE_BYTES: usize = 2048;
-
-/// The default quota.
-const QUOTA: u64 = 2 << 30;
 
 fn waits_for_a_leader(op: &EtcdOp) -> bool {
     matches!(
@@ -228,9 +226,9 @@ impl State {
             cluster_id: process.cluster,
             member_id: process.member,
             version: Some(version),
-            db_size: DB_SIZE + self.history_bytes + self.free_pages.get(&process.data).copied().unwrap_or_default(),
+            db_size: self.database_size(process.data),
             db_size_in_use: is_at_least_3_4.then_some(DB_SIZE * 4 / 5 + self.history_bytes),
-            db_quota: (version >= Version::new(3, 6, 0)).then_some(QUOTA),
+            db_quota: (version >= Version::new(3, 6, 0)).then(|| quota::in_force(process.setting(quota::SETTING))),
             leader: process.leader.map(Id),
             raft_term: data.term,
             raft_index: data.commit as u64,

@@ -19,6 +19,7 @@ mod data_dir;
 mod disk;
 mod drive;
 mod etcd;
+mod facts;
 mod fault;
 mod fault_schedule;
 mod files;

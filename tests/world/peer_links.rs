@@ -70,6 +70,9 @@ impl State {
         let is_open = |here: usize, there: usize| {
             self.hosts[here].process.as_ref().is_some_and(|process| process.links.contains_key(&there))
         };
+        if self.rejects_valid_certificates(one) || self.rejects_valid_certificates(other) {
+            return false;
+        }
         self.can_connect(one, other) || self.can_connect(other, one) || is_open(one, other) && is_open(other, one)
     }
 

@@ -262,6 +262,7 @@ impl State {
                 data_dir_empty: empty,
                 data_size: entry.and_then(|entry| entry.data).map(|_| self.received_bytes(process)),
                 data_disk: data_dir.as_ref().map(|path| target.disk(path)),
+                data_usage: self.measure_disk_usage(host),
                 defrag_leftovers: target.defrag_leftovers.clone(),
                 data_dir_is_mount: data_dir.as_ref().is_some_and(|path| target.mounts.contains(path)),
                 data_dir,
@@ -300,6 +301,8 @@ impl State {
             start_environment: self.start_environment(host),
             boot_faults: self.boot_faults(host),
             settings: settings.clone(),
+            clock: Some(self.read_clock(host)),
+            own_certificates: target.own_certificates(),
             ..ServiceState::default()
         };
         target.as_pod(service)
@@ -316,6 +319,8 @@ impl State {
 
         let process = target.process.as_ref();
         let member_data = self.current_data(host);
+        // As on real hosts, the database is not read while etcd runs the installed binary.
+        let measured = member_data.filter(|_| process.is_none_or(|process| process.version != target.version));
         let running_setting = |key: &str| process.and_then(|process| process.setting(key)).map(str::to_owned);
 
         Ground {
@@ -324,6 +329,8 @@ impl State {
             runs_on: running_setting("data-dir"),
             logs_to: running_setting("wal-dir"),
             version: Some(target.version),
+            data_version: measured.map(|data| self.data_dirs[data].version),
+            database_size: measured.map(|data| self.database_size(data)),
             v2_request: member_data
                 .filter(|_| process.is_none())
                 .and_then(|member_data| Some(self.find_unsupported_v2_entry(member_data, target.version)?.to_owned())),

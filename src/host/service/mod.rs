@@ -5,6 +5,7 @@
 
 mod active_state;
 pub mod boot;
+mod clock;
 pub mod cold_copy;
 mod data_dir;
 mod detected;
@@ -19,6 +20,7 @@ pub mod log_level;
 mod moved;
 mod peer_link;
 mod process;
+mod repair;
 pub mod requirements;
 pub mod signs;
 mod standalone;
@@ -29,6 +31,7 @@ mod systemd;
 mod traces;
 mod unit_start;
 mod unit_status;
+mod volume;
 
 use std::collections::BTreeMap;
 
@@ -39,12 +42,14 @@ use crate::host::settings::ConfigState;
 use crate::host::settings::overriding::OverridePath;
 
 pub use active_state::ActiveState;
+pub use clock::{ClockState, HostClock, WrongClock};
 pub use directories::{Directories, DirectoryObstacle, NewDirectory};
 pub use facts::{parse_revert_timers, titled};
 pub use files::Files;
 pub use leftovers::LeftoversState;
 pub use moved::AddressChange;
 pub use peer_link::{LinkFault, PeerLinkState, PeerReply};
+pub use repair::{OwnCertificate, Repair, RepairAdvice, suggest_deleting_leftovers};
 pub use state::{NO_UNIT, ServiceState, override_conflict, strip_dir_prefix};
 pub use subjects::{
     ChangesState, DiskState, KubernetesState, LogExcerpts, NetworkState, ProcessState, SoftwareState, StorageState,
@@ -52,6 +57,7 @@ pub use subjects::{
 };
 pub use traces::{Absence, Agent, ClientCertificate, Traces};
 pub use unit_status::UnitStatus;
+pub use volume::{DiskUsage, Inodes, Volume};
 
 /// A service operation that an operator can perform by hand. The commands depend on the service manager.
 #[derive(Clone, Copy, Debug)]

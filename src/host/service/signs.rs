@@ -7,7 +7,7 @@ use super::{ActiveState, ServiceState};
 use crate::base::hint::{Command, Hint, etcdops};
 
 pub use self::links::{CLIENT, LINK_SIGNS, LinkSign, SERVER, Side};
-pub use self::own::{PORT_IN_USE, SIGNS, Sign, When, replace_empty};
+pub use self::own::{Fact, PORT_IN_USE, SIGNS, Sign, When, replace_empty};
 
 /// The template variable for the host of a member. It stands for all hosts that share an explanation.
 pub const HOST: &str = "{host}";
@@ -51,6 +51,9 @@ impl Reason {
     }
 }
 
+/// A write has failed for lack of blocks or inodes.
+pub const NO_SPACE: &str = "no space left on device";
+
 /// etcd has finished its start, so earlier messages did not prevent it.
 pub const READY: &str = "ready to serve client requests";
 
@@ -85,6 +88,12 @@ impl ServiceState {
     pub fn was_stopped_on_request(&self) -> bool {
         let is_stop = |line: &String| STOPPING.iter().any(|pattern| line.contains(pattern));
         self.unit.active == ActiveState::Inactive && self.logs.last.iter().any(is_stop)
+    }
+
+    /// Whether etcd has exited after a write failed for lack of space.
+    pub(super) fn ran_out_of_space(&self) -> bool {
+        let mut since_ready = self.last_finished_log().iter().rev().take_while(|line| !line.contains(READY));
+        self.is_down() && !self.was_stopped_on_request() && since_ready.any(|line| line.contains(NO_SPACE))
     }
 
     /// The log that tells how etcd ended. In a crash loop, the current start has not failed yet.

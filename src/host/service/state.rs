@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use super::signs::START_TIMED_OUT;
 use super::{
-    ActiveState, ChangesState, KubernetesState, LogExcerpts, NetworkState, ProcessState, SoftwareState, StorageState,
-    UnitState,
+    ActiveState, ChangesState, HostClock, KubernetesState, LogExcerpts, NetworkState, OwnCertificate, ProcessState,
+    Repair, SoftwareState, StorageState, UnitState,
 };
 use crate::cluster::host::ServiceKind;
 use crate::findings::Check;
@@ -45,6 +45,9 @@ pub struct ServiceState {
     pub identity: super::identity::Identity,
     /// What installers have left on the host.
     pub traces: super::Traces,
+    /// `None`: the host's `date` showed no time.
+    pub clock: Option<HostClock>,
+    pub own_certificates: Vec<OwnCertificate>,
 }
 
 /// The host does not have the unit that the inventory names.
@@ -96,13 +99,20 @@ impl ServiceState {
     pub fn next_start(&self, cluster: &KnownCluster) -> NextStart {
         let running = (self.process.main_pid.is_some() && self.process.read_error.is_none()).then_some(&self.settings);
         let overridden = !self.changes.overrides.is_empty();
-        next_start::judge_start(&Start {
+        let mut next = next_start::judge_start(&Start {
             config: &self.config,
             ground: &self.start_environment,
             around: cluster,
             running,
             overridden,
-        })
+        });
+
+        if let Some(volume) = self.find_full_volume() {
+            let remedy = format!("free disk space (the disk has {})", volume.describe());
+            next.outcome = StartOutcome::Fails;
+            next.faults.push(StartFault::fatal(None, Repair::Disk(volume).cause(), remedy).of(Check::DiskSpace));
+        }
+        next
     }
 
     /// Why etcd would fail to start on this host, whatever the rest of the cluster does.

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::requirements::UnmetRequirement;
-use super::{ActiveState, Directories, LeftoversState, PeerLinkState};
+use super::{ActiveState, Directories, DiskUsage, LeftoversState, PeerLinkState};
 use crate::cluster::member::MemberIds;
 use crate::cluster::metrics::OpenFiles;
 use crate::cluster::version::Version;
@@ -64,13 +64,17 @@ pub struct StorageState {
     pub data_size: Option<u64>,
     /// The file system of the data directory.
     pub data_disk: Option<DiskState>,
+    pub data_usage: DiskUsage,
     /// The WAL directory, unless it is the default one.
     pub wal_dir: Option<String>,
     pub wal_dir_is_mount: bool,
     /// The file system of a separate WAL directory.
     pub wal_disk: Option<DiskState>,
+    pub wal_usage: DiskUsage,
     /// The files of failed defragmentations next to the database, with their sizes in bytes. No process has them open.
     pub defrag_leftovers: BTreeMap<String, u64>,
+    /// The same for snapshots from the leader that were received in part, or never applied.
+    pub snapshot_leftovers: BTreeMap<String, u64>,
     /// Why the unit prevents etcd's user from creating new data.
     pub create_data_error: Option<String>,
     /// The directories to create before the next start.

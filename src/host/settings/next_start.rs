@@ -17,6 +17,7 @@ pub use files::{in_use as tls_files, names_any as uses_certificates};
 pub use listen::{LISTENERS, SharedPort, excludes};
 
 use self::needs::Needs;
+use super::quota::{self, LowQuota};
 use super::{ConfigState, FileLocation, Setting, SettingFrom, env_var_name, is_true, reader, renamed};
 use crate::cluster::version::Version;
 use crate::findings::Check;
@@ -38,6 +39,10 @@ pub struct Ground {
     pub needs: Needs,
     /// The installed version.
     pub version: Option<Version>,
+    /// The oldest version that can read the data. Not read while etcd runs the installed binary.
+    pub data_version: Option<Version>,
+    /// The bytes of the database that count toward the quota. Not read while etcd runs the installed binary.
+    pub database_size: Option<u64>,
     /// A request of the v2 API in the log that keeps the installed version from starting.
     pub v2_request: Option<String>,
     /// Such a request that would keep only the next minor version from starting. `InspectForUpgrade` searches for it.
@@ -67,6 +72,10 @@ pub struct KnownCluster {
     pub peer_urls: Vec<String>,
     /// The client URL at which the member responds now.
     pub endpoint: Option<String>,
+    /// The size of the database that the member reports.
+    pub database_size: Option<u64>,
+    /// The cluster has quorum and no alarm.
+    pub accepts_writes: bool,
 }
 
 /// Everything that decides the next start.
@@ -126,13 +135,13 @@ pub struct StartFault {
 
 impl StartFault {
     /// A reason why etcd will not start.
-    fn fatal(place: Option<FileLocation>, message: String, remedy: impl Into<String>) -> Self {
+    pub(crate) fn fatal(place: Option<FileLocation>, message: String, remedy: impl Into<String>) -> Self {
         let check = Check::Configuration;
         let code = Code::NextStartUnsafe;
         Self { outcome: StartOutcome::Fails, place, message, remedy: remedy.into(), check, code }
     }
 
-    fn of(self, check: Check) -> Self {
+    pub(crate) fn of(self, check: Check) -> Self {
         Self { check, ..self }
     }
 
@@ -183,7 +192,10 @@ pub fn judge_start(start: &Start<'_>) -> NextStart {
     }
     faults.extend(forces_new_cluster(config, around));
     faults.extend(other_data_dir(config, ground));
-    faults.extend(older_than_data(ground, around));
+    if let Some(binary) = OldBinary::find(config, ground, around) {
+        faults.push(StartFault::fatal(None, binary.to_string(), format!("install etcd {}", binary.needed())));
+    }
+    faults.extend(exceeds_quota(start));
     faults.extend(skips_version(start));
 
     if let Some(request) = &ground.v2_request {
@@ -323,17 +335,51 @@ fn other_wal_dir(config: &ConfigState, ground: &Ground) -> Option<StartFault> {
 }
 
 /// The installed version is older than the data.
-fn older_than_data(ground: &Ground, around: &KnownCluster) -> Option<StartFault> {
-    let installed = ground.version?;
-    let lowest = around.lowest.into_iter().chain(around.downgrade_to).min()?;
-    (installed.series() < lowest.series()).then(|| {
-        let lowest = format!("{}.{}", lowest.major, lowest.minor);
-        StartFault::fatal(
-            None,
-            format!("etcd {installed} is installed, and all members run {lowest} or newer: it refuses their data"),
-            format!("install etcd {lowest} again, unless a downgrade of the cluster is enabled"),
-        )
-    })
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct OldBinary {
+    pub installed: Version,
+    pub data: Version,
+}
+
+impl OldBinary {
+    pub fn find(config: &ConfigState, ground: &Ground, around: &KnownCluster) -> Option<Self> {
+        // With this setting, 3.4 reads the data of 3.5.
+        if config.settings.get("next-cluster-version-compatible").is_some_and(|set| is_true(&set.value, &set.from)) {
+            return None;
+        }
+
+        let installed = ground.version?;
+        let data = around.lowest.or(ground.data_version).into_iter().chain(around.downgrade_to).min()?;
+        (installed.series() < data.series()).then_some(Self { installed, data })
+    }
+
+    /// The minor version to install, such as `3.6`.
+    pub fn needed(&self) -> String {
+        format!("{}.{}", self.data.major, self.data.minor)
+    }
+}
+
+impl fmt::Display for OldBinary {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Version { major, minor, .. } = self.installed;
+        write!(out, "etcd {major}.{minor} is installed, but the data needs etcd {}", self.needed())
+    }
+}
+
+/// One member above its quota raises an alarm that stops the writes of all. A cluster that already refuses writes must
+/// be able to start its members, or it could not be defragmented.
+fn exceeds_quota(start: &Start<'_>) -> Option<StartFault> {
+    let Start { config, ground, around, .. } = *start;
+    let is_unchanged = start.running.is_some_and(|running| {
+        running.get(quota::SETTING).map(|set| set.value.as_str()) == config.value(quota::SETTING)
+    });
+    if !around.accepts_writes || is_unchanged {
+        return None;
+    }
+
+    let low = LowQuota::find(config, around.database_size.or(ground.database_size)?)?;
+    let message = format!("{low}, so the cluster would refuse all writes");
+    Some(StartFault::fatal(None, message, low.remedy).of(Check::DatabaseSize))
 }
 
 /// etcd supports upgrades only from one minor version to the next.

@@ -1,5 +1,10 @@
 //! `quota-backend-bytes`: etcd refuses every write once its database has this size.
 
+use std::fmt;
+
+use super::{ConfigState, SettingFrom, env_var_name};
+use crate::base::size::format_bytes;
+
 pub const SETTING: &str = "quota-backend-bytes";
 
 /// The quota in bytes if none is configured.
@@ -13,13 +18,66 @@ pub fn in_force(set: Option<&str>) -> u64 {
     }
 }
 
-/// The argument of `settings set` that doubles a quota, rounded up to whole units.
+/// Twice this many bytes, rounded up to whole MiB or GiB.
+fn double(bytes: u64) -> u64 {
+    let twice = bytes.saturating_mul(2);
+    let unit = if twice < 1 << 30 { 1 << 20 } else { 1 << 30 };
+    twice.div_ceil(unit).saturating_mul(unit)
+}
+
+/// The argument of `settings set` that doubles a quota.
 pub fn doubled(quota: u64) -> String {
-    let mebibytes = quota.saturating_mul(2).div_ceil(1 << 20);
-    if mebibytes < 1024 {
-        format!("{SETTING}={mebibytes}MiB")
-    } else {
-        format!("{SETTING}={}GiB", mebibytes.div_ceil(1024))
+    format_argument(double(quota))
+}
+
+/// The argument of `settings set` for this quota.
+pub fn format_argument(quota: u64) -> String {
+    match quota {
+        _ if quota.is_multiple_of(1 << 30) => format!("{SETTING}={}GiB", quota >> 30),
+        _ if quota.is_multiple_of(1 << 20) => format!("{SETTING}={}MiB", quota >> 20),
+        _ => format!("{SETTING}={quota}"),
+    }
+}
+
+/// The edit that makes space for a database of this size: `set ETCD_QUOTA_BACKEND_BYTES=4294967296 in /etc/default/etcd`.
+pub fn describe_raise(config: &ConfigState, database_size: u64) -> String {
+    let value = double(database_size);
+    // A setting that is not there yet belongs next to the others.
+    let neighbor = [SETTING, "data-dir", "name"].into_iter().find_map(|key| config.settings.get_key_value(key));
+
+    let assignment = match neighbor.map(|(_, setting)| &setting.from) {
+        Some(SettingFrom::Flag | SettingFrom::ArgsVariable { .. }) => format!("--{SETTING}={value}"),
+        Some(SettingFrom::ConfigFile(_)) => format!("`{SETTING}: {value}`"),
+        _ => format!("{}={value}", env_var_name(SETTING)),
+    };
+    match neighbor.and_then(|(key, _)| config.locate_setting(key)) {
+        Some(place) => format!("set {assignment} in {}", place.path),
+        None => format!("set {assignment}"),
+    }
+}
+
+/// The database is too large for the quota of the next start.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct LowQuota {
+    quota: u64,
+    database_size: u64,
+    pub remedy: String,
+}
+
+impl LowQuota {
+    pub fn find(config: &ConfigState, database_size: u64) -> Option<Self> {
+        let quota = in_force(config.value(SETTING));
+        if database_size < quota || config.doubt_about(SETTING).is_some() {
+            return None;
+        }
+        Some(Self { quota, database_size, remedy: describe_raise(config, database_size) })
+    }
+}
+
+impl fmt::Display for LowQuota {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let [size, quota] = [self.database_size, self.quota].map(format_bytes);
+        write!(out, "the database has {size}, but the configured quota is {quota}")
     }
 }
 

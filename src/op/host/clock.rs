@@ -3,6 +3,7 @@
 use super::script::Script;
 use super::{HostQuery, ManualContext, Op};
 use crate::cluster::host::Host;
+pub use crate::host::service::ClockState;
 
 #[derive(Clone, Debug, PartialEq)]
 pub struct Clock;
@@ -23,12 +24,4 @@ impl Op for Clock {
 
 impl HostQuery for Clock {
     type Response = ClockState;
-}
-
-/// A host's clock.
-#[derive(Clone, Debug, PartialEq)]
-pub struct ClockState {
-    pub round_trip_ms: f64,
-    /// How far it is ahead of the bastion's clock, corrected by half the round trip.
-    pub offset_ms: f64,
 }

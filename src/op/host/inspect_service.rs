@@ -14,7 +14,7 @@ pub const FUNCTIONS: &str = concat!(
 );
 
 /// Only the inspection itself needs these, and a script has a limited size.
-pub const IDENTIFY: &str = include_str!("identify.sh");
+pub const OWN_FUNCTIONS: &str = concat!(include_str!("identify.sh"), include_str!("inspect_storage.sh"));
 
 #[derive(Clone, Debug, PartialEq)]
 pub struct InspectService;

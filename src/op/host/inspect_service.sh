@@ -87,15 +87,11 @@ ${f##*/}"; }
 }
   put dir_size "$1
 ${size%%[!0-9]*}"
-  put dir_disk "$1
-$(stat -f -c '%a %b %S %f %c %d' -- "$1" 2>/dev/null)"
-  # etcd leaves its new database behind if a defragmentation fails. A process has it open while one runs.
-  for f in "$1"/member/snap/db.tmp.*; do
-    [ -f "$f" ] || continue
-    size=$(stat -c '%d:%i %s' -- "$f")
-    scan_open_inodes
-    case $nl$open_inodes in *"$nl${size% *} "*) ;; *) put defrag_left "$f$nl${size#* }" ;; esac
-  done
+  disk=$(stat -f -c '%a %b %S %f %c %d' -- "$1" 2>/dev/null)
+  put dir_disk "$1$nl$disk"
+  # shellcheck disable=SC2086
+  report_usage "$1" $disk
+  report_leftovers "$1/member/snap"
   # While the member runs, it is known which process has them open.
   [ "${pid:-0}" != 0 ] || report_holders "$1"
 }
@@ -264,6 +260,7 @@ op_inspect() {
 inspect() {
   binary=; pid=; text=; maker=; runs_as=; files_now=; data_dirs=; dirs_of_logs=; state=
   needs=$nl; start_dirs=; server=; fragment=; engine=; open_inodes=
+  put clock "$(date +%s.%N)"
   facts
   [ -z "${peer_urls:-}" ] || start_probes
   eval "${tool_probes:-}"
@@ -296,6 +293,7 @@ inspect() {
   traces
   versions "$binary"
   v2_entries
+  database_facts
   for f in curl openssl bash; do ! command -v "$f" >/dev/null || put program "$f"; done
   for f in "$ours"/*.settings; do
     [ ! -e "$f" ] || { n=${f##*/}; n=${n%.settings}; override_counts "$n" || continue; put override "$n
@@ -304,5 +302,6 @@ $(cat "$f")"; }
   for f in "$ours"/*.lease; do [ ! -e "$f" ] || { n=${f##*/}; put lease "${n%.lease} $(cat "$f")"; }; done
   ! again_armed || put starts_again yes
   [ "${with_leftovers:-}" != yes ] || put_output leftovers all_leftovers own
+  put clock "$(date +%s.%N)"
   put inspected yes
 }

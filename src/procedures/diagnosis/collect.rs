@@ -15,6 +15,7 @@ use crate::cluster::inventory::address::parse_url;
 use crate::cluster::member::Id;
 use crate::cluster::metrics::Metrics;
 use crate::cluster::observed::{MemberState, Observed, Role};
+use crate::host::service::WrongClock;
 use crate::op::etcd::EndpointStatus;
 use crate::op::host::sample::HostSample;
 use crate::op::{self, Call, CallError, CallTarget, EtcdOp, EtcdResponse, Fault, HttpRequest, NoProgress, Reply};
@@ -96,6 +97,8 @@ pub async fn collect(
         None => None,
     };
 
+    let wrong_clocks = sampler.compare_clocks(&members).await;
+
     Samples {
         began,
         seconds: request.window.0.as_secs_f64(),
@@ -104,6 +107,7 @@ pub async fn collect(
         new_terms: latest.zip(first_term).map_or(0, |(status, first)| status.raft_term.saturating_sub(first)),
         members,
         written_prefix,
+        wrong_clocks,
     }
 }
 
@@ -287,6 +291,17 @@ impl Sampler<'_> {
             events.collect()
         });
         (sample.map_err(|error| error.message), events.map_err(|error| error.message))
+    }
+
+    /// Compares the clocks of the hosts that were sampled. The others have a gap already.
+    async fn compare_clocks(&self, members: &[MemberSamples]) -> Vec<WrongClock> {
+        let hosts =
+            members.iter().filter(|member| member.on_host.is_some()).filter_map(|member| member.host.as_deref());
+        let queries = hosts.map(async |host| {
+            Some((host, query_host(host, op::Clock, self.transport, self.request.timeout).await.ok()?))
+        });
+        let clocks: Vec<_> = join_all(queries).await.into_iter().flatten().collect();
+        WrongClock::find(&clocks.iter().map(|(host, clock)| (*host, clock)).collect::<Vec<_>>())
     }
 
     async fn written_prefix(&self, state: &MemberState) -> Option<String> {

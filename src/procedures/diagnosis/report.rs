@@ -15,6 +15,7 @@ use crate::cluster::member::Id;
 use crate::cluster::metrics::{OpenFiles, WAL_FSYNC, milliseconds, to_integer};
 use crate::cluster::observed::Role;
 use crate::cluster::version::Version;
+use crate::host::service::WrongClock;
 
 pub const SCHEMA: &str = "etcdops/diagnosis/v1";
 
@@ -86,6 +87,8 @@ impl Report {
             }
         }
 
+        next_steps.extend(samples.wrong_clocks.iter().map(|clock| clock.advise().hint(None)));
+
         let findings = findings.into_iter().map(|finding| Diagnosis {
             cause: finding.cause,
             members: finding.members.iter().map(|index| samples.members[*index].name.clone()).collect(),
@@ -134,7 +137,8 @@ fn row(samples: &Samples, member: &MemberSamples) -> Row {
 fn remarks(samples: &Samples, incidents: &[Incident]) -> Vec<String> {
     let span = format_seconds(i64::try_from(samples.log_seconds).unwrap_or(i64::MAX));
     let period = format!("the last {}", span.strip_prefix("1 ").unwrap_or(&span));
-    let mut remarks = past::sentences(incidents, &period);
+    let mut remarks: Vec<String> = samples.wrong_clocks.iter().map(WrongClock::describe).collect();
+    remarks.extend(past::sentences(incidents, &period));
 
     let members = || samples.members.iter();
     if incidents.is_empty() && samples.new_terms > 0 {

@@ -7,6 +7,7 @@ use super::events::Event;
 use crate::cluster::member::Id;
 use crate::cluster::metrics::Metrics;
 use crate::cluster::version::Version;
+use crate::host::service::WrongClock;
 use crate::op::host::sample::HostSample;
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
@@ -23,6 +24,8 @@ pub struct Samples {
     pub members: Vec<MemberSamples>,
     /// The prefix that received most of the writes. It is looked for only if a client writes much.
     pub written_prefix: Option<String>,
+    #[serde(skip)]
+    pub wrong_clocks: Vec<WrongClock>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]

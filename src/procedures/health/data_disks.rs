@@ -1,107 +1,188 @@
-//! The disks of the members' data: nearly full, or with what a failed defragmentation has left there.
+//! The disks of the members' data: full, nearly full, or with temporary files that etcd has left there.
 
-use super::next_start::{UnitOnHost, own_units, results};
+use super::next_start::{UnitOnHost, own_units};
+use crate::base::humanize::and_list;
 use crate::base::size::format_bytes;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::observed::Observed;
-use crate::findings::problem::{Code, Problem, warning};
+use crate::findings::problem::{Code, warning};
 use crate::findings::{Check, CheckResult, Gap, Outcome};
-use crate::host::service::{DiskState, ServiceState};
-use crate::procedures::maintenance::steps::etcd_defragment::remove_left;
-
-/// A disk with less free space than this, in percent, is nearly full.
-const LEAST: u64 = 10;
-
-/// With this many free bytes no disk is nearly full, however large it is.
-const ENOUGH: u64 = 4 << 30;
-
-/// The disk, if it is nearly full. A member that has ended because of it is explained elsewhere.
-fn nearly_full(service: &ServiceState) -> Option<(&'static str, &DiskState)> {
-    let disks = [("data", &service.storage.data_disk), ("WAL", &service.storage.wal_disk)].into_iter();
-    let mut disks = disks.filter_map(|(name, disk)| Some((name, disk.as_ref().filter(|_| runs(service))?)));
-    disks.find(|(_, disk)| disk.free < ENOUGH && disk.free < disk.total / 100 * LEAST)
-}
-
-fn runs(service: &ServiceState) -> bool {
-    service.process.main_pid.is_some() || service.start_environment.runs_on.is_some()
-}
+use crate::host::service::{Repair, RepairAdvice, ServiceState, Volume, suggest_deleting_leftovers};
+use crate::step::explain::find_repair_of_member;
 
 /// Checks the data and WAL disks of each host.
 pub fn check(cluster: &ClusterConfig, observed: &Observed, hosts: &[UnitOnHost]) -> Vec<CheckResult> {
-    let result = |unit: &UnitOnHost| {
-        let (host, service) = unit;
-        let unknown = || Outcome::NotChecked(Gap::Unavailable("the data directory was not found".to_owned()));
-        let outcome = match problems(std::slice::from_ref(unit)).pop() {
-            Some(problem) => Outcome::Failed(problem),
-            None if !runs(service) => Outcome::NotChecked(Gap::NotRequested("etcd is stopped".to_owned())),
-            None if service.storage.data_disk.is_none() => unknown(),
-            None => Outcome::Passed,
-        };
-        CheckResult::of_host(Check::DiskSpace, host, outcome)
-    };
-    let full = results(Check::DiskSpace, observed, &own_units(cluster, observed, hosts));
-    hosts.iter().map(result).chain(full).collect()
+    let mut results = Vec::new();
+    let mut nearly_full = Vec::new();
+    for (host, service) in hosts {
+        let volumes = service.list_volumes();
+        let not_checked = |gap| CheckResult::of_host(Check::DiskSpace, host, Outcome::NotChecked(gap));
+
+        if let Some(reason) = find_reason_to_skip(host, service, observed) {
+            results.push(not_checked(Gap::NotRequested(reason.to_owned())));
+        } else if let Some(volume) = volumes.iter().find(|volume| volume.is_nearly_full()) {
+            nearly_full.push((host.as_str(), volume.clone()));
+        } else if let Some(volume) = volumes.iter().find(|volume| !volume.leftovers.is_empty()) {
+            results.push(report_leftovers(host, service, volume));
+        } else if service.storage.data_disk.is_some() {
+            results.push(CheckResult::of_host(Check::DiskSpace, host, Outcome::Passed));
+        } else if service.is_down() {
+            results.push(not_checked(Gap::NotRequested("etcd is stopped".to_owned())));
+        } else {
+            results.push(not_checked(Gap::Unavailable("the data directory was not found".to_owned())));
+        }
+    }
+
+    let mut problems = report_nearly_full(&nearly_full);
+    problems.extend(report_unsafe_restarts(&own_units(cluster, observed, hosts)));
+    [problems, results].concat()
 }
 
-/// One problem for each host that has any.
-fn problems(found: &[UnitOnHost]) -> Vec<Problem> {
-    let about = |(host, service): &UnitOnHost| {
-        let left = (!service.storage.defrag_leftovers.is_empty())
-            .then(|| remove_left(host, &service.storage.defrag_leftovers));
-        let Some((name, disk)) = nearly_full(service) else {
-            let size = format_bytes(service.storage.defrag_leftovers.values().sum());
-            return Some(warning(
-                Code::DefragLeftover,
-                format!("A failed defragmentation left {size} of temporary files on {host}."),
-                left?,
-            ));
+fn find_reason_to_skip(host: &str, service: &ServiceState, observed: &Observed) -> Option<&'static str> {
+    if !service.is_down() {
+        return None;
+    }
+    if observed.on_host(host).is_none() {
+        return Some("etcd is stopped");
+    }
+    matches!(find_repair_of_member(service), Some(Repair::Disk(_)))
+        .then_some("the member's problem names the full disk")
+}
+
+/// One problem for the data disks, and one for the WAL disks.
+fn report_nearly_full(volumes: &[(&str, Volume)]) -> Vec<CheckResult> {
+    let mut results = Vec::new();
+    for name in ["data", "WAL"] {
+        let named = volumes.iter().filter(|(_, volume)| volume.name == name);
+        let repairs: Vec<(&str, Repair)> = named.map(|(host, volume)| (*host, Repair::Disk(volume.clone()))).collect();
+        let advice = RepairAdvice::combine(&repairs);
+        let subject = match advice.hosts.as_slice() {
+            [] => continue,
+            [host] => format!("disk of {host} is"),
+            hosts => format!("disks of {} are", and_list(hosts)),
         };
-        let text = format!(
-            "The {name} disk of {host} is nearly full, with {} of {} free. etcd exits when it cannot write its WAL.",
-            format_bytes(disk.free),
-            format_bytes(disk.total)
-        );
-        Some(warning(Code::DiskNearlyFull, text, left.unwrap_or_else(|| format!("Free disk space on {host}."))))
+
+        let facts = advice.facts.join(" ");
+        let text = format!("The {name} {subject} nearly full. {facts} etcd exits when it cannot write its WAL.");
+        let problem = warning(Code::DiskNearlyFull, text, advice.hint(None));
+        results.push(CheckResult::failed(advice.hosts, problem));
+    }
+    results
+}
+
+/// The members that still run on a full disk.
+fn report_unsafe_restarts(units: &[&UnitOnHost]) -> Vec<CheckResult> {
+    let running = units.iter().filter(|(_, service)| !service.is_down());
+    let full = running.filter_map(|(host, service)| Some((host.as_str(), Repair::Disk(service.find_full_volume()?))));
+
+    let mut results = Vec::new();
+    for advice in RepairAdvice::group(&full.collect::<Vec<_>>()) {
+        let text = format!("Restarting etcd on {} is unsafe: {}.", and_list(&advice.hosts), advice.cause);
+        let problem = warning(Code::NextStartUnsafe, text, advice.hint(None));
+        results.push(CheckResult { check: Check::DiskSpace, ..CheckResult::failed(advice.hosts, problem) });
+    }
+    results
+}
+
+fn report_leftovers(host: &str, service: &ServiceState, volume: &Volume) -> CheckResult {
+    let size = format_bytes(volume.leftover_bytes());
+    let (code, cause) = if service.storage.snapshot_leftovers.is_empty() {
+        (Code::DefragLeftover, "A failed defragmentation")
+    } else {
+        (Code::SnapshotLeftover, "Interrupted snapshot transfers")
     };
-    found.iter().filter_map(about).collect()
+
+    let text = format!("{cause} left {size} of temporary files on {host}. etcd does not need them.");
+    let hint = suggest_deleting_leftovers(&[(host, volume)]);
+    CheckResult::failed(vec![host.to_owned()], warning(code, text, hint))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::host::service::{ProcessState, StorageState};
+    use crate::cluster::inventory::ClusterEntry;
+    use crate::findings::Report;
+    use crate::host::service::{DiskState, DiskUsage, Inodes, ProcessState, StorageState};
 
-    fn told(free: u64, total: u64, left: &[(&str, u64)], runs: bool) -> Option<(String, String)> {
-        let service = ServiceState {
-            process: ProcessState { main_pid: runs.then_some(7), ..ProcessState::default() },
-            storage: StorageState {
-                data_disk: Some(DiskState { free, total, device: None }),
-                defrag_leftovers: left.iter().map(|(path, size)| ((*path).to_owned(), *size)).collect(),
-                ..StorageState::default()
-            },
+    const MIB: u64 = 1 << 20;
+    const SNAP: &str = "/var/lib/etcd/member/snap";
+
+    fn disk(free: u64) -> StorageState {
+        StorageState {
+            data_disk: Some(DiskState { free: free * MIB, total: 400 * MIB, device: None }),
+            data_usage: DiskUsage { database: 10 * MIB, wal: 122 * MIB, ..DiskUsage::default() },
+            ..StorageState::default()
+        }
+    }
+
+    /// The text and the hint of each problem of running members with this storage.
+    fn report(storages: &[StorageState]) -> Vec<(String, String)> {
+        let process = ProcessState { main_pid: Some(7), ..ProcessState::default() };
+        let service = |storage: &StorageState| ServiceState {
+            process: process.clone(),
+            storage: storage.clone(),
             ..ServiceState::default()
         };
-        let problems = problems(&[("etcd-2".to_owned(), service)]);
-        problems.into_iter().next().map(|problem| (problem.text, problem.hint.to_string()))
+        let hosts: Vec<UnitOnHost> =
+            (1..).zip(storages).map(|(number, storage)| (format!("e{number}"), service(storage))).collect();
+
+        let results = check(&ClusterEntry::empty("lab").config, &Observed::default(), &hosts);
+        let report = Report { results, ..Report::default() };
+        report.problems().map(|problem| (problem.text.clone(), problem.hint.to_string())).collect()
     }
 
     #[test]
-    fn disk_warning_depends_on_free_space() {
-        let (text, hint) = told(22 << 20, 330 << 20, &[], true).unwrap();
-        assert!(text.contains("nearly full, with 22 MiB of 330 MiB free"), "{text}");
-        assert_eq!(hint, "Free disk space on etcd-2.");
-        assert_eq!(told(100 << 20, 330 << 20, &[], true), None);
-        assert_eq!(told(5 << 30, 1 << 40, &[], true), None);
-        assert_eq!(told(0, 330 << 20, &[], false), None, "its end is explained elsewhere");
+    fn nearly_full_disks_are_one_problem_that_says_what_uses_the_space() {
+        let found = report(&[disk(22), disk(100), disk(30)]);
+        let [(text, hint)] = found.as_slice() else { panic!("{found:?}") };
+        assert!(
+            text.contains(
+                "e1, the disk has 22 MiB of 400 MiB free, and holds other files (246 MiB) and the WAL (122 MiB)"
+            ),
+            "{text}"
+        );
+        assert_eq!(hint, "Free disk space on e1, e3 (other files use at least 238 MiB)");
+
+        let large =
+            StorageState { data_disk: Some(DiskState { free: 5 << 30, total: 1 << 40, device: None }), ..disk(0) };
+        assert_eq!(report(&[large]), []);
     }
 
     #[test]
-    fn what_a_failed_defragmentation_has_left_comes_with_the_command_that_removes_it() {
-        let path = "/var/lib/etcd/member/snap/db.tmp.473421858";
-        for free in [0, 200 << 20] {
-            let (text, hint) = told(free, 330 << 20, &[(path, 62 << 20)], true).unwrap();
-            assert_eq!(text.contains("nearly full"), free == 0, "{text}");
-            assert!(hint.contains("62 MiB") && hint.ends_with(&format!(": rm {path}")), "{hint}");
+    fn the_hint_releases_what_uses_the_space() {
+        let with_usage = |usage| StorageState { data_usage: usage, ..disk(20) };
+        let leftovers = [(format!("{SNAP}/tmp42"), 90 * MIB), (format!("{SNAP}/00000000000000a1.snap.db"), 80 * MIB)];
+        let cases = [
+            (
+                with_usage(DiskUsage { old_data: 192 * MIB, ..disk(0).data_usage }),
+                "Release the old data (192 MiB): etcdops clean e1 --old-data-to backups".to_owned(),
+            ),
+            (
+                StorageState { snapshot_leftovers: leftovers.into(), ..disk(20) },
+                format!("Delete etcd's leftovers on e1 with `cd {SNAP} && rm -- tmp42 00000000000000a1.snap.db`"),
+            ),
+            (
+                with_usage(DiskUsage { wal: 370 * MIB, ..disk(0).data_usage }),
+                "Enlarge the disk of e1 (etcd needs all files on it)\nDo not delete WAL files.".to_owned(),
+            ),
+            (
+                with_usage(DiskUsage { inodes: Some(Inodes { free: 0, total: 9000 }), ..disk(0).data_usage }),
+                "Free inodes on e1".to_owned(),
+            ),
+        ];
+
+        for (storage, expected) in cases {
+            let found = report(&[storage]);
+            assert!(found[0].1.starts_with(&expected), "{found:?}");
         }
+    }
+
+    #[test]
+    fn leftovers_are_reported_before_the_disk_fills() {
+        let path = format!("{SNAP}/db.tmp.473421858");
+        let found = report(&[StorageState { defrag_leftovers: [(path.clone(), 62 * MIB)].into(), ..disk(200) }]);
+        let [(text, hint)] = found.as_slice() else { panic!("{found:?}") };
+        assert!(text.starts_with("A failed defragmentation left 62 MiB"), "{text}");
+        assert!(hint.ends_with(&format!("`rm {path}`")), "{hint}");
     }
 }

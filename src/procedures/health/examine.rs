@@ -2,9 +2,11 @@
 //!
 //! `health` prints the result, and the guards of a run are evaluated against it.
 
+mod clocks;
 mod coverage;
 mod hosts;
 mod member_list;
+mod quotas;
 mod trial_write;
 mod v2_store;
 
@@ -293,8 +295,10 @@ fn judge(
     health.report.add(results);
     health.report.add(package_defaults::check(&evidence, &hosts));
     health.report.add(compaction::check(&evidence, &hosts));
+    quotas::apply(&mut health.report, observed, &next_start::own_units(cluster, observed, &hosts));
 
     peer_links::drop_symptoms(observed, &mut health.report);
+    clocks::apply(&mut health, observed, &hosts);
     coverage::complete(&mut health, &evidence, &hosts, &gaps);
     risk::apply(&mut health, observed);
     (evidence, health)

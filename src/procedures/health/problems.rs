@@ -16,7 +16,7 @@ mod member;
 mod membership;
 mod moved;
 mod names;
-mod no_quorum;
+pub(super) mod no_quorum;
 pub(super) mod pods;
 mod proxy;
 mod reach;

@@ -153,8 +153,7 @@ impl Health {
 
     /// Adds a problem whose cure comes before all others of its severity.
     pub fn add_first(&mut self, problem: Problem) {
-        self.report.results.insert(0, CheckResult::failed(Vec::new(), problem));
-        self.report.add([]);
+        self.report.add_first(CheckResult::failed(Vec::new(), problem));
     }
 
     /// Completes hints with the names of backups in the backup store.

@@ -34,16 +34,7 @@ fn default_max_skew() -> Span {
     Span::seconds(60)
 }
 
-/// The clock that all offsets are measured against.
-const THIS_MACHINE: ClockState = ClockState { round_trip_ms: 0.0, offset_ms: 0.0 };
-
 impl ClocksAgree {
-    /// Allows for the measurement error.
-    fn agree(&self, one: &ClockState, other: &ClockState) -> bool {
-        let error = f64::midpoint(one.round_trip_ms, other.round_trip_ms);
-        (one.offset_ms - other.offset_ms).abs() - error <= self.within.0.as_secs_f64() * 1000.0
-    }
-
     /// The clock that most hosts agree with, if no host agrees with this machine.
     fn find_common_clock<'o>(
         &self,
@@ -51,7 +42,7 @@ impl ClocksAgree {
         observations: &'o Observations,
     ) -> Option<&'o ClockState> {
         let named = observations.query_hosts(hosts_or_default(&self.of, context), &op::Clock);
-        let is_off = |clock: &ClockState| !self.agree(clock, &THIS_MACHINE);
+        let is_off = |clock: &ClockState| !clock.agrees_with(ClockState::THIS_MACHINE, self.within.0);
         if !self.relative || !named.iter().all(|(_, clock)| clock.is_ok_and(is_off)) {
             return None;
         }
@@ -64,8 +55,7 @@ impl ClocksAgree {
             return None;
         }
 
-        let count_agreeing = |clock: &ClockState| clocks.iter().filter(|other| self.agree(clock, other)).count();
-        clocks.iter().copied().find(|clock| count_agreeing(clock) * 2 > clocks.len())
+        ClockState::find_majority(&clocks, self.within.0)
     }
 }
 
@@ -80,7 +70,7 @@ impl Condition for ClocksAgree {
         observations: &Observations,
         _earlier: Option<&Observations>,
     ) -> Verdict {
-        let reference = self.find_common_clock(context, observations).unwrap_or(&THIS_MACHINE);
+        let reference = self.find_common_clock(context, observations).unwrap_or(ClockState::THIS_MACHINE);
 
         let mut messages = Vec::new();
         let mut worst = 0.0_f64;
@@ -91,12 +81,17 @@ impl Condition for ClocksAgree {
             let error = clock.round_trip_ms / 2.0;
             worst = worst.max(off);
 
-            let text = format!("{host} is {:.1} s off (± {:.1} s)", offset / 1000.0, error / 1000.0);
-            if !self.agree(clock, reference) {
-                return refuse(text, "synchronize the clocks of the host and this machine, for example with chrony");
+            if !clock.agrees_with(reference, self.within.0) {
+                let size = clock.describe_offset(reference);
+                return refuse(
+                    format!("the clock of {host} is {size}"),
+                    format!(
+                        "synchronize the clock of {host} ({size}), or that of this machine if `date -u` is correct there"
+                    ),
+                );
             }
             if off > MIN_REPORTED_SKEW_MS {
-                messages.push(text);
+                messages.push(format!("{host} is {:.1} s off (± {:.1} s)", offset / 1000.0, error / 1000.0));
             }
         }
 

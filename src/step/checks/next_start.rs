@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use crate::cluster::observed::{MemberState, Observed};
 use crate::findings::Check;
 use crate::findings::problem::Code;
-use crate::host::service::{DirectoryObstacle, ServiceState};
+use crate::host::service::{DirectoryObstacle, Repair, RepairAdvice, ServiceState};
 use crate::host::settings::FileLocation;
 use crate::host::settings::next_start::needs::PathFault;
 use crate::host::settings::next_start::{KnownCluster, StartFault, StartOutcome};
@@ -53,6 +53,9 @@ pub fn known_cluster(observed: Option<&Observed>, host: &str) -> KnownCluster {
             .map(|member| member.peer_urls.clone())
             .unwrap_or_default(),
         endpoint: own.filter(|state| state.raft_term.is_some()).map(|state| state.endpoint.clone()),
+        database_size: own.and_then(|state| state.db_size),
+        accepts_writes: observed.quorum_verified
+            && members().all(|state| state.alarms.as_ref().is_none_or(Vec::is_empty)),
     }
 }
 
@@ -102,6 +105,14 @@ pub(super) fn refuse_directories(host: &str, service: &ServiceState, obstacle: &
     refuse(format!("{host}: {}", obstacle.text()), format!("on {host}: {remedy}"))
 }
 
+fn refuse_start(host: &str, service: &ServiceState, fault: &StartFault) -> Verdict {
+    if let Some(volume) = service.find_full_volume().filter(|_| fault.check == Check::DiskSpace) {
+        let text = format!("{host}: {fault} (it has {})", volume.describe());
+        return refuse(text, RepairAdvice::for_host(host, Repair::Disk(volume)).hint(None).to_string());
+    }
+    refuse(format!("{host}: {fault}"), format!("on {host}: {}; then run the command again", fault.remedy))
+}
+
 impl Condition for NextStartIsSafe {
     fn describe(&self, _context: &StepContext<'_>) -> String {
         format!("etcd on {} continues with its data when it starts", self.on.join(", "))
@@ -121,10 +132,7 @@ impl Condition for NextStartIsSafe {
                 return refuse_directories(host, service, obstacle);
             }
             if let Some(fault) = find_start_blocker(service, &known_cluster(observed, host), self.prepared) {
-                return refuse(
-                    format!("{host}: {fault}"),
-                    format!("on {host}: {}; then run the command again", fault.remedy),
-                );
+                return refuse_start(host, service, &fault);
             }
         }
         Ok("nothing in its settings says otherwise".to_owned())

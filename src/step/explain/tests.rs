@@ -2,7 +2,7 @@ use std::collections::BTreeSet;
 
 use super::*;
 use crate::host::service::signs::SIGNS;
-use crate::host::service::{ActiveState, LogExcerpts, NewDirectory, ProcessState, StorageState, UnitState};
+use crate::host::service::{ActiveState, DiskState, LogExcerpts, NewDirectory, ProcessState, StorageState, UnitState};
 use crate::host::settings::{ConfigState, Setting, SettingFrom};
 
 mod cases;
@@ -83,16 +83,16 @@ const LINES: &[(&str, &str)] = &[
     (r#"{"level":"fatal","error":"1a found data inconsistency with peers"}"#, "etcdops replace-member e2"),
     (
         r#"{"level":"panic","msg":"detected disallowed v2 WAL for stage --v2-deprecation=write-only"}"#,
-        "Reinstall the version that the other members run on etcd-2",
+        "Install the previous minor version of etcd on etcd-2",
     ),
     ("detected disallowed custom content in v2store for stage --v2-deprecation=write-only", "etcdops start etcd-2"),
     ("panic: unmarshal should never fail (proto: cannot parse invalid wire-format data)", "etcdops start etcd-2"),
     (
         "cluster cannot be downgraded (current version: 3.4.23 is lower than determined cluster version: 3.5).",
-        "etcdops start etcd-2",
+        "Install etcd 3.5 on etcd-2",
     ),
     ("invalid downgrade; server version is lower than determined cluster version", "etcdops start etcd-2"),
-    (r#"{"level":"fatal","error":"version \"3.7.0\" is not supported"}"#, "etcdops start etcd-2"),
+    (r#"{"level":"fatal","error":"version \"3.7.0\" is not supported"}"#, "Install etcd 3.7 on etcd-2"),
     (r#"version "3.7.0" is not supported"#, "etcdops start etcd-2"),
     (
         "error validating peerURLs: unmatched member while checking PeerURLs (http://10.0.0.9:2380)",
@@ -105,7 +105,7 @@ const LINES: &[(&str, &str)] = &[
     ("panic: 1a state.commit 90 is out of range [0, 8]", "etcdops replace-member e2"),
     ("database file (/d/member/snap/db) of the backend is missing", "etcdops replace-member e2"),
     ("database file (/d/member/snap/db index 4) does not match with snapshot (index 9).", "etcdops replace-member e2"),
-    ("discovery failed: incompatible with current running cluster", "Reinstall the version"),
+    ("discovery failed: incompatible with current running cluster", "Install that version"),
     ("request sent was ignored (cluster ID mismatch: peer[1a]=2b, local=3c)", "--grep mismatch"),
     ("write /d/member/wal/0.tmp: disk quota exceeded", "raise the quota"),
     ("cannot access data directory: open /d/.touch: read-only file system", "Make /var/lib/etcd writable"),
@@ -248,7 +248,7 @@ fn exit_description_has_the_cause_but_no_stack_trace() {
     let json = r#"{"level":"fatal","msg":"discovery failed","error":"listen tcp 10.0.0.2:2380: bind: address already in use","stacktrace":"a\nb"}"#;
     assert_eq!(
         describe_exit(&with_log(&["older", json]), "etcd-2"),
-        " with status 2: another process is using an etcd port. Log: discovery failed: listen tcp 10.0.0.2:2380: bind: \
+        " with status 2: another process was using an etcd port. Log: discovery failed: listen tcp 10.0.0.2:2380: bind: \
          address already in use"
     );
     assert_eq!(
@@ -360,4 +360,39 @@ fn denied_mkdir_is_reported_as_data_loss() {
     let found = explain_for_member(&service, "etcd-2", "e2", false).unwrap();
     assert_eq!(found.reason, Reason::DataLost);
     assert!(found.hint.to_string().contains("etcdops replace-member e2"), "{}", found.hint);
+}
+
+#[test]
+fn a_logged_lack_of_space_counts_only_while_it_is_measured() {
+    let explain_with = |free: u64, line: &str| {
+        let mut service = with_log(&[line]);
+        service.storage.data_disk = Some(DiskState { free: free << 20, total: 1 << 30, device: None });
+        explain_for_member(&service, "etcd-2", "e2", false).unwrap()
+    };
+    let of_wal = "write /d/member/wal/0.tmp: no space left on device";
+
+    assert_eq!(explain_with(0, "bye").text, "the data disk is full");
+    assert_eq!(explain_with(30, of_wal).text, "the data disk is full", "a WAL file needs more");
+    let freed = explain_with(500, of_wal);
+    assert_eq!(freed.text, "etcd ran out of disk space, but 500 MiB is free now");
+    assert_eq!(freed.hint.to_string(), "etcdops start etcd-2");
+
+    let of_log_file = explain_with(500, "write /var/log/etcd.log: no space left on device");
+    assert_eq!(of_log_file.reason, Reason::CannotStart, "that disk was not measured");
+    assert_eq!(explain_with(0, "panic: invalid page type: 12: 4").reason, Reason::DatabaseCorrupt);
+}
+
+#[test]
+fn a_port_or_an_address_that_is_available_again_needs_only_a_start() {
+    let listen = Setting { value: "http://10.0.0.2:2380".to_owned(), from: SettingFrom::Flag };
+    for error in ["address already in use", "cannot assign requested address"] {
+        let mut service = with_log(&[&format!("listen tcp 10.0.0.2:2380: bind: {error}")]);
+        service.settings.insert("listen-peer-urls".to_owned(), listen.clone());
+        service.network.ports_open = vec![2380];
+        assert_eq!(explain(&service, false).unwrap().reason, Reason::CannotStart, "{error}");
+
+        service.network.ports_open.clear();
+        service.start_environment.addresses = Some(vec![[10, 0, 0, 2].into()]);
+        assert_eq!(explain(&service, false).unwrap().reason, Reason::Stopped, "{error}");
+    }
 }

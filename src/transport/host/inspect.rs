@@ -6,6 +6,7 @@ mod dirs;
 mod identity;
 mod needs;
 mod process;
+mod storage;
 mod v2_log;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -13,11 +14,13 @@ use std::env::consts::{ARCH, OS};
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use jiff::{SignedDuration, Timestamp};
+
 pub(super) use self::needs::new_flags;
 use super::frame::Frame;
 use crate::cluster::host::{Host, ServiceKind};
 use crate::cluster::version::Version;
-use crate::host::service::{self, Agent, ServiceState, Traces, UnitStatus, parse_revert_timers, titled};
+use crate::host::service::{self, Agent, HostClock, ServiceState, Traces, UnitStatus, parse_revert_timers, titled};
 use crate::host::settings::{self, ConfigState, Doubt};
 
 /// Reads the records of `inspect_service.sh`.
@@ -34,7 +37,9 @@ pub(super) fn read(host: &Host, frame: &Frame) -> ServiceState {
     service.config = Arc::new(config);
 
     dirs::read(host, &mut service, frame);
+    storage::read(&mut service, frame);
     service.start_environment.needs = needs::read(&host.service.unit, &service, frame);
+    service.own_certificates = needs::list_own_certificates(&service);
     boot::read(&mut service, frame);
     service.network.ports_open = open_ports(host, &service, frame);
     service.identity = identity::read(frame);
@@ -60,6 +65,18 @@ pub(super) fn read(host: &Host, frame: &Frame) -> ServiceState {
         agents: frame.all_texts("agent").iter().filter_map(|name| Agent::parse(name)).collect(),
     };
     service
+}
+
+/// The host's clock, from an inspection that lasted from `sent` to `received`.
+pub(super) fn read_clock(sent: Timestamp, frame: &Frame, received: Timestamp) -> Option<HostClock> {
+    let parse_time = |text: &String| {
+        let (seconds, fraction) = text.split_once('.')?;
+        // Not every `date` has nanoseconds.
+        let fraction = SignedDuration::from_nanos(fraction.parse().unwrap_or_default());
+        Timestamp::from_second(seconds.parse().ok()?).ok()?.checked_add(fraction).ok()
+    };
+    let times: Vec<Timestamp> = frame.all_texts("clock").iter().filter_map(parse_time).collect();
+    Some(HostClock::measure(sent, times.try_into().ok()?, received))
 }
 
 /// The state of the unit alone, from the records of `inspect_unit.sh`.

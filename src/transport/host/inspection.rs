@@ -8,10 +8,11 @@ use std::time::{Duration, Instant};
 use super::binaries::BinaryVersions;
 use super::frame::Frame;
 use super::{HostCall, ScriptVariables, inspect};
+use crate::base::clock;
 use crate::host::service::{ServiceState, UnitStatus, boot, kubelet, manager, requirements, signs};
 use crate::host::settings::flag_check::FlagReport;
 use crate::op::host::check_flags::EtcdBinary;
-use crate::op::host::script::{FILE, Script};
+use crate::op::host::script::{FILE, OLD_DATA_DIRS, OWNER, Script};
 use crate::op::host::{Op as _, inspect_service};
 use crate::op::{self, CallError, Fault};
 use crate::transport::lock;
@@ -83,7 +84,9 @@ impl HostCall<'_> {
             manager(host).script(),
             FILE,
             inspect_service::FUNCTIONS,
-            inspect_service::IDENTIFY,
+            inspect_service::OWN_FUNCTIONS,
+            OWNER,
+            OLD_DATA_DIRS,
             boot::FUNCTIONS,
         ];
 
@@ -106,11 +109,14 @@ impl HostCall<'_> {
             };
 
             let started = Instant::now();
+            let sent = clock::now();
             let frame = self.run_query(&inspect).await?;
+            let received = clock::now();
             self.check_complete(&frame)?;
 
             *lock(&self.state.binary_versions) = BinaryVersions::read(&frame);
             let mut service = inspect::read(host, &frame);
+            service.clock = inspect::read_clock(sent, &frame, received);
             if let Some(listener) = *lock(&self.state.abandoned_listener) {
                 listener.hide_from(&mut service, started);
             }

@@ -1,7 +1,10 @@
 //! The faults whose hints are followed.
 
+mod measured;
+
 use std::time::Duration;
 
+use etcdops::cluster::version::Version;
 use etcdops::session::Exit;
 
 use super::bastion::Bastion;
@@ -143,6 +146,35 @@ fn expire_certificates(scene: &Scene<'_>) {
     scene.world.advance(Duration::from_secs(86_400));
 }
 
+fn install_older(world: &World, host: &str) {
+    let installed = world.installed_version(host);
+    world.install_version(host, Version { minor: installed.minor - 1, ..installed });
+}
+
+fn install_newer(world: &World, host: &str) {
+    let installed = world.installed_version(host);
+    world.install_version(host, Version { minor: installed.minor + 1, ..installed });
+}
+
+/// Sets the clocks to a time before the certificates were issued.
+fn reset_clocks(scene: &Scene<'_>) {
+    scene.world.enable_tls(365);
+    scene.each(&[|world, host| world.skew_clock(host, -4 * 365 * 86_400_000)]);
+}
+
+fn set_clocks(scene: &Scene<'_>) {
+    scene.each(&[|world, host| world.skew_clock(host, 0)]);
+}
+
+/// The quota is then below the size of the database.
+fn lower_quota(world: &World, host: &str) {
+    world.configure_quota(host, 16 << 10);
+}
+
+fn restore_quota(scene: &Scene<'_>) {
+    scene.each(&[|world, host| world.configure_quota(host, 2 << 30)]);
+}
+
 fn configure_force(world: &World, host: &str) {
     world.configure_force_new_cluster(host, true);
 }
@@ -172,6 +204,26 @@ pub static FAULTS: &[Fault] = &[
     fault("disk-full", |scene| scene.each(&[World::fill_disk])).repaired(heal),
     fault("disk-full-and-restarted", |scene| scene.each(&[World::fill_disk, World::stop_etcd, World::start_etcd]))
         .repaired(heal),
+    fault("disk-exhausted", |scene| scene.each(&[World::exhaust_disk]))
+        .repaired(|scene| scene.each(&[World::free_disk])),
+    fault("disk-freed", |scene| scene.each(&[World::exhaust_disk, World::free_disk])),
+    fault("binary-rolled-back", |scene| scene.each(&[World::stop_etcd, install_older, World::start_etcd]))
+        .repaired(|scene| scene.each(&[install_newer])),
+    fault("binary-rolled-back-while-running", |scene| scene.each(&[install_older]))
+        .repaired(|scene| scene.each(&[install_newer])),
+    fault("clock-skewed", |scene| scene.each(&[|world, host| world.skew_clock(host, 420_000)])).repaired(set_clocks),
+    fault("clock-reset", reset_clocks).repaired(set_clocks),
+    fault("quota-lowered", |scene| scene.each(&[lower_quota])).repaired(restore_quota),
+    fault("quota-lowered-while-stopped", |scene| scene.each(&[World::stop_etcd, lower_quota])).repaired(restore_quota),
+    fault("quota-lowered-and-restarted", |scene| {
+        scene.each(&[World::stop_etcd, lower_quota, World::start_etcd]);
+        scene.each(&[|world, host| world.raise_alarm(host, "NOSPACE")]);
+    })
+    .only(one_of_three_or_more),
+    fault("certificates-expired-while-stopped", |scene| {
+        scene.each(&[World::stop_etcd]);
+        expire_certificates(scene);
+    }),
     fault("certificates-expired", expire_certificates).only(|affected, members| affected == members),
     fault("ca-expired", |scene| scene.world.expire_ca()).repaired(repair_latent).only(once),
     fault("auth-disabled", |scene| scene.world.disable_auth()).repaired(repair_latent).only(once),

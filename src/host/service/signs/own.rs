@@ -1,9 +1,11 @@
 //! Log messages of etcd and systemd about the member that logs them. The first matching sign counts.
 
-use super::{HOST, NO_PEER_RESPONDS, Reason, SINGLE_HOST, logs, replace, start, then_restart, then_start};
+use super::{HOST, NO_PEER_RESPONDS, NO_SPACE, Reason, SINGLE_HOST, logs, replace, start, then_restart, then_start};
 use crate::base::hint::{Hint, etcdops};
 
 /// The words that identify a log line, and its meaning. The texts may contain `{host}` and `{member}`.
+///
+/// A line says what happened earlier. The text of a fault that may have been repaired since is in the past tense.
 pub struct Sign {
     pub fragments: &'static [&'static str],
     pub text: &'static str,
@@ -14,6 +16,18 @@ pub struct Sign {
     pub is_permanent: bool,
     /// Whether a recovery takes the message as evidence that etcd cannot run on the host.
     pub rules_out_host: bool,
+    /// The measurement that shows whether the fault still exists.
+    pub fact: Option<Fact>,
+}
+
+/// What an inspection measures.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Fact {
+    FreeSpace,
+    DataVersion,
+    DataDirHolders,
+    OpenPorts,
+    Addresses,
 }
 
 /// When a message is a cause.
@@ -61,6 +75,7 @@ const fn lost(fragments: &'static [&'static str], text: &'static str) -> Sign {
         when: When::Exited,
         is_permanent: true,
         rules_out_host: false,
+        fact: None,
     }
 }
 
@@ -88,6 +103,11 @@ const fn rechecked(mut sign: Sign) -> Sign {
     sign
 }
 
+const fn measured(fact: Fact, mut sign: Sign) -> Sign {
+    sign.fact = Some(fact);
+    sign
+}
+
 /// A sign of a fault that may be gone at the next start.
 const fn transient(fragments: &'static [&'static str], text: &'static str, hint: fn() -> Hint) -> Sign {
     Sign { is_permanent: false, ..fixable(fragments, text, hint) }
@@ -100,14 +120,14 @@ const fn blocks_start(fragments: &'static [&'static str], text: &'static str, hi
 
 /// A sign of a setting that etcd rejects.
 const fn invalid(fragments: &'static [&'static str]) -> Sign {
-    fixable(fragments, "etcd rejects its configuration", || {
+    fixable(fragments, "etcd rejected its configuration", || {
         Hint::when("Find the invalid setting", logs()).line(then_start("Fix the setting on {host}"))
     })
 }
 
 /// A sign of a certificate or key that etcd cannot load.
 const fn unusable_certificate(fragments: &'static [&'static str]) -> Sign {
-    fixable(fragments, "a certificate or key is missing or invalid", || {
+    fixable(fragments, "a certificate or key was missing or invalid", || {
         Hint::when("Find the file", etcdops("certs")).line(then_start("Fix the TLS files on {host}"))
     })
 }
@@ -118,9 +138,15 @@ const fn out_of_memory(fragments: &'static [&'static str]) -> Sign {
     })
 }
 
-/// A sign of intact data that only another version can read.
-const fn other_version(fragments: &'static [&'static str], text: &'static str) -> Sign {
-    fixable(fragments, text, || then_start("Reinstall the version that the other members run on {host}"))
+/// A sign of intact data that only an older version can read.
+const fn needs_older_version(fragments: &'static [&'static str], text: &'static str) -> Sign {
+    fixable(fragments, text, || then_start("Install {previous version} on {host}"))
+}
+
+/// A sign of intact data that only a newer version can read.
+const fn needs_newer_version(fragments: &'static [&'static str]) -> Sign {
+    let text = "the installed etcd was too old for the data. The data is intact";
+    measured(Fact::DataVersion, fixable(fragments, text, || then_start("Install {data version} on {host}")))
 }
 
 pub const SIGNS: &[Sign] = &[
@@ -148,34 +174,29 @@ pub const SIGNS: &[Sign] = &[
         &["found data inconsistency with peers"],
         "the initial corruption check found data that differs from the other members",
     ),
-    other_version(
+    needs_older_version(
         &["detected disallowed v2 WAL"],
-        "this etcd version rejects the v2 API requests in the WAL. The data is intact",
+        "the installed etcd rejected the v2 API requests in the WAL. The data is intact",
     ),
-    other_version(
+    needs_older_version(
         &["detected disallowed custom content in v2store"],
-        "this etcd version rejects the v2 data. The data is intact",
+        "the installed etcd rejected the v2 data. The data is intact",
     ),
-    other_version(
+    needs_older_version(
         &["unmarshal should never fail"],
-        "this etcd version cannot read WAL entries written by 3.5. The data is intact",
+        "the installed etcd could not read WAL entries written by 3.5. The data is intact",
     ),
-    other_version(&["cannot be downgraded"], "this etcd version is older than the cluster version. The data is intact"),
-    other_version(
-        &["invalid downgrade; server version is lower"],
-        "this etcd version is older than the cluster version. The data is intact",
-    ),
-    other_version(
-        &["version \\\"", "is not supported"],
-        "the data was written by a newer etcd version. The data is intact",
-    ),
-    other_version(
-        &["version \"", "is not supported"],
-        "the data was written by a newer etcd version. The data is intact",
-    ),
-    other_version(
+    needs_newer_version(&["cannot be downgraded"]),
+    needs_newer_version(&["invalid downgrade; server version is lower"]),
+    needs_newer_version(&["version \\\"", "is not supported"]),
+    needs_newer_version(&["version \"", "is not supported"]),
+    fixable(
         &["incompatible with current running cluster"],
-        "this etcd version cannot join a cluster of the version that the other members run",
+        "the installed etcd could not join a cluster of the version that the other members run",
+        || {
+            Hint::when("Find the version of the other members", etcdops("health"))
+                .line(then_start("Install that version on {host}"))
+        },
     ),
     lost(&["conflict with committed entry"], "the WAL belongs to another history than that of the leader"),
     lost(&["tocommit(", "is out of range"], "the disk was rolled back, so the WAL lacks acknowledged entries"),
@@ -195,24 +216,25 @@ pub const SIGNS: &[Sign] = &[
     ),
     Sign {
         when: When::ExitedOrRunning,
-        ..fixable(&["no space left on device"], "the disk is full", || then_start("Free disk space on {host}"))
+        fact: Some(Fact::FreeSpace),
+        ..fixable(&[NO_SPACE], "etcd ran out of disk space", || then_start("Free disk space on {host}"))
     },
-    fixable(&["disk quota exceeded"], "the disk quota of etcd's user is used up", || {
+    fixable(&["disk quota exceeded"], "the disk quota of etcd's user was used up", || {
         then_start("Free disk space on {host} or raise the quota")
     }),
     Sign {
         when: When::ExitedOrRunning,
-        ..rechecked(fixable(&["read-only file system"], "the file system with the data is read-only", || {
+        ..rechecked(fixable(&["read-only file system"], "the file system with the data was read-only", || {
             Hint::text("Check `dmesg` on {host} for disk errors, and the unit for ProtectSystem= or ReadOnlyPaths=.")
                 .line(then_start("Make {data} writable"))
         }))
     },
-    fixable(&["input/output error"], "the disk reports I/O errors", || {
+    fixable(&["input/output error"], "the disk reported I/O errors", || {
         Hint::when("Check `dmesg` on {host} and repair or replace the disk, then run", replace())
     }),
     Sign {
         when: When::ExitedOrRunning,
-        ..transient(&["too many open files"], "etcd has run out of file descriptors", || {
+        ..transient(&["too many open files"], "etcd ran out of file descriptors", || {
             then_restart("Raise LimitNOFILE= in the unit on {host}")
         })
     },
@@ -220,9 +242,12 @@ pub const SIGNS: &[Sign] = &[
     out_of_memory(&["killed by the OOM killer"]),
     out_of_memory(&["runtime: out of memory"]),
     out_of_memory(&["cannot allocate memory"]),
-    transient(&["file already locked"], "another process has locked the data directory", || {
-        then_start("Stop that process on {host} (`lslocks` shows it)")
-    }),
+    measured(
+        Fact::DataDirHolders,
+        transient(&["file already locked"], "another process had locked the data directory", || {
+            then_start("Stop that process on {host} (`lslocks` shows it)")
+        }),
+    ),
     blocks_start(
         &["remote error: tls: ", "certificate"],
         "the other members reject the peer certificate. It has expired or is signed by an unknown CA",
@@ -242,79 +267,85 @@ pub const SIGNS: &[Sign] = &[
     unusable_certificate(&[".crt: no such file or directory"]),
     unusable_certificate(&[".key: no such file or directory"]),
     unusable_certificate(&[".pem: no such file or directory"]),
-    rechecked(transient(&[PORT_IN_USE], "another process is using an etcd port", || {
-        then_start("Stop that process on {host} (`ss -ltnp` shows it)")
-    })),
-    rechecked(transient(
-        &["bind: cannot assign requested address"],
-        "etcd is set to listen on an address that the host lacks",
-        || then_start("Restore the address on {host} or fix listen-peer-urls and listen-client-urls"),
-    )),
-    fixable(&["status=200/CHDIR"], "systemd cannot enter the unit's working directory (200/CHDIR)", || {
+    measured(
+        Fact::OpenPorts,
+        rechecked(transient(&[PORT_IN_USE], "another process was using an etcd port", || {
+            then_start("Stop that process on {host} (`ss -ltnp` shows it)")
+        })),
+    ),
+    measured(
+        Fact::Addresses,
+        rechecked(transient(
+            &["bind: cannot assign requested address"],
+            "etcd was set to listen on an address that the host lacked",
+            || then_start("Restore the address on {host} or fix listen-peer-urls and listen-client-urls"),
+        )),
+    ),
+    fixable(&["status=200/CHDIR"], "systemd could not enter the unit's working directory (200/CHDIR)", || {
         then_start("Create the WorkingDirectory= of the unit on {host} for user {user}")
     }),
-    fixable(&["status=203/EXEC"], "systemd cannot execute the unit's command (203/EXEC)", || {
+    fixable(&["status=203/EXEC"], "systemd could not execute the unit's command (203/EXEC)", || {
         then_start("Restore the binary on {host}, and check that it is executable and not on a noexec mount")
     }),
-    fixable(&["status=209/STDOUT"], "systemd cannot open the unit's log file (209/STDOUT)", || {
+    fixable(&["status=209/STDOUT"], "systemd could not open the unit's log file (209/STDOUT)", || {
         then_start("Create the directory for StandardOutput= of the unit on {host}")
     }),
-    fixable(&["status=216/GROUP"], "systemd cannot find a group of the unit (216/GROUP)", || {
+    fixable(&["status=216/GROUP"], "systemd could not find a group of the unit (216/GROUP)", || {
         then_start("Create the unit's group on {host}")
     }),
-    fixable(&["status=217/USER"], "systemd cannot find the unit's user (217/USER)", || {
+    fixable(&["status=217/USER"], "systemd could not find the unit's user (217/USER)", || {
         then_start("Create the user {user} on {host}")
     }),
-    fixable(&["status=226/NAMESPACE"], "systemd cannot set up the unit's sandbox (226/NAMESPACE)", || {
+    fixable(&["status=226/NAMESPACE"], "systemd could not set up the unit's sandbox (226/NAMESPACE)", || {
         then_start("Create each path in ReadWritePaths=, ReadOnlyPaths= and BindPaths= of the unit on {host}")
     }),
-    fixable(&["Failed at step "], "systemd cannot run the command in the unit", || {
+    fixable(&["Failed at step "], "systemd could not run the command in the unit", || {
         Hint::when("Find what is missing", logs()).line(then_start("Fix the unit or the missing file"))
     }),
-    fixable(&["Failed to load environment files"], "the environment file of the unit cannot be read", || {
+    fixable(&["Failed to load environment files"], "the environment file of the unit could not be read", || {
         then_start("Restore the file on {host}")
     }),
     fixable(
         &["flag provided but not defined"],
-        "the command line has a flag that this etcd version does not support",
+        "the command line had a flag that the installed etcd did not support",
         || then_start("Fix the flags on {host}"),
     ),
     fixable(
         &["conflicting environment variable"],
-        "a setting is given both as a flag and as an environment variable",
+        "a setting was given both as a flag and as an environment variable",
         || then_start("Remove one of the two on {host}"),
     ),
-    rechecked(transient(&["member count is unequal"], "initial-cluster does not match the member list", || {
+    rechecked(transient(&["member count is unequal"], "initial-cluster did not match the member list", || {
         replace().into()
     })),
     rechecked(fixable(
         &["no match found for existing member"],
-        "initial-cluster has a peer URL that belongs to no member",
+        "initial-cluster had a peer URL that belonged to no member",
         correct_initial_cluster,
     )),
     rechecked(fixable(
         &["unmatched member while checking PeerURLs"],
-        "the peer URLs in initial-cluster do not match the member list",
+        "the peer URLs in initial-cluster did not match the member list",
         correct_initial_cluster,
     )),
-    fixable(&["couldn't find local name"], "the member's own name is missing from initial-cluster", || {
+    fixable(&["couldn't find local name"], "the member's own name was missing from initial-cluster", || {
         then_start("Fix ETCD_INITIAL_CLUSTER on {host}")
     }),
     fixable(
         &["--initial-cluster has", "but missing from"],
-        "initial-cluster does not match the member's own peer URL",
+        "initial-cluster did not match the member's own peer URL",
         || then_start("Fix ETCD_INITIAL_CLUSTER or ETCD_INITIAL_ADVERTISE_PEER_URLS on {host}"),
     ),
     invalid(&["failed to verify flags"]),
     invalid(&["error verifying flags"]),
     invalid(&["invalid value \"", "for flag"]),
-    fixable(&["bind: permission denied"], "etcd lacks permission to listen on a port", || {
+    fixable(&["bind: permission denied"], "etcd lacked permission to listen on a port", || {
         Hint::when(
             "For a port below 1024, add AmbientCapabilities=CAP_NET_BIND_SERVICE to the unit on {host}, then run",
             start(),
         )
     }),
-    rechecked(fixable(&["permission denied"], "etcd lacks permission to read or write a file", || {
+    rechecked(fixable(&["permission denied"], "etcd lacked permission to read or write a file", || {
         Hint::text("On {host}: chown -R {user}: {data}")
             .line(Hint::when("Then run", start()))
             .line(Hint::when("If the file is a key or certificate, find its path", logs()))

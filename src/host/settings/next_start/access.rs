@@ -165,11 +165,6 @@ pub(super) fn unit(start: &Start<'_>) -> Vec<StartFault> {
     found.extend(entered.map(|one| start.cannot_use("the working directory", one)));
     let logs = start.unusable(Purpose::Log).filter(|one| logs_to(start, &one.path));
     found.extend(logs.chain(start.unusable(Purpose::UnitOutput)).map(|one| start.cannot_use("the log file", one)));
-
-    if let Some(directory) = &needs.full {
-        let message = format!("the file system of {directory} is full");
-        found.push(StartFault::fatal(None, message, "free disk space").of(Check::DiskSpace));
-    }
     found
 }
 

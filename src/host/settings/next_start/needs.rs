@@ -24,8 +24,6 @@ pub struct Needs {
     pub rejected_flags: BTreeMap<String, String>,
     /// An etcd binary that does not report its version.
     pub broken_binary: Option<String>,
-    /// A data or WAL directory on a file system that is full.
-    pub full: Option<String>,
     /// An etcd that uses the data directory, and that the unit did not start.
     pub outside_unit: Option<OutsideProcess>,
     pub unchecked: Vec<(Check, Gap)>,

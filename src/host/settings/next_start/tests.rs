@@ -182,7 +182,7 @@ fn settings_that_keep_etcd_from_starting_are_found() {
         (Version::new(3, 6, 0), &old, "--enable-v2, which etcd 3.6.0 does not know"),
         (NEW, &new, "--feature-gates, which etcd"),
         (NEW, &tls, "ETCD_PEER_CERT_FILE=/pki/peer.crt, which is missing"),
-        (Version::new(3, 4, 9), &unit("", ""), "it refuses their data"),
+        (Version::new(3, 4, 9), &unit("", ""), "but the data needs etcd 3."),
     ] {
         let ground = Ground {
             addresses: Some(vec!["10.0.0.1".parse().unwrap()]),

@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::base::clock::rfc3339;
 use crate::cluster::host::Host;
+use crate::host::service::WrongClock;
 use crate::op::host::{CertificateState, CertificatesState};
 use crate::op::{self, Observations};
 use crate::step::StepContext;
@@ -43,6 +44,13 @@ fn why_not(host: &str, one: &CertificateState, state: &CertificatesState) -> Opt
     Some(format!("{host}: {path}, its {setting}, {when}; there it is {now}"))
 }
 
+/// The clock that makes the certificates of these hosts look invalid.
+fn find_wrong_clock(hosts: &[&str], observations: &Observations) -> Option<WrongClock> {
+    // Without an inspection, the refusal names both possible causes.
+    let services: Vec<_> = hosts.iter().filter_map(|host| Some((*host, observations.service(host).ok()?))).collect();
+    WrongClock::find_on(services).into_iter().find(|clock| clock.breaks_tls && !clock.hosts().is_empty())
+}
+
 impl Condition for CertificatesValid {
     fn describe(&self, context: &StepContext<'_>) -> String {
         format!("the certificates of etcd on {} are valid there", hosts_or_default(&self.of, context).join(", "))
@@ -55,6 +63,7 @@ impl Condition for CertificatesValid {
         _earlier: Option<&Observations>,
     ) -> Verdict {
         let mut wrong = Vec::new();
+        let mut outdated_on = Vec::new();
         let mut ends = Vec::new();
         for (host, state) in observations.query_hosts(hosts_or_default(&self.of, context), &op::Certificates) {
             let state = state?;
@@ -74,11 +83,17 @@ impl Condition for CertificatesValid {
                 }
                 if let Some(reason) = why_not(host, file, state) {
                     wrong.push(reason);
+                    if file.fault.is_none() && !outdated_on.contains(&host) {
+                        outdated_on.push(host);
+                    }
                 }
                 ends.push((state.chain_expiry(file), host, &file.path));
             }
         }
 
+        if let Some(clock) = find_wrong_clock(&outdated_on, observations) {
+            return refuse(format!("{} {}", clock.describe(), wrong.join("; ")), clock.advise().hint(None).to_string());
+        }
         if !wrong.is_empty() {
             return refuse(
                 wrong.join("; "),

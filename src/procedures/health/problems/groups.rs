@@ -8,6 +8,7 @@ use crate::base::quote::quote;
 use crate::cluster::observed::MemberState;
 use crate::findings::CheckResult;
 use crate::findings::problem::{Code, Problem, Severity};
+use crate::host::service::{Repair, RepairAdvice, ServiceState};
 use crate::observe::Evidence;
 use crate::op::comparison::host_or_endpoint;
 use crate::step::explain::{HOST, MEMBER, Reason, SINGLE_HOST, fill_member_hint};
@@ -60,6 +61,8 @@ impl NamesOfMember {
 pub(super) struct UnhealthyGroup {
     names: Vec<NamesOfMember>,
     fault: Fault,
+    /// The measured fault of each host, if that is what the members have in common.
+    repairs: Vec<(String, Repair)>,
 }
 
 /// Groups members by their fault.
@@ -70,20 +73,47 @@ pub(super) fn groups<'a>(
     let mut found: Vec<UnhealthyGroup> = Vec::new();
     for (state, fault) in each {
         let names = NamesOfMember::of(evidence, state);
-        match found.iter_mut().find(|group| are_the_same(&group.fault, &fault)) {
-            Some(group) => group.names.push(names),
-            None => found.push(UnhealthyGroup { names: vec![names], fault }),
+        let repair = evidence
+            .service_of(state)
+            .and_then(ServiceState::find_repair)
+            .filter(|repair| repair.cause() == fault.text);
+        let repairs = Vec::from_iter(repair.map(|repair| (names.host.clone(), repair)));
+
+        match found.iter_mut().find(|group| group.has_same_fault(&fault, !repairs.is_empty())) {
+            Some(group) => {
+                group.names.push(names);
+                group.repairs.extend(repairs);
+            }
+            None => found.push(UnhealthyGroup { names: vec![names], fault, repairs }),
         }
     }
     found
 }
 
-fn are_the_same(one: &Fault, other: &Fault) -> bool {
-    let own = |fault: &Fault| (fault.severity, fault.code, without_details(&fault.text), fault.hint.clone());
-    own(one) == own(other)
-}
-
 impl UnhealthyGroup {
+    /// The hints of a measured fault differ in their figures, and are combined later.
+    fn has_same_fault(&self, other: &Fault, is_measured: bool) -> bool {
+        let own = |fault: &Fault| (fault.severity, fault.code, without_details(&fault.text));
+        let has_same_hint =
+            if is_measured { self.needs_repair() } else { !self.needs_repair() && self.fault.hint == other.hint };
+        own(&self.fault) == own(other) && has_same_hint
+    }
+
+    /// Whether the members have intact data, and a measured fault on their hosts.
+    pub(super) fn needs_repair(&self) -> bool {
+        !self.repairs.is_empty()
+    }
+
+    pub(super) fn count(&self) -> usize {
+        self.names.len()
+    }
+
+    fn advise_repair(&self) -> Option<RepairAdvice> {
+        let repairs: Vec<(&str, Repair)> =
+            self.repairs.iter().map(|(host, repair)| (host.as_str(), repair.clone())).collect();
+        self.needs_repair().then(|| RepairAdvice::combine(&repairs))
+    }
+
     pub(super) fn result(&self) -> CheckResult {
         CheckResult::failed(self.names.iter().map(|names| names.place.clone()).collect(), self.problem())
     }
@@ -106,12 +136,23 @@ impl UnhealthyGroup {
             return format!("{} is {state}: {}.{detail}", one.shown, text.trim_end_matches('.'));
         }
         let shown: Vec<&str> = self.names.iter().map(|names| names.shown.as_str()).collect();
-        format!("{} {state}: {}.", subject(&shown, "is", "are"), without_details(&text).trim_end_matches('.'))
+        let mut sentences = vec![format!(
+            "{} {state}: {}.",
+            subject(&shown, "is", "are"),
+            without_details(&text).trim_end_matches('.')
+        )];
+        sentences.extend(self.advise_repair().into_iter().flat_map(|advice| advice.facts));
+        sentences.join(" ")
     }
 
     /// The hint with the names of the members. A line about a single member is repeated for each.
     pub(super) fn hint(&self) -> Hint {
         let hosts: Vec<&String> = self.names.iter().map(|names| &names.host).collect();
+        if let Some(advice) = self.advise_repair() {
+            let next = self.fault.hint.steps().find(|step| matches!(step.name(), "start" | "recover"));
+            return advice.hint(next.cloned()).fill(HOST, &hosts);
+        }
+
         let mut lines: Vec<Hint> = Vec::new();
         for line in self.fault.hint.lines() {
             if [MEMBER, SINGLE_HOST, ENDPOINT].iter().any(|variable| line.has_variable(variable)) {

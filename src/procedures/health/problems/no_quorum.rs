@@ -14,7 +14,7 @@ use crate::observe::Evidence;
 use crate::procedures::health::verdict::{Quorum, answers_without_leader, voters};
 use crate::step::explain::Reason;
 
-const QUORUM_LOST: &str = "Quorum is lost, so writes and linearizable reads fail.";
+pub(in crate::procedures::health) const QUORUM_LOST: &str = "Quorum is lost, so writes and linearizable reads fail.";
 
 /// `unhealthy`: why members are unhealthy. A single reason is moved into this problem.
 pub(super) fn no_quorum(
@@ -30,6 +30,9 @@ pub(super) fn no_quorum(
     {
         unhealthy.retain(|group| !is_about_connections(group));
         return moved;
+    }
+    if let Some(group) = take_needed_repair(evidence, quorum, unhealthy) {
+        return critical(Code::QuorumLost, format!("{QUORUM_LOST} {}", group.text()), group.hint());
     }
     if let Some(explained) =
         blocked_ports(evidence, cluster, unhealthy).or_else(|| failed_connections(evidence, quorum, unhealthy))
@@ -82,6 +85,20 @@ pub(super) fn no_quorum(
             .line(Hint::when("To go on to full strength in one run", etcdops("recover").arg("--full"))),
     };
     critical(Code::QuorumLost, text, hint)
+}
+
+/// Removes the members whose hosts must be repaired, unless the others can form a quorum without them.
+fn take_needed_repair(
+    evidence: &Evidence,
+    quorum: Quorum,
+    unhealthy: &mut Vec<UnhealthyGroup>,
+) -> Option<UnhealthyGroup> {
+    let stopped = unhealthy.iter().filter(|group| group.reason() == Some(Reason::Stopped));
+    if waiting(evidence).count() + stopped.map(UnhealthyGroup::count).sum::<usize>() >= quorum.needed {
+        return None;
+    }
+    let position = unhealthy.iter().position(UnhealthyGroup::needs_repair)?;
+    Some(unhealthy.remove(position))
 }
 
 /// A member's hint, with `recover` in place of the commands that need quorum or that presume intact data.

@@ -116,6 +116,10 @@ pub(super) fn full(evidence: &Evidence, raised_by: Option<&str>) -> Option<Probl
         ));
     }
 
+    if let Some(problem) = report_lower_quota(evidence, &usage, &by) {
+        return Some(problem);
+    }
+
     let mut steps = free_space_hint();
     if usage.percent(usage.in_use) > NEARLY {
         steps = steps.line(more_quota(&usage));
@@ -125,6 +129,23 @@ pub(super) fn full(evidence: &Evidence, raised_by: Option<&str>) -> Option<Probl
         format!("The cluster refuses all writes because the database is full. It uses {sizes}.{by}"),
         steps,
     ))
+}
+
+/// The problem if the database is full only because this member has a lower quota than another one.
+fn report_lower_quota(evidence: &Evidence, usage: &QuotaUse<'_>, raised_by: &str) -> Option<Problem> {
+    let roomiest = list_quota_usage(evidence).filter(|other| !other.assumed).max_by_key(|other| other.quota)?;
+    if usage.assumed || roomiest.quota == u64::MAX || roomiest.percent(usage.size) > NEARLY {
+        return None;
+    }
+
+    let [size, own, other] = [usage.size, usage.quota, roomiest.quota].map(format_bytes);
+    let text = format!(
+        "The cluster refuses all writes because the database is full on {}. It uses {size} of a quota of {own} there, and the quota of {} is {other}.{raised_by}",
+        name(usage.member),
+        name(roomiest.member),
+    );
+    let raise = etcdops("settings set").arg(quota::format_argument(roomiest.quota));
+    Some(critical(Code::DatabaseFull, text, raise))
 }
 
 fn more_quota(usage: &QuotaUse<'_>) -> Hint {

@@ -1,5 +1,7 @@
 //! A reason why etcd cannot run on a host, whatever data it has.
 
+use crate::base::humanize::and_list;
+
 /// A connection to a peer port that the checks of a plan have tested.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TestedLink {
@@ -34,15 +36,38 @@ pub struct HostFault {
     pub cure: String,
     /// The host may have data that cannot be read until the fault is repaired.
     pub hides_data: bool,
+    /// The data is intact, and a measurement shows the fault. Only the operator may give up such a host.
+    pub awaits_repair: bool,
 }
 
 impl HostFault {
     pub fn new(host: &str, basis: Basis, cause: impl Into<String>, cure: impl Into<String>) -> Self {
-        Self { host: host.to_owned(), basis, cause: cause.into(), cure: cure.into(), hides_data: false }
+        Self {
+            host: host.to_owned(),
+            basis,
+            cause: cause.into(),
+            cure: cure.into(),
+            hides_data: false,
+            awaits_repair: false,
+        }
     }
 
     pub fn is_certain(&self) -> bool {
         self.basis >= Basis::StartCheck
+    }
+
+    /// For display. Faults with the same cause and cure become one, whose `host` lists all their hosts.
+    pub fn merge<'f>(faults: impl IntoIterator<Item = &'f Self>) -> Vec<Self> {
+        let mut groups: Vec<(&Self, Vec<&str>)> = Vec::new();
+        for fault in faults {
+            let is_same =
+                |first: &Self| (first.basis, &first.cause, &first.cure) == (fault.basis, &fault.cause, &fault.cure);
+            match groups.iter_mut().find(|(first, _)| is_same(first)) {
+                Some((_, hosts)) => hosts.push(&fault.host),
+                None => groups.push((fault, vec![&fault.host])),
+            }
+        }
+        groups.into_iter().map(|(first, hosts)| Self { host: and_list(&hosts), ..first.clone() }).collect()
     }
 
     /// The hosts without which all of these connections work.

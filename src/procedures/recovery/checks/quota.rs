@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::base::size::format_bytes;
 use crate::host::service::ServiceState;
-use crate::host::settings::quota::{SETTING, in_force};
+use crate::host::settings::quota::{SETTING, describe_raise, in_force};
 use crate::op::{self, Observations};
 use crate::step::StepContext;
 use crate::step::condition::{Condition, ConditionKind, HostParameter, Verdict, hosts_or_default, refuse};
@@ -56,7 +56,10 @@ impl Condition for Quota {
                         format_bytes(quota),
                         format_bytes(self.above)
                     ),
-                    format!("raise quota-backend-bytes on {host}, then try again"),
+                    format!(
+                        "raise quota-backend-bytes on {host}: {}, then try again",
+                        describe_raise(&service.config, self.above)
+                    ),
                 );
             }
             least = least.min(quota);

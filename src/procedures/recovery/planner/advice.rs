@@ -4,11 +4,14 @@ use std::collections::BTreeSet;
 
 use super::states::{Service, Situation};
 use super::{Basis, HostFault, Impasse, Planner, Sequence};
+use crate::base::hint::etcdops;
 use crate::base::quote::join;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::Member;
 use crate::cluster::model;
 use crate::cluster::observed::MemberHealth;
+use crate::host::service::RepairAdvice;
+use crate::host::settings::quota::{self, LowQuota};
 use crate::procedures::recovery::assess::Assessment;
 use crate::procedures::recovery::assess::text::list;
 
@@ -19,8 +22,11 @@ impl Planner<'_> {
         let faults = self.find_host_faults();
         let situation = Situation::of(self, &assessment, &faults, true);
 
-        let curable = situation.list_blocking_faults().filter(|fault| fault.basis != Basis::Operator);
-        let mut lines: Vec<String> = curable.map(HostFault::describe).collect();
+        let mut lines: Vec<String> = self.list_repairs().iter().flat_map(describe_repair).collect();
+        lines.extend(self.list_low_quotas());
+        let curable =
+            situation.list_blocking_faults().filter(|fault| fault.basis != Basis::Operator && !fault.awaits_repair);
+        lines.extend(HostFault::merge(curable).iter().map(HostFault::describe));
         lines.extend(self.advise_network_repair(impasse));
         lines.extend(self.find_lasting_failure());
         lines.extend(match situation.service {
@@ -29,6 +35,29 @@ impl Planner<'_> {
         });
 
         (!lines.is_empty()).then(|| lines.join("\n"))
+    }
+
+    /// The stopped members that would restore quorum only to refuse all writes. Data that has the alarm already is
+    /// defragmented instead.
+    pub(super) fn list_low_quotas(self) -> Vec<String> {
+        if self.findings.evidence.observed.quorum_verified {
+            return Vec::new();
+        }
+
+        let mut lines = Vec::new();
+        for (host, data_dir) in self.findings.readable_data_dirs() {
+            let is_given_up = self.goal.dead.iter().chain(&self.goal.without).any(|name| name == host);
+            if is_given_up || !data_dir.is_intact() || !data_dir.alarms_after_replay().is_empty() {
+                continue;
+            }
+
+            let Some(service) = self.findings.services.get(host).filter(|service| service.is_down()) else { continue };
+            let size = service.start_environment.database_size;
+            if let Some(low) = size.and_then(|size| LowQuota::find(&service.config, size)) {
+                lines.push(format!("On {host}, {low}. First {} there, then run: etcdops recover", low.remedy));
+            }
+        }
+        lines
     }
 
     fn advise_network_repair(self, impasse: Option<&Impasse>) -> Option<String> {
@@ -51,7 +80,11 @@ impl Planner<'_> {
         let attempts = &self.findings.failed_attempts;
         let has_defragmented_in_vain = attempts.iter().any(|attempt| attempt.stayed_full);
         if has_defragmented_in_vain && self.findings.is_out_of_space(&Sequence::default(), None) {
-            return Some("The database is still full. Delete keys or raise quota-backend-bytes first.".to_owned());
+            let largest = self.findings.readable_data_dirs().map(|(_, data_dir)| data_dir.db_size).max();
+            let raise = etcdops("settings set").arg(quota::doubled(largest.unwrap_or(quota::DEFAULT)));
+            return Some(format!(
+                "The database is still full. Delete keys or raise quota-backend-bytes first: {raise}"
+            ));
         }
 
         if !self.findings.evidence.observed.quorum_verified {
@@ -78,6 +111,22 @@ impl Planner<'_> {
             join(serving.filter_map(|state| state.host.as_deref()))
         ))
     }
+}
+
+/// The first line has the cause and the first action.
+fn describe_repair(repair: &RepairAdvice) -> Vec<String> {
+    let cause = match repair.hosts.as_slice() {
+        [] => format!("etcdops cannot query the members: {}.", repair.cause),
+        hosts => format!("etcd cannot run on {}: {}.", list(hosts), repair.cause),
+    };
+
+    let mut lines: Vec<String> = repair.hint(Some(etcdops("recover"))).lines().map(|line| line.to_string()).collect();
+    if let Some(first) = lines.first_mut() {
+        let lead = if first.starts_with("etcdops ") { "Run: " } else { "" };
+        *first = format!("{cause} {lead}{first}");
+    }
+    lines.extend(repair.facts.iter().cloned());
+    lines
 }
 
 /// Names the hosts to power on, and how many are enough. `members`: the last known ones.

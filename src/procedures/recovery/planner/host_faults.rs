@@ -8,11 +8,14 @@ use crate::base::id::RunId;
 use crate::cluster::observed::MemberHealth;
 use crate::findings::Check;
 use crate::host::service::signs::then_start;
-use crate::host::service::{ActiveState, ServiceState};
+use crate::host::service::{ActiveState, RepairAdvice, ServiceState, WrongClock};
 use crate::host::settings::next_start::StartOutcome;
 use crate::op::DataDirState;
 use crate::step::checks::next_start::{find_start_blocker, known_cluster};
-use crate::step::explain::{Explanation, Reason, describe_kill, explain, fill_member_hint, logs_recoverable_fault};
+use crate::step::explain::{
+    Explanation, Reason, describe_kill, explain, fill_member_hint, find_repair_of_member, is_logged_fault_repaired,
+    logs_recoverable_fault,
+};
 
 /// A recent run that has failed to bring members back.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -39,22 +42,54 @@ impl FailedAttempt {
 
 impl<'a> Planner<'a> {
     pub(super) fn find_host_faults(self) -> Vec<HostFault> {
+        let repairs = self.list_repairs();
         let mut faults = Vec::new();
         // A spare host that another cluster uses has no entry in `data_dirs`.
         for (host, _) in &self.findings.data_dirs {
             if !self.goal.dead.contains(host)
                 && let Some(service) = self.findings.services.get(host)
             {
-                faults.extend(self.find_fault(host, service));
+                faults.extend(self.find_fault(host, service, &repairs));
             }
         }
         faults
     }
 
+    /// The measured faults that keep intact data from serving, each with all its hosts. A wrong clock comes first,
+    /// because it can look like the others.
+    pub(super) fn list_repairs(self) -> Vec<RepairAdvice> {
+        let services = &self.findings.services;
+        let is_kept = |host: &String| {
+            self.has_intact_data(host) && !self.goal.dead.contains(host) && !self.goal.without.contains(host)
+        };
+
+        let mut advice = Vec::new();
+        for clock in WrongClock::find_on(services.iter().map(|(host, service)| (host.as_str(), service)))
+            .into_iter()
+            .filter(|clock| clock.breaks_tls)
+        {
+            let mut repair = clock.advise();
+            let is_of_this_machine = repair.hosts.is_empty();
+            repair.hosts.retain(is_kept);
+            if is_of_this_machine || !repair.hosts.is_empty() {
+                advice.push(repair);
+            }
+        }
+
+        let kept = services.iter().filter(|(host, _)| is_kept(host));
+        let repairs = kept.filter_map(|(host, service)| Some((host.as_str(), find_repair_of_member(service)?)));
+        advice.extend(RepairAdvice::group(&repairs.collect::<Vec<_>>()));
+        advice
+    }
+
     /// The most certain fault of this host.
-    fn find_fault(self, host: &str, service: &ServiceState) -> Option<HostFault> {
+    fn find_fault(self, host: &str, service: &ServiceState, repairs: &[RepairAdvice]) -> Option<HostFault> {
         if self.goal.without.iter().any(|name| name == host) {
             return Some(HostFault::new(host, Basis::Operator, "", ""));
+        }
+        if let Some(repair) = repairs.iter().find(|repair| repair.hosts.iter().any(|name| name == host)) {
+            let fault = HostFault::new(host, Basis::StartCheck, &repair.cause, join_lines(&repair.hint(None)));
+            return Some(HostFault { awaits_repair: true, ..fault });
         }
         if let Some(refused) = self.findings.refused_hosts.iter().find(|fault| fault.host == host) {
             return Some(refused.clone());
@@ -110,7 +145,7 @@ impl<'a> Planner<'a> {
     fn find_failed_start(self, host: &str, service: &ServiceState) -> Option<HostFault> {
         let row = self.findings.evidence.observed.on_host(host);
         let is_healthy = row.is_some_and(|row| row.standing == MemberHealth::Healthy);
-        if !service.unit.exists || is_healthy {
+        if !service.unit.exists || is_healthy || is_logged_fault_repaired(service) {
             return None;
         }
 

@@ -121,6 +121,11 @@ impl<'a> Planner<'a> {
         // The start comes first, and refused options come last.
         options.sort_by_key(|choice| (choice.method != Method::Start, choice.refused.is_some()));
         let mut choices = Choices { all: options, recommended: None, full, better };
+        if !self.list_low_quotas().is_empty() {
+            for choice in choices.all.iter_mut().chain(&mut choices.full) {
+                choice.sound = false;
+            }
+        }
         choices.recommend();
         choices
     }
@@ -186,8 +191,16 @@ impl<'a> Planner<'a> {
 
     fn plan_for_situation(self, assessment: &Assessment<'_>, situation: &Situation) -> PlanningResult {
         let start_loss = self.find_start_loss(situation);
-        let options = self.list_options(assessment, situation, start_loss.is_some());
+        let can_start = start_loss.is_some();
+        let mut options = self.list_options(assessment, situation, can_start);
         let full = self.complete_best(assessment, situation, &options, start_loss);
+
+        // Only a start that restores quorum comes before the repair of a host with intact data.
+        if situation.service == Service::Down && situation.faults.iter().any(|fault| fault.awaits_repair) {
+            for choice in &mut options {
+                choice.sound &= choice.method == Method::Start && can_start;
+            }
+        }
         PlanningResult { options, full }
     }
 
@@ -288,6 +301,10 @@ fn extend_goal(goal: &Goal, planned: Result<&Sequence, &Impasse>) -> Option<Goal
         Ok(sequence) => match sequence.gaps.as_slice() {
             [Gap::Unreachable(hosts), ..] => goal.with_dead(hosts),
             [Gap::CutOff(hosts) | Gap::Unhealthy(hosts)] => goal.without_hosts(hosts),
+            // The other members restore quorum, and the hosts are repaired afterwards.
+            [Gap::Faulty(faults)] if sequence.method.is_some() && faults.iter().all(|fault| fault.awaits_repair) => {
+                return None;
+            }
             [Gap::Faulty(faults)] => goal.without_faulty(faults),
             _ => goal.without_faulty(&sequence.retried),
         },

@@ -19,9 +19,6 @@ use crate::procedures::recovery::assess::{Assessment, DataDirs};
 use crate::step::explain::{Reason, explain, is_hung};
 use crate::step::peer_links::configured_url;
 
-/// With less free space than this, etcd exits when it starts its next WAL file.
-const WAL_SEGMENT: u64 = 64_000_000;
-
 impl Situation {
     /// `assessment` must leave out the hosts that are declared dead.
     pub(super) fn of(
@@ -31,6 +28,8 @@ impl Situation {
         abandons_faulty: bool,
     ) -> Self {
         let Planner { cluster, findings, goal, record, backups } = planner;
+        // A repair keeps the host and its data, so no plan works around it unasked.
+        let abandons_faulty = abandons_faulty && !faults.iter().any(|fault| fault.awaits_repair);
         let service = planner.classify_service();
         let id = if service == Service::Down {
             let source = assessment.survivor().or_else(|| assessment.data_dir_to_restore());
@@ -90,7 +89,8 @@ fn apply_fault(member: &MemberCondition, fault: &HostFault, abandons_faulty: boo
     match (fault.basis, member.process) {
         (Basis::Operator, _) => Reach::Abandoned,
         // An etcd that is still running can continue.
-        (_, Process::Serves) | (Basis::StartCheck, Process::Waits) => member.reach,
+        (_, Process::Serves) => member.reach,
+        (Basis::StartCheck, Process::Waits) if !fault.awaits_repair => member.reach,
         _ if abandons_faulty => Reach::Abandoned,
         _ if fault.is_certain() => Reach::Faulty,
         _ => member.reach,
@@ -277,7 +277,7 @@ impl Classifier<'_> {
     fn list_full_hosts(&self) -> Vec<String> {
         let mut hosts = Vec::new();
         for (host, service) in &self.findings.services {
-            let is_full = service.storage.data_disk.as_ref().is_some_and(|disk| disk.free < WAL_SEGMENT);
+            let is_full = service.list_volumes().iter().any(|volume| !volume.has_space_for_wal());
             // A database that needs its WAL cannot leave a full disk, so etcd must be tried there.
             let needs_its_wal = self.data_dirs.on(host).is_some_and(DataDirState::restore_replays_wal);
             if is_full && !needs_its_wal {

@@ -148,7 +148,9 @@ impl Gap {
             Self::CutOff(hosts) => format!("{} cut off from the other members.", list_with_verb(hosts)),
             Self::DiskFull(hosts) => format!("The disk of {} is full.", list(hosts)),
             Self::Unhealthy(hosts) => format!("{} running, but unhealthy.", list_with_verb(hosts)),
-            Self::Faulty(faults) => faults.iter().map(HostFault::describe).collect::<Vec<_>>().join(". "),
+            Self::Faulty(faults) => {
+                HostFault::merge(faults).iter().map(HostFault::describe).collect::<Vec<_>>().join(". ")
+            }
             Self::Hosts(1) => "1 more host is needed.".to_owned(),
             Self::Hosts(count) => format!("{count} more hosts are needed."),
         }
@@ -210,10 +212,10 @@ impl Impasse {
                 format!("test the connection: etcdops config check\n{MENU_HINT}"),
             ),
             Self::Faulty(faults) => Explanation::new(
-                faults.iter().map(HostFault::summarize).collect::<Vec<_>>().join("; "),
+                HostFault::merge(faults).iter().map(HostFault::summarize).collect::<Vec<_>>().join("; "),
                 format!(
                     "{}\nthen run: {}",
-                    faults.iter().map(|fault| fault.cure.as_str()).collect::<Vec<_>>().join("\n"),
+                    HostFault::merge(faults).into_iter().map(|fault| fault.cure).collect::<Vec<_>>().join("\n"),
                     goal.command()
                 ),
             ),

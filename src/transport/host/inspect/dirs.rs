@@ -8,8 +8,7 @@ use super::{directories, v2_log};
 use crate::cluster::host::Host;
 use crate::cluster::member::{Id, MemberIds};
 use crate::etcd_files::wal::{SegmentName, SegmentReader};
-use crate::host::service::{DiskState, ServiceState, titled};
-use crate::host::settings::next_start::needs::Needs;
+use crate::host::service::{ServiceState, titled};
 use crate::host::settings::next_start::{Ground, ResolvedDir};
 use crate::host::settings::unit_paths::resolve;
 
@@ -70,9 +69,6 @@ pub(super) fn read(host: &Host, service: &mut ServiceState, frame: &Frame) {
         service.storage.data_dir_is_mount = frame.all_texts("dir_mount").contains(path);
     }
     service.storage.data_size = data_size(service, frame);
-    service.storage.data_disk = service.storage.data_dir.as_ref().and_then(|path| disk(path, frame));
-    service.storage.wal_disk = service.storage.wal_dir.as_ref().and_then(|path| disk(path, frame));
-    service.storage.defrag_leftovers = defrag_left(service, frame);
     if let Some(path) = &service.storage.wal_dir {
         service.storage.wal_dir_is_mount = frame.all_texts("dir_mount").contains(path);
     }
@@ -142,11 +138,11 @@ fn read_start_environment(host: &Host, service: &ServiceState, frame: &Frame, wo
         elsewhere: frame.all_texts("dir_member").into_iter().filter(|path| !named(path)).collect(),
         version: service.software.version,
         addresses: addresses(frame),
-        needs: Needs::default(),
         v2_request: v2_log::refused(service, frame),
         v2_before_upgrade: v2_log::before_upgrade(service, frame),
         data,
         log,
+        ..Ground::default()
     }
 }
 
@@ -170,22 +166,6 @@ fn data_size(service: &ServiceState, frame: &Frame) -> Option<u64> {
     let kibibytes = |path: &String| sizes.get(path)?.trim().parse::<u64>().ok();
     let data = service.storage.data_dir.as_ref().and_then(kibibytes)?;
     Some((data + service.storage.wal_dir.as_ref().and_then(kibibytes).unwrap_or(0)) * 1024)
-}
-
-/// The free and the whole space of a directory's file system: both in blocks, then the size of a block.
-fn disk(path: &str, frame: &Frame) -> Option<DiskState> {
-    let (_, found) = titled(frame, "dir_disk").into_iter().find(|(dir, _)| dir == path)?;
-    let numbers: Option<Vec<u64>> = found.split_ascii_whitespace().map(|word| word.parse().ok()).collect();
-    let [free, total, block, ..] = numbers?[..] else { return None };
-    Some(DiskState { free: free.saturating_mul(block), total: total.saturating_mul(block), device: None })
-}
-
-/// What failed defragmentations have left in the data directory.
-fn defrag_left(service: &ServiceState, frame: &Frame) -> BTreeMap<String, u64> {
-    let own = service.storage.data_dir.as_ref().map(|data| format!("{data}/member/snap/"));
-    let files = titled(frame, "defrag_left").into_iter();
-    let files = files.filter(|(path, _)| own.as_ref().is_some_and(|own| path.starts_with(own)));
-    files.filter_map(|(path, size)| Some((path, size.trim().parse().ok()?))).collect()
 }
 
 /// Why etcd could not start without its present data. It creates a missing data directory, but not the target of a

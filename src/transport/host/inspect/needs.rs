@@ -5,16 +5,14 @@ use std::net::SocketAddr;
 
 use super::super::frame::Frame;
 use super::listener;
+use crate::cluster::certificate::Certificate;
 use crate::cluster::host::ServiceKind;
 use crate::findings::{Check, Gap};
-use crate::host::service::{ServiceState, titled};
+use crate::host::service::{OwnCertificate, ServiceState};
 use crate::host::settings::next_start::needs::{
     DataFiles, Needs, OpenFiles, OutsideProcess, PathFault, PemFile, Purpose, Sockets, StrayFile, UnitFault, Unusable,
 };
 use crate::host::settings::next_start::tls_files;
-
-/// etcd cannot even open its database with fewer free bytes.
-const MIN_FREE: u64 = 1 << 20;
 
 const NEEDS_ROOT: &str = "needs root on the host";
 
@@ -36,7 +34,6 @@ pub(super) fn read(unit: &str, service: &ServiceState, frame: &Frame) -> Needs {
     needs.prepared = frame.is_yes("prepared");
     needs.pem = pem_files(&frame.text("pem").unwrap_or_default());
     needs.sockets = sockets(frame).filter(|_| service.config.container.is_none());
-    needs.full = full(service, frame);
     needs.outside_unit = frame.text("outside_unit").and_then(|record| {
         let (pid, user) = record.split_once(' ')?;
         let is_holder = service.storage.holders.iter().any(|holder| holder.split(' ').next() == Some(pid));
@@ -168,17 +165,21 @@ fn sockets(frame: &Frame) -> Option<Sockets> {
     (!sockets.own.is_empty()).then_some(sockets)
 }
 
-/// The data or WAL directory, if its file system has no blocks or no inodes left. Root may use the reserved blocks.
-fn full(service: &ServiceState, frame: &Frame) -> Option<String> {
-    let own = [service.storage.data_dir.as_ref(), service.storage.wal_dir.as_ref()];
-    let is_full = |found: &str| {
-        let numbers: Vec<u64> = found.split_ascii_whitespace().filter_map(|word| word.parse().ok()).collect();
-        let [available, total, block, free, inodes, free_inodes] = numbers[..] else { return false };
-        let blocks = if service.unit.user.as_deref().is_some_and(|user| user != "root") { available } else { free };
-        total > 0 && blocks.saturating_mul(block) < MIN_FREE || inodes > 0 && free_inodes == 0
-    };
-    let mut disks = titled(frame, "dir_disk").into_iter();
-    disks.find(|(path, found)| own.contains(&Some(path)) && is_full(found)).map(|(path, _)| path)
+/// The certificates that etcd presents after its next start.
+pub(super) fn list_own_certificates(service: &ServiceState) -> Vec<OwnCertificate> {
+    let has_peer_tls = service.config.value("listen-peer-urls").is_some_and(|urls| urls.contains("https:"));
+
+    let mut found = Vec::new();
+    for (key, path) in tls_files(&service.config) {
+        let is_presented = key.ends_with("cert-file") && (has_peer_tls || !key.starts_with("peer-"));
+        let file = service.start_environment.needs.pem.get(path).filter(|_| is_presented);
+        if let Some(Certificate { not_before, not_after, .. }) =
+            file.and_then(|file| Certificate::first_from_pem(&file.certificates))
+        {
+            found.push(OwnCertificate { path: path.to_owned(), not_before, not_after });
+        }
+    }
+    found
 }
 
 /// The member's files, or why they cannot be listed.

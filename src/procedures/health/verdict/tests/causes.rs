@@ -202,12 +202,12 @@ fn one_cause_that_hits_all_members_is_one_line_with_one_hint() {
     for (line, cause, hint) in [
         (
             "write /var/lib/etcd/member/wal/0.tmp: no space left on device",
-            "e1, e2 and e3 are down: the disk is full",
+            "e1, e2 and e3 are down: etcd ran out of disk space",
             "Free disk space on h1, h2, h3, then run: etcdops recover",
         ),
         (
             "flag provided but not defined: -enable-v2",
-            "e1, e2 and e3 are down: the command line has a flag",
+            "e1, e2 and e3 are down: the command line had a flag",
             "Fix the flags on h1, h2, h3, then run: etcdops recover",
         ),
         ("bye", "e1, e2 and e3 are down: etcd is stopped", "etcdops recover"),

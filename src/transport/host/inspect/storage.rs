@@ -1,0 +1,96 @@
+//! Reads the records of `inspect_storage.sh`.
+
+use std::collections::BTreeMap;
+
+use super::super::frame::Frame;
+use crate::cluster::version::Version;
+use crate::host::service::{DiskState, DiskUsage, Inodes, ServiceState, StorageState, titled};
+
+/// Measures the disks and the database of the directories that `dirs` has found.
+pub(super) fn read(service: &mut ServiceState, frame: &Frame) {
+    let storage = &service.storage;
+    let (data_disk, data_usage) = storage.data_dir.as_ref().and_then(|path| read_disk(path, storage, frame)).unzip();
+    let (wal_disk, wal_usage) = storage.wal_dir.as_ref().and_then(|path| read_disk(path, storage, frame)).unzip();
+    let defrag_leftovers = list_leftovers("defrag_left", storage, frame);
+    let snapshot_leftovers = list_leftovers("snapshot_left", storage, frame);
+
+    let storage = &mut service.storage;
+    storage.data_disk = data_disk;
+    storage.data_usage = data_usage.unwrap_or_default();
+    storage.wal_disk = wal_disk;
+    storage.wal_usage = wal_usage.unwrap_or_default();
+    storage.defrag_leftovers = defrag_leftovers;
+    storage.snapshot_leftovers = snapshot_leftovers;
+
+    let ground = &mut service.start_environment;
+    let Some(data) = &ground.data else { return };
+    ground.data_version = find_record("db_version", &data.path, frame).and_then(|text| parse_data_version(&text));
+    ground.database_size = match parse_numbers(find_record("db_pages", &data.path, frame)).as_deref() {
+        Some([page_size, pages]) => page_size.checked_mul(*pages),
+        _ => None,
+    };
+}
+
+fn find_record(key: &str, directory: &str, frame: &Frame) -> Option<String> {
+    titled(frame, key).into_iter().find(|(title, _)| title == directory).map(|(_, text)| text)
+}
+
+fn parse_numbers(text: Option<String>) -> Option<Vec<u64>> {
+    text?.split_ascii_whitespace().map(|word| word.parse().ok()).collect()
+}
+
+fn read_disk(path: &str, storage: &StorageState, frame: &Frame) -> Option<(DiskState, DiskUsage)> {
+    let [available, total, block, free, inodes, free_inodes] = parse_numbers(find_record("dir_disk", path, frame))?[..]
+    else {
+        return None;
+    };
+    let disk = DiskState { free: available.saturating_mul(block), total: total.saturating_mul(block), device: None };
+
+    let used = list_used(path, storage, frame);
+    let sum = |kind: &str| used.iter().filter(|((own, _), _)| own == kind).map(|(_, bytes)| bytes).sum();
+    let usage = DiskUsage {
+        reserved: free.saturating_sub(available).saturating_mul(block),
+        inodes: (inodes > 0).then_some(Inodes { free: free_inodes, total: inodes }),
+        database: sum("database"),
+        wal: sum("wal"),
+        old_data: sum("old"),
+    };
+    Some((disk, usage))
+}
+
+/// The bytes of the member's files and old data on the file system of `path`, by kind and path.
+fn list_used(path: &str, storage: &StorageState, frame: &Frame) -> BTreeMap<(String, String), u64> {
+    let device = find_record("dir_device", path, frame);
+    let own = [storage.data_dir.as_ref(), storage.wal_dir.as_ref()];
+
+    let mut used = BTreeMap::new();
+    for (directory, text) in titled(frame, "used") {
+        let [kind, on_device, kibibytes, file] = text.splitn(4, ' ').collect::<Vec<_>>()[..] else { continue };
+        if own.contains(&Some(&directory))
+            && device.as_deref() == Some(on_device)
+            && let Ok(kibibytes) = kibibytes.parse::<u64>()
+        {
+            used.insert((kind.to_owned(), file.to_owned()), kibibytes.saturating_mul(1024));
+        }
+    }
+    used
+}
+
+/// The files next to the member's database that these records name, with their sizes. A name that etcd cannot have
+/// chosen must not get into a command for the operator.
+fn list_leftovers(key: &str, storage: &StorageState, frame: &Frame) -> BTreeMap<String, u64> {
+    let Some(data) = &storage.data_dir else { return BTreeMap::new() };
+    let directory = format!("{data}/member/snap/");
+    let is_plain = |name: &str| name.chars().all(|c| c.is_ascii_alphanumeric() || "._-".contains(c));
+
+    let files = titled(frame, key).into_iter().filter(|(path, _)| path.strip_prefix(&directory).is_some_and(is_plain));
+    files.filter_map(|(path, size)| Some((path, size.trim().parse().ok()?))).collect()
+}
+
+/// The cluster version, or the lower one that a downgrade allows.
+fn parse_data_version(text: &str) -> Option<Version> {
+    let cluster: Version = text.lines().next()?.strip_prefix("clusterVersion")?.parse().ok()?;
+    let target =
+        text.lines().find_map(|line| line.strip_prefix(r#""target-version":""#)?.split('"').next()?.parse().ok());
+    Some(target.map_or(cluster, |target| cluster.min(target)))
+}
