@@ -46,7 +46,8 @@ facts:
 let:
   is_running: ${{ facts.old.all | selectattr('active') | rejectattr('restart_loop') | list | length > 0 }}
   has_crashed: ${{ (facts.old.all | selectattr('failed') | list + facts.old.all | selectattr('restart_loop') | list) | length > 0 }}
-  has_data: ${{ facts.old.all | rejectattr('data_dir_empty') | list | length > 0 and facts.old.member_id in [none, member.id] }}
+  # The ID is in the WAL. A failed start leaves only a database.
+  has_data: ${{ facts.old.all | selectattr('member_id', 'eq', member.id) | list | length > 0 }}
   old_address: ${{ member.client_urls | join(', ') | replace('https://', '') | replace('http://', '') if not member.learner else '' }}
   new_address: ${{ (host.client_url or host.name) | replace('https://', '') | replace('http://', '') }}
   moves: ${{ host.name != member.host }}
