@@ -96,7 +96,10 @@ fn its_start_loses_nothing_and_neither_does_a_directory_that_never_had_a_member(
         assert_eq!(play.backups(), [""; 0]);
 
         let plan = play.output_of(&["replace-member", "etcd-3", "--plan"]);
-        assert!(plan.contains("Data loss none") && !plan.contains("not compared") && !plan.contains("has its data"), "{version}: {plan}");
+        assert!(
+            plan.contains("Data loss none") && !plan.contains("not compared") && !plan.contains("has its data"),
+            "{version}: {plan}"
+        );
     }
 }
 

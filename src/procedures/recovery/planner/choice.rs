@@ -137,9 +137,9 @@ impl Choices {
         self.full.as_ref().filter(|full| full.sound).or_else(|| self.all.get(self.recommended?))
     }
 
-    /// The recommended option, if it loses no data. No other option is chosen without a prompt.
+    /// The recommended option, if it discards no data. No other option is chosen without a prompt.
     pub fn without_loss(&self) -> Option<&Choice> {
-        self.recommended.map(|at| &self.all[at]).filter(|choice| choice.loss.is_nothing())
+        self.recommended.map(|at| &self.all[at]).filter(|choice| choice.loss.is_nothing_or_saved())
     }
 
     /// Stops recommending the full recovery, and the single methods that `reason` also applies to.
