@@ -12,6 +12,7 @@ use crate::base::hint::{Hint, etcdops};
 use crate::base::quote::quote;
 use crate::cluster::host::ServiceKind;
 use crate::cluster::observed::{MemberState, Symptom};
+use crate::cluster::version::Version;
 use crate::findings::Check;
 use crate::host::service::signs::{
     self, Fact, PORT_IN_USE, READY, START_TIMED_OUT, STOP_TIMED_OUT, STOPPING, Sign, When, logs, start, then_start,
@@ -79,6 +80,12 @@ pub fn logs_recoverable_fault(service: &ServiceState) -> bool {
 /// Whether the fault that ended etcd is measured to be gone.
 pub fn is_logged_fault_repaired(service: &ServiceState) -> bool {
     find_known_sign(service).is_some_and(|(sign, line)| describe_repaired(sign, line, service).is_some())
+}
+
+/// Whether etcd has logged that its version cannot join, and the installed one can join a cluster of this version.
+pub fn is_join_version_repaired(service: &ServiceState, cluster_version: Version) -> bool {
+    let was_rejected = find_known_sign(service).is_some_and(|(sign, _)| sign.fact == Some(Fact::ClusterVersion));
+    was_rejected && service.software.version.is_some_and(|installed| installed.series() == cluster_version.series())
 }
 
 /// Builds the explanation for a log line that matched `sign`.

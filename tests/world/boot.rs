@@ -257,6 +257,12 @@ impl State {
             ));
         };
 
+        let members = self.hosts.iter().filter_map(|host| host.process.as_ref());
+        let oldest = members.filter(|process| process.cluster == cluster).map(|process| process.version.series()).min();
+        if self.downgrade.is_none() && oldest.is_some_and(|oldest| self.hosts[host].version.series() < oldest) {
+            return Err((1, "incompatible with current running cluster".to_owned()));
+        }
+
         if known.len() != listed.len() {
             let message = format!(
                 "error validating peerURLs {{ClusterID:{cluster:x} Members:{} RemovedMemberIDs:[]}}: member count is unequal",

@@ -9,7 +9,8 @@ use crate::procedures::membership::checks::{
     bootstrap, dns, listens, members, members_listen, peers, spares, unused, version,
 };
 use crate::procedures::recovery::checks::{
-    content, dead, disk, fenced, newest, old_copies, old_data, quota, restorable, startable, strangers, v2_data,
+    content, dead, disk, fenced, newest, old_copies, old_data, quota, recovered_version, restorable, startable,
+    strangers, v2_data,
 };
 use crate::procedures::settings::checks::settings_valid;
 use crate::procedures::upgrade::checks::{cluster_version, member_store};
@@ -56,6 +57,7 @@ pub static CONDITIONS: &[ConditionKind] = &[
     quota::KIND,
     room::KIND,
     restorable::KIND,
+    recovered_version::KIND,
     way_back::KIND,
     dns::KIND,
     spares::KIND,

@@ -44,6 +44,8 @@ pub(super) fn describe_repaired(sign: &Sign, line: &str, service: &ServiceState)
             let is_new_enough = installed.series() >= find_needed_version(line, service)?.series();
             is_new_enough.then(|| format!("etcd {installed} is installed now"))
         }
+        // One host's inspection does not show it.
+        Fact::ClusterVersion => None,
         Fact::DataDirHolders => {
             let is_released = service.storage.data_dir_exists && service.is_verified_stopped();
             is_released.then(|| "no process has it open now".to_owned())

@@ -25,6 +25,8 @@ pub struct Sign {
 pub enum Fact {
     FreeSpace,
     DataVersion,
+    /// The versions of the members that serve.
+    ClusterVersion,
     DataDirHolders,
     OpenPorts,
     Addresses,
@@ -190,13 +192,16 @@ pub const SIGNS: &[Sign] = &[
     needs_newer_version(&["invalid downgrade; server version is lower"]),
     needs_newer_version(&["version \\\"", "is not supported"]),
     needs_newer_version(&["version \"", "is not supported"]),
-    fixable(
-        &["incompatible with current running cluster"],
-        "the installed etcd could not join a cluster of the version that the other members run",
-        || {
-            Hint::when("Find the version of the other members", etcdops("health"))
-                .line(then_start("Install that version on {host}"))
-        },
+    measured(
+        Fact::ClusterVersion,
+        fixable(
+            &["incompatible with current running cluster"],
+            "the installed etcd could not join a cluster of the version that the other members run",
+            || {
+                Hint::when("Find the version of the other members", etcdops("health"))
+                    .line(then_start("Install that version on {host}"))
+            },
+        ),
     ),
     lost(&["conflict with committed entry"], "the WAL belongs to another history than that of the leader"),
     lost(&["tocommit(", "is out of range"], "the disk was rolled back, so the WAL lacks acknowledged entries"),

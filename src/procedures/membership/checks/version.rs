@@ -2,7 +2,6 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::cluster::observed::Observed;
 use crate::cluster::version::Version;
 use crate::op::Observations;
 use crate::step::StepContext;
@@ -18,6 +17,12 @@ pub struct VersionIs {
     pub of: Option<String>,
     /// The version is at least the cluster version, and matches that of a started voter.
     pub may_join: bool,
+    /// For `may_join`: the hosts of the voters at the time of the join. Default: all that are voters now.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub voters: Option<Vec<String>>,
+    /// For `may_join`: earlier steps start these voters, so their binaries decide. Every version that can join passes.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub recovering: bool,
     /// The minimum version, such as `3.5.0`.
     pub at_least: Option<String>,
     /// The version must be lower than this.
@@ -42,22 +47,72 @@ impl VersionIs {
         Ok(())
     }
 
-    fn joins(version: Version, observed: &Observed) -> Verdict {
-        let model = observed.model();
-        let voters: Vec<Version> =
-            model.voters().filter(|member| member.up).filter_map(|member| member.version).collect();
-        if voters.is_empty() {
-            return Err(Unmet::Unknown("no voter reports its version".to_owned()));
+    /// The voter with the lowest version comes first. It determines the cluster version.
+    fn list_voters(&self, observations: &Observations) -> Result<Vec<Voter>, Unmet> {
+        let mut voters = Vec::new();
+        if self.recovering {
+            for host in self.voters.iter().flatten() {
+                // A voter that cannot be inspected does not start, so it cannot raise the cluster version.
+                if let Some(version) = observations.service(host).ok().and_then(|service| service.software.version) {
+                    voters.push(Voter { name: host.clone(), version });
+                }
+            }
+        } else {
+            let model = observations.cluster()?.model();
+            for member in model.voters().filter(|member| member.up && self.stays(member.host.as_ref())) {
+                if let Some(version) = member.version {
+                    voters.push(Voter { name: member.host.clone().unwrap_or_else(|| member.name.clone()), version });
+                }
+            }
         }
-        if voters.contains(&version) {
+
+        voters.sort_by_key(|voter| voter.version);
+        Ok(voters)
+    }
+
+    /// Whether the voter on this host is still there at the time of the join. Its removal can raise the cluster version.
+    fn stays(&self, host: Option<&String>) -> bool {
+        self.voters.as_ref().zip(host).is_none_or(|(voters, host)| voters.contains(host))
+    }
+
+    fn check_join(&self, host: &str, version: Version, voters: &[Voter]) -> Verdict {
+        let Some(Voter { name, version: lowest }) = voters.first() else {
+            return Err(Unmet::Unknown("no voter reports its version".to_owned()));
+        };
+        if voters.iter().any(|voter| voter.version == version) {
             return Ok(format!("etcd {version}"));
         }
-        let list: Vec<String> = voters.iter().map(Version::to_string).collect();
+
+        let cluster_version = format!("{}.{}", lowest.major, lowest.minor);
+        let is_next_series = version.series() == (lowest.major, lowest.minor.saturating_add(1));
+        let has_known_series = voters.iter().any(|voter| voter.version.series() == version.series());
+
+        let reason = if version.series() < lowest.series() {
+            let is = if self.recovering { "will be" } else { "is" };
+            format!("which cannot join: {name} has {lowest}, so the cluster version {is} {cluster_version}")
+        } else if self.recovering && (has_known_series || is_next_series) {
+            // Mixed versions must not prolong an outage.
+            return Ok(format!("etcd {version}"));
+        } else if has_known_series {
+            format!("but {name} has {lowest}, and no voter has that release")
+        } else if is_next_series {
+            format!(
+                "but {name} has {lowest}. It could join, but that begins an upgrade without the checks of `upgrade`"
+            )
+        } else {
+            format!("which is more than one minor version ahead of the cluster version {cluster_version}")
+        };
         refuse(
-            format!("etcd {version} there, {} among the voters", list.join(", ")),
-            "install the same version as the voters have",
+            format!("{host} has etcd {version}, {reason}"),
+            format!("install etcd {lowest} on {host}, then try again"),
         )
     }
+}
+
+/// A voter at the time of a join.
+struct Voter {
+    name: String,
+    version: Version,
 }
 
 impl Condition for VersionIs {
@@ -78,7 +133,7 @@ impl Condition for VersionIs {
         _earlier: Option<&Observations>,
     ) -> Verdict {
         let service = observations.service(self.host(context));
-        let observed = self.may_join.then(|| observations.cluster());
+        let voters = self.may_join.then(|| self.list_voters(observations));
 
         let service = service?;
         let Some(version) = service.software.version else {
@@ -106,8 +161,8 @@ impl Condition for VersionIs {
         if let Err(saw) = self.bounds(version) {
             return refuse_without_hint(saw);
         }
-        if let Some(observed) = observed {
-            return Self::joins(version, observed?);
+        if let Some(voters) = voters {
+            return self.check_join(self.host(context), version, &voters?);
         }
         Ok(format!("etcd {version}"))
     }
@@ -137,10 +192,22 @@ mod tests {
         };
         let mut responses = cluster_observations(members);
         responses.insert(0, Observation::Host(HostResponse::Service(Box::new(service))));
-        let condition = VersionIs { of: Some("etcd-4".to_owned()), may_join: true, at_least: None, below: None };
+        let condition = VersionIs { of: Some("etcd-4".to_owned()), may_join: true, ..VersionIs::default() };
         let mut message = None;
         with_context(|context| message = Some(condition.evaluate_with(context, &responses)));
         message.unwrap()
+    }
+
+    #[test]
+    fn a_recovery_accepts_every_version_that_can_join() {
+        let condition = VersionIs { may_join: true, recovering: true, ..VersionIs::default() };
+        let voters = [Voter { name: "etcd-1".to_owned(), version: Version::new(3, 5, 16) }];
+        for (version, may_join) in
+            [("3.4.23", false), ("3.5.0", true), ("3.5.35", true), ("3.6.16", true), ("3.7.3", false)]
+        {
+            let verdict = condition.check_join("etcd-2", version.parse().unwrap(), &voters);
+            assert_eq!(verdict.is_ok(), may_join, "{version}: {verdict:?}");
+        }
     }
 
     #[test]
@@ -151,7 +218,7 @@ mod tests {
             let message = judged(Some(other), same);
             assert!(
                 matches!(&message, Err(Unmet::Failed { detail, hint: Some(hint) })
-                    if detail.contains(other) && detail.contains("3.5.16, 3.5.16, 3.5.16") && hint.contains("the same version")),
+                    if detail.contains(other) && hint.contains("install etcd 3.5.16 on etcd-4")),
                 "{other}: {message:?}"
             );
         }

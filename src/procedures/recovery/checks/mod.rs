@@ -8,6 +8,7 @@ pub mod newest;
 pub mod old_copies;
 pub mod old_data;
 pub mod quota;
+pub mod recovered_version;
 pub mod restorable;
 pub mod startable;
 pub mod strangers;

@@ -13,8 +13,8 @@ use crate::host::settings::next_start::StartOutcome;
 use crate::op::DataDirState;
 use crate::step::checks::next_start::{find_start_blocker, known_cluster};
 use crate::step::explain::{
-    Explanation, Reason, describe_kill, explain, fill_member_hint, find_repair_of_member, is_logged_fault_repaired,
-    logs_recoverable_fault,
+    Explanation, Reason, describe_kill, explain, fill_member_hint, find_repair_of_member, is_join_version_repaired,
+    is_logged_fault_repaired, logs_recoverable_fault,
 };
 
 /// A recent run that has failed to bring members back.
@@ -146,6 +146,11 @@ impl<'a> Planner<'a> {
         let row = self.findings.evidence.observed.on_host(host);
         let is_healthy = row.is_some_and(|row| row.standing == MemberHealth::Healthy);
         if !service.unit.exists || is_healthy || is_logged_fault_repaired(service) {
+            return None;
+        }
+
+        let cluster_version = self.findings.evidence.observed.model().lowest_version();
+        if cluster_version.is_some_and(|version| is_join_version_repaired(service, version)) {
             return None;
         }
 
