@@ -51,6 +51,8 @@ steps:
     when: compact
     steps:
       - id: free
+        # The history must not be discarded in vain.
+        guard: [{defrag_room: {on: "${{ checked if is_first else [] }}", compacted: true}}]
         do: {etcd.compact: {member: "${{ item }}", keep: "${{ later_members }}"}}
 
   - id: each
@@ -62,10 +64,10 @@ steps:
     when: item.db_free_percent >= threshold
     steps:
       - id: hand_over
-        guard: [{defrag_room: {on: "${{ measured_host }}"}}]
+        guard: [{defrag_room: {on: "${{ measured_host }}", compacted: "${{ compact }}"}}]
         do: {leader.move: {away_from: "${{ item }}"}}
       - id: defragment
-        guard: [{defrag_room: {on: "${{ measured_host }}"}}]
+        guard: [{defrag_room: {on: "${{ measured_host }}", compacted: "${{ compact }}"}}]
         do:
           etcd.defragment:
             member: ${{ item }}
@@ -93,8 +95,7 @@ steps:
 
 requires:
   - cluster: {quorum: "${{ not recovering }}"}
-  # Compaction reduces the space that is needed, so only the guards can check it then.
-  - defrag_room: {on: "${{ [] if compact else hosts | select('in', measured) | list }}"}
+  - defrag_room: {on: "${{ [] if recovering else checked }}", compacted: "${{ compact }}"}
 facts:
   disks:
     hosts: "${{ members | selectattr('host') | map(attribute='host') | list }}"
@@ -114,7 +115,9 @@ let:
   stoppable: ${{ facts.etcd.all | selectattr('exists') | map(attribute='host') | list }}
   # The hosts whose free disk space is known.
   measured: ${{ facts.disks.all | selectattr('data_dir') | map(attribute='host') | list }}
+  checked: ${{ hosts | select('in', measured) | list }}
   measured_host: ${{ [item.host] if item.host in measured else [] }}
   # Members that the same plan creates have no ID yet.
   order: ${{ 'name' if recovering else 'id' }}
   later_members: ${{ members | selectattr(order, 'gt', item[order]) | list | length }}
+  is_first: ${{ later_members == members | length - 1 }}

@@ -360,6 +360,7 @@ pub fn execute_query<'a>(
             }
             Query::Host { host, op } => CallTarget::Host { host: host.clone(), op: op.clone(), tag: None },
             Query::RootRole { endpoint } => CallTarget::Etcd { endpoint: endpoint.clone(), op: EtcdOp::CheckRootRole },
+            Query::LiveSize { endpoint } => CallTarget::Etcd { endpoint: endpoint.clone(), op: EtcdOp::MeasureKeys },
             Query::Http(request) => CallTarget::Http(request.clone()),
             Query::Bastion { command, .. } => CallTarget::Bastion { command: command.clone(), change: false },
             Query::BackupStore(op) => CallTarget::BackupStore(op.clone()),
@@ -371,6 +372,7 @@ pub fn execute_query<'a>(
                     HostOp::ReadDataDir(_) | HostOp::ReadCurrentData(_) | HostOp::SampleKeys(_) | HostOp::LookUpEntries(_),
                 ..
             } => READ_DATA_DIR_TIMEOUT,
+            Query::LiveSize { .. } => READ_DATA_DIR_TIMEOUT,
             Query::V2Report(_) => crate::op::v2::READ_TIMEOUT,
             Query::Bastion { long_running: true, .. }
             | Query::Host { op: HostOp::Stat(_) | HostOp::VerifyDataDir(_), .. } => HASH_FILE_TIMEOUT,

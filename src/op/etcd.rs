@@ -33,6 +33,8 @@ pub enum EtcdOp {
     },
     /// The number of keys that have a lease.
     CountLeasedKeys,
+    /// Reads all keys to estimate the size of the database after a compaction and a defragmentation.
+    MeasureKeys,
     /// The names of keys, in their order, without their values.
     ListKeys {
         from: Vec<u8>,
@@ -125,6 +127,7 @@ impl EtcdOp {
             Self::CheckRootRole => "check the root role",
             Self::CountKeys { .. } => "count the keys",
             Self::CountLeasedKeys => "count the leased keys",
+            Self::MeasureKeys => "measure the keys",
             Self::ListKeys { .. } => "list keys",
             Self::ReadKeys { .. } => "read keys",
             Self::SampleWrites { .. } => "watch the writes",
@@ -162,6 +165,7 @@ impl EtcdOp {
             Self::CheckRootRole => argv(&["endpoint", "hashkv"]),
             Self::CountKeys { .. } => argv(&["get", "", "--from-key", "--count-only", "--write-out=fields"]),
             Self::CountLeasedKeys => argv(&["lease", "list"]),
+            Self::MeasureKeys => argv(&["get", "", "--from-key"]),
             Self::GrantLease { seconds } => argv(&["lease", "grant", &seconds.to_string()]),
             Self::MemberAdd { peer_urls, learner } => {
                 let host = peer_urls.iter().find_map(|url| cluster.host_of_url(url));
@@ -199,6 +203,7 @@ impl EtcdOp {
                 | Self::CheckRootRole
                 | Self::CountKeys { .. }
                 | Self::CountLeasedKeys
+                | Self::MeasureKeys
                 | Self::ListKeys { .. }
                 | Self::ReadKeys { .. }
                 | Self::SampleWrites { .. }
@@ -291,6 +296,8 @@ pub enum EtcdResponse {
         revision: u64,
     },
     Leased(LeasedCount),
+    /// The bytes of the database pages that the current keys need.
+    Measured(u64),
     Keys {
         keys: Vec<KeyState>,
         /// More keys follow.

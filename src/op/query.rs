@@ -38,6 +38,10 @@ pub enum Query {
     RootRole {
         endpoint: String,
     },
+    /// The size that the database would have without its key history.
+    LiveSize {
+        endpoint: String,
+    },
     /// All health checks. Only these hosts are inspected.
     Health {
         hosts: Vec<String>,

@@ -6,6 +6,7 @@ mod gzip;
 mod keys;
 mod leases;
 mod link;
+mod live_size;
 mod rpc;
 mod snapshot;
 mod stream_timeout;

@@ -78,6 +78,7 @@ impl State {
             }
             EtcdOp::HashKv { revision } => return Ok(self.hash_kv(host, *revision)),
             EtcdOp::CountKeys { revision } => return Ok(self.count_keys(host, *revision)),
+            EtcdOp::MeasureKeys => return Ok(EtcdResponse::Measured(DB_SIZE * 4 / 5)),
             EtcdOp::CountLeasedKeys => Ok(EtcdResponse::Leased(etcdops::op::etcd::LeasedCount::default())),
             EtcdOp::VerifyWrite => {
                 if process.leader.is_none() {

@@ -55,6 +55,7 @@ async fn send(link: &Link, op: &EtcdOp, watch: &dyn ProgressSink) -> Result<Etcd
             convert::count(&client.get(vec![], Some(options.with_revision(signed(*revision)))).await?)
         }
         EtcdOp::CountLeasedKeys => Box::pin(super::leases::count(client)).await?,
+        EtcdOp::MeasureKeys => Box::pin(super::live_size::measure(client)).await?,
         EtcdOp::ListKeys { from, below, revision, limit } => {
             Box::pin(keys::list(client, from, below, *revision, *limit)).await?
         }

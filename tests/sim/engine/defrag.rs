@@ -36,16 +36,18 @@ fn a_database_that_does_not_fit_on_the_disk_a_second_time_is_not_touched() {
 }
 
 #[test]
-fn a_compaction_that_frees_too_little_is_followed_by_no_defragmentation() {
+fn the_history_is_kept_if_a_compaction_would_free_too_little() {
     let (world, cluster) = world(1 << 20);
-    world.start_trace();
-    let told = run(&world, &cluster, true, &[]);
-    assert_eq!(told.ending.outcome, RunOutcome::Failed, "{:?}", told.ending);
-    let (reason, hint) = told.failed.unwrap();
-    assert!(reason.contains("a safety check failed") && reason.contains("etcd-2 has only 1 MiB free"), "{reason}");
-    assert!(hint.unwrap().starts_with("free disk space"));
-    let trace = world.trace();
-    assert!(!trace.iter().any(|line| line.contains("no space left")), "{trace:#?}");
+    let refusals = planned(&world, &cluster, "defrag", &all(true)).expect_err("a refusal");
+    assert!(refusals[0].reason.contains("etcd-2 has only 1 MiB free"), "{refusals:#?}");
+
+    // The disk fills up after the plan is made.
+    world.add_disk("etcd-2", DATA, USED);
+    let plan = planned(&world, &cluster, "defrag", &all(true)).unwrap_or_else(|reason| panic!("{reason:#?}"));
+    world.add_disk("etcd-2", DATA, 1 << 20);
+    let told = told(&world, &plan, At::Begins("none"), |_| {});
+    assert_ne!(told.ending.outcome, RunOutcome::Done);
+    assert!(world.largest_database() > USED, "{:?}", told.ending);
 }
 
 #[test]

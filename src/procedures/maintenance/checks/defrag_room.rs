@@ -3,8 +3,8 @@
 use serde::{Deserialize, Serialize};
 
 use crate::base::size::format_bytes;
-use crate::cluster::observed::MemberState;
-use crate::op::{self, Observations};
+use crate::cluster::observed::{MemberHealth, MemberState, Observed};
+use crate::op::{self, EtcdResponse, Observations, Query};
 use crate::step::StepContext;
 use crate::step::condition::{Condition, ConditionKind, Unmet, Verdict, refuse};
 
@@ -15,6 +15,9 @@ pub struct DefragSpace {
     /// The hosts of the members.
     #[schemars(extend("x-host" = true))]
     pub on: Vec<String>,
+    /// The key history is compacted first, so only the current keys need space.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub compacted: bool,
 }
 
 pub const KIND: ConditionKind = ConditionKind::new::<DefragSpace>("defrag_room").overridable();
@@ -22,11 +25,35 @@ pub const KIND: ConditionKind = ConditionKind::new::<DefragSpace>("defrag_room")
 /// The least that stays free besides the new database: the log grows meanwhile.
 const MARGIN: u64 = 16 << 20;
 
-/// The free space that defragmentation needs: the size in use plus a margin. If etcd does not report that size, the
-/// total size is assumed.
-fn needed(state: &MemberState) -> Option<u64> {
-    let used = state.db_size_in_use.or(state.db_size)?;
-    Some(used.saturating_add(used / 10).saturating_add(MARGIN))
+/// The free space that the defragmentation of a database with this many bytes in use needs.
+fn add_margin(used: u64) -> u64 {
+    used.saturating_add(used / 10).saturating_add(MARGIN)
+}
+
+impl DefragSpace {
+    /// The space that the member needs. If etcd does not report the size in use, the total size is assumed.
+    fn find_needed(&self, member: &MemberState, free: u64, observations: &Observations) -> Option<u64> {
+        let needed = add_margin(member.db_size_in_use.or(member.db_size)?);
+        if !self.compacted || needed <= free {
+            return Some(needed);
+        }
+
+        // Reading all keys is expensive, so it is done only if the result matters. If it fails, the history counts.
+        let measured = observations.cluster().ok().and_then(|observed| measure_keys(observed, observations));
+        Some(measured.map_or(needed, |bytes| add_margin(bytes).min(needed)))
+    }
+}
+
+/// The size of the current keys. All members have the same, so one voter is asked, if possible a healthy one.
+fn measure_keys(observed: &Observed, observations: &Observations) -> Option<u64> {
+    let is_voter = |state: &&MemberState| state.member.as_ref().is_some_and(|member| !member.learner);
+    let voters = observed.members.iter().filter(is_voter).filter(|state| state.db_size.is_some());
+    let voter = voters.min_by_key(|state| state.standing != MemberHealth::Healthy)?;
+
+    match observations.read::<EtcdResponse>(&Query::LiveSize { endpoint: voter.endpoint.clone() }) {
+        Ok(EtcdResponse::Measured(bytes)) => Some(*bytes),
+        _ => None,
+    }
 }
 
 impl Condition for DefragSpace {
@@ -60,7 +87,8 @@ impl Condition for DefragSpace {
                 known.push(format!("{host} does not report its free space"));
                 continue;
             };
-            let Some(needed) = observed.on_host(host).and_then(needed) else {
+            let needed = observed.on_host(host).and_then(|member| self.find_needed(member, disk.free, observations));
+            let Some(needed) = needed else {
                 return Err(Unmet::Unknown(format!("the member on {host} does not report the size of its database")));
             };
 
@@ -107,7 +135,7 @@ mod tests {
             (member.db_size, member.db_size_in_use) = (Some(60 << 20), in_use);
         }
         let responses: Vec<Observation> = cluster_observations(members).into_iter().chain(units).collect();
-        let condition = DefragSpace { on: vec!["etcd-1".to_owned(), "etcd-2".to_owned()] };
+        let condition = DefragSpace { on: vec!["etcd-1".to_owned(), "etcd-2".to_owned()], compacted: false };
         let mut verdict = None;
         with_context(|context| {
             assert_eq!(condition.queries(context).len(), responses.len());
