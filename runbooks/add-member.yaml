@@ -1,12 +1,13 @@
 title: Add ${{ host.name }} to ${{ cluster.name }}
 description: |
   Adds a member on a host where etcd is installed. On etcd 3.4 and newer it joins as a
-  learner and is promoted when it has caught up. An existing data directory is renamed, never
-  deleted. A verified backup is taken first. A host that already has a started member is not
+  learner and is promoted when it has caught up. An existing data directory is renamed, or moved
+  off the host. A verified backup is taken first. A host that already has a started member is not
   changed.
 parameters:
   host: {type: host, suggest: inventory.spare_hosts | first, help: The host for the new member.}
   take_backup: {type: bool, default: true, help: Take and verify a backup first.}
+  old_data_to: {type: text, default: "''", help: "Where a host's old data goes before it joins: backups or HOST:PATH (default: it stays)."}
 let:
   # A listed member that never started is an unfinished addition, and does not count.
   started: ${{ host.is_member and host.member.name != '' }}
@@ -34,7 +35,9 @@ steps:
         include: backup
         with: {copies: false, purpose: "before-add-${{ host.name }}"}
       - {id: own_writes, include: parts/save-own-writes, with: {host: "${{ host }}", take_backup: "${{ take_backup }}"}}
-      - {id: join, include: join-member, with: {host: "${{ host }}"}}
+      - id: join
+        include: join-member
+        with: {host: "${{ host }}", old_data_to: "${{ old_data_to }}", command: "etcdops add-member ${{ host.name | quote }}"}
       - {id: tell, do: {members.tell: {client_urls: "${{ cluster.client_urls }}", peer_urls: "${{ cluster.peer_urls }}"}}}
       - id: result
         do: {plan.result: {text: "Added ${{ host.name }}"}}

@@ -7,6 +7,7 @@ description: |
 parameters:
   members: {type: number, help: The desired number of voters.}
   take_backup: {type: bool, default: true, help: Take and verify a backup first.}
+  old_data_to: {type: text, default: "''", help: "Where a host's old data goes before it joins: backups or HOST:PATH (default: it stays)."}
 facts:
   # The hosts of members that were added but never started. An unreachable host cannot finish its join.
   begun:
@@ -85,7 +86,14 @@ steps:
         for_each: joining
         steps:
           - {id: own_writes, include: parts/save-own-writes, with: {host: "${{ item }}", take_backup: "${{ take_backup }}"}}
-          - {id: join, include: join-member, with: {host: "${{ item }}", dialled: true, several: true}}
+          - id: join
+            include: join-member
+            with:
+              host: ${{ item }}
+              dialled: true
+              several: true
+              old_data_to: ${{ old_data_to }}
+              command: etcdops converge --members ${{ members }}
       - id: shrink
         phase:
           title: Remove ${{ item }}

@@ -2,7 +2,7 @@ title: Join ${{ host.name }} to ${{ cluster.name }}
 description: |
   The steps that `add-member` and `replace-member` share. All checks run before the first change. On
   etcd 3.4 and newer the member joins as a learner and is promoted when it has caught up. An
-  existing data directory is renamed, never deleted. The member gets the cluster's quota,
+  existing data directory is renamed, or moved off the host. The member gets the cluster's quota,
   compaction and request limits, and its TLS settings with new certificates if it has none.
 parameters:
   host: {type: host, help: The host for the new member.}
@@ -15,9 +15,17 @@ parameters:
   size: {type: number, default: cluster.db_size, help: "The database size in bytes, for when no member responds."}
   compacted: {type: bool, default: false, help: Earlier steps bring the database below its quota.}
   like: {type: host, default: none, help: "The host whose settings to copy, for when no member responds."}
+  voters: {type: text, many: true, default: "${{ [like.name] if like else [] }}", help: "The hosts of the voters, for when no member responds."}
+  old_data_to: {type: text, default: "''", help: "Where a host's old data goes before it joins: backups or HOST:PATH (default: it stays)."}
+  command: {type: text, default: none, help: "The command of this plan, if it has the flag --old-data-to."}
 let:
-  # Space for the received database, the active database, a margin, and two WAL files of 64 MB.
-  room: ${{ size * 2 + 134217728 }}
+  keeper: ${{ old_data_to | split(':') | first if ':' in old_data_to else none }}
+  keeper_dir: ${{ old_data_to | replace(keeper ~ ':/', '/') if keeper else none }}
+  is_leaving: ${{ old_data_to != '' and keeper != host.name and not facts.etcd.data_dir_empty }}
+  leaving: ${{ [host.name] if is_leaving else [] }}
+  is_sent: ${{ is_leaving and keeper is not none }}
+  destination: ${{ old_data_to if keeper else 'the backup store' }}
+  voter_hosts: ${{ voters if recovering else cluster.voters | map(attribute='host') | select | list }}
   # The name in the host's own settings, unless another member has it, or it is what etcd takes if none is set.
   taken: ${{ cluster.members | rejectattr('host', 'eq', host.name) | names + ['default'] }}
   called: ${{ host.name if facts.etcd.name in taken else facts.etcd.name }}
@@ -53,11 +61,22 @@ requires:
   - service: {on: "${{ host }}", exists: true, running: "${{ none if facts.unused.running else false }}"}
   - service: {on: "${{ host }}", may_begin: true}
   - listens: {on: "${{ host }}", at: "${{ host.peer_url }}", clients_at: "${{ host.client_url }}"}
-  - version: {of: "${{ host }}", may_join: "${{ not recovering }}"}
+  - version: {of: "${{ host }}", may_join: true, voters: "${{ voter_hosts }}", recovering: "${{ recovering }}"}
   - configurable: {of: ["${{ host }}"], at: "${{ host.peer_url }}", beside: "${{ cluster.named_peers }}"}
   - quota: {of: ["${{ host }}"], above: "${{ 0 if compacted else size }}", planned: "${{ facts.settings.quota }}"}
   - clock: {of: ["${{ host }}"], within: 60s}
-  - disk: {of: ["${{ host }}"], found: "${{ facts.etcd.all }}", free: "${{ room }}", log: 134217728}
+  # Space for the database, for as much again in replayed WAL entries, and for two preallocated WAL files of 64 MB.
+  - disk:
+      of: ["${{ host }}"]
+      found: ${{ facts.etcd.all }}
+      free: ${{ size * 2 }}
+      log: 134217728
+      leaving: ${{ leaving }}
+      kept_on: ${{ keeper }}
+      kept_in: ${{ keeper_dir }}
+      kept_in_backups: ${{ old_data_to == 'backups' }}
+      command: ${{ command }}
+  - old_data: {of: "${{ leaving if keeper else [] }}", found: "${{ facts.etcd.all }}", on: "${{ keeper or '' }}", folder: "${{ keeper_dir }}"}
   - peers:
       between: ${{ peer_hosts }}
       urls: ${{ peer_urls }}
@@ -72,8 +91,11 @@ steps:
   - {id: inherited, do: {plan.diff: {lines: "${{ facts.settings.diff }}"}}}
   - {id: not_inherited, do: {plan.warn: {text: "${{ facts.settings.warnings }}"}}}
   - id: old_data
-    when: not recovering and not facts.etcd.data_dir_empty and not facts.unused.running
+    when: not recovering and not facts.etcd.data_dir_empty and not facts.unused.running and not is_leaving
     do: {plan.warn: {text: "The old data directory on ${{ host.name }} is renamed, not deleted."}}
+  - id: leaving
+    when: is_leaving
+    do: {plan.warn: {text: "The old data of ${{ host.name }} is copied to ${{ destination }} and then deleted from its host."}}
   - id: unused
     when: facts.unused.running
     do: {plan.warn: {text: "etcd on ${{ host.name }} is running but has no client data. It is stopped, and its data directory is renamed."}}
@@ -91,7 +113,7 @@ steps:
     hold: {config.freeze: {at_most: 4h}}
     steps:
       - {id: tls, include: parts/set-up-tls, with: {host: "${{ host }}", like: "${{ like }}"}}
-      - {id: stop_unused, phase: *add, when: facts.unused.running, do: {service.stop: {fence: true}}, within: 2m}
+      - {id: stop_unused, phase: *add, when: facts.unused.running or is_sent, do: {service.stop: {fence: true}}, within: 2m}
       - id: reachable
         phase: *add
         title: Verify that ${{ host.name }} and the members reach each other's peer ports
@@ -108,6 +130,27 @@ steps:
               silent: ${{ recovering or several }}
               dialled: ${{ is_dialled }}
         within: 1m
+      - id: sent
+        when: is_sent
+        steps:
+          - id: send
+            do:
+              etcd.send_data:
+                data_dir: ${{ facts.etcd.data_dir }}
+                wal_dir: ${{ facts.etcd.wal_dir }}
+                to: ${{ keeper }}
+                folder: ${{ keeper_dir }}
+            timeout: 12h
+          - id: delete
+            do:
+              etcd.delete_data:
+                data_dir: ${{ facts.etcd.data_dir }}
+                wal_dir: ${{ facts.etcd.wal_dir }}
+                kept_on: ${{ keeper }}
+                kept: ${{ steps.send.path }}
+                sha256: ${{ steps.send.sha256 }}
+                size: ${{ steps.send.size }}
+            timeout: 4h
       - id: aside
         phase: *add
         title: Make sure that ${{ host.name }} joins without old data
@@ -119,6 +162,10 @@ steps:
         # Also when the data directory is gone: an old log would bring the old member back.
         when: facts.etcd.wal_dir is not none
         do: {file.move_aside: {path: "${{ facts.etcd.wal_dir }}"}}
+      - id: saved
+        when: is_leaving and not is_sent
+        do: {etcd.move_old_data: {data_dir: "${{ facts.etcd.data_dir }}", wal_dir: "${{ facts.etcd.wal_dir }}"}}
+        timeout: 12h
       - id: add
         phase: *add
         # A listed member adds no vote.

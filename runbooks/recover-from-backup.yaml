@@ -2,7 +2,8 @@ title: Restore ${{ cluster.name }} from backup ${{ backup.name }}
 description: |
   Restores all members from one verified backup. Writes made after the backup are lost, and users and passwords revert to those in the backup.
   The new data directories are built next to the old ones before etcd is stopped. A new cluster token keeps old members from joining.
-  The old data directories are kept. If a disk cannot hold both, the old data can be moved to another host first. If a member has no fitting
+  The old data directories are kept. If a disk cannot hold both, the old data can be moved to the backup store or another host first.
+  If a member has no fitting
   etcdutl or etcdctl, etcdops builds the data directories itself.
 parameters:
   backup: {type: backup, default: backups.newest_verified, help: The backup to restore.}
@@ -15,6 +16,7 @@ parameters:
     type: number
     default: 0
     help: Bump the revision by this amount, so that watchers such as Kubernetes resynchronize.
+  old_data_to_backups: {type: bool, default: false, help: Move the old data to the backup store before the restore.}
   old_data_on:
     type: host
     default: none
@@ -45,6 +47,7 @@ facts:
         raise: ${{ raise }}
         old_data_on: ${{ old_data_on }}
         old_data_path: ${{ old_data_path }}
+        old_data_to_backups: ${{ old_data_to_backups }}
         copy_of: ${{ copy_of }}
         without: ${{ without }}
         followed: ${{ followed }}
@@ -69,8 +72,15 @@ requires:
       leaving: ${{ leaving }}
       kept_on: ${{ old_data_on }}
       kept_in: ${{ old_data_path }}
-      hint: "${{ 'or use another host or directory' if old_data_on else 'or move the old data to another host first' }}: --old-data-to HOST:PATH"
-  - old_data: {of: "${{ leaving }}", found: "${{ facts.etcd.all }}", on: "${{ old_data_on or '' }}", folder: "${{ old_data_path }}"}
+      kept_in_backups: ${{ old_data_to_backups }}
+      hint: >-
+        ${{ 'or use another host or directory:' if leaving else 'or move the old data away first: --old-data-to backups, or' }}
+        --old-data-to HOST:PATH
+  - old_data:
+      of: ${{ leaving if old_data_on else [] }}
+      found: ${{ facts.etcd.all }}
+      on: ${{ old_data_on or '' }}
+      folder: ${{ old_data_path }}
   # Space for the journal on each host that is stopped.
   - disk: {of: "${{ facts.restore.stopped }}", own: 1048576}
   - clock: {of: "${{ members }}", within: 60s}
@@ -80,6 +90,7 @@ requires:
       version: ${{ backup.storage_version }}
       bump: ${{ facts.restore.bump }}
       build: ${{ facts.restore.build }}
+  - recovered_version: {on: "${{ members }}", backup: "${{ backup }}"}
   - members_listen: {found: "${{ facts.etcd.all | selectattr('host', 'in', named) | list }}"}
   - configurable: {of: "${{ facts.restore.newcomers }}", begins: "${{ new_cluster }}"}
   - quota: {of: "${{ members }}", above: "${{ 0 if defragment else backup.size }}"}
@@ -130,7 +141,7 @@ steps:
               title: Move the old data to ${{ old_data_on }}
               running: Moving the old data to ${{ old_data_on }}
               done: Moved the old data to ${{ old_data_on }}
-            when: leaving | length > 0
+            when: leaving | length > 0 and old_data_on is not none
             if_stuck: >-
               nothing is deleted before ${{ old_data_on }} has a complete copy; once ${{ old_data_on }} is reachable and has disk space:
               etcdops resume ${{ run.id }}; to use another host instead: repeat the recovery with another --old-data-to
@@ -156,6 +167,17 @@ steps:
                     sha256: ${{ steps.send.sha256 }}
                     size: ${{ steps.send.size }}
                 timeout: 4h
+          - id: saved
+            phase:
+              title: Move the old data to the backup store
+              running: Moving the old data to the backup store
+              done: Moved the old data to the backup store
+            when: leaving | length > 0 and old_data_on is none
+            hosts: ${{ leaving }}
+            steps:
+              - {id: data_aside, do: {file.move_aside: {path: "${{ facts.etcd.data_dir }}"}}}
+              - {id: log_aside, when: facts.etcd.wal_dir is not none, do: {file.move_aside: {path: "${{ facts.etcd.wal_dir }}"}}}
+              - {id: move, do: {etcd.move_old_data: {data_dir: "${{ facts.etcd.data_dir }}", wal_dir: "${{ facts.etcd.wal_dir }}"}}, timeout: 12h}
           - id: restored
             phase:
               title: Build new data directories from the backup

@@ -17,6 +17,8 @@ parameters:
   followed: {type: bool, default: false, help: Later steps of the same plan take a backup and advise on missing members.}
   raise: {type: bool, default: true, help: Raise the revision if the survivor has keys under /registry/ and may lack writes.}
   then: {type: text, default: "''", help: The command that finishes the recovery if this run is only its first part.}
+  old_data_to: {type: text, default: "''", help: "Where a host's old data goes before it joins: backups or HOST:PATH (default: it stays)."}
+  command: {type: text, default: none, help: "The command of this plan, if it is not `recover --force-new-cluster`."}
   leases:
     type: text
     default: "'locks'"
@@ -81,13 +83,15 @@ steps:
               dialled: true
               size: ${{ facts.rebuild.size }}
               compacted: ${{ defragment }}
+              old_data_to: ${{ old_data_to }}
+              command: ${{ command or own_command ~ dead_flags ~ without_flags }}
           # etcd accepts the next member only after this one has been connected for 5 s. Use that time to prepare the next host, and to
           # download the archive now that two hosts have the data.
           - id: next
             when: joiner != joiners | last
             hosts: ${{ facts.rebuild.next[joiner] }}
             steps:
-              - {id: next_aside, do: {file.move_aside: {path: "${{ facts.etcd.data_dir }}"}}}
+              - {id: next_aside, when: "':' not in old_data_to", do: {file.move_aside: {path: "${{ facts.etcd.data_dir }}"}}}
               - {id: next_ready, do: {etcd.configure: {initial_cluster: "${{ initial_cluster }}", state: existing}}}
           - id: fetch
             when: downloads_early and joiner == joiners | first
@@ -135,6 +139,7 @@ requires:
       named: ${{ survivor is not none }}
       discarded: ${{ facts.rebuild.discarded }}
   - service: {on: "${{ survivor_host }}", exists: true, may_override: force-new-cluster}
+  - recovered_version: {on: ["${{ survivor_host }}"]}
   - clock: {of: ["${{ survivor_host }}"], within: 60s}
   - certificates: {of: "${{ members }}"}
   - quota: {of: ["${{ survivor_host }}"], above: "${{ 0 if defragment else facts.rebuild.size }}"}
@@ -155,6 +160,7 @@ facts:
         followed: ${{ followed }}
         raise: ${{ raise }}
         then: ${{ then }}
+        moves_old_data: ${{ old_data_to != '' }}
         leases: ${{ leases }}
         known: ${{ cluster.known }}
 let:
@@ -169,3 +175,6 @@ let:
   stopped: ${{ facts.rebuild.stopped | sort | join(', ') }}
   files: ${{ 'data directory' if archived else 'database' }}
   saved: ${{ 'its ' ~ files if stopped == survivor_host else 'the ' ~ files ~ ' of ' ~ survivor_host }}
+  own_command: etcdops recover --force-new-cluster ${{ survivor_host | quote }}${{ ' --hosts ' ~ onto | names | join(',') | quote if onto else '' }}
+  dead_flags: ${{ ([''] + run.dead | map('quote') | list) | join(' --dead ') }}
+  without_flags: ${{ ([''] + without | map('quote') | list) | join(' --without ') }}

@@ -32,6 +32,7 @@ parameters:
   bump: {type: number, default: 0, help: "In a restore, bump the revision by this amount."}
   raise: {type: bool, default: none, help: "Raise the revision if writes may be lost (default: with keys under /registry/)."}
   leases: {type: text, default: "'locks'", help: "The leases to revoke if writes may be lost: locks, all or none."}
+  old_data_to: {type: text, default: "''", help: "Where a host's old data goes before it joins: backups or HOST:PATH (default: it stays)."}
 facts:
   newest: {hosts: "${{ [source] if quorum == 'start' else [] }}", do: {etcd.survey: {}}}
   dead:
@@ -42,11 +43,18 @@ facts:
         known: ${{ cluster.known }}
   plane: {do: {control_plane.inspect: {among: "${{ inventory.alive if departed else [] }}", departed: "${{ departed }}"}}}
 let:
+  dead_flags: ${{ ([''] + run.dead | map('quote') | list) | join(' --dead ') }}
+  without_flags: ${{ ([''] + without | map('quote') | list) | join(' --without ') }}
+  command: etcdops recover --full${{ dead_flags }}${{ without_flags }}
+  remaining: ${{ voters | reject('in', join | names) | list }}
+  keeper: ${{ old_data_to | split(':') | first if ':' in old_data_to else none }}
+  sent_away: ${{ (join + replace) | names if keeper else [] }}
   was_down: ${{ quorum == 'start' }}
   overruled: ${{ overrule | names | join(', ') }}
   served: ${{ cluster.known_members | map(attribute='client_urls') | map('join', ' ') | join(' ') | split | list }}
 requires:
   - dead: {hosts: "${{ run.dead }}", asked_from: "${{ inventory.alive }}", members: "${{ facts.dead.members }}"}
+  - recovered_version: {on: "${{ remaining if was_down and remove else [] }}"}
 steps:
   - {id: warnings, do: {plan.warn: {text: "${{ warnings }}"}}}
   - id: impact
@@ -98,7 +106,9 @@ steps:
       without: ${{ without }}
       defragment: ${{ defragment }}
       raise: ${{ raise != false }}
+      command: ${{ command }}
       leases: ${{ leases }}
+      old_data_to: ${{ old_data_to }}
       followed: true
   - id: restore
     when: quorum == 'backup'
@@ -112,6 +122,9 @@ steps:
       bump: ${{ bump }}
       raise: ${{ raise }}
       leases: ${{ leases }}
+      old_data_to_backups: ${{ old_data_to == 'backups' }}
+      old_data_on: ${{ keeper }}
+      old_data_path: ${{ old_data_to | replace(keeper ~ ':/', '/') if keeper else none }}
       followed: true
   - id: clear
     when: remove | length > 0
@@ -126,7 +139,13 @@ steps:
         steps:
           - id: out
             include: remove-member
-            with: {member: "${{ item }}", take_backup: false, tell: false, recovering: "${{ was_down }}", abandon: "${{ item in without }}"}
+            with:
+              member: ${{ item }}
+              take_backup: false
+              tell: false
+              recovering: ${{ was_down }}
+              abandon: ${{ item in without }}
+              keep_data: ${{ item in sent_away }}
   - id: reclaim
     when: defragment and quorum in ['kept', 'start']
     include: parts/reclaim-space
@@ -157,6 +176,9 @@ steps:
           dialled: true
           several: true
           compacted: ${{ defragment }}
+          voters: ${{ remaining }}
+          old_data_to: ${{ old_data_to }}
+          command: ${{ command }}
   - id: retire
     for_each: retire
     steps:
@@ -169,8 +191,12 @@ steps:
     for_each: replace
     steps:
       - {id: save, include: backup, with: {copies: false, prune: false, purpose: "before-replace-${{ item.name }}"}}
-      - {id: leave, include: remove-member, with: {member: "${{ item.name }}", take_backup: false, tell: false}}
-      - {id: rejoin, include: join-member, with: {host: "${{ item }}", dialled: true, several: true}}
+      - id: leave
+        include: remove-member
+        with: {member: "${{ item.name }}", take_backup: false, tell: false, keep_data: "${{ item.name in sent_away }}"}
+      - id: rejoin
+        include: join-member
+        with: {host: "${{ item }}", dialled: true, several: true, old_data_to: "${{ old_data_to }}", command: "${{ command }}"}
   # A new member may replay the whole log, which fills its database again.
   - {id: reclaim_again, when: defragment and (join + replace) | length > 0, include: parts/reclaim-space}
   - id: release

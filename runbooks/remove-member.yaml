@@ -10,6 +10,7 @@ parameters:
   tell: {type: bool, default: true, help: List what to update in clients and load balancers.}
   recovering: {type: bool, default: false, help: Earlier steps of the same plan restore the quorum.}
   abandon: {type: bool, default: false, help: "The host is faulty, so its data stays in place."}
+  keep_data: {type: bool, default: false, help: A later step moves the data to another host.}
 facts:
   left:
     hosts: "${{ [member.host] if member.host is not none and not inventory.is_statefulset else [] }}"
@@ -31,6 +32,7 @@ let:
   reachable: ${{ facts.left.all | length > 0 }}
   fences: ${{ reachable and not bare and (member.is_member or leftovers) }}
   unfenced: ${{ member.host is not none and not reachable and member.host not in run.dead and not pods }}
+  renames: ${{ not abandon and not keep_data }}
   pods: ${{ inventory.is_statefulset }}
   called: ${{ member.name or member.host or member.id }}
   address: ${{ member.client_urls | join(', ') | replace('https://', '') | replace('http://', '') }}
@@ -70,7 +72,7 @@ steps:
         within: 1m
   - id: left
     phase:
-      title: Stop and fence etcd on ${{ member.host }}${{ '' if abandon else ', and rename its data directory' }}
+      title: Stop and fence etcd on ${{ member.host }}${{ ', and rename its data directory' if renames else '' }}
       running: Stopping and fencing etcd on ${{ member.host }}
       done: Stopped and fenced etcd on ${{ member.host }}
     when: fences
@@ -80,10 +82,10 @@ steps:
     steps:
       - {id: stop, do: {service.stop: {fence: true, disable: true}}, within: 2m}
       - id: aside
-        when: facts.left.data_dir_doubt is none and not abandon
+        when: facts.left.data_dir_doubt is none and renames
         do: {file.move_aside: {path: "${{ facts.left.data_dir }}"}}
       - id: wal_aside
-        when: facts.left.wal_dir is not none and facts.left.data_dir_doubt is none and not abandon
+        when: facts.left.wal_dir is not none and facts.left.data_dir_doubt is none and renames
         do: {file.move_aside: {path: "${{ facts.left.wal_dir }}"}}
       - id: uncertain
         when: facts.left.data_dir_doubt is not none

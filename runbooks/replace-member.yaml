@@ -2,11 +2,12 @@ title: Replace ${{ member.name or member.id }} with a new member on ${{ 'the sam
 description: |
   Removes a member and adds a new one, on the same host or on another. Both orders are simulated,
   and the one that tolerates more failures is used. A dead member is removed first. A verified
-  backup is taken before any change. Data directories are renamed, never deleted.
+  backup is taken before any change. Data directories are renamed, or moved off the host.
 parameters:
   member: {type: member, gone: true, suggest: cluster.members | rejectattr('up') | first, help: The member to replace.}
   host: {type: host, default: member.host, help: The host for the new member.}
   take_backup: {type: bool, default: true, help: Take and verify a backup first.}
+  old_data_to: {type: text, default: "''", help: "Where a host's old data goes before it joins: backups or HOST:PATH (default: it stays)."}
 requires:
   - cluster: {quorum: true}
 steps:
@@ -38,8 +39,14 @@ steps:
   - id: out_first
     when: not facts.order.add_first
     include: remove-member
-    with: {member: "${{ member }}", take_backup: false, tell: false}
-  - {id: join, include: join-member, with: {host: "${{ host }}", dialled: "${{ host.name == member.host }}"}}
+    with: {member: "${{ member }}", take_backup: false, tell: false, keep_data: "${{ not moves and ':' in old_data_to }}"}
+  - id: join
+    include: join-member
+    with:
+      host: ${{ host }}
+      dialled: ${{ host.name == member.host }}
+      old_data_to: ${{ old_data_to }}
+      command: etcdops replace-member ${{ name | quote }}${{ ' --host ' ~ host.name | quote if moves else '' }}
   - id: out_last
     when: facts.order.add_first and member.is_member
     include: remove-member

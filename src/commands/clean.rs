@@ -1,7 +1,8 @@
-//! `etcdops clean`: deletes old data that earlier runs left on hosts.
+//! `etcdops clean`: deletes old data that earlier runs left on hosts, or moves it to the backup store.
 
+use crate::op::host::old_data_dirs::{TO_BACKUPS, move_command};
 use crate::procedures::maintenance::old_data_dirs::CleanupDecision;
-use crate::session::cleanup::{confirm_and_delete, decide_cleanup};
+use crate::session::cleanup::{Cleanup, UniqueData, suggest_move};
 use crate::session::hosts::select_hosts;
 use crate::session::{Context, Exit, Failure};
 use crate::ui::clean_view;
@@ -11,6 +12,9 @@ pub struct CleanArgs {
     /// Hosts to clean (default: all)
     #[arg(value_name = "HOST")]
     pub hosts: Vec<String>,
+    /// Move data that would be kept to the backup store, and then delete it on its host
+    #[arg(long, value_name = "backups")]
+    pub old_data_to: Option<String>,
     /// Show what would be deleted and kept, then exit
     #[arg(long)]
     pub plan: bool,
@@ -28,10 +32,22 @@ pub async fn run(context: &Context, args: &CleanArgs) -> Result<Exit, Failure> {
             .hint("for one host: etcdops clean HOST --yes\nfor all hosts: etcdops clean --all-hosts --yes"));
     }
 
+    let unique_data = match args.old_data_to.as_deref() {
+        None => UniqueData::Keep,
+        Some(TO_BACKUPS) => UniqueData::Move,
+        Some(other) => {
+            return Err(Failure::usage(format!(
+                "invalid --old-data-to {other}: clean moves data only to the backup store"
+            ))
+            .hint(move_command(args.hosts.iter().map(String::as_str))));
+        }
+    };
+
     let settings = context.settings().await?;
     let hosts = select_hosts(&settings, &args.hosts)?;
     let transport = context.connect(&settings).await?;
-    let decisions = decide_cleanup(context, &settings, &transport, &hosts, true).await?;
+    let cleanup = Cleanup { context, settings: &settings, transport: &transport, hosts: &hosts, unique_data };
+    let decisions = cleanup.decide(true).await?;
 
     let ui = &context.ui;
     if ui.is_json() {
@@ -43,10 +59,10 @@ pub async fn run(context: &Context, args: &CleanArgs) -> Result<Exit, Failure> {
     let removable: Vec<&CleanupDecision> = decisions.iter().filter(|decision| decision.is_removable).collect();
     if removable.is_empty() {
         ui.info("Nothing to delete.");
-        return Ok(Exit::Done);
+    } else if !args.plan {
+        cleanup.confirm_and_delete(&removable, args.yes).await?;
     }
-    if args.plan {
-        return Ok(Exit::Done);
-    }
-    confirm_and_delete(context, &settings, &transport, &hosts, &removable, args.yes).await
+
+    suggest_move(context, &decisions);
+    Ok(Exit::Done)
 }

@@ -9,6 +9,7 @@ use crate::cluster::version::Version;
 use crate::observe::{Depth, observe};
 use crate::session::act::{non_empty_parameters, plan_and_run_on};
 use crate::session::act_options::ActOptions;
+use crate::session::act_options::old_data_to::OldDataOptions;
 use crate::session::install_options::InstallOptions;
 use crate::session::settings::Settings;
 use crate::session::{Context, Exit, Failure, choose};
@@ -25,6 +26,8 @@ pub struct ConvergeArgs {
     pub to: Option<WantedVersion>,
     #[command(flatten)]
     pub install: InstallOptions,
+    #[command(flatten)]
+    pub old_data: OldDataOptions,
     /// Skip the initial backup
     #[arg(long)]
     pub no_backup: bool,
@@ -41,6 +44,7 @@ pub async fn run(context: &Context, args: &ConvergeArgs) -> Result<Exit, Failure
         return Err(undeclared(&settings));
     }
 
+    let mut resize = args.old_data.parameters()?;
     let install = args.install.parameters()?;
     if version.is_none()
         && let Some(flag) = install.keys().next()
@@ -69,7 +73,8 @@ pub async fn run(context: &Context, args: &ConvergeArgs) -> Result<Exit, Failure
         todo.push(("upgrade", parameters));
     }
     if let Some(members) = members {
-        todo.push(("converge", non_empty_parameters([("members", json!(members)), take_backup])));
+        resize.extend(non_empty_parameters([("members", json!(members)), take_backup]));
+        todo.push(("converge", resize));
     }
     if todo.is_empty() {
         context.ui.info("All members already run this version; nothing to do.");

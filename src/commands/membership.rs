@@ -13,6 +13,7 @@ use crate::op::query::HOST_QUERY_TIMEOUT;
 use crate::op::{CallError, Fault, Observation, Query};
 use crate::procedures::health::unfenced;
 use crate::session::act::{non_empty_parameters, plan_and_run_on};
+use crate::session::act_options::old_data_to::OldDataOptions;
 use crate::session::act_options::{ActOptions, Parameters};
 use crate::session::settings::Settings;
 use crate::session::{Context, Exit, Failure, choose, new_host, runs};
@@ -39,6 +40,8 @@ pub struct AddMemberArgs {
     #[arg(value_name = "HOST")]
     pub host: Option<String>,
     #[command(flatten)]
+    pub old_data: OldDataOptions,
+    #[command(flatten)]
     pub change: ChangeOptions,
 }
 
@@ -59,6 +62,8 @@ pub struct ReplaceMemberArgs {
     /// Put the new member on HOST (default: the same host)
     #[arg(long, value_name = "HOST")]
     pub host: Option<String>,
+    #[command(flatten)]
+    pub old_data: OldDataOptions,
     #[command(flatten)]
     pub change: ChangeOptions,
 }
@@ -85,6 +90,7 @@ pub struct UpdateArgs {
 }
 
 pub async fn add(context: &Context, args: &AddMemberArgs) -> Result<Exit, Failure> {
+    let mut parameters = args.old_data.parameters()?;
     let mut cluster = ConnectedCluster::of(context, &args.change).await?;
     let host = match &args.host {
         Some(host) => host.clone(),
@@ -97,7 +103,8 @@ pub async fn add(context: &Context, args: &AddMemberArgs) -> Result<Exit, Failur
             cluster = ConnectedCluster::of(context, &args.change).await?;
         }
     }
-    cluster.change("add-member", non_empty_parameters([("host", json!(host))])).await
+    parameters.extend(non_empty_parameters([("host", json!(host))]));
+    cluster.change("add-member", parameters).await
 }
 
 pub async fn remove(context: &Context, args: &RemoveArgs) -> Result<Exit, Failure> {
@@ -107,6 +114,7 @@ pub async fn remove(context: &Context, args: &RemoveArgs) -> Result<Exit, Failur
 }
 
 pub async fn replace(context: &Context, args: &ReplaceMemberArgs) -> Result<Exit, Failure> {
+    let mut parameters = args.old_data.parameters()?;
     let cluster = ConnectedCluster::of(context, &args.change).await?;
     if let Some(set) = &cluster.settings.cluster.statefulset {
         return Box::pin(statefulset::print_replacement(&cluster, args, set)).await;
@@ -116,7 +124,8 @@ pub async fn replace(context: &Context, args: &ReplaceMemberArgs) -> Result<Exit
         None => cluster.choose_other_host(&member).await?,
         host => host.clone(),
     };
-    cluster.change("replace-member", non_empty_parameters([("member", json!(member)), ("host", json!(host))])).await
+    parameters.extend(non_empty_parameters([("member", json!(member)), ("host", json!(host))]));
+    cluster.change("replace-member", parameters).await
 }
 
 pub async fn promote(context: &Context, args: &PromoteArgs) -> Result<Exit, Failure> {

@@ -73,8 +73,9 @@ pub struct RecoverArgs {
     #[arg(long, value_name = "OLD=NEW", conflicts_with = "members")]
     #[arg(help_heading = "Flags for restores")]
     pub host_map: Vec<String>,
-    /// Move the old data to another host first, to free disk space. etcd is stopped before the restore starts
-    #[arg(long, value_name = "HOST:PATH")]
+    /// Move the old data to the backup store or another host first, to free disk space. etcd is stopped before the
+    /// restore starts. Also for --full and --force-new-cluster
+    #[arg(long, value_name = "backups|HOST:PATH")]
     #[arg(help_heading = "Flags for restores")]
     pub old_data_to: Option<String>,
     /// Raise the revision so that watchers such as Kubernetes resync (default: 1000000000, or twice the highest known

@@ -248,6 +248,9 @@ pub struct Manifest {
     /// Set if it was salvaged from damaged data.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub salvaged: Option<Box<Salvaged>>,
+    /// Set if it is old data that was deleted on its host: `HOST:PATH`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub moved_from: Option<String>,
     /// The cluster IDs that restores of this backup have created, the newest last.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub restored_as: Vec<Id>,

@@ -33,6 +33,7 @@ impl Manifest {
     /// Why the data was in doubt, as in `taken during a CORRUPT alarm`. Only meaningful if there is an agreement.
     pub fn occasion(&self) -> &'static str {
         match self.source.agreement {
+            _ if self.moved_from.is_some() => "from an old data directory",
             Some(Agreement::Disputed) => "after a data loss or split",
             _ if self.has_corrupt_alarm() => "during a CORRUPT alarm",
             _ if self.source.possibly_behind => "without quorum",
@@ -58,6 +59,10 @@ impl Manifest {
     pub fn suspicion(&self) -> Option<String> {
         let source = match self.agreement()? {
             Agreement::Majority => return None,
+            _ if self.moved_from.is_some() => {
+                let place = self.moved_from.as_deref()?;
+                return Some(format!("backup {} is suspect: it is old data that was moved from {place}", self.name));
+            }
             Agreement::Minority => "had diverged from the majority",
             Agreement::Unknown if self.is_only_behind() => "may lack the latest writes",
             Agreement::Unknown => "was not verified against a majority",

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use jiff::Timestamp;
 
 use super::DataDirState;
+use super::host::old_data_dirs::LeavingData;
 use super::keys::{CompareKeys, KeysCompared, KeysRestored, RestoreKeys};
 use crate::base::id::RunId;
 use crate::cluster::version::Version;
@@ -51,6 +52,9 @@ pub enum BackupStoreOp {
     Verify { name: String, boot: bool, run: Option<RunId> },
     /// Downloads a file or directory from a host into the store.
     Fetch(Fetch),
+    /// Stores old data of a host as a suspect backup, even if it is corrupt. Then deletes it there, if it is still
+    /// identical. Returns the backup, or none for an empty directory. If the name is taken, the next free one is used.
+    MoveOldData { data: LeavingData, name: String },
     /// Imports a local file or directory created by another tool. Returns the backup.
     Add(Add),
     /// Creates and returns a backup of the readable parts of damaged data.
@@ -199,6 +203,7 @@ impl BackupStoreOp {
             Self::Take(_) | Self::SaveHistory(_) => "take a snapshot".to_owned(),
             Self::Verify { name, .. } => format!("verify backup {name}"),
             Self::Fetch(fetch) => format!("fetch {}", fetch.path),
+            Self::MoveOldData { data, .. } => format!("move {} on {} to the backup store", data.path, data.host),
             Self::Add(add) => format!("add {} to the backups", add.from),
             Self::Salvage(_) => "salvage damaged data".to_owned(),
             Self::Extract { from, .. } => format!("extract the database from backup {from}"),

@@ -1,5 +1,7 @@
 //! The flags and runbook parameters of commands that change something.
 
+pub mod old_data_to;
+
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 

@@ -216,7 +216,10 @@ fn collect_host_errors(stored: &StoredRun) -> BTreeMap<String, String> {
     for (step, call) in plan.calls() {
         let effects = call.effects();
         // A backup depends on more than its own host.
-        let is_backup = matches!(effects.backups, Some(BackupEffect::CopiesDataDir | BackupEffect::Fetches));
+        let is_backup = matches!(
+            effects.backups,
+            Some(BackupEffect::CopiesDataDir | BackupEffect::Fetches | BackupEffect::MovesOldData)
+        );
         // Somebody may have started etcd again. Unlike a fence, a plain stop writes nothing to the host.
         let is_plain_stop = effects.stops_etcd() && !effects.fences_member();
         if is_backup || is_plain_stop {

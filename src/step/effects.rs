@@ -194,6 +194,8 @@ pub enum BackupEffect {
     /// Archives the data directory on its host, for a later `Fetches`.
     CopiesDataDir,
     Fetches,
+    /// Stores what the run has moved aside, and deletes it on its host.
+    MovesOldData,
     Salvages {
         from: Vec<String>,
     },

@@ -20,7 +20,7 @@ pub fn table(fates: &[CleanupDecision]) -> Table {
             Cell::new(fate.host.as_str()),
             Cell::new(fate.data_dir.path.as_str()),
             Cell::new(format_bytes(fate.data_dir.size)),
-            Cell::fate(!fate.is_removable),
+            if fate.needs_backup { Cell::new("move") } else { Cell::fate(!fate.is_removable) },
             Cell::new(fate.reason.as_str()),
         ]);
     }

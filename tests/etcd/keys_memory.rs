@@ -76,6 +76,7 @@ fn keep(cli: &Cli, name: &str, content: BackupContent) {
         extracted: None,
         encrypted: None,
         salvaged: None,
+        moved_from: None,
         restored_as: Vec::new(),
         taken_after: Vec::new(),
         verified: Some(Verified { at: now(), run: None, digest: None, boot: None }),

@@ -66,6 +66,7 @@ mod settings;
 mod slow_link;
 mod slow_members;
 mod smoke;
+mod space;
 mod ssh_limits;
 mod statefulset;
 mod story_coreos;

@@ -58,6 +58,9 @@ impl State {
             }
             BackupStoreOp::Take(take) | BackupStoreOp::SaveHistory(take) => self.take_backup(take)?,
             BackupStoreOp::Fetch(fetch) => self.fetch_backup(fetch)?,
+            BackupStoreOp::MoveOldData { data, name } => {
+                return Ok(BackupStoreResponse::Found(Some(Box::new(self.move_old_data(data, name)?))));
+            }
             BackupStoreOp::Verify { name, boot, run } => {
                 let at = self.bastion_time();
                 let boot = boot.then(|| BootVerification::NotTried("no etcd here".to_owned()));
@@ -200,6 +203,7 @@ impl State {
             forced: None,
             extracted: None,
             salvaged: None,
+            moved_from: None,
             restored_as: Vec::new(),
             taken_after: Vec::new(),
             verified: None,
@@ -287,7 +291,7 @@ impl State {
         })
     }
 
-    fn fetch_backup(&mut self, fetch: &Fetch) -> Result<(), CallError> {
+    pub(super) fn fetch_backup(&mut self, fetch: &Fetch) -> Result<(), CallError> {
         let what = format!("fetch {}", fetch.path);
         let host = self
             .find(&fetch.host)

@@ -2,10 +2,15 @@
 
 use std::collections::BTreeSet;
 
-use etcdops::op::DataDirState;
+use etcdops::etcd_files::{Agreement, BackupSource, Form, StoredBackup};
+use etcdops::op::backup_store::Fetch;
+use etcdops::op::host::old_data_dirs::LeavingData;
 use etcdops::op::host::{OldDataDir, OldDataDirList};
+use etcdops::op::{BackupStoreOp, CallError, DataDirState, Fault};
 
 use super::World;
+use super::machine::refused;
+use super::old_data::ARCHIVE_SIZE;
 use super::state::State;
 
 impl State {
@@ -25,11 +30,52 @@ impl State {
                 is_superseded: journal.any(|line| {
                     line.contains(r#""runbook":"recover-put-back""#) || line.contains(r#""purpose":"old-history-"#)
                 }),
+                size: ARCHIVE_SIZE,
                 contents: Some(self.describe_data(data, location)),
                 ..OldDataDir::default()
             });
         }
         OldDataDirList { entries }
+    }
+
+    pub(super) fn move_old_data(&mut self, leaving: &LeavingData, name: &str) -> Result<StoredBackup, CallError> {
+        let LeavingData { host: host_name, path, run, .. } = leaving;
+        let what = format!("download {path}");
+        let host = self.find(host_name).ok_or_else(|| refused(Fault::Dns, &what, host_name, "no such host"))?;
+        if let Some(error) = self.shell_error(host, &what) {
+            return Err(error);
+        }
+        let listed = self.list_old_data_dirs(host).entries.into_iter().find(|entry| entry.path == *path);
+        let Some(data) = listed.and_then(|_| self.hosts[host].files[path].data) else {
+            return Err(refused(Fault::Missing, &what, host_name, "it is not old data of a run"));
+        };
+
+        self.fetch_backup(&Fetch {
+            name: name.to_owned(),
+            host: host_name.clone(),
+            path: path.clone(),
+            sha256: etcdops::base::hash::sha256_hex(format!("old data {data}").as_bytes()),
+            form: Form::DataDir,
+            keep_damaged: true,
+            taken: None,
+            source: BackupSource {
+                host: Some(host_name.clone()),
+                agreement: Some(Agreement::Unknown),
+                ..BackupSource::default()
+            },
+            run: run.clone(),
+            step: None,
+        })?;
+        self.backup_store(&BackupStoreOp::Verify { name: name.to_owned(), boot: false, run: run.clone() })?;
+
+        self.hosts[host].files.remove(path);
+        for (_, free) in self.hosts[host].disks.iter_mut().filter(|(dir, _)| path.starts_with(dir.as_str())) {
+            *free += ARCHIVE_SIZE;
+        }
+
+        let backup = self.backups.last_mut().expect("it was just fetched");
+        backup.manifest.moved_from = Some(format!("{host_name}:{path}"));
+        Ok(backup.clone())
     }
 }
 

@@ -7,7 +7,7 @@ use etcdops::op::host::{HostOp, OldDataState};
 use etcdops::op::{self, Fault};
 
 /// In bytes.
-const ARCHIVE_SIZE: u64 = 21 << 20;
+pub(super) const ARCHIVE_SIZE: u64 = 21 << 20;
 
 impl State {
     /// The content of an archive of this data directory, represented by its digest.

@@ -49,7 +49,7 @@ impl<'a> Restore<'a> {
     /// The restore that the flags describe. `usual`: the hosts to restore if the flags name none.
     pub(super) fn new(restorer: &'a Restorer<'a>, args: &'a RecoverArgs, usual: &[String]) -> Result<Self, Failure> {
         let hosts = args.hosts(&restorer.settings.cluster, usual)?;
-        Ok(Self { restorer, args, runbook: "recover-from-backup", parameters: args.restore_parameters(&hosts)?, hosts })
+        Ok(Self { restorer, args, runbook: "recover-from-backup", parameters: args.restore_parameters(&hosts), hosts })
     }
 
     /// The command that does the restore alone.

@@ -9,11 +9,16 @@ use crate::procedures::recovery::source::RestoreSource;
 use crate::session::Failure;
 use crate::session::act::non_empty_parameters;
 use crate::session::act_options::Parameters;
+use crate::session::act_options::old_data_to::check_place;
 use crate::session::refusal::check_hosts;
 
 impl RecoverArgs {
     /// The selected method. A flag that it would ignore is an error.
     pub(super) fn method(&self) -> Result<Method, Failure> {
+        if let Some(place) = &self.old_data_to {
+            check_place(place)?;
+        }
+
         let method = self.selected_method();
         match self.flags().find(|flag| !method.accepts(*flag)) {
             Some(flag) => Err(refuse_ignored_flag(flag)),
@@ -128,23 +133,23 @@ impl RecoverArgs {
     }
 
     /// The parameters of `recover-from-backup`, except for the backup.
-    pub(super) fn restore_parameters(&self, hosts: &[String]) -> Result<Parameters, Failure> {
+    pub(super) fn restore_parameters(&self, hosts: &[String]) -> Parameters {
         let mut parameters = self.shared_parameters();
         if !hosts.is_empty() {
             parameters.extend(non_empty_parameters([("members", json!(hosts.join(",")))]));
         }
 
-        if let Some(text) = &self.old_data_to {
-            let place = text.split_once(':').filter(|(host, path)| !host.is_empty() && path.starts_with('/'));
-            let Some((host, path)) = place else {
-                return Err(Failure::usage(format!(
-                    "invalid --old-data-to {text}: expected HOST:PATH, with an inventory host and an absolute path"
-                )));
-            };
-            parameters.extend(non_empty_parameters([("old_data_on", json!(host)), ("old_data_path", json!(path))]));
+        // A restore has separate parameters for each kind of destination.
+        parameters.remove("old_data_to");
+        if let Some(place) = &self.old_data_to {
+            parameters.extend(match place.split_once(':') {
+                Some((host, path)) => {
+                    non_empty_parameters([("old_data_on", json!(host)), ("old_data_path", json!(path))])
+                }
+                None => non_empty_parameters([("old_data_to_backups", json!(true))]),
+            });
         }
-
-        Ok(parameters)
+        parameters
     }
 
     /// The parameters of `recover-from-v2-backup`, which restores one host and lets the others join it.
@@ -173,7 +178,8 @@ impl RecoverArgs {
     /// The parameters that the methods share. Without them the runbook decides.
     pub(super) fn shared_parameters(&self) -> Parameters {
         let mut parameters = self.lease_parameters();
-        parameters.extend(non_empty_parameters([("without", json!(self.without))]));
+        parameters
+            .extend(non_empty_parameters([("without", json!(self.without)), ("old_data_to", json!(self.old_data_to))]));
 
         let bump = match self.bump_revision {
             None if self.no_bump_revision => Some(("raise", json!(false))),

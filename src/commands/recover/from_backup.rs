@@ -52,7 +52,7 @@ pub(super) async fn run(restorer: &Restorer<'_>, args: &RecoverArgs, source: &Re
         return restorer.restore(backup, "recover-from-v2-backup", args.v2_parameters()?).await;
     }
 
-    let parameters = args.restore_parameters(&args.hosts(&settings.cluster, &[])?)?;
+    let parameters = args.restore_parameters(&args.hosts(&settings.cluster, &[])?);
     if args.disable_auth {
         chosen = restorer.convert(chosen, &[Conversion::DisableAuth]).await?;
     }

@@ -29,6 +29,7 @@ pub(super) async fn run(restorer: &Restorer<'_>, args: &RecoverArgs, earlier: Op
     let Restorer { context, options, settings, .. } = *restorer;
     check_names(options, &settings.cluster)?;
     let mut survey = Survey::reuse(restorer, earlier).await?;
+    survey.goal.old_data_to.clone_from(&args.old_data_to);
     survey::refuse_wrong_services(restorer, &survey.found)?;
     survey.refuse_unfinished_run(restorer).await?;
 
@@ -41,6 +42,7 @@ pub(super) async fn run(restorer: &Restorer<'_>, args: &RecoverArgs, earlier: Op
             return Ok(Exit::Done);
         }
         survey = Survey::reuse(restorer, None).await?;
+        survey.goal.old_data_to.clone_from(&args.old_data_to);
     }
 
     let again = survey.goal.command();
@@ -265,7 +267,7 @@ async fn run_sequence(
 ) -> Result<Exit, Failure> {
     let Restorer { context, options, settings, .. } = *restorer;
     let method = sequence.method.clone().unwrap_or(Method::Start);
-    for flag in args.flags().filter(|flag| *flag != Flag::Without && !method.accepts(*flag)) {
+    for flag in args.flags().filter(|flag| !matches!(flag, Flag::Without | Flag::OldDataTo) && !method.accepts(*flag)) {
         context.ui.warn(&format!("{} has no effect, because this recovery restores no backup", flag.name()));
     }
 

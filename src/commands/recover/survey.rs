@@ -164,6 +164,7 @@ fn derive_goal(restorer: &Restorer<'_>) -> Goal {
     Goal {
         dead: restorer.options.dead.clone(),
         without: restorer.without.to_vec(),
+        old_data_to: None,
         declared: settings.want_members.map_or(listed, |count| count as usize),
     }
 }

@@ -8,7 +8,7 @@ use crate::procedures::certs::steps::{
 };
 use crate::procedures::keys::steps::{keys_compare, keys_restore};
 use crate::procedures::maintenance::steps::{
-    etcd_alarm_disarm, etcd_compact, etcd_defragment, etcd_log_level, host_reboot, leader_move,
+    etcd_alarm_disarm, etcd_compact, etcd_defragment, etcd_log_level, etcd_move_old_data, host_reboot, leader_move,
 };
 use crate::procedures::membership::steps::{
     member_add, member_order, member_promote, member_remove, member_update, members_tell, service_listen,
@@ -107,6 +107,7 @@ pub static ACTIONS: &[ActionKind] = &[
     backup_take::KIND,
     backup_copy::KIND,
     backup_fetch::KIND,
+    etcd_move_old_data::KIND,
     backup_salvage::KIND,
     backup_verify::KIND,
     backup_prune::KIND,

@@ -10,7 +10,7 @@ use super::store::StoredRun;
 use crate::base::humanize::and_list;
 use crate::engine::event::RunOutcome;
 use crate::engine::plan::types::{Plan, PlannedCall, PlannedStep, StepCall};
-use crate::step::effects::{DataEffect, DependentEffect, FileEffect, ServiceEffect, SettingsEffect};
+use crate::step::effects::{BackupEffect, DataEffect, DependentEffect, FileEffect, ServiceEffect, SettingsEffect};
 
 /// A hold or a fence that may still be in effect.
 pub struct Leftover<'a> {
@@ -209,11 +209,16 @@ pub fn describe_leftover_data(plan: &Plan, state: &State) -> Vec<String> {
     for LeftoverFile { host, path } in find_leftover_files(plan, state) {
         lines.push(format!("{host}: {path}"));
     }
-    for (_, call) in state.started_calls(plan) {
+
+    let mut moved_aside: Vec<&PlannedCall> = Vec::new();
+    for (step, call) in state.started_calls(plan) {
         if moves_data_aside(call) {
-            lines.push(describe_with_host(call));
+            moved_aside.push(call);
+        } else if call.effects().backups == Some(BackupEffect::MovesOldData) && state.is_call_done(&step.path, call) {
+            moved_aside.retain(|earlier| earlier.host != call.host);
         }
     }
+    lines.extend(moved_aside.into_iter().map(describe_with_host));
     lines
 }
 

@@ -26,6 +26,7 @@ pub(crate) fn sample(name: &str, taken: Timestamp) -> StoredBackup {
         extracted: None,
         encrypted: None,
         salvaged: None,
+        moved_from: None,
         restored_as: Vec::new(),
         taken_after: Vec::new(),
         verified: Some(Verified { at: taken, run: None, digest: None, boot: None }),

@@ -5,6 +5,8 @@ is_program() {
 }
 name_copy() {
   busy=no; ! is_in_use "$2" || busy=yes
+  needed=no; ! is_needed "$1" "$2" || needed=yes busy=yes
+  empty=no; ! has_no_files "$1" || empty=yes
   made_of=- program=no
   if is_program "$1"; then
     program=yes
@@ -19,7 +21,7 @@ name_copy() {
   size=$(du -sk -- "$1" 2>/dev/null)
   # The time of etcd's last write, not that of the move.
   last=$1; for f in "$1/member/snap/db" "$1/part/member/snap/db"; do [ ! -f "$f" ] || last=$f; done
-  put copy "${2:--} $busy $((${size%%[!0-9]*} * 1024)) $(stat -c %Y -- "$last") $made_of $program $dead_end
+  put copy "${2:--} $busy $((${size%%[!0-9]*} * 1024)) $(stat -c %Y -- "$last") $made_of $program $dead_end $needed $empty
 $1"
 }
 op_old_copies() { each_copy name_copy; }

@@ -7,10 +7,11 @@ used() {
 op_old_data() {
   refusal_to_pack
   put refused "$why"
-  [ -z "$why" ] || return 0
+  is_a_place "$data" || return 0
   leaves "$data" || { [ -n "$log" ] && leaves "$log"; } || return 0
-  put holds yes
-  put packed "$(packed_size)"
   put data_used "$(used "$data")"
   [ -z "$log" ] || put log_used "$(used "$log")"
+  [ -z "$why" ] || return 0
+  put holds yes
+  put packed "$(packed_size)"
 }

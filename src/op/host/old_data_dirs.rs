@@ -1,9 +1,13 @@
-//! Lists the old data directories that runs have left on the host.
+//! Lists the old data directories that runs have left on the host, and moves them off it.
+
+use std::collections::BTreeSet;
 
 use super::inspect_service;
-use super::script::{FILE, OLD_DATA_DIRS, OWNER, Script, ScriptVariables};
+use super::script::{DATA, FILE, OLD_DATA_DIRS, OWNER, Script, ScriptVariables};
 use super::{HostQuery, Inspection, Op};
 use crate::base::frame::Frame;
+use crate::base::hint::{Command, etcdops};
+use crate::base::id::RunId;
 use crate::cluster::host::Host;
 use crate::host::service::{ServiceState, manager};
 use crate::op::DataDirState;
@@ -53,8 +57,12 @@ pub struct OldDataDir {
     pub path: String,
     /// The run that left it.
     pub run: Option<String>,
-    /// That run has not ended.
+    /// That run has not ended, or `is_needed` is set.
     pub in_use: bool,
+    /// An unfinished run may still read it, so it cannot be moved either.
+    pub is_needed: bool,
+    /// It is a directory without any files.
+    pub is_empty: bool,
     /// Bytes on the disk.
     pub size: u64,
     /// The last change of its data: seconds since the epoch, by the host's clock.
@@ -75,16 +83,66 @@ impl OldDataDir {
         let is_tar = std::path::Path::new(&self.path).extension() == Some("tar".as_ref());
         is_tar && !self.path.contains("/files/")
     }
+
+    /// Whether it can be moved to the backup store now, whatever it contains.
+    pub fn can_move(&self) -> bool {
+        !self.is_binary && !self.is_needed
+    }
+}
+
+/// The value of `--old-data-to` that names the backup store.
+pub const TO_BACKUPS: &str = "backups";
+
+/// The command that frees the disk space of all old data on these hosts, whatever it contains.
+pub fn move_command<'a>(hosts: impl IntoIterator<Item = &'a str>) -> Command {
+    etcdops("clean").args(BTreeSet::from_iter(hosts)).arg("--old-data-to").arg(TO_BACKUPS)
+}
+
+/// Old data that leaves its host. Only paths that [`ListOldDataDirs`] reports can be moved.
+#[derive(Clone, Debug, PartialEq)]
+pub struct LeavingData {
+    pub host: String,
+    /// A directory or a file.
+    pub path: String,
+    /// The WAL directory that was moved aside with it.
+    pub wal_dir: Option<String>,
+    /// The run that moves it. A run may move its own old data.
+    pub run: Option<RunId>,
+}
+
+impl LeavingData {
+    /// The step that writes the data to its output, a directory as an archive. Empty directories give no output.
+    pub fn pack_script(&self, host: &Host, service: &ServiceState) -> Script {
+        self.build_script(host, service, "op_pack_copy")
+    }
+
+    /// The step that deletes the data if it is empty, or if packing it again gives this digest.
+    pub fn delete_script(&self, host: &Host, service: &ServiceState, sha256: Option<&str>) -> Script {
+        self.build_script(host, service, "op_delete_moved").with_optional("sha256", sha256)
+    }
+
+    fn build_script(&self, host: &Host, service: &ServiceState, call: &'static str) -> Script {
+        let mut script = old_data_script(host, include_str!("move_copy.sh"), call);
+        script.functions.push(DATA);
+        script.values.extend(search_variables(service));
+        script
+            .with("copy", &self.path)
+            .with_optional("copy_log", self.wal_dir.as_ref())
+            .with_optional("mover", self.run.as_ref())
+    }
 }
 
 fn parse_entry(text: &str) -> Option<OldDataDir> {
     let (head, path) = text.split_once('\n')?;
-    let [run, busy, size, changed, made_of, binary, dead_end] = head.split(' ').collect::<Vec<_>>().try_into().ok()?;
+    let words: Vec<&str> = head.split(' ').collect();
+    let [run, busy, size, changed, made_of, binary, dead_end, needed, empty] = words.try_into().ok()?;
     let known = |word: &str| (word != "-").then(|| word.to_owned());
     Some(OldDataDir {
         path: path.trim_end_matches('\n').to_owned(),
         run: known(run),
         in_use: busy == "yes",
+        is_needed: needed == "yes",
+        is_empty: empty == "yes",
         size: size.parse().ok()?,
         modified: changed.parse().ok()?,
         backup: known(made_of),

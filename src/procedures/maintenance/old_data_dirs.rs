@@ -2,7 +2,6 @@
 
 mod covers;
 mod history;
-mod save;
 #[cfg(test)]
 mod tests;
 
@@ -13,7 +12,6 @@ use futures_util::future::join_all;
 
 use self::covers::Coverage;
 pub use self::covers::Covers;
-pub use self::save::save_as_backup;
 use crate::base::duration::Span;
 use crate::base::hint::etcdops;
 use crate::base::size;
@@ -23,6 +21,7 @@ use crate::etcd_files::BackupList;
 use crate::findings::problem::{Code, Problem, notice};
 use crate::observe::query_hosts;
 use crate::op::data_dir::DataDirState;
+use crate::op::host::old_data_dirs::LeavingData;
 use crate::op::host::{OldDataDir, OldDataDirList};
 use crate::op::{self, CallError};
 use crate::transport::{Transport, query_host};
@@ -104,8 +103,7 @@ pub fn decide(
         // Coverage is transitive, which matters if members were replaced one after another.
         match coverage {
             Coverage::Verified(name, _) => covers.add(data_dir, name),
-            _ if needs_backup => covers.add(data_dir, format!("the backup of {} on {host}", data_dir.path)),
-            _ if !is_removable => covers.add(data_dir, format!("{} on {host}, which stays,", data_dir.path)),
+            _ if needs_backup || !is_removable => covers.add(data_dir, format!("{} on {host}", data_dir.path)),
             _ => {}
         }
 
@@ -125,6 +123,33 @@ pub fn decide(
     decisions
 }
 
+/// Lets the old data that would be kept leave as a backup instead. So does data that `recover --put-back` could use.
+pub fn move_kept_data(decisions: &mut [CleanupDecision]) {
+    for decision in decisions.iter_mut().filter(|decision| decision.data_dir.can_move()) {
+        if !decision.is_removable || decision.put_back {
+            decision.is_removable = true;
+            decision.needs_backup = true;
+        }
+    }
+    keep_logs_with_their_data(decisions);
+}
+
+/// The data that must be saved before it is deleted. A separate WAL is saved in one archive with its data directory.
+pub fn list_moves(decisions: &[&CleanupDecision]) -> Vec<LeavingData> {
+    let moved = || decisions.iter().filter(|decision| decision.needs_backup);
+    let mut moves = Vec::new();
+    for decision in moved().filter(|decision| !moved().any(|data| is_wal_of(decision, data))) {
+        let wal = moved().find(|wal| is_wal_of(wal, decision));
+        moves.push(LeavingData {
+            host: decision.host.clone(),
+            path: decision.data_dir.path.clone(),
+            wal_dir: wal.map(|wal| wal.data_dir.path.clone()),
+            run: None,
+        });
+    }
+    moves
+}
+
 /// Marks data directories with which etcd could start again, on hosts without a healthy member. Those on hosts that do
 /// not respond are not marked.
 pub async fn find_put_back(
@@ -135,17 +160,20 @@ pub async fn find_put_back(
 ) {
     let hosts: BTreeSet<String> = decisions
         .iter()
-        .filter(|decision| {
-            decision.is_removable && decision.data_dir.contents.is_some() && !healthy_on(observed, &decision.host)
-        })
+        .filter(|decision| decision.data_dir.contents.is_some() && !healthy_on(observed, &decision.host))
         .map(|decision| decision.host.clone())
         .collect();
     let queries = hosts.iter().map(async |host| (host, query_host(host, op::ReadDataDir, transport, timeout).await));
     let read: BTreeMap<&String, Result<DataDirState, CallError>> = join_all(queries).await.into_iter().collect();
-    for decision in decisions.iter_mut().filter(|decision| decision.is_removable) {
+    for decision in decisions {
         let startable = read.get(&decision.host).into_iter().flatten().flat_map(|data_dir| &data_dir.set_aside);
         decision.put_back = startable.into_iter().any(|copy| copy.path == decision.data_dir.path);
     }
+}
+
+/// Whether `recover --put-back` could use this data directory, or the one whose WAL it is.
+pub fn is_for_put_back(decision: &CleanupDecision, all: &[&CleanupDecision]) -> bool {
+    decision.put_back || all.iter().any(|data| data.put_back && is_wal_of(decision, data))
 }
 
 /// Like `judge`, for binaries. They can be downloaded again, but those that an upgrade replaced allow the quickest
@@ -167,9 +195,15 @@ fn healthy_on(observed: &Observed, host: &str) -> bool {
 
 /// Returns the reason to delete the directory (`Ok`) or to keep it (`Err`).
 fn judge(data_dir: &OldDataDir, coverage: &Coverage, backup_list: &BackupList) -> Result<String, String> {
+    if data_dir.is_needed {
+        return Err("an unfinished run needs it: etcdops runs list".to_owned());
+    }
     if data_dir.in_use {
         let run = data_dir.run.as_deref().unwrap_or("a run");
-        return Err(format!("{run} is unfinished: etcdops runs list"));
+        return Err(format!("{run} is unfinished"));
+    }
+    if data_dir.is_empty {
+        return Ok("contains no files".to_owned());
     }
     let name = data_dir.path.rsplit('/').next();
     if name.is_some_and(|name| name.starts_with(".etcdops-") || name.ends_with(".etcdops-part")) {
@@ -180,10 +214,7 @@ fn judge(data_dir: &OldDataDir, coverage: &Coverage, backup_list: &BackupList) -
         let mut manifests = backup_list.backups.iter().map(|backup| &backup.manifest);
         return match manifests.find(|manifest| manifest.is_good() && manifest.sha256 == *sha256) {
             Some(manifest) => Ok(format!("made from backup {}", manifest.name)),
-            None if data_dir.is_archive() => {
-                Err("old data of another host (--old-data-to), kept until it is imported (etcdops backups add)"
-                    .to_owned())
-            }
+            None if data_dir.is_archive() => Err("may be the only copy of the old data of another host".to_owned()),
             None => Err("no verified backup has the same content".to_owned()),
         };
     }
@@ -201,27 +232,30 @@ fn judge(data_dir: &OldDataDir, coverage: &Coverage, backup_list: &BackupList) -
     match coverage {
         Coverage::Verified(name, _) => Ok(format!("{name} has all of its data")),
         Coverage::Likely(name) => Ok(format!("cannot be compared with {name}, so it is saved as a backup first")),
-        Coverage::None => Err(format!(
-            "may be the only copy of its data (cluster {cluster}, revision {}), kept until you import \
-             it (etcdops backups add)",
-            held.revision
-        )),
+        Coverage::None => {
+            Err(format!("may be the only copy of its data (cluster {cluster}, revision {})", held.revision))
+        }
     }
 }
 
 /// A log that was moved aside with a data directory goes or stays with it.
 fn keep_logs_with_their_data(decisions: &mut [CleanupDecision]) {
-    let ending = |decision: &CleanupDecision| {
-        Some((decision.host.clone(), decision.data_dir.path.rsplit_once(".etcdops-")?.1.to_owned()))
-    };
     let data: Vec<_> = decisions.iter().filter(|decision| decision.data_dir.contents.is_some()).cloned().collect();
-    for decision in decisions.iter_mut().filter(|decision| {
-        decision.data_dir.contents.is_none() && decision.data_dir.backup.is_none() && !decision.data_dir.is_binary
-    }) {
-        let own = ending(decision);
-        if let Some(data) = data.iter().find(|data| own.is_some() && ending(data) == own) {
+    for decision in decisions {
+        if let Some(data) = data.iter().find(|data| is_wal_of(decision, data)) {
             decision.is_removable = data.is_removable;
+            decision.needs_backup = data.needs_backup;
             decision.reason = format!("WAL of {}", data.data_dir.path);
         }
     }
+}
+
+/// Data and WAL that were moved aside together have names with the same ending.
+fn is_wal_of(wal: &CleanupDecision, data: &CleanupDecision) -> bool {
+    let OldDataDir { path, contents, backup, is_binary, .. } = &wal.data_dir;
+    let Some((_, ending)) = path.rsplit_once(".etcdops-") else { return false };
+
+    let may_be_wal = contents.is_none() && backup.is_none() && !is_binary;
+    let has_same_ending = data.data_dir.path.rsplit_once(".etcdops-").is_some_and(|(_, other)| other == ending);
+    may_be_wal && wal.host == data.host && data.data_dir.contents.is_some() && has_same_ending
 }

@@ -27,6 +27,12 @@ pub const KIND: ActionKind = ActionKind::on_hosts::<FileMoveAside>("file.move_as
     .with_outputs(&[Output::text("path", "The new path; none if there was nothing to move.")]);
 
 impl FileMoveAside {
+    /// The paths at which this run may have put a directory that it has moved aside without `to`.
+    pub(crate) fn list_destinations(path: &str, context: &StepContext<'_>) -> Vec<String> {
+        let action = Self { path: Deferred::Known(path.to_owned()), to: None };
+        [action.destination(context), action.destination_in_mount(context)].into_iter().flatten().collect()
+    }
+
     fn destination(&self, context: &StepContext<'_>) -> Option<String> {
         match &self.to {
             Some(to) => to.known().cloned(),

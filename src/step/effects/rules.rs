@@ -341,6 +341,7 @@ impl Effects {
             BackupEffect::TakesSnapshot
             | BackupEffect::CopiesDataDir
             | BackupEffect::Fetches
+            | BackupEffect::MovesOldData
             | BackupEffect::Salvages { .. }
             | BackupEffect::Prunes(_) => None,
         }

@@ -1,9 +1,53 @@
-//! Lists the old data directories that runs have left on a host.
+//! Lists the old data directories that runs have left on a host, and moves them off it.
 
-use super::HostCall;
+use std::io::Write;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use super::inspection::RECENT;
+use super::shell::Feed;
+use super::transfer::relay;
+use super::{HostCall, Hosts};
 use crate::host::service::{ServiceState, StorageState, UnitState};
-use crate::op::CallError;
+use crate::op::host::old_data_dirs::LeavingData;
 use crate::op::host::{HostOp, HostResponse};
+use crate::op::{CallError, DataDirState, NoProgress, ProgressSink};
+
+/// The time limit for one pass over the data. A stalled download ends sooner.
+const MOVE_TIMEOUT: Duration = Duration::from_secs(12 * 3600);
+
+impl Hosts {
+    /// Writes old data to `to`, a directory as an archive, and returns its SHA-256. `None`: it is empty.
+    pub async fn download_old_data(
+        &self,
+        data: &LeavingData,
+        to: impl Write + Send,
+        watch: &dyn ProgressSink,
+    ) -> Result<Option<String>, CallError> {
+        let description = format!("download {}", data.path);
+        let state = self.host_state(&data.host, &description)?;
+        let queued = AtomicU64::new(0);
+        let call = self.new_call(&state, description, MOVE_TIMEOUT, &queued, watch);
+
+        let service = call.inspected(RECENT).await?;
+        Box::pin(relay::receive(&call, data.pack_script(&state.host, &service), to)).await
+    }
+
+    /// Deletes old data, unless it differs from the download that had this digest.
+    pub async fn delete_downloaded_data(&self, data: &LeavingData, sha256: Option<&str>) -> Result<(), CallError> {
+        let description = format!("delete {}", data.path);
+        let state = self.host_state(&data.host, &description)?;
+        let queued = AtomicU64::new(0);
+        let call = self.new_call(&state, description, MOVE_TIMEOUT, &queued, &NoProgress);
+
+        let service = call.inspected(RECENT).await?;
+        let script = call.scripts().step(&data.delete_script(&state.host, &service, sha256), Feed::Bytes(Vec::new()));
+        let deleted = call.run(script).await;
+        // The free space in the last inspection is outdated.
+        state.change_count.fetch_add(1, Ordering::Relaxed);
+        deleted.map(drop)
+    }
+}
 
 /// Lists the leftover data, and reads the content of each data directory in it.
 pub(super) async fn with_content(request: &HostCall<'_>, op: &HostOp) -> Result<HostResponse, CallError> {
@@ -24,7 +68,12 @@ pub(super) async fn with_content(request: &HostCall<'_>, op: &HostOp) -> Result<
             },
             ..ServiceState::default()
         };
-        let held = request.read_data_dir(place, true).await?;
+        let held = match request.read_data_dir(place, true).await {
+            Ok(held) => held,
+            Err(error) if error.is_connection_fault() => return Err(error),
+            // One unreadable directory must not hide itself and the others.
+            Err(error) => DataDirState { has_data: true, damage: vec![error.message], ..DataDirState::default() },
+        };
         data_dir.contents = Some(held).filter(|held| held.has_data);
     }
     Ok(HostResponse::OldDataDirs(state))

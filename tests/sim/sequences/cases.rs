@@ -1,5 +1,7 @@
 //! Sequences with one right result.
 
+mod space;
+
 use super::testbed::Simulation;
 use crate::sim::hints::in_child;
 use crate::support::sequence::Change::{Break, PowerOff, PowerOn, RollBack, Start, Stop, Wipe};

@@ -87,7 +87,9 @@ fn list_transfers(call: &PlannedCall) -> Vec<Transfer> {
     let is_upload = matches!(effects.files, Some(FileEffect::Uploads(_)));
     match &effects.backups {
         Some(BackupEffect::Decrypts(_)) if is_upload => add(host, Direction::ToHost, DATABASE),
-        Some(BackupEffect::CopiesDataDir | BackupEffect::Fetches) => add(host, Direction::FromHost, DATABASE),
+        Some(BackupEffect::CopiesDataDir | BackupEffect::Fetches | BackupEffect::MovesOldData) => {
+            add(host, Direction::FromHost, DATABASE)
+        }
         _ => {}
     }
     match &effects.data {

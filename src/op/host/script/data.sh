@@ -1,5 +1,6 @@
 # Moves old data to another host. Files of etcdops and of the file system stay.
-stays() { case ${1##*/} in lost+found | *.etcdops-*) return 0 ;; esac; [ ! -e "$1" ] && [ ! -L "$1" ]; }
+# With $packs_all, nothing stays.
+stays() { case ${packs_all:+all}/${1##*/} in /lost+found | /*.etcdops-*) return 0 ;; esac; [ ! -e "$1" ] && [ ! -L "$1" ]; }
 leaves() { for e in "$1"/* "$1"/.[!.]* "$1"/..?*; do stays "$e" || return 0; done; return 1; }
 # A plain path that is neither a link nor, by any name, the root of the file system.
 is_a_place() {
@@ -56,7 +57,7 @@ pack_to() {
     for e in "$log"/* "$log"/.[!.]* "$log"/..?*; do stays "$e" || set -- "$@" "--add-file=${log##*/}/${e##*/}"; done
   fi
   [ -d "$data" ] && in=$data || in=/
-  tar --format=gnu --sort=name --hard-dereference --totals --transform='s,^([^./][^/]*|[.][^/]+)/,./member/wal/,xS' -cf "$to" -C "$in" "$@"
+  tar --format=gnu --sort=name --hard-dereference --totals --transform="s,^([^./][^/]*|[.][^/]+)/,./${log_place:-member/wal}/,xS" -cf "$to" -C "$in" "$@"
 }
 packed_size() { pack_to /dev/null 2>&1 | sed -n 's/^Total bytes written: \([0-9]*\).*/\1/p'; }
 # Opens the directory $1 as descriptor 5 and its file $2 as descriptor 6, so that no link can take the place of either.

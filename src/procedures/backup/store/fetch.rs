@@ -1,5 +1,6 @@
 //! Copies the archive of a data directory from a host into the backup store.
 
+use std::fs::File;
 use std::io::{self, Write};
 use std::path::Path;
 use std::time::Duration;
@@ -8,9 +9,10 @@ use super::take::{check_written, digest, read};
 use super::{ARCHIVE, BackupStore, backup_list, disk_error, publish_backup, unreadable};
 use crate::base::clock;
 use crate::base::directory;
+use crate::base::draft::DirDraft;
 use crate::base::hash::{Blake3Writer, Sha256Writer};
 use crate::cluster::member::Id;
-use crate::etcd_files::{BackupSource, How, Inspected, Manifest, WantedDigests};
+use crate::etcd_files::{BackupSource, How, Inspected, Manifest, StoredBackup, WantedDigests};
 use crate::op::backup_store::Fetch;
 use crate::op::{CallError, Fault, ProgressSink};
 use crate::transport::host::Hosts;
@@ -31,23 +33,35 @@ impl BackupStore {
             return Err(CallError::new(Fault::Refused, what, &fetch.host, reason));
         }
 
-        let (found, damage) = match read(&path, fetch.form, WantedDigests::Blake3).await? {
+        let manifest = self.inspect_download(fetch, &path, &blake3, &what).await?;
+        self.publish_download(draft, hidden.as_ref(), manifest, &what, watch).map(drop)
+    }
+
+    /// Reads a downloaded file back, and returns its manifest. `blake3` is the digest of what was written.
+    pub(super) async fn inspect_download(
+        &self,
+        fetch: &Fetch,
+        path: &Path,
+        blake3: &str,
+        what: &str,
+    ) -> Result<Manifest, CallError> {
+        let (found, damage) = match read(path, fetch.form, WantedDigests::Blake3).await? {
             Ok(found) => (found, None),
             Err(damage) if fetch.keep_damaged => {
-                let size = path.metadata().map_err(|error| unreadable(&path, error))?.len();
-                let stored = digest(&path).await?.map_err(|damage| unreadable(&path, damage))?;
+                let size = path.metadata().map_err(|error| unreadable(path, error))?.len();
+                let stored = digest(path).await?.map_err(|damage| unreadable(path, damage))?;
                 (Inspected::unread(fetch.form, size, stored), Some(damage.to_string()))
             }
-            Err(damage) => return Err(unreadable(&path, damage)),
+            Err(damage) => return Err(unreadable(path, damage)),
         };
-        check_written(found.blake3 == blake3, &what, &path)?;
+        check_written(found.blake3 == blake3, what, path)?;
 
         let now = clock::now();
         let mut manifest = Manifest {
             // A run may be resumed much later, and a host's clock may be ahead.
             taken: fetch.taken.map_or(now, |taken| taken.min(now)),
             step: fetch.step.clone(),
-            sha256,
+            sha256: fetch.sha256.clone(),
             source: with_identity(&fetch.source, found.identity),
             ..self.new_manifest(&fetch.name, How::Cold, fetch.run.as_ref(), ARCHIVE, found)
         };
@@ -59,11 +73,22 @@ impl BackupStore {
             // Without `reader`, a later verification reads the content again instead of trusting the digest.
             manifest = Manifest { damage, verified: None, reader: None, ..manifest };
         }
+        Ok(manifest)
+    }
 
-        if let Some(file) = &hidden {
-            tokio::task::block_in_place(|| self.store(file, draft.dir(), &[], &mut manifest, &what, watch))?;
+    /// `hidden`: the downloaded file, if it has yet to be encrypted.
+    pub(super) fn publish_download(
+        &self,
+        draft: DirDraft,
+        hidden: Option<&File>,
+        mut manifest: Manifest,
+        what: &str,
+        watch: &dyn ProgressSink,
+    ) -> Result<StoredBackup, CallError> {
+        if let Some(file) = hidden {
+            tokio::task::block_in_place(|| self.store(file, draft.dir(), &[], &mut manifest, what, watch))?;
         }
-        publish_backup(draft, manifest, &what).map(drop)
+        publish_backup(draft, manifest, what)
     }
 }
 

@@ -227,7 +227,7 @@ impl BackupStore {
 }
 
 /// This name, or the first one with a number that no backup has.
-fn free(dir: &Path, name: &str) -> String {
+pub(super) fn free(dir: &Path, name: &str) -> String {
     let next = (2..).map(|number| format!("{name}-{number}"));
     let mut names = std::iter::once(name.to_owned()).chain(next);
     names.find(|name| !dir.join(name).exists()).unwrap_or_default()

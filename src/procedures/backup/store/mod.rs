@@ -22,6 +22,7 @@ mod in_use;
 mod intake;
 mod local_etcd;
 mod off_site;
+mod old_data;
 mod outside;
 mod pack;
 mod pins;
@@ -197,6 +198,11 @@ impl BackupStore {
                 THIS_MACHINE,
                 "not an operation of the backup store",
             )),
+            BackupStoreOp::MoveOldData { data, name } => {
+                let hosts = hosts.ok_or_else(|| no_host_transport_error(&op.description(), &data.host))?;
+                let moved = Box::pin(self.move_old_data(data, name, hosts, watch)).await?;
+                Ok(BackupStoreResponse::Found(moved.map(Box::new)))
+            }
             BackupStoreOp::Fetch(fetch) => match hosts {
                 Some(hosts) => self.fetch(fetch, hosts, watch).await.map(done),
                 None => Err(no_host_transport_error(&op.description(), &fetch.host)),
@@ -241,6 +247,7 @@ impl BackupStore {
             extracted: None,
             encrypted: None,
             salvaged: None,
+            moved_from: None,
             restored_as: Vec::new(),
             taken_after: Vec::new(),
             verified: Some(Verified { at: now, run: run.cloned(), digest: Some(compared), boot: None }),

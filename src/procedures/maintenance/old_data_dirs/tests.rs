@@ -263,3 +263,25 @@ fn raft_positions_alone_do_not_allow_a_deletion_without_a_backup() {
     assert_eq!(decide_one(old.clone(), &backup_list(backup(OLD, 49))), (true, false));
     assert_eq!(decide_one(with(old, |held| held.v2_data = true), &BackupList::default()), (false, false));
 }
+
+#[test]
+fn kept_data_moves_with_its_wal_unless_a_run_needs_it() {
+    let torn = with(old_data_dir("/data.etcdops-1.old", OLD, 50), |held| held.damage.push("torn".to_owned()));
+    let wal = OldDataDir { contents: None, ..old_data_dir("/wal.etcdops-1.old", OLD, 1) };
+    let unfinished = OldDataDir { in_use: true, ..old_data_dir("/data.etcdops-2.old", OLD, 50) };
+    let needed = OldDataDir { is_needed: true, path: "/data.etcdops-2.new".to_owned(), ..unfinished.clone() };
+    let empty = OldDataDir { is_empty: true, path: "/data.etcdops-3.old".to_owned(), ..wal.clone() };
+    let found = [on("etcd-1", vec![torn, wal, unfinished, needed, empty])];
+    let (observed, store) = (serving(NEW, 70), BackupList::default());
+    assert_eq!(removable_paths(&found, &observed, &store), ["/data.etcdops-3.old"]);
+
+    let mut decisions = decide(&found, Covers::new(&observed, &store), &observed, &store);
+    move_kept_data(&mut decisions);
+    let (removable, kept): (Vec<_>, Vec<_>) = decisions.iter().partition(|decision| decision.is_removable);
+    let kept: Vec<&str> = kept.iter().map(|decision| decision.data_dir.path.as_str()).collect();
+    assert_eq!(kept, ["/data.etcdops-2.new"]);
+
+    let moves = list_moves(&removable);
+    let moves: Vec<_> = moves.iter().map(|data| (data.path.as_str(), data.wal_dir.as_deref())).collect();
+    assert_eq!(moves, [("/data.etcdops-1.old", Some("/wal.etcdops-1.old")), ("/data.etcdops-2.old", None)]);
+}

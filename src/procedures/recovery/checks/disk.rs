@@ -9,6 +9,7 @@ use crate::base::size;
 use crate::cluster::host::Host;
 use crate::host::service::DiskState;
 use crate::op::host::OldDataState;
+use crate::op::host::old_data_dirs::{TO_BACKUPS, move_command};
 use crate::op::{self, BackupStoreOp, CallError, Observations, Query, QueryResult};
 use crate::step::StepContext;
 use crate::step::condition::{Condition, ConditionKind, HostParameter, Unmet, Verdict, hosts_or_default, refuse};
@@ -50,6 +51,11 @@ pub struct DiskSpace {
     pub kept_on: Option<String>,
     /// The destination directory on that host.
     pub kept_in: Option<String>,
+    /// The backup store receives the old data instead.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub kept_in_backups: bool,
+    /// The command of this plan. It is suggested with `--old-data-to` if that would free enough space.
+    pub command: Option<String>,
     /// The host that builds data directories for other hosts, one at a time.
     pub helper: Option<String>,
     /// The additional space that the helper needs for one data directory.
@@ -87,6 +93,39 @@ struct Need {
     paths: Vec<String>,
     bytes: f64,
     free: f64,
+}
+
+/// A file system of a host with too little space.
+struct Shortage {
+    host: String,
+    need: Need,
+}
+
+impl Shortage {
+    fn describe(&self) -> String {
+        let Need { paths, bytes, free } = &self.need;
+        let (free, bytes) = (format_size(*free), format_size(*bytes));
+        format!("{} has only {free} free for {}, {bytes} needed", self.host, paths.join(" and "))
+    }
+
+    /// Whether `clean` can free the missing space. If the host cannot be asked, it is not suggested.
+    fn is_caused_by_old_data(&self, observations: &Observations) -> bool {
+        let Ok(list) = observations.query_host(&self.host, op::ListOldDataDirs { read_contents: false }) else {
+            return false;
+        };
+
+        let is_there = |path: &str| self.need.paths.iter().any(|full| path.starts_with(full.trim_end_matches('/')));
+        let movable = list.entries.iter().filter(|entry| entry.can_move() && is_there(&entry.path));
+        self.need.free + movable.map(|entry| to_float(entry.size)).sum::<f64>() >= self.need.bytes
+    }
+}
+
+/// The state of all disks that need space.
+struct Measurement {
+    shortages: Vec<Shortage>,
+    store_shortage: Option<String>,
+    /// Infinite if no disk was checked.
+    least_free: f64,
 }
 
 /// The host that keeps the old data of the others, and the directory for it.
@@ -182,17 +221,23 @@ impl DiskSpace {
         &self,
         context: &StepContext<'_>,
         observations: &Observations,
+        leaving: &Leaving<'_>,
     ) -> Result<Option<String>, String> {
-        if self.backup_store <= 0.0 {
+        let mut needed = self.backup_store;
+        if self.kept_in_backups {
+            let sizes = leaving.values().map(|old| old.archive_size.max(old.data_used + old.wal_used));
+            needed += to_float(sizes.sum());
+        }
+        if needed <= 0.0 {
             return Ok(None);
         }
 
         let free = to_float(*observations.read::<u64>(&Query::BackupStore(BackupStoreOp::FreeSpace))?);
-        if free < self.backup_store {
+        if free < needed {
             let dir = context.cluster.backup_store_dir();
             let place = dir.map_or_else(String::new, |dir| format!(" in {}", dir.display()));
             let free = format_size(free);
-            let wanted = format_size(self.backup_store);
+            let wanted = format_size(needed);
             return Ok(Some(format!("this machine has only {free} free for backups{place}, {wanted} needed")));
         }
         Ok(None)
@@ -231,6 +276,58 @@ impl DiskSpace {
             hosts.push(HostDisks { host, paths });
         }
         hosts
+    }
+
+    fn measure(&self, context: &StepContext<'_>, observations: &Observations) -> Result<Measurement, Unmet> {
+        let leaving = self.query_leaving_data(context, observations);
+        let none = Leaving::new();
+        let disks = self.query_disks(context, observations, leaving.as_ref().unwrap_or(&none));
+        let store_shortage = self.find_store_shortage(context, observations, leaving.as_ref().unwrap_or(&none));
+        leaving?;
+
+        let mut shortages = Vec::new();
+        let mut least_free = f64::INFINITY;
+        for HostDisks { host, paths } in disks {
+            for need in sum_by_file_system(paths)?.into_values() {
+                least_free = least_free.min(need.free);
+                if need.free < need.bytes {
+                    shortages.push(Shortage { host: host.to_owned(), need });
+                }
+            }
+        }
+        Ok(Measurement { shortages, store_shortage: store_shortage?, least_free })
+    }
+
+    /// The command that frees enough space by moving old data to the backup store, if there is one.
+    fn suggest_move(
+        &self,
+        context: &StepContext<'_>,
+        observations: &Observations,
+        mut shortages: Vec<Shortage>,
+    ) -> Option<String> {
+        if shortages.is_empty() {
+            return None;
+        }
+
+        if let Some(command) = self.command.as_ref().filter(|_| self.leaving.is_empty()) {
+            let moving = Self { leaving: self.of.clone(), kept_in_backups: true, ..self.clone() };
+            // Without this measurement, the move is not suggested.
+            let after_move = moving.measure(context, observations).ok().filter(|after| after.store_shortage.is_none());
+            if let Some(after_move) = after_move {
+                if after_move.shortages.is_empty() {
+                    return Some(format!(
+                        "to move the old data to the backup store first: {command} --old-data-to {TO_BACKUPS}"
+                    ));
+                }
+                shortages = after_move.shortages;
+            }
+        }
+
+        if !shortages.iter().all(|shortage| shortage.is_caused_by_old_data(observations)) {
+            return None;
+        }
+        let clean = move_command(shortages.iter().map(|shortage| shortage.host.as_str()));
+        Some(format!("to move the old data of earlier runs to the backup store: {clean}"))
     }
 }
 
@@ -286,6 +383,8 @@ impl Condition for DiskSpace {
             text.push_str(&format!(
                 ", once the old data of {leaving} has left them, for which {keeper} has space in {dir}"
             ));
+        } else if self.kept_in_backups && !self.leaving.is_empty() {
+            text.push_str(", once the old data is in the backup store");
         }
         text
     }
@@ -296,32 +395,15 @@ impl Condition for DiskSpace {
         observations: &Observations,
         _earlier: Option<&Observations>,
     ) -> Verdict {
-        let leaving = self.query_leaving_data(context, observations);
-        let disks = self.query_disks(context, observations, leaving.as_ref().unwrap_or(&Leaving::new()));
-        let store_shortage = self.find_store_shortage(context, observations);
-        leaving?;
+        let Measurement { shortages, store_shortage, least_free } = self.measure(context, observations)?;
 
-        let mut shortages = Vec::new();
-        let mut least_free = f64::INFINITY;
-        for HostDisks { host, paths } in disks {
-            for need in sum_by_file_system(paths)?.values() {
-                least_free = least_free.min(need.free);
-                if need.free < need.bytes {
-                    let free = format_size(need.free);
-                    let bytes = format_size(need.bytes);
-                    let paths = need.paths.join(" and ");
-                    shortages.push(format!("{host} has only {free} free for {paths}, {bytes} needed"));
-                }
-            }
-        }
-        shortages.extend(store_shortage?);
-
-        if !shortages.is_empty() {
-            let hint = match &self.hint {
+        let details: Vec<String> = shortages.iter().map(Shortage::describe).chain(store_shortage).collect();
+        if !details.is_empty() {
+            let hint = self.suggest_move(context, observations, shortages).unwrap_or_else(|| match &self.hint {
                 Some(other) => format!("free up disk space, then try again; {other}"),
                 None => "free up disk space, then try again".to_owned(),
-            };
-            return refuse(shortages.join("; "), hint);
+            });
+            return refuse(details.join("; "), hint);
         }
         if least_free.is_infinite() {
             return Err(Unmet::Unknown("no disk was checked".to_owned()));

@@ -47,6 +47,8 @@ pub struct Goal {
     pub without: Vec<String>,
     /// The number of voters that the inventory declares, or 0.
     pub declared: usize,
+    /// The value of `--old-data-to`.
+    pub old_data_to: Option<String>,
 }
 
 impl Goal {

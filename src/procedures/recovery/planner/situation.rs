@@ -280,7 +280,11 @@ impl Classifier<'_> {
             let is_full = service.list_volumes().iter().any(|volume| !volume.has_space_for_wal());
             // A database that needs its WAL cannot leave a full disk, so etcd must be tried there.
             let needs_its_wal = self.data_dirs.on(host).is_some_and(DataDirState::restore_replays_wal);
-            if is_full && !needs_its_wal {
+            // The check of the join decides whether that frees enough.
+            let has_damaged_data =
+                self.data_dirs.on(host).is_some_and(|data_dir| data_dir.has_data && !data_dir.is_intact());
+            let is_freed = has_damaged_data && self.goal.old_data_to.is_some();
+            if is_full && !needs_its_wal && !is_freed {
                 hosts.push(host.clone());
             }
         }

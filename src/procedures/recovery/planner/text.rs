@@ -9,7 +9,11 @@ use crate::procedures::recovery::method::Method;
 impl Goal {
     /// The command line of the full recovery.
     pub fn command(&self) -> String {
-        format!("etcdops recover --full{}{}", dead_flags(&self.dead), without_flags(&self.without))
+        let mut command = format!("etcdops recover --full{}{}", dead_flags(&self.dead), without_flags(&self.without));
+        if let Some(place) = &self.old_data_to {
+            command.push_str(&format!(" --old-data-to {}", crate::base::quote::quote(place)));
+        }
+        command
     }
 }
 

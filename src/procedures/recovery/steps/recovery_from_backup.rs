@@ -43,6 +43,9 @@ pub struct RecoveryFromBackup {
     /// The destination directory on that host.
     #[serde(default)]
     pub old_data_path: Option<String>,
+    /// The old data moves to the backup store instead.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub old_data_to_backups: bool,
     /// The host from whose data directory the backup was just made.
     #[serde(default)]
     pub copy_of: Option<String>,
@@ -69,7 +72,7 @@ const OUTPUT: &[Output] = &[
     Output::list("stopped", "The new members, and other hosts that could serve old data."),
     Output::list("other_data", "The non-member hosts that have a data directory."),
     Output::list("other_logs", "The non-member hosts that have a separate WAL."),
-    Output::list("leaving", "The members whose old data moves to another host."),
+    Output::list("leaving", "The members whose old data moves to another host or to the backup store."),
     Output::list("able", "All members."),
     Output::text("helper", "Always none."),
     Output::bool("lent", "Always false."),
@@ -253,11 +256,15 @@ impl Restoration<'_> {
         self.remains.has_static_pods() || self.units().any(|unit| has_gate(&unit.service.config, "InitialCorruptCheck"))
     }
 
-    /// The members whose old data moves to another host. That host's own old data stays next to its new data.
+    /// The members whose old data moves away. The receiving host's own old data stays next to its new data.
     fn leaving(&self) -> Vec<&str> {
-        let Some(keeper) = &self.wanted.old_data_on else { return Vec::new() };
+        let keeper = self.wanted.old_data_on.as_deref();
+        if keeper.is_none() && !self.wanted.old_data_to_backups {
+            return Vec::new();
+        }
+
         let with_data = self.remains.names(HostRemains::has_data);
-        self.members().filter(|host| with_data.contains(host) && host != keeper).collect()
+        self.members().filter(|host| with_data.contains(host) && Some(*host) != keeper).collect()
     }
 
     /// The host to which old data moves.
@@ -344,10 +351,12 @@ impl Restoration<'_> {
 
         let leaving = self.leaving();
         if !leaving.is_empty() {
-            let keeper = self.old_data_host();
-            let dir = self.old_data_dir();
+            let place = match &self.wanted.old_data_on {
+                Some(keeper) => format!("{keeper}:{}", self.old_data_dir()),
+                None => "the backup store".to_owned(),
+            };
             briefing.warn(format!(
-                "etcd is stopped before the restore begins. The old data of {} is copied to {keeper}:{dir} and then deleted from its host.",
+                "etcd is stopped before the restore begins. The old data of {} is copied to {place} and then deleted from its host.",
                 list(&leaving)
             ));
         }
@@ -419,7 +428,10 @@ impl Restoration<'_> {
             briefing.add_next_step("Take a backup, because the cluster ID has changed", "etcdops backup");
         }
 
-        if !leaving.is_empty() {
+        if !leaving.is_empty() && self.wanted.old_data_to_backups {
+            let text = format!("The only copy of the old data of {} is in the backup store", list(&leaving));
+            briefing.add_next_step(text, "etcdops backups list");
+        } else if !leaving.is_empty() {
             let keeper = self.old_data_host();
             let dir = self.old_data_dir();
             let run = self.context.run;

@@ -52,6 +52,9 @@ pub struct RecoveryFromSurvivor {
     #[serde(default)]
     #[schemars(with = "String")]
     pub leases: Revoke,
+    /// The old data of the hosts that join does not stay there.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub moves_old_data: bool,
     /// The last known state of the cluster: `cluster.known`.
     #[schemars(with = "Value")]
     pub known: LastKnownState,
@@ -351,7 +354,9 @@ impl<'a> Rebuild<'a> {
             briefing.advise_growing_back(&members, self.data_dir.voters.len(), &fenced);
             briefing.add_next_step("Take a backup", "etcdops backup");
         }
-        briefing.advise_on_old_data(self.joiners());
+        if !self.wanted.moves_old_data {
+            briefing.advise_on_old_data(self.joiners());
+        }
         briefing
     }
 }

@@ -4,6 +4,7 @@ use std::fs;
 
 use super::*;
 use crate::op;
+use crate::op::host::old_data_dirs::LeavingData;
 use crate::op::host::{OldDataDir, OldDataDirList};
 
 const RUN: &str = "2026-11-20-1304-k3f9";
@@ -86,4 +87,67 @@ async fn similarly_named_directory_is_kept() {
     assert!(list_old_data_dirs(&world).await.entries.is_empty());
     world.ask(op::RemoveOldDataDirs { paths: paths.clone() }.into()).await.unwrap();
     assert!(paths.iter().all(|path| fs::exists(path).unwrap()));
+}
+
+/// Data and WAL that a run has moved aside. The data is not etcd's, and has a name that is otherwise left out.
+fn make_old_data(world: &World) -> LeavingData {
+    let (data, log) = (world.path("data"), world.path("log"));
+    let (old, old_log) = (format!("{data}.etcdops-{RUN}.old"), format!("{log}.etcdops-{RUN}.old"));
+    for dir in [&data, &format!("{old}/lost+found"), &old_log, &world.path(&format!("state/{RUN}"))] {
+        fs::create_dir_all(dir).unwrap();
+    }
+    write(format!("{old}/lost+found/1"), "fragment");
+    write(format!("{old_log}/0.wal"), "entries");
+    write(world.path("argv"), format!("etcd\n--data-dir={data}\n--wal-dir={log}\n"));
+    LeavingData { host: "h".to_owned(), path: old, wal_dir: Some(old_log), run: None }
+}
+
+#[tokio::test]
+async fn any_old_directory_is_downloaded_and_deleted_only_if_unchanged() {
+    let world = World::new();
+    let data = make_old_data(&world);
+
+    let mut archive = Vec::new();
+    let sha256 = world.hosts.download_old_data(&data, &mut archive, &NoProgress).await.unwrap();
+    assert_eq!(sha256, Some(crate::base::hash::sha256_hex(&archive)));
+    let files = crate::etcd_files::archive::entries(archive.as_slice()).unwrap();
+    assert_eq!(Vec::from_iter(files.iter().map(|file| &file.path)), ["lost+found/1", "member/wal/0.wal"]);
+
+    write(format!("{}/new", data.path), "written since");
+    for digest in [sha256.as_deref(), None] {
+        let refused = world.hosts.delete_downloaded_data(&data, digest).await.unwrap_err();
+        assert!(refused.message.contains("differs from its backup"), "{refused}");
+    }
+    assert_eq!(list_old_data_dirs(&world).await.entries.len(), 2);
+
+    let sha256 = world.hosts.download_old_data(&data, Vec::new(), &NoProgress).await.unwrap();
+    world.hosts.delete_downloaded_data(&data, sha256.as_deref()).await.unwrap();
+    assert!(list_old_data_dirs(&world).await.entries.is_empty());
+
+    let current = LeavingData { path: world.path("data"), wal_dir: None, ..data };
+    world.hosts.delete_downloaded_data(&current, None).await.unwrap_err();
+    assert!(fs::exists(&current.path).unwrap());
+}
+
+#[tokio::test]
+async fn old_data_moves_during_a_run_that_does_not_need_it() {
+    const LATER: &str = "2026-11-21-0900-a1b2";
+    let world = World::new();
+    let data = make_old_data(&world);
+    let put_back = format!(r#"{{"origin":{{"kind":"built-in"}},"new":"{}"}}"#, data.path);
+
+    for (run, journal, is_needed) in [
+        (RUN, put_back.as_str(), false),
+        (RUN, r#"{"origin":{"kind":"custom"}}"#, true),
+        (LATER, "{}", false),
+        (LATER, put_back.as_str(), true),
+    ] {
+        fs::create_dir_all(world.path(&format!("state/{run}"))).unwrap();
+        write(world.path(&format!("state/{run}/journal")), journal);
+        write(world.path("state/c.run"), marker(run).stored().unwrap());
+
+        assert_eq!(list_old_data_dirs(&world).await.entries[0].is_needed, is_needed, "{run} {journal}");
+        let download = world.hosts.download_old_data(&data, Vec::new(), &NoProgress).await;
+        assert_eq!(download.is_err(), is_needed, "{download:?}");
+    }
 }

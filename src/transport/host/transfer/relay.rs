@@ -1,4 +1,4 @@
-//! Sends data from one host to another through the bastion, which stores nothing of it.
+//! Sends data from one host to another through the bastion, which stores nothing of it, or to the bastion itself.
 
 use std::future::Future;
 use std::io::{self, Write};
@@ -68,12 +68,7 @@ pub(in super::super) async fn stream(
         if digest.size == 0 {
             return Err(from.error(Fault::InvalidResponse, "the source sent no data"));
         }
-        if digest.size != digest.expected_size {
-            return Err(
-                from.error(Fault::Refused, format!("received {} of {} bytes", digest.size, digest.expected_size))
-            );
-        }
-        Ok((hex(&digest.sha256.finish()), digest.size))
+        digest.finish(from)
     });
 
     let receiving = pin!(async {
@@ -97,27 +92,82 @@ pub(in super::super) async fn stream(
     }
 }
 
-/// Hashes and counts the original bytes of a stream.
-struct StreamDigest<'a> {
+/// Writes the output of a script to `to`, and returns its digest. `None`: the script has sent nothing.
+pub(in super::super) async fn receive(
+    from: &HostCall<'_>,
+    read: Script,
+    to: impl Write + Send,
+) -> Result<Option<String>, CallError> {
+    let codec = choose_codec(&[from], TYPICAL_SIZE, TYPICAL_PERCENT).await?;
+    let read = with_codec(read, codec);
+    let (out, mut portions) = mpsc::channel(AHEAD);
+
+    let reading = async {
+        let flow = Flow::Out(out);
+        let frame = from.exchange_with(from.scripts().step(&read, Feed::Lifeline), &flow).await?;
+        from.check(&frame)
+    };
+    let writing = async {
+        let failed = |error: io::Error| {
+            from.error(Fault::from_disk_error(&error), format!("failed to store the data on this machine: {error}"))
+        };
+        let mut digest = StreamDigest::new(to, from.watch);
+        let mut next = unless_stalled(from, portions.recv()).await?;
+        if let Some((_, size)) = next {
+            digest.expected_size = size;
+            let mut decoder = codec.decompress_into(&mut digest).map_err(failed)?;
+            while let Some((bytes, _)) = next {
+                decoder.write_all(&bytes).map_err(failed)?;
+                next = unless_stalled(from, portions.recv()).await?;
+            }
+            decoder.flush().map_err(failed)?;
+        }
+        Ok::<_, CallError>(digest)
+    };
+
+    let (read, digest) = tokio::try_join!(reading.map(Ok), writing)?;
+    read?;
+    let (sha256, size) = digest.finish(from)?;
+    Ok((size > 0).then_some(sha256))
+}
+
+/// Hashes and counts the original bytes of a stream, and passes them on.
+struct StreamDigest<'a, W> {
+    to: W,
     sha256: Sha256,
     size: u64,
     expected_size: u64,
     watch: &'a dyn ProgressSink,
 }
 
-impl Write for StreamDigest<'_> {
+impl<'a, W> StreamDigest<'a, W> {
+    fn new(to: W, watch: &'a dyn ProgressSink) -> Self {
+        Self { to, sha256: Sha256::default(), size: 0, expected_size: 0, watch }
+    }
+
+    /// Returns the digest and the length. Fails if the stream was shorter than announced.
+    fn finish(self, from: &HostCall<'_>) -> Result<(String, u64), CallError> {
+        if self.size != self.expected_size {
+            return Err(from.error(Fault::Refused, format!("received {} of {} bytes", self.size, self.expected_size)));
+        }
+        Ok((hex(&self.sha256.finish()), self.size))
+    }
+}
+
+impl<W: Write> Write for StreamDigest<'_, W> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         self.size += bytes.len() as u64;
         if self.size > self.expected_size {
             return Err(io::Error::other(format!("it is longer than the announced {} bytes", self.expected_size)));
         }
+        self.to.write_all(bytes)?;
         self.sha256.update(bytes);
         self.watch.bytes(self.size, Some(self.expected_size));
         Ok(bytes.len())
     }
 
     fn flush(&mut self) -> io::Result<()> {
-        Ok(())
+        self.to.flush()
     }
 }
 
@@ -128,9 +178,9 @@ async fn relay<'a>(
     mut portions: mpsc::Receiver<Portion>,
     announce_size: oneshot::Sender<u64>,
     to: mpsc::Sender<Vec<u8>>,
-) -> Result<StreamDigest<'a>, CallError> {
+) -> Result<StreamDigest<'a, io::Sink>, CallError> {
     let invalid = |error: io::Error| request.error(Fault::InvalidResponse, format!("invalid stream: {error}"));
-    let mut digest = StreamDigest { sha256: Sha256::default(), size: 0, expected_size: 0, watch: request.watch };
+    let mut digest = StreamDigest::new(io::sink(), request.watch);
     let mut next = unless_stalled(request, portions.recv()).await?;
     if let Some((_, size)) = next {
         digest.expected_size = size;

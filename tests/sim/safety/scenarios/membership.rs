@@ -107,6 +107,25 @@ pub(super) fn variants(name: &str) -> Option<Vec<Variant>> {
                 ..DEFAULT
             },
             Variant {
+                label: "whose old data moves to the backup store",
+                sizes: &[3],
+                prepare: |world, size| world.stop_etcd(&host(size)),
+                parameters: |size| json!({ "member": host(size), "take_backup": false, "old_data_to": "backups" }),
+                check_end: |world| world.has_old_data("etcd-3").then(|| "etcd-3 still has old data".to_owned()),
+                ..DEFAULT
+            },
+            Variant {
+                label: "whose old data moves to another host",
+                sizes: &[3],
+                prepare: |world, size| {
+                    world.stop_etcd(&host(size));
+                    world.make_dir("etcd-1", "/srv/old");
+                },
+                parameters: |size| json!({ "member": host(size), "take_backup": false, "old_data_to": "etcd-1:/srv/old" }),
+                check_end: |world| world.archives("etcd-1").is_empty().then(|| "etcd-1 has no archive".to_owned()),
+                ..DEFAULT
+            },
+            Variant {
                 label: "whose data lie in a folder that etcd may not write, on its own host",
                 sizes: &[3],
                 agent: false,

@@ -123,6 +123,15 @@ pub(super) fn variants(name: &str) -> Option<Vec<Variant>> {
                 ..DEFAULT
             },
             Variant {
+                label: "whose old data moves to the backup store",
+                sizes: &[3],
+                applies_to: |_, version| version == NEWEST,
+                prepare: |world, _| world.take_backup(BACKUP),
+                parameters: |_| json!({ "backup": BACKUP, "old_data_to_backups": true }),
+                check_end: |world| world.has_old_data("etcd-1").then(|| "etcd-1 still has old data".to_owned()),
+                ..DEFAULT
+            },
+            Variant {
                 label: "with old data that may go nowhere",
                 sizes: &[3],
                 applies_to: |_, version| version == NEWEST,

@@ -23,6 +23,8 @@ fn needs(free: f64) -> DiskSpace {
         leaving: Vec::new(),
         kept_on: None,
         kept_in: None,
+        kept_in_backups: false,
+        command: None,
         helper: None,
         helping: 0.0,
         hint: None,
