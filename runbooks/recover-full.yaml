@@ -9,7 +9,7 @@ parameters:
   copy_of: {type: text, default: none, help: The host from whose data directory that backup was just made.}
   voters: {type: text, many: true, help: The hosts of the voters that serve in the end.}
   save: {type: host, many: true, default: "${{ [] }}", help: The hosts that may have writes which the recovered cluster lacks.}
-  overwritten: {type: text, many: true, default: "${{ [] }}", help: The started hosts whose data could not be compared with the cluster.}
+  overwritten: {type: text, many: true, default: "${{ [] }}", help: The started hosts whose data could not be compared and is saved first.}
   overrule: {type: host, many: true, default: "${{ [] }}", help: The hosts whose data must not count toward a quorum.}
   restart: {type: host, many: true, default: "${{ [] }}", help: The hosts on which etcd hangs.}
   start: {type: host, many: true, default: "${{ [] }}", help: The hosts on which etcd starts with its own data.}
@@ -57,9 +57,6 @@ requires:
   - recovered_version: {on: "${{ remaining if was_down and remove else [] }}"}
 steps:
   - {id: warnings, do: {plan.warn: {text: "${{ warnings }}"}}}
-  - id: impact
-    when: overwritten | length > 0
-    do: {plan.impact: {data_loss: "any writes that exist only on ${{ overwritten | join(', ') }} (cannot be compared)"}}
   - {id: unforce, when: unforce | length > 0, include: parts/drop-force, with: {hosts: "${{ unforce }}", restart: "${{ quorum == 'kept' }}"}}
   - id: returned
     phase:
@@ -69,6 +66,10 @@ steps:
     for_each: save
     steps:
       - {id: own_writes, include: parts/save-own-writes, with: {host: "${{ item }}", assume: true}}
+  - id: uncompared
+    for_each: overwritten
+    steps:
+      - {id: own_writes, include: parts/save-own-writes, with: {host: "${{ item }}", assume: true, rejoins: true}}
   - id: revive
     when: quorum == 'kept' and start | length > 0
     phase:
