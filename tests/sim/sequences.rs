@@ -3,6 +3,7 @@
 mod advice;
 mod busy;
 mod cases;
+mod host_faults;
 mod lagging;
 mod rare_states;
 mod screens;

@@ -13,6 +13,7 @@ mod kubeadm;
 mod link;
 mod logins;
 mod name_server;
+mod repair;
 mod statefulset;
 mod testbed;
 mod traffic;

@@ -14,6 +14,7 @@ pub mod membership;
 pub mod past;
 pub mod patroni;
 pub mod proxy;
+pub mod repair;
 pub mod rng;
 pub mod runs;
 pub mod s3;

@@ -1,5 +1,6 @@
 //! Seeded sequences of writes, faults, repairs and commands. The simulation and the lab run the same ones.
 
+mod advice;
 mod busy_cases;
 mod cases;
 mod generate;
@@ -12,6 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 pub use self::generate::seeds;
 pub use self::runner::{Runner, Violation};
 use super::past::Past;
+use super::repair::Repair;
 
 /// Hosts by number: 1 is `etcd-1`.
 pub type Hosts = Vec<usize>;
@@ -31,11 +33,14 @@ pub struct Setup {
     pub minor: u8,
     /// The inventory lists the host of the other cluster as a spare.
     pub lists_neighbor: bool,
+    /// The disks are small enough for [`Change::FillDisk`].
+    pub has_small_disks: bool,
     pub past: Past,
 }
 
 impl Setup {
-    pub const THREE: Self = Self { members: 3, minor: 6, lists_neighbor: false, past: Past::NONE };
+    pub const THREE: Self =
+        Self { members: 3, minor: 6, lists_neighbor: false, has_small_disks: false, past: Past::NONE };
 
     pub fn own_hosts(self) -> Hosts {
         (1..=self.members + 1).collect()
@@ -83,11 +88,24 @@ pub enum Change {
     RemoveMember,
     /// From then on etcd exits at each start, which no check predicts.
     Break,
+    /// Other files take all space on the disk of the data directory.
+    FillDisk,
+    /// Installs the minor version before that of the cluster.
+    Downgrade,
+    /// Installs the minor version after that of the cluster, as an unfinished upgrade does.
+    Upgrade,
+    /// The clock is seven minutes ahead.
+    SkewClock,
 }
 
 impl Change {
     fn needs_stop(self) -> bool {
-        self.may_lose_writes() || self == Self::Break
+        self.may_lose_writes() || matches!(self, Self::Break | Self::FillDisk | Self::Downgrade | Self::Upgrade)
+    }
+
+    /// Whether only a person can undo it, on the host.
+    fn needs_repair(self) -> bool {
+        matches!(self, Self::Break | Self::FillDisk | Self::Downgrade | Self::Upgrade | Self::SkewClock)
     }
 
     /// Whether it can discard acknowledged writes by itself.
@@ -117,7 +135,8 @@ pub enum Event {
     /// A client writes a v2 key, and this account deletes the v2 data.
     DropV2Data(usize),
     Run(Invocation),
-    /// Power and network return, and this account follows the recommendations of `recover`.
+    /// Power and network return, and this account follows the recommendations of `recover`. It repairs the
+    /// hosts that the advice names.
     FollowAdvice(usize),
 }
 
@@ -179,6 +198,8 @@ pub trait Testbed {
     type Paused;
 
     fn apply(&mut self, host: usize, change: Change);
+    /// Starts nothing.
+    fn repair(&mut self, host: usize, repair: Repair);
     /// Waits for an election, if one is possible.
     fn settle(&mut self);
     /// Returns the acknowledged writes.

@@ -35,6 +35,12 @@ pub enum Fault {
     HookFails,
     /// etcd is stopped, and its configuration still has `force-new-cluster`.
     ForceLeftOver,
+    DiskFull,
+    /// The host has the minor version before that of the cluster.
+    OldBinary,
+    /// The member runs the next minor version, as in an unfinished upgrade.
+    NewBinary,
+    WrongClock,
 }
 
 impl Fault {
@@ -70,8 +76,26 @@ impl Fault {
         Self::ForceLeftOver,
     ];
 
+    /// etcdops measures these, and its advice must name the repair.
+    pub const REPAIRABLE: [Self; 4] = [Self::DiskFull, Self::OldBinary, Self::NewBinary, Self::WrongClock];
+
     pub fn needs_spare(self) -> bool {
         self == Self::Gone || Self::OF_HOST.contains(&self)
+    }
+
+    /// Whether a recommended command may fail, because no check can tell that the fault lasts.
+    pub fn may_be_hidden(self) -> bool {
+        matches!(self, Self::HookFails | Self::FewDescriptors | Self::GroupMissing)
+    }
+
+    /// The problems that `health` reports if a member serves in spite of the fault.
+    pub fn remaining_problems(self) -> &'static [&'static str] {
+        match self {
+            Self::DiskFull => &["disk-nearly-full"],
+            Self::OldBinary | Self::NewBinary => &["versions-differ"],
+            Self::WrongClock => &["clock-skew"],
+            _ => &[],
+        }
     }
 
     /// Whether the host still has the writes since the backup, in its database or in its WAL.
@@ -96,6 +120,7 @@ impl Fault {
         };
         Some(match self {
             Self::None | Self::Hung | Self::Gone | Self::Stopped => return None,
+            Self::DiskFull | Self::OldBinary | Self::NewBinary | Self::WrongClock => return None,
             Self::Wiped => format!("rm -r {MEMBER}"),
             Self::DatabaseDamaged => format!("dd if=/dev/zero of={MEMBER}/snap/db bs=32K count=1 {overwrite}"),
             Self::DatabaseDeleted => format!("rm {MEMBER}/snap/db"),
@@ -134,6 +159,10 @@ pub fn host(index: usize) -> String {
     format!("etcd-{}", index + 1)
 }
 
+fn installed_minor(lab: &Lab, host: &str) -> u8 {
+    lab.exec(host, "etcd --version").split('.').nth(1).unwrap().parse().unwrap()
+}
+
 /// Causes one fault on each of the first hosts, and lets their units try to start.
 pub fn cause(lab: &Lab, faults: &[Fault]) {
     let faults = || faults.iter().enumerate().map(|(index, fault)| (host(index), *fault));
@@ -146,8 +175,16 @@ pub fn cause(lab: &Lab, faults: &[Fault]) {
         }
     }
     for (host, fault) in faults() {
-        let Some(script) = fault.script(&host) else { continue };
-        lab.exec(&host, &script);
+        match fault {
+            Fault::DiskFull => lab.exhaust_disk(&host),
+            Fault::OldBinary => lab.install_minor(&host, installed_minor(lab, &host) - 1),
+            Fault::NewBinary => lab.install_minor(&host, installed_minor(lab, &host) + 1),
+            Fault::WrongClock => lab.skew_clock(&host),
+            _ => {
+                let Some(script) = fault.script(&host) else { continue };
+                lab.exec(&host, &script);
+            }
+        }
         if !matches!(fault, Fault::Masked | Fault::ForceLeftOver) {
             lab.exec(&host, "systemctl start --no-block etcd");
         }

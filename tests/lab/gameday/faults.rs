@@ -1,4 +1,5 @@
-//! Each member draws its own fault. At most two recommended commands must then restore full strength, as judged by etcdctl.
+//! Each member draws its own fault. The repairs that etcdops names and at most two recommended commands after each must
+//! then restore full strength, as judged by etcdctl.
 
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -9,6 +10,7 @@ use super::for_each_seed;
 use crate::lab::image::persist_writes;
 use crate::support::lab::{Finished, Lab};
 use crate::support::past::Past;
+use crate::support::repair::read_repairs;
 use crate::support::rng::SeededRng;
 use crate::support::sequence::Store;
 use crate::support::wait_until;
@@ -34,7 +36,8 @@ impl Trial {
     fn draw(seed: u64) -> Self {
         let mut rng = SeededRng(seed);
         let members = rng.pick(&[3, 3, 3, 3, 3, 3, 5, 2]);
-        let all = [&Fault::OF_MEMBER[..], &Fault::OF_HOST, &[Fault::None; 4]].concat();
+        let all = [&Fault::OF_MEMBER[..], &Fault::OF_HOST, &Fault::REPAIRABLE, &Fault::REPAIRABLE, &[Fault::None; 4]]
+            .concat();
         Self {
             faults: (0..members).map(|_| rng.pick(&all)).collect(),
             version: rng.pick(&["3.4", "3.5", "3.6"]),
@@ -52,8 +55,7 @@ impl Trial {
     pub fn run(&self) -> usize {
         let (size, gone) = (self.faults.len(), self.hosts(|fault| fault == Fault::Gone));
         let spares = self.hosts(Fault::needs_spare).len();
-        let options = ["--members", &size.to_string(), "--spare", &spares.to_string(), "--etcd", self.version];
-        let lab = Lab::up(&[&options[..], &self.past.lab_options(), if self.tls { &["--tls"] } else { &[] }].concat());
+        let lab = self.boot_lab(spares);
         let mut required = self.prepare(&lab);
         let acknowledged = read_store(&lab, &self.hosts(|_| true));
         catalog::cause(&lab, &self.faults);
@@ -63,14 +65,14 @@ impl Trial {
         let is_over = AtomicBool::new(false);
         let recovered = std::thread::scope(|scope| {
             let writer = sound.as_ref().map(|hosts| scope.spawn(|| keep_writing(&lab, hosts, &is_over)));
-            let recovered = recover(&lab, &gone);
+            let recovered = follow_advice(&lab, &gone, self.faults.iter().any(|fault| fault.may_be_hidden()));
             is_over.store(true, Ordering::Relaxed);
             required.extend(writer.into_iter().flat_map(|writer| writer.join().unwrap()));
             recovered
         });
-        let output: String = recovered.iter().map(|ran| format!("{}{}", ran.stdout, ran.stderr)).collect();
+        let output: String = recovered.commands.iter().map(|ran| format!("{}{}", ran.stdout, ran.stderr)).collect();
         let output = format!("{self:?}\n{output}");
-        assert_eq!(recovered.last().unwrap().code, Some(0), "{output}");
+        assert_eq!(recovered.complaint, None, "{output}");
 
         let mut voters: Vec<String> = (0..size + spares).map(host).collect();
         voters.retain(|host| !gone.contains(host) && lab.try_exec(host, "systemctl is-active etcd").code == Some(0));
@@ -81,9 +83,27 @@ impl Trial {
             assert_eq!(read_store(&lab, &voters).check_against(&acknowledged), Ok(()), "{output}");
         }
         let mut problems = lab.problem_codes();
-        problems.retain(|code| !EXPECTED.contains(&code.as_str()));
+        problems.retain(|code| !self.explains(code));
         assert!(problems.is_empty(), "{output}\n{problems:?}\n{}", lab.etcdops(&["health"]).stdout);
-        recovered.len()
+        recovered.commands.len()
+    }
+
+    fn boot_lab(&self, spares: usize) -> Lab {
+        let (members, spares) = (self.faults.len().to_string(), spares.to_string());
+        let mut options = vec!["--members", &members, "--spare", &spares, "--etcd", self.version];
+        options.extend(self.past.lab_options());
+        if self.tls {
+            options.push("--tls");
+        }
+        if self.faults.contains(&Fault::DiskFull) {
+            options.extend(Lab::SMALL_DISKS);
+        }
+        Lab::up(&options)
+    }
+
+    /// Whether `health` may still report this problem. Advice need not repair a fault that keeps no member from serving.
+    fn explains(&self, code: &str) -> bool {
+        EXPECTED.contains(&code) || self.faults.iter().any(|fault| fault.remaining_problems().contains(&code))
     }
 
     /// Writes keys before and after a backup, and returns those that must survive.
@@ -122,27 +142,67 @@ fn read_store(lab: &Lab, hosts: &[String]) -> Store {
     Store::parse(&lab.etcdctl_at(hosts, &["get", "--prefix", "", "-w", "json"]).expect_success()).unwrap()
 }
 
-/// Follows the recommendation of `recover`, and once more if that run fails. Returns the commands with their results.
-fn recover(lab: &Lab, dead: &[String]) -> Vec<Finished> {
+/// The commands that an operator has run, and the reason why their advice is wrong, if it is.
+struct Followed {
+    commands: Vec<Finished>,
+    complaint: Option<String>,
+}
+
+/// Runs the commands and makes the repairs that `recover` recommends, until all members serve. `may_fail`: some fault
+/// shows only in an attempt.
+fn follow_advice(lab: &Lab, dead: &[String], may_fail: bool) -> Followed {
     let dead: Vec<&str> = dead.iter().flat_map(|host| ["--dead", host]).collect();
-    let mut results: Vec<Finished> = Vec::new();
-    // Nothing is recommended during an election.
-    for _ in 0..4 {
+    let mut commands = Vec::new();
+    let mut repaired = Vec::new();
+    let mut since_repair = 0;
+    let mut without_advice = 0;
+
+    let complaint = loop {
         let listed = lab.etcdops(&[&["recover", "-o", "json"], &dead[..]].concat());
         let document: serde_json::Value = serde_json::from_str(&listed.stdout).unwrap_or_default();
+        let repairs = read_repairs(document["better"].as_str().unwrap_or_default());
+
         if let Some(command) = document["recommended_command"].as_str() {
-            let words = command.split(' ').skip(1).chain(["--yes", "--write-inventory"]);
-            results.push(lab.etcdops(&words.collect::<Vec<_>>()));
-            if results.len() == 2 || command.contains("--full") && results[0].code == Some(0) {
-                return results;
+            if since_repair == 2 {
+                break format!("the advice loops: {command}");
             }
+            since_repair += 1;
+
+            let words = command.split(' ').skip(1).chain(["--yes", "--write-inventory"]);
+            let result = lab.etcdops(&words.collect::<Vec<_>>());
+            let code = result.code;
+            commands.push(result);
+            match code {
+                Some(0) => {}
+                Some(2..=4) => break format!("`{command}` was refused"),
+                _ if may_fail => {}
+                _ => break format!("`{command}` failed"),
+            }
+        } else if !repairs.is_empty() {
+            if repairs.iter().all(|repair| repaired.contains(repair)) {
+                break format!("the advice loops: {repairs:?}");
+            }
+            since_repair = 0;
+
+            for &(number, repair) in &repairs {
+                lab.repair(&host(number - 1), repair);
+            }
+            repaired.extend(repairs);
         } else if listed.code == Some(0) {
-            return [results, vec![listed]].concat();
+            return Followed { commands, complaint: None };
+        } else {
+            // Nothing is recommended during an election.
+            without_advice += 1;
+            if without_advice == 4 {
+                break "nothing is recommended".to_owned();
+            }
         }
+    };
+
+    for words in [&["recover", "--plan"][..], &["recover", "--full", "--plan"]] {
+        commands.push(lab.etcdops(&[words, &dead].concat()));
     }
-    let plans = [&["recover", "--plan"][..], &["recover", "--full", "--plan"]]
-        .map(|words| lab.etcdops(&[words, &dead].concat()));
-    [results, plans.map(|plan| Finished { code: None, ..plan }).into()].concat()
+    Followed { commands, complaint: Some(complaint) }
 }
 
 /// Returns the keys whose write was acknowledged.

@@ -14,6 +14,7 @@ use etcdops::transport::{FutureReply, Transport};
 use futures_util::future::{BoxFuture, LocalBoxFuture};
 
 use crate::sim::hints::bastion::{ACCOUNT_STATE, Bastion, RUNTIME};
+use crate::support::repair::Repair;
 use crate::support::sequence::{Change, Outcome, Setup, Store, Testbed, Truth, Writes, host};
 use crate::world::World;
 
@@ -44,10 +45,14 @@ pub struct Process {
     future: LocalBoxFuture<'static, Simulated>,
 }
 
+fn release_of(minor: u8) -> Version {
+    let releases = [(3, 25), (4, 23), (5, 35), (6, 16), (7, 3)].map(|(minor, patch)| Version::new(3, minor, patch));
+    releases[usize::from(minor - 3)]
+}
+
 impl Simulation {
     pub fn new(setup: Setup, home: &Path) -> Self {
-        let version = [Version::new(3, 4, 23), Version::new(3, 5, 35), Version::new(3, 6, 16)];
-        let (world, _) = World::of(version[usize::from(setup.minor - 4)], setup.members).spare(2).build();
+        let (world, _) = World::of(release_of(setup.minor), setup.members).spare(2).build();
         world.skip_idle_time();
         world.make_dir(&host(setup.members + 1), "/var/tmp");
         if setup.past.has_auth {
@@ -143,6 +148,10 @@ impl Testbed for Simulation {
                 world.write_file(name, file, &(world.read_file(name, file).unwrap() + "ETCD_AUTH_TOKEN=broken\n"));
             }
             Change::RemoveMember => world.try_remove_member(name),
+            Change::FillDisk => world.fill_disk(name),
+            Change::Downgrade => world.install_version(name, release_of(self.setup.minor - 1)),
+            Change::Upgrade => world.install_version(name, release_of(self.setup.minor + 1)),
+            Change::SkewClock => world.skew_clock(name, 7 * 60_000),
             _ if world.writes_on(name).is_none() => {}
             Change::DamageWal => world.damage_wal(name),
             Change::RollBack => world.restore_disk_image(name, &self.image),
@@ -151,6 +160,15 @@ impl Testbed for Simulation {
                 world.start_etcd(name);
                 world.configure_force_new_cluster(name, false);
             }
+        }
+    }
+
+    fn repair(&mut self, number: usize, repair: Repair) {
+        let name = &host(number);
+        match repair {
+            Repair::FreeDisk => self.world.free_disk(name),
+            Repair::Install(minor) => self.world.install_version(name, release_of(minor)),
+            Repair::SetClock => self.world.skew_clock(name, 0),
         }
     }
 

@@ -11,6 +11,7 @@ use rustix::process::Signal;
 use tempfile::NamedTempFile;
 
 use crate::support::lab::{Bastion, Finished, Lab};
+use crate::support::repair::Repair;
 use crate::support::runs::{journal, signal};
 use crate::support::sequence::{Change, Outcome, Record, Setup, Store, Testbed, Truth, Writes, host};
 use crate::support::wait_until;
@@ -81,6 +82,9 @@ impl RealHosts {
         let version = format!("3.{}", setup.minor);
         let mut options = vec!["--members", &members, "--spare", "2", "--etcd", &version];
         options.extend(setup.past.lab_options());
+        if setup.has_small_disks {
+            options.extend(Lab::SMALL_DISKS);
+        }
         let lab = Lab::up(&options);
 
         let password = fs::read_to_string(lab.dir().join("password"));
@@ -236,8 +240,18 @@ impl Testbed for RealHosts {
                  systemctl reset-failed etcd; timeout 20 systemctl start etcd; sed -i '$d' /etc/default/etcd"
             )),
             Change::Break => run("echo ETCD_AUTH_TOKEN=broken >>/etc/default/etcd"),
+            Change::FillDisk => lab.exhaust_disk(name),
+            Change::Downgrade => lab.install_minor(name, setup.minor - 1),
+            Change::Upgrade => lab.install_minor(name, setup.minor + 1),
+            Change::SkewClock => lab.skew_clock(name),
             Change::RemoveMember => self.remove_member(name),
         }
+        self.serving = None;
+    }
+
+    fn repair(&mut self, number: usize, repair: Repair) {
+        self.lab.repair(&host(number), repair);
+        // systemd may still be retrying.
         self.serving = None;
     }
 

@@ -1,8 +1,8 @@
 //! Draws a sequence from a seed. A sequence has two or three rounds of repairs, faults and a command.
 
 use super::Change::{
-    Break, DamageWal, Disable, ForceNewCluster, Heal, Isolate, PowerOff, PowerOn, RemoveMember, Restore,
-    RestoreWithNewToken, RollBack, Start, Stop, Wipe,
+    Break, DamageWal, Disable, Downgrade, FillDisk, ForceNewCluster, Heal, Isolate, PowerOff, PowerOn, RemoveMember,
+    Restore, RestoreWithNewToken, RollBack, SkewClock, Start, Stop, Upgrade, Wipe,
 };
 use super::Event::{
     BackupTimer, DropV2Data, FollowAdvice, Mistype, On, RestoreKeys, Run, SetRetention, Traffic, Write,
@@ -49,10 +49,11 @@ pub fn seeds(default: &str) -> Vec<u64> {
 impl Sequence {
     pub fn draw(seed: u64) -> Self {
         let mut rng = SeededRng(seed);
-        let setup = Setup {
+        let mut setup = Setup {
             members: rng.pick(&[1, 2, 3, 3, 3, 3, 3, 3, 4, 5]),
             minor: rng.pick(&[4, 5, 6]),
             lists_neighbor: rng.pick(&[true, false, false, false, false, false]),
+            has_small_disks: false,
             past: Past::draw(&mut rng),
         };
         let mut generator = Generator { rng, setup, focus: 1, has_lost_site: false };
@@ -84,6 +85,13 @@ impl Sequence {
             let position = 1 + generator.below(events.len() - 1);
             events.splice(position..position, generator.delete_backups());
         }
+
+        if generator.one_in(2) {
+            let advice = events.iter().position(|event| matches!(event, FollowAdvice(_))).unwrap();
+            let position = if generator.one_in(3) { 1 + generator.below(advice) } else { advice };
+            events.splice(position..position, generator.host_fault());
+        }
+        setup.has_small_disks = events.iter().any(|event| matches!(event, On(_, FillDisk)));
         Self { setup, events }
     }
 }
@@ -256,6 +264,21 @@ impl Generator {
                 .collect(),
         };
         events.extend(self.one_in(2).then_some(On(hosts, Start)));
+        events
+    }
+
+    /// A fault that etcdops can measure, and that only the operator can repair.
+    fn host_fault(&mut self) -> Vec<Event> {
+        let size = self.setup.members;
+        let change = self.rng.pick(&[FillDisk, Downgrade, Upgrade, SkewClock]);
+        let count = self.rng.pick(&[1, size / 2 + 1, size]);
+        let mut hosts = self.hosts(size);
+        let others = hosts.split_off(count);
+
+        let mut events = vec![On(hosts.clone(), change), On(hosts, Start), Write(1)];
+        if self.one_in(2) {
+            events.push(On(others, self.rng.pick(&[Stop, Wipe])));
+        }
         events
     }
 

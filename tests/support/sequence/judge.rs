@@ -29,8 +29,14 @@ pub enum Rule {
     WriteFails,
     /// After simple faults, `recover --full` did not bring back all members.
     NotAtFullStrength,
-    /// After the last fault, two recommended commands did not bring back all members.
+    /// Some members are down, and the advice names neither a command, nor a repair, nor a decision.
     AdviceFails,
+    RecommendationRefused,
+    /// A recommended command failed, although no fault was hidden.
+    RecommendationFailed,
+    /// The advice asks again for a repair that was made, or two recommended commands after the last repair did not bring
+    /// back all members.
+    AdviceLoops,
     Crashed,
     /// A built-in runbook was refused for a mistake of its own.
     InvalidRunbook,

@@ -6,20 +6,6 @@ use std::fmt;
 use super::judge::{Case, Rule};
 use super::{Change, Event, Invocation, Outcome, Setup, Store, Testbed, Truth, Writes, host};
 
-/// The refusals after which only an operator can continue, by choosing a history, correcting the inventory, or closing
-/// a run that is not a recovery.
-const DECISIONS: [&str; 9] = [
-    "The last run found unexpected data",
-    "directories that were moved aside",
-    "the majority may be wrong",
-    "several histories",
-    "several clusters",
-    "the earlier state that was restored",
-    "cannot confirm that the cluster",
-    "which data is correct",
-    "locked by the unfinished run",
-];
-
 pub struct Violation {
     pub rule: Rule,
     /// The command that broke the rule.
@@ -33,7 +19,9 @@ impl Violation {
     /// must match too.
     pub fn resembles(&self, other: &Self) -> bool {
         let beginning = |violation: &Self| violation.evidence.chars().take(80).collect::<String>();
-        self.rule == other.rule && (self.rule != Rule::AdviceFails || beginning(self) == beginning(other))
+        let is_about_advice =
+            matches!(self.rule, Rule::AdviceFails | Rule::RecommendationRefused | Rule::RecommendationFailed);
+        self.rule == other.rule && (!is_about_advice || beginning(self) == beginning(other))
     }
 }
 
@@ -62,6 +50,8 @@ pub struct Runner<T> {
     has_lost_data: bool,
     /// There is only one history, and no fault that needs a person.
     is_simple: bool,
+    /// Some fault shows only when etcd is started.
+    pub(super) has_hidden_fault: bool,
 }
 
 impl<T: Testbed> Runner<T> {
@@ -79,6 +69,7 @@ impl<T: Testbed> Runner<T> {
             restored: BTreeSet::new(),
             has_lost_data: false,
             is_simple: !setup.lists_neighbor,
+            has_hidden_fault: false,
         }
     }
 
@@ -137,46 +128,6 @@ impl<T: Testbed> Runner<T> {
         }
     }
 
-    /// No recommended command may be refused, and two must be enough for full strength.
-    fn follow_advice(&mut self, account: usize) -> Result<(), Violation> {
-        let all = self.setup.own_hosts();
-        self.play(&[Event::Mistype(None), Event::On(all.clone(), Change::Heal), Event::On(all, Change::PowerOn)])?;
-
-        let mut evidence = "two commands were not enough".to_owned();
-        let mut needs_decision = false;
-        for followed in 0..=2 {
-            self.testbed.settle();
-            let listed = self.testbed.run(account, &["recover", "-o", "json"]).output;
-            let command =
-                listed.split_once("\"recommended_command\": \"etcdops ").and_then(|(_, rest)| rest.split('"').next());
-            let Some(line) = command else {
-                if self.testbed.truth().serving.len() >= self.setup.members {
-                    return Ok(());
-                }
-                let refusal = self.testbed.run(account, &["recover", "--full", "--plan"]).output;
-                evidence = (refusal + &listed).split_whitespace().collect::<Vec<_>>().join(" ");
-                needs_decision = DECISIONS.iter().any(|words| evidence.contains(words));
-                break;
-            };
-
-            if followed == 2 {
-                break;
-            }
-            self.run(&Invocation { account, line: line.to_owned(), ..Invocation::default() })?;
-            if matches!(self.last.code, Some(2..=4)) {
-                evidence = format!("refused: {}", self.last.output.split_whitespace().collect::<Vec<_>>().join(" "));
-                break;
-            }
-        }
-
-        if needs_decision {
-            self.transcript += "The operator must decide.\n";
-            return Ok(());
-        }
-        self.transcript += &self.testbed.run(account, &["recover", "--plan"]).output;
-        Err(self.violation(Rule::AdviceFails, "recover", evidence))
-    }
-
     pub(super) fn violation(&self, rule: Rule, line: &str, evidence: String) -> Violation {
         Violation { rule, line: line.to_owned(), evidence, transcript: self.transcript.clone() }
     }
@@ -205,7 +156,9 @@ impl<T: Testbed> Runner<T> {
             _ => {}
         }
         self.is_simple &= !change.restores()
-            && !matches!(change, Change::Break | Change::Isolate | Change::ForceNewCluster | Change::RemoveMember);
+            && !change.needs_repair()
+            && !matches!(change, Change::Isolate | Change::ForceNewCluster | Change::RemoveMember);
+        self.has_hidden_fault |= change == Change::Break;
     }
 
     /// `None`: there is no run to abandon.

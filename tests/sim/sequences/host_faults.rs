@@ -1,0 +1,47 @@
+//! The advice for faults that only the operator can repair.
+
+use super::cases::play;
+use crate::support::repair::{Repair, read_repairs};
+use crate::support::sequence::Change::{Downgrade, FillDisk, SkewClock, Start, Upgrade, Wipe};
+use crate::support::sequence::Event::{FollowAdvice, On, Write};
+use crate::support::sequence::{Event, Setup, Writes};
+
+/// Follows the advice after these faults, which must ask for this repair and lead to three members with all writes.
+fn assert_repaired(faults: &[Event], repair: &str) {
+    play(Setup { minor: 5, ..Setup::THREE }, &[()], |cluster, ()| {
+        cluster.given(faults);
+
+        cluster.given(&[FollowAdvice(0)]);
+
+        cluster.assert_serves_all_but(3, &Writes::new());
+        assert!(cluster.transcript.contains(&format!("The operator repairs {repair}")), "{}", cluster.transcript);
+    });
+}
+
+#[test]
+fn all_disks_are_full() {
+    assert_repaired(&[Write(2), On(vec![1, 2, 3], FillDisk), On(vec![1, 2, 3], Start)], "etcd-1: FreeDisk");
+}
+
+#[test]
+fn all_binaries_are_too_old() {
+    assert_repaired(&[Write(2), On(vec![1, 2, 3], Downgrade), On(vec![1, 2, 3], Start)], "etcd-1: Install(5)");
+}
+
+#[test]
+fn only_the_upgraded_member_survives() {
+    assert_repaired(&[On(vec![1], Upgrade), On(vec![1], Start), Write(2), On(vec![2, 3], Wipe)], "etcd-2: Install(6)");
+}
+
+#[test]
+fn all_data_is_lost_and_a_clock_is_wrong() {
+    assert_repaired(&[On(vec![2], SkewClock), On(vec![1, 2, 3], Wipe)], "etcd-2: SetClock");
+}
+
+#[test]
+fn only_the_named_hosts_are_repaired() {
+    let advice = "The disk of etcd-3 is full. Install etcd 3.6 on etcd-1,\n etcd-2, then run: etcdops start etcd-4\n\
+                  Synchronize the clock of etcd-4 (7m ahead) and etcd-5 (1s behind). Check etcd-1.";
+    let expected = [(1, Repair::Install(6)), (2, Repair::Install(6)), (4, Repair::SetClock), (5, Repair::SetClock)];
+    assert_eq!(read_repairs(advice), expected);
+}

@@ -1,0 +1,119 @@
+//! An operator who does what `recover` says, and nothing else.
+
+use serde_json::Value;
+
+use super::judge::Rule;
+use super::{Change, Event, Invocation, Runner, Testbed, Violation, host};
+use crate::support::repair::{Repair, read_repairs};
+
+/// The refusals after which only an operator can continue, by choosing a history, correcting the inventory, or closing
+/// a run that is not a recovery.
+const DECISIONS: [&str; 9] = [
+    "The last run found unexpected data",
+    "directories that were moved aside",
+    "the majority may be wrong",
+    "several histories",
+    "several clusters",
+    "the earlier state that was restored",
+    "cannot confirm that the cluster",
+    "which data is correct",
+    "locked by the unfinished run",
+];
+
+/// The number of recommended commands that may follow the last fault or repair.
+const MAX_COMMANDS: usize = 2;
+
+enum Advice {
+    Run(String),
+    Repair(Vec<(usize, Repair)>),
+    Decide,
+    AtFullStrength,
+    /// The output, which names no next step.
+    Missing(String),
+}
+
+impl<T: Testbed> Runner<T> {
+    /// Follows the advice until all members serve, or the operator must decide.
+    pub(super) fn follow_advice(&mut self, account: usize) -> Result<(), Violation> {
+        let all = self.setup.own_hosts();
+        self.play(&[Event::Mistype(None), Event::On(all.clone(), Change::Heal), Event::On(all, Change::PowerOn)])?;
+
+        let mut repaired = Vec::new();
+        let mut commands = 0;
+        loop {
+            match self.read_advice(account) {
+                Advice::AtFullStrength => return Ok(()),
+                Advice::Decide => {
+                    self.transcript += "The operator must decide.\n";
+                    return Ok(());
+                }
+                Advice::Missing(output) => return Err(self.blame_advice(account, Rule::AdviceFails, output)),
+                Advice::Run(line) if commands == MAX_COMMANDS => {
+                    return Err(self.blame_advice(account, Rule::AdviceLoops, format!("once more: {line}")));
+                }
+                Advice::Run(line) => {
+                    commands += 1;
+                    self.run_recommendation(account, line)?;
+                }
+                Advice::Repair(repairs) if repairs.iter().all(|repair| repaired.contains(repair)) => {
+                    return Err(self.blame_advice(account, Rule::AdviceLoops, format!("once more: {repairs:?}")));
+                }
+                Advice::Repair(repairs) => {
+                    commands = 0;
+                    for &(number, repair) in &repairs {
+                        self.transcript += &format!("The operator repairs {}: {repair:?}\n", host(number));
+                        self.testbed.repair(number, repair);
+                    }
+                    repaired.extend(repairs);
+                }
+            }
+        }
+    }
+
+    fn read_advice(&mut self, account: usize) -> Advice {
+        self.testbed.settle();
+        let listed = self.testbed.run(account, &["recover", "-o", "json"]).output;
+        let json = listed.find('{').map_or("", |start| &listed[start..]);
+        let document: Value =
+            serde_json::Deserializer::from_str(json).into_iter().next().and_then(Result::ok).unwrap_or_default();
+
+        if let Some(line) = document["recommended_command"].as_str().and_then(|line| line.strip_prefix("etcdops ")) {
+            return Advice::Run(line.to_owned());
+        }
+        if self.testbed.truth().serving.len() >= self.setup.members {
+            return Advice::AtFullStrength;
+        }
+
+        let repairs = read_repairs(document["better"].as_str().unwrap_or_default());
+        if !repairs.is_empty() {
+            return Advice::Repair(repairs);
+        }
+
+        let refusal = self.testbed.run(account, &["recover", "--full", "--plan"]).output;
+        let output = join_words(&(refusal + &listed));
+        if DECISIONS.iter().any(|words| output.contains(words)) { Advice::Decide } else { Advice::Missing(output) }
+    }
+
+    fn run_recommendation(&mut self, account: usize, line: String) -> Result<(), Violation> {
+        self.run(&Invocation { account, line, ..Invocation::default() })?;
+
+        let rule = match self.last.code {
+            Some(0) => return Ok(()),
+            Some(2..=4) => Rule::RecommendationRefused,
+            _ if self.has_hidden_fault => return Ok(()),
+            _ => Rule::RecommendationFailed,
+        };
+        let output = &self.last.output;
+        let error = join_words(output.find("error: ").map_or(output, |start| &output[start..]));
+        Err(self.blame_advice(account, rule, error))
+    }
+
+    fn blame_advice(&mut self, account: usize, rule: Rule, evidence: String) -> Violation {
+        self.transcript += &self.testbed.run(account, &["recover", "--plan"]).output;
+        self.violation(rule, "recover", evidence)
+    }
+}
+
+fn join_words(text: &str) -> String {
+    text.split_whitespace().collect::<Vec<_>>().join(" ")
+}
