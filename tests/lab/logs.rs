@@ -87,7 +87,7 @@ fn logs_are_read_and_followed_in_files_and_in_the_journal() {
 
     // etcd's last lines are in that file too, and not in the journal.
     configured(&lab, "etcd-2", &format!("{to_file}\\nEnvironment=DAEMON_ARGS=--unheard-of"));
-    let reason = "a flag that this etcd version does not support";
+    let reason = "a flag that the installed etcd did not support";
     wait_until("health shows the cause", || {
         let told = lab.etcdops(&["health"]).stdout;
         told.split_whitespace().collect::<Vec<_>>().join(" ").contains(reason)

@@ -14,10 +14,10 @@ use crate::base::duration::Span;
 use crate::base::files::read_private_secret;
 use crate::base::humanize::format_count;
 use crate::cluster::host::{ClusterConfig, Host, Shell};
-use crate::cluster::observed::{LastKnownState, MemberHealth, Observed};
+use crate::cluster::observed::{CauseKind, LastKnownState, MemberHealth, Observed};
 use crate::cluster::tls;
 use crate::host::misplaced::{Homes, Wrong};
-use crate::host::service::{Absence, ServiceState};
+use crate::host::service::{Absence, ServiceState, WrongClock};
 use crate::observe::{self, Depth};
 use crate::op::{self, CallError, Query};
 use crate::procedures::health::examine::{Request, examine};
@@ -38,6 +38,13 @@ pub(super) async fn run(context: &Context) -> Result<Exit, Failure> {
         Err(_) if found.iter().any(|one| one.verdict == CheckVerdict::Wrong) => {}
         Err(failure) => found.push(finding("here", "connect", CheckVerdict::Wrong, failure.one_line())),
     }
+    // A renewal does not help against a wrong clock.
+    let is_own_error =
+        |one: &Finding, what: &str| one.place == "here" && one.what == what && one.verdict == CheckVerdict::Wrong;
+    if found.iter().any(|one| is_own_error(one, "clock")) {
+        found.retain(|one| !is_own_error(one, "certificates"));
+    }
+
     found.extend(backups::copies(&settings.cluster).await);
     let written = WrittenHosts::read(settings.file.as_ref(), &settings.cluster.name);
     for one in &mut found {
@@ -166,8 +173,19 @@ async fn check_hosts(cluster: &ClusterConfig, transport: &dyn Transport, timeout
     found.extend(wrong);
     found.extend(peers::missing_lines(cluster, &observed, &services));
 
+    let inspected = cluster.hosts.iter().zip(&services);
+    let clocks =
+        WrongClock::find_on(inspected.filter_map(|(host, service)| Some((host.name.as_str(), service.as_deref()?))));
+    found.extend(clocks.iter().flat_map(report_clock));
+
     for state in &observed.members {
         let place = state.host.as_ref().unwrap_or(&state.endpoint);
+        let is_tls_error = state.cause.as_ref().is_some_and(|cause| cause.kind == CauseKind::Tls);
+        if is_tls_error && clocks.iter().any(|clock| clock.breaks_tls_with(place)) {
+            found.push(finding(place, "etcd", CheckVerdict::Warning, "not checked: a wrong clock makes TLS fail"));
+            continue;
+        }
+
         found.push(match (state.standing, &state.cause) {
             (MemberHealth::Healthy, _) => finding(place, "etcd", CheckVerdict::Ok, &state.endpoint),
             (_, Some(cause)) if is_unlisted_and_up(cluster, state) => {
@@ -185,6 +203,15 @@ async fn check_hosts(cluster: &ClusterConfig, transport: &dyn Transport, timeout
         host.unwrap_or(usize::MAX)
     });
     found
+}
+
+fn report_clock(clock: &WrongClock) -> Vec<Finding> {
+    let verdict = if clock.breaks_tls { CheckVerdict::Wrong } else { CheckVerdict::Warning };
+    let mut places = clock.hosts();
+    if places.is_empty() {
+        places.push("here".to_owned());
+    }
+    places.iter().map(|place| finding(place, "clock", verdict, clock.describe())).collect()
 }
 
 async fn check_pod_access(pod: &Host, transport: &dyn Transport, timeout: Span) -> Finding {

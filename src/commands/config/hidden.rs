@@ -28,16 +28,6 @@ pub(super) fn findings(examined: &Examined) -> Vec<Finding> {
         found.extend(hosts.map(|host| finding(host, result.check.subject(), CheckVerdict::Warning, &text)));
     }
 
-    for result in &report.results {
-        if let Outcome::Failed(problem) = &result.outcome
-            && matches!(problem.code, Code::ClockSkew | Code::ClockBreaksTls)
-        {
-            let verdict = if problem.code == Code::ClockSkew { CheckVerdict::Warning } else { CheckVerdict::Wrong };
-            let place = result.hosts.first().map_or("here", String::as_str);
-            found.push(finding(place, "clock", verdict, &problem.text));
-        }
-    }
-
     let disabled = report.problems().filter(|problem| problem.code == Code::AuthenticationDisabled);
     found.extend(disabled.map(|problem| finding("here", "login", CheckVerdict::Warning, &problem.text)));
     for problem in report.problems().filter(|problem| problem.code == Code::GrpcProxy) {

@@ -161,6 +161,11 @@ impl WrongClock {
         self.hosts.iter().map(|(host, _)| host.clone()).collect()
     }
 
+    /// Whether it makes the connections from this machine to the member on `host` fail.
+    pub fn breaks_tls_with(&self, host: &str) -> bool {
+        self.breaks_tls && (self.hosts.is_empty() || self.hosts.iter().any(|(wrong, _)| wrong == host))
+    }
+
     /// The error that all hosts share.
     fn common_error(&self) -> Option<&str> {
         let (_, first) = self.hosts.first()?;

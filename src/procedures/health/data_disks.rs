@@ -10,6 +10,9 @@ use crate::findings::{Check, CheckResult, Gap, Outcome};
 use crate::host::service::{Repair, RepairAdvice, ServiceState, Volume, suggest_deleting_leftovers};
 use crate::step::explain::find_repair_of_member;
 
+/// Fewer bytes from snapshot transfers are not worth an alert.
+const MIN_SNAPSHOT_LEFTOVERS: u64 = 1 << 20;
+
 /// Checks the data and WAL disks of each host.
 pub fn check(cluster: &ClusterConfig, observed: &Observed, hosts: &[UnitOnHost]) -> Vec<CheckResult> {
     let mut results = Vec::new();
@@ -22,7 +25,7 @@ pub fn check(cluster: &ClusterConfig, observed: &Observed, hosts: &[UnitOnHost])
             results.push(not_checked(Gap::NotRequested(reason.to_owned())));
         } else if let Some(volume) = volumes.iter().find(|volume| volume.is_nearly_full()) {
             nearly_full.push((host.as_str(), volume.clone()));
-        } else if let Some(volume) = volumes.iter().find(|volume| !volume.leftovers.is_empty()) {
+        } else if let Some(volume) = volumes.iter().find(|volume| has_notable_leftovers(service, volume)) {
             results.push(report_leftovers(host, service, volume));
         } else if service.storage.data_disk.is_some() {
             results.push(CheckResult::of_host(Check::DiskSpace, host, Outcome::Passed));
@@ -82,6 +85,11 @@ fn report_unsafe_restarts(units: &[&UnitOnHost]) -> Vec<CheckResult> {
         results.push(CheckResult { check: Check::DiskSpace, ..CheckResult::failed(advice.hosts, problem) });
     }
     results
+}
+
+fn has_notable_leftovers(service: &ServiceState, volume: &Volume) -> bool {
+    let has_failed_defragmentation = !volume.leftovers.is_empty() && !service.storage.defrag_leftovers.is_empty();
+    has_failed_defragmentation || volume.leftover_bytes() >= MIN_SNAPSHOT_LEFTOVERS
 }
 
 fn report_leftovers(host: &str, service: &ServiceState, volume: &Volume) -> CheckResult {

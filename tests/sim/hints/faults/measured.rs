@@ -177,6 +177,19 @@ fn reset_clocks_outrank_certificates_and_recoveries() {
 }
 
 #[test]
+fn this_machine_is_named_if_all_hosts_agree_with_each_other() {
+    in_child(|home| {
+        let site = Site::new(home);
+        site.apply(&[&ALL[..], &["etcd-4"]].concat(), |world, host| world.skew_clock(host, -3_600_000));
+        for command in ["health", "config check"] {
+            let (exit, output) = site.run(command);
+            assert!(output.contains("The clock of this machine is 60 minutes ahead"), "{command}: {output}");
+            assert_eq!(exit, Exit::Done, "{command}: {output}");
+        }
+    });
+}
+
+#[test]
 fn a_start_that_would_stop_all_writes_is_refused_with_the_file_and_the_value() {
     in_child(|home| {
         let site = Site::new(home);
