@@ -12,9 +12,16 @@ pub(super) enum TourCommand {
     Plain(&'static str),
     /// It shows a plan and asks, so an unattended tour adds `--yes`.
     Confirmed(&'static str),
+    /// It reports a broken cluster, also through its exit code. The tour pauses, so that the report can be read.
+    Diagnosis(&'static str),
+    /// It asks more than `--yes` answers, so an unattended tour runs other commands instead.
+    Guided {
+        line: &'static str,
+        unattended: &'static [TourCommand],
+    },
 }
 
-use TourCommand::{Confirmed, Plain};
+use TourCommand::{Confirmed, Diagnosis, Guided, Plain};
 
 pub(super) const STOPS: [Stop; 6] = [
     Stop {
@@ -31,11 +38,15 @@ pub(super) const STOPS: [Stop; 6] = [
     },
     Stop {
         title: "Replace a dead host",
-        introduction: "etcd-3 loses power, and the other two members keep serving. \
+        introduction: "etcd-3 loses power, and `health` shows that the other two members keep serving. \
             `replace-member` takes a backup, removes etcd-3, and adds a member on the spare host etcd-4.",
         commands: &[
             Plain("playground break dead-host etcd-3"),
-            Confirmed("replace-member etcd-3 --host etcd-4 --write-inventory"),
+            Diagnosis("health --timeout 30s"),
+            Guided {
+                line: "replace-member etcd-3 --host etcd-4",
+                unattended: &[Confirmed("replace-member etcd-3 --host etcd-4 --write-inventory")],
+            },
         ],
     },
     Stop {
@@ -47,19 +58,23 @@ pub(super) const STOPS: [Stop; 6] = [
     Stop {
         title: "Recover from quorum loss",
         introduction: "etcd-2 and etcd-4 lose power, so etcd-1 cannot elect a leader. \
-            You declare them dead, rebuild the cluster from etcd-1 and two spare hosts, and take a new backup.",
+            `recover` lists your options: choose the first, which rebuilds the cluster from etcd-1 and two spare hosts.",
         commands: &[
             Plain("playground break lost-quorum"),
-            Confirmed(
-                "recover --force-new-cluster etcd-1 --dead etcd-2 --dead etcd-4 --hosts etcd-1,etcd-5,etcd-6 --write-inventory",
-            ),
-            Confirmed("backup"),
+            Diagnosis("health --timeout 30s"),
+            Guided {
+                line: "recover",
+                unattended: &[
+                    Plain("recover --plan"),
+                    Confirmed("recover --full --dead etcd-2 --dead etcd-4 --write-inventory"),
+                ],
+            },
         ],
     },
     Stop {
         title: "Restore a backup",
-        introduction: "Every member loses its data directory. \
+        introduction: "You take a backup, and then every member loses its data directory. \
             `recover` restores the newest verified backup on all of them, and says beforehand which writes that loses.",
-        commands: &[Plain("playground break lost-data"), Confirmed("recover --from-backup")],
+        commands: &[Confirmed("backup"), Plain("playground break lost-data"), Confirmed("recover --from-backup")],
     },
 ];

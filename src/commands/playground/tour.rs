@@ -127,7 +127,11 @@ impl Tour<'_> {
             return Ok(Next::Leave);
         }
 
-        for command in stop.commands {
+        self.run_commands(stop.commands).await
+    }
+
+    async fn run_commands(&mut self, commands: &[TourCommand]) -> Result<Next, Failure> {
+        for command in commands {
             if self.run_command(command).await? == Next::Leave {
                 return Ok(Next::Leave);
             }
@@ -141,30 +145,46 @@ impl Tour<'_> {
         }
 
         let prompt = Prompt::new(&self.launcher.context.ui);
-        match prompt.text("Press Enter to run it, or type q to leave: ").await {
+        match prompt.text("Press Enter to continue, or type q to leave: ").await {
             Ok(Some(answer)) if matches!(answer.trim(), "" | "y" | "yes") => Next::Continue,
             _ => Next::Leave,
         }
     }
 
     async fn run_command(&mut self, command: &TourCommand) -> Result<Next, Failure> {
-        let ui = &self.launcher.context.ui;
-        let line = match command {
-            TourCommand::Confirmed(line) if self.is_unattended => format!("{line} --yes"),
-            TourCommand::Confirmed(line) | TourCommand::Plain(line) => (*line).to_owned(),
-        };
-        if matches!(command, TourCommand::Confirmed(_)) {
-            let marked = write_private(&self.launcher.root.join(TOURED_FILE), b"");
-            marked.map_err(|error| Failure::from_error(Exit::Refused, &error))?;
+        match *command {
+            TourCommand::Plain(line) => self.launch(line, &[Exit::Done]).await,
+            TourCommand::Confirmed(line) if self.is_unattended => self.launch_change(&format!("{line} --yes")).await,
+            TourCommand::Guided { unattended, .. } if self.is_unattended => {
+                Box::pin(self.run_commands(unattended)).await
+            }
+            TourCommand::Confirmed(line) | TourCommand::Guided { line, .. } => self.launch_change(line).await,
+            TourCommand::Diagnosis(line) => {
+                if self.launch(line, &[Exit::Degraded, Exit::NoQuorum, Exit::Unknown]).await? == Next::Leave {
+                    return Ok(Next::Leave);
+                }
+                Ok(self.ask_to_continue().await)
+            }
         }
+    }
 
-        ui.data(&format!("\n{}", wrap("$ ", &self.launcher.describe(&line), ui.command_width())));
-        let status = self.launcher.run(&line).await.map_err(|error| Failure::from_error(Exit::Failed, &error))?;
+    async fn launch_change(&mut self, line: &str) -> Result<Next, Failure> {
+        let marked = write_private(&self.launcher.root.join(TOURED_FILE), b"");
+        marked.map_err(|error| Failure::from_error(Exit::Refused, &error))?;
+        self.launch(line, &[Exit::Done]).await
+    }
 
-        if self.was_interrupted() || status.code() == Some(Exit::Declined.code().into()) {
+    /// Shows and runs a command, which must exit with one of the `expected` codes.
+    async fn launch(&mut self, line: &str, expected: &[Exit]) -> Result<Next, Failure> {
+        let ui = &self.launcher.context.ui;
+        ui.data(&format!("\n{}", wrap("$ ", &self.launcher.describe(line), ui.command_width())));
+        let status = self.launcher.run(line).await.map_err(|error| Failure::from_error(Exit::Failed, &error))?;
+        let has_exited_with = |exit: &Exit| status.code() == Some(exit.code().into());
+
+        if self.was_interrupted() || has_exited_with(&Exit::Declined) {
             return Ok(Next::Leave);
         }
-        if !status.success() {
+        if !expected.iter().any(has_exited_with) {
             return Err(Failure::new(Exit::Failed, "the tour cannot continue, because this command failed")
                 .hint("to start over with a new playground: etcdops playground tour"));
         }

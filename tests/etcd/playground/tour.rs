@@ -4,9 +4,10 @@ use std::path::Path;
 
 use super::Play;
 use crate::support::cli::Cli;
-use crate::support::terminal::{PROCEED, Terminal, keys};
+use crate::support::terminal::{MENU, PROCEED, TYPE_NAME, Terminal, keys};
 
 const CONTINUE: &str = "or type q to leave: ";
+const UPDATE: &str = "[Y/n] ";
 
 fn unprivileged(version: &str) -> Play {
     let play = Play { cli: Cli::unprivileged() };
@@ -25,6 +26,9 @@ fn passes_unattended(version: &str) {
     let tour = play.line("playground tour --yes").code(0);
 
     assert_eq!(tour.stdout.matches("The cluster has 100 keys, as at the start").count(), 6, "{tour:?}");
+    for verdict in ["playground is degraded", "playground has no quorum:"] {
+        assert!(tour.stdout.contains(verdict), "{tour:?}");
+    }
     for number in [1, 5, 6] {
         assert_eq!(play.read_keys(number), sample, "etcd-{number}");
     }
@@ -61,8 +65,45 @@ fn passes_on_3_6() {
 
 fn start_in_terminal(play: &Play) -> Terminal {
     let mut shell = play.cli.command_at(Path::new("/bin/sh"));
+    shell.env("COLUMNS", "80");
     shell.args(["-c", r#"trap : INT; ./etcdops playground tour; echo "code=$?.""#]);
     Terminal::with_columns(shell, 80)
+}
+
+#[test]
+fn the_guided_tour_shows_the_damage_and_the_menu_of_recover() {
+    let play = unprivileged("3.5.35");
+    let sample = play.read_keys(1);
+    let (enter, yes, name) = (keys(""), keys("y"), keys("playground"));
+    let stops: [&[(&str, &str)]; 6] = [
+        &[],
+        &[(PROCEED, &yes), ("playground debug-log off", ""), (PROCEED, &yes)],
+        &[("playground is degraded", ""), (CONTINUE, &enter), (PROCEED, &yes), (UPDATE, &enter)],
+        &[(PROCEED, &yes)],
+        &[("playground has no quorum", ""), (CONTINUE, &enter), (MENU, &enter), (TYPE_NAME, &name), (UPDATE, &enter)],
+        &[(TYPE_NAME, &name)],
+    ];
+
+    let mut terminal = start_in_terminal(&play);
+    let mut shown = String::new();
+    for (questions, number) in stops.into_iter().zip(1..) {
+        // An answered question is drawn once more, so other text must separate two equal ones.
+        shown += &terminal.wait_for_text(&format!("Stop {number} of 6"));
+        shown += &terminal.wait_for_text(CONTINUE);
+        terminal.send(&enter);
+        for (question, answer) in questions {
+            shown += &terminal.wait_for_text(question);
+            terminal.send(answer);
+        }
+    }
+    shown += &terminal.wait_for_exit(0);
+
+    let commands: Vec<&str> = shown.lines().filter(|line| line.starts_with("$ ")).collect();
+    assert!(commands.len() > 10 && commands.iter().all(|line| !line.trim_end().ends_with('\\')), "{commands:#?}");
+    assert!(!shown.contains("endpoints: ["), "{shown}");
+    for number in [1, 5, 6] {
+        assert_eq!(play.read_keys(number), sample, "etcd-{number}");
+    }
 }
 
 #[test]
