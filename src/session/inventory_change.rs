@@ -6,6 +6,7 @@ use futures_util::future::join_all;
 
 use super::settings::Settings;
 use super::{Context, Exit, Failure, runs};
+use crate::base::diff::diff_lines;
 use crate::base::duration::Span;
 use crate::base::files::{can_replace, replace};
 use crate::base::hint::etcdops;
@@ -158,9 +159,12 @@ async fn save(
 ) -> Result<Option<NextStep>, Failure> {
     let ui = &context.ui;
     let is_writable = can_replace(Path::new(file));
-    // After a run without changes, the plan has not said what the inventory lacks.
-    if update != UpdateMode::Ask || ui.options.verbose > 0 || !plan.changes_anything() || !is_writable {
+    if !is_writable {
+        // The operator applies this diff, and needs its context for that.
         ui.eprint(&format!("\n{}", edit::diff(file, text, edited)));
+    } else if update != UpdateMode::Ask || ui.options.verbose > 0 || !plan.changes_anything() {
+        // A plan with changes has already said what the inventory lacks.
+        ui.eprint(&format!("\nChanges to the inventory:\n{}", diff_lines(text, edited).join("\n")));
     }
 
     let (advice, command) = if is_writable {

@@ -123,6 +123,7 @@ fn the_change_is_shown_after_every_way_and_written_only_where_asked() {
     let add = ["run", "add-member", "--set", "host=etcd-4", "--set", "take_backup=false", "--yes"];
     let shown = run(&[&add[..], &["--write-inventory"]].concat());
     assert!(shown.stderr.contains("Updated "), "{}", shown.stderr);
+    assert!(changed(&shown.stderr, '+', &client) && !shown.stderr.contains("hosts:\n"), "{}", shown.stderr);
     assert!(world.endpoints().contains(&client), "{}", world.endpoints());
 
     // Nothing about members: nothing to write.
