@@ -152,7 +152,6 @@ pub async fn run(context: &Context, args: &InitArgs) -> Result<Context, Failure>
         draft.hosts.insert(0, HostLine { name, ..HostLine::default() });
     }
 
-    draft.comments.extend(problems::of_ssh(&found).iter().map(problems::SharedFailure::text));
     draft.freezes = agents::suggest_freezes(&found);
     draft.remove_wrong_defaults(&found);
     Box::pin(defaults::remove_unused_login(context, &mut draft)).await?;

@@ -68,7 +68,7 @@ fn init_asks_for_everything_that_is_missing() {
     init.wait_for_text("code=");
 
     let text = fs::read_to_string(inventory(&cli)).unwrap();
-    assert_eq!(text.matches("cannot connect over SSH").count(), 1, "{text}");
+    assert!(shown.contains("cannot connect over SSH") && !text.contains("cannot connect"), "{shown}\n{text}");
     let key = cli.dir("home").join("pki/client.key").display().to_string();
     assert!(text.contains("  prod:\n") && text.contains(&key) && !text.contains("http://"), "{text}");
     let _ = cli.run(["members"]).code(0).stdout_contains(&["e1", "e2"]);

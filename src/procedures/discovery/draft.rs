@@ -47,7 +47,7 @@ pub(crate) struct ClusterDraft {
     pub(crate) hosts: Vec<HostLine>,
     /// The host that is this machine.
     pub(crate) local: Option<LocalHost>,
-    /// Problems that were found, written as comments.
+    /// Limits of the written values, as comments. A failed connection is only reported, because it may work next time.
     pub(crate) comments: Vec<String>,
     /// Written as comments, because the operator must decide which commands run on the hosts.
     pub(crate) freezes: Vec<FreezeSuggestion>,
@@ -311,7 +311,7 @@ mod tests {
             tls: TlsFiles { ca: Some("/etc/my certs/ca.crt".into()), ..TlsFiles::default() },
             ssh_user: Some("root".to_owned()),
             unit: Some(ServiceName::Unit("etcd3".to_owned())),
-            comments: vec!["cannot connect\napi: [\rbroken".to_owned()],
+            comments: vec!["no CA\napi: [\rbroken".to_owned()],
             hosts: vec![HostLine {
                 name: "etcd-9".to_owned(),
                 keys: vec![("peer_url", "https://etcd-9:2380".to_owned())],
