@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use etcdops::cluster::host::ClusterConfig;
 use etcdops::cluster::version::Version;
 use etcdops::engine::plan::request::Refusal;
 use etcdops::engine::plan::types::Plan;
@@ -65,6 +66,10 @@ fn planned(size: usize, down: &[&str], runbook: &str, parameters: Value) -> Resu
     for host in down {
         world.destroy_host(host);
     }
+    planned_in(&world, &cluster, runbook, parameters)
+}
+
+fn planned_in(world: &World, cluster: &ClusterConfig, runbook: &str, parameters: Value) -> Result<Plan, Vec<Refusal>> {
     let catalogue = Catalogue::embedded();
     let includes =
         |name: &str| catalogue.load(name).map(|found| found.runbook.clone()).map_err(|reason| reason.to_string());
@@ -73,8 +78,7 @@ fn planned(size: usize, down: &[&str], runbook: &str, parameters: Value) -> Resu
         Err(_) => ("mine", serde_yaml::from_str(runbook).unwrap()),
     };
     let parameters: BTreeMap<String, Value> = serde_json::from_value(parameters).unwrap();
-    Job { name, runbook: &runbook, includes: &includes, cluster: &cluster, parameters: &parameters, dead: &[] }
-        .plan(&world, 1)
+    Job { name, runbook: &runbook, includes: &includes, cluster, parameters: &parameters, dead: &[] }.plan(world, 1)
 }
 
 fn own(size: usize, text: &str) -> Plan {
@@ -172,6 +176,27 @@ fn at_once_is_suggested_only_if_it_keeps_quorum() {
     }
 }
 
+fn render_refusals(runbook: &str, refusals: &[Refusal]) -> String {
+    let failure = failure_from_refusals(runbook, refusals);
+    let (ui, captured) = Ui::captured(OutputOptions::default(), Screen::plain(80));
+    let hint = failure.hint_text();
+    ui.error(ErrorView { what: &failure.message, causes: &failure.causes, hint: hint.as_deref(), exhibit: None });
+    captured.talk()
+}
+
+/// A fact finds the failure in the first runbook, and a step in the second.
+#[test]
+fn an_inaccessible_host() {
+    let (world, cluster) = World::of(Version::new(3, 5, 35), 3).build();
+    world.allow_sudo("etcd-2", false);
+
+    let screens = ["debug-log-on", "start"].map(|runbook| {
+        let refusals = planned_in(&world, &cluster, runbook, json!({ "hosts": "etcd-2" })).unwrap_err();
+        render_refusals(runbook, &refusals)
+    });
+    insta::assert_snapshot!(screens.join("\n"));
+}
+
 #[test]
 fn refusals() {
     let unsafe_restart = "{title: Restart, steps: [{id: restart, hosts: etcd-1, do: {service.restart: {}}}]}";
@@ -186,12 +211,8 @@ fn refusals() {
     ];
     let screens = cases.map(|(label, down, runbook, parameters)| {
         let refusals = planned(3, down, runbook, parameters).unwrap_err();
-        let failure = failure_from_refusals(if runbook == unsafe_restart { "mine" } else { runbook }, &refusals);
-        let (ui, captured) = Ui::captured(OutputOptions::default(), Screen::plain(80));
-        let hint = failure.hint_text();
-        let hint = hint.as_deref();
-        ui.error(ErrorView { what: &failure.message, causes: &failure.causes, hint, exhibit: None });
-        format!("# {label}\n{}", captured.talk())
+        let name = if runbook == unsafe_restart { "mine" } else { runbook };
+        format!("# {label}\n{}", render_refusals(name, &refusals))
     });
     insta::assert_snapshot!(screens.join("\n"));
 }

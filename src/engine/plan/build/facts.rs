@@ -193,7 +193,16 @@ impl Builder<'_> {
         let named = self.eval_entry(&fact.action, scope)?;
         let action = registry::build_action(&named)?;
         let context = self.context(host, "facts");
-        self.observations.try_evaluate(|observations| action.probe(&context, None, observations)).transpose()
+        let output = self.observations.try_evaluate(|observations| action.probe(&context, None, observations));
+
+        // Which query has failed first says nothing if the whole host is inaccessible.
+        if let Some(Err(NotDone::Unknown(_))) = &output
+            && let Some(host) = host
+            && let Some(Err(error)) = self.service(host)
+        {
+            return Err(NotDone::Unknown(format!("failed to access {host}: {}", error.message)));
+        }
+        output.transpose()
     }
 }
 
