@@ -19,8 +19,28 @@ pub const LIST: &str = "etcdops/backups/v1";
 /// Of `backups prune -o json`.
 const PRUNE: &str = "etcdops/prune/v1";
 
-/// One row for each backup. On a narrow terminal some columns are left out: `backups show` has them too.
+/// Whether the column `VERIFIED` explains its result.
+#[derive(Clone, Copy)]
+enum Detail {
+    Full,
+    Brief,
+}
+
+/// One line for each backup. A narrow terminal loses details and columns, which `backups show` has too.
 pub fn table<'b>(ui: &Ui, backups: impl IntoIterator<Item = &'b StoredBackup>, now: jiff::Timestamp) -> String {
+    let backups: Vec<&StoredBackup> = backups.into_iter().collect();
+    let columns = ui.screen.data_columns;
+
+    let mut table = build_table(&backups, now, Detail::Full).fitted(columns, &["ETCD"]);
+    if !table.fits(columns) {
+        table = build_table(&backups, now, Detail::Brief).fitted(columns, &["ETCD", "KEYS", "SIZE", "AGE"]);
+    }
+
+    // A line that is still too long is easier to scan than a block for each backup.
+    table.render(ui.paint(), None)
+}
+
+fn build_table(backups: &[&StoredBackup], now: jiff::Timestamp, detail: Detail) -> Table {
     let mut table = Table::new([
         Column::Name("BACKUP"),
         Column::Name("AGE"),
@@ -29,7 +49,7 @@ pub fn table<'b>(ui: &Ui, backups: impl IntoIterator<Item = &'b StoredBackup>, n
         Column::Number("SIZE"),
         Column::Name("ETCD"),
         Column::Name("TYPE"),
-        Column::Prose("VERIFIED"),
+        Column::Name("VERIFIED"),
     ]);
 
     for backup in backups {
@@ -47,12 +67,10 @@ pub fn table<'b>(ui: &Ui, backups: impl IntoIterator<Item = &'b StoredBackup>, n
                 Some(_) => format!("{}, encrypted", how(manifest)),
                 None => how(manifest),
             }),
-            verified(manifest),
+            summarize_verification(manifest, detail),
         ]);
     }
-
-    let columns = ui.screen.data_columns;
-    table.fitted(columns, &["ETCD", "REVISION", "TYPE"]).render(ui.paint(), columns)
+    table
 }
 
 /// One table for each cluster ID. Returns `None` unless there are several.
@@ -86,24 +104,24 @@ fn how(manifest: &Manifest) -> String {
     description.to_owned()
 }
 
-fn verified(manifest: &Manifest) -> Cell {
-    if let Some(damage) = &manifest.damage {
-        return Cell::toned(format!("DAMAGED: {damage}"), Tone::Bad);
-    }
-    if manifest.is_suspect() {
-        return Cell::toned(
-            format!("{}: taken {}", manifest.mark().to_uppercase(), manifest.occasion()),
-            Tone::Warning,
-        );
-    }
-    match &manifest.verified {
-        None => Cell::toned("no", Tone::Warning),
-        Some(verification) => match &verification.boot {
-            Some(BootVerification::Booted { version, .. }) => {
-                Cell::toned(format!("yes, booted by etcd {version}"), Tone::Good)
-            }
-            _ => Cell::toned("yes", Tone::Good),
-        },
+fn summarize_verification(manifest: &Manifest, detail: Detail) -> Cell {
+    let (result, explanation, tone) = if let Some(damage) = &manifest.damage {
+        ("DAMAGED".to_owned(), format!(": {damage}"), Tone::Bad)
+    } else if manifest.is_suspect() {
+        (manifest.mark().to_uppercase(), format!(": taken {}", manifest.occasion()), Tone::Warning)
+    } else if let Some(verification) = &manifest.verified {
+        let boot = match &verification.boot {
+            Some(BootVerification::Booted { version, .. }) => format!(", booted by etcd {version}"),
+            _ => String::new(),
+        };
+        ("yes".to_owned(), boot, Tone::Good)
+    } else {
+        return Cell::toned("no", Tone::Warning);
+    };
+
+    match detail {
+        Detail::Full => Cell::toned(format!("{result}{explanation}"), tone),
+        Detail::Brief => Cell::toned(result, tone),
     }
 }
 

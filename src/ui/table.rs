@@ -91,7 +91,7 @@ impl Table {
     #[must_use]
     pub fn fitted(mut self, columns: Option<usize>, spare: &[&str]) -> Self {
         for name in spare {
-            if columns.is_none_or(|columns| self.narrowest(&self.shown()) <= columns) {
+            if self.fits(columns) {
                 break;
             }
             if let Some(place) = self.columns.iter().position(|column| column.name() == *name) {
@@ -102,6 +102,11 @@ impl Table {
             }
         }
         self
+    }
+
+    /// Whether the columns fit side by side, with their prose wrapped.
+    pub fn fits(&self, columns: Option<usize>) -> bool {
+        columns.is_none_or(|columns| self.narrowest(&self.shown()) <= columns)
     }
 
     pub fn is_empty(&self) -> bool {

@@ -7,6 +7,7 @@ use std::path::Path;
 use std::process::Command;
 use std::sync::Arc;
 
+use etcdops::etcd_files::StoredBackup;
 use etcdops::op::host::{CertificateState, CertificatesState, OldDataDir};
 use etcdops::procedures::certs::listing::Overview;
 use etcdops::procedures::maintenance::old_data_dirs::CleanupDecision;
@@ -103,6 +104,14 @@ fn unreachable_cluster() {
 }
 
 #[test]
+fn a_problem_of_all_hosts() {
+    let cli = machine("Bad owner or permissions on /home/ops/.ssh/config");
+    let hosts = "    hosts: {etcd-2: {}, etcd-3: {}}\n";
+    cli.write("etcdops.yaml", &format!("{INVENTORY}{hosts}"));
+    insta::assert_snapshot!(transcript(&cli, &["config check"]));
+}
+
+#[test]
 fn empty_backup_store() {
     let cli = machine("");
     cli.write("etcdops.yaml", INVENTORY);
@@ -110,17 +119,35 @@ fn empty_backup_store() {
     insta::assert_snapshot!(transcript(&cli, &commands));
 }
 
-#[test]
-fn backups() {
-    let cli = machine("");
+/// Gives the machine the backup store of version 0.2.0, and returns its backups.
+fn unpack_backups(cli: &Cli) -> Vec<StoredBackup> {
     let archive = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released/0.2.0/state.tar.gz");
     let mut tar = Command::new("tar");
     tar.args(["--no-same-owner", "-xzf"]).arg(archive).arg("-C").arg(cli.work());
     assert!(tar.status().unwrap().success());
+
     let inventory = INVENTORY.replace("prod", "lab");
     cli.write("etcdops.yaml", &format!("{inventory}    backups: {{store: backups}}\n"));
-    let stored = etcdops::procedures::backup::store::list(&cli.work().join("backups/lab")).unwrap();
-    let list = backups_view::table(&ui(), &stored.backups, now());
+    etcdops::procedures::backup::store::list(&cli.work().join("backups/lab")).unwrap().backups
+}
+
+#[test]
+fn each_backup_has_one_line() {
+    let mut backups = unpack_backups(&machine(""));
+    backups[1].manifest.damage = Some("the file has another checksum than its manifest".to_owned());
+
+    let names = ["nightly", "2026-12-26-1833-m6jj-old-history-etcd-2", &"long-".repeat(12)];
+    let lists = names.map(|name| {
+        backups[0].manifest.name = name.to_owned();
+        backups_view::table(&ui(), &backups, now())
+    });
+    insta::assert_snapshot!(lists.join("\n\n"));
+}
+
+#[test]
+fn backups() {
+    let cli = machine("");
+    let list = backups_view::table(&ui(), &unpack_backups(&cli), now());
     let commands = [
         format!("backups show {BACKUP}"),
         "backups verify --all".to_owned(),

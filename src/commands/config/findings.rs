@@ -36,6 +36,19 @@ pub(super) fn finding(place: &str, what: &'static str, verdict: CheckVerdict, te
     Finding { place: place.to_owned(), what, verdict, text: text.into(), line: None, replaces: false }
 }
 
+/// A problem that several hosts share is spelled out only for the first.
+fn describe_finding(one: &Finding, earlier: &[Finding]) -> String {
+    if one.verdict == CheckVerdict::Ok {
+        return one.text.clone();
+    }
+
+    let is_same = |other: &&Finding| other.place != one.place && other.what == one.what && other.text == one.text;
+    match earlier.iter().find(is_same) {
+        Some(first) => format!("same as {}", first.place),
+        None => one.text.clone(),
+    }
+}
+
 /// Prints the table, and below it the lines for the inventory.
 pub(super) fn print(ui: &Ui, settings: &Settings, found: &[Finding]) {
     if ui.is_json() {
@@ -50,14 +63,15 @@ pub(super) fn print(ui: &Ui, settings: &Settings, found: &[Finding]) {
 
     let mut table =
         Table::new([Column::Name("HOST"), Column::Name("CHECK"), Column::Name("STATUS"), Column::Prose("DETAIL")]);
-    for one in found {
+    for (index, one) in found.iter().enumerate() {
         let (word, tone) = match one.verdict {
             CheckVerdict::Ok => ("ok", Tone::Good),
             CheckVerdict::Warning => ("warning", Tone::Warning),
             CheckVerdict::Wrong => ("error", Tone::Bad),
         };
         let host = if one.place == "here" { "(local)" } else { &one.place };
-        table.row([Cell::new(host), Cell::new(one.what), Cell::toned(word, tone), Cell::new(&one.text)]);
+        let detail = describe_finding(one, &found[..index]);
+        table.row([Cell::new(host), Cell::new(one.what), Cell::toned(word, tone), Cell::new(detail)]);
     }
     ui.data(&table.render(ui.paint(), ui.screen.data_columns));
 
