@@ -55,6 +55,7 @@ facts:
         known: ${{ cluster.known }}
 let:
   leaving: ${{ facts.restore.leaving }}
+  leaving_logs: ${{ facts.etcd.all | selectattr('wal_dir') | selectattr('host', 'in', leaving) | map(attribute='host') | list }}
   new_cluster: ${{ facts.restore.initial_cluster }}
   stopped: ${{ facts.restore.stopped | sort | join(', ') }}
   named: ${{ members | names }}
@@ -173,11 +174,13 @@ steps:
               running: Moving the old data to the backup store
               done: Moved the old data to the backup store
             when: leaving | length > 0 and old_data_on is none
-            hosts: ${{ leaving }}
             steps:
-              - {id: data_aside, do: {file.move_aside: {path: "${{ facts.etcd.data_dir }}"}}}
-              - {id: log_aside, when: facts.etcd.wal_dir is not none, do: {file.move_aside: {path: "${{ facts.etcd.wal_dir }}"}}}
-              - {id: move, do: {etcd.move_old_data: {data_dir: "${{ facts.etcd.data_dir }}", wal_dir: "${{ facts.etcd.wal_dir }}"}}, timeout: 12h}
+              - {id: data_aside, hosts: "${{ leaving }}", do: {file.move_aside: {path: "${{ facts.etcd.data_dir }}"}}}
+              - {id: log_aside, hosts: "${{ leaving_logs }}", do: {file.move_aside: {path: "${{ facts.etcd.wal_dir }}"}}}
+              - id: move
+                hosts: ${{ leaving }}
+                do: {etcd.move_old_data: {data_dir: "${{ facts.etcd.data_dir }}", wal_dir: "${{ facts.etcd.wal_dir }}"}}
+                timeout: 12h
           - id: restored
             phase:
               title: Build new data directories from the backup

@@ -91,6 +91,7 @@ fn how(manifest: &Manifest) -> String {
         _ if manifest.has_auth_disabled() => "no auth",
         _ if manifest.is_logical() => "logical",
         _ if manifest.rewound().is_some() => "rewound",
+        _ if manifest.moved_from.is_some() => "old data",
         (How::Live, _) => "snapshot",
         (How::History, _) => "history",
         (How::Added, _) if manifest.is_v2_backup() => "added, v2",
@@ -189,6 +190,9 @@ pub fn one(backup: &StoredBackup) -> String {
     if let Some(salvaged) = &manifest.salvaged {
         lines.push(("missing", salvaged.describe()));
         lines.push(("from the WAL", format_count(salvaged.from_log, "key", "keys")));
+    }
+    if let Some(place) = &manifest.moved_from {
+        lines.push(("moved from", place.clone()));
     }
     if let Some(run) = &manifest.run {
         lines.push(("run", run.to_string()));

@@ -27,7 +27,8 @@ fn run_unjudged(cluster: &mut Runner<Simulation>, line: &str, code: i32) -> Stri
 #[track_caller]
 fn assert_moved_to_store(cluster: &mut Runner<Simulation>, host: &str) {
     assert!(!cluster.testbed.world.has_old_data(host));
-    cluster.expect(0, "backups list", 0, &format!("-old-data-{host}"));
+    let list = run_unjudged(cluster, "backups list", 0);
+    assert!(list.contains(&format!("-old-data-{host}")), "{list}");
 }
 
 #[test]
