@@ -238,10 +238,9 @@ async fn run_method(
     match method {
         Method::Guided => Box::pin(guided::run(restorer)).await,
         Method::Full => Box::pin(full::run(restorer, args, survey)).await,
-        Method::Start => restorer.act("recover-start", &Parameters::new()).await,
+        Method::Start => restorer.act("recover-start", &restorer.list_pending_releases().await).await,
         Method::PutBack { hosts, of_cluster } => {
             let hosts = (!hosts.is_empty()).then(|| hosts.join(","));
-            let of_cluster = of_cluster.or(args.of_cluster);
             parameters.extend(non_empty_parameters([("hosts", json!(hosts)), ("of_cluster", json!(of_cluster))]));
             parameters.extend(restorer.list_pending_releases().await);
             restorer.act("recover-put-back", &parameters).await

@@ -35,7 +35,7 @@ impl RecoverArgs {
         } else if self.start {
             Method::Start
         } else if let Some(hosts) = &self.put_back {
-            Method::PutBack { hosts: hosts.clone(), of_cluster: None }
+            Method::PutBack { hosts: hosts.clone(), of_cluster: self.of_cluster }
         } else if let Some(host) = &self.from_survivor {
             if self.then_restore { Method::SurvivorThenRestore(named(host)) } else { Method::Survivor(named(host)) }
         } else if let Some(source) = &self.from_backup {
