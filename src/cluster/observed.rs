@@ -194,7 +194,7 @@ pub struct MemberState {
     /// The member is unreachable from this machine, but is probably running. See `observe::reach`.
     #[serde(skip)]
     pub is_out_of_reach: bool,
-    /// What the host of an unreachable member shows. `None`: etcd runs there, or the host was not inspected.
+    /// What the host of an unreachable member shows. `None`: etcd is ready there, or the host was not inspected.
     #[serde(skip)]
     pub process_down: Option<ProcessDown>,
     /// The other host whose client URL etcd lists for this member. `member` then has the name and URL of its own host.
@@ -202,12 +202,14 @@ pub struct MemberState {
     pub listed_as: Option<String>,
 }
 
-/// Why no etcd process runs on a host that responds.
+/// Why etcd does not serve on a host that responds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ProcessDown {
     Stopped,
     /// It has exited, and the service manager is about to start it again.
     Crashing,
+    /// It runs, and has yet to join the cluster or to find a leader.
+    Starting,
 }
 
 /// A member's own member list (IDs, peer URLs, learners) compared with that of the others.
@@ -234,6 +236,8 @@ impl MemberState {
             (MemberHealth::Unhealthy, _) => "unhealthy",
             (MemberHealth::Unreachable, Some(ProcessDown::Stopped)) => "stopped",
             (MemberHealth::Unreachable, Some(ProcessDown::Crashing)) => "crashing",
+            (MemberHealth::Unreachable, Some(ProcessDown::Starting)) => "starting",
+            (MemberHealth::Unreachable, None) if self.role == Some(Role::Unstarted) => "not started",
             (MemberHealth::Unreachable, None) if self.is_out_of_reach => "out of reach",
             (MemberHealth::Unreachable, None) => "unreachable",
         }

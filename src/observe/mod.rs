@@ -41,9 +41,9 @@ use crate::cluster::host::{ClusterConfig, Host};
 use crate::cluster::member::Member;
 use crate::cluster::member_hosts::MemberHosts;
 use crate::cluster::metrics::Metrics;
-use crate::cluster::observed::{MemberHealth, MemberState, Observed, ProcessDown};
+use crate::cluster::observed::{MemberHealth, MemberState, Observed, ProcessDown, Role};
 use crate::findings::Links;
-use crate::host::service::ServiceState;
+use crate::host::service::{ActiveState, ServiceState};
 use crate::host::sightings;
 use crate::op::host::{HostOp, PodState, RecentLog};
 use crate::op::query::HOST_QUERY_TIMEOUT;
@@ -161,7 +161,13 @@ impl Evidence {
     }
 
     fn find_process_down(&self, state: &MemberState) -> Option<ProcessDown> {
-        if state.standing != MemberHealth::Unreachable || state.has_connected_peers() {
+        if state.standing != MemberHealth::Unreachable {
+            return None;
+        }
+        if self.is_starting(state) {
+            return Some(ProcessDown::Starting);
+        }
+        if state.has_connected_peers() {
             return None;
         }
         if self.pod_of(state).is_some_and(PodState::is_stopped) {
@@ -174,6 +180,15 @@ impl Evidence {
             return Some(ProcessDown::Crashing);
         }
         (!service.is_active() && service.process.main_pid.is_none()).then_some(ProcessDown::Stopped)
+    }
+
+    /// etcd accepts clients only once the cluster has its name. A unit of `Type=notify` is activating until then.
+    fn is_starting(&self, state: &MemberState) -> bool {
+        let Some(service) = self.service_of(state) else { return false };
+        if service.process.main_pid.is_none() || service.is_restarting() || service.has_just_crashed() {
+            return false;
+        }
+        service.unit.active == ActiveState::Activating || state.role == Some(Role::Unstarted)
     }
 
     /// The hosts of the last known members.

@@ -6,7 +6,7 @@ use super::alert::Alert;
 use super::problems::name;
 use super::summary::predicate;
 use super::verdict::Health;
-use crate::cluster::observed::{MemberHealth, MemberState, Observed};
+use crate::cluster::observed::{MemberHealth, MemberState, Observed, ProcessDown};
 
 /// The number of events that are kept.
 const KEPT: usize = 20;
@@ -61,6 +61,7 @@ fn member_changes(before: &Observed, now: &Observed) -> Vec<String> {
         Some(_) => Some(match state.standing {
             MemberHealth::Healthy => "is up",
             MemberHealth::Unhealthy => "is unhealthy",
+            MemberHealth::Unreachable if state.process_down == Some(ProcessDown::Starting) => "is starting",
             MemberHealth::Unreachable if state.process_down.is_some() => "is down",
             MemberHealth::Unreachable => "is unreachable",
         }),

@@ -9,7 +9,7 @@ use super::pods::{explain_pod_of, stray_pod, suggest_for_pod};
 use super::{is_ssh_down, lag, losses, lost_host, moved, no_quorum, reach, separate};
 use crate::base::hint::{Hint, etcdops};
 use crate::cluster::host::ClusterConfig;
-use crate::cluster::observed::{CauseKind, MemberHealth, MemberState, Role, Symptom};
+use crate::cluster::observed::{CauseKind, MemberHealth, MemberState, ProcessDown, Role, Symptom};
 use crate::findings::Check;
 use crate::findings::login::login_hint;
 use crate::findings::problem::{Code, Problem, Severity, warning};
@@ -143,6 +143,7 @@ fn state(code: Code, state: &MemberState) -> &'static str {
         | Code::MemberNotInstalled
         | Code::MemberRemoved => "down",
         Code::AuthenticationFailed => "denying access",
+        _ if state.process_down == Some(ProcessDown::Starting) => "starting",
         Code::MemberUnstarted => "not running",
         _ if state.standing == MemberHealth::Unreachable => "unreachable",
         _ => "unhealthy",
