@@ -218,6 +218,9 @@ fn logged_cause(service: &ServiceState, is_new: bool) -> Option<Explanation> {
     find_known_sign(service).map(|(sign, line)| from_sign(sign, line, service, is_new))
 }
 
+/// Separates a cause from its hint where both have to be one text, as in the result of a probe.
+pub const REMEDY_SEPARATOR: &str = "\nTo fix it: ";
+
 /// The hint with the names of one member in place of its template variables.
 pub fn fill_member_hint(hint: &Hint, host: &str, member: &str) -> Hint {
     hint.fill(HOST, &[host]).fill(SINGLE_HOST, &[host]).fill(MEMBER, &[member])

@@ -16,8 +16,8 @@ use crate::base::clock;
 use crate::base::hint::Hint;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::metrics::milliseconds;
-use crate::cluster::observed::{MemberHealth, MemberState, Observed, Role};
-use crate::findings::problem::{Problem, Severity};
+use crate::cluster::observed::{MemberHealth, MemberState, Observed, ProcessDown, Role};
+use crate::findings::problem::{Code, Problem, Severity};
 use crate::procedures::health::notes::Note;
 use crate::procedures::health::problems::name;
 use crate::procedures::health::verdict::{ClusterVerdict, Health};
@@ -32,7 +32,9 @@ fn status(state: &MemberState) -> Cell {
         MemberHealth::Unhealthy if state.raft_term.is_some() && state.leader.is_none() => {
             Cell::toned("no leader", Tone::Bad)
         }
-        MemberHealth::Unreachable if state.is_out_of_reach => Cell::toned(state.status_label(), Tone::Warning),
+        MemberHealth::Unreachable if state.is_out_of_reach || state.process_down == Some(ProcessDown::Starting) => {
+            Cell::toned(state.status_label(), Tone::Warning)
+        }
         MemberHealth::Unhealthy | MemberHealth::Unreachable => Cell::toned(state.status_label(), Tone::Bad),
     }
 }
@@ -192,7 +194,8 @@ pub fn health_text(ui: &Ui, cluster: &ClusterConfig, observed: &Observed, health
     let gaps = not_checked_lines(ui, &unchecked::phrases(health, observed));
 
     let complete = complete_text(ui, &overview, health, gaps.as_deref(), notes);
-    let is_short_enough = !health.is_bad() && complete.lines().count() <= SCREEN_LINES;
+    let has_next_step = health.is_bad() || health.alerting().any(|problem| problem.code == Code::RunUnfinished);
+    let is_short_enough = !has_next_step && complete.lines().count() <= SCREEN_LINES;
     if ui.shows_alternatives() || is_short_enough {
         return complete;
     }

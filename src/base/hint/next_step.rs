@@ -53,10 +53,14 @@ impl Hint {
         self
     }
 
-    /// The first line with another command after its repair. `None`: it is not a repair that leads up to a command.
-    pub fn replace_command_after_repair(&self, command: &Command) -> Option<Self> {
-        let line = self.lines.first().filter(|line| line.is_sequel() && line.step.is_some())?;
-        Some(Self { lines: vec![Line { prose: line.prose.clone(), step: Some(command.clone()) }] })
+    /// What the first line has before `then run`. `None`: it is not a repair that leads up to a command.
+    pub fn repair_before_command(&self) -> Option<Self> {
+        let line = self.lines.first().filter(|line| line.step.is_some())?;
+        let text = line.prose_text();
+        let repair = ["then run", "Then run", "then"].iter().find_map(|words| text.strip_suffix(words))?;
+
+        let repair = repair.trim_end_matches([',', ';', ' ']);
+        Some(if repair.is_empty() { Self::default() } else { Self::parse(repair) })
     }
 }
 
@@ -104,7 +108,6 @@ impl Line {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::base::hint::etcdops;
 
     /// `|` marks where the alternatives begin.
     #[track_caller]
@@ -148,10 +151,10 @@ mod tests {
     }
 
     #[test]
-    fn only_a_command_after_a_repair_is_replaced() {
-        let replace = |text: &str| Hint::parse(text).replace_command_after_repair(&etcdops("resume"));
-        let replaced = replace("Free space, then run: etcdops start a").unwrap();
-        assert_eq!(replaced.to_string(), "Free space, then run: etcdops resume");
-        assert_eq!(replace("If it is gone: etcdops replace-member a"), None);
+    fn a_repair_is_separated_from_its_command() {
+        let repair = |text: &str| Hint::parse(text).repair_before_command().map(|repair| repair.to_string());
+        assert_eq!(repair("Free space, then run: etcdops start a").as_deref(), Some("Free space"));
+        assert_eq!(repair("Then run: etcdops start a").as_deref(), Some(""));
+        assert_eq!(repair("If it is gone: etcdops replace-member a"), None);
     }
 }

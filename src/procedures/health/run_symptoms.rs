@@ -38,7 +38,12 @@ pub fn is_obstacle(result: &CheckResult, run: &RunSummary) -> bool {
 
     let keeps_member_down = matches!(
         problem.code,
-        Code::MemberCannotStart | Code::MemberCrashLoop | Code::PeerLinkDown | Code::TlsFailed | Code::QuorumLost
+        Code::MemberCannotStart
+            | Code::ClockBreaksTls
+            | Code::MemberCrashLoop
+            | Code::PeerLinkDown
+            | Code::TlsFailed
+            | Code::QuorumLost
     );
     let is_needed = |host: &String| run.hosts.contains(host) || run.needed_hosts.contains(host);
     keeps_member_down && (result.hosts.is_empty() || result.hosts.iter().any(is_needed))

@@ -98,7 +98,7 @@ impl Health {
         first.is_some_and(|problem| problem.code == Code::RunUnfinished && problem.severity != Severity::Notice)
     }
 
-    /// Whether the operator has to act now. The problems of other clusters are separate tasks, in any order.
+    /// Whether the operator has to act now. Otherwise the problems are separate tasks, in any order.
     pub fn is_bad(&self) -> bool {
         self.verdict != ClusterVerdict::Healthy
             || self.alert.is_some()

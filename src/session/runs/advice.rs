@@ -6,9 +6,11 @@ use crate::engine::event::{EventKind, Outcome};
 use crate::engine::run::other_run::{OtherRun, RunProgress};
 use crate::engine::run::store::StoredRun;
 use crate::session::Failure;
+use crate::step::explain::REMEDY_SEPARATOR;
 
 /// Puts the best step first in the hint of a run that has just ended.
 pub fn advise_after_run(failure: Failure, stored: &StoredRun) -> Failure {
+    let failure = move_remedies_to_hint(failure);
     let run = OtherRun::from_stored(stored);
     if run.revert.is_some() {
         return failure.cause("The restore is not finished. `resume` would continue it.").hint(run.hint());
@@ -18,8 +20,13 @@ pub fn advise_after_run(failure: Failure, stored: &StoredRun) -> Failure {
     let is_resume = |line: &Hint| line.steps().any(|command| command.name() == "resume");
     let repairs: Hint = hint.lines().take_while(|line| !is_resume(line)).collect();
     let commands: Hint = hint.lines().skip_while(|line| !is_resume(line)).collect();
-    if commands.is_empty() {
-        return failure;
+    let Some(resume) = commands.steps().next().cloned() else { return failure };
+
+    // Another command does what the run cannot, such as replacing a corrupt member.
+    let first = repairs.command_to_run_now();
+    let is_locked = matches!(run.progress, RunProgress::Unfinished(_));
+    if !is_locked && first.is_some_and(|command| !is_diagnostic(command)) {
+        return failure.hint(repairs.line(commands.into_alternative()));
     }
 
     if has_failed_twice(stored) {
@@ -27,65 +34,90 @@ pub fn advise_after_run(failure: Failure, stored: &StoredRun) -> Failure {
     }
 
     // The error could not name the cause, so the operator has to find it before a resume.
-    let first = repairs.command_to_run_now();
     if !stored.state.broken_promises.is_empty() || first.is_some_and(|command| command.name() == "logs") {
-        let resume = commands.steps().next().cloned().unwrap_or_else(|| etcdops("resume"));
-        let search = repairs.lines().take(1).collect::<Hint>();
-        let others = repairs.lines().skip(1).map(Hint::into_alternative).collect::<Hint>();
-        let commands = commands.lines().skip(1).collect::<Hint>();
-        return failure.hint(search.line(Hint::when("fix the cause, then run", resume)).line(commands).line(others));
+        let search: Hint = repairs.lines().take(1).collect();
+        let others: Hint = commands.lines().skip(1).chain(repairs.lines().skip(1)).collect();
+        let resume = Hint::when("fix the cause, then run", resume);
+        return failure.hint(search.line(resume).line(others.into_alternative()));
     }
 
-    let is_locked = matches!(run.progress, RunProgress::Unfinished(_));
-    if !is_locked && first.is_some_and(|command| !is_diagnostic(command)) {
-        return failure.hint(repairs.line(commands.into_alternative()));
-    }
     failure.hint(put_repairs_first(&repairs, &commands))
+}
+
+/// A failed start has its advice in its error, once for each host.
+fn move_remedies_to_hint(mut failure: Failure) -> Failure {
+    let mut remedies = Hint::default();
+    for text in std::iter::once(&mut failure.message).chain(&mut failure.causes) {
+        if let Some((cause, remedy)) = text.split_once(REMEDY_SEPARATOR) {
+            remedies = remedies.line(Hint::parse(remedy));
+            *text = cause.to_owned();
+        }
+    }
+
+    if remedies.is_empty() {
+        return failure;
+    }
+    let hint = remedies.line(failure.hint.take().unwrap_or_default());
+    failure.hint(hint)
+}
+
+/// The lines of the advice for a fault, by what they need.
+struct SortedAdvice {
+    /// Repairs by hand, and commands that work while a run locks the hosts.
+    usable: Hint,
+    others: Hint,
+}
+
+impl SortedAdvice {
+    fn new(advice: &Hint) -> Self {
+        let mut usable: Vec<Hint> = Vec::new();
+        let mut others = Hint::default();
+
+        for line in advice.lines() {
+            let repair = if line.starts_with_alternative() {
+                None
+            } else if is_blocked(&line) || line.commands().any(is_diagnostic) {
+                line.repair_before_command()
+            } else {
+                Some(line.clone())
+            };
+
+            match repair {
+                Some(repair) if usable.contains(&repair) => {}
+                Some(repair) => usable.push(repair),
+                None => others = others.line(line),
+            }
+        }
+        Self { usable: usable.into_iter().collect(), others }
+    }
 }
 
 /// Merges the advice for a fault into the advice for the run that it has stopped. A repair comes first and leads up to
 /// the run's own command. Commands that the run's lock would refuse, or that repair nothing, come last.
 pub(super) fn put_repairs_first(repairs: &Hint, run_commands: &Hint) -> Hint {
-    let resume = run_commands.steps().next().filter(|command| command.name() == "resume");
-    let mut first = Hint::default();
-    let mut last = Hint::default();
+    let SortedAdvice { usable, others } = SortedAdvice::new(repairs);
+    let resume = run_commands.lines().next().and_then(|line| line.steps().next().cloned());
 
-    for line in repairs.lines() {
-        let is_usable = !is_blocked(&line) && !line.commands().any(is_diagnostic);
-        if line.starts_with_alternative() {
-            last = last.line(line);
-        } else if is_usable {
-            first = first.line(line);
-        } else if let Some(repair) = resume.and_then(|resume| line.replace_command_after_repair(resume)) {
-            first = first.line(repair);
-        } else {
-            last = last.line(line);
+    let advice = match resume.filter(|command| command.name() == "resume") {
+        Some(resume) if !usable.is_empty() => {
+            usable.line(Hint::when("then run", resume)).line(run_commands.lines().skip(1).collect::<Hint>())
         }
-    }
-
-    let has_resume = first.steps().any(|command| Some(command) == resume);
-    let mut commands: Hint = run_commands.lines().skip(usize::from(has_resume)).collect();
-    // The next `health` names the resume.
-    if first.commands().next().is_some() {
-        commands = commands.into_alternative();
-    }
-    first.line(commands).line(last.into_alternative())
+        _ => usable.line(run_commands.clone()),
+    };
+    advice.line(others.into_alternative())
 }
 
 /// Advice to resume would now go in a circle.
 fn advise_after_second_failure(stored: &StoredRun, repairs: &Hint, commands: &Hint) -> Hint {
-    let by_hand = repairs.lines().filter(|line| line.commands().next().is_none() && !line.starts_with_alternative());
+    let SortedAdvice { usable, others } = SortedAdvice::new(repairs);
     let abandon = etcdops("runs abandon").arg(stored.id.to_string());
-    let others = repairs.lines().chain(commands.lines()).filter(|line| {
-        line.commands().next().is_some_and(|command| !command.starts_with(&["runs", "abandon"]))
-            || line.commands().count() > 1
-    });
+    let is_only_abandon = |line: &Hint| line.commands().all(|command| command.starts_with(&["runs", "abandon"]));
+    let others: Hint = commands.lines().filter(|line| !is_only_abandon(line)).chain(others.lines()).collect();
 
-    by_hand
-        .collect::<Hint>()
+    usable
         .line("this step has failed before, so repeat this command only after a repair")
         .line(Hint::when("if the cause cannot be fixed", abandon))
-        .line(others.collect::<Hint>().into_alternative())
+        .line(others.into_alternative())
 }
 
 fn has_failed_twice(stored: &StoredRun) -> bool {
@@ -114,18 +146,15 @@ mod tests {
     }
 
     #[test]
-    fn a_repair_leads_up_to_the_resume() {
-        assert_eq!(
-            merge("Free space on a, then run: etcdops start a"),
-            "Free space on a, then run: etcdops resume k3f9"
-        );
-        assert_eq!(merge("power on a\nif it is gone: etcdops replace-member a"), "power on a\netcdops resume k3f9");
+    fn the_repairs_of_all_hosts_lead_up_to_one_resume() {
+        let repairs = "Free space on a, then run: etcdops start a\nOn b: chown etcd /data\nThen run: etcdops start b";
+        assert_eq!(merge(repairs), "Free space on a\nOn b: chown etcd /data\nthen run: etcdops resume k3f9");
+        assert_eq!(merge("etcdops clean a\netcdops clean a"), "etcdops clean a\nthen run: etcdops resume k3f9");
     }
 
     #[test]
-    fn only_a_repairing_command_that_needs_no_lock_comes_before_the_resume() {
-        assert_eq!(merge("etcdops clean a"), "etcdops clean a");
-        for repairs in ["etcdops start a", "etcdops health", "or abandon a: etcdops clean a"] {
+    fn commands_that_are_locked_out_or_repair_nothing_are_alternatives() {
+        for repairs in ["etcdops start a", "etcdops health", "if a is gone: etcdops replace-member a", "or wait"] {
             assert_eq!(merge(repairs), "etcdops resume k3f9", "{repairs}");
         }
     }

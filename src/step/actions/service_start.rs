@@ -10,7 +10,7 @@ use crate::host::service::ServiceState;
 use crate::op::{self, Call, Observations};
 use crate::step::condition::progress::WaitContext;
 use crate::step::effects::ServiceEffect;
-use crate::step::explain::{describe_exit, fill_member_hint, specific_cause};
+use crate::step::explain::{REMEDY_SEPARATOR, describe_exit, fill_member_hint, specific_cause};
 use crate::step::{
     Action, ActionKind, Brief, Effects, Invocation, NotDone, Output, Probe, StepContext, conflict, not_yet, observation,
 };
@@ -174,7 +174,7 @@ pub(crate) fn check_start_failure(
         let dropped = service.start_not_attempted().filter(|_| context.attempts > 0 && before.is_some());
         return match dropped.filter(|_| observation::last_call_succeeded(context, latest)) {
             Some(line) => Err(NotDone::Conflict(format!(
-                "systemd did not start etcd. Log: {}\nTo fix it: on {host}, meet the dependencies and conditions of the unit",
+                "systemd did not start etcd. Log: {}{REMEDY_SEPARATOR}on {host}, meet the dependencies and conditions of the unit",
                 escape_line(line)
             ))),
             None => Ok(()),
@@ -192,8 +192,9 @@ pub(crate) fn check_start_failure(
     }
 
     let (ending, cause) = WaitContext { context, latest, periodic: latest }.explain_exit(host, service);
-    let remedy =
-        cause.map(|cause| format!("\nTo fix it: {}", fill_member_hint(&cause.hint, host, host))).unwrap_or_default();
+    let remedy = cause
+        .map(|cause| format!("{REMEDY_SEPARATOR}{}", fill_member_hint(&cause.hint, host, host)))
+        .unwrap_or_default();
     Err(NotDone::Conflict(format!("etcd exited after it started{ending}{remedy}")))
 }
 

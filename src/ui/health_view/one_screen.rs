@@ -2,7 +2,7 @@
 
 use super::{entry, first_sentence, label};
 use crate::base::hint::{Hint, NextStep};
-use crate::findings::problem::{Problem, Severity};
+use crate::findings::problem::{Code, Problem, Severity};
 use crate::procedures::health::notes::Note;
 use crate::procedures::health::verdict::Health;
 use crate::ui::error_view::Details;
@@ -21,6 +21,9 @@ pub(super) fn render(ui: &Ui, overview: &str, health: &Health, footers: &[String
     let width = ui.screen.prose_width();
     let mut problems = health.problems();
     problems.retain(|problem| !health.run_symptoms.contains(&problem.text));
+    if !health.is_bad() {
+        problems.sort_by_key(|problem| problem.code != Code::RunUnfinished);
+    }
 
     let mut parts = vec![overview.to_owned()];
     let mut has_omissions = problems.len() > 1 || !health.run_symptoms.is_empty() || !notes.is_empty();

@@ -292,16 +292,55 @@ fn a_refusal_has_its_override_only_in_verbose_output() {
 }
 
 #[test]
-fn a_step_that_fails_twice_is_not_resumed_a_third_time() {
+fn a_failed_start_names_the_command_that_repairs_the_member() {
     in_child(|home| {
         let site = Site::new(home);
         site.world.stop_etcd("etcd-3");
         site.world.damage_wal("etcd-3");
 
-        let first = Screen::of_failure(&site.run("start etcd-3 --yes"));
-        assert!(!first.words().contains("runs abandon"), "{}", first.text);
+        let screen = Screen::of_failure(&site.run("start etcd-3 --yes"));
+        assert_eq!(screen.next_command(), split("replace-member etcd-3"));
+        site.follow(&screen);
+        assert_eq!(site.world.hosts_without_writes(site.world.last_write()), [""; 0]);
+    });
+}
+
+#[test]
+fn a_step_that_fails_twice_is_not_resumed_a_third_time() {
+    in_child(|home| {
+        const RUNBOOK: &str = "\
+title: Wait in vain
+steps:
+  - {id: change, hosts: etcd-1, do: {file.write: {path: /etc/motd, content: hello}}}
+  - {id: never, do: {wait: {}}, expect: [{member: {is: etcd-3, healthy: true}}], within: 5s}
+";
+        let site = Site::new(home);
+        site.world.power_off("etcd-3");
+        site.world.advance(SETTLE);
+        std::fs::write(home.join("in-vain.yaml"), RUNBOOK).unwrap();
+
+        let first = Screen::of_failure(&site.run("run ./in-vain.yaml --yes"));
+        assert_eq!(first.next_command()[1], "resume", "{}", first.text);
 
         let second = Screen::of_failure(&site.run("resume --yes"));
         assert_eq!(second.next_command()[1..3], ["runs", "abandon"], "{}", second.text);
+        site.follow(&second);
+        assert!(!site.health().words().contains("Wait in vain"));
+    });
+}
+
+#[test]
+fn a_member_that_waits_for_its_peers_is_starting() {
+    in_child(|home| {
+        let site = Site::new(home);
+        site.world.stop_etcd("etcd-1");
+        site.world.stop_etcd("etcd-2");
+        site.world.stop_etcd("etcd-3");
+        site.world.start_etcd("etcd-1");
+        site.world.advance(SETTLE);
+
+        let screen = site.health();
+        let row = screen.text.lines().find(|line| line.starts_with("etcd-1 ")).unwrap();
+        assert!(row.contains("starting"), "{}", screen.text);
     });
 }
