@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 
 use crate::base::files::sanitize_file_name;
 use crate::op::host::old_data_dirs::LeavingData;
-use crate::op::{BackupStoreOp, BackupStoreResponse, Call, CallError, CallTarget, Observations, Reply};
+use crate::op::{BackupStoreOp, Call, CallError, CallTarget, Observations};
 use crate::step::actions::file_move_aside::FileMoveAside;
 use crate::step::effects::BackupEffect;
 use crate::step::{Action, ActionKind, Brief, Effects, Output, Probe, SUMMARY_KEY, StepContext, not_yet};
@@ -70,7 +70,7 @@ impl Action for EtcdMoveOldData {
     fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
         match self.find_leaving_data(context, observations)? {
             Some(data) => not_yet(format!("{} is still there", data.path)),
-            None => Ok(json!({ SUMMARY_KEY: "no old data is left on the host" })),
+            None => Ok(json!({ SUMMARY_KEY: "moved to the backup store" })),
         }
     }
 
@@ -78,11 +78,6 @@ impl Action for EtcdMoveOldData {
         let data = self.find_leaving_data(context, observations).ok()??;
         let name = format!("{}-old-data-{}", context.run, sanitize_file_name(&data.host));
         Some(context.call(CallTarget::BackupStore(BackupStoreOp::MoveOldData { data, name })))
-    }
-
-    fn output_from_reply(&self, reply: &Reply) -> Option<Value> {
-        let Reply::BackupStore(BackupStoreResponse::Found(Some(backup))) = reply else { return None };
-        Some(json!({ SUMMARY_KEY: format!("moved to backup {}", backup.manifest.name) }))
     }
 
     fn manual_calls(&self, _context: &StepContext<'_>) -> Vec<Call> {
