@@ -69,7 +69,7 @@ steps:
   - id: uncompared
     for_each: overwritten
     steps:
-      - {id: own_writes, include: parts/save-own-writes, with: {host: "${{ item }}", assume: true, rejoins: true}}
+      - {id: save_first, include: parts/save-own-writes, with: {host: "${{ item }}", assume: true, rejoins: true}}
   - id: revive
     when: quorum == 'kept' and start | length > 0
     phase:
