@@ -12,6 +12,7 @@ facts:
   own: {do: {recovery.own_writes: {on: "${{ host }}", assume: "${{ assume }}", known: "${{ cluster.known }}"}}}
 let:
   writes: ${{ 'any writes' if assume or facts.own.unverified else 'writes' }}
+  awaits_quorum: ${{ rejoins and not cluster.has_quorum }}
   saved: ${{ ' (saved as a backup, except those that are only in its WAL)' if facts.own.omits_wal else ' (saved as a backup)' }}
 steps:
   - id: impact
@@ -35,7 +36,8 @@ steps:
       to continue without this backup, abandon the run and
       ${{ 'run: etcdops start' if rejoins else 'rename the data directory on' }} ${{ host.name }}
     steps:
-      - {id: stop, do: {service.stop: {fence: "${{ not rejoins }}"}}, within: 2m}
+      - {id: stop, when: not awaits_quorum, do: {service.stop: {fence: "${{ not rejoins }}"}}, within: 2m}
+      - {id: stop_waiting, when: awaits_quorum, allow: [quorum_loss], do: {service.stop: {}}, within: 2m}
       - id: database
         when: not facts.own.with_wal
         do:
