@@ -34,8 +34,13 @@ fn only_the_upgraded_member_survives() {
 }
 
 #[test]
-fn all_data_is_lost_and_a_clock_is_wrong() {
-    assert_repaired(&[On(vec![2], SkewClock), On(vec![1, 2, 3], Wipe)], "etcd-2: SetClock");
+fn a_restore_uses_the_spare_host_instead_of_one_with_a_wrong_clock() {
+    play(Setup { minor: 5, ..Setup::THREE }, &[()], |cluster, ()| {
+        cluster.given(&[On(vec![2], SkewClock), On(vec![1, 2, 3], Wipe), FollowAdvice(0)]);
+
+        cluster.assert_last_outcome(0, "the clock of etcd-2 is 7 minutes ahead");
+        cluster.assert_serves_all_but(3, &Writes::new());
+    });
 }
 
 #[test]

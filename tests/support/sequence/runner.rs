@@ -50,7 +50,7 @@ pub struct Runner<T> {
     has_lost_data: bool,
     /// There is only one history, and no fault that needs a person.
     is_simple: bool,
-    /// Some fault shows only when etcd is started.
+    /// Some fault shows only in an attempt.
     pub(super) has_hidden_fault: bool,
 }
 
@@ -158,7 +158,8 @@ impl<T: Testbed> Runner<T> {
         self.is_simple &= !change.restores()
             && !change.needs_repair()
             && !matches!(change, Change::Isolate | Change::ForceNewCluster | Change::RemoveMember);
-        self.has_hidden_fault |= change == Change::Break;
+        // After a kill, force-new-cluster drops an entry from the WAL that the database keeps. Only a join reveals that.
+        self.has_hidden_fault |= matches!(change, Change::Break | Change::ForceNewCluster);
     }
 
     /// `None`: there is no run to abandon.
