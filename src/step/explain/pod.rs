@@ -87,7 +87,7 @@ mod tests {
         let no_image = json!({"state": {"waiting": {"reason": "ImagePullBackOff"}}});
         for (container, log, reason, text) in [
             (crashed("OOMKilled"), "", Reason::CannotStart, "etcd ran out of memory (OOMKilled)"),
-            (crashed("Error"), "write: no space left on device", Reason::CannotStart, "ran out of disk space"),
+            (crashed("Error"), "write: no space left on device", Reason::CannotStart, "etcd ran out of disk space"),
             (crashed("Error"), "something else", Reason::CrashLoop, "etcd keeps exiting with status 2"),
             (no_image, "", Reason::CannotStart, "the pod is pending (ImagePullBackOff)"),
         ] {

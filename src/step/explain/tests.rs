@@ -366,6 +366,7 @@ fn denied_mkdir_is_reported_as_data_loss() {
 fn a_logged_lack_of_space_counts_only_while_it_is_measured() {
     let explain_with = |free: u64, line: &str| {
         let mut service = with_log(&[line]);
+        service.storage.data_dir_exists = true;
         service.storage.data_disk = Some(DiskState { free: free << 20, total: 1 << 30, device: None });
         explain_for_member(&service, "etcd-2", "e2", false).unwrap()
     };
