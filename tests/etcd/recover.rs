@@ -216,7 +216,7 @@ fn a_file_is_a_backup_once_and_one_that_is_not_ours_is_never_taken_without_a_wor
 
     // It is refused for whose it is, and a plan that is only shown leaves the library alone.
     let strange = "does not name its cluster";
-    let refused = play.0.run(and(&["--plan"])).code(3);
+    let refused = play.0.run(and(&["--plan", "-v"])).code(3);
     let flat = refused.stderr.split_whitespace().collect::<Vec<_>>().join(" ");
     assert!(flat.contains(strange) && flat.contains("--accept backup"), "{flat}");
     let accepted = play.0.run(and(&["--accept", "backup", "--plan"])).code(0);

@@ -12,7 +12,6 @@ use etcdops::engine::runbook::catalogue::Catalogue;
 use etcdops::engine::runbook::reference::list_examples;
 use etcdops::engine::runbook::types::Runbook;
 use etcdops::session::refusal::failure_from_refusals;
-use etcdops::ui::error_view::ErrorView;
 use etcdops::ui::paint::Paint;
 use etcdops::ui::plan_view::{self, View, short};
 use etcdops::ui::prompt::prompt_line;
@@ -179,8 +178,7 @@ fn at_once_is_suggested_only_if_it_keeps_quorum() {
 fn render_refusals(runbook: &str, refusals: &[Refusal]) -> String {
     let failure = failure_from_refusals(runbook, refusals);
     let (ui, captured) = Ui::captured(OutputOptions::default(), Screen::plain(80));
-    let hint = failure.hint_text();
-    ui.error(ErrorView { what: &failure.message, causes: &failure.causes, hint: hint.as_deref(), exhibit: None });
+    failure.show(&ui);
     captured.talk()
 }
 
