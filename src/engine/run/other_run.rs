@@ -147,8 +147,8 @@ pub fn suggest_revert(revert: RestoreRevert, abandon: Command) -> Hint {
                 .line(Hint::when("if no directory was renamed yet", start))
         }
         RestoreRevert::RestoreOldData => Hint::when(
-            "to go back, fetch an archive of the old data from where --old-data-to put it, then run",
-            etcdops("recover").arg("--from-backup").placeholder("FILE"),
+            "to go back, find the backup or archive of the old data that --old-data-to has made, then run",
+            etcdops("recover").arg("--from-backup").placeholder("NAME"),
         ),
     }
 }

@@ -13,7 +13,7 @@ use crate::cluster::runs::summary::{
 };
 use crate::engine::plan::types::{Plan, PlannedCall, StepCall};
 use crate::step::Effects;
-use crate::step::effects::{DataEffect, Replacement, ServiceEffect};
+use crate::step::effects::{BackupEffect, DataEffect, Replacement, ServiceEffect};
 
 pub fn summarize_run(plan: &Plan, state: &State) -> RunSummary {
     let TimeRange { first: began, last } = state.time_range.unwrap_or_default();
@@ -68,7 +68,8 @@ fn find_restore_revert(plan: &Plan, state: &State) -> Option<RestoreRevert> {
 
     let has_started =
         |is_wanted: fn(&Effects) -> bool| state.started_calls(plan).any(|(_, call)| is_wanted(&call.effects()));
-    if has_started(|effects| effects.data == Some(DataEffect::DeletesDataDir)) {
+    let has_deleted = has_started(|effects| effects.data == Some(DataEffect::DeletesDataDir));
+    if has_deleted || has_started(|effects| effects.backups == Some(BackupEffect::MovesOldData)) {
         return Some(RestoreRevert::RestoreOldData);
     }
     if has_started(|effects| effects.rebuilds_cluster() || effects.displaces_files()) {
