@@ -12,8 +12,8 @@ pub struct CleanArgs {
     /// Hosts to clean (default: all)
     #[arg(value_name = "HOST")]
     pub hosts: Vec<String>,
-    /// Move data that would be kept to the backup store, and then delete it on its host
-    #[arg(long, value_name = "backups")]
+    /// Move data that would be kept off its host. PLACE must be `backups`, the backup store
+    #[arg(long, value_name = "PLACE")]
     pub old_data_to: Option<String>,
     /// Show what would be deleted and kept, then exit
     #[arg(long)]

@@ -73,9 +73,9 @@ pub struct RecoverArgs {
     #[arg(long, value_name = "OLD=NEW", conflicts_with = "members")]
     #[arg(help_heading = "Flags for restores")]
     pub host_map: Vec<String>,
-    /// Move the old data to the backup store or another host first, to free disk space. etcd is stopped before the
+    /// Move the old data to `backups` (the store) or HOST:PATH first, to free disk space. etcd is stopped before the
     /// restore starts. Also for --full and --force-new-cluster
-    #[arg(long, value_name = "backups|HOST:PATH")]
+    #[arg(long, value_name = "PLACE")]
     #[arg(help_heading = "Flags for restores")]
     pub old_data_to: Option<String>,
     /// Raise the revision so that watchers such as Kubernetes resync (default: 1000000000, or twice the highest known

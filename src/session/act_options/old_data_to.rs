@@ -8,8 +8,8 @@ use crate::session::Failure;
 
 #[derive(Clone, Debug, Default, clap::Args)]
 pub struct OldDataOptions {
-    /// Move the host's old data to the backup store or another host first, to free disk space
-    #[arg(long, value_name = "backups|HOST:PATH")]
+    /// Move the host's old data to `backups` (the store) or HOST:PATH first, to free disk space
+    #[arg(long, value_name = "PLACE")]
     pub old_data_to: Option<String>,
 }
 
