@@ -348,7 +348,7 @@ mod tests {
     /// Otherwise the command would make changes that the operator did not expect.
     #[test]
     fn dry_run_is_rejected_by_commands_without_a_plan() {
-        for line in ["apply x.plan --dry-run", "resume --dry-run", "backups remove b --dry-run"] {
+        for line in ["apply x.plan --dry-run", "runs abandon k3f9 --dry-run", "backups remove b --dry-run"] {
             assert!(parse(&mut split_argv(line)).is_err(), "{line}");
         }
     }

@@ -398,3 +398,32 @@ pub fn execute_query<'a>(
         transport.perform(&Call { to, timeout }, &NoProgress).await.into()
     })
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::host::service::{ProcessState, UnitState};
+
+    fn label(active: &str, main_pid: Option<u32>, role: Role) -> &'static str {
+        let service = ServiceState {
+            unit: UnitState { exists: true, active: active.into(), ..UnitState::default() },
+            process: ProcessState { main_pid, ..ProcessState::default() },
+            ..ServiceState::default()
+        };
+        let member = MemberState { host: Some("e1".to_owned()), role: Some(role), ..MemberState::unreachable("") };
+
+        let mut evidence = Evidence::default();
+        evidence.observed.members.push(member);
+        evidence.services.insert("e1".to_owned(), Ok(service));
+        evidence.mark_processes_down();
+        evidence.observed.members[0].status_label()
+    }
+
+    #[test]
+    fn a_member_that_is_joining_is_starting() {
+        assert_eq!(label("activating", Some(7), Role::Learner), "starting");
+        assert_eq!(label("active", Some(7), Role::Unstarted), "starting");
+        assert_eq!(label("active", Some(7), Role::Follower), "unreachable");
+        assert_eq!(label("inactive", None, Role::Unstarted), "stopped");
+    }
+}

@@ -13,7 +13,7 @@
 
 use super::{Command, Hint, Line, Part};
 
-const ALTERNATIVE: [&str; 3] = ["or ", "or, ", "to override "];
+const ALTERNATIVE: [&str; 4] = ["or ", "or,", "or:", "to override "];
 const CONDITION: [&str; 4] = ["if ", "otherwise", "to ", "for "];
 const SEQUEL: [&str; 2] = ["then", "once "];
 
@@ -84,7 +84,7 @@ fn count_lines_of_step(lines: &[Line]) -> usize {
 
 impl Line {
     fn starts_with_any(&self, words: &[&str]) -> bool {
-        let text = self.prose_text().to_lowercase();
+        let text = format!("{}:", self.prose_text().to_lowercase());
         words.iter().any(|word| text.starts_with(word))
     }
 

@@ -115,6 +115,8 @@ pub enum RestoreRevert {
     Start,
     /// The old data of this cluster may have been moved aside.
     PutBack { cluster: Id },
+    /// The restored cluster may have served, so the old data can return only as a backup.
+    SaveOldData,
     /// The old data was moved off the hosts.
     RestoreOldData,
 }

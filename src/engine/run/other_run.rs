@@ -13,6 +13,7 @@ use crate::base::quote::quote;
 use crate::cluster::runs::summary::{RestoreRevert, RunSummary};
 use crate::engine::event::{EventKind, RunOutcome};
 use crate::op::host::Marker;
+use crate::op::host::old_data_dirs::TO_BACKUPS;
 use crate::op::{self};
 use crate::transport::{Transport, query_host};
 
@@ -138,6 +139,7 @@ impl OtherRun {
 /// `abandon`: the command that abandons the run.
 pub fn suggest_revert(revert: RestoreRevert, abandon: Command) -> Hint {
     let start = etcdops("recover").arg("--start");
+    let restore = etcdops("recover").arg("--from-backup").placeholder("NAME");
     match revert {
         RestoreRevert::Abandon => Hint::when("to keep the current data", abandon),
         RestoreRevert::Start => Hint::when("to go back to the data from before the restore", start),
@@ -146,9 +148,14 @@ pub fn suggest_revert(revert: RestoreRevert, abandon: Command) -> Hint {
             Hint::when("to go back to the data from before the restore", put_back)
                 .line(Hint::when("if no directory was renamed yet", start))
         }
+        RestoreRevert::SaveOldData => {
+            let save = etcdops("clean").args(["--all-hosts", "--old-data-to", TO_BACKUPS]);
+            Hint::when("to go back, save the data from before the restore", save)
+                .line(Hint::when("then restore the newest of those backups", restore))
+        }
         RestoreRevert::RestoreOldData => Hint::when(
             "to go back, find the backup or archive of the old data that --old-data-to has made, then run",
-            etcdops("recover").arg("--from-backup").placeholder("NAME"),
+            restore,
         ),
     }
 }

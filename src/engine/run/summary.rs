@@ -72,6 +72,9 @@ fn find_restore_revert(plan: &Plan, state: &State) -> Option<RestoreRevert> {
     if has_deleted || has_started(|effects| effects.backups == Some(BackupEffect::MovesOldData)) {
         return Some(RestoreRevert::RestoreOldData);
     }
+    if has_started(Effects::is_plain_start) {
+        return Some(RestoreRevert::SaveOldData);
+    }
     if has_started(|effects| effects.rebuilds_cluster() || effects.displaces_files()) {
         return plan.baseline.model.cluster_id.map(|cluster| RestoreRevert::PutBack { cluster });
     }

@@ -111,6 +111,18 @@ impl Site {
         self.world.advance(SETTLE);
     }
 
+    /// Runs `clean`, and then the restore with the name of the backup that `clean` has made.
+    #[track_caller]
+    fn restore_old_data(&self, commands: &[Vec<String>]) {
+        self.world.advance(SETTLE);
+        let saved = self.bastion.run(&[&commands[0][..], &["--yes".to_owned()]].concat());
+        assert_eq!(saved.exit, Exit::Done, "{}", saved.stderr);
+
+        let mut words = saved.stderr.split_whitespace().chain(saved.stdout.split_whitespace());
+        let name = words.find(|word| word.contains("-old-data-etcd-")).unwrap_or_else(|| panic!("{saved:#?}"));
+        self.follow(&Screen { text: commands[1].join(" ").replace("NAME", name.trim_end_matches(['.', ',', ':'])) });
+    }
+
     /// Asserts that three members serve all these writes, and that no run has left anything behind.
     #[track_caller]
     fn assert_healthy(&self, writes: u64, context: &str) {
@@ -145,15 +157,22 @@ fn ctrl_c_at_any_point_of_a_restore_offers_the_old_data_back() {
 
             assert_eq!(ran.exit, Exit::Stopped, "change {change}: {}", ran.stderr);
             let screen = Screen::of_failure(&ran);
-            assert_eq!(site.health().next_command(), screen.next_command(), "change {change}: {}", site.health().text);
+            let context = format!("change {change}: {}", screen.text);
+            let commands = screen.commands();
+            assert_eq!(site.health().commands(), commands, "{context}\n{}", site.health().text);
+            offered.push(commands[0][1..3].join(" "));
 
-            site.follow(&screen);
-            site.assert_healthy(writes, &format!("change {change}: {}", screen.text));
-            offered.push(screen.next_command()[1..3].join(" "));
+            if commands[0][1] == "clean" {
+                site.restore_old_data(&commands);
+                assert_eq!(site.world.hosts_without_writes(writes), [""; 0], "{context}");
+            } else {
+                site.follow(&screen);
+                site.assert_healthy(writes, &context);
+            }
         }
 
         offered.dedup();
-        assert_eq!(offered, ["runs abandon", "recover --start", "recover --put-back"]);
+        assert_eq!(offered, ["runs abandon", "recover --start", "recover --put-back", "clean --all-hosts"]);
     });
 }
 
@@ -315,7 +334,8 @@ steps:
   - {id: never, do: {wait: {}}, expect: [{member: {is: etcd-3, healthy: true}}], within: 5s}
 ";
         let site = Site::new(home);
-        site.world.power_off("etcd-3");
+        site.world.stop_etcd("etcd-3");
+        site.world.mask_unit("etcd-3");
         site.world.advance(SETTLE);
         std::fs::write(home.join("in-vain.yaml"), RUNBOOK).unwrap();
 
@@ -326,21 +346,5 @@ steps:
         assert_eq!(second.next_command()[1..3], ["runs", "abandon"], "{}", second.text);
         site.follow(&second);
         assert!(!site.health().words().contains("Wait in vain"));
-    });
-}
-
-#[test]
-fn a_member_that_waits_for_its_peers_is_starting() {
-    in_child(|home| {
-        let site = Site::new(home);
-        site.world.stop_etcd("etcd-1");
-        site.world.stop_etcd("etcd-2");
-        site.world.stop_etcd("etcd-3");
-        site.world.start_etcd("etcd-1");
-        site.world.advance(SETTLE);
-
-        let screen = site.health();
-        let row = screen.text.lines().find(|line| line.starts_with("etcd-1 ")).unwrap();
-        assert!(row.contains("starting"), "{}", screen.text);
     });
 }
