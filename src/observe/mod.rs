@@ -386,8 +386,8 @@ pub fn execute_query<'a>(
                 op:
                     HostOp::ReadDataDir(_) | HostOp::ReadCurrentData(_) | HostOp::SampleKeys(_) | HostOp::LookUpEntries(_),
                 ..
-            } => READ_DATA_DIR_TIMEOUT,
-            Query::LiveSize { .. } => READ_DATA_DIR_TIMEOUT,
+            }
+            | Query::LiveSize { .. } => READ_DATA_DIR_TIMEOUT,
             Query::V2Report(_) => crate::op::v2::READ_TIMEOUT,
             Query::Bastion { long_running: true, .. }
             | Query::Host { op: HostOp::Stat(_) | HostOp::VerifyDataDir(_), .. } => HASH_FILE_TIMEOUT,

@@ -137,17 +137,17 @@ pub fn move_kept_data(decisions: &mut [CleanupDecision]) {
 /// The data that must be saved before it is deleted. A separate WAL is saved in one archive with its data directory.
 pub fn list_moves(decisions: &[&CleanupDecision]) -> Vec<LeavingData> {
     let moved = || decisions.iter().filter(|decision| decision.needs_backup);
-    let mut moves = Vec::new();
+    let mut leaving = Vec::new();
     for decision in moved().filter(|decision| !moved().any(|data| is_wal_of(decision, data))) {
         let wal = moved().find(|wal| is_wal_of(wal, decision));
-        moves.push(LeavingData {
+        leaving.push(LeavingData {
             host: decision.host.clone(),
             path: decision.data_dir.path.clone(),
             wal_dir: wal.map(|wal| wal.data_dir.path.clone()),
             run: None,
         });
     }
-    moves
+    leaving
 }
 
 /// Marks data directories with which etcd could start again, on hosts without a healthy member. Those on hosts that do

@@ -88,7 +88,7 @@ fn list_transfers(call: &PlannedCall) -> Vec<Transfer> {
     match &effects.backups {
         Some(BackupEffect::Decrypts(_)) if is_upload => add(host, Direction::ToHost, DATABASE),
         Some(BackupEffect::CopiesDataDir | BackupEffect::Fetches | BackupEffect::MovesOldData) => {
-            add(host, Direction::FromHost, DATABASE)
+            add(host, Direction::FromHost, DATABASE);
         }
         _ => {}
     }

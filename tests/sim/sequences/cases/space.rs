@@ -19,9 +19,9 @@ fn set_free_space(cluster: &Runner<Simulation>, host: &str, mebibytes: u64) {
 /// Runs a command without the judge, which expects every `recover --full` to succeed. Returns the output on one line.
 #[track_caller]
 fn run_unjudged(cluster: &mut Runner<Simulation>, line: &str, code: i32) -> String {
-    let outcome = cluster.testbed.run(0, &Vec::from_iter(line.split(' ')));
+    let outcome = cluster.testbed.run(0, &line.split(' ').collect::<Vec<_>>());
     assert_eq!(outcome.code, Some(code), "{}", outcome.output);
-    Vec::from_iter(outcome.output.split_whitespace()).join(" ")
+    outcome.output.split_whitespace().collect::<Vec<_>>().join(" ")
 }
 
 #[track_caller]
