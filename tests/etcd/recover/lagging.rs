@@ -22,7 +22,9 @@ impl Play {
     fn stop(&self, hosts: &[&str]) {
         for host in hosts {
             self.kill(host);
-            wait_until("etcd has exited", || !self.run_shell(host, "read -r pid _ <pid; test -e /proc/$pid/cwd"));
+            // The ports stay open until the last thread has exited.
+            let has_threads = "read -r pid _ <pid; readlink /proc/$pid/task/*/cwd | grep -q .";
+            wait_until("etcd has exited", || !self.run_shell(host, has_threads));
         }
     }
 
@@ -123,7 +125,7 @@ fn the_proof_lasts_until_the_wal_is_purged_and_then_its_data_is_saved() {
 
     let backups = play.backups();
     assert!(backups[0].ends_with("old-history-etcd-2"), "{backups:?}");
-    assert!(play.output_of(&["backups", "get", &backups[0], "deleted"]).contains('x'));
+    assert_eq!(play.run(&["backups", "get", "deleted", "--from", &backups[0]]).code(0).stdout.trim(), "x");
 }
 
 /// After the restart of all members and after the rollback, the election begins in the same term.
