@@ -67,7 +67,7 @@ fn find_restore_revert(plan: &Plan, state: &State) -> Option<RestoreRevert> {
     }
 
     let has_started =
-        |is_wanted: fn(&Effects) -> bool| state.started_calls(plan).any(|(_, call)| is_wanted(&call.effects()));
+        |is_wanted: fn(&Effects) -> bool| state.started_calls(plan).any(|(_, call)| is_wanted(call.effects()));
     let has_deleted = has_started(|effects| effects.data == Some(DataEffect::DeletesDataDir));
     if has_deleted || has_started(|effects| effects.backups == Some(BackupEffect::MovesOldData)) {
         return Some(RestoreRevert::RestoreOldData);

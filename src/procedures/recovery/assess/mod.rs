@@ -242,8 +242,8 @@ pub fn add_lookups(
 
     if let Some(lookup) = sampled.plan_lookup(others.iter().copied()) {
         // The keys usually decide, and cost less to read than a whole WAL.
-        let Ok(samples) = observations.query_host(host, lookup) else { return sampled };
-        sampled.samples.extend_from_slice(samples);
+        let Ok(keys) = observations.query_host(host, lookup) else { return sampled };
+        sampled.samples.extend_from_slice(keys);
     }
 
     if let Some(lookup) = sampled.plan_entry_lookup(others.iter().copied())
