@@ -97,10 +97,12 @@ fn its_start_loses_nothing_and_neither_does_a_directory_that_never_had_a_member(
         assert_eq!(play.control(&["get", "kept", "--print-value-only"]).trim(), "x");
         assert_eq!(play.backups(), [""; 0]);
 
-        let plan = play.output_of(&["replace-member", "etcd-3", "--plan"]);
+        let planned = play.output_of(&["replace-member", "etcd-3", "--plan"]);
         assert!(
-            plan.contains("Data loss none") && !plan.contains("not compared") && !plan.contains("has its data"),
-            "{version}: {plan}"
+            planned.contains("Data loss none")
+                && !planned.contains("not compared")
+                && !planned.contains("has its data"),
+            "{version}: {planned}"
         );
     }
 }
@@ -112,8 +114,8 @@ fn the_proof_lasts_until_the_wal_is_purged_and_then_its_data_is_saved() {
     play.restart_with(&["etcd-1", "etcd-3"], "ETCD_SNAPSHOT_COUNT=10");
     play.fill_wal_segment();
 
-    let plan = play.output_of(&["replace-member", "etcd-2", "--plan"]);
-    assert!(play.has_first_wal_segment() && plan.contains("Data loss none"), "{plan}");
+    let planned = play.output_of(&["replace-member", "etcd-2", "--plan"]);
+    assert!(play.has_first_wal_segment() && planned.contains("Data loss none"), "{planned}");
 
     play.restart_with(&["etcd-1", "etcd-3"], "ETCD_MAX_WALS=1");
     wait_until("etcd has purged its WAL", || !play.has_first_wal_segment());
@@ -150,6 +152,6 @@ fn a_rolled_back_cluster_with_a_longer_log_does_not_prove_anything() {
         play.compact();
     }
 
-    let plan = play.output_of(&["replace-member", "etcd-2", "--plan"]);
-    assert!(plan.contains("writes that only etcd-2 has (saved as a backup)"), "{plan}");
+    let planned = play.output_of(&["replace-member", "etcd-2", "--plan"]);
+    assert!(planned.contains("writes that only etcd-2 has (saved as a backup)"), "{planned}");
 }

@@ -119,8 +119,14 @@ impl Fault {
             )
         };
         Some(match self {
-            Self::None | Self::Hung | Self::Gone | Self::Stopped => return None,
-            Self::DiskFull | Self::OldBinary | Self::NewBinary | Self::WrongClock => return None,
+            Self::None
+            | Self::Hung
+            | Self::Gone
+            | Self::Stopped
+            | Self::DiskFull
+            | Self::OldBinary
+            | Self::NewBinary
+            | Self::WrongClock => return None,
             Self::Wiped => format!("rm -r {MEMBER}"),
             Self::DatabaseDamaged => format!("dd if=/dev/zero of={MEMBER}/snap/db bs=32K count=1 {overwrite}"),
             Self::DatabaseDeleted => format!("rm {MEMBER}/snap/db"),
