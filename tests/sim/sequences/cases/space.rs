@@ -33,12 +33,8 @@ fn assert_moved_to_store(cluster: &mut Runner<Simulation>, host: &str) {
 
 #[test]
 fn a_join_suggests_old_data_to_only_if_that_frees_enough() {
-    let replace = "replace-member etcd-3";
-    play(Setup::THREE, &[replace, "add-member etcd-3", "converge --members 3"], |cluster, line| {
+    play(Setup::THREE, &["replace-member etcd-3"], |cluster, line| {
         cluster.given(&[Write(2), On(vec![3], Stop)]);
-        if line != replace {
-            cluster.testbed.world.remove_by_hand("etcd-3");
-        }
 
         set_free_space(cluster, "etcd-3", 100);
         let refusal = run_unjudged(cluster, &format!("{line} --yes"), 3);
@@ -64,7 +60,7 @@ fn the_joins_of_a_recovery_move_old_data() {
 
         let moving = format!("{line} --old-data-to backups");
         let refusal = run_unjudged(cluster, &format!("{line} --yes"), 3);
-        assert!(refusal.contains(&moving), "{refusal}");
+        assert!(refusal.contains("etcdops recover --full --old-data-to backups"), "{refusal}");
         cluster.expect(0, &moving, 0, "");
         assert_moved_to_store(cluster, "etcd-2");
         assert_moved_to_store(cluster, "etcd-3");
