@@ -103,7 +103,7 @@ fn full_disks_are_freed(lab: &Lab) {
 /// All hosts share the kernel's clock, so only `date` is wrong, and a firewall stands in for the failing handshakes.
 fn wrong_clocks_are_named(lab: &Lab) {
     let shift = |host: &str, by: &str| {
-        lab.shadow_tool(host, "date", &format!("#!/bin/sh\nexec /usr/bin/date -d '{by}' \"$@\""))
+        lab.shadow_tool(host, "date", &format!("#!/bin/sh\nexec /usr/bin/date -d '{by}' \"$@\""));
     };
 
     shift("etcd-2", "+7 minutes");
