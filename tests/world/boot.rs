@@ -68,6 +68,8 @@ impl State {
         match self.open_data_dir(host, &settings) {
             Ok((member_data, stuck)) => self.run_process(host, settings, member_data, stuck),
             Err((status, message)) => {
+                // As on a real host, the lines of an earlier start do not explain this one.
+                self.log_line(host, format!("starting etcd {}", self.hosts[host].version));
                 self.log_line(host, message);
                 self.hosts[host].unit.failed = status != 0;
                 self.hosts[host].unit.exit_status = Some(status);

@@ -91,7 +91,10 @@ impl<T: Testbed> Runner<T> {
 
         let refusal = self.testbed.run(account, &["recover", "--full", "--plan"]).output;
         let output = join_words(&(refusal + &listed));
-        if DECISIONS.iter().any(|words| output.contains(words)) { Advice::Decide } else { Advice::Missing(output) }
+        // Without a spare host, the operator must find the unknown fault that the advice reports, or abandon its host.
+        let names_broken_host = self.has_hidden_fault && output.contains("etcd has failed on");
+        let needs_decision = names_broken_host || DECISIONS.iter().any(|words| output.contains(words));
+        if needs_decision { Advice::Decide } else { Advice::Missing(output) }
     }
 
     fn run_recommendation(&mut self, account: usize, line: String) -> Result<(), Violation> {
