@@ -217,9 +217,16 @@ fn report_no_recovery(restorer: &Restorer<'_>, survey: &Survey, choices: &Choice
         ui.hint(&lost_password_hint());
     }
 
-    if let Some(repair) = repair {
-        ui.info(repair.detail.as_deref().unwrap_or_default());
-        ui.hint(&repair.command);
+    match repair {
+        // The advice above keeps the host that this repair would give up.
+        Some(repair) if choices.better.is_some() && !repair.without.is_empty() => {
+            ui.detail(&format!("To abandon the faulty hosts instead: {}", repair.command));
+        }
+        Some(repair) => {
+            ui.info(repair.detail.as_deref().unwrap_or_default());
+            ui.hint(&repair.command);
+        }
+        None => {}
     }
 
     if health.verdict == ClusterVerdict::Healthy {

@@ -47,6 +47,7 @@ fn advise_after_failed_run(failure: Failure, choices: &Choices) -> Failure {
     let advice = match choices.preferred() {
         Some(choice) => repairs.line(describe_recommendation(choice)),
         None if repairs.is_empty() => list_repairs(&own).line(PLAN_AGAIN).line(describe_last_resort(choices)),
+        None if repairs.commands().next().is_some() => repairs.line(describe_last_resort(choices)),
         None => repairs.line(format!("then {PLAN_AGAIN}")).line(describe_last_resort(choices)),
     };
     let alternatives = own.lines().filter(|line| advice.lines().all(|known| known != *line));
