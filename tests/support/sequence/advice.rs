@@ -103,7 +103,7 @@ impl<T: Testbed> Runner<T> {
         let rule = match self.last.code {
             Some(0) => return Ok(()),
             Some(2..=4) => Rule::RecommendationRefused,
-            _ if self.has_hidden_fault => return Ok(()),
+            _ if self.has_hidden_fault || stops_after_fencing(&self.last.output) => return Ok(()),
             _ => Rule::RecommendationFailed,
         };
         let output = &self.last.output;
@@ -115,6 +115,13 @@ impl<T: Testbed> Runner<T> {
         self.transcript += &self.testbed.run(account, &["recover", "--plan"]).output;
         self.violation(rule, "recover", evidence)
     }
+}
+
+/// Fencing does not wait for the operator, so a recovery may fence hosts and then ask for a decision or a repair.
+fn stops_after_fencing(output: &str) -> bool {
+    let output = join_words(output);
+    let asks_operator = DECISIONS.iter().any(|words| output.contains(words)) || !read_repairs(&output).is_empty();
+    asks_operator && output.contains("the previous run is done: etcd is fenced on")
 }
 
 fn join_words(text: &str) -> String {
