@@ -29,9 +29,11 @@ pub(super) async fn advise(restorer: &Restorer<'_>, method: &Method, failure: Fa
     }
 
     let choices = survey.planner(restorer).list_choices();
+    // If the refused method is still the best one, the next step is the repair that its refusal names.
+    let is_still_preferred = choices.preferred().is_some_and(|choice| choice.method == *method);
     if has_failed {
         advise_after_failed_run(failure, &choices)
-    } else if survey.found.evidence.observed.quorum_verified {
+    } else if is_still_preferred || survey.found.evidence.observed.quorum_verified {
         failure
     } else {
         advise_after_refusal(failure, &choices)
