@@ -242,10 +242,11 @@ fn who_joins_a_survivor_needs_room_for_its_database() {
     let room = |host: &str| {
         let mut wanted = plan.requires.iter().map(|check| &check.condition);
         let disk = wanted.find(|condition| condition.name == "disk" && condition.with["of"] == json!([host]));
-        disk.unwrap().with["free"].as_u64().unwrap()
+        let room = &disk.unwrap().with;
+        (room["free"].as_u64().unwrap(), room["log"].as_u64().unwrap())
     };
-    let database = 20_480;
-    assert_eq!([room("etcd-2"), room("etcd-3")], [database * 2 + 134_217_728; 2]);
+    let (database, wal) = (20_480, 134_217_728);
+    assert_eq!([room("etcd-2"), room("etcd-3")], [(database * 2, wal); 2]);
 }
 
 #[test]
