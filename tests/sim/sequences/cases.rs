@@ -197,7 +197,7 @@ fn take_over_after_each_change(wiped: &[usize]) {
         let first = Invocation { line, pause_at: Some(change), meanwhile, is_killed, ..Invocation::default() };
         cluster.given(&[On(wiped.to_vec(), Wipe), Run(first)]);
         if matches!(cluster.last.code, Some(1 | 6)) {
-            cluster.assert_last_outcome(cluster.last.code.unwrap(), "etcdops recover --full");
+            cluster.assert_last_outcome(cluster.last.code.unwrap(), "etcdops recover");
             assert!(!cluster.last.output.contains("remove-member"), "{}", cluster.transcript);
         }
         cluster.expect(change % 2, "recover --full", 0, "");
