@@ -71,6 +71,7 @@ requires:
       found: ${{ facts.etcd.all }}
       free: ${{ size * 2 }}
       log: 134217728
+      senders: ${{ voters if recovering else peer_hosts }}
       leaving: ${{ leaving }}
       kept_on: ${{ keeper }}
       kept_in: ${{ keeper_dir }}

@@ -219,7 +219,7 @@ impl CallError {
             _ if self.symptom == Some(Symptom::KubectlDenied) => format!("ask for the Role in {MANUAL}"),
             Fault::Tls => "check --cacert, --cert and --key, or `tls:` in the inventory".to_owned(),
             Fault::Auth if self.symptom != Some(Symptom::SshDenied) => "check --user and --password-file".to_owned(),
-            Fault::DiskFull => format!("free up disk space on {target}"),
+            Fault::DiskFull => format!("free disk space on {target}"),
             // The messages of ssh and sudo already end with advice.
             Fault::Auth
             | Fault::Sudo

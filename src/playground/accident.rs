@@ -3,7 +3,7 @@
 //! Hosts and ports come only from the playground's state file, and never from an inventory, a flag or a variable.
 
 use std::path::Path;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use serde::Serialize;
 
@@ -22,6 +22,8 @@ use crate::cluster::observed::{MemberHealth, Observed};
 const QUOTA_HEADROOM: u64 = 8 << 20;
 
 const RESTART_TIMEOUT: Duration = Duration::from_secs(30);
+const ELECTION_TIMEOUT: Duration = Duration::from_secs(15);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, clap::ValueEnum)]
 #[serde(rename_all = "kebab-case")]
@@ -56,7 +58,11 @@ pub async fn cause(root: &Path, accident: Accident, host: Option<&str>) -> Resul
     match accident {
         Accident::DeadHost => {
             let victim = choose_victim(root, state, observed, host)?;
-            power_off_and_report(root, &[victim]).await
+            let damage = power_off_and_report(root, &[victim]).await?;
+            if list_running_voters(root, state, observed).len() >= observed.model().quorum_size() {
+                wait_for_election(root, state).await;
+            }
+            Ok(damage)
         }
         Accident::LostQuorum => {
             if !observed.quorum_verified {
@@ -95,6 +101,16 @@ fn choose_victim<'s>(
 async fn power_off_and_report(root: &Path, hosts: &[&PlayHost]) -> Result<Damage, PlaygroundError> {
     power_off(root, hosts).await?;
     Ok(Damage::PoweredOff { hosts: names(hosts) })
+}
+
+/// Waits until the remaining members serve again, so that the next command sees the lasting damage. If they do not,
+/// `health` reports that.
+async fn wait_for_election(root: &Path, state: &PlaygroundState) {
+    let deadline = Instant::now() + ELECTION_TIMEOUT;
+    let transport = connect(root, state);
+    while !query_members(root, state, &transport).await.quorum_verified && Instant::now() < deadline {
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
 }
 
 /// A host that is powered off keeps its data.

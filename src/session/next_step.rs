@@ -62,11 +62,17 @@ pub(crate) async fn choose(context: &Context, hint: &Hint, timeout: Duration) ->
     }
 
     let Some(first) = refused.first() else { return candidates };
-    let reason = format!("`{}` would be refused ({}).", first.command.name(), first.reason);
+    let reason = format!("`{}` cannot run yet: {}.", first.command.name(), strip_goal(&first.reason));
     if candidates.is_empty() || candidates.starts_with_alternative() || refused.len() == MAX_TRIALS {
         return Hint::text(reason).line(Hint::when("Fix that, then run", first.command.clone()));
     }
     Hint::text(reason).line(candidates)
+}
+
+/// The reason in `cannot GOAL: REASON`.
+fn strip_goal(message: &str) -> &str {
+    let reason = message.strip_prefix("cannot ").and_then(|rest| rest.split_once(": "));
+    reason.map_or(message, |(_, reason)| reason).trim_end_matches('.')
 }
 
 /// The advice of a refusal that can bring the operator further. `pending`: the candidates that were not tried yet.

@@ -93,6 +93,10 @@ fn from_sign(sign: &Sign, line: &str, service: &ServiceState, is_new: bool) -> E
     let evidence = Some(format!("Log: {}", extract_message(line)));
     if let Some(now) = describe_repaired(sign, line, service) {
         let text = format!("{}, but {now}", sign.text.split(". ").next().unwrap_or_default());
+        if !service.is_down() {
+            let hint = etcdops("restart").arg(HOST).into();
+            return Explanation { text, hint, reason: sign.reason, is_permanent: false, evidence };
+        }
         return Explanation { evidence, ..new_explanation(Reason::Stopped, text, start()) };
     }
     if sign.fact == Some(Fact::FreeSpace)

@@ -138,7 +138,7 @@ fn a_full_survivor_becomes_a_cluster_without_the_alarm() {
     wait_until("the survivor knows that it is alone", || world.health().0 == 11);
     let recover = ["recover", "--force-new-cluster", "etcd-1", "--yes"];
     world.set_quota(TOO_SMALL);
-    let _ = cli.run(recover).code(3).stderr_contains(&["NOSPACE", "quota-backend-bytes"]);
+    let _ = cli.run(recover.into_iter().chain(["-v"])).code(3).stderr_contains(&["NOSPACE", "quota-backend-bytes"]);
     world.set_quota(64 << 20);
     let _ = cli.run(recover).code(0);
     wait_until("all are well", || world.health() == (0, false));

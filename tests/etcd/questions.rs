@@ -385,7 +385,7 @@ fn a_failed_run_is_listed_shown_and_given_up_by_typing_the_cluster() {
         "etcdops.yaml",
         "clusters: {a: {endpoints: ['http://127.0.0.1:1']}, b: {endpoints: ['http://127.0.0.1:2']}}",
     );
-    let _ = world.0.run(["resume", id, "--yes"]).code(1).stderr_contains(&["etcdops resume"]);
+    let _ = world.0.run(["resume", id, "--yes"]).code(1).stderr_contains(&["only after a repair"]);
     // It has failed and holds nothing: the cure is not blocked.
     let _ = world.0.run(["start", "etcd-3", "--yes", "--cluster", "playground"]).code(0);
     let mut asked = world.terminal(&format!("runs abandon {id}"));

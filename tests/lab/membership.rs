@@ -265,7 +265,7 @@ fn what_goes_wrong_on_the_new_host_is_told_and_resumed() {
             "the disk is full",
             |lab, host| lab.fill(host),
             |lab, host| lab.unfill(host),
-            &["hint: free up disk space on etcd-4"],
+            &["hint: free disk space on etcd-4"],
         ),
         (
             "sudo refuses",

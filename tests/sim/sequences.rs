@@ -17,10 +17,6 @@ use crate::support::sequence::{Runner, Sequence, Violation, seeds};
 
 const DEFAULT_SEEDS: u64 = 120;
 
-/// Known failures: with a full disk or another etcd version on some hosts, the advice of `recover` leads nowhere.
-/// They run only if `SEEDS` selects them.
-const KNOWN_FAILURES: [u64; 3] = [59, 63, 65];
-
 /// A command that is always refused tests nothing, so each of these must succeed in some of the default seeds.
 const DATA_COMMANDS: [&str; 17] = [
     "recover --full",
@@ -47,19 +43,10 @@ fn play(sequence: &Sequence, home: &Path) -> Result<Runner<Simulation>, Violatio
     runner.play(&sequence.events).map(|()| runner)
 }
 
-fn list_default_seeds() -> Vec<u64> {
-    (1..=DEFAULT_SEEDS).filter(|seed| !KNOWN_FAILURES.contains(seed)).collect()
-}
-
 #[test]
 fn no_command_breaks_a_rule() {
     in_child(|home| {
-        let default_seeds = list_default_seeds();
-        let seeds = seeds(&default_seeds.iter().map(u64::to_string).collect::<Vec<_>>().join(","));
-        if KNOWN_FAILURES.iter().all(|seed| !seeds.contains(seed)) {
-            println!("not run: the known failures {KNOWN_FAILURES:?}");
-        }
-
+        let seeds = seeds(&format!("1-{DEFAULT_SEEDS}"));
         let (mut failed, mut kinds) = (Vec::new(), Vec::new());
         let mut undecided = 0;
         let mut succeeded = Vec::new();
@@ -72,6 +59,9 @@ fn no_command_breaks_a_rule() {
                     succeeded.extend(runner.succeeded);
                 }
                 Err(found) => {
+                    if seeds.len() == 1 {
+                        println!("{found}");
+                    }
                     println!("=== seed {seed}: {:?} by `{}`: {:.300}", found.rule, found.line, found.evidence);
                     failed.push(seed);
                     let kind = (found.rule, found.line.clone());
@@ -87,7 +77,7 @@ fn no_command_breaks_a_rule() {
         println!("{undecided} of {} sequences end with a decision of the operator", seeds.len());
         assert!(failed.is_empty(), "these seeds failed: {failed:?}");
 
-        let has_default_seeds = default_seeds.iter().all(|seed| seeds.contains(seed));
+        let has_default_seeds = (1..=DEFAULT_SEEDS).all(|seed| seeds.contains(&seed));
         for command in DATA_COMMANDS {
             let count = succeeded.iter().filter(|line| line.starts_with(command)).count();
             println!("`{command}` succeeded {count} times");

@@ -24,9 +24,13 @@ pub fn read_repairs(advice: &str) -> Vec<(usize, Repair)> {
         }
     }
 
-    for rest in advice.split(INSTALL).skip(1) {
+    for (start, _) in advice.match_indices(INSTALL) {
+        let (before, rest) = (&advice[..start], &advice[start + INSTALL.len()..]);
         let minor = rest.split([' ', '.']).next().and_then(|minor| minor.parse().ok());
-        if let (Some(minor), Some((_, hosts))) = (minor, rest.split_once(" on ")) {
+
+        // The hosts are in `On HOST: install etcd 3.6` or in `Install etcd 3.6 on HOSTS`.
+        let in_front = before.strip_suffix(": ").and_then(|before| before.rsplit_once("on "));
+        if let (Some(minor), Some((_, hosts))) = (minor, in_front.or_else(|| rest.split_once(" on "))) {
             repairs.extend(read_hosts(hosts).map(|host| (host, Repair::Install(minor))));
         }
     }

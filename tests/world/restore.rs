@@ -76,7 +76,9 @@ impl State {
             return fail(Fault::Refused, text);
         };
 
-        let mut data = bootstrap_member_data(&listed, own_urls, &restore.token, snapshot.version);
+        // Up to 3.6, etcd ignores the version in a restored database.
+        let version = if snapshot.version.minor < 7 { snapshot.version.min(target.version) } else { snapshot.version };
+        let mut data = bootstrap_member_data(&listed, own_urls, &restore.token, version);
         let members: Vec<_> = listed.into_iter().collect();
         data.cluster = etcdops::etcd_files::restore::cluster_id(&members, &restore.token)
             .map_err(|reason| (Fault::Refused, reason))?;

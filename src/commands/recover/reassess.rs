@@ -73,7 +73,7 @@ fn advise_after_refusal(failure: Failure, choices: &Choices) -> Failure {
     let own = failure.hint.iter().flat_map(Hint::lines).filter(|line| !is_refused(line));
 
     let advice = match choices.preferred() {
-        Some(choice) => own.map(Hint::into_alternative).fold(describe_recommendation(choice), Hint::line),
+        Some(choice) => describe_recommendation(choice).line(own.collect::<Hint>().into_alternative()),
         None => own.collect::<Hint>().line(describe_last_resort(choices)),
     };
     failure.hint(advice)

@@ -10,6 +10,7 @@ mod deletions;
 mod facts;
 mod failed_queries;
 mod findings;
+mod lock_space;
 mod peer_links;
 mod reach;
 mod requirements;
@@ -303,6 +304,9 @@ impl<'a> Builder<'a> {
         }
         if refusals.is_empty() {
             refusals = self.check_targets(inventory);
+        }
+        if refusals.is_empty() {
+            refusals = self.check_lock_space();
         }
         refusals
     }

@@ -294,6 +294,9 @@ impl MarkerWriter<'_> {
         if self.plan.cluster.statefulset.is_some() {
             return error.remedy().unwrap_or_else(|| op::CHECK_CONNECTIONS_HINT.to_owned());
         }
+        if error.fault == Fault::DiskFull {
+            return format!("free disk space on {host}, then repeat this command");
+        }
         if !needed {
             return format!("fix the cause, or power off {host}");
         }

@@ -14,6 +14,9 @@ const WAL_SEGMENT: u64 = 64_000_000;
 /// etcd cannot even open its database with fewer free bytes.
 const MIN_FREE: u64 = 1 << 20;
 
+/// The space that the smallest file takes.
+const BLOCK: u64 = 4096;
+
 /// A disk with less free space than this, in percent, is nearly full.
 const NEARLY_FULL_PERCENT: u64 = 10;
 
@@ -126,6 +129,17 @@ impl Volume {
         } else {
             SpaceRemedy::Enlarge
         }
+    }
+
+    /// Whether only the member's own database and WAL could make space for a new member.
+    pub fn is_filled_by_member(&self) -> bool {
+        let free_without_member = self.free + self.usage.database + self.usage.wal;
+        self.choose_remedy() == SpaceRemedy::Enlarge && free_without_member >= 2 * WAL_SEGMENT
+    }
+
+    /// Whether not even root can create a file.
+    pub fn is_exhausted_for_root(&self) -> bool {
+        self.total > 0 && (self.free.max(self.usage.reserved) < BLOCK || self.lacks_inodes())
     }
 
     /// Whether the WAL is so large that an operator may be tempted to delete it.

@@ -37,7 +37,8 @@ impl DataDirState {
 
         match other.relation_to(self) {
             Relation::Unknown => true,
-            Relation::Contained(proof) => proof.assumes_lagging_member(),
+            // A member from before a restore cannot follow, even if it lacks no write.
+            Relation::Contained(proof) => proof.assumes_lagging_member() || (self.restored && !other.restored),
             Relation::Ahead | Relation::Diverged => false,
         }
     }

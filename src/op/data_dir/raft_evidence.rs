@@ -38,7 +38,7 @@ impl DataDirState {
         if self.is_separate_from(kept) && !self.was_removed_normally(kept) {
             return false;
         }
-        if self.has_conflicting_terms(kept) || self.has_conflicting_entries(kept) {
+        if self.has_other_log_than(kept) {
             return false;
         }
 
@@ -47,6 +47,11 @@ impl DataDirState {
             return true;
         }
         is_one_store(self.store_position(), kept.store_position())
+    }
+
+    /// Whether the committed entries show that these are two different logs.
+    pub fn has_other_log_than(&self, kept: &Self) -> bool {
+        self.has_conflicting_terms(kept) || self.has_conflicting_entries(kept)
     }
 
     pub fn store_position(&self) -> StorePosition {

@@ -27,8 +27,9 @@ pub(super) fn explain_repair(repair: Repair) -> Explanation {
 
 /// The measurement that shows that the logged fault is gone, as a clause. `None`: it lasts, or that is unknown.
 pub(super) fn describe_repaired(sign: &Sign, line: &str, service: &ServiceState) -> Option<String> {
-    // A member that still runs or keeps exiting logs the fault again and again.
-    if service.is_active() {
+    // A member that keeps exiting logs the fault again and again. Only a full disk can leave it running.
+    let has_outlived_fault = !service.is_down() && sign.fact == Some(Fact::FreeSpace);
+    if service.is_active() && !has_outlived_fault {
         return None;
     }
 

@@ -26,9 +26,8 @@ fn passes_unattended(version: &str) {
     let tour = play.line("playground tour --yes").code(0);
 
     assert_eq!(tour.stdout.matches("The cluster has 100 keys, as at the start").count(), 6, "{tour:?}");
-    // The verdict depends on whether the lost host was the leader, because `health` can run during the election.
-    for members in [": 2 of 3 members up", ": 1 of 3 members up"] {
-        assert!(tour.stdout.contains(members), "{tour:?}");
+    for verdict in ["playground is degraded", "playground has no quorum:"] {
+        assert!(tour.stdout.contains(verdict), "{tour:?}");
     }
     for number in [1, 5, 6] {
         assert_eq!(play.read_keys(number), sample, "etcd-{number}");

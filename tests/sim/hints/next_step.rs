@@ -285,7 +285,7 @@ fn a_command_whose_plan_is_refused_gives_way_to_the_repair() {
         assert_eq!(site.run("replace-member etcd-3 --yes").exit, Exit::Refused);
         let screen = site.health();
         screen.check().unwrap();
-        screen.assert_contains("`replace-member` would be refused");
+        screen.assert_contains("`replace-member` cannot run yet: ");
         assert!(!screen.words().contains("Run: etcdops replace-member"), "{}", screen.text);
 
         site.world.heal_all();

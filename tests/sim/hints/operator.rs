@@ -99,7 +99,7 @@ impl<'a> Operator<'a> {
         let screen = Screen::of_health(&self.bastion.run(&["etcdops", "health"]));
         screen.check().map_err(|fault| self.failure(&fault))?;
 
-        if screen.words().contains("would be refused") {
+        if screen.words().contains("cannot run yet") {
             return Err(self.failure(&format!("the first advice is refused:\n{}", screen.text)));
         }
         Ok(())

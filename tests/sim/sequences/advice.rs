@@ -72,6 +72,25 @@ fn another_account_takes_over_a_recovery_that_has_locked_only_a_spare_host() {
 }
 
 #[test]
+fn a_member_from_before_a_manual_restore_is_replaced_and_not_started() {
+    play(Setup::THREE, &[()], |cluster, ()| {
+        cluster.given(&[On(vec![1, 2, 3], Stop), On(vec![1, 2], Restore), On(vec![1, 2], Start), Write(20)]);
+        cluster.given(&[FollowAdvice(0)]);
+        cluster.assert_last_outcome(0, "Add etcd-3");
+        cluster.assert_serves_all_but(3, &Writes::new());
+    });
+}
+
+#[test]
+fn a_former_member_that_still_runs_is_fenced_before_a_start() {
+    play(Setup::THREE, &[()], |cluster, ()| {
+        cluster.given(&[On(vec![3], Stop), On(vec![1], ForceNewCluster), On(vec![1], Stop), FollowAdvice(0)]);
+        assert!(!cluster.transcript.contains("exit: Some(1)"), "{}", cluster.transcript);
+        cluster.assert_serves_all_but(3, &Writes::new());
+    });
+}
+
+#[test]
 fn a_failed_safety_check_blames_no_host() {
     play(Setup::THREE, &[()], |cluster, ()| {
         cluster.given(&[disturb_after("recover --from-backup", 1, On(vec![1, 2, 3], Stop))]);

@@ -3,6 +3,8 @@
 use serde::{Deserialize, Serialize};
 
 use crate::base::clock::rfc3339;
+use crate::base::hint::etcdops;
+use crate::base::humanize::and_list;
 use crate::cluster::host::Host;
 use crate::host::service::WrongClock;
 use crate::op::host::{CertificateState, CertificatesState};
@@ -51,6 +53,20 @@ fn find_wrong_clock(hosts: &[&str], observations: &Observations) -> Option<Wrong
     WrongClock::find_on(services).into_iter().find(|clock| clock.breaks_tls && !clock.hosts().is_empty())
 }
 
+/// `outdated_on`: the hosts with a readable certificate that is not valid now.
+fn suggest_repair(outdated_on: &[&str], observations: &Observations) -> String {
+    if outdated_on.is_empty() {
+        return "repair or replace these files, then try again".to_owned();
+    }
+
+    let renew = etcdops("certs renew").args(outdated_on.iter().copied());
+    let has_measured_clock = |host: &&str| observations.service(host).is_ok_and(|service| service.clock.is_some());
+    if outdated_on.iter().all(has_measured_clock) {
+        return renew.to_string();
+    }
+    format!("if `date -u` is correct on {}: {renew}", and_list(outdated_on))
+}
+
 impl Condition for CertificatesValid {
     fn describe(&self, context: &StepContext<'_>) -> String {
         format!("the certificates of etcd on {} are valid there", hosts_or_default(&self.of, context).join(", "))
@@ -95,10 +111,7 @@ impl Condition for CertificatesValid {
             return refuse(format!("{} {}", clock.describe(), wrong.join("; ")), clock.advise().hint(None).to_string());
         }
         if !wrong.is_empty() {
-            return refuse(
-                wrong.join("; "),
-                "put certificates there that are valid now, or set the host's clock: etcd could not join its peers",
-            );
+            return refuse(wrong.join("; "), suggest_repair(&outdated_on, observations));
         }
         Ok(match ends.iter().min() {
             Some((until, host, path)) => format!("the first to expire is {path} on {host}, at {}", rfc3339(*until)),

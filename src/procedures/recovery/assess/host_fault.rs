@@ -1,6 +1,9 @@
 //! A reason why etcd cannot run on a host, whatever data it has.
 
 use crate::base::humanize::and_list;
+use crate::cluster::version::Version;
+use crate::host::service::{Repair, RepairAdvice, Volume};
+use crate::op::host::old_data_dirs::TO_BACKUPS;
 
 /// A connection to a peer port that the checks of a plan have tested.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -38,6 +41,8 @@ pub struct HostFault {
     pub hides_data: bool,
     /// The data is intact, and a measurement shows the fault. Only the operator may give up such a host.
     pub awaits_repair: bool,
+    /// The host's own corrupt data fills its disk, so `--old-data-to` repairs it.
+    pub is_filled_by_corrupt_data: bool,
 }
 
 impl HostFault {
@@ -49,7 +54,26 @@ impl HostFault {
             cure: cure.into(),
             hides_data: false,
             awaits_repair: false,
+            is_filled_by_corrupt_data: false,
         }
+    }
+
+    /// A disk that is too full for a new member. `has_corrupt_data`: the join would set the host's data aside.
+    pub fn of_full_disk(host: &str, volume: Volume, has_corrupt_data: bool) -> Self {
+        let is_filled_by_corrupt_data = has_corrupt_data && volume.is_filled_by_member();
+        let cause = format!("the {} disk has {}", volume.name, volume.describe());
+        let cure = if is_filled_by_corrupt_data {
+            format!("Move the corrupt data on {host} to the backup store with --old-data-to {TO_BACKUPS}")
+        } else {
+            RepairAdvice::for_host(host, Repair::Disk(volume)).actions.on_one_line().to_string()
+        };
+        Self { is_filled_by_corrupt_data, ..Self::new(host, Basis::Guard, cause, cure) }
+    }
+
+    /// A host without a member whose etcd has none of the members' versions.
+    pub fn of_other_version(host: &str, installed: Version, needed: Version) -> Self {
+        let cause = format!("it has etcd {installed}, but the members have {needed}");
+        Self::new(host, Basis::Guard, cause, format!("Install etcd {needed} on {host}"))
     }
 
     pub fn is_certain(&self) -> bool {

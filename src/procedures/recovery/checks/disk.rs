@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use super::old_data::{HostPaths, query_old_data};
+use crate::base::humanize::and_list;
 use crate::base::size;
 use crate::cluster::host::Host;
 use crate::host::service::DiskState;
@@ -30,6 +31,10 @@ pub struct DiskSpace {
     /// The space needed on the file system of the WAL. It is added to `free` if both share a file system.
     #[schemars(extend("x-bytes" = true))]
     pub log: f64,
+    /// The hosts of the voters that send a new member its data. Without a Raft snapshot they send their whole WAL,
+    /// which raises `log`.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub senders: Vec<String>,
     /// The space needed in etcdops' directory on the host, for uploads and copies.
     #[schemars(extend("x-bytes" = true))]
     pub own: f64,
@@ -278,7 +283,20 @@ impl DiskSpace {
         hosts
     }
 
+    /// The space for the WAL. A member that replays the whole WAL of a voter gets as large as that voter.
+    fn find_log_size(&self, observations: &Observations) -> f64 {
+        let services = observations.query_hosts(self.senders.iter().map(String::as_str), &op::InspectService);
+        let storages = services.into_iter().filter_map(|(_, service)| Some(&service.ok()?.storage));
+        let largest = storages.filter(|storage| storage.raft_snapshot.is_none()).filter_map(|one| one.data_size).max();
+        self.log.max(to_float(largest.unwrap_or_default()) - self.free)
+    }
+
     fn measure(&self, context: &StepContext<'_>, observations: &Observations) -> Result<Measurement, Unmet> {
+        let with_replay = Self { log: self.find_log_size(observations), ..self.clone() };
+        with_replay.measure_as_given(context, observations)
+    }
+
+    fn measure_as_given(&self, context: &StepContext<'_>, observations: &Observations) -> Result<Measurement, Unmet> {
         let leaving = self.query_leaving_data(context, observations);
         let none = Leaving::new();
         let disks = self.query_disks(context, observations, leaving.as_ref().unwrap_or(&none));
@@ -296,6 +314,19 @@ impl DiskSpace {
             }
         }
         Ok(Measurement { shortages, store_shortage: store_shortage?, least_free })
+    }
+
+    /// No shortage on a host means that this machine lacks the space.
+    fn suggest_freeing_space(&self, shortages: &[Shortage]) -> String {
+        let mut hosts: Vec<&str> = shortages.iter().map(|shortage| shortage.host.as_str()).collect();
+        hosts.dedup();
+        let place = if hosts.is_empty() { "this machine".to_owned() } else { and_list(&hosts) };
+
+        let repair = format!("free disk space on {place}, then try again");
+        match &self.hint {
+            Some(other) => format!("{repair}; {other}"),
+            None => repair,
+        }
     }
 
     /// The command that frees enough space by moving old data to the backup store, if there is one.
@@ -399,10 +430,8 @@ impl Condition for DiskSpace {
 
         let details: Vec<String> = shortages.iter().map(Shortage::describe).chain(store_shortage).collect();
         if !details.is_empty() {
-            let hint = self.suggest_move(context, observations, shortages).unwrap_or_else(|| match &self.hint {
-                Some(other) => format!("free up disk space, then try again; {other}"),
-                None => "free up disk space, then try again".to_owned(),
-            });
+            let by_hand = self.suggest_freeing_space(&shortages);
+            let hint = self.suggest_move(context, observations, shortages).unwrap_or(by_hand);
             return refuse(details.join("; "), hint);
         }
         if least_free.is_infinite() {

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::states::{Service, Situation};
-use super::{Basis, HostFault, Impasse, Planner, Sequence};
+use super::{Basis, Gap, GapAdvice, HostFault, Impasse, Planner, Sequence};
 use crate::base::hint::etcdops;
 use crate::base::quote::join;
 use crate::cluster::host::ClusterConfig;
@@ -16,8 +16,8 @@ use crate::procedures::recovery::assess::Assessment;
 use crate::procedures::recovery::assess::text::list;
 
 impl Planner<'_> {
-    /// One line for each piece of advice.
-    pub(super) fn advise(self, impasse: Option<&Impasse>) -> Option<String> {
+    /// One line for each piece of advice. `stuck`: the full recovery, if it is not the next step and leaves gaps.
+    pub(super) fn advise(self, impasse: Option<&Impasse>, stuck: Option<&Sequence>) -> Option<String> {
         let assessment = self.assess();
         let faults = self.find_host_faults();
         let situation = Situation::of(self, &assessment, &faults, true);
@@ -27,12 +27,16 @@ impl Planner<'_> {
         let curable =
             situation.list_blocking_faults().filter(|fault| fault.basis != Basis::Operator && !fault.awaits_repair);
         lines.extend(HostFault::merge(curable).iter().map(HostFault::describe));
+        lines.extend(describe_unused_hosts(&situation, stuck));
         lines.extend(self.advise_network_repair(impasse));
         lines.extend(self.find_lasting_failure());
         lines.extend(match situation.service {
             Service::RolledBack => self.advise_stop(&assessment),
             _ => advise_power_on(&assessment, self.cluster, &self.findings.known(self.record).members),
         });
+        if lines.is_empty() {
+            lines.extend(stuck.and_then(|sequence| self.advise_more_hosts(sequence)));
+        }
 
         (!lines.is_empty()).then(|| lines.join("\n"))
     }
@@ -58,6 +62,13 @@ impl Planner<'_> {
             }
         }
         lines
+    }
+
+    /// The advice for a cluster that has used all its hosts, and is smaller than the inventory declares.
+    fn advise_more_hosts(self, sequence: &Sequence) -> Option<String> {
+        let [gap @ Gap::Hosts(_)] = sequence.gaps.as_slice() else { return None };
+        let GapAdvice { text, command } = gap.advice(sequence.size, self.goal);
+        sequence.is_empty().then(|| format!("{} {text}: {command}", gap.describe()))
     }
 
     fn advise_network_repair(self, impasse: Option<&Impasse>) -> Option<String> {
@@ -111,6 +122,13 @@ impl Planner<'_> {
             join(serving.filter_map(|state| state.host.as_deref()))
         ))
     }
+}
+
+/// The faults that keep hosts from getting a member, except for those that the advice for the members names.
+fn describe_unused_hosts(situation: &Situation, stuck: Option<&Sequence>) -> Vec<String> {
+    let is_described = |fault: &HostFault| situation.list_blocking_faults().any(|known| known.host == fault.host);
+    let faults = stuck.into_iter().flat_map(|sequence| &sequence.gaps).flat_map(Gap::faults);
+    HostFault::merge(faults.filter(|fault| !is_described(fault))).iter().map(HostFault::describe).collect()
 }
 
 /// The first line has the cause and the first action.

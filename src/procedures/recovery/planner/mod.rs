@@ -100,10 +100,11 @@ impl<'a> Planner<'a> {
     /// requires.
     pub fn list_choices(self) -> Choices {
         let PlanningResult { mut options, mut full } = self.plan();
+        let requested = full.clone().ok();
 
         // Give up further hosts as long as the full recovery needs that, unless it then becomes impossible.
         let mut goal = self.goal.clone();
-        while let Some(extended) = extend_goal(&goal, full.as_ref()) {
+        while let Some(extended) = self.extend_goal(&goal, full.as_ref()) {
             let planned = Planner { goal: &extended, ..self }.plan_full();
             if planned.is_err() && full.is_ok() {
                 break;
@@ -112,17 +113,18 @@ impl<'a> Planner<'a> {
             full = planned;
         }
 
-        let better = self.advise(full.as_ref().err());
-        let full = match full {
+        let offer = match &full {
             Ok(sequence) if !sequence.is_empty() && self.findings.wrong_services.is_empty() => {
-                Some(self.offer_full(&sequence, goal))
+                Some(self.offer_full(sequence, goal))
             }
             _ => None,
         };
+        let is_next_step = offer.as_ref().is_some_and(|offer| offer.sound);
+        let better = self.advise(full.as_ref().err(), requested.as_ref().filter(|_| !is_next_step));
 
         // The start comes first, and refused options come last.
         options.sort_by_key(|choice| (choice.method != Method::Start, choice.refused.is_some()));
-        let mut choices = Choices { all: options, recommended: None, full, better };
+        let mut choices = Choices { all: options, recommended: None, full: offer, better };
         if !self.list_low_quotas().is_empty() {
             for choice in choices.all.iter_mut().chain(&mut choices.full) {
                 choice.sound = false;
@@ -130,6 +132,17 @@ impl<'a> Planner<'a> {
         }
         choices.recommend();
         choices
+    }
+
+    /// Adds the hosts that the operator must abandon for a full recovery. Returns `None` if there are none to add.
+    fn extend_goal(self, goal: &Goal, planned: Result<&Sequence, &Impasse>) -> Option<Goal> {
+        let mut extended = give_up_obstacles(goal, planned);
+
+        // `--full` plans around a host that a guard refuses only if it still reaches full strength.
+        if extended == *goal && planned.is_ok_and(|sequence| !sequence.gaps.is_empty()) {
+            extended = goal.without_faulty(&self.findings.refused_hosts);
+        }
+        (extended != *goal).then_some(extended)
     }
 
     fn offer_full(self, sequence: &Sequence, goal: Goal) -> Choice {
@@ -294,22 +307,21 @@ fn should_replace_faulty_hosts(replacing: &Sequence, keeping: Option<&Sequence>)
     !is_worth_a_try
 }
 
-/// Adds the hosts that the operator must abandon for a full recovery. Returns `None` if there are none to add.
-fn extend_goal(goal: &Goal, planned: Result<&Sequence, &Impasse>) -> Option<Goal> {
-    let extended = match planned {
+/// The goal without the hosts that are in the way of this plan.
+fn give_up_obstacles(goal: &Goal, planned: Result<&Sequence, &Impasse>) -> Goal {
+    match planned {
         Err(Impasse::Unreachable(hosts)) => goal.with_dead(hosts),
         Err(Impasse::Faulty(faults)) => goal.without_faulty(faults),
-        Err(_) => return None,
+        Err(_) => goal.clone(),
         Ok(sequence) => match sequence.gaps.as_slice() {
             [Gap::Unreachable(hosts), ..] => goal.with_dead(hosts),
             [Gap::CutOff(hosts) | Gap::Unhealthy(hosts)] => goal.without_hosts(hosts),
             // The other members restore quorum, and the hosts are repaired afterwards.
             [Gap::Faulty(faults)] if sequence.method.is_some() && faults.iter().all(|fault| fault.awaits_repair) => {
-                return None;
+                goal.clone()
             }
             [Gap::Faulty(faults)] => goal.without_faulty(faults),
             _ => goal.without_faulty(&sequence.retried),
         },
-    };
-    (extended != *goal).then_some(extended)
+    }
 }

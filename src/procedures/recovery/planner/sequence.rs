@@ -18,12 +18,22 @@ pub enum Gap {
     Unmanaged(Vec<String>),
     /// These hosts cannot connect to the others.
     CutOff(Vec<String>),
-    DiskFull(Vec<String>),
+    DiskFull(Vec<HostFault>),
     Faulty(Vec<HostFault>),
     /// etcd runs there with intact data, and is unhealthy for another reason.
     Unhealthy(Vec<String>),
     /// This number of further hosts is needed.
     Hosts(usize),
+}
+
+impl Gap {
+    /// The faults of hosts whose repair closes the gap.
+    pub(super) fn faults(&self) -> &[HostFault] {
+        match self {
+            Self::DiskFull(faults) | Self::Faulty(faults) => faults,
+            _ => &[],
+        }
+    }
 }
 
 /// Why there is no sequence.
@@ -239,8 +249,8 @@ impl Situation {
         filled
     }
 
-    fn can_join(&self, host: &String, voters: &[String]) -> bool {
-        !self.full.contains(host) && !self.is_blocked(host) && self.is_linked_to_all(host, voters)
+    fn can_join(&self, host: &str, voters: &[String]) -> bool {
+        !self.is_full(host) && !self.is_blocked(host) && self.is_linked_to_all(host, voters)
     }
 
     fn is_linked_to_all(&self, host: &str, voters: &[String]) -> bool {
@@ -313,11 +323,13 @@ fn plan_start(situation: &Situation, newest: &MemberCondition, voters: Vec<Strin
 
     // A member that has lost its data would vote under its old ID.
     let must_not_vote = |member: &MemberCondition| is_lost(member) || (member.votes() && !member.is_intact());
+    // A former member that still runs would respond with its outdated member list.
+    let is_outdated = |member: &MemberCondition| member.role == Role::Removed && member.process != Process::Stopped;
 
     let mut sequence = Sequence {
         method: Some(Method::Start),
         source: Some(newest.name.clone()),
-        overrule: situation.names(|member| member.is_managed() && must_not_vote(member)),
+        overrule: situation.names(|member| member.is_managed() && (must_not_vote(member) || is_outdated(member))),
         restart: situation.names(|member| is_voter(member) && member.process == Process::Hangs),
         start: voters.clone(),
         waiting: situation.names(|member| is_voter(member) && member.process == Process::Waits),
@@ -465,8 +477,8 @@ impl Sequence {
         for host in skipped {
             if situation.is_blocked(&host) {
                 blocked.push(host);
-            } else if situation.full.contains(&host) {
-                full.push(host);
+            } else if let Some(fault) = situation.full.iter().find(|fault| fault.host == host) {
+                full.push(fault.clone());
             } else {
                 cut_off.push(host);
             }
@@ -474,6 +486,7 @@ impl Sequence {
 
         let mut faults = situation.list_faults_on(&blocked);
         faults.retain(|fault| fault.basis != Basis::Operator);
+        faults.extend(situation.unfit_spares.iter().cloned());
         self.add_gap(Gap::Faulty, faults);
         self.add_gap(Gap::DiskFull, full);
         self.add_gap(Gap::CutOff, cut_off);

@@ -9,6 +9,7 @@ use crate::cluster::host::{ClusterConfig, Host};
 use crate::cluster::member::{Id, Member};
 use crate::cluster::member_hosts::MemberHosts;
 use crate::cluster::observed::{MemberHealth, MemberState, Symptom};
+use crate::cluster::version::Version;
 use crate::host::service::{Absence, ActiveState, ServiceState};
 use crate::host::sightings::locate_members;
 use crate::observe::losses::LossKind;
@@ -45,7 +46,7 @@ impl Situation {
         let hosts = locate_members(cluster, &Vec::from_iter(&listed), &findings.evidence.observed, &findings.services);
         let mut members: Vec<MemberCondition> =
             listed.iter().map(|member| classifier.classify_member(member, &hosts)).collect();
-        let FreeHosts { former_members, spares } = classifier.find_free_hosts(&members);
+        let FreeHosts { former_members, spares, unfit } = classifier.find_free_hosts(&members);
         members.extend(former_members);
 
         for member in &mut members {
@@ -75,6 +76,7 @@ impl Situation {
             cuts,
             spares,
             full: classifier.list_full_hosts(),
+            unfit_spares: unfit,
             declared: goal.declared,
             faults: faults.to_vec(),
             abandons_faulty,
@@ -140,6 +142,8 @@ struct FreeHosts {
     /// Their hosts still have the old data.
     former_members: Vec<MemberCondition>,
     spares: Vec<String>,
+    /// They need a repair first.
+    unfit: Vec<HostFault>,
 }
 
 /// Derives the values in `states` from the findings.
@@ -259,8 +263,7 @@ impl Classifier<'_> {
         let Some(data_dir) = self.data_dirs.on(host).filter(|data_dir| data_dir.has_data) else { return Data::Absent };
 
         let is_of_other_member = !self.is_own(data_dir) || data_dir.member.is_some_and(|own| own != member);
-        // A restore on one host starts a log that the serving members do not share.
-        let has_separate_log = self.service == Service::Up && data_dir.is_restored_by_hand() && !data_dir.running;
+        let has_separate_log = self.service == Service::Up && !data_dir.running && self.differs_from_serving(data_dir);
         if is_of_other_member || data_dir.role == MemberRole::Removed || has_separate_log {
             return Data::Foreign;
         }
@@ -273,22 +276,34 @@ impl Classifier<'_> {
         if data_dir.unread_reason.is_some() { Data::Unverified } else { Data::Current }
     }
 
+    /// Whether this log is not that of the serving members. A manual restore of some members keeps their IDs, but
+    /// starts a new log.
+    fn differs_from_serving(&self, data_dir: &DataDirState) -> bool {
+        let observed = &self.findings.evidence.observed;
+        let serves = |host: &str| observed.on_host(host).is_some_and(|row| row.standing == MemberHealth::Healthy);
+        let mut serving = self.data_dirs.read.iter().filter(|(host, _)| serves(host));
+        data_dir.is_restored_by_hand() || serving.any(|(_, kept)| data_dir.has_other_log_than(kept))
+    }
+
     /// The hosts with too little disk space for etcd.
-    fn list_full_hosts(&self) -> Vec<String> {
-        let mut hosts = Vec::new();
+    fn list_full_hosts(&self) -> Vec<HostFault> {
+        let mut faults = Vec::new();
         for (host, service) in &self.findings.services {
-            let is_full = service.list_volumes().iter().any(|volume| !volume.has_space_for_wal());
+            let Some(volume) = service.list_volumes().into_iter().find(|volume| !volume.has_space_for_wal()) else {
+                continue;
+            };
+
+            let data_dir = self.data_dirs.on(host);
             // A database that needs its WAL cannot leave a full disk, so etcd must be tried there.
-            let needs_its_wal = self.data_dirs.on(host).is_some_and(DataDirState::restore_replays_wal);
+            let needs_its_wal = data_dir.is_some_and(DataDirState::restore_replays_wal);
+            let has_damaged_data = data_dir.is_some_and(|data_dir| data_dir.has_data && !data_dir.is_intact());
             // The check of the join decides whether that frees enough.
-            let has_damaged_data =
-                self.data_dirs.on(host).is_some_and(|data_dir| data_dir.has_data && !data_dir.is_intact());
             let is_freed = has_damaged_data && self.goal.old_data_to.is_some();
-            if is_full && !needs_its_wal && !is_freed {
-                hosts.push(host.clone());
+            if !needs_its_wal && !is_freed {
+                faults.push(HostFault::of_full_disk(host, volume, has_damaged_data));
             }
         }
-        hosts
+        faults
     }
 
     /// A data directory whose WAL cannot be read does not name its cluster.
@@ -369,18 +384,24 @@ impl Classifier<'_> {
         hosts.sort_by_key(|host| host.client_url.as_ref().is_none_or(|url| !self.cluster.endpoints.contains(url)));
 
         let services = &self.findings.services;
-        let versions: Vec<_> =
+        let versions: BTreeSet<Version> =
             members.iter().filter_map(|member| services.get(&member.name)?.software.version).collect();
         for Host { name, peer_url, .. } in hosts {
             let (Some(data_dir), Some(service)) = (self.data_dirs.on(name), services.get(name)) else { continue };
-            let has_same_version =
-                service.software.version.is_none_or(|own| versions.is_empty() || versions.contains(&own));
             let has_peer_url = peer_url.is_some() || configured_url(service).is_some();
-            if !service.unit.exists || !has_same_version || !has_peer_url {
+            if !service.unit.exists || !has_peer_url {
                 continue;
             }
 
-            if self.has_former_member(name, data_dir) {
+            let is_former_member = self.has_former_member(name, data_dir);
+            if !is_former_member && !service.is_verified_stopped() && !self.runs_unused_etcd(name, service) {
+                continue;
+            }
+
+            let other_version = service.software.version.filter(|own| !versions.contains(own));
+            if let Some((own, needed)) = other_version.zip(versions.first().copied()) {
+                free.unfit.push(HostFault::of_other_version(name, own, needed));
+            } else if is_former_member {
                 free.former_members.push(MemberCondition {
                     name: name.clone(),
                     reach: Reach::Reachable,
@@ -388,7 +409,7 @@ impl Classifier<'_> {
                     data: Data::Foreign,
                     role: Role::Removed,
                 });
-            } else if service.is_verified_stopped() || self.runs_unused_etcd(name, service) {
+            } else {
                 free.spares.push(name.clone());
             }
         }
@@ -428,7 +449,8 @@ fn has_lost_data(service: &ServiceState) -> bool {
 fn can_follow(stale: &DataDirState, leader: &DataDirState) -> bool {
     let has_later_term = stale.last_term > leader.last_term;
     // A restore on one host starts a log that the other members do not share.
-    let has_separate_log = stale.restored && !stale.has_served() && !leader.restored;
+    let is_restored_alone = stale.restored && !stale.has_served() && !leader.restored;
+    let has_separate_log = is_restored_alone || stale.has_other_log_than(leader);
     let knows_leader =
         leader.member.is_some_and(|id| stale.voters.contains(&id) || stale.members.iter().any(|known| known.id == id));
     !has_later_term && !has_separate_log && knows_leader

@@ -126,7 +126,9 @@ pub(super) struct Situation {
     /// The hosts without a member that are ready for one, the preferred one first.
     pub spares: Vec<String>,
     /// The hosts that have too little disk space to get a member, or to be rebuilt from.
-    pub full: Vec<String>,
+    pub full: Vec<HostFault>,
+    /// The hosts without a member that could take one after a repair.
+    pub unfit_spares: Vec<HostFault>,
     /// The number of voters that the inventory declares, or 0.
     pub declared: usize,
     pub faults: Vec<HostFault>,
@@ -154,6 +156,10 @@ impl Situation {
 
     pub(super) fn list_faults_on(&self, hosts: &[String]) -> Vec<HostFault> {
         self.faults.iter().filter(|fault| hosts.contains(&fault.host)).cloned().collect()
+    }
+
+    pub(super) fn is_full(&self, host: &str) -> bool {
+        self.full.iter().any(|fault| fault.host == host)
     }
 
     /// Whether a fault rules out a start of etcd on this host.
@@ -198,8 +204,8 @@ impl Situation {
 
         // A full disk rules out a host only if another host has space.
         let hosts = [self.names(|member| member.reach == Reach::Reachable), self.spares.clone()].concat();
-        let is_space_elsewhere = hosts.iter().any(|host| !self.full.contains(host));
-        let lacks_space = |member: &MemberCondition| is_space_elsewhere && self.full.contains(&member.name);
+        let is_space_elsewhere = hosts.iter().any(|host| !self.is_full(host));
+        let lacks_space = |member: &MemberCondition| is_space_elsewhere && self.is_full(&member.name);
 
         let usable = self
             .members

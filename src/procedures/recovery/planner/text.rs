@@ -1,8 +1,10 @@
 //! The sentences about a [`Sequence`] and an [`Impasse`]. No code reads them.
 
 use super::{Basis, Gap, Goal, HostFault, Impasse, Sequence};
+use crate::base::hint::Hint;
 use crate::base::humanize::format_count;
 use crate::base::quote::join;
+use crate::op::host::old_data_dirs::TO_BACKUPS;
 use crate::procedures::recovery::assess::text::{Explanation, MENU_HINT, dead_flags, list, without_flags};
 use crate::procedures::recovery::method::Method;
 
@@ -36,6 +38,23 @@ impl HostFault {
 
 fn list_hosts(faults: &[HostFault]) -> String {
     list(&faults.iter().map(|fault| &fault.host).collect::<Vec<_>>())
+}
+
+/// The cures as the start of a sentence. A cure with a command of its own does not fit there.
+fn describe_cures(faults: &[HostFault]) -> String {
+    let cures: Vec<String> = HostFault::merge(faults).into_iter().map(|fault| fault.cure).collect();
+    match cures.as_slice() {
+        [cure] if !cure.is_empty() && Hint::parse(cure).commands().next().is_none() => {
+            cure.trim_end_matches('.').to_owned()
+        }
+        _ => format!("Repair {}", list_hosts(faults)),
+    }
+}
+
+/// Adds a full stop, unless the text ends with a command to paste.
+fn end_sentence(text: String) -> String {
+    let is_closed = text.ends_with('.') || Hint::parse(&text).steps().next().is_some();
+    if is_closed { text } else { text + "." }
 }
 
 /// `etcd-1 is`, or `etcd-1 and etcd-2 are`.
@@ -150,10 +169,10 @@ impl Gap {
             Self::Unreachable(hosts) => format!("{} unreachable.", list_with_verb(hosts)),
             Self::Unmanaged(hosts) => format!("etcdops cannot inspect or control etcd on {}.", list(hosts)),
             Self::CutOff(hosts) => format!("{} cut off from the other members.", list_with_verb(hosts)),
-            Self::DiskFull(hosts) => format!("The disk of {} is full.", list(hosts)),
             Self::Unhealthy(hosts) => format!("{} running, but unhealthy.", list_with_verb(hosts)),
-            Self::Faulty(faults) => {
-                HostFault::merge(faults).iter().map(HostFault::describe).collect::<Vec<_>>().join(". ")
+            Self::DiskFull(faults) | Self::Faulty(faults) => {
+                let sentences = HostFault::merge(faults).into_iter().map(|fault| end_sentence(fault.describe()));
+                sentences.collect::<Vec<_>>().join(" ")
             }
             Self::Hosts(1) => "1 more host is needed.".to_owned(),
             Self::Hosts(count) => format!("{count} more hosts are needed."),
@@ -178,14 +197,15 @@ impl Gap {
             Self::CutOff(hosts) => {
                 GapAdvice { text: format!("Repair the peer connections of {}, then run", list(hosts)), command: again }
             }
-            Self::DiskFull(hosts) => {
-                GapAdvice { text: format!("Free disk space on {}, then run", list(hosts)), command: again }
-            }
+            Self::DiskFull(faults) if faults.iter().all(|fault| fault.is_filled_by_corrupt_data) => GapAdvice {
+                text: format!("Move the corrupt data on {} to the backup store", list_hosts(faults)),
+                command: Goal { dead: Vec::new(), old_data_to: Some(TO_BACKUPS.to_owned()), ..goal.clone() }.command(),
+            },
             Self::Unhealthy(hosts) => {
                 GapAdvice { text: format!("Find the fault on {}", list(hosts)), command: "etcdops health".to_owned() }
             }
-            Self::Faulty(faults) => {
-                GapAdvice { text: format!("Repair {}, then run", list_hosts(faults)), command: again }
+            Self::DiskFull(faults) | Self::Faulty(faults) => {
+                GapAdvice { text: format!("{}, then run", describe_cures(faults)), command: again }
             }
             Self::Hosts(count) => {
                 let hosts = format_count(*count as u64, "host", "hosts");

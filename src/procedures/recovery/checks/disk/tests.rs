@@ -1,6 +1,7 @@
 //! The free space, the needed space, and the data that leaves first.
 
 use super::*;
+use crate::host::service::{ServiceState, StorageState};
 use crate::op::host::HostResponse;
 use crate::op::{self, BackupStoreOp, BackupStoreResponse, HostOp, Observation, Query};
 use crate::step::condition::tests::ConditionTestExt;
@@ -15,6 +16,7 @@ fn needs(free: f64) -> DiskSpace {
         of: vec!["etcd-1".to_owned(), "etcd-2".to_owned()],
         free,
         log: 0.0,
+        senders: Vec::new(),
         own: 0.0,
         programs: 0.0,
         backup_store: 0.0,
@@ -45,6 +47,22 @@ fn the_fullest_disk_decides() {
             matches!(not, Err(Unmet::Failed { detail, .. }) if detail.contains("etcd-1") && detail.contains("etcd-2"))
         );
         assert!(matches!(disk.evaluate_with(context, &[]), Err(Unmet::Unknown(_))));
+    });
+}
+
+#[test]
+fn a_member_that_replays_the_whole_wal_needs_as_much_space_as_its_sender() {
+    with_context(|context| {
+        let disk =
+            DiskSpace { of: vec!["etcd-1".to_owned()], log: 100.0, senders: vec!["etcd-2".to_owned()], ..needs(50.0) };
+        let fits = |raft_snapshot, free| {
+            let storage = StorageState { data_size: Some(400), raft_snapshot, ..StorageState::default() };
+            let sender = Box::new(ServiceState { storage, ..ServiceState::default() });
+            disk.evaluate_with(context, &[Observation::Host(HostResponse::Service(sender)), has(free, None)]).is_ok()
+        };
+
+        assert_eq!([fits(None, 399), fits(None, 400)], [false, true]);
+        assert_eq!([fits(Some(100_001), 149), fits(Some(100_001), 150)], [false, true]);
     });
 }
 

@@ -72,6 +72,7 @@ fn situation(states: &[State], spares: usize) -> Option<Situation> {
         cuts: BTreeSet::new(),
         spares: (1..=spares).map(|number| format!("spare-{number}")).collect(),
         full: Vec::new(),
+        unfit_spares: Vec::new(),
         declared: 0,
         id: None,
         faults,
@@ -297,8 +298,9 @@ fn one_side_of_a_partition_continues() {
 #[test]
 fn the_data_of_a_survivor_with_a_full_disk_moves_to_other_hosts() {
     let states = [voter(Process::Waits, Data::Current), away(Reach::Dead), away(Reach::Dead)];
-    let full = |spares| Situation { full: vec![host(1)], ..situation(&states, spares).unwrap() };
+    let fault = HostFault::new(&host(1), Basis::Guard, "the disk is full", "Free disk space");
+    let full = |spares| Situation { full: vec![fault.clone()], ..situation(&states, spares).unwrap() };
     assert!(full(2).find_survivor().is_none() && full(0).find_survivor().is_some());
     let moved = Sequence::of(&full(2), Some(&Method::DataDir(Some(host(1))))).unwrap();
-    assert_eq!((moved.voters.len(), &moved.gaps[0]), (2, &Gap::DiskFull(vec![host(1)])));
+    assert_eq!((moved.voters.len(), &moved.gaps[0]), (2, &Gap::DiskFull(vec![fault])));
 }
