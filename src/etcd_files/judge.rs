@@ -253,6 +253,7 @@ fn summary_json(summary: &Summary) -> String {
         ("removed", &list(&summary.removed, u64::to_string)),
         ("alarms", &list(&summary.alarms, |alarm| quoted(alarm))),
         ("auth", &summary.auth),
+        ("cluster_version", &quoted(&summary.cluster_version)),
         ("whole", &summary.fully_verified),
         ("kubernetes", &summary.kubernetes),
         ("leased", &leased_json(&summary.leased)),

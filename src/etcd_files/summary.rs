@@ -39,6 +39,8 @@ pub struct Summary {
     pub alarms: Vec<String>,
     /// Auth is enabled.
     pub auth: bool,
+    /// Such as `3.5.0`. Empty until the members have agreed on one.
+    pub cluster_version: String,
     /// Bytes.
     pub size: u64,
     /// The transaction that was read.
@@ -79,6 +81,10 @@ pub fn read<S: ReadAt + ?Sized>(source: &S, depth: ReadingDepth) -> Result<Summa
 
     if let Some(auth) = find("auth") {
         found.auth = database.get(auth, b"authEnabled")? == Some(vec![1]);
+    }
+    if let Some(cluster) = find("cluster") {
+        let version = database.get(cluster, b"clusterVersion")?.unwrap_or_default();
+        found.cluster_version = String::from_utf8_lossy(&version).into_owned();
     }
     if let Some(leases) = find("lease") {
         found.leased.unread = database.last_key(leases)?.is_some();

@@ -38,6 +38,8 @@ pub struct DataDirState {
     pub fenced: bool,
     /// The installed version of etcd.
     pub version: Option<Version>,
+    /// The cluster version in the database. After a restore, it is that of the backup.
+    pub cluster_version: Option<Version>,
     /// etcd is a binary of the host, so it can also run on temporary data. The one in a container image cannot.
     pub has_etcd_binary: bool,
     pub member: Option<Id>,
@@ -149,6 +151,8 @@ pub struct SetAsideData {
     pub unapplied: u64,
     /// It has an alarm or authentication, either of which can keep etcdops from changing its membership.
     pub is_restricted: bool,
+    /// The oldest version of etcd that can start from it.
+    pub needed_version: Option<Version>,
     pub samples: Vec<KeySample>,
 }
 

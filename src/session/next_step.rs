@@ -48,6 +48,10 @@ pub(crate) async fn advise(context: &Context, failure: Failure) -> Failure {
 
 /// Returns the hint without the leading commands that would be refused.
 pub(crate) async fn choose(context: &Context, hint: &Hint, timeout: Duration) -> Hint {
+    if !may_plan(context) {
+        return hint.clone();
+    }
+
     let deadline = timeouts::Instant::now() + timeout;
     let mut candidates = hint.clone();
     let mut refused: Vec<RefusedCommand> = Vec::new();
@@ -69,8 +73,16 @@ pub(crate) async fn choose(context: &Context, hint: &Hint, timeout: Duration) ->
     Hint::text(reason).line(candidates)
 }
 
+/// The refusal of this command's plan, if the plan is refused within `timeout`.
+pub(crate) async fn find_refusal(context: &Context, command: &Command, timeout: Duration) -> Option<Failure> {
+    match try_command(context, command, timeouts::Instant::now() + timeout).await {
+        Trial::Refused(refusal) => Some(*refusal),
+        Trial::Passed | Trial::Inconclusive => None,
+    }
+}
+
 /// The reason in `cannot GOAL: REASON`.
-fn strip_goal(message: &str) -> &str {
+pub(crate) fn strip_goal(message: &str) -> &str {
     let reason = message.strip_prefix("cannot ").and_then(|rest| rest.split_once(": "));
     reason.map_or(message, |(_, reason)| reason).trim_end_matches('.')
 }
@@ -88,7 +100,7 @@ fn list_repairs(context: &Context, refusal: &Failure, refused: &[RefusedCommand]
 }
 
 async fn try_command(context: &Context, command: &Command, deadline: timeouts::Instant) -> Trial {
-    let Some(try_command) = context.try_command.filter(|_| may_plan(context)) else { return Trial::Inconclusive };
+    let Some(try_command) = context.try_command else { return Trial::Inconclusive };
 
     // The command as it is printed, with the flags that select the cluster.
     let adapted = context.ui.cluster_flags().adapt(&command.clone().into());

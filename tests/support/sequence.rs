@@ -10,6 +10,7 @@ mod runner;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+pub use self::advice::stops_after_fencing;
 pub use self::generate::seeds;
 pub use self::runner::{Runner, Violation};
 use super::past::Past;

@@ -43,6 +43,7 @@ impl State {
                 revision: member_data.applied.revision(),
                 members: member_data.applied.members.values().cloned().collect(),
                 kubernetes: self.kubernetes,
+                needed_version: Some(member_data.version),
                 leased: self.leased.clone(),
                 samples: member_data.applied.key_history().sample(&[member_data.applied.revision()]),
                 ..SetAsideData::default()

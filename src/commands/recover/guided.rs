@@ -1,5 +1,7 @@
 //! `etcdops recover` without a method flag: examines the cluster, lists the options with their losses, and prompts.
 
+use std::time::Duration;
+
 use super::survey::{self, Survey};
 use super::{RecoverArgs, Restorer, full, run_method};
 use crate::base::hint::Hint;
@@ -8,14 +10,17 @@ use crate::findings::problem::Severity;
 use crate::procedures::health::summary::predicate;
 use crate::procedures::health::verdict::{ClusterVerdict, Health};
 use crate::procedures::recovery::method::Method;
-use crate::procedures::recovery::planner::{Choice, Choices, Findings, RevisionDrop};
+use crate::procedures::recovery::planner::{Choice, Choices, Findings, HostFault, RevisionDrop};
 use crate::session::act_options::ActOptions;
 use crate::session::backups::backup_list_of;
 use crate::session::refusal::check_names;
-use crate::session::{Context, Exit, Failure, other_stores};
-use crate::ui::can_prompt;
+use crate::session::{Context, Exit, Failure, next_step, other_stores};
 use crate::ui::prompt::Prompt;
 use crate::ui::recover_view::{self, Listing};
+use crate::ui::{can_prompt, text};
+
+/// The longest time for which the menu waits for the plan of its recommendation.
+const TRIAL_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// What the survey has found the cluster to be.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -126,11 +131,8 @@ async fn list_choices(restorer: &Restorer<'_>, survey: &mut Survey, state: Clust
 
     let mut choices = survey.planner(restorer).list_choices();
     if let Some(refusal) = refusal {
-        let mut lines = vec![format!("The checks refuse a full recovery: {}", refusal.message)];
-        lines.extend(refusal.causes);
-        lines.extend(refusal.hint.map(|hint| hint.to_string()));
         // The methods that a full recovery begins with have the same guards.
-        choices.withdraw(&lines.join("\n"), |choice| choice.can_complete);
+        choices.withdraw(&describe_refusal("a full recovery", &refusal, &choices), |choice| choice.can_complete);
     }
 
     if state != ClusterState::Serving {
@@ -145,8 +147,44 @@ async fn list_choices(restorer: &Restorer<'_>, survey: &mut Survey, state: Clust
         choices.withdraw(&reason, |_| true);
     }
 
+    if state != ClusterState::Serving {
+        withdraw_refused_methods(restorer.context, &mut choices).await;
+    }
+
     add_cluster_flags(restorer.context, &mut choices);
     Ok(choices)
+}
+
+/// Plans the single method that would be recommended, until one passes or none is left.
+async fn withdraw_refused_methods(context: &Context, choices: &mut Choices) {
+    while let Some(choice) = choices.preferred().filter(|choice| choice.method != Method::Full).cloned() {
+        let hint = Hint::parse(&choice.command);
+        let Some(command) = hint.first_step() else { return };
+
+        context.ui.status(Some("Checking the recommended option"));
+        let refusal = Box::pin(next_step::find_refusal(context, command, TRIAL_TIMEOUT)).await;
+        context.ui.status(None);
+
+        let Some(refusal) = refusal else { return };
+        let reason = describe_refusal(&format!("\"{}\"", choice.label), &refusal, choices);
+        choices.withdraw(&reason, |other| other.command == choice.command);
+    }
+}
+
+/// The reason why the guards refuse an option, and the repair unless the advice has it already.
+fn describe_refusal(option: &str, refusal: &Failure, choices: &Choices) -> String {
+    let mut lines = vec![format!("The checks refuse {option}: {}", next_step::strip_goal(&refusal.message))];
+    // Several problems are a list under the message.
+    lines.extend(refusal.causes.iter().filter(|cause| cause.starts_with("- ")).cloned());
+
+    let advice = choices.better.as_deref().unwrap_or_default();
+    let is_advised = |fault: &HostFault| advice.contains(&fault.cure);
+    if refusal.unfit_hosts.is_empty() || !refusal.unfit_hosts.iter().all(is_advised) {
+        let step = refusal.hint.clone().unwrap_or_default().split_next_step().step;
+        let is_menu_option = |line: &Hint| line.steps().any(|command| command.name() == "recover");
+        lines.extend(step.lines().filter(|line| !is_menu_option(line)).map(|line| line.to_string()));
+    }
+    lines.join("\n")
 }
 
 /// Offers the backup of the last `kubeadm upgrade`, if it has more than the cluster serves.
@@ -209,11 +247,13 @@ fn report_no_recovery(restorer: &Restorer<'_>, survey: &Survey, choices: &Choice
         None => recover_view::nothing_to_recover(cluster, health.verdict),
     });
     if let Some(advice) = &choices.better {
-        ui.info(advice);
+        ui.info(&text::wrap("", advice, ui.screen.talk_width()));
     }
 
     // Without credentials no login fails, so a lost password does not show in the verdict.
-    if survey.found.readable_data_dirs().any(|(_, data_dir)| data_dir.auth_enabled) {
+    let has_next_step = repair.is_some() || choices.better.is_some();
+    let has_auth = survey.found.readable_data_dirs().any(|(_, data_dir)| data_dir.auth_enabled);
+    if has_auth && (!has_next_step || ui.shows_alternatives()) {
         ui.hint(&lost_password_hint());
     }
 
@@ -223,7 +263,7 @@ fn report_no_recovery(restorer: &Restorer<'_>, survey: &Survey, choices: &Choice
             ui.detail(&format!("To abandon the faulty hosts instead: {}", repair.command));
         }
         Some(repair) => {
-            ui.info(repair.detail.as_deref().unwrap_or_default());
+            ui.info(&text::wrap("", repair.detail.as_deref().unwrap_or_default(), ui.screen.talk_width()));
             ui.hint(&repair.command);
         }
         None => {}

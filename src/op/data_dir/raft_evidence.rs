@@ -38,20 +38,18 @@ impl DataDirState {
         if self.is_separate_from(kept) && !self.was_removed_normally(kept) {
             return false;
         }
-        if self.has_other_log_than(kept) {
-            return false;
+        !self.has_other_log_than(kept)
+    }
+
+    /// Whether the committed entries, or the revisions that they have led to, show that these are two different logs.
+    pub fn has_other_log_than(&self, kept: &Self) -> bool {
+        if self.has_conflicting_terms(kept) || self.has_conflicting_entries(kept) {
+            return true;
         }
 
         // Without a consistent index, the databases cannot be compared.
-        if self.consistent_index == 0 || kept.consistent_index == 0 {
-            return true;
-        }
-        is_one_store(self.store_position(), kept.store_position())
-    }
-
-    /// Whether the committed entries show that these are two different logs.
-    pub fn has_other_log_than(&self, kept: &Self) -> bool {
-        self.has_conflicting_terms(kept) || self.has_conflicting_entries(kept)
+        let are_comparable = self.consistent_index > 0 && kept.consistent_index > 0;
+        are_comparable && !is_one_store(self.store_position(), kept.store_position())
     }
 
     pub fn store_position(&self) -> StorePosition {

@@ -12,7 +12,7 @@ use crate::support::lab::{Finished, Lab};
 use crate::support::past::Past;
 use crate::support::repair::read_repairs;
 use crate::support::rng::SeededRng;
-use crate::support::sequence::Store;
+use crate::support::sequence::{Store, stops_after_fencing};
 use crate::support::wait_until;
 
 /// Problems that remain because of dead hosts, the cluster's size, or its etcd version.
@@ -151,14 +151,13 @@ struct Followed {
 /// Runs the commands and makes the repairs that `recover` recommends, until all members serve. `may_fail`: some fault
 /// shows only in an attempt.
 fn follow_advice(lab: &Lab, dead: &[String], may_fail: bool) -> Followed {
-    let dead: Vec<&str> = dead.iter().flat_map(|host| ["--dead", host]).collect();
     let mut commands = Vec::new();
     let mut repaired = Vec::new();
     let mut since_repair = 0;
     let mut without_advice = 0;
 
     let complaint = loop {
-        let listed = lab.etcdops(&[&["recover", "-o", "json"], &dead[..]].concat());
+        let listed = lab.etcdops(&[&["recover", "-o", "json"], &list_dead_flags(lab, dead)[..]].concat());
         let document: serde_json::Value = serde_json::from_str(&listed.stdout).unwrap_or_default();
         let repairs = read_repairs(document["better"].as_str().unwrap_or_default());
 
@@ -171,6 +170,7 @@ fn follow_advice(lab: &Lab, dead: &[String], may_fail: bool) -> Followed {
             let words = command.split(' ').skip(1).chain(["--yes", "--write-inventory"]);
             let result = lab.etcdops(&words.collect::<Vec<_>>());
             let code = result.code;
+            let may_fail = may_fail || stops_after_fencing(&result.stderr);
             commands.push(result);
             match code {
                 Some(0) => {}
@@ -200,9 +200,15 @@ fn follow_advice(lab: &Lab, dead: &[String], may_fail: bool) -> Followed {
     };
 
     for words in [&["recover", "--plan"][..], &["recover", "--full", "--plan"]] {
-        commands.push(lab.etcdops(&[words, &dead].concat()));
+        commands.push(lab.etcdops(&[words, &list_dead_flags(lab, dead)].concat()));
     }
     Followed { commands, complaint: Some(complaint) }
+}
+
+/// A recovery removes a dead host from the inventory.
+fn list_dead_flags<'d>(lab: &Lab, dead: &'d [String]) -> Vec<&'d str> {
+    let inventory = std::fs::read_to_string(lab.dir().join("etcdops.yaml")).unwrap();
+    dead.iter().filter(|host| inventory.contains(&format!(" {host}: "))).flat_map(|host| ["--dead", host]).collect()
 }
 
 /// Returns the keys whose write was acknowledged.

@@ -3,7 +3,7 @@
 use super::cases::play;
 use crate::support::repair::{Repair, read_repairs};
 use crate::support::sequence::Change::{
-    DamageWal, Downgrade, FillDisk, ForceNewCluster, PowerOff, PowerOn, SkewClock, Start, Upgrade, Wipe,
+    DamageWal, Downgrade, FillDisk, ForceNewCluster, PowerOff, PowerOn, Restore, SkewClock, Start, Upgrade, Wipe,
 };
 use crate::support::sequence::Event::{FollowAdvice, On, Run, Write};
 use crate::support::sequence::{Event, Invocation, Setup, Testbed, Writes};
@@ -79,6 +79,22 @@ fn a_plan_is_refused_if_its_run_could_not_lock_a_full_host() {
 #[test]
 fn a_full_host_with_corrupt_data_is_repaired_before_it_is_fenced() {
     assert_repaired(&[Write(2), On(vec![3], DamageWal), On(vec![3], FillDisk), On(vec![3], Start)], "etcd-3: FreeDisk");
+}
+
+#[test]
+fn old_data_is_not_put_back_under_a_binary_that_cannot_read_it() {
+    play(Setup { minor: 5, ..Setup::THREE }, &[()], |cluster, ()| {
+        let all = || vec![1, 2, 3];
+        cluster.given(&[Write(2), On(all(), Downgrade), On(all(), Restore)]);
+
+        cluster.expect(0, "recover --put-back", 3, "Install etcd 3.5 on etcd-1, etcd-2, etcd-3");
+
+        for number in all() {
+            cluster.testbed.repair(number, Repair::Install(5));
+        }
+        cluster.expect(0, "recover --put-back", 0, "");
+        cluster.assert_serves_all_but(3, &Writes::new());
+    });
 }
 
 #[test]

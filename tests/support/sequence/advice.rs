@@ -84,7 +84,9 @@ impl<T: Testbed> Runner<T> {
             return Advice::AtFullStrength;
         }
 
-        let repairs = read_repairs(document["better"].as_str().unwrap_or_default());
+        let better = document["better"].as_str().unwrap_or_default();
+        self.transcript += &format!("The advice is: {better}\n");
+        let repairs = read_repairs(better);
         if !repairs.is_empty() {
             return Advice::Repair(repairs);
         }
@@ -118,7 +120,7 @@ impl<T: Testbed> Runner<T> {
 }
 
 /// Fencing does not wait for the operator, so a recovery may fence hosts and then ask for a decision or a repair.
-fn stops_after_fencing(output: &str) -> bool {
+pub fn stops_after_fencing(output: &str) -> bool {
     let output = join_words(output);
     let asks_operator = DECISIONS.iter().any(|words| output.contains(words)) || !read_repairs(&output).is_empty();
     asks_operator && output.contains("the previous run is done: etcd is fenced on")

@@ -2,8 +2,11 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::base::humanize::and_list;
 use crate::base::quote::quote;
 use crate::cluster::member::Id;
+use crate::host::service::{Repair, RepairAdvice};
+use crate::host::settings::next_start::{Ground, KnownCluster, OldBinary};
 use crate::op::Observations;
 use crate::procedures::recovery::assess::{Assessment, History, OldData};
 use crate::step::StepContext;
@@ -85,10 +88,32 @@ impl Condition for OldDataDirsUsable {
             );
         }
 
+        if let Some(refusal) = refuse_old_binaries(found, observations) {
+            return refusal;
+        }
+
         let places: Vec<String> =
             found.directories.iter().map(|(host, old)| format!("{} on {host}", old.path)).collect();
         Ok(places.join(", "))
     }
+}
+
+/// The refusal if the etcd on some hosts is too old for their old data.
+fn refuse_old_binaries(found: &OldData<'_>, observations: &Observations) -> Option<Verdict> {
+    let mut repairs = Vec::new();
+    for (host, old) in &found.directories {
+        // A host that cannot be inspected has its own refusal.
+        let Ok(service) = observations.service(host) else { continue };
+        let ground = Ground { data_version: old.needed_version, ..service.start_environment.clone() };
+        let binary = OldBinary::find(&service.config, &ground, &KnownCluster::default());
+        repairs.extend(binary.map(|binary| (*host, Repair::Binary(binary))));
+    }
+
+    let advice = RepairAdvice::group(&repairs).into_iter().next()?;
+    Some(refuse(
+        format!("on {}, {}", and_list(&advice.hosts), advice.cause),
+        format!("{}, then try again", advice.actions),
+    ))
 }
 
 /// The refusal if another cluster may have newer data.

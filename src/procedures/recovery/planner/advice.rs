@@ -16,7 +16,7 @@ use crate::procedures::recovery::assess::Assessment;
 use crate::procedures::recovery::assess::text::list;
 
 impl Planner<'_> {
-    /// One line for each piece of advice. `stuck`: the full recovery, if it is not the next step and leaves gaps.
+    /// One line for each piece of advice. `stuck`: the full recovery, if it is not the next step.
     pub(super) fn advise(self, impasse: Option<&Impasse>, stuck: Option<&Sequence>) -> Option<String> {
         let assessment = self.assess();
         let faults = self.find_host_faults();
@@ -27,7 +27,7 @@ impl Planner<'_> {
         let curable =
             situation.list_blocking_faults().filter(|fault| fault.basis != Basis::Operator && !fault.awaits_repair);
         lines.extend(HostFault::merge(curable).iter().map(HostFault::describe));
-        lines.extend(describe_unused_hosts(&situation, stuck));
+        lines.extend(stuck.into_iter().flat_map(|sequence| self.describe_unused_hosts(&situation, sequence)));
         lines.extend(self.advise_network_repair(impasse));
         lines.extend(self.find_lasting_failure());
         lines.extend(match situation.service {
@@ -62,6 +62,13 @@ impl Planner<'_> {
             }
         }
         lines
+    }
+
+    /// The faults that keep hosts from getting a member, except for those that the advice for the members names.
+    fn describe_unused_hosts(self, situation: &Situation, sequence: &Sequence) -> Vec<String> {
+        let mut described: BTreeSet<&String> = situation.list_blocking_faults().map(|fault| &fault.host).collect();
+        let faults = sequence.gaps.iter().flat_map(Gap::faults).chain(&self.findings.refused_hosts);
+        HostFault::merge(faults.filter(|fault| described.insert(&fault.host))).iter().map(HostFault::describe).collect()
     }
 
     /// The advice for a cluster that has used all its hosts, and is smaller than the inventory declares.
@@ -122,13 +129,6 @@ impl Planner<'_> {
             join(serving.filter_map(|state| state.host.as_deref()))
         ))
     }
-}
-
-/// The faults that keep hosts from getting a member, except for those that the advice for the members names.
-fn describe_unused_hosts(situation: &Situation, stuck: Option<&Sequence>) -> Vec<String> {
-    let is_described = |fault: &HostFault| situation.list_blocking_faults().any(|known| known.host == fault.host);
-    let faults = stuck.into_iter().flat_map(|sequence| &sequence.gaps).flat_map(Gap::faults);
-    HostFault::merge(faults.filter(|fault| !is_described(fault))).iter().map(HostFault::describe).collect()
 }
 
 /// The first line has the cause and the first action.

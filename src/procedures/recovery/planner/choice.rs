@@ -143,7 +143,7 @@ impl Choices {
     }
 
     /// Stops recommending the full recovery, and the single methods that `reason` also applies to.
-    pub fn withdraw(&mut self, reason: &str, is_affected: fn(&Choice) -> bool) {
+    pub fn withdraw(&mut self, reason: &str, is_affected: impl Fn(&Choice) -> bool) {
         self.better = Some(match &self.better {
             Some(earlier) => format!("{earlier}\n{reason}"),
             None => reason.to_owned(),

@@ -100,7 +100,7 @@ impl<'a> Planner<'a> {
     /// requires.
     pub fn list_choices(self) -> Choices {
         let PlanningResult { mut options, mut full } = self.plan();
-        let requested = full.clone().ok();
+        let requested = full.clone().unwrap_or_default();
 
         // Give up further hosts as long as the full recovery needs that, unless it then becomes impossible.
         let mut goal = self.goal.clone();
@@ -120,7 +120,7 @@ impl<'a> Planner<'a> {
             _ => None,
         };
         let is_next_step = offer.as_ref().is_some_and(|offer| offer.sound);
-        let better = self.advise(full.as_ref().err(), requested.as_ref().filter(|_| !is_next_step));
+        let better = self.advise(full.as_ref().err(), (!is_next_step).then_some(&requested));
 
         // The start comes first, and refused options come last.
         options.sort_by_key(|choice| (choice.method != Method::Start, choice.refused.is_some()));

@@ -276,13 +276,17 @@ impl Classifier<'_> {
         if data_dir.unread_reason.is_some() { Data::Unverified } else { Data::Current }
     }
 
-    /// Whether this log is not that of the serving members. A manual restore of some members keeps their IDs, but
-    /// starts a new log.
+    /// Whether this member could not follow the serving members. A manual restore of some members keeps their IDs, but
+    /// starts a new log. Data with writes of its own does not count, because the operator must choose a history.
     fn differs_from_serving(&self, data_dir: &DataDirState) -> bool {
         let observed = &self.findings.evidence.observed;
         let serves = |host: &str| observed.on_host(host).is_some_and(|row| row.standing == MemberHealth::Healthy);
-        let mut serving = self.data_dirs.read.iter().filter(|(host, _)| serves(host));
-        data_dir.is_restored_by_hand() || serving.any(|(_, kept)| data_dir.has_other_log_than(kept))
+        let is_obsolete = |kept: &DataDirState| {
+            data_dir.is_intact() && data_dir.has_other_log_than(kept) && data_dir.relation_to(kept).proof().is_some()
+        };
+
+        data_dir.is_restored_by_hand()
+            || self.data_dirs.read.iter().any(|(host, kept)| serves(host) && is_obsolete(kept))
     }
 
     /// The hosts with too little disk space for etcd.

@@ -87,6 +87,7 @@ fn fill_from_database(data_dir: &mut DataDirState, dir: &MemberDir<'_>, log: &Re
     data_dir.alarms.clone_from(&summary.alarms);
     data_dir.unapplied_alarms = log.alarms.iter().filter_map(|(_, kind)| alarm_name(*kind)).collect();
     data_dir.auth_enabled = summary.auth;
+    data_dir.cluster_version = summary.cluster_version.parse().ok();
     data_dir.kubernetes = summary.kubernetes;
     data_dir.leased.clone_from(&summary.leased);
     data_dir.leased.add_unapplied(&log.leased);
