@@ -79,6 +79,42 @@ fn clean_frees_a_full_disk_for_an_unfinished_run() {
 }
 
 #[test]
+fn a_full_recovery_names_the_move_of_corrupt_data_that_fills_its_disk() {
+    let lab = up();
+    corrupt(&lab, "etcd-3");
+    lab.exec("etcd-3", &format!("cat /dev/zero >>{DATA}/member/snap/db || true"));
+
+    let step = "Move the corrupt data to the backup store: etcdops clean etcd-3 --old-data-to backups";
+    lab.etcdops(&["recover", "--full", "--yes"]).assert_output(0, &[step]);
+    lab.etcdops(&[&["clean", "etcd-3"][..], &MOVE].concat()).expect_success();
+    lab.etcdops(&["recover", "--full", "--yes"]).expect_success();
+
+    assert_eq!(lab.keys_of_voters(&["etcd-1", "etcd-2", "etcd-3"]).len(), 64);
+}
+
+#[test]
+fn a_member_that_replays_a_long_wal_fits_into_the_space_that_the_plan_requires() {
+    let lab = Lab::up(&["--members", "1", "--spare", "1", "--data-mount", "--disk-mb", "600"]);
+    let write = "v=$(head -c 1048576 /dev/zero | tr '\\0' x); export ETCDCTL_API=3
+        for i in $(seq 200); do
+            printf %s \"$v\" | etcdctl put big >/dev/null
+            [ $((i % 10)) != 0 ] || etcdctl compact --physical $i >/dev/null
+        done";
+    lab.exec("etcd-1", write);
+    let used: u32 = lab.exec("etcd-1", &format!("du -sk {DATA} | cut -f 1")).trim().parse().unwrap();
+
+    // Enough for twice the database and two WAL files.
+    lab.fill_except("etcd-2", 250 << 10);
+    lab.etcdops(&["add-member", "etcd-2", "--yes"]).assert_output(3, &["free disk space on etcd-2"]);
+
+    lab.unfill("etcd-2");
+    lab.fill_except("etcd-2", used + (8 << 10));
+    lab.etcdops(&["add-member", "etcd-2", "--yes"]).expect_success();
+    println!("{used} KiB on the voter, and on the new member: {}", lab.exec("etcd-2", &format!("du -sk {DATA}")));
+    assert_eq!(lab.keys_of_voters(&["etcd-1", "etcd-2"]).len(), 1);
+}
+
+#[test]
 fn the_only_copy_of_writes_is_moved_with_its_wal_and_restored() {
     let lab = Lab::up(&["--members", "1", "--set", "ETCD_WAL_DIR=/var/lib/etcd/wal"]);
     lab.etcdctl(&["put", "before", "v"]);

@@ -101,6 +101,7 @@ fn its_start_loses_nothing_and_neither_does_a_directory_that_never_had_a_member(
         assert!(
             planned.contains("Data loss none")
                 && !planned.contains("not compared")
+                && !planned.contains("unreadable")
                 && !planned.contains("has its data"),
             "{version}: {planned}"
         );

@@ -3,9 +3,14 @@
 use crate::lab::full_recovery::{FULL, THREE, flat, wait_for_lost_quorum, with_keys};
 use crate::lab::kubelet::ends;
 use crate::support::hints::Advice;
-use crate::support::lab::Lab;
+use crate::support::lab::{Lab, RealHosts};
+use crate::support::repair::Repair;
+use crate::support::sequence::Change::{Downgrade, Restore, Start, Stop};
+use crate::support::sequence::Event::{FollowAdvice, On, Write};
+use crate::support::sequence::{Runner, Setup, Testbed, Writes};
 use crate::support::wait_until;
 
+const DATA: &str = "/var/lib/etcd/default";
 const SNAP: &str = "/var/lib/etcd/default/member/snap";
 
 fn wait_for_advice(lab: &Lab, start_of_hint: &str) -> Advice {
@@ -140,4 +145,45 @@ fn each_fault_is_advised_until_it_is_repaired() {
 
     let found = lab.etcdctl(&["get", "--prefix", "key-", "--keys-only"]);
     assert_eq!(found.split_whitespace().collect::<Vec<_>>(), Vec::from_iter(&keys));
+}
+
+#[test]
+fn missing_inodes_and_another_release_on_the_spare_host_are_named() {
+    let (lab, keys) = with_keys(&["--spare", "1", "--data-mount"]);
+    let limit_inodes = |count: &str| lab.exec("etcd-2", &format!("mount -o remount,nr_inodes={count} {DATA}"));
+
+    lab.exec("etcd-2", &format!("systemctl stop etcd; rm -f {DATA}/member/wal/*.tmp"));
+    limit_inodes(&format!("$(df --output=iused {DATA} | tail -n 1 | tr -d ' ')"));
+    lab.try_exec("etcd-2", "systemctl start --no-block etcd");
+    wait_for_advice(&lab, "Free inodes on etcd-2");
+    limit_inodes("10000");
+    lab.etcdops(&FULL).expect_success();
+
+    lab.kill("etcd-3");
+    lab.use_version("etcd-4", "3.5.16");
+    let recover = ["recover", "--full", "--dead", "etcd-3", "--yes", "--timeout", "30s"];
+    lab.etcdops(&recover).assert_output(0, &["Install etcd 3.5.35 on etcd-4, then run: etcdops recover --full"]);
+    lab.use_version("etcd-4", "3.5.35");
+    lab.etcdops(&recover).expect_success();
+
+    assert_eq!(lab.keys_of_voters(&["etcd-1", "etcd-2", "etcd-4"]), keys);
+}
+
+#[test]
+fn a_member_from_before_a_manual_restore_is_replaced_and_old_data_needs_its_version() {
+    let setup = Setup { minor: 6, ..Setup::THREE };
+    let mut cluster = Runner::new(setup, RealHosts::new(setup));
+    let all = || vec![1, 2, 3];
+
+    cluster.given(&[On(all(), Stop), On(vec![1, 2], Restore), On(vec![1, 2], Start), Write(20), FollowAdvice(0)]);
+    cluster.assert_last_outcome(0, "Add etcd-3");
+    cluster.assert_serves_all_but(3, &Writes::new());
+
+    cluster.given(&[On(all(), Downgrade), On(all(), Restore)]);
+    cluster.expect(0, "recover --put-back", 3, "Install etcd 3.6 on etcd-1, etcd-2, etcd-3");
+    for number in all() {
+        cluster.testbed.repair(number, Repair::Install(6));
+    }
+    cluster.expect(0, "recover --put-back", 0, "");
+    cluster.assert_serves_all_but(3, &Writes::new());
 }

@@ -82,6 +82,17 @@ fn a_member_from_before_a_manual_restore_is_replaced_and_not_started() {
 }
 
 #[test]
+fn a_member_from_before_a_manual_restore_does_not_count_toward_quorum() {
+    play(Setup::THREE, &[()], |cluster, ()| {
+        let all = || vec![1, 2, 3];
+        cluster.given(&[On(all(), Restore), On(all(), Start), Write(20), On(vec![1], RollBack), On(vec![3], Wipe)]);
+        cluster.given(&[FollowAdvice(0)]);
+        cluster.assert_last_outcome(0, "Start etcd-2 as a single-member cluster");
+        cluster.assert_serves_all_but(3, &Writes::new());
+    });
+}
+
+#[test]
 fn a_former_member_that_still_runs_is_fenced_before_a_start() {
     play(Setup::THREE, &[()], |cluster, ()| {
         cluster.given(&[On(vec![3], Stop), On(vec![1], ForceNewCluster), On(vec![1], Stop), FollowAdvice(0)]);

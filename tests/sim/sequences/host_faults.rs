@@ -53,6 +53,19 @@ fn hosts_without_a_member_need_the_version_of_the_cluster() {
 }
 
 #[test]
+fn data_that_a_join_replaces_needs_no_matching_binary() {
+    play(Setup { minor: 5, ..Setup::THREE }, &[()], |cluster, ()| {
+        cluster.given(&[On(vec![1, 2, 3, 4], Downgrade), On(vec![1], Wipe), On(vec![2, 3], PowerOff)]);
+        cluster.expect(0, "recover --full", 0, "");
+
+        cluster.given(&[FollowAdvice(0)]);
+
+        cluster.assert_serves_all_but(3, &Writes::new());
+        assert!(!cluster.transcript.contains("The operator repairs"), "{}", cluster.transcript);
+    });
+}
+
+#[test]
 fn hosts_without_a_member_need_disk_space() {
     let recover = Run(Invocation { line: "recover --full".to_owned(), ..Invocation::default() });
     let faults = [On(vec![2, 3], PowerOff), recover, On(vec![2, 3], PowerOn), On(vec![2, 3], FillDisk)];

@@ -35,8 +35,8 @@ impl Builder<'_> {
             }
 
             let Some(ids) = service.storage.ids else {
-                let has_data = service.storage.data_size.is_some_and(|size| size > 0);
-                if has_data && level >= ChangeLevel::Data {
+                let has_files = service.storage.data_size.is_some_and(|size| size > 0);
+                if has_files && level >= ChangeLevel::Data && !self.is_known_to_be_unused(&host.name) {
                     unreadable.push(&host.name);
                 }
                 continue;
@@ -59,6 +59,12 @@ impl Builder<'_> {
             self.announce_unlimited_loss();
         }
         refusals
+    }
+
+    /// Whether the data directory was read, and has only the files of a start that failed.
+    fn is_known_to_be_unused(&self, host: &str) -> bool {
+        let is_read = self.observations.has(&Query::on_host(host, op::ReadDataDir));
+        is_read && read_data_dir(self.observations, host).is_ok_and(|data_dir| !data_dir.has_data)
     }
 
     /// The gate skips a host only if the plan says that it serves.

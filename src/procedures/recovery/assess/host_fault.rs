@@ -3,7 +3,7 @@
 use crate::base::humanize::and_list;
 use crate::cluster::version::Version;
 use crate::host::service::{Repair, RepairAdvice, Volume};
-use crate::op::host::old_data_dirs::TO_BACKUPS;
+use crate::op::host::old_data_dirs::{TO_BACKUPS, move_command};
 
 /// A connection to a peer port that the checks of a plan have tested.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -68,6 +68,17 @@ impl HostFault {
             RepairAdvice::for_host(host, Repair::Disk(volume)).actions.on_one_line().to_string()
         };
         Self { is_filled_by_corrupt_data, ..Self::new(host, Basis::Guard, cause, cure) }
+    }
+
+    /// The same fault once the host's member is removed. That renames its data directory, which `clean` then moves.
+    #[must_use]
+    pub fn after_removal(&self) -> Self {
+        if !self.is_filled_by_corrupt_data {
+            return self.clone();
+        }
+
+        let cure = format!("Move the corrupt data to the backup store: {}", move_command([self.host.as_str()]));
+        Self { cure, is_filled_by_corrupt_data: false, ..self.clone() }
     }
 
     /// A host without a member whose etcd has none of the members' versions.

@@ -68,7 +68,14 @@ impl Planner<'_> {
     fn describe_unused_hosts(self, situation: &Situation, sequence: &Sequence) -> Vec<String> {
         let mut described: BTreeSet<&String> = situation.list_blocking_faults().map(|fault| &fault.host).collect();
         let faults = sequence.gaps.iter().flat_map(Gap::faults).chain(&self.findings.refused_hosts);
-        HostFault::merge(faults.filter(|fault| described.insert(&fault.host))).iter().map(HostFault::describe).collect()
+        let new = faults.filter(|fault| !fault.awaits_repair && described.insert(&fault.host));
+        let mut lines: Vec<String> = HostFault::merge(new).iter().map(HostFault::describe).collect();
+
+        // Such a cluster is healthy, so nothing else says what the repair is for.
+        if !lines.is_empty() && sequence.is_empty() && matches!(sequence.gaps.last(), Some(Gap::Hosts(_))) {
+            lines.insert(0, format!("The cluster has only {} of {} members.", sequence.voters.len(), sequence.size));
+        }
+        lines
     }
 
     /// The advice for a cluster that has used all its hosts, and is smaller than the inventory declares.

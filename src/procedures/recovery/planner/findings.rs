@@ -9,7 +9,7 @@ use super::{BackupFound, FailedAttempt, HostFault, Sequence, links};
 use crate::base::duration::Span;
 use crate::cluster::host::{ClusterConfig, ServiceKind};
 use crate::cluster::member::{Id, Member};
-use crate::cluster::observed::{LastKnownState, Observed};
+use crate::cluster::observed::{LastKnownState, MemberHealth, Observed};
 use crate::cluster::runs::placement::Placement;
 use crate::host::misplaced::{Homes, Misplaced, Wrong};
 use crate::host::service::ServiceState;
@@ -266,6 +266,30 @@ impl Findings {
     /// The data directories that were read, each with its host.
     pub fn readable_data_dirs(&self) -> impl Iterator<Item = (&str, &DataDirState)> {
         self.data_dirs.iter().filter_map(|(host, data_dir)| Some((host.as_str(), data_dir.as_ref().ok()?)))
+    }
+
+    /// Whether this stopped member could not follow the serving members, which have all its writes. A manual restore
+    /// of some members keeps their IDs, but starts a new log.
+    pub(super) fn is_obsolete(&self, data_dir: &DataDirState) -> bool {
+        let is_replaced_by =
+            |kept: &DataDirState| data_dir.has_other_log_than(kept) && data_dir.relation_to(kept).proof().is_some();
+        !data_dir.running && data_dir.is_intact() && self.serving_data_dirs().any(is_replaced_by)
+    }
+
+    /// Whether this is the data of a member that a removal or a recovery has left out of the serving cluster.
+    pub(super) fn is_left_behind(&self, host: &str, data_dir: &DataDirState) -> bool {
+        let was_retired = self.placement.retired.contains_key(host);
+        let is_left_by =
+            |kept: &DataDirState| kept.has_removed(data_dir) || was_retired && kept.is_separate_from(data_dir);
+        self.serving_data_dirs().any(is_left_by)
+    }
+
+    fn serving_data_dirs(&self) -> impl Iterator<Item = &DataDirState> {
+        let observed = &self.evidence.observed;
+        let serves = |host: &str| {
+            observed.quorum_verified && observed.on_host(host).is_some_and(|row| row.standing == MemberHealth::Healthy)
+        };
+        self.readable_data_dirs().filter(move |(host, _)| serves(host)).map(|(_, data_dir)| data_dir)
     }
 
     pub(super) fn data_dir_on(&self, host: &str) -> Option<&DataDirState> {

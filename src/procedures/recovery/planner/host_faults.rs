@@ -97,8 +97,11 @@ impl<'a> Planner<'a> {
         self.check_start(host, service).or_else(|| self.find_failed_start(host, service))
     }
 
+    /// Whether etcd would start from the data on this host. A join replaces the data that is of no use.
     fn has_intact_data(self, host: &str) -> bool {
-        self.findings.data_dir_on(host).is_some_and(|data_dir| data_dir.is_intact() && !data_dir.is_blank())
+        let Some(data_dir) = self.findings.data_dir_on(host) else { return false };
+        let is_of_no_use = self.findings.is_obsolete(data_dir) || self.findings.is_left_behind(host, data_dir);
+        data_dir.is_intact() && !data_dir.is_blank() && !is_of_no_use
     }
 
     /// A fault that would make the next start fail.

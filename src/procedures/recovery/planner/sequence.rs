@@ -478,7 +478,8 @@ impl Sequence {
             if situation.is_blocked(&host) {
                 blocked.push(host);
             } else if let Some(fault) = situation.full.iter().find(|fault| fault.host == host) {
-                full.push(fault.clone());
+                let is_removed = self.remove.contains(&host);
+                full.push(if is_removed { fault.after_removal() } else { fault.clone() });
             } else {
                 cut_off.push(host);
             }

@@ -263,7 +263,10 @@ impl Classifier<'_> {
         let Some(data_dir) = self.data_dirs.on(host).filter(|data_dir| data_dir.has_data) else { return Data::Absent };
 
         let is_of_other_member = !self.is_own(data_dir) || data_dir.member.is_some_and(|own| own != member);
-        let has_separate_log = self.service == Service::Up && !data_dir.running && self.differs_from_serving(data_dir);
+        // A restore on one host starts a log that the serving members do not share.
+        let is_restored_alone = data_dir.is_restored_by_hand() && !data_dir.running;
+        let has_separate_log =
+            self.service == Service::Up && (is_restored_alone || self.findings.is_obsolete(data_dir));
         if is_of_other_member || data_dir.role == MemberRole::Removed || has_separate_log {
             return Data::Foreign;
         }
@@ -274,19 +277,6 @@ impl Classifier<'_> {
         }
 
         if data_dir.unread_reason.is_some() { Data::Unverified } else { Data::Current }
-    }
-
-    /// Whether this member could not follow the serving members. A manual restore of some members keeps their IDs, but
-    /// starts a new log. Data with writes of its own does not count, because the operator must choose a history.
-    fn differs_from_serving(&self, data_dir: &DataDirState) -> bool {
-        let observed = &self.findings.evidence.observed;
-        let serves = |host: &str| observed.on_host(host).is_some_and(|row| row.standing == MemberHealth::Healthy);
-        let is_obsolete = |kept: &DataDirState| {
-            data_dir.is_intact() && data_dir.has_other_log_than(kept) && data_dir.relation_to(kept).proof().is_some()
-        };
-
-        data_dir.is_restored_by_hand()
-            || self.data_dirs.read.iter().any(|(host, kept)| serves(host) && is_obsolete(kept))
     }
 
     /// The hosts with too little disk space for etcd.
@@ -359,14 +349,17 @@ impl Classifier<'_> {
     /// Marks the stale members that would follow none of the members with current data.
     fn mark_forked(&self, members: &mut [MemberCondition]) {
         let current = self.data_dirs_of(members, |member| member.is_intact() && member.data != Data::Stale);
-        if current.is_empty() {
-            return;
-        }
+        let newest = self.data_dirs_of(members, MemberCondition::is_intact).first().copied();
 
         for member in members.iter_mut().filter(|member| member.data == Data::Stale) {
-            if let Some(stale) = self.data_dirs.on(&member.name)
-                && !current.iter().any(|leader| can_follow(stale, leader))
-            {
+            let Some(stale) = self.data_dirs.on(&member.name) else { continue };
+            let is_forked = if current.is_empty() {
+                // All members are behind a backup or a record, so the newest of them would lead.
+                newest.is_some_and(|leader| stale.has_other_log_than(leader))
+            } else {
+                !current.iter().any(|leader| can_follow(stale, leader))
+            };
+            if is_forked {
                 member.data = Data::Forked;
             }
         }

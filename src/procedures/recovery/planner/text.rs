@@ -40,15 +40,26 @@ fn list_hosts(faults: &[HostFault]) -> String {
     list(&faults.iter().map(|fault| &fault.host).collect::<Vec<_>>())
 }
 
-/// The cures as the start of a sentence. A cure with a command of its own does not fit there.
-fn describe_cures(faults: &[HostFault]) -> String {
+/// The cure if the hosts share one, and otherwise their names. `again`: the command that follows a manual repair.
+fn advise_repair(faults: &[HostFault], again: &str) -> GapAdvice {
     let cures: Vec<String> = HostFault::merge(faults).into_iter().map(|fault| fault.cure).collect();
-    match cures.as_slice() {
-        [cure] if !cure.is_empty() && Hint::parse(cure).commands().next().is_none() => {
-            cure.trim_end_matches('.').to_owned()
+    let after = |repair: &str| GapAdvice { text: format!("{repair}, then run"), command: again.to_owned() };
+
+    if let [cure] = cures.as_slice()
+        && !cure.is_empty()
+    {
+        let hint = Hint::parse(cure);
+        if hint.commands().next().is_none() {
+            return after(cure.trim_end_matches('.'));
         }
-        _ => format!("Repair {}", list_hosts(faults)),
+        // `clean` is the repair itself. Other commands in a cure only follow one.
+        if let Some(clean) = hint.command_to_run_now().filter(|command| command.name() == "clean")
+            && let Some(text) = cure.strip_suffix(&format!(": {clean}"))
+        {
+            return GapAdvice { text: text.to_owned(), command: clean.to_string() };
+        }
     }
+    after(&format!("Repair {}", list_hosts(faults)))
 }
 
 /// Adds a full stop, unless the text ends with a command to paste.
@@ -204,9 +215,7 @@ impl Gap {
             Self::Unhealthy(hosts) => {
                 GapAdvice { text: format!("Find the fault on {}", list(hosts)), command: "etcdops health".to_owned() }
             }
-            Self::DiskFull(faults) | Self::Faulty(faults) => {
-                GapAdvice { text: format!("{}, then run", describe_cures(faults)), command: again }
-            }
+            Self::DiskFull(faults) | Self::Faulty(faults) => advise_repair(faults, &again),
             Self::Hosts(count) => {
                 let hosts = format_count(*count as u64, "host", "hosts");
                 GapAdvice {
