@@ -136,7 +136,10 @@ impl RealHosts {
 
     fn etcdctl(&self, number: usize, arguments: &str) -> Finished {
         let login = &self.login;
-        self.lab.try_exec(&host(number), &format!("etcdctl {login} --dial-timeout 2s --command-timeout 2s {arguments}"))
+        self.lab.try_exec(
+            &host(number),
+            &format!("ETCDCTL_API=3 etcdctl {login} --dial-timeout 2s --command-timeout 2s {arguments}"),
+        )
     }
 
     fn powered(&self) -> impl Iterator<Item = usize> {
@@ -170,7 +173,8 @@ impl RealHosts {
 
     fn restore_script(setup: Setup, name: &str, token: &str) -> String {
         let members: Vec<String> = (1..=setup.members).map(|n| format!("etcd-{n}=http://etcd-{n}:2380")).collect();
-        let tool = if setup.minor < 5 { "etcdctl" } else { "etcdutl" };
+        // The host may have another version than the cluster.
+        let tool = "ETCDCTL_API=3 $(command -v etcdutl || echo etcdctl)";
         format!(
             "mv {DATA} {DATA}.bak-$(date +%s); {tool} snapshot restore /root/first.db --data-dir {DATA} --name {name} \
              --initial-cluster {} --initial-cluster-token {token} --initial-advertise-peer-urls http://{name}:2380 \
