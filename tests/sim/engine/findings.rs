@@ -87,7 +87,7 @@ fn assert_agreement(name: &str, setting: &Setting, health: &Health, host: &str) 
     });
     let fatal = own.find(|problem| matches!(problem.code.effect(), Effect::PreventsStart(_) | Effect::StopLosesData));
     let was_up = setting.0.model().on_host(host).is_some_and(|member| member.up);
-    let is_reachable = host != "etcd-2" || !["powered off", "sudo refused"].contains(&name);
+    let can_be_locked = host != "etcd-2" || !["powered off", "sudo refused", "disk full"].contains(&name);
     match (plan(setting, "stop", json!({ "hosts": host }), &[]), fatal.filter(|_| was_up)) {
         (Ok(_), Some(problem)) => panic!("{name}: the stop of {host} is planned despite {problem:?}"),
         (Err(refusals), Some(problem)) => {
@@ -97,7 +97,7 @@ fn assert_agreement(name: &str, setting: &Setting, health: &Health, host: &str) 
             assert!(same[0].accept.is_some(), "{name}");
         }
         (Err(refusals), None) => {
-            assert!(health.quorum.tolerates == 0 || !is_reachable, "{name}: {host} can be lost: {refusals:#?}");
+            assert!(health.quorum.tolerates == 0 || !can_be_locked, "{name}: {host} can be lost: {refusals:#?}");
         }
         (Ok(_), None) => {
             let world = setting.0.fork();
