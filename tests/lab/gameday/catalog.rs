@@ -91,7 +91,7 @@ impl Fault {
     /// The problems that `health` reports if a member serves in spite of the fault.
     pub fn remaining_problems(self) -> &'static [&'static str] {
         match self {
-            Self::DiskFull => &["disk-nearly-full"],
+            Self::DiskFull => &["disk-nearly-full", "next-start-unsafe"],
             Self::OldBinary | Self::NewBinary => &["versions-differ"],
             Self::WrongClock => &["clock-skew"],
             _ => &[],
