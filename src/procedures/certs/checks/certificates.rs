@@ -64,7 +64,7 @@ fn suggest_repair(outdated_on: &[&str], observations: &Observations) -> String {
     if outdated_on.iter().all(has_measured_clock) {
         return renew.to_string();
     }
-    format!("if `date -u` is correct on {}: {renew}", and_list(outdated_on))
+    format!("if the clock of {} is correct: {renew}", and_list(outdated_on))
 }
 
 impl Condition for CertificatesValid {
