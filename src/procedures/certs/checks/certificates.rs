@@ -168,7 +168,7 @@ mod tests {
                 panic!("{now}: it passed");
             };
             assert_eq!(detail, format!("etcd-1: /etc/etcd/peer.pem, its peer-cert-file, {expected}"));
-            assert!(hint.unwrap().contains("clock"));
+            assert_eq!(hint.unwrap().contains("clock"), fault.is_none());
         }
     }
 }
