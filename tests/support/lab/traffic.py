@@ -26,10 +26,17 @@ def connect() -> http.client.HTTPConnection:
     return http.client.HTTPSConnection(host, 2379, timeout=30, context=context)
 
 
+def find_api() -> str:
+    """Returns the path prefix of the gRPC gateway, which is in beta in etcd 3.3."""
+    connection = connect()
+    connection.request("GET", "/version")
+    return "v3beta" if json.load(connection.getresponse())["etcdserver"].startswith("3.3.") else "v3"
+
+
 def send(path: str, token: str, **body: object) -> dict:
     if not hasattr(local, "connection"):
         local.connection = connect()
-    local.connection.request("POST", f"/v3/{path}", json.dumps(body), {"Authorization": token} if token else {})
+    local.connection.request("POST", f"/{api}/{path}", json.dumps(body), {"Authorization": token} if token else {})
     return json.load(local.connection.getresponse())
 
 
@@ -51,6 +58,7 @@ def put(key: str, value: int, lease: int = 0) -> int:
     return int(reply["header"]["revision"])
 
 
+api = find_api()
 root = log_in()
 
 if "refusals" in options:
