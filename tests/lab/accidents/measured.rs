@@ -5,7 +5,7 @@ use crate::lab::kubelet::ends;
 use crate::support::hints::Advice;
 use crate::support::lab::{Lab, RealHosts};
 use crate::support::repair::Repair;
-use crate::support::sequence::Change::{Downgrade, Restore, Start, Stop};
+use crate::support::sequence::Change::{Downgrade, PowerOff, Restore, Start, Stop};
 use crate::support::sequence::Event::{FollowAdvice, On, Write};
 use crate::support::sequence::{Runner, Setup, Testbed, Writes};
 use crate::support::wait_until;
@@ -186,4 +186,21 @@ fn a_member_from_before_a_manual_restore_is_replaced_and_old_data_needs_its_vers
     }
     cluster.expect(0, "recover --put-back", 0, "");
     cluster.assert_serves_all_but(3, &Writes::new());
+}
+
+#[test]
+fn a_cluster_version_that_was_never_decided_does_not_rise() {
+    let setup = Setup { minor: 4, ..Setup::THREE };
+    let mut cluster = Runner::new(setup, RealHosts::new(setup));
+
+    // The leader has never seen etcd-3, so the cluster version stays at 3.0.
+    cluster.given(&[On(vec![1, 2, 3], Stop), On(vec![1, 2], Restore), On(vec![1, 2], Start), Write(2)]);
+    wait_until("the cluster version is 3.0", || {
+        cluster.testbed.lab.try_exec("etcd-1", "curl -s http://etcd-1:2379/version").stdout.contains("\"3.0.0\"")
+    });
+    cluster.given(&[On(vec![1], Stop), On(vec![2, 3], PowerOff)]);
+
+    cluster.expect(0, "recover --force-new-cluster", 0, "");
+    assert!(!cluster.last.output.contains("cluster version"), "{}", cluster.last.output);
+    cluster.assert_serves_all_but(1, &Writes::new());
 }

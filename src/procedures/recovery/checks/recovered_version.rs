@@ -37,10 +37,14 @@ impl RecoveredVersion {
     fn find_old_version(&self, context: &StepContext<'_>, observations: &Observations) -> Option<Version> {
         if let Some(name) = &self.backup {
             let backup = observations.backup_list().ok()?.find(name)?;
-            return backup.manifest.content.cluster_version.as_deref()?.parse().ok();
+            return backup.manifest.content.cluster_version.as_deref()?.parse().ok().and_then(keep_if_decided);
         }
 
-        self.on.iter().filter_map(|host| read_cluster_version(context, observations, host)).max()
+        self.on
+            .iter()
+            .filter_map(|host| read_cluster_version(context, observations, host))
+            .filter_map(keep_if_decided)
+            .max()
     }
 }
 
@@ -54,6 +58,11 @@ fn read_cluster_version(context: &StepContext<'_>, observations: &Observations, 
     let url = context.cluster.host(host)?.client_url.as_deref()?;
     let body: Value = serde_json::from_str(&observations.http(HttpRequest::get(url, "/version")).ok()?.body).ok()?;
     body.get("etcdcluster")?.as_str()?.parse().ok()
+}
+
+/// The cluster version of a new or restored cluster is 3.0 until its leader has seen every member.
+fn keep_if_decided(cluster_version: Version) -> Option<Version> {
+    (cluster_version.series() > (3, 0)).then_some(cluster_version)
 }
 
 fn format_series(version: Version) -> String {
