@@ -153,6 +153,11 @@ impl MemberIs {
         {
             return Some(format!("{who} runs etcd {version}"));
         }
+        // A member that has to catch up was just started or busy, so it is no surprise that it does not respond.
+        if self.healthy && self.caught_up && found.standing == MemberHealth::Unreachable {
+            let cause = found.cause.as_ref().map(|cause| format!(": {}", cause.message));
+            return Some(format!("{who} is not ready yet{}", cause.unwrap_or_default()));
+        }
         if self.healthy && found.standing != MemberHealth::Healthy {
             return Some(format!("{who} {}", describe(found)));
         }
@@ -182,5 +187,28 @@ fn describe(state: &MemberState) -> String {
         (MemberHealth::Unreachable, Some(cause)) => format!("is unreachable: {}", cause.message),
         (MemberHealth::Unhealthy, None) => "is unhealthy".to_owned(),
         (MemberHealth::Unreachable, None) => "is unreachable".to_owned(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::cluster::observed::{Cause, CauseKind};
+
+    #[test]
+    fn a_member_that_is_awaited_is_not_called_unreachable() {
+        let silent = MemberState {
+            cause: Some(Cause::new(CauseKind::Timeout, "no response within 1 s")),
+            ..MemberState::unreachable("http://etcd-4:2379")
+        };
+        let describe_unmet = |caught_up: bool| {
+            let condition = json!({"is": "etcd-4", "healthy": true, "caught_up": caught_up});
+            serde_json::from_value::<MemberIs>(condition).unwrap().unmet_requirement("etcd-4", &silent, None).unwrap()
+        };
+
+        assert_eq!(describe_unmet(true), "etcd-4 is not ready yet: no response within 1 s");
+        assert_eq!(describe_unmet(false), "etcd-4 is unreachable: no response within 1 s");
     }
 }
