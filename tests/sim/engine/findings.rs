@@ -87,9 +87,18 @@ fn assert_agreement(name: &str, setting: &Setting, health: &Health, host: &str) 
     });
     let fatal = own.find(|problem| matches!(problem.code.effect(), Effect::PreventsStart(_) | Effect::StopLosesData));
     let was_up = setting.0.model().on_host(host).is_some_and(|member| member.up);
-    let can_be_locked = host != "etcd-2" || !["powered off", "sudo refused", "disk full"].contains(&name);
+    let is_reachable = host != "etcd-2" || !["powered off", "sudo refused"].contains(&name);
+    let is_full = host == "etcd-2" && name == "disk full";
     match (plan(setting, "stop", json!({ "hosts": host }), &[]), fatal.filter(|_| was_up)) {
         (Ok(_), Some(problem)) => panic!("{name}: the stop of {host} is planned despite {problem:?}"),
+        // No `--accept` gets a run past its lock, so that refusal hides the guard's.
+        (Err(refusals), Some(problem)) if is_full => {
+            let [refusal] = refusals.as_slice() else { panic!("{name}: {refusals:#?}") };
+            for text in [&refusal.reason, &problem.text] {
+                assert!(text.contains("is full"), "{name}: {text}");
+            }
+            assert_eq!(refusal.accept, None, "{name}");
+        }
         (Err(refusals), Some(problem)) => {
             let same: Vec<&Refusal> = refusals.iter().filter(|refusal| refusal.reason == problem.text).collect();
             assert_eq!(same.len(), 1, "{name}: {refusals:#?}");
@@ -97,7 +106,7 @@ fn assert_agreement(name: &str, setting: &Setting, health: &Health, host: &str) 
             assert!(same[0].accept.is_some(), "{name}");
         }
         (Err(refusals), None) => {
-            assert!(health.quorum.tolerates == 0 || !can_be_locked, "{name}: {host} can be lost: {refusals:#?}");
+            assert!(health.quorum.tolerates == 0 || !is_reachable, "{name}: {host} can be lost: {refusals:#?}");
         }
         (Ok(_), None) => {
             let world = setting.0.fork();
