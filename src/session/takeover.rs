@@ -22,7 +22,7 @@ use crate::observe::known_runs::{KnownRun, KnownRuns};
 use crate::procedures::health::leftovers;
 use crate::procedures::recovery::planner::FailedAttempt;
 use crate::step::Effects;
-use crate::step::effects::{BackupEffect, DependentEffect};
+use crate::step::effects::{BackupEffect, DataEffect, DependentEffect};
 use crate::transport::Transport;
 
 /// The effects that end a hold of a recovery, with the parameter of `recover-full` that lists their hosts.
@@ -215,14 +215,15 @@ fn collect_host_errors(stored: &StoredRun) -> BTreeMap<String, String> {
     let mut errors = BTreeMap::new();
     for (step, call) in plan.calls() {
         let effects = call.effects();
-        // A backup depends on more than its own host.
+        // A transfer also depends on its destination.
         let is_backup = matches!(
             effects.backups,
             Some(BackupEffect::CopiesDataDir | BackupEffect::Fetches | BackupEffect::MovesOldData)
         );
+        let is_transfer = is_backup || matches!(effects.data, Some(DataEffect::SendsDataDir { .. }));
         // Somebody may have started etcd again. Unlike a fence, a plain stop writes nothing to the host.
         let is_plain_stop = effects.stops_etcd() && !effects.fences_member();
-        if is_backup || is_plain_stop {
+        if is_transfer || is_plain_stop {
             continue;
         }
 

@@ -21,10 +21,11 @@ pub fn leaves_for_another_host(lab: &Lab, backup: &str) {
     let before = run_id(lab.bastion());
     let ended = lab.etcdops(&[&asked[..], &["--accept", "disk"]].concat());
     assert_eq!(ended.code, Some(1), "{}", said(&ended));
-    for words in ["o space left", "nothing is deleted before etcd-3 has a complete copy"] {
-        assert!(said(&ended).contains(words), "{words}\n{}{}", ended.stdout, ended.stderr);
-    }
+    assert!(said(&ended).contains("o space left"), "{}", ended.stderr);
+    assert!(!said(&ended).contains("etcd has failed"), "the senders are not at fault: {}", ended.stderr);
     let run = run_id(lab.bastion());
+    let record = said(&lab.etcdops(&["runs", "show", &run]));
+    assert!(record.contains("nothing is deleted before etcd-3 has a complete copy"), "{record}");
     assert_ne!(run, before, "it has begun");
     assert_eq!(lab.exec("etcd-3", &format!("ls -A {DIR}")), "", "nothing has a name, and nothing is in the way");
     let senders = ["etcd-1", "etcd-2"];
