@@ -45,8 +45,11 @@ pub fn is_obstacle(result: &CheckResult, run: &RunSummary) -> bool {
             | Code::TlsFailed
             | Code::QuorumLost
     );
+    // A recovery continues with a member that serves, whatever systemd says about its unit.
+    let fails_verification = problem.code == Code::ServiceNotReady && !run.is_recovery();
+
     let is_needed = |host: &String| run.hosts.contains(host) || run.needed_hosts.contains(host);
-    keeps_member_down && (result.hosts.is_empty() || result.hosts.iter().any(is_needed))
+    (keeps_member_down || fails_verification) && (result.hosts.is_empty() || result.hosts.iter().any(is_needed))
 }
 
 fn has_changed_members(run: &RunSummary) -> bool {

@@ -166,12 +166,18 @@ fn add_repairs(hint: &Hint, run: &RunSummary, health: &Health, evidence: &Eviden
         return Hint::text(format!("Bring {} back first.", and_list(&missing))).line(hint.clone());
     }
 
-    let mut results = health.report.results.iter();
-    let obstacle = results.find(|result| is_obstacle(result, run) && !is_symptom(result, run, evidence));
-    match obstacle.map(|result| &result.outcome) {
-        Some(Outcome::Failed(problem)) => put_repairs_first(&problem.hint.split_next_step().step, hint),
-        _ => hint.clone(),
+    match find_repair(run, health, evidence) {
+        Some(repair) => put_repairs_first(&repair, hint),
+        None => hint.clone(),
     }
+}
+
+/// The next step for the first fault that keeps the run from finishing.
+fn find_repair(run: &RunSummary, health: &Health, evidence: &Evidence) -> Option<Hint> {
+    let mut results = health.report.results.iter();
+    let obstacle = results.find(|result| is_obstacle(result, run) && !is_symptom(result, run, evidence))?;
+    let Outcome::Failed(problem) = &obstacle.outcome else { return None };
+    Some(problem.hint.split_next_step().step)
 }
 
 /// Notes the problems that the run explains, and withdraws their advice. Returns the severity of the worst one.
@@ -269,6 +275,10 @@ pub(crate) fn report_stopped_run(health: &mut Health, evidence: &Evidence, runs:
     let is_locked = marked.iter().any(|marked| !marked.other.progress.blocks_nothing());
     let worst_symptom = if is_locked { None } else { mark_symptoms(health, summary, evidence) };
     let Some(severity) = worst_symptom else {
+        // A resume would fail at the same fault. Without a lock, the command for that fault can run first.
+        if !is_locked && let Some(repair) = find_repair(summary, health, evidence) {
+            problem.hint = repair.line(problem.hint.into_alternative());
+        }
         if known.is_none() {
             health.add(vec![problem]);
         }
