@@ -105,7 +105,7 @@ fn a_member_that_replays_a_long_wal_fits_into_the_space_that_the_plan_requires()
 
     // Enough for twice the database and two WAL files.
     lab.fill_except("etcd-2", 250 << 10);
-    lab.etcdops(&["add-member", "etcd-2", "--yes"]).assert_output(3, &["free disk space on etcd-2"]);
+    lab.etcdops(&["add-member", "etcd-2", "--yes"]).assert_output(3, &["has only 250 MiB free", "replay a long WAL"]);
 
     lab.unfill("etcd-2");
     lab.fill_except("etcd-2", used + (8 << 10));

@@ -403,6 +403,9 @@ impl Condition for DiskSpace {
         let have = if hosts.len() == 1 { "has" } else { "have" };
         let mut text = format!("{} {have} {} free", hosts.join(", "), parts.join(", "));
 
+        if !self.senders.is_empty() {
+            text.push_str(", or more to replay a long WAL");
+        }
         if let Some(helper) = &self.helper {
             text.push_str(&format!(", and {helper} {} more to restore for others", format_size(self.helping)));
         }
