@@ -89,15 +89,20 @@ impl Keys {
         let max_writes = 10 * quota / LARGE_VALUE_BYTES as u64;
 
         for _ in 0..max_writes {
-            let read = EtcdOp::ReadKeys { keys: vec![LARGE_KEY.to_vec()], revision: 0, values: false };
-            let revision = self.read(read).await?.first().map_or(0, |key| key.mod_revision);
-            match self.commit(vec![write(LARGE_KEY.to_vec(), revision, Some(vec![b'x'; LARGE_VALUE_BYTES]))]).await {
+            match self.overwrite_large_key().await {
                 Ok(_) => {}
                 Err(PlaygroundError::Request(error)) if error.rejection == Some(Rejection::NoSpace) => return Ok(()),
                 Err(error) => return Err(error),
             }
         }
         Err(PlaygroundError::QuotaNotReached)
+    }
+
+    /// Over its quota, etcd may also reject the read, because that is a transaction.
+    async fn overwrite_large_key(&self) -> Result<bool, PlaygroundError> {
+        let read = EtcdOp::ReadKeys { keys: vec![LARGE_KEY.to_vec()], revision: 0, values: false };
+        let revision = self.read(read).await?.first().map_or(0, |key| key.mod_revision);
+        self.commit(vec![write(LARGE_KEY.to_vec(), revision, Some(vec![b'x'; LARGE_VALUE_BYTES]))]).await
     }
 
     async fn read(&self, op: EtcdOp) -> Result<Vec<KeyState>, PlaygroundError> {
