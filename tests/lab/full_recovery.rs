@@ -63,7 +63,8 @@ fn a_survivor_with_a_full_disk_keeps_its_data() {
     lab.fill_except("etcd-1", 8000);
     wait_for_lost_quorum(&lab);
     let output = ends(&lab, &[&FULL[..], &["--dead", "etcd-2", "--dead", "etcd-3"]].concat(), 0);
-    assert!(output.contains("Free disk space on etcd-1, then run: etcdops recover --full"), "{output}");
+    assert!(output.contains("Free disk space on etcd-1 (other files use"), "{output}");
+    assert!(output.contains("MiB), then run: etcdops recover --full"), "{output}");
     assert_eq!(lab.keys_of_voters(&["etcd-4", "etcd-5"]), keys);
     lab.unfill("etcd-1");
     ends(&lab, &FULL, 0);

@@ -88,7 +88,7 @@ fn access_is_regained_without_losing_an_acknowledged_write() {
     set_password(&format!("--user 'root:{password}'"), "lost");
 
     for command in [&["health"][..], &["recover"], &["backup", "--yes"]] {
-        let ended = lab.etcdops(&[command, &["--timeout", "30s"]].concat());
+        let ended = lab.etcdops(&[command, &["--timeout", "30s", "-v"]].concat());
         assert!(ended.code != Some(0) && output(&ended).contains(COMMAND), "{ended:#?}");
     }
 

@@ -178,7 +178,7 @@ fn what_would_hurt_is_refused_and_changes_nothing() {
     swapped_ssh_lines(&lab);
     let before = standing(&lab);
     lab.use_version("etcd-4", "3.4.23");
-    refused(&lab, &["add-member", "etcd-4"], "etcd 3.4.23 there, 3.5.16");
+    refused(&lab, &["add-member", "etcd-4"], "hint: install etcd 3.5.16 on etcd-4");
     lab.use_version("etcd-4", "3.5.16");
     // The clock of one host: what answers `date` there is two minutes ahead.
     let ahead = "mv /usr/bin/date /usr/bin/date.real && printf '#!/bin/sh\\nexec /usr/bin/date.real -d \"+2 minutes\" \"$@\"\\n' >/usr/bin/date && chmod 755 /usr/bin/date";
