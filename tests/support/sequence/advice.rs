@@ -100,10 +100,13 @@ impl<T: Testbed> Runner<T> {
     }
 
     fn run_recommendation(&mut self, account: usize, line: String) -> Result<(), Violation> {
+        let serving = self.testbed.truth().serving.len();
         self.run(&Invocation { account, line, ..Invocation::default() })?;
 
-        let rule = match self.last.code {
+        let code = self.last.code;
+        let rule = match code {
             Some(0) => return Ok(()),
+            Some(3) if self.is_stopped_by_new_fault(serving) => return Ok(()),
             Some(2..=4) => Rule::RecommendationRefused,
             _ if self.has_hidden_fault || stops_after_fencing(&self.last.output) => return Ok(()),
             _ => Rule::RecommendationFailed,
@@ -111,6 +114,13 @@ impl<T: Testbed> Runner<T> {
         let output = &self.last.output;
         let error = join_words(output.find("error: ").map_or(output, |start| &output[start..]));
         Err(self.blame_advice(account, rule, error))
+    }
+
+    /// A member on a full disk serves until it needs a new file. If it exits after the plan, the run must stop.
+    fn is_stopped_by_new_fault(&mut self, serving_before: usize) -> bool {
+        let output = join_words(&self.last.output);
+        let is_held_back = output.contains("a safety check failed before") && output.contains("nothing was changed");
+        self.setup.has_small_disks && is_held_back && self.testbed.truth().serving.len() < serving_before
     }
 
     fn blame_advice(&mut self, account: usize, rule: Rule, evidence: String) -> Violation {
