@@ -80,7 +80,8 @@ fn root_causes(refusals: &[Refusal]) -> Vec<&Refusal> {
 
 /// The phrase that follows "cannot". Only built-in runbooks are known to have titles that start with a verb.
 fn describe_goal(runbook: &str, title: &str) -> String {
-    let mut letters = title.chars();
+    // A title may end with a list of members, which is empty if none is up.
+    let mut letters = title.trim_end().chars();
     match letters.next().filter(|_| is_built_in(runbook)) {
         Some(first) => first.to_lowercase().chain(letters).collect(),
         None => format!("run {runbook}"),

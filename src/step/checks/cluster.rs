@@ -63,6 +63,12 @@ impl Condition for ClusterIs {
         Ok(summary(observed))
     }
 
+    /// If no member responds, or a read fails in spite of a leader, the other refusals may say why.
+    fn causes_other_refusals(&self, _context: &StepContext<'_>, observations: &Observations) -> bool {
+        let Ok(observed) = observations.cluster() else { return false };
+        observed.member_list_known && observed.leader.is_none() && !observed.quorum_verified
+    }
+
     fn progress(
         &self,
         context: &StepContext<'_>,

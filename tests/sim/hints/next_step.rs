@@ -311,6 +311,23 @@ fn a_refusal_has_its_override_only_in_verbose_output() {
 }
 
 #[test]
+fn a_lost_quorum_is_the_only_reason_of_a_refusal() {
+    in_child(|home| {
+        let site = Site::new(home);
+        site.world.power_off("etcd-2");
+        site.world.power_off("etcd-3");
+        site.world.advance(SETTLE);
+
+        for line in ["replace-member etcd-3", "add-member etcd-4", "remove-member etcd-3", "defrag"] {
+            let screen = Screen::of_failure(&site.run(&format!("{line} --yes")));
+            assert_eq!(screen.next_command(), split("recover"), "{line}");
+            screen.assert_contains("no linearizable read succeeded");
+            assert!(!screen.words().contains("problems found") && !screen.words().contains(" : "), "{}", screen.text);
+        }
+    });
+}
+
+#[test]
 fn a_failed_start_names_the_command_that_repairs_the_member() {
     in_child(|home| {
         let site = Site::new(home);
