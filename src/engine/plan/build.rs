@@ -317,8 +317,13 @@ impl<'a> Builder<'a> {
             return unusable_hosts;
         }
 
-        let causes: Vec<Refusal> =
+        let mut causes: Vec<Refusal> =
             self.refusals.iter().filter(|refusal| refusal.detail.causes_others).cloned().collect();
+        // A requirement fails again at each step that repeats it.
+        causes.dedup_by(|later, earlier| match (&later.detail.check, &earlier.detail.check) {
+            (Some(later), Some(earlier)) => later.required == earlier.required,
+            _ => false,
+        });
         if !causes.is_empty() {
             return causes;
         }
