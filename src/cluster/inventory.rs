@@ -57,6 +57,8 @@ pub struct ClusterEntry {
     pub want_members: Option<u32>,
     /// The version that its members shall have.
     pub want_version: Option<WantedVersion>,
+    /// What is valid, but probably not intended.
+    pub warnings: Vec<String>,
     pub origins: Origins,
 }
 
@@ -77,6 +79,7 @@ impl ClusterEntry {
             ignored: Vec::new(),
             want_members: None,
             want_version: None,
+            warnings: Vec::new(),
             origins: Origins::default(),
         }
     }

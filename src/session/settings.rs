@@ -185,8 +185,8 @@ pub struct Settings {
     pub want_version: Option<WantedVersion>,
     /// Notes for the operator.
     pub notes: Vec<String>,
-    /// Set if the SRV lookup has failed, so that the endpoints may be outdated.
-    pub lookup_warning: Option<String>,
+    /// About the inventory entry, and about a failed SRV lookup.
+    pub warnings: Vec<String>,
 }
 
 impl Settings {
@@ -273,7 +273,7 @@ async fn resolve_for(
         timeout,
         password,
         notes,
-        lookup_warning: lookup.warning,
+        warnings: entry.warnings.into_iter().chain(lookup.warning).collect(),
     })
 }
 
@@ -302,7 +302,7 @@ impl Context {
         if let Some(loaded) = &self.fleet {
             let settings = resolve_for(usage, &self.global, &process_env, loaded).await?;
             self.ui.select_cluster(&settings.cluster);
-            self.warn_of_failed_lookup(&settings);
+            self.show_warnings(&settings);
             return Ok(settings);
         }
 
@@ -317,16 +317,16 @@ impl Context {
         Ok(settings)
     }
 
-    /// Prints the notes and the warning of the settings.
+    /// Prints the notes and the warnings of the settings.
     pub(crate) fn show_remarks(&self, settings: &Settings) {
         for note in &settings.notes {
             self.ui.info(note);
         }
-        self.warn_of_failed_lookup(settings);
+        self.show_warnings(settings);
     }
 
-    fn warn_of_failed_lookup(&self, settings: &Settings) {
-        if let Some(warning) = &settings.lookup_warning {
+    fn show_warnings(&self, settings: &Settings) {
+        for warning in &settings.warnings {
             self.ui.warn(warning);
         }
     }
@@ -366,7 +366,7 @@ impl Context {
         }
 
         let mut settings = resolve_with_inventory(&global, &process_env, &loaded).await?;
-        self.warn_of_failed_lookup(&settings);
+        self.show_warnings(&settings);
         self.ui.select_cluster(&settings.cluster);
 
         let describe = |cluster: &ClusterConfig| cluster.statefulset.as_ref().map(ToString::to_string);

@@ -88,6 +88,22 @@ fn an_invalid_entry_fails_only_its_cluster() {
 }
 
 #[test]
+fn an_empty_key_removes_its_default_with_a_warning_except_for_backups() {
+    let cli = Cli::new();
+    let defaults = "defaults: {auth: {user: alice}, tls: {ca: /alice}, ssh: {user: alice}, backups: {store: alice}}";
+    let write = |lines: &str| {
+        cli.write("etcdops.yaml", &format!("{defaults}\nclusters:\n  c:\n    endpoints: ['a:2379']\n{lines}"))
+    };
+
+    write("    auth:\n    tls:\n    ssh:\n    backups: null\n");
+    let shown = cli.run(["config", "show"]).code(0).stderr_contains(&["`auth` has no value", "`tls` has", "`ssh` has"]);
+    assert!(!shown.stdout.contains("alice"), "{}", shown.stdout);
+
+    write("    backups:\n");
+    let _ = cli.run(["config", "show"]).code(2).stderr_contains(&["`backups` has no value"]);
+}
+
+#[test]
 fn inventories_are_looked_for_in_order() {
     let mut cli = Cli::new();
     let named = |name: &str| ONE.replace("tools-k8s", name);

@@ -19,6 +19,8 @@ pub(super) struct InventoryReader<'a> {
     source: &'a SourceFile,
     positions: Positions,
     problems: RefCell<Vec<Diagnostic>>,
+    /// Of the present cluster.
+    warnings: RefCell<Vec<String>>,
     /// Of the values of the present cluster.
     origins: RefCell<Origins>,
     /// The user's home directory, for paths with `~/`.
@@ -46,12 +48,24 @@ impl<'a> Node<'a> {
 
 impl<'a> InventoryReader<'a> {
     pub(super) fn new(source: &'a SourceFile, positions: Positions, home: Option<PathBuf>) -> Self {
-        Self { source, positions, problems: RefCell::default(), origins: RefCell::default(), home }
+        Self {
+            source,
+            positions,
+            problems: RefCell::default(),
+            warnings: RefCell::default(),
+            origins: RefCell::default(),
+            home,
+        }
     }
 
     /// The origins of all values since the last call.
     pub(super) fn take_origins(&self) -> Origins {
         self.origins.take()
+    }
+
+    /// The warnings since the last call.
+    pub(super) fn take_warnings(&self) -> Vec<String> {
+        self.warnings.take()
     }
 
     /// The problems since the last call.
@@ -155,7 +169,7 @@ impl<'a> InventoryReader<'a> {
 
             if fields.entries[index].1.value.is_null() {
                 let (_, node) = fields.entries.remove(index);
-                self.refuse_if_empty(key, &node);
+                self.report_if_empty(key, &node);
             } else if MERGED_SECTIONS.contains(&key.as_str()) {
                 fields.entries[index].1.default = Some(Box::new(default.clone()));
             }
@@ -163,17 +177,32 @@ impl<'a> InventoryReader<'a> {
         fields
     }
 
-    /// YAML reads a key without a value as null. Commenting out the lines below `backups:` must neither turn the default
-    /// encryption off, nor turn the default retention on.
-    fn refuse_if_empty(&self, key: &str, node: &Node) {
+    /// YAML reads a key without a value as null. That is an error only for `backups:`, where commenting out the lines
+    /// below it must neither turn the default encryption off, nor turn the default retention on.
+    fn report_if_empty(&self, key: &str, node: &Node) {
         // A value inside an alias has no position. It is checked at its anchor.
         let Some(written) = self.positions.value(&node.pointer).map(|span| self.source.slice(span)) else { return };
 
         // An anchor or a tag may precede the value.
         let is_null = matches!(written.split_whitespace().last(), Some("null" | "Null" | "NULL" | "~"));
-        if !is_null && !written.starts_with('*') {
+        if is_null || written.starts_with('*') {
+            return;
+        }
+
+        // The pointer starts with `/clusters/NAME/`.
+        if node.pointer.split('/').nth(3) == Some("backups") {
             let hint = format!("delete the key to use its default, or write `{key}: null` to remove the default");
             self.refuse_key(node, format!("`{key}` has no value"), Some(hint));
+            return;
+        }
+
+        let place = self.origin(node);
+        let warning = format!(
+            "`{key}` has no value, which removes its default ({place}). Write `{key}: null`, or delete the key."
+        );
+        // The keys of a cluster are read again for each host.
+        if !self.warnings.borrow().contains(&warning) {
+            self.warnings.borrow_mut().push(warning);
         }
     }
 

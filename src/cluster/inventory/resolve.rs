@@ -74,6 +74,7 @@ pub(super) fn cluster<'a>(
         want_members: reader.given(&want, "members", InventoryReader::count).filter(|members| *members > 0),
         keep_runs: reader.given(&runs, "keep", InventoryReader::count).unwrap_or(DEFAULT_KEEP_RUNS),
         ignored: reader.given(&health, "ignore", codes).unwrap_or_default(),
+        warnings: reader.take_warnings(),
         origins: reader.take_origins(),
     };
 

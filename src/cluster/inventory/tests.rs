@@ -397,7 +397,7 @@ clusters:
 }
 
 #[test]
-fn only_a_written_null_removes_a_default() {
+fn only_a_written_null_removes_a_default_silently() {
     let defaults = "defaults:\n  tls: &tls {ca: /ca}\n  backups: {store: /store, keep: {daily: 7}}\nclusters:\n";
     let load = |lines: &str| {
         let text = format!("{defaults}  a:\n    endpoints: ['a:2379']\n    {lines}");
@@ -411,10 +411,18 @@ fn only_a_written_null_removes_a_default() {
         ("backups:\n      keep:\n", "keep"),
         ("backups: {keep: , store: /own}\n", "keep"),
         ("backups: {keep}\n", "keep"),
-        ("tls:\n  null: {endpoints: ['b:2379']}\n", "tls"),
     ] {
         let errors = load(lines).unwrap_err();
         assert!(errors.iter().any(|error| error.message == format!("`{key}` has no value")), "{lines}: {errors:?}");
+    }
+    for lines in ["tls:\n", "tls:\n  null: {endpoints: ['b:2379']}\n", "tls: {ca: }\n"] {
+        let entry = load(lines).unwrap().clusters.remove(0);
+        assert_eq!((entry.config.tls.ca, entry.warnings.len()), (None, 1), "{lines}");
+        assert!(
+            entry.warnings[0].contains("has no value, which removes its default (i.yaml:7)"),
+            "{:?}",
+            entry.warnings
+        );
     }
     for lines in ["backups: null", "backups: ~ # none", "backups:\n      NULL", "tls: &no null\n    backups: *no"] {
         assert_eq!(load(lines).unwrap().clusters[0].config.backups.store, None, "{lines}");

@@ -215,7 +215,7 @@ clusters:
         let inventory = Inventory::load_with_home(&SourceFile::new("etcdops.yaml", text), None).unwrap();
         let entry = inventory.clusters.into_iter().next().unwrap();
         Settings {
-            lookup_warning: None,
+            warnings: Vec::new(),
             cluster: entry.config,
             origins: entry.origins,
             file: Some(entry.file),
