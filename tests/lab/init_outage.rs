@@ -5,6 +5,7 @@
 use std::fs;
 
 use crate::support::lab::Lab;
+use crate::support::runs::run_with_answers;
 
 const HOSTS: [&str; 3] = ["etcd-1", "etcd-2", "etcd-3"];
 const WIPE: &str = "rm -r /var/lib/etcd/default/member";
@@ -76,4 +77,24 @@ fn init_falls_back_to_the_settings_if_all_data_is_lost() {
 
     lab.etcdops_without_inventory(&["recover", "--from-backup", &backup, "--yes"]).expect_success();
     assert!(lab.keys_of_voters(&HOSTS).contains("kept"));
+}
+
+#[test]
+fn defaults_that_cannot_be_tested_are_kept() {
+    let lab = Lab::up(&["--members", "1", "--tls", "--client-cert-auth"]);
+    lab.exec("etcd-1", "systemctl stop etcd");
+    let dir = lab.dir().display();
+    let defaults = format!(
+        "defaults:\n  ssh: {{config: {dir}/ssh/config}}\n  \
+         tls: {{ca: {dir}/pki/ca.crt, cert: {dir}/pki/client.crt, key: {dir}/pki/client.key}}\n\
+         clusters:\n  other: {{endpoints: ['https://etcd-1:1']}}\n"
+    );
+    let file = lab.bastion().home().join("all.yaml");
+    fs::write(&file, &defaults).unwrap();
+
+    let answers = [("(Enter: none)", ""), ("[y/N]", "y")];
+    run_with_answers(lab.bastion(), "--config all.yaml --cluster new init etcd-1", &answers, 11);
+
+    let entry = fs::read_to_string(&file).unwrap().replace(&defaults, "");
+    assert!(entry.contains("https://etcd-1:2379") && !entry.contains("tls:"), "{entry}");
 }

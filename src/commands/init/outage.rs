@@ -45,11 +45,13 @@ impl Reach<'_> {
             return Ok(None);
         }
 
+        // Defaults cannot be tested now, so they stay.
+        let given = draft.cluster().map_err(refused)?.tls;
         let mut tried = Tried::default();
-        if draft.tls.ca.is_none() && !self.borrow_ca(draft, &mut tried).await? {
+        if given.ca.is_none() && !self.borrow_ca(draft, &mut tried).await? {
             draft.comments.extend(tried.files.take());
         }
-        if draft.tls.cert.is_some() {
+        if given.cert.is_some() {
             return Ok(None);
         }
 

@@ -8,6 +8,7 @@ use super::start::{draft_of, repeat};
 use crate::base::hint::Hint;
 use crate::cluster::inventory::{ClusterEntry, Inventory};
 use crate::cluster::statefulset::{StatefulSet, check_object_name};
+use crate::host::settings::pod_template::PodTemplate;
 use crate::procedures::discovery::defaults::Defaults;
 use crate::procedures::discovery::draft::ClusterDraft;
 use crate::procedures::statefulset::credentials::{Access, Lacks, Rejection, Search, Suggestions, Trial, try_access};
@@ -60,34 +61,78 @@ pub(super) async fn add_credentials(
     let timeout = settings.query_timeout().0;
     let template = read_template(set, timeout).await?;
 
-    let has_default_credentials = draft.defaults.has("tls") || draft.defaults.has("auth");
-    if has_default_credentials && matches!(try_draft(context, draft).await, Ok(Trial::MayBackUp)) {
-        return remove_unused_login(context, draft).await;
+    if draft.defaults.has("tls") || draft.defaults.has("auth") {
+        match try_draft(context, draft).await {
+            Ok(Trial::MayBackUp) => return remove_unused_login(context, draft).await,
+            Ok(Trial::Inconclusive(reason)) => return keep_defaults(context, &template, draft, &reason).await,
+            Ok(Trial::Rejected(_)) | Err(_) => {}
+        }
     }
-    draft.defaults.remove("tls");
-    draft.defaults.remove("auth");
 
     let given = Access { tls: draft.tls.clone(), auth: draft.auth.clone() };
     let mut search = Search::start(&template, given.clone(), timeout).await;
+    match try_own_credentials(context, draft, &mut search).await? {
+        Trial::MayBackUp => {}
+        Trial::Inconclusive(reason) => warn_of_untested(context, &reason),
+        // The operator may want an entry that can only monitor.
+        Trial::Rejected(rejection) if rejection.lacks == Lacks::RootRole && given.has_identity() => {
+            context.ui.warn(&format!("these credentials cannot take a backup: {}", rejection.message));
+        }
+        Trial::Rejected(rejection) => return Err(explain_rejection(context, args, &search, &rejection).await),
+    }
+    Ok(())
+}
+
+/// Replaces the defaults with the credentials of the pods, and tries them until none is rejected or none is left.
+async fn try_own_credentials(
+    context: &Context,
+    draft: &mut ClusterDraft,
+    search: &mut Search,
+) -> Result<Trial, Failure> {
+    draft.defaults.remove("tls");
+    draft.defaults.remove("auth");
+
     loop {
         draft.tls = search.current.tls.clone();
         draft.auth = search.current.auth.clone();
 
         match try_draft(context, draft).await? {
-            Trial::MayBackUp => return Ok(()),
-            Trial::Inconclusive(reason) => {
-                context.ui.warn(&format!("could not test that these credentials may take a backup: {reason}"));
-                return Ok(());
-            }
             Trial::Rejected(rejection) if search.advance(rejection.lacks) => {}
-            // The operator may want an entry that can only monitor.
-            Trial::Rejected(rejection) if rejection.lacks == Lacks::RootRole && given.has_identity() => {
-                context.ui.warn(&format!("these credentials cannot take a backup: {}", rejection.message));
-                return Ok(());
-            }
-            Trial::Rejected(rejection) => return Err(explain_rejection(context, args, &search, &rejection).await),
+            last => return Ok(last),
         }
     }
+}
+
+/// Keeps defaults that could not be tested, unless the credentials of the pods are seen to work.
+async fn keep_defaults(
+    context: &Context,
+    template: &PodTemplate,
+    draft: &mut ClusterDraft,
+    reason: &str,
+) -> Result<(), Failure> {
+    let given = Access { tls: draft.tls.clone(), auth: draft.auth.clone() };
+    let mut search = Search::start(template, given, settings_of(context, draft)?.query_timeout().0).await;
+    let mut own = draft.clone();
+    if matches!(try_own_credentials(context, &mut own, &mut search).await, Ok(Trial::MayBackUp)) {
+        *draft = own;
+        return Ok(());
+    }
+
+    if template.serves_only_http() {
+        draft.defaults.remove("tls");
+    }
+    if !draft.defaults.has("tls") {
+        draft.tls = own.tls;
+    }
+    if !draft.defaults.has("auth") {
+        draft.auth = own.auth;
+    }
+    warn_of_untested(context, reason);
+    Ok(())
+}
+
+fn warn_of_untested(context: &Context, reason: &str) {
+    context.ui.warn(&format!("could not test that these credentials may take a backup: {reason}"));
 }
 
 /// Connects as later commands will, so nothing is written unless they can read the Secrets.

@@ -184,3 +184,23 @@ fn defaults_are_inherited_only_if_they_work() {
         verify_and_delete(&set, name, &[]);
     }
 }
+
+#[test]
+fn defaults_that_cannot_be_tested_are_kept() {
+    let set = StatefulSet::up("https");
+    set.kubectl("cordon etcd-1");
+    set.kubectl("delete pod db-0 db-1 db-2");
+    let pki = set.lab.dir().join("pki").display().to_string();
+    let defaults = format!(
+        "defaults:\n  tls: {{ca: {pki}/ca.crt, cert: {pki}/client.crt, key: {pki}/client.key}}\n  \
+         auth: {{user: root, password_file: 'secret:db-root/password'}}\n\
+         clusters:\n  other: {{endpoints: ['https://etcd-1:1']}}\n"
+    );
+    let file = set.lab.bastion().home().join("db.yaml");
+    fs::write(&file, &defaults).unwrap();
+
+    run_with_answers(set.lab.bastion(), "--config db.yaml init --statefulset store/db", &[("[y/N]", "y")], 11);
+
+    let inventory = fs::read_to_string(&file).unwrap();
+    assert!(inventory.ends_with("statefulset: db\n"), "{inventory}");
+}
