@@ -41,6 +41,17 @@ steps:
       stoppable: ${{ stoppable }}
       compact: ${{ compact }}
       recovering: ${{ recovering }}
+  - id: not_queried
+    when: down | length > 0
+    do: {plan.warn: {text: "Members that are down or could not be queried are skipped: ${{ down | join(', ') }}.", incomplete: true}}
+  - id: not_stopped
+    when: running_learners | length > 0
+    do:
+      plan.warn:
+        text: >-
+          Learners on unknown or unreachable hosts are skipped, because etcd cannot defragment a running learner:
+          ${{ running_learners | join(', ') }}.
+        incomplete: true
 
   - id: compact
     phase:
@@ -106,11 +117,15 @@ facts:
     unreachable: skip
     do: {service.inspect: {by_unit: true}}
 let:
+  # The members that only the default has left out.
+  down: "${{ [] if 'members' in run.given or recovering else cluster.members | selectattr('down') | names }}"
   # Members report the pages that a compaction frees with a delay, so none is skipped after one.
   threshold: ${{ 0 if compact else min_gain }}
   hosts: ${{ members | selectattr('db_free_percent', 'ge', threshold) | map(attribute='host') | list }}
   voters: ${{ members | selectattr('db_free_percent', 'ge', threshold) | rejectattr('learner') | list }}
-  learners: ${{ members | selectattr('db_free_percent', 'ge', threshold) | selectattr('learner') | selectattr('host', 'in', stoppable) | list }}
+  due_learners: ${{ members | selectattr('db_free_percent', 'ge', threshold) | selectattr('learner') | list }}
+  learners: ${{ due_learners | selectattr('host', 'in', stoppable) | list }}
+  running_learners: ${{ due_learners | rejectattr('host', 'in', stoppable) | names }}
   selected: ${{ voters + learners }}
   stoppable: ${{ facts.etcd.all | selectattr('exists') | map(attribute='host') | list }}
   # The hosts whose free disk space is known.

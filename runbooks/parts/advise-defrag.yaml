@@ -36,13 +36,6 @@ steps:
     do:
       plan.warn:
         text: "Compaction discards the key history, which is needed to undo deletions. To save it first: etcdops history"
-  - id: learners
-    when: unreachable_learners | length > 0
-    do:
-      plan.warn:
-        text: >-
-          Learners on unknown or unreachable hosts are skipped, because etcd cannot defragment a running learner:
-          ${{ unreachable_learners | join(', ') }}.
   - id: rest
     when: skipped | length > 0
     do:

@@ -126,7 +126,17 @@ pub(crate) async fn report_outcome(
     } else if let Some(next_steps) = closing::next_steps(&amended, ui) {
         ui.eprint(&next_steps);
     }
-    updated.map(|_| ())
+    updated?;
+    report_left_out(plan)
+}
+
+/// A timer must not take a run that has skipped some of its work for a success.
+fn report_left_out(plan: &Plan) -> Result<(), Failure> {
+    if plan.summary.left_out.is_empty() {
+        return Ok(());
+    }
+    let failure = Failure::new(Exit::Degraded, format!("{} is incomplete", plan.runbook));
+    Err(plan.summary.left_out.iter().fold(failure, Failure::cause).hint("etcdops health"))
 }
 
 /// Checks the cluster after a run. Members that the run started get a few seconds to join the others.

@@ -122,6 +122,19 @@ fn a_full_cluster_takes_writes_again_after_a_defragmentation() {
 }
 
 #[test]
+fn a_defragmentation_that_skips_a_member_which_is_down_is_incomplete() {
+    let world = World::new();
+    let cli = &world.0;
+    let _ = cli.run(["stop", "etcd-3", "--yes"]).code(0);
+    let skipped = "could not be queried are skipped: etcd-3";
+
+    wait_until("the others have a leader", || cli.run(["defrag", "--plan"]).stdout.contains(skipped));
+    let _ =
+        cli.run(["defrag", "--min-gain", "100", "--yes"]).code(10).stderr_contains(&["defrag is incomplete", skipped]);
+    let _ = cli.run(["defrag", "etcd-1", "etcd-2", "--min-gain", "100", "--yes"]).code(0);
+}
+
+#[test]
 fn a_full_survivor_becomes_a_cluster_without_the_alarm() {
     let world = World::new();
     let cli = &world.0;

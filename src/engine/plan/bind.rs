@@ -363,6 +363,7 @@ mod tests {
             backups: Ok(&NO_BACKUPS),
             run: &RunId::from_parts(jiff::Timestamp::UNIX_EPOCH, 1),
             dead: &[],
+            given: &BTreeMap::new(),
             remembered: &LastKnownState::default(),
         };
         let cache = Rc::new(ExpressionCache::new(sources, Model::default()));

@@ -380,6 +380,7 @@ impl<'a> Builder<'a> {
             backups: self.backups,
             run: self.request.run,
             dead: self.request.dead,
+            given: self.request.parameters,
             remembered: self.request.remembered,
         };
         let cache = Rc::new(ExpressionCache::new(sources, self.model.clone()));

@@ -6,6 +6,7 @@ use serde_json::Value;
 
 use crate::base::duration::Span;
 use crate::base::expr::{EngineValue, Expr};
+use crate::base::hint::etcdops;
 use crate::base::id::RunId;
 use crate::base::secret::SecretSource;
 use crate::base::suggest::{closest_host, closest_match};
@@ -105,7 +106,15 @@ pub fn suggest_value(
 ) -> Option<String> {
     let expression = Expr::parse(parameter.suggest.as_ref()?).ok()?;
     let remembered = &LastKnownState::default();
-    let sources = ValueSources { config, observed, backups: Ok(&NO_BACKUPS), run, dead: &[], remembered };
+    let sources = ValueSources {
+        config,
+        observed,
+        backups: Ok(&NO_BACKUPS),
+        run,
+        dead: &[],
+        given: &BTreeMap::new(),
+        remembered,
+    };
     let cache = ExpressionCache::new(sources, observed.model());
 
     let variables: Vec<(&str, EngineValue)> =
@@ -331,6 +340,11 @@ fn resolve_backup(text: &str, cache: &ExpressionCache<'_>) -> Result<Value, Refu
         return Err(explain_missing_backup(cache));
     }
 
+    if text.contains('/') {
+        let hint = format!("import it, and use its name: {}", etcdops("backups add").arg(text));
+        return Err(Refusal { hint: Some(hint), ..Refusal::usage(format!("`{text}` is not in the backup store")) });
+    }
+
     let names = cache.sources.backup_list().backups.iter().map(|stored| stored.manifest.name.as_str());
     let reason = add_suggestion(format!("backup `{text}` not found"), closest_match(text, names), "");
     Err(Refusal { hint: Some("etcdops backups list".to_owned()), ..Refusal::usage(reason) })
@@ -422,6 +436,7 @@ mod tests {
             backups: Ok(&NO_BACKUPS),
             run: &RunId::from_parts(jiff::Timestamp::UNIX_EPOCH, 0),
             dead: &[],
+            given: &BTreeMap::new(),
             remembered: &LastKnownState::default(),
         };
         let cache = ExpressionCache::new(sources, model);

@@ -29,6 +29,8 @@ pub struct ValueSources<'a> {
     pub backups: Result<&'a BackupList, &'a CallError>,
     pub run: &'a RunId,
     pub dead: &'a [String],
+    /// The parameters that the operator has set.
+    pub given: &'a BTreeMap<String, Value>,
     /// What was known when the cluster was last seen.
     pub remembered: &'a LastKnownState,
 }
@@ -159,6 +161,7 @@ impl ExpressionCache<'_> {
             "run" => json!({
                 "id": self.sources.run.as_str(),
                 "dead": self.sources.dead,
+                "given": self.sources.given.keys().collect::<Vec<_>>(),
                 "dead_quorum": self.has_dead_quorum(&self.known.members),
             }),
             _ => return None,

@@ -13,6 +13,9 @@ pub struct Summary {
     pub phases: Vec<Phase>,
     /// Shown before the confirmation prompt.
     pub warnings: Vec<String>,
+    /// The warnings that name requested work which is left out. Omitted if empty, like `diff`.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub left_out: Vec<String>,
     /// The lines of `plan.diff`. Omitted if empty, so that plans without it keep their hash.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub diff: Vec<String>,

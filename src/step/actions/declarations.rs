@@ -15,6 +15,10 @@ use crate::step::{Action, ActionKind, Effects, Invocation, Probe, Risk, StepCont
 pub struct Warn {
     /// The warning, or a list of warnings. Empty texts are dropped.
     pub text: Texts,
+    /// The warning names requested work that is left out. The run then ends with it, and exits with 10. This is ignored
+    /// in an included runbook.
+    #[serde(default)]
+    pub incomplete: bool,
 }
 
 pub const WARN: ActionKind = ActionKind::new::<Warn>("plan.warn");

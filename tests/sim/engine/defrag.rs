@@ -76,6 +76,22 @@ fn the_plan_names_the_members_that_are_skipped() {
 }
 
 #[test]
+fn a_learner_that_cannot_be_stopped_makes_the_run_incomplete() {
+    let (world, mut cluster) = World::of("3.5.30".parse().unwrap(), 3).spare(1).build();
+    world.join("etcd-4", true);
+    let left_out = |cluster: &ClusterConfig, min_gain: u32| {
+        let parameters = BTreeMap::from([("min_gain".to_owned(), json!(min_gain))]);
+        let plan = planned(&world, cluster, "defrag", &parameters).unwrap_or_else(|reason| panic!("{reason:#?}"));
+        plan.summary.left_out.concat()
+    };
+    assert_eq!(left_out(&cluster, 0), "");
+
+    cluster.hosts.clear();
+    assert!(left_out(&cluster, 0).ends_with("cannot defragment a running learner: etcd-4."));
+    assert_eq!(left_out(&cluster, 50), "");
+}
+
+#[test]
 fn the_plan_says_where_the_disk_cannot_be_looked_at() {
     let (world, mut cluster) = World::of("3.5.30".parse().unwrap(), 3).build();
     let noted = |cluster: &ClusterConfig| {

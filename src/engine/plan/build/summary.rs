@@ -60,10 +60,14 @@ impl<'a> Builder<'a> {
     }
 
     fn add_to_summary(&mut self, declaration: Declaration) {
+        let is_top_level_runbook = self.include_stack.len() == 1;
         match declaration {
             Declaration::Warn(warn) => {
                 for text in warn.text.into_vec() {
                     if let Some(text) = self.normalize_text(&text) {
+                        if warn.incomplete && is_top_level_runbook {
+                            self.summary.left_out.push(text.clone());
+                        }
                         self.warn_once(text);
                     }
                 }
@@ -77,7 +81,6 @@ impl<'a> Builder<'a> {
                 self.summary.enforce |= impact.enforce;
             }
             Declaration::Result(result) => {
-                let is_top_level_runbook = self.include_stack.len() == 1;
                 if is_top_level_runbook && let Some(text) = self.normalize_text(&result.text) {
                     self.summary.result = Some(text);
                 }

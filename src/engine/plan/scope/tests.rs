@@ -23,6 +23,7 @@ fn member_hosts_exclude_spares_when_no_member_responds() {
             backups: Ok(&NO_BACKUPS),
             run: &crate::base::id::RunId::from_parts(jiff::Timestamp::UNIX_EPOCH, 1),
             dead: &[],
+            given: &std::collections::BTreeMap::new(),
             remembered: &LastKnownState::default(),
         };
         let hosts = ExpressionCache::new(sources, Model::default()).member_hosts();
@@ -60,6 +61,7 @@ fn every_value_has_the_fields_and_types_of_the_table() {
         backups: Ok(&NO_BACKUPS),
         run: &run,
         dead: &[],
+        given: &std::collections::BTreeMap::new(),
         remembered: &LastKnownState::default(),
     };
     let cache = ExpressionCache::new(sources, model);

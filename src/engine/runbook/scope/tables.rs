@@ -93,6 +93,7 @@ pub(super) static BACKUP_STORE: &[Field] = &[
 
 pub(super) static RUN: &[Field] = &[
     field("id", Type::Text, "The run ID."),
+    field("given", TEXTS, "The names of the parameters that were set on the command line."),
     field("dead", TEXTS, "The hosts that are declared dead with `--dead`."),
     field(
         "dead_quorum",

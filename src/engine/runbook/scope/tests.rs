@@ -58,6 +58,12 @@ fn differences_are_found_at_any_depth() {
     let run = json!({"id": 5, "who": "x"});
     assert_eq!(
         find_type_mismatches(&run, Type::Fields(RUN), "run"),
-        ["run.who is not in the table", "run.id is not text", "run.dead is missing", "run.dead_quorum is missing"]
+        [
+            "run.who is not in the table",
+            "run.id is not text",
+            "run.given is missing",
+            "run.dead is missing",
+            "run.dead_quorum is missing"
+        ]
     );
 }
