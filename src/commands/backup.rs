@@ -130,8 +130,12 @@ async fn back_up_cluster(context: &Context, args: &BackupArgs) -> Result<Exit, F
     // Quorum may have returned before the snapshot. Otherwise a timer must fail, although the data was saved.
     let taken = stored.iter().find(|backup| backup.manifest.run.as_ref() == Some(&plan.run));
     if parameters.contains_key("without_quorum") && taken.is_none_or(|backup| backup.manifest.source.possibly_behind) {
+        let outcome = match taken {
+            Some(_) => "The backup was saved and marked as possibly behind.",
+            None => "No backup was added, because the last one has the same data.",
+        };
         return Err(Failure::new(Exit::NoQuorum, format!("{} has no quorum", settings.cluster.name))
-            .cause("The backup was saved and marked as possibly behind. It may lack the latest writes.")
+            .cause(format!("{outcome} It may lack the latest writes."))
             .hint(etcdops("health")));
     }
     Ok(Exit::Done)

@@ -15,7 +15,7 @@ use crate::procedures::backup::store::{BackupStore, is_path};
 use crate::procedures::keys::restore::KeyRestorer;
 use crate::session::act::{ConfirmMode, confirm_and_execute, make_plan, non_empty_parameters, show_plan};
 use crate::session::act_options::{ActOptions, Parameters};
-use crate::session::backups::reader::{require_v3_data, resolve_file_path, unusable_file_error};
+use crate::session::backups::reader::{report_file, require_v3_data, resolve_file_path, unusable_file_error};
 use crate::session::backups::revision;
 use crate::session::backups::selection::{SelectionArgs, key_parser};
 use crate::session::backups::{self, history_snapshot};
@@ -102,9 +102,8 @@ pub async fn run(context: &Context, args: &RestoreKeysArgs) -> Result<Exit, Fail
             // The plan warns about a backup of the store.
             if let Some(file) = &source
                 && is_path(&name)
-                && let Some(warning) = file.manifest.suspicion()
             {
-                ui.warn(&warning);
+                report_file(ui, &file.manifest);
             }
             (source, "restore-keys", parameters(&name, args, take_backup))
         }

@@ -16,6 +16,11 @@ pub trait ClusterFilter: Copy {
     fn has_reached(self, _backup: &Manifest) -> bool {
         false
     }
+
+    /// Whether the operator has given up the last writes of this backup.
+    fn has_abandoned(self, _backup: &Manifest) -> bool {
+        false
+    }
 }
 
 /// Exactly this ID. `None`: any ID.
@@ -32,10 +37,14 @@ impl ClusterFilter for &Lineage {
     }
 
     fn has_reached(self, backup: &Manifest) -> bool {
-        let id = backup.source.cluster_id;
-        let revision = backup.content.store_revision();
-        let is_abandoned = self.accepted.is_some_and(|state| state.abandons(id, backup.taken, revision));
-        id == self.present && revision <= self.revision && !is_abandoned
+        let is_present = backup.source.cluster_id == self.present;
+        is_present && backup.content.store_revision() <= self.revision && !self.has_abandoned(backup)
+    }
+
+    fn has_abandoned(self, backup: &Manifest) -> bool {
+        // A file of another tool does not name its cluster.
+        let id = backup.source.cluster_id.or(self.present);
+        self.accepted.is_some_and(|state| state.abandons(id, backup.taken, backup.content.store_revision()))
     }
 }
 

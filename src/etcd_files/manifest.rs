@@ -12,8 +12,10 @@ use crate::cluster::version::Version;
 
 pub use self::verified::{BootVerification, Compared, Verified};
 use super::client_data::ClientData;
+use super::origin::Origin;
 pub use super::rewound::Rewound;
 use super::salvage::Salvaged;
+use super::store_position::StorePosition;
 use super::suspect::Agreement;
 use super::wal::Position;
 
@@ -81,6 +83,15 @@ pub struct BackupSource {
     /// The member had no quorum. `agreement` is then set too, so that versions without this key distrust the backup.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub possibly_behind: bool,
+    /// The Raft index that a member without quorum had committed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub raft_index: Option<u64>,
+    /// The earlier backup whose keys are of another history. Only imports and snapshots without quorum are compared.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub diverges_from: Option<String>,
+    /// What the directory or archive around an imported file has shown.
+    #[serde(default, skip_serializing_if = "Origin::is_empty")]
+    pub origin: Origin,
 }
 
 /// The content of the database, as our reader found it.
@@ -130,6 +141,10 @@ impl BackupContent {
     /// empty store has revision 1.
     pub fn store_revision(&self) -> u64 {
         self.revision.max(self.compacted.unwrap_or(0)).max(1)
+    }
+
+    pub fn store_position(&self) -> StorePosition {
+        StorePosition { index: self.applied_index, revision: self.store_revision() }
     }
 
     /// Those of all recorded members.
@@ -284,7 +299,7 @@ impl Manifest {
     pub fn replay_index(&self) -> Option<u64> {
         let is_unchanged = self.salvaged.is_none() && self.extracted.is_none() && self.content.alarms.is_empty();
         Some(self.content.applied_index)
-            .filter(|index| *index > 0 && is_unchanged && self.is_good() && !self.is_suspect())
+            .filter(|index| *index > 0 && is_unchanged && self.is_good() && !self.may_have_wrong_data())
     }
 
     /// Whether it was made from data that had more writes than could be read or replayed.
@@ -388,6 +403,7 @@ impl Manifest {
             return "an unknown time".to_owned();
         }
         match (self.how, now.duration_since(self.taken).as_secs().max(0)) {
+            (How::Added, age) if self.source.origin.dated_by.is_some() => format_seconds(age),
             (How::Added, age) => format!("at least {} (by the time of its file)", format_seconds(age)),
             (How::Live | How::Cold | How::History, ..120) => "less than 2 minutes".to_owned(),
             (How::Live | How::Cold | How::History, age) => format_seconds(age),
@@ -396,7 +412,8 @@ impl Manifest {
 
     /// Describes how it falls short of a complete and trusted backup.
     pub fn lacks(&self) -> Option<String> {
-        let warnings = self.suspicion().into_iter().chain(self.missing_parts());
+        let warnings =
+            self.suspicion().into_iter().chain(self.missing_parts()).chain(self.source.origin.list_omissions());
         warnings.reduce(|first, second| format!("{first}; {second}"))
     }
 

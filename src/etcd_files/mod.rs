@@ -24,7 +24,9 @@ mod live_keys;
 pub mod manifest;
 mod newest;
 pub mod off_site;
+pub mod origin;
 pub mod packing;
+mod passed_over;
 mod proto;
 pub mod raise_in_place;
 pub mod ranges;
@@ -33,6 +35,7 @@ pub mod revocation;
 mod rewound;
 pub mod salvage;
 pub mod source;
+pub mod store_position;
 pub mod summary;
 pub(crate) mod suspect;
 pub mod voters;
@@ -48,5 +51,6 @@ pub use manifest::{
     BackupContent, BackupSource, BootVerification, Compared, Encrypted, Extracted, Forced, Form, How, Manifest,
     Verified,
 };
+pub use origin::Origin;
 pub use rewound::Rewound;
-pub use suspect::Agreement;
+pub use suspect::{Agreement, Suspicion};

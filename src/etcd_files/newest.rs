@@ -1,15 +1,17 @@
 //! The one rule for which backup is the newest.
 //!
 //! A date comes from a clock that may be wrong, and a revision may be from before a rollback. The date therefore decides
-//! unless there is evidence against it.
+//! unless there is evidence against it. A backup without quorum or without a cluster ID needs evidence in its favor.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use jiff::Timestamp;
 
 use super::backup_list::{BackupList, StoredBackup};
 use super::lineage::ClusterFilter;
 use super::manifest::Manifest;
+use super::store_position::is_one_store;
+use super::suspect::Suspicion;
 
 impl Manifest {
     /// Whether it was taken later than `other`, even if a clock was wrong.
@@ -24,13 +26,42 @@ impl Manifest {
             && self.content.store_revision() > other.content.store_revision()
     }
 
+    /// Whether both have the same cluster ID or, if one does not name its cluster, a common member ID.
+    pub fn shares_log_with(&self, other: &Self) -> bool {
+        if let Some((own, other)) = self.source.cluster_id.zip(other.source.cluster_id) {
+            return own == other;
+        }
+        self.content.members.iter().any(|own| other.content.members.iter().any(|member| member.id == own.id))
+    }
+
+    /// Whether its data is a later state of the data in `earlier`.
+    pub fn continues(&self, earlier: &Self) -> bool {
+        if self.source.diverges_from.is_some() || !self.is_newer_than(earlier) {
+            return false;
+        }
+
+        let now = self.content.store_position();
+        let then = earlier.content.store_position();
+        // A restore starts a new log.
+        if self.source.cluster_id.is_some_and(|id| earlier.restored_as.contains(&id)) {
+            return now.revision >= then.revision;
+        }
+        self.shares_log_with(earlier) && now > then && is_one_store(then, now)
+    }
+
+    /// Whether it is complete and has the right keys, but may be outdated or of another cluster.
+    fn is_unproven(&self) -> bool {
+        let lacks_proof = self.suspect_reason() == Some(Suspicion::Behind) || self.source.cluster_id.is_none();
+        lacks_proof && !self.may_have_wrong_data() && !self.is_incomplete()
+    }
+
     /// Whether it has holes, no history, no authentication, or only earlier revisions.
-    fn is_incomplete(&self) -> bool {
+    pub(super) fn is_incomplete(&self) -> bool {
         self.salvaged.is_some() || self.is_altered()
     }
 
     /// Whether it is restored as a snapshot, if necessary after its database is extracted.
-    fn restores_as_snapshot(&self) -> bool {
+    pub(super) fn restores_as_snapshot(&self) -> bool {
         self.is_restorable() || self.is_cold()
     }
 }
@@ -67,7 +98,7 @@ impl BackupList {
 
     /// The backup whose age a monitor reports. Only dates count, because no other backup has a known age that is lower.
     pub fn newest_for_monitoring(&self, whose: impl ClusterFilter, now: Timestamp) -> Option<&StoredBackup> {
-        let candidates = self.list_candidates(whose, |_| true).into_iter();
+        let candidates = keep_least_flawed(&self.list_usable(whose, |_| true)).into_iter();
         candidates.min_by_key(|backup| (backup.manifest.is_ahead(now), backup.manifest.source.cluster_id.is_none()))
     }
 
@@ -83,41 +114,13 @@ impl BackupList {
         let fits = |manifest: &Manifest| manifest.taken < time && manifest.restores_as_snapshot();
         let newest = self.newest(whose, time, fits)?;
         let id = newest.manifest.source.cluster_id;
-        let is_intact = |manifest: &Manifest| manifest.is_good() && !manifest.is_incomplete() && !manifest.is_suspect();
+        let is_intact = |manifest: &Manifest| {
+            manifest.is_good() && !manifest.is_incomplete() && manifest.suspect_reason().is_none()
+        };
         let same = self.regular().filter(|backup| id.is_some() && backup.manifest.source.cluster_id == id);
         let others = same.filter(|backup| fits(&backup.manifest) && is_intact(&backup.manifest));
         // The first of equal ones is the newest.
         std::iter::once(newest).chain(others).rev().max_by_key(|backup| backup.manifest.content.store_revision())
-    }
-
-    /// The backups that are newer than the chosen one, by the reason why a restore does not select them.
-    pub fn newer_than(
-        &self,
-        chosen: &Manifest,
-        whose: impl ClusterFilter,
-        now: Timestamp,
-    ) -> BTreeMap<&'static str, Vec<&str>> {
-        let reason = |manifest: &Manifest| match manifest {
-            _ if manifest.damage.is_some() => "damaged",
-            _ if manifest.source.cluster_id.is_some_and(|id| !whose.includes(id)) => "of another cluster",
-            _ if manifest.is_suspect() => manifest.mark(),
-            _ if !manifest.is_good() => "not verified",
-            _ if manifest.is_incomplete() => "salvaged or converted",
-            _ if manifest.is_ahead(now) => "dated in the future",
-            _ if !manifest.restores_as_snapshot() && !manifest.is_v2_backup() => "without v3 keys",
-            _ if manifest.source.cluster_id.is_none() => "without a cluster ID",
-            _ if chosen.goes_beyond(manifest) => "with a lower revision",
-            _ => "usable, but you chose an older one",
-        };
-
-        let mut found: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
-        for StoredBackup { manifest, .. } in self.regular().filter(|backup| backup.manifest.is_newer_than(chosen)) {
-            found.entry(reason(manifest)).or_default().push(&manifest.name);
-        }
-        for (name, _) in &self.broken {
-            found.entry("unreadable, so its age is unknown").or_default().push(name);
-        }
-        found
     }
 
     fn newest(
@@ -126,37 +129,51 @@ impl BackupList {
         now: Timestamp,
         fits: impl Fn(&Manifest) -> bool,
     ) -> Option<&StoredBackup> {
-        let candidates = self.list_candidates(whose, fits);
-        let superseded = collect_superseded(candidates.iter().copied());
-        let is_superseded = |manifest: &Manifest| superseded.contains(&manifest.taken);
+        let usable = self.list_usable(whose, fits);
+        let best = find_latest(keep_least_flawed(&usable), whose, now)?;
 
-        // The first of equal ones has the latest date.
-        let by_date = candidates.iter().copied().min_by_key(|StoredBackup { manifest, .. }| {
-            (is_superseded(manifest), manifest.is_ahead(now), manifest.source.cluster_id.is_none())
-        })?;
-
-        // A higher revision alone proves nothing. It counts if the cluster was seen there, or if the date is later too.
-        let further = candidates.into_iter().filter(|StoredBackup { manifest, .. }| {
-            let is_dated_later = manifest.is_ahead(now) && !is_superseded(manifest);
-            manifest.goes_beyond(&by_date.manifest) && (whose.has_reached(manifest) || is_dated_later)
+        let later_states = usable.into_iter().filter(|StoredBackup { manifest, .. }| {
+            manifest.is_unproven() && manifest.continues(&best.manifest) && !whose.has_abandoned(manifest)
         });
-        further.rev().max_by_key(|backup| backup.manifest.content.store_revision()).or(Some(by_date))
+        later_states.rev().max_by_key(|backup| backup.manifest.content.store_revision()).or(Some(best))
     }
 
-    /// The verified backups of this cluster that fit. Suspect and incomplete ones are included only if no better one fits.
-    fn list_candidates(&self, whose: impl ClusterFilter, fits: impl Fn(&Manifest) -> bool) -> Vec<&StoredBackup> {
+    /// The verified backups of this cluster that fit, and that may be chosen by default.
+    fn list_usable(&self, whose: impl ClusterFilter, fits: impl Fn(&Manifest) -> bool) -> Vec<&StoredBackup> {
         let usable = self.regular().filter(|StoredBackup { manifest, .. }| {
             let is_own = manifest.source.cluster_id.is_none_or(|id| whose.includes(id));
             // A restore that opens the cluster to all clients must name its backup.
             is_own && manifest.is_good() && fits(manifest) && !manifest.has_auth_disabled()
         });
-        let mut candidates: Vec<&StoredBackup> = usable.collect();
-
-        let flaws = |backup: &StoredBackup| (backup.manifest.is_suspect(), backup.manifest.is_incomplete());
-        let fewest = candidates.iter().copied().map(flaws).min();
-        candidates.retain(|backup| Some(flaws(backup)) == fewest);
-        candidates
+        usable.collect()
     }
+}
+
+/// Keeps suspect and incomplete backups only if there is no better one.
+fn keep_least_flawed<'b>(backups: &[&'b StoredBackup]) -> Vec<&'b StoredBackup> {
+    let flaws = |StoredBackup { manifest, .. }: &StoredBackup| {
+        (manifest.may_have_wrong_data(), manifest.suspect_reason().is_some(), manifest.is_incomplete())
+    };
+    let fewest = backups.iter().copied().map(flaws).min();
+    backups.iter().copied().filter(|backup| Some(flaws(backup)) == fewest).collect()
+}
+
+/// The backup with the latest date, unless there is evidence that a clock was wrong.
+fn find_latest(backups: Vec<&StoredBackup>, whose: impl ClusterFilter, now: Timestamp) -> Option<&StoredBackup> {
+    let superseded = collect_superseded(backups.iter().copied());
+    let is_superseded = |manifest: &Manifest| superseded.contains(&manifest.taken);
+
+    // The first of equal ones has the latest date.
+    let by_date = backups.iter().copied().min_by_key(|StoredBackup { manifest, .. }| {
+        (is_superseded(manifest), manifest.is_ahead(now), manifest.source.cluster_id.is_none())
+    })?;
+
+    // A higher revision alone proves nothing. It counts if the cluster was seen there, or if the date is later too.
+    let further = backups.into_iter().filter(|StoredBackup { manifest, .. }| {
+        let is_dated_later = manifest.is_ahead(now) && !is_superseded(manifest);
+        manifest.goes_beyond(&by_date.manifest) && (whose.has_reached(manifest) || is_dated_later)
+    });
+    further.rev().max_by_key(|backup| backup.manifest.content.store_revision()).or(Some(by_date))
 }
 
 #[cfg(test)]

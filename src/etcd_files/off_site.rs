@@ -12,6 +12,11 @@ pub const SENT_SCHEMA: &str = "etcdops/copies/v1";
 /// The newest format that is read.
 pub const SENT_FORMAT: u32 = 1;
 
+/// Whether the path of a backup is that of an off-site copy.
+pub fn is_url(text: &str) -> bool {
+    text.starts_with("s3://")
+}
+
 /// The last known state of the copies, by place. With it, `health` does not need to query the places.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Sent {

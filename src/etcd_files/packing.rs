@@ -12,6 +12,8 @@ use crate::base::quote::quote;
 pub enum Packing {
     Gzip,
     Zstd,
+    /// One of the compression policies of gardener.
+    Zlib,
     Zip,
     Tar,
     /// Encrypted to keys, by age.
@@ -24,6 +26,7 @@ impl Packing {
         match first_bytes(source)?.as_slice() {
             [0x1f, 0x8b, _, _, ..] => Some(Self::Gzip),
             [0x28, 0xb5, 0x2f, 0xfd, ..] => Some(Self::Zstd),
+            [0x78, 0x01 | 0x9c | 0xda, ..] => Some(Self::Zlib),
             [b'P', b'K', 3, 4, ..] | [b'P', b'K', 5, 6, ..] => Some(Self::Zip),
             begin if AGE.iter().any(|mark| begin.starts_with(mark)) => Some(Self::Age),
             _ => archive::is_archive(source).then_some(Self::Tar),
@@ -34,6 +37,7 @@ impl Packing {
         match self {
             Self::Gzip => "gzip file",
             Self::Zstd => "zstd file",
+            Self::Zlib => "zlib file",
             Self::Zip => "zip archive",
             Self::Tar => "tar archive",
             Self::Age => "file encrypted by age",
@@ -88,6 +92,10 @@ impl Foreign {
     pub fn of<S: ReadAt + ?Sized>(source: &S) -> Option<Self> {
         let begin = first_bytes(source)?;
         FOREIGN.iter().find(|kind| begin.starts_with(kind.begin)).copied()
+    }
+
+    pub fn may_contain_backup(self) -> bool {
+        self.program.is_some()
     }
 }
 

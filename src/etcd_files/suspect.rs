@@ -1,4 +1,5 @@
-//! Backups that were taken while the members' data was in doubt. Their files are intact, but their keys may be wrong.
+//! Backups that were taken while the members' data was in doubt. Their files are intact, but their keys may be wrong or
+//! outdated.
 
 use serde::{Deserialize, Serialize};
 
@@ -16,6 +17,30 @@ pub enum Agreement {
     Unknown,
     /// The cluster had lost data or was split, so the majority proves nothing.
     Disputed,
+}
+
+/// Why a backup is suspect.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Suspicion {
+    /// Its member had no quorum. Every key is right, but other members may have had later writes.
+    Behind,
+    /// The members' hashes differed, and its member was not known to have that of the majority.
+    Corrupt,
+    /// The cluster had lost data or was split.
+    Disputed,
+    /// It is a data directory that had already been replaced.
+    OldData,
+}
+
+impl Suspicion {
+    pub fn label(self) -> &'static str {
+        match self {
+            Self::Behind => "possibly behind",
+            Self::Corrupt => "possibly corrupt",
+            Self::Disputed => "disputed",
+            Self::OldData => "old data",
+        }
+    }
 }
 
 impl Manifest {
@@ -41,40 +66,42 @@ impl Manifest {
         }
     }
 
-    pub fn is_suspect(&self) -> bool {
-        self.agreement().is_some_and(|agreement| agreement != Agreement::Majority)
+    /// The most serious reason to suspect it.
+    pub fn suspect_reason(&self) -> Option<Suspicion> {
+        Some(match self.agreement()? {
+            Agreement::Majority => return None,
+            _ if self.moved_from.is_some() => Suspicion::OldData,
+            Agreement::Disputed => Suspicion::Disputed,
+            Agreement::Unknown if self.source.possibly_behind && !self.has_corrupt_alarm() => Suspicion::Behind,
+            Agreement::Unknown | Agreement::Minority => Suspicion::Corrupt,
+        })
     }
 
-    /// The label of a suspect backup.
-    pub fn mark(&self) -> &'static str {
-        if self.is_only_behind() { "possibly behind" } else { "suspect" }
-    }
-
-    /// Whether the lack of quorum is the only doubt.
-    fn is_only_behind(&self) -> bool {
-        self.source.possibly_behind && self.agreement() == Some(Agreement::Unknown) && !self.has_corrupt_alarm()
+    /// Whether it may have keys that the cluster never had, or that the operator has given up.
+    pub fn may_have_wrong_data(&self) -> bool {
+        self.suspect_reason().is_some_and(|reason| reason != Suspicion::Behind)
     }
 
     /// The warning for a suspect backup.
     pub fn suspicion(&self) -> Option<String> {
-        let source = match self.agreement()? {
-            Agreement::Majority => return None,
-            _ if self.moved_from.is_some() => {
-                let place = self.moved_from.as_deref()?;
-                return Some(format!("backup {} is suspect: it is old data that was moved from {place}", self.name));
+        let name = &self.name;
+        let reason = self.suspect_reason()?;
+        let source = match reason {
+            Suspicion::OldData => {
+                return Some(format!("backup {name} is old data that was moved from {}", self.moved_from.as_deref()?));
             }
-            Agreement::Minority => "had diverged from the majority",
-            Agreement::Unknown if self.is_only_behind() => "may lack the latest writes",
-            Agreement::Unknown => "was not verified against a majority",
-            Agreement::Disputed => "may have the wrong data",
+            Suspicion::Behind => "may lack the latest writes",
+            Suspicion::Disputed => "may have the wrong data",
+            Suspicion::Corrupt if self.source.agreement == Some(Agreement::Minority) => {
+                "had diverged from the majority"
+            }
+            Suspicion::Corrupt => "was not verified against a majority",
         };
-        let host = self.source.host.as_ref().map_or_else(String::new, |host| format!(" ({host})"));
-        Some(format!(
-            "backup {} is {}: it was taken {} from a member that {source}{host}",
-            self.name,
-            self.mark(),
-            self.occasion()
-        ))
+
+        let member =
+            self.source.host.as_ref().map_or_else(|| "a member that".to_owned(), |host| format!("{host}, which"));
+        let occasion = self.occasion();
+        Some(format!("backup {name} is {}: it was taken {occasion} from {member} {source}", reason.label()))
     }
 }
 
@@ -98,7 +125,7 @@ pub(crate) mod tests {
         assert_eq!(during_alarm("b", 1, Some(Agreement::Majority)).manifest.lacks(), None);
         for agreement in [None, Some(Agreement::Minority), Some(Agreement::Unknown)] {
             let warning = during_alarm("b", 1, agreement).manifest.lacks().unwrap();
-            assert!(warning.starts_with("backup b is suspect"), "{warning}");
+            assert!(warning.starts_with("backup b is possibly corrupt"), "{warning}");
         }
     }
 }

@@ -143,7 +143,7 @@ pub struct DamagedData {
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Add {
     pub name: String,
-    /// A snapshot, a database or a data directory, also packed in gzip, zstd, zip or tar.
+    /// A snapshot, a database or a data directory, also compressed or within a directory or archive.
     pub from: String,
     /// The WAL directory, if separate.
     pub wal_dir: Option<String>,
@@ -151,6 +151,8 @@ pub struct Add {
     pub v2_backup: bool,
     /// Reuse an existing backup with the same content. If the name is taken, use the next free one.
     pub reuse: bool,
+    /// Of several backups in a directory or archive, take a damaged one.
+    pub wants_damaged: bool,
 }
 
 impl BackupStoreOp {

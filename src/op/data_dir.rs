@@ -12,7 +12,7 @@ use jiff::Timestamp;
 use serde::Serialize;
 
 pub use self::key_evidence::MIN_BUMP;
-pub use self::raft_evidence::{MIN_COMMON_VOTERS, StorePosition, is_one_store};
+pub use self::raft_evidence::MIN_COMMON_VOTERS;
 pub use self::relation::{Proof, Relation};
 use crate::cluster::member::{Id, Member};
 use crate::cluster::version::Version;
@@ -42,6 +42,10 @@ pub struct DataDirState {
     pub cluster_version: Option<Version>,
     /// etcd is a binary of the host, so it can also run on temporary data. The one in a container image cannot.
     pub has_etcd_binary: bool,
+    /// The bytes that a temporary etcd can use, in /var/tmp or in the data directory.
+    pub scratch_space: u64,
+    /// The bytes of all WAL segments.
+    pub wal_size: u64,
     pub member: Option<Id>,
     pub cluster: Option<Id>,
     /// The highest raft term known to this member, which does not show how new its data is.
@@ -204,6 +208,13 @@ pub enum MemberRole {
     Unknown,
 }
 
+/// The disk space that a temporary etcd needs for a database and a WAL of this many bytes.
+pub fn replay_space(data_size: u64) -> u64 {
+    // For the WAL segments that etcd preallocates, and for a member on the same disk.
+    const RESERVED_BYTES: u64 = 256 << 20;
+    data_size.saturating_mul(2).saturating_add(RESERVED_BYTES)
+}
+
 impl DataDirState {
     /// A database outside a data directory, for [`Self::relation_to`].
     pub fn from_database(cluster: Option<Id>, revision: u64, samples: Vec<KeySample>) -> Self {
@@ -348,6 +359,7 @@ impl DataDirState {
             fenced: self.fenced,
             version: self.version,
             has_etcd_binary: self.has_etcd_binary,
+            scratch_space: self.scratch_space,
             set_aside: self.set_aside,
             ..Self::default()
         }

@@ -108,8 +108,8 @@ fn how(manifest: &Manifest) -> String {
 fn summarize_verification(manifest: &Manifest, detail: Detail) -> Cell {
     let (result, explanation, tone) = if let Some(damage) = &manifest.damage {
         ("DAMAGED".to_owned(), format!(": {damage}"), Tone::Bad)
-    } else if manifest.is_suspect() {
-        (manifest.mark().to_uppercase(), format!(": taken {}", manifest.occasion()), Tone::Warning)
+    } else if let Some(reason) = manifest.suspect_reason() {
+        (reason.label().to_uppercase(), format!(": taken {}", manifest.occasion()), Tone::Warning)
     } else if let Some(verification) = &manifest.verified {
         let boot = match &verification.boot {
             Some(BootVerification::Booted { version, .. }) => format!(", booted by etcd {version}"),
@@ -191,6 +191,10 @@ pub fn one(backup: &StoredBackup) -> String {
         lines.push(("missing", salvaged.describe()));
         lines.push(("from the WAL", format_count(salvaged.from_log, "key", "keys")));
     }
+    let origin = &manifest.source.origin;
+    lines.extend(origin.file.clone().map(|file| ("imported file", file)));
+    lines.extend(origin.list_omissions().into_iter().map(|omission| ("missing", omission)));
+    lines.extend(manifest.source.diverges_from.clone().map(|name| ("diverges from", name)));
     if let Some(place) = &manifest.moved_from {
         lines.push(("moved from", place.clone()));
     }
@@ -203,10 +207,11 @@ pub fn one(backup: &StoredBackup) -> String {
     lines.join("\n")
 }
 
-/// When the backup was taken. For added ones, only the time of the file is known.
+/// When the backup was taken. For added ones, only the time of the file may be known.
 fn taken(manifest: &Manifest) -> String {
     let at = rfc3339(manifest.taken);
     match manifest.how {
+        How::Added if let Some(source) = &manifest.source.origin.dated_by => format!("{at} (from {source})"),
         How::Added => format!("{at} or earlier (file modification time)"),
         How::Live | How::Cold | How::History => at,
     }
@@ -243,6 +248,7 @@ pub fn render_verified(backup: &StoredBackup) -> String {
     }
     lines.extend(manifest.damage.iter().map(|damage| format!("DAMAGED: {damage}")));
     lines.extend(manifest.suspicion());
+    lines.extend(manifest.source.origin.describe_choice().map(|choice| text::escape_line(&choice)));
     lines.join("\n  ")
 }
 

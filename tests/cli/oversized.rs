@@ -34,7 +34,7 @@ fn compressed_zeros_are_not_unpacked() {
 }
 
 #[test]
-fn an_archive_of_many_data_directories_names_five() {
+fn an_archive_of_many_data_directories_names_the_first() {
     let cli = Cli::new();
     cli.write("etcdops.yaml", INVENTORY);
     let mut archive = tar::Builder::new(std::io::BufWriter::new(File::create(cli.work().join("all.tar")).unwrap()));
@@ -45,12 +45,7 @@ fn an_archive_of_many_data_directories_names_five() {
         archive.append_data(&mut header, format!("{number:05}/member/snap/db"), &[][..]).unwrap();
     }
     archive.into_inner().unwrap().flush().unwrap();
-    refused(
-        &cli,
-        &["backups", "add", "all.tar"],
-        3,
-        "60000 data directories (00000/, 00001/, 00002/, 00003/, 00004/, …)",
-    );
+    refused(&cli, &["backups", "add", "all.tar"], 3, "60000 backups (00000/member, 00001/member, 00002/member, …)");
 }
 
 #[test]

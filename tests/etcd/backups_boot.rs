@@ -35,8 +35,28 @@ pub fn cli_with(version: &str) -> Cli {
 /// A program of this name that comes before the real one, which is `$REAL`.
 fn pretend(cli: &Cli, name: &str, script: &str) {
     let real = binary_dir(DEFAULT_VERSION).join(name);
-    let path = cli.write(&format!("bin/{name}"), &format!("#!/bin/sh\nREAL={}\n{script}\n", real.display()));
-    fs::set_permissions(path, fs::Permissions::from_mode(0o755)).unwrap();
+    let path = cli.write(&format!("bin/{name}.sh"), &format!("#!/bin/sh\nREAL={}\n{script}\n", real.display()));
+    fs::set_permissions(&path, fs::Permissions::from_mode(0o755)).unwrap();
+    crate::support::launcher::build(&path.with_extension(""));
+}
+
+#[test]
+fn a_script_is_never_started_and_a_launcher_must_open_the_copy() {
+    let etcds = serving(DEFAULT_VERSION, &[]);
+    let cli = cli_with(DEFAULT_VERSION);
+    let _ = cli.run(["backups", "add", &snapshot_of(&etcds, "b.db").to_string_lossy()]).code(0);
+    let started = cli.work().join("started");
+    let version = "[ \"$1\" = --version ] && exec $REAL \"$@\"";
+    pretend(&cli, "etcd", &format!("{version}\necho $$ >{}; exec sleep 600", started.display()));
+
+    let _ = cli.run(["backups", "verify", "b", "--boot"]).code(1).stderr_contains(&["has not opened the temporary"]);
+    let process = PathBuf::from("/proc").join(fs::read_to_string(&started).unwrap().trim());
+    wait_until("the launcher is killed", || !process.exists());
+
+    fs::remove_file(&started).unwrap();
+    fs::rename(cli.work().join("bin/etcd.sh"), cli.work().join("bin/etcd")).unwrap();
+    let _ = cli.run(["backups", "verify", "b", "--boot"]).code(0).stderr_contains(&["starts from it"]);
+    assert!(!started.exists());
 }
 
 pub fn manifest(cli: &Cli, name: &str) -> String {

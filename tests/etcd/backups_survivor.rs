@@ -30,7 +30,9 @@ fn the_survivor_is_saved_and_displaces_no_good_backup() {
         assert_eq!(list_backups(&cli).len(), 1);
         let messages = ["from a surviving member", "has no quorum"];
         let saved = cli.run(["backup", "--no-ssh", "--yes", "--quiet"]).code(11).stderr_contains(&messages).stdout;
-        let _ = cli.run(["backup", "--all", "--no-ssh", "--yes"]).code(11).stderr_contains(&["c has no quorum"]);
+        let messages = ["c has no quorum", "No backup was added"];
+        let _ = cli.run(["backup", "--all", "--no-ssh", "--yes"]).code(11).stderr_contains(&messages);
+        let _ = cli.run(["backup", "--no-ssh", "--yes", "--quiet"]).code(11).stdout(&saved);
 
         let _ = cli.run(["backups", "get", "late", "--from", saved.trim()]).code(0).stdout("yes");
         let _ = cli.run(["backups", "list"]).code(0).stdout_contains(&["POSSIBLY BEHIND"]);
@@ -39,9 +41,17 @@ fn the_survivor_is_saved_and_displaces_no_good_backup() {
 
         let _ = cli.run(["backups", "prune", "--yes"]).code(0);
         let kept = list_backups(&cli);
-        assert!(kept.len() == 3 && kept[2]["name"] == good.trim(), "{kept:#?}");
+        assert!(kept.len() == 2 && kept[1]["name"] == good.trim(), "{kept:#?}");
 
         // A backup before a change never comes from a member without quorum.
         let _ = cli.run(["run", "backup", "--yes"]).code(3).stderr_contains(&["no member is healthy"]);
+
+        // A change of the users creates no revision, but the next outage must still save it.
+        etcds.start_again(0);
+        wait_until("quorum is back", || etcds.etcdctl(1, &["role", "add", "late"]).status.success());
+        etcds.kill(0);
+        wait_until("quorum is lost", || cli.run(["health", "--no-ssh", "-o", "json"]).stdout.contains("no-quorum"));
+        let _ = cli.run(["backup", "--no-ssh", "--yes"]).code(11).stderr_contains(&["The backup was saved"]);
+        assert_eq!(list_backups(&cli).len(), 3);
     }
 }

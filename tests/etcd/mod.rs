@@ -10,6 +10,7 @@ mod backups_encrypted;
 mod backups_extract;
 mod backups_forms;
 mod backups_kept;
+mod backups_layouts;
 mod backups_memory;
 mod backups_packed;
 mod backups_shared;

@@ -3,6 +3,7 @@
 mod accidents;
 mod agreed_loss;
 mod backup;
+mod best_backup;
 mod broken_source;
 mod busy;
 mod care;
@@ -76,6 +77,7 @@ mod story_kubernetes;
 mod story_toolforge;
 mod survivor;
 mod team;
+mod temporary_etcd;
 mod thresholds;
 mod units;
 mod upgrade;

@@ -5,6 +5,7 @@ use std::path::Path;
 
 use etcdops::base::files::write_private;
 
+use crate::support::etcd::{DEFAULT_VERSION, binary_dir};
 use crate::support::lab::{Finished, Lab};
 use crate::support::wait_until;
 
@@ -195,4 +196,27 @@ fn a_copy_beside_the_manifest(lab: &Lab) {
         );
     }
     lab.exec("etcd-2", &format!("rm {MANIFEST}.bak"));
+}
+
+#[test]
+fn an_etcd_on_this_machine_makes_the_replay_of_a_pod_exact() {
+    let lab = pods();
+    let database = "/var/lib/etcd/default/member/snap/db";
+    let aside = "/etc/kubernetes/manifests.etcdops/";
+    let stop = format!("mkdir -p {aside}; mv {MANIFEST} {aside}; while pgrep -x etcd; do sleep 0.1; done");
+    lab.etcdctl(&["put", "late", "yes"]);
+    lab.exec("etcd-1", &format!("{stop}; rm {database}"));
+    for host in ["etcd-2", "etcd-3"] {
+        lab.exec(host, &format!("{stop}{WIPED}"));
+    }
+    let plan = || ends(&lab, &["recover", "--from-copy", "etcd-1", "--plan"], 0);
+
+    let estimated = plan();
+    assert!(estimated.contains("possibly writes that are only in the WAL"), "{estimated}");
+
+    let bin = lab.bastion().home().join("bin");
+    fs::create_dir_all(&bin).unwrap();
+    std::os::unix::fs::symlink(binary_dir(DEFAULT_VERSION).join("etcd"), bin.join("etcd")).unwrap();
+    let exact = plan();
+    assert!(!exact.contains("possibly writes") && !exact.contains("estimates"), "{exact}");
 }

@@ -174,7 +174,7 @@ fn a_split_with_one_cluster_id_is_critical_for_all_and_one_command_ends_it() {
     assert!(fresh.code == Some(10) && fresh.stdout.contains(&format!("To keep etcd-3: {fence}")), "{fresh:#?}");
     assert_eq!(monitor.etcdops("health -o nagios").code, Some(2));
     let suspect = b.etcdops("backup --yes");
-    assert!(suspect.stdout.contains("is suspect"), "{suspect:#?}");
+    assert!(suspect.stdout.contains("is disputed"), "{suspect:#?}");
     for hosts in ["etcd-1", "etcd-1 etcd-2 etcd-3"] {
         assert_eq!(b.etcdops(&format!("stop --fence {hosts} --yes")).code, Some(3));
     }
@@ -189,7 +189,7 @@ fn a_split_with_one_cluster_id_is_critical_for_all_and_one_command_ends_it() {
     assert_eq!(team.keys("etcd-3"), "first recovered");
     b.etcdops("health --accept-state").expect_success();
     let plan = unwrapped(&a.etcdops("recover --from-backup --plan").expect_success());
-    assert!(plan.contains("Skips the newer backup") && plan.contains("(suspect)"), "{plan}");
+    assert!(plan.contains("Skips the newer backup") && plan.contains("(disputed)"), "{plan}");
 }
 
 #[test]

@@ -4,7 +4,7 @@ use crate::lab::broken_source::{ZERO_DATABASE, in_data, keys, put, run};
 use crate::support::lab::Lab;
 use crate::support::past::Past;
 
-const ONE: [&str; 1] = ["etcd-1"];
+pub const ONE: [&str; 1] = ["etcd-1"];
 const THREE: [&str; 3] = ["etcd-1", "etcd-2", "etcd-3"];
 
 fn up(members: &str, version: &str) -> Lab {
@@ -17,7 +17,7 @@ fn save_database(lab: &Lab) {
     in_data(lab, "etcd-1", "systemctl stop etcd; cp -a member/snap/db /root/db; systemctl start etcd");
 }
 
-fn with_saved_database(version: &str) -> Lab {
+pub fn with_saved_database(version: &str) -> Lab {
     let lab = up("1", version);
     save_database(&lab);
     lab
@@ -130,26 +130,8 @@ fn refused_requests_stay_refused_and_revisions_leases_and_users_are_kept() {
 
     assert_eq!(describe_store(&lab), expected, "{output}");
     assert_eq!(output.matches("Data loss").count(), output.matches("Data loss none").count(), "{output}");
-    assert!(!output.contains("Authentication is disabled"), "{output}");
+    assert!(!output.contains("Authentication is disabled") && !output.contains("passwords revert"), "{output}");
     assert_eq!(lab.exec("etcd-1", "pgrep -cx etcd; find /var/tmp -name 'etcdops*'"), "1\n");
-}
-
-#[test]
-fn an_estimate_that_the_plan_did_not_name_is_not_restored_without_asking() {
-    let lab = with_saved_database("3.6");
-    put(&lab, 20..40);
-    in_data(
-        &lab,
-        "etcd-1",
-        "systemctl stop etcd; cp -a /root/db member/snap/db; mount -t tmpfs -o size=200m none /var/tmp",
-    );
-
-    let output = run(&lab, "recover --from-copy --yes", 5);
-    assert!(output.contains("/var/tmp has less than"), "{output}");
-
-    let output = run(&lab, &format!("recover --from-backup {} --yes", lab.newest_backup()), 0);
-    assert!(output.contains("possibly writes that are only in the WAL"), "{output}");
-    assert_eq!(lab.keys_of_voters(&ONE), keys(0..40));
 }
 
 #[test]

@@ -10,6 +10,7 @@ pub mod hostile;
 pub mod keys;
 pub mod kubernetes;
 pub mod lab;
+pub mod launcher;
 pub mod membership;
 pub mod past;
 pub mod patroni;

@@ -246,6 +246,7 @@ impl State {
             version: Some(process.version),
             agreement: take.agreement,
             possibly_behind: take.without_quorum,
+            ..BackupSource::default()
         };
         let manifest = Manifest {
             run: take.run.clone(),

@@ -63,6 +63,7 @@ impl State {
             fenced: service.changes.fenced,
             version: service.software.version,
             has_etcd_binary: true,
+            scratch_space: u64::MAX,
             ..DataDirState::default()
         };
 

@@ -14,7 +14,7 @@ impl BackupCommands<'_> {
             from: args.file.display().to_string(),
             wal_dir: args.wal_dir.as_ref().map(|dir| dir.display().to_string()),
             v2_backup: args.v2_backup,
-            reuse: false,
+            ..Add::default()
         };
         let added = self.perform(BackupStoreOp::Add(add)).await.map_err(|error| {
             let hint = import_hint(&args.file, &error, "etcdops backups add");

@@ -82,6 +82,9 @@ fn report(reader: &BackupReader<'_>, results: &[Verified]) -> Result<Exit, Failu
     } else {
         for backup in results.iter().filter_map(|(_, ended)| ended.as_ref().ok()) {
             ui.info(&backups_view::render_verified(backup));
+            for omission in backup.manifest.source.origin.list_omissions() {
+                ui.warn(&omission);
+            }
         }
     }
 

@@ -8,7 +8,7 @@ use crate::base::quote::quote;
 use crate::etcd_files::StoredBackup;
 use crate::op::backup_store::Add;
 use crate::op::{BackupStoreOp, BackupStoreResponse, CallError};
-use crate::session::backups::import::{import_hint, name_after_file};
+use crate::session::backups::import::{import_hint, name_after_file, report_choice};
 use crate::session::calls::call_backup_store;
 use crate::session::{Exit, Failure};
 
@@ -19,7 +19,10 @@ pub(super) async fn locate(restorer: &Restorer<'_>, file: &Path) -> Result<Chose
     let add = Add { name: name_after_file(file), from: shown.clone(), reuse: true, ..Add::default() };
 
     let name = if restorer.options.is_dry_run() {
-        let (backup, is_stored) = restorer.backup_store()?.preview(&add).map_err(|error| refuse_file(file, &error))?;
+        // The transport keeps the unpacked file, whose keys the plan reads.
+        let store = restorer.transport.backup_store().cloned().map_or_else(|| restorer.backup_store(), Ok)?;
+        let (backup, is_stored) = store.preview(&add).map_err(|error| refuse_file(file, &error))?;
+        report_choice(ui, &backup.manifest);
         if !is_stored {
             return preview_unstored(restorer, &shown, backup);
         }
@@ -28,7 +31,10 @@ pub(super) async fn locate(restorer: &Restorer<'_>, file: &Path) -> Result<Chose
         let requested_name = add.name.clone();
         let added = call_backup_store(restorer.transport, BackupStoreOp::Add(add), BACKUP_TIMEOUT).await;
         match added.map_err(|error| refuse_file(file, &error))? {
-            BackupStoreResponse::Found(Some(backup)) => backup.manifest.name,
+            BackupStoreResponse::Found(Some(backup)) => {
+                report_choice(ui, &backup.manifest);
+                backup.manifest.name
+            }
             _ => requested_name,
         }
     };

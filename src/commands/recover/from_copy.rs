@@ -202,7 +202,7 @@ impl ChosenDataDir {
     /// Whether this backup has all the writes that the plan has promised.
     fn is_as_planned(&self, backup: &Manifest) -> bool {
         let is_unplanned_estimate =
-            backup.has_estimated_writes() && !self.loss.other.contains(&OtherLoss::EstimatedReplay);
+            backup.has_estimated_writes() && !self.loss.other.iter().any(OtherLoss::is_estimated_replay);
         let has_promised_revision = backup.content.store_revision() >= self.promised_revision;
         !backup.lacks_writes() && !is_unplanned_estimate && has_promised_revision
     }
@@ -225,9 +225,13 @@ impl ChosenDataDir {
 
         let is_as_planned = self.is_as_planned(&manifest);
         if args.act.yes && !is_as_planned {
+            let mut hint = format!("to restore this backup anyway: {}", restore.command(Some(name)));
+            if manifest.replay_error().is_some() {
+                hint = format!("to keep every write, fix the error above and repeat this command\n{hint}");
+            }
             let failure = Failure::new(Exit::Stopped, format!("backup {name} may lack writes from the WAL"))
                 .cause("--yes does not cover a loss that was not in the plan. The backup was taken, and no data was replaced.")
-                .hint(restore.command(Some(name)));
+                .hint(hint);
             return Err(if args.disable_auth { failure.cause(STOPPED) } else { name_stopped_sources(failure, plan) });
         }
 

@@ -2,10 +2,9 @@
 
 use super::from_backup::Chosen;
 use super::{BACKUP_TIMEOUT, Restorer};
-use crate::etcd_files::off_site::newest_first;
+use crate::etcd_files::off_site::{is_url, newest_first};
 use crate::etcd_files::{BackupList, StoredBackup};
 use crate::op::{BackupStoreOp, BackupStoreResponse};
-use crate::procedures::recovery::source::is_url;
 use crate::session::backups::backup_list_of;
 use crate::session::calls::{call_backup_store, call_backup_store_with_progress};
 use crate::session::remembered::lineage;

@@ -7,6 +7,7 @@ use crate::cluster::host::{ClusterConfig, Shell};
 use crate::cluster::version::Version;
 use crate::etcd_files::Manifest;
 use crate::playground::binary;
+use crate::procedures::backup::store::check_executable;
 use crate::session::Failure;
 use crate::session::settings::Settings;
 
@@ -21,15 +22,16 @@ pub(super) async fn find(settings: &Settings, args: &RehearseArgs, manifest: &Ma
     let wanted = manifest.etcd_version();
     if let Some(given) = &args.etcd {
         let named = find_in(Some(given)).await;
-        return named.map_err(|error| Failure::usage(error.to_string()).hint(how_to_get(&settings.cluster, wanted)));
+        return named.map_err(|error| Failure::usage(error).hint(how_to_get(&settings.cluster, wanted)));
     }
     let mut others = Vec::new();
     let tools = settings.cluster.tools.as_deref().filter(|dir| dir.join("etcd").exists());
     for place in tools.map(Some).into_iter().chain([None]) {
         match find_in(place).await {
+            Ok(found) if let Err(reason) = check_executable(&found.etcd) => others.push(reason),
             Ok(found) if wanted.is_none_or(|wanted| found.version.series() == wanted.series()) => return Ok(found),
             Ok(other) => others.push(format!("{} is etcd {}", other.etcd.display(), other.version)),
-            Err(error) => others.push(error.to_string()),
+            Err(error) => others.push(error),
         }
     }
     let name = &settings.cluster.name;
@@ -41,8 +43,8 @@ pub(super) async fn find(settings: &Settings, args: &RehearseArgs, manifest: &Ma
     Err(failure.hint(how_to_get(&settings.cluster, wanted)))
 }
 
-async fn find_in(place: Option<&Path>) -> Result<Binaries, crate::playground::PlaygroundError> {
-    let (etcd, version) = binary::find(place).await?;
+async fn find_in(place: Option<&Path>) -> Result<Binaries, String> {
+    let (etcd, version) = binary::find(place).await.map_err(|error| error.to_string())?;
     Ok(Binaries { etcd, version })
 }
 

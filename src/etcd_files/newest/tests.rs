@@ -1,9 +1,9 @@
 use super::*;
 use crate::cluster::inventory::ClusterEntry;
-use crate::cluster::member::Id;
+use crate::cluster::member::{Id, Member};
 use crate::cluster::observed::{AcceptedState, LastKnownState};
 use crate::etcd_files::manifest::tests::sample;
-use crate::etcd_files::{Forced, Form, Lineage};
+use crate::etcd_files::{Agreement, Forced, Form, Lineage};
 
 #[test]
 fn the_newest_verified_backup_of_the_cluster_is_found() {
@@ -181,4 +181,69 @@ fn a_slow_clock_during_the_restore_hides_no_backup() {
     for now in [2, 20] {
         assert_eq!(default_of(&backups, &seen_at(9), now), "first");
     }
+}
+
+fn at_index(mut backup: StoredBackup, index: u64) -> StoredBackup {
+    backup.manifest.content.applied_index = index;
+    let member =
+        Member { id: Id(1), name: "a".to_owned(), peer_urls: Vec::new(), client_urls: Vec::new(), learner: false };
+    backup.manifest.content.members = vec![member];
+    backup
+}
+
+fn without_quorum(name: &str, taken: i64, revision: u64, index: u64) -> StoredBackup {
+    let mut backup = at_index(snapshot(name, taken, revision), index);
+    backup.manifest.source.agreement = Some(Agreement::Unknown);
+    backup.manifest.source.possibly_behind = true;
+    backup
+}
+
+#[test]
+fn a_backup_without_quorum_wins_only_if_it_continues_the_next_best() {
+    let good = at_index(snapshot("good", 5, 10), 20);
+    let choose = |backup: StoredBackup| default_of(&[backup, good.clone()], &seen_at(0), 20);
+    assert_eq!(choose(without_quorum("survivor", 9, 19, 29)), "survivor");
+
+    let mut forked = without_quorum("forked", 9, 19, 29);
+    forked.manifest.source.diverges_from = Some("good".to_owned());
+    let mut corrupt = without_quorum("corrupt", 9, 19, 29);
+    corrupt.manifest.content.alarms = vec!["CORRUPT".to_owned()];
+    let lagging = without_quorum("lagging", 9, 8, 18);
+    let restored_by_hand = without_quorum("restored", 9, 19, 22);
+    let before_rollback = without_quorum("before", 2, 19, 29);
+    for loser in [forked, corrupt, lagging, restored_by_hand, before_rollback] {
+        assert_eq!(choose(loser), "good");
+    }
+}
+
+#[test]
+fn of_two_survivors_the_further_one_wins_unless_its_writes_were_given_up() {
+    let backups = [
+        without_quorum("later", 9, 12, 22),
+        without_quorum("further", 8, 19, 29),
+        at_index(snapshot("good", 5, 10), 20),
+    ];
+    assert_eq!(default_of(&backups, &seen_at(0), 20), "further");
+
+    let accepted = Some(AcceptedState { cluster_id: Id(0x1a), at: hour(9), revision: 12 });
+    assert_eq!(default_of(&backups, &LastKnownState { accepted, ..seen_at(0) }, 20), "later");
+}
+
+#[test]
+fn a_survivor_continues_the_backup_that_its_cluster_was_restored_from() {
+    let mut restored = snapshot("restored", 5, 10);
+    restored.manifest.source.cluster_id = Some(Id(0x2b));
+    restored.manifest.restored_as = vec![Id(0x1a)];
+    assert_eq!(default_of(&[without_quorum("survivor", 9, 12, 7), restored], &seen_at(0), 20), "survivor");
+}
+
+#[test]
+fn a_file_of_another_tool_wins_if_it_has_the_same_members_and_later_data() {
+    let own = at_index(snapshot("own", 5, 10), 20);
+    let mut imported = at_index(snapshot("imported", 9, 19), 29);
+    imported.manifest.source.cluster_id = None;
+    assert_eq!(default_of(&[imported.clone(), own.clone()], &seen_at(0), 20), "imported");
+
+    imported.manifest.content.members[0].id = Id(77);
+    assert_eq!(default_of(&[imported, own], &seen_at(0), 20), "own");
 }

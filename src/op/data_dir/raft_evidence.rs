@@ -3,6 +3,7 @@
 //! All of these can repeat after a rollback or a manual restore, so they never overrule the keys.
 
 use super::{DataDirState, MemberRole};
+use crate::etcd_files::store_position::{StorePosition, is_one_store};
 
 /// This many common voters rule out a `--force-new-cluster` in between. That keeps only one voter, and then reuses
 /// indexes for different entries under the same cluster ID.
@@ -139,25 +140,4 @@ impl DataDirState {
         // Another WAL matters only if this one has requests that are not in the database.
         has_same_database && (has_same_wal || self.unapplied == 0)
     }
-}
-
-/// A Raft index that a store has applied, and the store's revision there. Positions are ordered by index first.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct StorePosition {
-    pub index: u64,
-    pub revision: u64,
-}
-
-/// Whether one store can pass through both positions. An entry raises the revision by one at most. A manual restore may
-/// keep the IDs, but its log begins again while its revision does not.
-pub fn is_one_store(one: StorePosition, other: StorePosition) -> bool {
-    let earlier = one.min(other);
-    let later = one.max(other);
-    if later.revision < earlier.revision {
-        return false;
-    }
-
-    let writes = later.revision - earlier.revision;
-    let entries = later.index - earlier.index;
-    writes <= entries
 }

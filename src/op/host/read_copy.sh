@@ -8,6 +8,7 @@ why_ended() {
 op_list() {
   need_find
   put machine "$(uname -m)"
+  [ -z "$etcd" ] || report_temporary_etcd
   [ -e "$member" ] || [ -e "$log" ] || return 0
   put data_files "$(find -L "$member/snap" -maxdepth 1 -type f -printf '%s %f\n' 2>/dev/null)"
   # The newest raft snapshot is sent, too: it decides which part of the log is read.
@@ -23,6 +24,11 @@ op_list() {
   put log_state "$(find -L "$log" -maxdepth 1 -name '*.wal' -printf '%f %i %s %C@\n' 2>/dev/null | sort)"
   put changed "$(stat -L -c %Z -- "${member%/*}" "$member" "$member/snap" "$member/snap/db" "$log" "$log"/*.wal 2>/dev/null | sort -n | tail -n 1)"
   last_end
+}
+report_temporary_etcd() {
+  put executable "$(find_executable "$etcd")"
+  put temporary_space "$(measure_scratch /var/tmp)"
+  put data_space "$(measure_scratch "${member%/*}")"
 }
 device_of() { p=$1; until [ -e "$p" ] || [ -z "$p" ]; do p=${p%/*}; done; stat -L -c %d -- "${p:-/}"; }
 # Whether the directory $1 may be offered. If it may not, reports the account that is the reason.

@@ -191,7 +191,7 @@ fn counts(backup: &StoredBackup) -> bool {
         && manifest.how == How::Live
         && manifest.is_good()
         && !manifest.is_altered()
-        && !manifest.is_suspect()
+        && manifest.suspect_reason().is_none()
 }
 
 /// The reason why no rule may remove this backup.
@@ -199,7 +199,9 @@ fn exempt(backup: &StoredBackup, now: Timestamp) -> Option<String> {
     let reason = match backup.manifest.how {
         _ if backup.manifest.damage.is_some() => "corrupt (never pruned)",
         _ if backup.manifest.is_altered() => "derived from another backup (never pruned)",
-        _ if backup.manifest.is_suspect() => return Some(format!("{} (never pruned)", backup.manifest.mark())),
+        _ if let Some(reason) = backup.manifest.suspect_reason() => {
+            return Some(format!("{} (never pruned)", reason.label()));
+        }
         How::Cold => "offline backup (never pruned)",
         How::Added => "imported (never pruned)",
         How::Live if backup.manifest.verified.is_none() => "not verified (never pruned)",

@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use crate::base::files::sanitize_file_name;
+use crate::etcd_files::off_site::is_url;
 use crate::etcd_files::{BackupList, Form, Manifest, Rewound, StoredBackup};
 use crate::op::BackupStoreOp;
 use crate::op::host::upgrade_backups::NAME_PREFIX;
@@ -55,10 +56,6 @@ impl RestoreSource {
         let name_end = path[name_start..].find('/').map_or(path.len(), |length| name_start + length);
         Some(Self::Kubeadm { host: host.to_owned(), path: path[..name_end].to_owned() })
     }
-}
-
-pub fn is_url(text: &str) -> bool {
-    text.starts_with("s3://")
 }
 
 /// Makes a new backup from another one. The result is restored like any backup, so saved plans and resumed runs need

@@ -1,16 +1,25 @@
 //! Names files that are imported as backups, and suggests what to do with rejected ones.
 
 use crate::base::files::sanitize_file_name;
+use crate::base::printable::escape_line;
 use crate::base::quote::quote;
+use crate::etcd_files::Manifest;
 use crate::etcd_files::bolt::Database;
+use crate::etcd_files::origin::KOPS_METADATA;
 use crate::etcd_files::packing::unpack_hint;
 use crate::etcd_files::source::FileSource;
 use crate::op::{CallError, Fault};
+use crate::procedures::backup::store::list_backups_in;
+use crate::ui::Ui;
 use std::fs::File;
 use std::path::{Path, PathBuf};
 
-/// Suggests a command that makes a rejected file usable, by unpacking or salvaging it.
+/// Suggests a command that makes a rejected file usable, by unpacking or salvaging it, or by naming a backup in it.
 pub(crate) fn import_hint(file: &Path, error: &CallError, then: &str) -> Option<String> {
+    if error.fault != Fault::InvalidResponse && file.is_dir() {
+        return suggest_backup_in(file, then);
+    }
+
     let is_damaged = || {
         let source = File::open(file).and_then(FileSource::new);
         error.fault == Fault::InvalidResponse
@@ -21,16 +30,36 @@ pub(crate) fn import_hint(file: &Path, error: &CallError, then: &str) -> Option<
     unpack_hint(file, then).or_else(|| is_damaged().then(salvage))
 }
 
+/// Says which backup of a directory or archive is used.
+pub(crate) fn report_choice(ui: &Ui, manifest: &Manifest) {
+    if let Some(choice) = manifest.source.origin.describe_choice() {
+        ui.info(&escape_line(&choice));
+    }
+}
+
+fn suggest_backup_in(dir: &Path, then: &str) -> Option<String> {
+    let backups = list_backups_in(dir);
+    let first = backups.first()?;
+    let command = format!("{then} {}", quote(&first.display().to_string()));
+
+    if backups.len() > 1 {
+        return Some(format!("to use the first of them: {command}"));
+    }
+    let has_manifest = first.with_file_name("manifest.json").is_file();
+    unpack_hint(first, then).or(has_manifest.then_some(command))
+}
+
 /// The extensions that are removed from the name.
-const ENDINGS: &[&str] = &["db", "snapshot", "gz", "gzip", "tgz", "tar", "zip", "zst", "zstd", "tzst", "age"];
+const ENDINGS: &[&str] = &["db", "snapshot", "gz", "gzip", "tgz", "tar", "zip", "zlib", "zst", "zstd", "tzst", "age"];
 
 /// The name of a file in the backup store. For a `member` directory the data directory counts, and for the file of a
-/// backup of etcdops its directory.
+/// backup of etcdops or kOps its directory.
 pub(crate) fn name_after_file(file: &Path) -> String {
     let absolute = std::path::absolute(file).unwrap_or_else(|_| file.to_owned());
+    let has_neighbor = |name: &str| absolute.with_file_name(name).is_file();
     let named = match absolute.file_name() {
         Some(name) if name == "member" && file.is_dir() => absolute.parent().unwrap_or(&absolute),
-        _ if file.is_file() && absolute.with_file_name("manifest.json").is_file() => {
+        _ if file.is_file() && (has_neighbor("manifest.json") || has_neighbor(KOPS_METADATA)) => {
             absolute.parent().unwrap_or(&absolute)
         }
         _ => &absolute,

@@ -4,15 +4,16 @@ use std::path::Path;
 
 use tokio::task::block_in_place;
 
-use super::import::import_hint;
+use super::import::{import_hint, report_choice};
 use super::{backup_list_of, find, newest_or_named, revision};
 use crate::base::hint::etcdops;
 use crate::etcd_files::keys::DatabasePart;
-use crate::etcd_files::{BackupList, Damage, StoredBackup};
+use crate::etcd_files::{BackupList, Damage, Manifest, StoredBackup};
 use crate::op::CallError;
 use crate::procedures::backup::store::{BackupStore, is_path};
 use crate::session::settings::{Settings, resolve};
 use crate::session::{Context, Exit, Failure, other_stores};
+use crate::ui::Ui;
 
 pub(crate) struct BackupReader<'a> {
     pub(crate) context: &'a Context,
@@ -40,6 +41,14 @@ pub(crate) fn unusable_file_error(path: &str, error: &CallError) -> Failure {
     match import_hint(Path::new(path), error, "etcdops backups verify") {
         Some(hint) => failure.hint(hint),
         None => failure,
+    }
+}
+
+/// Says what the operator must know about a backup that is read by its path.
+pub(crate) fn report_file(ui: &Ui, manifest: &Manifest) {
+    report_choice(ui, manifest);
+    for warning in manifest.suspicion().into_iter().chain(manifest.source.origin.list_omissions()) {
+        ui.warn(&warning);
     }
 }
 
@@ -123,9 +132,7 @@ impl<'a> BackupReader<'a> {
         let opened = block_in_place(|| self.files.open_file(&path));
         ui.status(None);
         let backup = opened.map_err(|error| unusable_file_error(&path, &error))?;
-        if let Some(warning) = backup.manifest.suspicion() {
-            ui.warn(&warning);
-        }
+        report_file(ui, &backup.manifest);
         Ok(backup)
     }
 

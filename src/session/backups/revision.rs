@@ -16,7 +16,7 @@ fn newest_with<'s>(backup_list: &'s BackupList, like: &Manifest, revision: u64) 
         let is_same = like.source.cluster_id.zip(manifest.source.cluster_id).is_none_or(|(one, other)| one == other);
         is_same && manifest.is_good() && !manifest.is_altered() && manifest.revisions().contains(&revision)
     });
-    fitting.min_by_key(|backup| (backup.manifest.is_suspect(), backup.manifest.source.cluster_id.is_none()))
+    fitting.min_by_key(|backup| (backup.manifest.may_have_wrong_data(), backup.manifest.source.cluster_id.is_none()))
 }
 
 /// The backup to read if none is named: the newest with the revision, or else `newest`, the newest backup of the cluster.

@@ -5,6 +5,7 @@ use std::fs::File;
 use std::io::{self, Write};
 use std::time::Duration;
 
+use serde_json::Value;
 use tokio::sync::mpsc;
 
 use super::shell::Feed;
@@ -14,21 +15,21 @@ use super::wire::{Flow, Portion};
 use super::{HostCall, Hosts};
 use crate::cluster::version::Version;
 use crate::host::service::manager;
+use crate::op::data_dir::replay_space;
 use crate::op::host::script::{FILE, Script};
-use crate::op::host::{inspect_service, upgrade};
+use crate::op::host::{inspect_service, read_data_dir, upgrade};
 use crate::op::{CallError, Fault, ProgressSink};
 use crate::transport::compression::Codec;
 
 const FUNCTIONS: &str = include_str!("script/apply_wal.sh");
-/// For the WAL segments that etcd preallocates, and for a member on the same disk.
-const RESERVED_BYTES: u64 = 256 << 20;
 
 pub struct TemporaryEtcd<'a> {
     /// A tar archive of the data directory.
     pub input: &'a File,
     /// Receives the database after etcd has exited.
     pub output: &'a File,
-    pub flags: &'a [String],
+    /// The content of its configuration file.
+    pub settings: &'a Value,
     /// The binary must have this minor version, if one is given.
     pub version: Option<Version>,
     pub timeout: Duration,
@@ -55,13 +56,20 @@ impl HostCall<'_> {
             |error: io::Error| self.error(Fault::from_disk_error(&error), format!("on this machine: {error}"));
         let input = ChunkedFile::for_host(etcd.input.try_clone().map_err(local_error)?, self, local_error).await?;
 
-        let functions =
-            [manager(&self.state.host).script(), FILE, inspect_service::FUNCTIONS, upgrade::FUNCTIONS, FUNCTIONS];
+        let functions = [
+            manager(&self.state.host).script(),
+            FILE,
+            inspect_service::FUNCTIONS,
+            upgrade::FUNCTIONS,
+            read_data_dir::TEMPORARY_ETCD,
+            FUNCTIONS,
+        ];
         let script = Script::new(&functions, "op_apply_wal")
             .with_optional("version", etcd.version.map(|version| format!("{}.{}", version.major, version.minor)))
-            .with("needed", (2 * input.size + RESERVED_BYTES) / 1024)
+            .with_optional("data", self.inspect().await?.storage.data_dir)
+            .with("needed", replay_space(input.size))
             .with("seconds", etcd.timeout.as_secs())
-            .with("flags", etcd.flags.join(" "));
+            .with("settings", etcd.settings);
         let script = self.scripts().step(&with_codec(script, input.codec), Feed::Bytes(Vec::new()));
 
         let (to_host, from_file) = mpsc::channel(1);

@@ -107,10 +107,10 @@ fn the_majority_is_kept(version: &str, catch_up: &str) {
     let _ = play.run(&["backups", "get", "k"]).code(0).stdout(GOOD).stderr("");
     let trusted = cluster.newest();
 
-    let _ = play.run(&["backup", "--offline", "etcd-1", "--yes"]).code(0).stdout_contains(&["is suspect"]);
+    let _ = play.run(&["backup", "--offline", "etcd-1", "--yes"]).code(0).stdout_contains(&["is possibly corrupt"]);
     let _ =
         play.run(&["backups", "get", "k"]).code(0).stdout(EVIL).stderr_contains(&["had diverged from the majority"]);
-    let _ = play.run(&["backups", "list"]).code(0).stdout_contains(&["SUSPECT"]);
+    let _ = play.run(&["backups", "list"]).code(0).stdout_contains(&["POSSIBLY CORRUPT"]);
     let _ = play
         .run(&["restore-keys", "k", "--from", &trusted, "--yes"])
         .code(3)
@@ -150,12 +150,12 @@ fn without_a_majority_the_operator_chooses_a_backup_that_is_marked_as_suspect() 
             .code(3)
             .stderr_contains(&["it is unknown which data is correct"]);
     }
-    let _ = play.run(&["backup", "--yes"]).code(0).stdout_contains(&["is suspect"]);
+    let _ = play.run(&["backup", "--yes"]).code(0).stdout_contains(&["is possibly corrupt"]);
     assert_eq!(cluster.json(&["backups", "show"])["agreement"], "unknown");
 
     let _ = play.run(&["backup", "--offline", "etcd-2", "--yes"]).code(0);
     let restored = play.run(&["recover", "--from-backup", &cluster.newest(), "--yes"]).code(0);
-    assert!(format!("{}{}", restored.stdout, restored.stderr).contains("is suspect"), "{}", restored.stderr);
+    assert!(format!("{}{}", restored.stdout, restored.stderr).contains("is possibly corrupt"), "{}", restored.stderr);
     assert_eq!(cluster.values(), [GOOD; 3]);
     etcdctl(&cluster.binaries, &cluster.endpoint("etcd-1"), &["put", "after", "1"]);
 }

@@ -54,7 +54,7 @@ fn a_backup_comes_from_the_majority() {
     setting.0.make_leader("etcd-3");
     run(&setting, "backup", json!({}));
     let manifest = newest_backup(&setting.0);
-    assert_eq!((manifest.source.host.as_deref(), manifest.is_suspect()), (Some("etcd-2"), false));
+    assert_eq!((manifest.source.host.as_deref(), manifest.may_have_wrong_data()), (Some("etcd-2"), false));
 }
 
 #[test]
@@ -105,7 +105,7 @@ fn a_diverged_leader_is_replaced_on_its_own_host_or_on_another() {
         let setting = diverged(3, &["etcd-1"]);
         run(&setting, "replace-member", json!({ "member": "etcd-1", "host": host }));
         assert_eq!((setting.0.corrupt_hosts(), setting.0.members().len()), (Vec::new(), 3));
-        assert!(!newest_backup(&setting.0).is_suspect());
+        assert!(!newest_backup(&setting.0).may_have_wrong_data());
     }
 }
 

@@ -293,7 +293,7 @@ fn a_snapshot_of_a_split_cluster_is_taken_with_a_warning_and_marked() {
     assert!(plan.summary.warnings.concat().contains("etcd-2 has become a separate cluster"), "{:?}", plan.summary);
     let ending = carried_out(&setting.0, &plan, &KeptJournal::until(usize::MAX)).unwrap();
     assert_eq!(ending.outcome, RunOutcome::Done, "{ending:?}");
-    setting.0.change_backups(|all| assert!(all.last().unwrap().manifest.is_suspect()));
+    setting.0.change_backups(|all| assert!(all.last().unwrap().manifest.may_have_wrong_data()));
 }
 
 #[test]

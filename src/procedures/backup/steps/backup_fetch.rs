@@ -105,7 +105,7 @@ impl Action for BackupFetch {
                 host: Some(context.host_name().to_owned()),
                 version,
                 agreement: self.agreement,
-                possibly_behind: false,
+                ..BackupSource::default()
             },
             run: Some(context.run.clone()),
             step: Some(context.step.to_owned()),

@@ -17,7 +17,7 @@ use crate::op::v2::{V2Api, V2Content, V2Sources, WARNING_TIMEOUT};
 use crate::op::{BackupStoreOp, Call, CallError, CallTarget, Fault, Observation, Observations, Query};
 use crate::procedures::backup::naming::name;
 use crate::step::effects::BackupEffect;
-use crate::step::majority::Majority;
+use crate::step::majority::{Majority, has_alarm};
 use crate::step::membership::is_healthy_voter;
 use crate::step::{
     Action, ActionKind, Brief, Effects, Invocation, Output, Probe, SUMMARY_KEY, StepContext, not_yet, observation,
@@ -38,7 +38,8 @@ pub struct BackupTake {
     /// The member (host, name or hex ID) to take the snapshot from, whatever data it has.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub member: Option<String>,
-    /// If no voter is healthy, use the member with the highest revision, and mark the backup as possibly behind.
+    /// If no voter is healthy, use the member with the highest revision, and mark the backup as possibly behind. If the
+    /// last backup has the same data, it is used instead.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub without_quorum: bool,
 }
@@ -65,7 +66,7 @@ pub(super) fn output(backup: &StoredBackup) -> Value {
         "revision": manifest.content.revision,
         "keys": manifest.content.keys,
         "warning": manifest.damage_warning().or_else(|| alarm_warning(manifest)),
-        "suspect": manifest.is_suspect(),
+        "suspect": manifest.suspect_reason().is_some(),
         SUMMARY_KEY: manifest.damage_warning().unwrap_or_else(|| format!(
             "{}: {}, revision {}, keys {}{}",
             manifest.name,
@@ -124,6 +125,22 @@ impl BackupTake {
         self.without_quorum && !rank_survivors(observed).is_empty()
     }
 
+    /// The last backup, if the survivor has not changed since. A timer would otherwise fill the store during an outage.
+    fn find_equal_backup<'o>(&self, observed: &Observed, observations: &'o Observations) -> Option<&'o StoredBackup> {
+        if !self.uses_survivor(observed) {
+            return None;
+        }
+
+        let survivor = *self.candidates(observed).first()?;
+        let last = observations.backup_list().ok()?.last_taken()?;
+        let Manifest { source, content, .. } = &last.manifest;
+        let is_equal = source.raft_index.is_some()
+            && source.raft_index == survivor.raft_index
+            && source.cluster_id == survivor.cluster_id
+            && Some(content.store_revision()) == survivor.revision;
+        (is_equal && last.manifest.is_good()).then_some(last)
+    }
+
     fn candidates<'o>(&self, observed: &'o Observed) -> Vec<&'o MemberState> {
         let mut found = if self.uses_survivor(observed) { rank_survivors(observed) } else { candidates(observed) };
         if let Some(word) = &self.member {
@@ -170,6 +187,9 @@ impl Action for BackupTake {
             return Ok(output);
         }
         let observed = observed?;
+        if let Some(equal) = self.find_equal_backup(observed, observations) {
+            return Ok(output(equal));
+        }
         if self.candidates(observed).is_empty() {
             let each: Vec<String> = observed.members.iter().map(observation::describe_member).collect();
             return unknown(format!("no member is healthy enough for a snapshot: {}", each.join(", ")));
@@ -199,6 +219,8 @@ impl Action for BackupTake {
         // Members without quorum may agree with each other and still be behind.
         let agreement = match mark {
             None | Some(Agreement::Majority) if without_quorum => Some(Agreement::Unknown),
+            // Without an alarm in the database, the manifest would name the lack of quorum as the only doubt.
+            Some(Agreement::Unknown) if without_quorum && !has_alarm(observed) => Some(Agreement::Disputed),
             mark => mark,
         };
 

@@ -5,10 +5,11 @@ use std::io::{self, Seek};
 use std::path::Path;
 use std::time::Duration;
 
+use serde_json::Value;
 use tokio::task::block_in_place;
 
-use super::boot::tools::{place, version_of};
-use super::local_etcd::{LocalEtcd, isolation_flags, last_line, read_log};
+use super::boot::tools::{list_etcd_files, version_of};
+use super::local_etcd::{LocalEtcd, check_executable, isolation_settings, last_line, read_log};
 use super::{BackupStore, unnamed_file};
 use crate::base::directory;
 use crate::cluster::version::Version;
@@ -93,8 +94,9 @@ impl BackupStore {
             binaries.extend(names.iter().map(|name| Binary::OnHost(hosts, name)));
         }
 
-        let in_tools = self.tools.as_deref().and_then(|dir| place("etcd", Some(dir)));
-        for path in in_tools.into_iter().chain(place("etcd", None)).map(|path| path.display().to_string()) {
+        let mut local = list_etcd_files(self.tools.as_deref());
+        local.retain(|path| check_executable(path).is_ok());
+        for path in local.into_iter().map(|path| path.display().to_string()) {
             match version_of(&[&path, "--version"]).await.zip(search.version) {
                 Some((found, wanted)) if found == wanted => binaries.insert(0, Binary::Local(path)),
                 Some((found, wanted)) if found.series() == wanted.series() => binaries.push(Binary::Local(path)),
@@ -110,7 +112,8 @@ impl BackupStore {
         input.rewind()?;
         block_in_place(|| tar::Archive::new(input).unpack(&data_dir))?;
 
-        let mut etcd = LocalEtcd::start(binary, draft.dir(), &list_flags())?;
+        let mut etcd = LocalEtcd::start(binary, draft.dir(), &replay_settings())?;
+        etcd.confirm_data_dir(draft.dir()).await?;
         tokio::time::timeout(TIMEOUT, etcd.child.wait()).await??;
         Ok(Attempt {
             database: FileSource::new(directory::open(data_dir.join(DATABASE))?)?,
@@ -128,14 +131,14 @@ async fn run_on_host(
     watch: &dyn ProgressSink,
 ) -> io::Result<Attempt> {
     let output = unnamed_file::create(dir)?;
-    let etcd = TemporaryEtcd { input, output: &output, flags: &list_flags(), version, timeout: TIMEOUT };
+    let etcd = TemporaryEtcd { input, output: &output, settings: &replay_settings(), version, timeout: TIMEOUT };
     let log = Box::pin(hosts.run_temporary_etcd(host, &etcd, watch)).await;
     Ok(Attempt { log: log.map_err(|error| io::Error::other(error.message))?, database: FileSource::new(output)? })
 }
 
-fn list_flags() -> Vec<String> {
-    let mut flags = isolation_flags();
+fn replay_settings() -> Value {
+    let mut settings = isolation_settings();
     // The WAL has the alarms that the member's own quota has raised.
-    flags.push("--quota-backend-bytes=-1".to_owned());
-    flags
+    settings["quota-backend-bytes"] = (-1).into();
+    settings
 }

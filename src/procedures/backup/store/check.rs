@@ -177,7 +177,7 @@ impl BackupStore {
         let mut names = Vec::new();
         for backup in backup_list::list(&self.dir)?.backups.into_iter().filter(|backup| is_cleared(&backup.manifest)) {
             let cleared = update_manifest(&self.dir, &backup.manifest.name, |stored| stored.source.agreement = None)?;
-            names.extend(cleared.filter(|manifest| !manifest.is_suspect()).map(|manifest| manifest.name));
+            names.extend(cleared.filter(|manifest| manifest.suspect_reason().is_none()).map(|manifest| manifest.name));
         }
         Ok(names)
     }

@@ -2,13 +2,15 @@
 
 use std::path::Path;
 
-use super::{BackupStore, unreadable};
+use super::{BackupStore, backup_list, unreadable};
+use crate::base::clock;
 use crate::etcd_files::key_sample::KeySample;
 use crate::etcd_files::keys::DatabasePart;
 use crate::etcd_files::leased::Leased;
 use crate::etcd_files::summary::read_samples;
-use crate::etcd_files::{Damage, StoredBackup};
-use crate::op::CallError;
+use crate::etcd_files::{Damage, Manifest, StoredBackup};
+use crate::op::data_dir::Relation;
+use crate::op::{CallError, DataDirState};
 
 impl BackupStore {
     pub(super) async fn leased_keys(&self, backup: &StoredBackup) -> Result<Leased, CallError> {
@@ -21,6 +23,32 @@ impl BackupStore {
         revisions: Vec<u64>,
     ) -> Result<Vec<KeySample>, CallError> {
         self.read_database(backup, move |source| read_samples(source, &revisions)).await
+    }
+
+    /// The name of the present default backup, if a new one with this plain file has the keys of another history.
+    ///
+    /// A cluster that is bootstrapped again repeats its IDs and Raft indexes, so the manifests cannot show that. A
+    /// backup that cannot be read or decrypted is no evidence.
+    pub(super) fn find_divergence(&self, new: &Manifest, file: &Path) -> Option<String> {
+        let stored = backup_list::list(&self.dir).ok()?;
+        let default = stored.default_for_restore(new.source.cluster_id, clock::now())?;
+        if !new.is_newer_than(&default.manifest) || !new.shares_log_with(&default.manifest) {
+            return None;
+        }
+
+        let default_file = self.plain(default).ok()?;
+        let mut both = [(new, file), (&default.manifest, default_file.path())];
+        both.sort_by_key(|(manifest, _)| manifest.content.store_revision());
+        let mut revisions = both.map(|(manifest, _)| manifest.content.store_revision()).to_vec();
+        revisions.dedup();
+
+        let sample = |(manifest, file): (&Manifest, &Path), revisions: &[u64]| {
+            let samples = read_samples(&DatabasePart::open(file).ok()?, revisions).ok()?;
+            Some(DataDirState::from_backup(manifest, samples))
+        };
+        let [lower, higher] = both;
+        let relation = sample(lower, &revisions[..1])?.relation_to(&sample(higher, &revisions)?);
+        (relation == Relation::Diverged).then(|| default.manifest.name.clone())
     }
 
     async fn read_database<T: Send + 'static>(

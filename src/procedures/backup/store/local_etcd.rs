@@ -4,13 +4,16 @@ use std::io;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
+use serde_json::{Value, json};
 use tokio::process::Child;
 
 use super::{BackupStore, workspace};
 use crate::base::clock;
+use crate::base::directory;
 use crate::base::draft::{self, DirDraft};
-use crate::base::files::FileError;
+use crate::base::files::{FileError, read_prefix, write_private};
 use crate::base::id::RunId;
+use crate::etcd_files::data_dir::DATABASE;
 use crate::transport::process;
 
 /// The sockets in etcd's directory. Up to 3.4 etcd also connects to them as if they were addresses: nothing may listen
@@ -18,6 +21,9 @@ use crate::transport::process;
 pub(super) const CLIENT: &str = "localhost:0";
 pub(super) const PEER: &str = "localhost:1";
 
+/// etcd opens its database before it reads anything large.
+const OPEN_TIMEOUT: Duration = Duration::from_secs(20);
+const OPEN_EVERY: Duration = Duration::from_millis(10);
 const END_EVERY: Duration = Duration::from_millis(1);
 /// The longest wait for its end: a process that waits for a hanging disk does not end even when it is killed.
 const END_TIMEOUT: Duration = Duration::from_secs(10);
@@ -35,14 +41,28 @@ impl BackupStore {
     }
 }
 
-/// The flags that confine etcd to its working directory.
-pub(super) fn isolation_flags() -> Vec<String> {
-    vec![
-        "--data-dir=data".to_owned(),
-        format!("--listen-client-urls=unix://{CLIENT}"),
-        format!("--advertise-client-urls=unix://{CLIENT}"),
-        format!("--listen-peer-urls=unix://{PEER}"),
-    ]
+/// Fails for a script. It may drop the arguments that confine etcd, and start the real member.
+pub fn check_executable(etcd: &Path) -> Result<(), String> {
+    const MAGIC_NUMBERS: [&[u8]; 3] = [b"\x7fELF", b"\xcf\xfa\xed\xfe", b"\xca\xfe\xba\xbe"];
+
+    let start = read_prefix(etcd, 4).map_err(|error| format!("{}: {error}", etcd.display()))?;
+    if MAGIC_NUMBERS.iter().any(|magic| start.starts_with(magic)) {
+        return Ok(());
+    }
+    Err(format!("{} is a script, which may start a real member", etcd.display()))
+}
+
+/// The settings that confine etcd to its working directory.
+///
+/// They go into a configuration file. A launcher may add its own `--config-file`, with which etcd ignores every flag
+/// except for a later `--config-file`.
+pub(super) fn isolation_settings() -> Value {
+    json!({
+        "data-dir": "data",
+        "listen-client-urls": format!("unix://{CLIENT}"),
+        "advertise-client-urls": format!("unix://{CLIENT}"),
+        "listen-peer-urls": format!("unix://{PEER}"),
+    })
 }
 
 pub(super) struct LocalEtcd {
@@ -52,13 +72,27 @@ pub(super) struct LocalEtcd {
 }
 
 impl LocalEtcd {
-    pub(super) fn start(binary: &str, dir: &Path, flags: &[String]) -> io::Result<Self> {
-        let dir = dir.display().to_string();
-        let mut argv = vec!["sh", "-c", START, &dir, binary];
-        argv.extend(flags.iter().map(String::as_str));
+    pub(super) fn start(binary: &str, dir: &Path, settings: &Value) -> io::Result<Self> {
+        write_private(&dir.join("etcd.yaml"), settings.to_string().as_bytes()).map_err(io::Error::other)?;
 
-        let mut child = process::spawn(&argv)?;
+        let dir = dir.display().to_string();
+        let mut child = process::spawn(&["sh", "-c", START, &dir, binary, "--config-file=etcd.yaml"])?;
         Ok(Self { _lifeline: child.stdin.take(), child })
+    }
+
+    /// Waits until etcd has locked the database in `dir`, or has exited. A launcher that drops its arguments never does.
+    pub(super) async fn confirm_data_dir(&mut self, dir: &Path) -> io::Result<()> {
+        let database = dir.join("data").join(DATABASE);
+        let is_locked = || directory::open(&database).is_ok_and(|file| file.try_lock_shared().is_err());
+
+        let deadline = Instant::now() + OPEN_TIMEOUT;
+        while self.child.try_wait()?.is_none() && !is_locked() {
+            if Instant::now() > deadline {
+                return Err(io::Error::other("etcd has not opened the temporary data directory, and was killed"));
+            }
+            tokio::time::sleep(OPEN_EVERY).await;
+        }
+        Ok(())
     }
 }
 

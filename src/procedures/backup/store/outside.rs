@@ -19,7 +19,7 @@ use crate::op::backup_store::Add;
 use crate::op::{CallError, NoProgress};
 use crate::transport::lock;
 
-/// The verified files by name, each with its unpacked content. They stay open, so that a command reads one version of a file.
+/// The verified files by path, each with its unpacked content. They stay open, so that a command reads one version of a file.
 pub(super) type OpenFiles = Arc<Mutex<HashMap<String, (StoredBackup, Option<Arc<File>>)>>>;
 
 /// Whether the name of a backup is a path.
@@ -54,7 +54,7 @@ impl BackupStore {
             None => {
                 let add = Add { from: path.to_owned(), ..Add::default() };
                 let content = self.content(&add, &what, &NoProgress)?;
-                let manifest = self.added_manifest(path, read(&content.file, &what)?, content.taken);
+                let manifest = self.added_manifest(path, read(&content.file, &what)?, &content);
                 (StoredBackup::new(manifest, path.to_owned()), Some(Arc::new(content.file)))
             }
         };
@@ -67,7 +67,7 @@ impl BackupStore {
     }
 
     /// The backup of etcdops at this path, with its manifest, if there is one. Its file must match the manifest.
-    pub(super) fn own_backup(&self, path: &str, what: &str) -> Result<Option<StoredBackup>, CallError> {
+    fn own_backup(&self, path: &str, what: &str) -> Result<Option<StoredBackup>, CallError> {
         let Some(mut own) = backup_list::outside(Path::new(path)).map_err(|reason| refused(what, reason))? else {
             return Ok(None);
         };
@@ -77,9 +77,9 @@ impl BackupStore {
         Ok(Some(own))
     }
 
-    /// The unpacked content of a backup from [`Self::open_file`].
+    /// The unpacked content of a backup from [`Self::open_file`]. A preview changes its name, but keeps its path.
     pub(super) fn unpacked(&self, backup: &StoredBackup) -> Option<Arc<File>> {
-        lock(&self.files).get(&backup.manifest.name)?.1.clone()
+        lock(&self.files).get(&backup.path)?.1.clone()
     }
 
     /// The backup with this name or path.

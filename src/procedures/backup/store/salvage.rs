@@ -7,6 +7,7 @@ use super::apply_wal::EtcdSearch;
 use super::extract::describe_missing_v3_keys;
 use super::fetch::{PART, PART_TIMEOUT};
 use super::pack::find_member_dir;
+use super::search::list_backups_in;
 use super::{
     BackupStore, SNAPSHOT, backup_list, disk_error, no_host_transport_error, publish_backup, refused, unnamed_file,
     unreadable,
@@ -125,13 +126,19 @@ impl BackupStore {
             return self.open_damaged(backup);
         }
         let path = own.as_ref().map_or(&from.data, |backup| &backup.path);
-        if let Some(replica) = open_in_place(from, Path::new(path)).map_err(|reason| refused(what, reason))? {
+        let unpack = || {
+            let (path, wal_dir) = (from.data.clone(), from.wal_dir.clone());
+            let content =
+                self.content(&Add { from: path, wal_dir, wants_damaged: true, ..Add::default() }, what, watch)?;
+            DamagedReplica::from_file(&from.data, content.file).map_err(|error| refused(what, error))
+        };
+
+        // The keys may be in a snapshot next to `member`.
+        let has_several_backups = Path::new(path).is_dir() && list_backups_in(Path::new(path)).len() > 1;
+        if has_several_backups && let Ok(replica) = unpack() {
             return Ok(replica);
         }
-
-        let add = Add { from: from.data.clone(), wal_dir: from.wal_dir.clone(), ..Add::default() };
-        let content = self.content(&add, what, watch)?;
-        DamagedReplica::from_file(&from.data, content.file).map_err(|error| refused(what, error))
+        open_in_place(from, Path::new(path)).map_err(|reason| refused(what, reason))?.map_or_else(unpack, Ok)
     }
 
     /// The damaged files, copied from their hosts.

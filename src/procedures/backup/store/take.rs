@@ -67,10 +67,15 @@ impl BackupStore {
                 version: status.version,
                 agreement: take.agreement,
                 possibly_behind: take.without_quorum,
+                raft_index: take.without_quorum.then_some(status.raft_index),
+                ..BackupSource::default()
             },
             ..self.new_manifest(&take.name, how, take.run.as_ref(), SNAPSHOT, found)
         };
         manifest.taken_after = backup_list::list_dates_after(&self.dir, manifest.taken);
+        if take.without_quorum {
+            manifest.source.diverges_from = tokio::task::block_in_place(|| self.find_divergence(&manifest, &path));
+        }
         if let Some(file) = &hidden {
             tokio::task::block_in_place(|| self.store(file, draft.dir(), &[], &mut manifest, WHAT, watch))?;
         }

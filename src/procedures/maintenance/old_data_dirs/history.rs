@@ -5,8 +5,9 @@
 use crate::cluster::member::Id;
 use crate::cluster::observed::{MemberState, Observed};
 use crate::etcd_files::Manifest;
+use crate::etcd_files::store_position::{StorePosition, is_one_store};
 use crate::etcd_files::wal::Position;
-use crate::op::data_dir::{MIN_COMMON_VOTERS, StorePosition, is_one_store};
+use crate::op::data_dir::MIN_COMMON_VOTERS;
 use crate::op::host::OldDataDir;
 
 /// The entries of a member, a backup or a data directory.
@@ -61,7 +62,7 @@ impl History {
             cluster: manifest.source.cluster_id?,
             member: manifest.source.member_id,
             last: content.log_end.unwrap_or(applied),
-            store: StorePosition { index: content.applied_index, revision: content.store_revision() },
+            store: content.store_position(),
             has_unapplied: false,
             members: content.members.iter().map(|member| member.id).collect(),
             ended_by: None,

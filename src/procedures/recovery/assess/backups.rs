@@ -8,7 +8,7 @@ use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::Id;
 use crate::cluster::observed::LastKnownState;
 use crate::etcd_files::leased::Leased;
-use crate::etcd_files::{BackupList, Lineage, StoredBackup};
+use crate::etcd_files::{BackupList, Lineage, Manifest, StoredBackup};
 use crate::op::DataDirState;
 use crate::procedures::backup::choice::{ClusterIdentity, doubt};
 
@@ -20,6 +20,9 @@ pub enum BackupStanding {
     /// It was taken before the cluster was bootstrapped again or rolled back under the same ID. Its revision does not
     /// count as seen, because the operator may have accepted that loss.
     Earlier,
+    /// It may have the wrong data, or is dated before a backup with a lower revision. Its revision is no evidence of
+    /// how far the cluster came.
+    Doubted,
     /// It is an older backup, is from before a restore, or may belong to another cluster.
     Other,
 }
@@ -109,7 +112,46 @@ pub struct BackupCandidate<'a> {
     pub kept: &'a StoredBackup,
     /// Why it may belong to another cluster.
     pub doubt: Option<String>,
+    /// Why only the operator can choose it.
+    pub passed_over: Option<&'static str>,
     revision: BackupRevision,
+}
+
+/// What the backup store shows of the writes that a backup lacks.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct LaterWrites {
+    /// The last revision of the delta snapshots that another tool had stored next to it, or 0.
+    pub(super) in_deltas: u64,
+    /// The verified backup with the highest revision above its own.
+    pub(super) further: Option<FurtherBackup>,
+    /// The name of a later backup with another history.
+    pub(super) diverging: Option<String>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct FurtherBackup {
+    pub(super) name: String,
+    pub(super) revision: u64,
+    /// Why it is not used.
+    pub(super) reason: &'static str,
+}
+
+impl LaterWrites {
+    pub fn of(backup: &Manifest, store: &BackupList, lineage: &Lineage, now: Timestamp) -> Self {
+        let others = store.list_further(Some(backup), lineage).into_iter().map(|other| &other.manifest);
+        let (diverging, further): (Vec<&Manifest>, Vec<&Manifest>) =
+            others.partition(|other| other.source.diverges_from.as_ref() == Some(&backup.name));
+
+        Self {
+            in_deltas: backup.source.origin.delta_revision.unwrap_or_default(),
+            further: further.first().map(|other| FurtherBackup {
+                name: other.name.clone(),
+                revision: other.content.store_revision(),
+                reason: other.explain_skip(Some(backup), lineage, now),
+            }),
+            diverging: diverging.first().map(|other| other.name.clone()),
+        }
+    }
 }
 
 impl<'a> BackupCandidate<'a> {
@@ -119,6 +161,7 @@ impl<'a> BackupCandidate<'a> {
     /// 2. The newest snapshot of this cluster under any of its IDs. If the cluster has none, the newest of all.
     /// 3. If the cluster may have been rolled back or bootstrapped again, the last backup and the one with the highest
     ///    revision.
+    /// 4. The backups that have more writes than the newest, but are not chosen by default.
     pub fn all(store: &'a BackupList, cluster: &ClusterConfig, known: &LastKnownState, now: Timestamp) -> Vec<Self> {
         let lineage = Lineage::of(store, cluster, known);
         let lineage_at_any_revision = Lineage::of(store, cluster, &LastKnownState { revision: 0, ..known.clone() });
@@ -130,8 +173,12 @@ impl<'a> BackupCandidate<'a> {
         let furthest = find_furthest(store, [known.cluster_id, newest_id], now);
         let earlier = furthest.filter(|furthest| last.is_some_and(|last| revision_of(furthest) > revision_of(last)));
 
+        let defaults: Vec<_> = [store.newest_v2(&lineage, now), newest, last, earlier].into_iter().flatten().collect();
+        let baseline = newest.or(defaults.first().copied()).map(|backup| &backup.manifest);
+        let passed_over = find_passed_over(store, baseline, &lineage);
+
         let mut offered = Vec::new();
-        for backup in [store.newest_v2(&lineage, now), newest, last, earlier].into_iter().flatten() {
+        for &backup in defaults.iter().chain(&passed_over) {
             if !offered.contains(&backup) {
                 offered.push(backup);
             }
@@ -147,13 +194,23 @@ impl<'a> BackupCandidate<'a> {
         let mut candidates = Vec::new();
         for kept in offered {
             let is_of_present_cluster = doubt(&kept.manifest, cluster, present_identity).is_none();
+            let is_passed_over = !defaults.contains(&kept);
+
             let mut revision = BackupRevision::other(kept, known);
             if earlier == Some(kept) {
                 revision.standing = BackupStanding::Earlier;
+            } else if is_passed_over && is_doubted(&kept.manifest, baseline) {
+                revision.standing = BackupStanding::Doubted;
             } else if is_of_present_cluster && revision.standing == BackupStanding::Other {
                 revision.standing = BackupStanding::Current;
             }
-            candidates.push(Self { kept, doubt: doubt(&kept.manifest, cluster, identity), revision });
+
+            candidates.push(Self {
+                kept,
+                doubt: doubt(&kept.manifest, cluster, identity),
+                passed_over: is_passed_over.then(|| kept.manifest.explain_skip(baseline, &lineage, now)),
+                revision,
+            });
         }
         candidates
     }
@@ -166,6 +223,17 @@ impl<'a> BackupCandidate<'a> {
 /// The newest backup of this lineage, or else the newest of all.
 fn find_newest<'a>(store: &'a BackupList, lineage: &Lineage, now: Timestamp) -> Option<&'a StoredBackup> {
     store.newest_of_any_form(lineage, now).or_else(|| store.newest_of_any_form(None, now))
+}
+
+/// Of the backups with more writes than `newest`, the furthest credible one and the furthest doubted one.
+fn find_passed_over<'a>(store: &'a BackupList, newest: Option<&Manifest>, lineage: &Lineage) -> Vec<&'a StoredBackup> {
+    let (doubted, credible): (Vec<&StoredBackup>, Vec<&StoredBackup>) =
+        store.list_further(newest, lineage).into_iter().partition(|backup| is_doubted(&backup.manifest, newest));
+    credible.first().into_iter().chain(doubted.first()).copied().collect()
+}
+
+fn is_doubted(backup: &Manifest, newest: Option<&Manifest>) -> bool {
+    backup.may_have_wrong_data() || newest.is_some_and(|newest| !backup.is_newer_than(newest))
 }
 
 /// The backup with the highest revision under either of these cluster IDs.

@@ -79,10 +79,10 @@ impl History {
         self.backups_of(Some(cluster)).map(|backup| backup.revision).max().unwrap_or_default()
     }
 
-    /// The backups with this cluster ID, except for those from before a rollback or a new bootstrap.
+    /// The backups with this cluster ID, except for doubted ones and those from before a rollback or a new bootstrap.
     pub(super) fn backups_of(&self, cluster: Option<Id>) -> impl Iterator<Item = &BackupRevision> {
-        self.backups
-            .iter()
-            .filter(move |backup| backup.cluster == cluster && backup.standing != BackupStanding::Earlier)
+        self.backups.iter().filter(move |backup| {
+            backup.cluster == cluster && matches!(backup.standing, BackupStanding::Current | BackupStanding::Other)
+        })
     }
 }

@@ -31,8 +31,8 @@ pub enum OtherLoss {
     OnEmptyHosts(Vec<String>),
     /// Part of the survivor's database was not read, and may be damaged.
     UnverifiedPages,
-    /// etcdops replays the WAL itself, unless this machine has a suitable etcd.
-    EstimatedReplay,
+    /// etcdops replays the WAL itself, because no etcd can. A lack of disk space may be the only reason.
+    EstimatedReplay(Option<ScratchShortage>),
     /// The WALs on these hosts cannot be read to their end, and a write may have been only in them.
     InUnreadableWals(Vec<String>),
     /// Pages that no host can read.
@@ -64,6 +64,10 @@ pub enum OtherLoss {
     NotLastCluster { found: Id, last: Id },
     /// Writes since a backup, which are not recorded anywhere.
     SinceBackup { age: String, gap: BackupGap },
+    /// Revisions of a backup that is not used for this reason, beyond those that any other source shows.
+    OnlyInBackup { name: String, revisions: u64, reason: &'static str },
+    /// The writes of this later backup, which has another history.
+    HistoryInBackup(String),
     /// Writes after the revision to which the operator goes back.
     AfterRevision(u64),
     /// Data of the v2 API, which snapshots do not contain.
@@ -72,7 +76,18 @@ pub enum OtherLoss {
     IncompleteBackup(String),
 }
 
+/// A host has too little disk space for a temporary etcd.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ScratchShortage {
+    pub host: String,
+    pub needed: u64,
+}
+
 impl OtherLoss {
+    pub fn is_estimated_replay(&self) -> bool {
+        matches!(self, Self::EstimatedReplay(_))
+    }
+
     pub fn is_history(&self) -> bool {
         matches!(
             self,
@@ -141,7 +156,14 @@ impl Loss {
 
     /// Whether it ends a history that may be the one that the operator wants.
     pub fn needs_choice(&self) -> bool {
-        self.other.iter().any(|other| matches!(other, OtherLoss::OtherHistory(_) | OtherLoss::StepBack(_)))
+        self.other.iter().any(|other| {
+            matches!(other, OtherLoss::OtherHistory(_) | OtherLoss::HistoryInBackup(_) | OtherLoss::StepBack(_))
+        })
+    }
+
+    /// Whether another backup is known to have some of the lost writes.
+    pub fn is_in_other_backup(&self) -> bool {
+        self.other.iter().any(|other| matches!(other, OtherLoss::OnlyInBackup { .. } | OtherLoss::HistoryInBackup(_)))
     }
 
     /// Whether the replaced data directories are known to have some of the lost writes.

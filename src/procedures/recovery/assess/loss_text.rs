@@ -2,9 +2,10 @@
 
 use std::fmt;
 
-use super::loss::{BackupGap, Loss, OtherLoss};
+use super::loss::{BackupGap, Loss, OtherLoss, ScratchShortage};
 use super::text::list;
 use crate::base::humanize::format_count;
+use crate::base::size::format_bytes;
 use crate::op::data_dir::MIN_BUMP;
 
 impl Loss {
@@ -57,6 +58,10 @@ impl Loss {
         format!("at least {}", format_count(self.revisions, "revision", "revisions"))
     }
 
+    fn names_uncounted_writes(&self) -> bool {
+        self.is_in_other_backup() || self.other.iter().any(OtherLoss::is_history)
+    }
+
     fn is_of_backup(&self) -> bool {
         self.other.iter().any(|other| matches!(other, OtherLoss::SinceBackup { .. } | OtherLoss::AfterRevision(_)))
     }
@@ -72,7 +77,7 @@ impl Loss {
             OtherLoss::InDamagedDataDir { host, entries } => {
                 format!("{} in the corrupt data on {host}", format_count(*entries, "log entry", "log entries"))
             }
-            OtherLoss::EstimatedReplay => "possibly writes that are only in the WAL".to_owned(),
+            OtherLoss::EstimatedReplay(_) => "possibly writes that are only in the WAL".to_owned(),
             OtherLoss::InUnreadableWals(hosts) => {
                 format!("any writes that were only in the WAL on {} (corrupt or missing)", list(hosts))
             }
@@ -109,7 +114,7 @@ impl Loss {
                     format!("all writes since the cluster restarted empty or was rolled back (the backup is {age} old)")
                 }
                 BackupGap::Unknown => format!("writes since the backup taken {age} ago"),
-                BackupGap::Counted if self.revisions == 0 && self.other.iter().any(OtherLoss::is_history) => {
+                BackupGap::Counted if self.revisions == 0 && self.names_uncounted_writes() => {
                     format!("writes since the backup taken {age} ago")
                 }
                 BackupGap::Counted if self.revisions == 0 => {
@@ -120,6 +125,13 @@ impl Loss {
                 }
                 BackupGap::Counted => format!("{} since the backup taken {age} ago", self.lost_revisions()),
             },
+            OtherLoss::OnlyInBackup { name, revisions, reason } if *revisions >= MIN_BUMP => {
+                format!("the later writes in backup {name} ({reason})")
+            }
+            OtherLoss::OnlyInBackup { name, revisions, reason } => {
+                format!("{} that only backup {name} has ({reason})", format_count(*revisions, "revision", "revisions"))
+            }
+            OtherLoss::HistoryInBackup(name) => format!("the writes of another history in backup {name}"),
             OtherLoss::AfterRevision(revision) if (1..MIN_BUMP).contains(&self.revisions) => {
                 format!("all writes after revision {revision} ({})", self.lost_revisions())
             }
@@ -136,7 +148,12 @@ impl OtherLoss {
             Self::OnEmptyHosts(hosts) => {
                 Some(format!("No data was found on {}. Check for unmounted disks.", list(hosts)))
             }
-            Self::EstimatedReplay => Some(
+            Self::EstimatedReplay(Some(ScratchShortage { host, needed })) => Some(format!(
+                "An exact replay of the WAL needs {} of disk space on {host}, in /var/tmp or in the data directory. \
+                 Otherwise etcdops estimates the result, and key history is not kept.",
+                format_bytes(*needed)
+            )),
+            Self::EstimatedReplay(None) => Some(
                 "An exact replay of the WAL needs an etcd binary of the cluster's version, on a host or on this \
                  machine. Otherwise etcdops estimates the result, and key history is not kept."
                     .to_owned(),

@@ -22,7 +22,7 @@ mod tests;
 pub mod text;
 mod unrelated;
 
-pub use self::backups::{BackupCandidate, BackupRevision, BackupStanding};
+pub use self::backups::{BackupCandidate, BackupRevision, BackupStanding, LaterWrites};
 pub use self::data_dirs::{Absent, ClusterDataDirs, DataDirs, Unfit, Unread};
 pub use self::history::History;
 pub use self::host_fault::{Basis, HostFault, TestedLink};
@@ -42,6 +42,7 @@ pub const FULL_RECOVERY: &str = "recover-full";
 
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::{Id, Member};
+use crate::cluster::version::Version;
 use crate::op::data_dir::DataDirState;
 use crate::op::{self, CallError, Observations, Query, QueryResult};
 
@@ -57,6 +58,8 @@ pub struct Assessment<'a> {
     last_with_keys: Option<Id>,
     /// The cluster with the newest data, if some data was moved aside and its order is certain.
     newest_cluster: Option<Id>,
+    /// The version of the etcd binary on this machine, if a replay may need it.
+    local_etcd: Option<Version>,
 }
 
 impl<'a> Assessment<'a> {
@@ -76,8 +79,15 @@ impl<'a> Assessment<'a> {
         // Ties go to the first host, so the order in which a caller lists them must not matter.
         hosts.sort_by_key(|(name, _)| cluster.hosts.iter().position(|host| host.name == *name));
 
-        let mut assessment =
-            Self { cluster, hosts, history, superseded: Vec::new(), last_with_keys: None, newest_cluster: None };
+        let mut assessment = Self {
+            cluster,
+            hosts,
+            history,
+            superseded: Vec::new(),
+            last_with_keys: None,
+            newest_cluster: None,
+            local_etcd: None,
+        };
         let found = assessment.data_dirs();
         let last_cluster = assessment.history.last_cluster;
         let last_with_keys = found.last_with_keys(last_cluster);

@@ -1,8 +1,9 @@
 //! Chooses the database onto which a WAL is replayed. The backup store compares their writes before it does so.
 
 use super::Assessment;
+use super::loss::{OtherLoss, ScratchShortage};
 use crate::cluster::version::Version;
-use crate::op::data_dir::DataDirState;
+use crate::op::data_dir::{DataDirState, replay_space};
 
 /// The database from which a restore of one host's data starts.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -110,6 +111,36 @@ impl Assessment<'_> {
 
         hosts.sort_by_key(|(_, other)| other.member != data_dir.member);
         hosts.into_iter().map(|(host, _)| host.to_owned()).collect()
+    }
+
+    /// Why no etcd can apply the WAL of this data directory, if none can.
+    pub(super) fn find_replay_obstacle(&self, data_dir: &DataDirState) -> Option<OtherLoss> {
+        let versions = self.local_etcd.zip(data_dir.version);
+        if versions.is_some_and(|(local, own)| local.series() == own.series()) {
+            return None;
+        }
+
+        let needed = replay_space(data_dir.db_size.saturating_add(data_dir.wal_size));
+        let hosts = self.list_etcd_hosts(data_dir);
+        let has_space = |host: &String| self.data_dirs().on(host).is_some_and(|found| found.scratch_space >= needed);
+        if hosts.iter().any(has_space) {
+            return None;
+        }
+        Some(OtherLoss::EstimatedReplay(hosts.into_iter().next().map(|host| ScratchShortage { host, needed })))
+    }
+
+    /// Whether a WAL may have to be replayed, and no host can do that.
+    pub fn may_need_local_etcd(&self) -> bool {
+        self.data_dirs().states().any(|data_dir| {
+            let has_wal_to_replay = data_dir.unapplied > 0 || data_dir.wal_span.is_some();
+            has_wal_to_replay && self.find_replay_obstacle(data_dir).is_some()
+        })
+    }
+
+    /// Adds the version of the etcd binary on this machine.
+    #[must_use]
+    pub fn with_local_etcd(self, local_etcd: Option<Version>) -> Self {
+        Self { local_etcd, ..self }
     }
 
     /// The intact databases that nothing shows to be of another history.

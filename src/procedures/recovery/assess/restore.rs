@@ -1,6 +1,6 @@
 //! Restores of all members: from a backup, from the database of one data directory, or from damaged data.
 
-use super::backups::{BackupRevision, BackupStanding};
+use super::backups::{BackupRevision, BackupStanding, LaterWrites};
 use super::loss::{BackupGap, Loss, OtherLoss};
 use super::{Assessment, Restorable, to_strings};
 use crate::etcd_files::manifest::Rewound;
@@ -41,12 +41,19 @@ pub struct RestoredBackup {
     pub drops_v2_data: bool,
     /// How it falls short of a complete backup.
     pub gaps: Vec<String>,
+    pub later: LaterWrites,
 }
 
 impl Assessment<'_> {
     /// What is lost if all members are restored from this backup.
     pub fn backup_loss(&self, backup: RestoredBackup) -> Loss {
-        let lost = self.revisions_lost_by(backup.revision);
+        let own_revision = backup.revision.revision;
+        let mut lost = self.revisions_lost_by(backup.revision);
+        if backup.later.in_deltas > lost.highest {
+            let highest = backup.later.in_deltas;
+            lost = RevisionsLost { count: highest - own_revision, highest, gap: BackupGap::Counted };
+        }
+
         let (revisions, writes) = match backup.rewound {
             Some(Rewound { revision, source_revision }) => {
                 (lost.count.max(source_revision.saturating_sub(revision)), OtherLoss::AfterRevision(revision))
@@ -55,6 +62,12 @@ impl Assessment<'_> {
         };
 
         let mut other = vec![writes];
+        other.extend(backup.later.diverging.map(OtherLoss::HistoryInBackup));
+        // `lost` counts only the revisions that the cluster is known to have reached.
+        if let Some(further) = backup.later.further.filter(|further| further.revision > lost.highest) {
+            let revisions = further.revision - lost.highest;
+            other.push(OtherLoss::OnlyInBackup { name: further.name, revisions, reason: further.reason });
+        }
         if let Some(data) = &backup.data {
             // `lost` already counts the later revisions of these data directories.
             let is_counted =
@@ -194,8 +207,8 @@ impl Assessment<'_> {
         let mut other = self.lost_with_other_voters(kept);
         other.extend(self.lost_histories(kept, |_, _| true));
         other.extend(self.lost_in_unreadable_wals(kept));
-        if replays_wal && self.list_etcd_hosts(kept).is_empty() {
-            other.push(OtherLoss::EstimatedReplay);
+        if replays_wal {
+            other.extend(self.find_replay_obstacle(kept));
         }
 
         Loss { revisions, entries, other }

@@ -9,11 +9,13 @@ use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::Member;
 use crate::cluster::member_lookup::restored_hosts;
 use crate::cluster::observed::LastKnownState;
-use crate::etcd_files::BackupList;
+use crate::etcd_files::{BackupList, Lineage};
 use crate::observe::lookups::sample_backup;
 use crate::op::{DataDirState, Fault};
 use crate::procedures::recovery::assess::text::{dead_flags, list};
-use crate::procedures::recovery::assess::{Assessment, BackupCandidate, BackupRevision, DataDirs, RestoredBackup};
+use crate::procedures::recovery::assess::{
+    Assessment, BackupCandidate, BackupRevision, BackupStanding, DataDirs, LaterWrites, RestoredBackup,
+};
 use crate::procedures::recovery::checks::strangers::UnmanagedVoters;
 use crate::procedures::recovery::method::Method;
 use crate::procedures::recovery::source::RestoreSource;
@@ -31,6 +33,9 @@ pub struct BackupFound {
     pub v2: bool,
     /// Why it may be another cluster's.
     pub doubt: Option<String>,
+    /// Why only the operator can choose it.
+    pub passed_over: Option<&'static str>,
+    pub later: LaterWrites,
     /// A warning, if it has far fewer keys than the backup before it.
     pub fell: Option<String>,
     /// What is missing compared with the data directory from which it was extracted.
@@ -44,6 +49,8 @@ pub struct BackupFound {
 impl BackupFound {
     /// The backups to choose from: see [`BackupCandidate::all`].
     pub fn of(backup_list: &BackupList, cluster: &ClusterConfig, known: &LastKnownState, now: Timestamp) -> Vec<Self> {
+        let lineage = Lineage::of(backup_list, cluster, known);
+
         let mut found = Vec::new();
         for candidate in BackupCandidate::all(backup_list, cluster, known, now) {
             let backup = candidate.kept;
@@ -55,6 +62,8 @@ impl BackupFound {
                 revision,
                 v2: backup.manifest.is_v2_backup(),
                 doubt: candidate.doubt,
+                passed_over: candidate.passed_over,
+                later: LaterWrites::of(&backup.manifest, backup_list, &lineage, now),
                 fell: backup_list.key_loss_warning(backup),
                 lacks: backup.manifest.lacks(),
                 members: backup.manifest.content.members.clone(),
@@ -81,7 +90,8 @@ impl BackupFound {
     /// The option that restores this backup without these hosts.
     fn choice(&self, dead: &[String]) -> Choice {
         let kind = if self.v2 { "v2 backup" } else { "backup" };
-        let label = format!("Restore the {kind} from {}", self.taken.strftime("%b %d %H:%M UTC"));
+        let skipped = if self.passed_over.is_some() { "skipped " } else { "" };
+        let label = format!("Restore the {skipped}{kind} from {}", self.taken.strftime("%b %d %H:%M UTC"));
 
         let mut what = format!("Restore backup {} from {}", self.name, self.taken.strftime("%Y-%m-%d %H:%M UTC"));
         if self.v2 {
@@ -92,12 +102,13 @@ impl BackupFound {
         }
 
         let command = format!("etcdops recover --from-backup {}{}", quote(&self.name), dead_flags(dead));
-        Choice {
+        let choice = Choice {
             dead: dead.to_vec(),
             v2: self.v2,
             what,
             ..Choice::new(Method::Backup(RestoreSource::Named(self.name.clone())), label, command)
-        }
+        };
+        choice.with_detail(self.passed_over.map(|reason| format!("By default, {} is skipped ({reason}).", self.name)))
     }
 }
 
@@ -126,13 +137,15 @@ impl<'a> Planner<'a> {
             }
 
             let is_own = situation.includes(&backup.data);
-            choice.can_complete = !backup.v2 && backup.doubt.is_none() && (is_own || !is_serving);
+            let is_default = backup.doubt.is_none() && backup.passed_over.is_none();
+            choice.can_complete = !backup.v2 && is_default && (is_own || !is_serving);
 
             // The revisions of another cluster cannot be compared with those of the data directories.
             let is_incomparable = has_data && !is_own;
             // A timer may have backed up a cluster that had restarted empty.
             let is_suspiciously_empty = !backup.has_keys() && some_backup_has_keys;
-            choice.is_last_resort = is_incomparable || is_suspiciously_empty;
+            let is_doubted = backup.revision.standing == BackupStanding::Doubted;
+            choice.is_last_resort = is_incomparable || is_suspiciously_empty || is_doubted;
 
             choices.push(choice);
         }
@@ -178,6 +191,7 @@ impl Findings {
                 empty_hosts: unmanaged.empty_hosts.clone(),
                 drops_v2_data,
                 gaps: backup.fell.iter().chain(&backup.lacks).cloned().collect(),
+                later: backup.later.clone(),
             });
             if drops_v2_data {
                 choice.accept.push("v2_data".to_owned());

@@ -11,13 +11,15 @@ use crate::cluster::host::{ClusterConfig, ServiceKind};
 use crate::cluster::member::{Id, Member};
 use crate::cluster::observed::{LastKnownState, MemberHealth, Observed};
 use crate::cluster::runs::placement::Placement;
+use crate::cluster::version::Version;
 use crate::host::misplaced::{Homes, Misplaced, Wrong};
 use crate::host::service::ServiceState;
 use crate::observe::lookups::sample_data_dirs;
 use crate::observe::record::LastKnown;
 use crate::observe::{Depth, Evidence, HASH_FILE_TIMEOUT, READ_DATA_DIR_TIMEOUT, observe_with_evidence};
+use crate::op::backup_store::LocalTool;
 use crate::op::data_dir::DataDirState;
-use crate::op::{self, CallError};
+use crate::op::{self, BackupStoreOp, Call, CallError, CallTarget, NoProgress, extract_response};
 use crate::procedures::recovery::assess::{Assessment, Footprint, History, LossLimit, UpTo};
 use crate::step::explain::is_hung;
 use crate::transport::{Transport, query_host};
@@ -53,6 +55,8 @@ pub struct Findings {
     pub has_unfinished_recovery: bool,
     /// Hosts whose member belongs to another service. Their `data_dirs` are not the member's.
     pub wrong_services: Vec<Misplaced>,
+    /// The version of the etcd binary on this machine, if a replay may need it.
+    pub local_etcd: Option<Version>,
     /// From the recorded runs.
     pub placement: Placement,
 }
@@ -108,7 +112,17 @@ async fn survey(cluster: &ClusterConfig, dead: &[String], transport: &dyn Transp
 
     let read = found.data_dirs.iter_mut().filter_map(|(host, data_dir)| Some((host.as_str(), data_dir.as_mut().ok()?)));
     sample_data_dirs(&mut read.collect::<Vec<_>>(), transport).await;
+
+    if found.assess(cluster, History::default()).may_need_local_etcd() {
+        found.local_etcd = find_local_etcd(transport, timeout).await;
+    }
     found
+}
+
+async fn find_local_etcd(transport: &dyn Transport, timeout: Span) -> Option<Version> {
+    let call = Call { to: CallTarget::BackupStore(BackupStoreOp::Tool { name: "etcd".to_owned() }), timeout };
+    let found = extract_response::<Option<LocalTool>>(transport.perform(&call, &NoProgress).await);
+    Some(found.ok()??.version)
 }
 
 async fn read_host(host: &str, transport: &dyn Transport, timeout: Span) -> HostReport {
@@ -243,6 +257,7 @@ impl Findings {
             self.data_dirs.iter().map(|(host, data_dir)| (host.as_str(), data_dir.as_ref())),
             history,
         )
+        .with_local_etcd(self.local_etcd)
     }
 
     pub(super) fn history(&self, backups: &[BackupFound], record: Option<&LastKnown>) -> History {

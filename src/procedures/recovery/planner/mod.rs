@@ -183,7 +183,7 @@ impl<'a> Planner<'a> {
     fn assess_with(self, history: History, is_wanted: impl Fn(&String) -> bool) -> Assessment<'a> {
         let data_dirs = self.findings.data_dirs.iter().filter(|(host, _)| is_wanted(host));
         let data_dirs = data_dirs.map(|(host, data_dir)| (host.as_str(), data_dir.as_ref()));
-        Assessment::new(self.cluster, data_dirs, history)
+        Assessment::new(self.cluster, data_dirs, history).with_local_etcd(self.findings.local_etcd)
     }
 
     /// Abandons a faulty host automatically only if the other hosts can provide all voters. Otherwise the host stays a

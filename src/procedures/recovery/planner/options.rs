@@ -84,7 +84,8 @@ impl Planner<'_> {
         let declares_host_dead = choice.dead.iter().any(|host| !self.goal.dead.contains(host));
         let abandons_host = choice.without.iter().any(|host| !self.goal.without.contains(host));
         let picks_cluster = matches!(choice.method, Method::PutBack { of_cluster: Some(_), .. });
-        declares_host_dead || abandons_host || picks_cluster || choice.loss.needs_choice()
+        let is_passed_over = self.find_backup(&choice.method).is_some_and(|backup| backup.passed_over.is_some());
+        declares_host_dead || abandons_host || picks_cluster || is_passed_over || choice.loss.needs_choice()
     }
 
     /// The options that use the data directories of a cluster without quorum.

@@ -3,6 +3,7 @@
 mod backups;
 mod data_dirs;
 mod kubeadm;
+mod random_stores;
 mod ranking;
 mod sequences;
 
@@ -91,6 +92,8 @@ fn backup(revision: u64) -> BackupFound {
         revision: BackupRevision { cluster: None, revision, standing: BackupStanding::Current, base: None },
         v2: false,
         doubt: None,
+        passed_over: None,
+        later: crate::procedures::recovery::assess::LaterWrites::default(),
         fell: None,
         lacks: None,
         members: Vec::new(),

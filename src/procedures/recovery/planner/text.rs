@@ -260,7 +260,9 @@ impl Impasse {
                     goal.without_hosts(hosts.iter().skip(1)).command()
                 ),
             ),
-            Self::NoData => Explanation::new("no data directory is usable, and there is no verified backup", MENU_HINT),
+            Self::NoData => {
+                Explanation::new("no data directory is usable, and no backup is used by default", MENU_HINT)
+            }
             Self::NoHost => {
                 Explanation::new("no reachable host has etcd and enough disk space", "etcdops config check")
             }

@@ -12,7 +12,7 @@ use crate::etcd_files::{BackupList, Lineage};
 use crate::observe::READ_DATA_DIR_TIMEOUT;
 use crate::op;
 use crate::op::host::upgrade_backups::UpgradeBackup;
-use crate::procedures::recovery::assess::{BackupRevision, BackupStanding, History};
+use crate::procedures::recovery::assess::{BackupRevision, BackupStanding, History, LaterWrites};
 use crate::procedures::recovery::method::Method;
 use crate::procedures::recovery::source::RestoreSource;
 use crate::transport::{Transport, query_host};
@@ -45,6 +45,8 @@ impl HostUpgradeBackup {
             },
             v2: false,
             doubt,
+            passed_over: None,
+            later: LaterWrites::default(),
             fell: None,
             lacks: None,
             members: data_dir.members.clone(),

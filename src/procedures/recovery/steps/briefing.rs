@@ -91,8 +91,13 @@ impl<'a> Briefing<'a> {
         output
     }
 
-    /// The warnings for a backup that replaces all data.
-    pub(super) fn warn_of_replaced_data(&mut self, backup: &StoredBackup, known: &LastKnownState) {
+    /// The warnings for a backup that replaces all data. `copy_of`: the host from whose data it was just made.
+    pub(super) fn warn_of_replaced_data(
+        &mut self,
+        backup: &StoredBackup,
+        known: &LastKnownState,
+        copy_of: Option<&str>,
+    ) {
         let cluster = self.context.cluster;
         if let Some(store) = self.remains.backup_store {
             let lineage = Lineage::of(store, cluster, known);
@@ -107,17 +112,21 @@ impl<'a> Briefing<'a> {
             self.warn(format!("{} has quorum and is serving. All its data is replaced.", cluster.name));
         }
 
-        self.warn_of_authentication(backup, known);
+        self.warn_of_authentication(backup, known, copy_of);
     }
 
     /// Says how the restore changes who can access the cluster.
-    fn warn_of_authentication(&mut self, backup: &StoredBackup, known: &LastKnownState) {
+    fn warn_of_authentication(&mut self, backup: &StoredBackup, known: &LastKnownState, copy_of: Option<&str>) {
         let cluster = self.context.cluster;
         if backup.manifest.has_auth_disabled() {
             self.warn("Authentication is disabled. The cluster accepts any client until you enable it again.");
         } else if backup.manifest.content.auth {
             let login = cluster.auth.user.as_ref().map_or("without a user".to_owned(), |user| format!("as {user}"));
-            self.warn(format!("Users and passwords revert to those in the backup. etcdops connects {login}."));
+            let users = match copy_of {
+                Some(host) => format!("The users and passwords of {host} are kept"),
+                None => "Users and passwords revert to those in the backup".to_owned(),
+            };
+            self.warn(format!("{users}. etcdops connects {login}."));
         } else if let Some(evidence) = self.find_authentication(backup, known) {
             self.warn(format!(
                 "Authentication is disabled in the backup, but {evidence}. After the restore, any client that can \
@@ -137,7 +146,8 @@ impl<'a> Briefing<'a> {
         let revision = content.store_revision();
         let is_abandoned = known.accepted.is_some_and(|state| state.abandons(source.cluster_id, *taken, revision));
 
-        if chosen.is_original() && furthest.manifest.goes_beyond(chosen) && !is_abandoned {
+        let is_in_loss = self.loss.is_in_other_backup();
+        if chosen.is_original() && furthest.manifest.goes_beyond(chosen) && !is_abandoned && !is_in_loss {
             let own = chosen.content.store_revision();
             self.warn(format!("Backup {name} is dated earlier, but has a higher revision ({revision}, not {own})."));
         }

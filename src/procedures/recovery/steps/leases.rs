@@ -9,6 +9,7 @@ use crate::base::humanize::{format_count, format_thousands};
 use crate::base::printable::escape_line;
 use crate::etcd_files::StoredBackup;
 use crate::etcd_files::leased::{KeyList, Leased, Lock};
+use crate::etcd_files::off_site::is_url;
 use crate::etcd_files::revocation::Revocation;
 use crate::op::Observations;
 use crate::step::{NotDone, Output};
@@ -54,6 +55,10 @@ pub(super) fn read_from_backup(
     // The check adds the summary that an older manifest lacks, but only for a backup that has a snapshot's form.
     if !must_read && !may_have_leased_keys(checked) {
         return Ok(Leased::default());
+    }
+    // `--plan` does not fetch an off-site copy.
+    if is_url(&checked.path) {
+        return Ok(Leased { unread: true, ..Leased::default() });
     }
     Ok(observations.leased_keys(checked)?.clone())
 }

@@ -302,10 +302,10 @@ impl Restoration<'_> {
 
         // Once the backup exists, its manifest says whether the replay was estimated.
         if !self.backup.is_forecast {
-            loss.other.retain(|other| *other != OtherLoss::EstimatedReplay);
+            loss.other.retain(|other| !other.is_estimated_replay());
         }
         if manifest.has_estimated_writes() {
-            loss.other.push(OtherLoss::EstimatedReplay);
+            loss.other.push(OtherLoss::EstimatedReplay(None));
         }
 
         for other in of_backup.other {
@@ -335,7 +335,7 @@ impl Restoration<'_> {
     }
 
     fn add_warnings(&self, briefing: &mut Briefing<'_>) {
-        briefing.warn_of_replaced_data(self.backup, &self.wanted.known);
+        briefing.warn_of_replaced_data(self.backup, &self.wanted.known, self.wanted.copy_of.as_deref());
 
         // `--from-copy` applies the WAL, and its loss counts what remains.
         if self.revisions.in_logs > 0 && self.wanted.copy_of.is_none() {

@@ -82,7 +82,7 @@ impl Action for RecoveryFromV2Backup {
 
         let loss = remains.backup_loss(context, &self.known, backup);
         let mut briefing = Briefing::new(context, &remains, &loss);
-        briefing.warn_of_replaced_data(backup, &self.known);
+        briefing.warn_of_replaced_data(backup, &self.known, None);
         let dead_have_quorum = recovery_dead::have_quorum(context, &self.known, Some(backup), remains.data_dirs());
         briefing.warn_of_unfenced_hosts(dead_have_quorum, &[]);
 

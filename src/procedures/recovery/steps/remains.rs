@@ -5,11 +5,11 @@ use crate::cluster::host::{Host, ServiceKind};
 use crate::cluster::model::Model;
 use crate::cluster::observed::LastKnownState;
 use crate::etcd_files::key_sample::KeySample;
-use crate::etcd_files::{BackupList, StoredBackup};
+use crate::etcd_files::{BackupList, Lineage, StoredBackup};
 use crate::host::service::ServiceState;
 use crate::op::{BackupStoreOp, DataDirState, Observations, Query, QueryResult};
 use crate::procedures::recovery::assess::{
-    Assessment, BackupCandidate, BackupRevision, History, Loss, OtherLoss, RestoredBackup, read_data_dir,
+    Assessment, BackupCandidate, BackupRevision, History, LaterWrites, Loss, OtherLoss, RestoredBackup, read_data_dir,
 };
 use crate::procedures::recovery::checks::strangers::UnmanagedVoters;
 use crate::step::api_server::ApiServer;
@@ -97,8 +97,15 @@ impl<'a> Remains<'a> {
 
     pub(super) fn assess(&self, context: &StepContext<'a>, known: &LastKnownState) -> Assessment<'a> {
         let data_dirs = self.hosts.iter().map(|host| (host.name, host.data_dir));
-        Assessment::new(context.cluster, data_dirs, history(context, known, self.backup_store))
-            .with_lookups(self.observations)
+        let assessment = Assessment::new(context.cluster, data_dirs, history(context, known, self.backup_store))
+            .with_lookups(self.observations);
+        if !assessment.may_need_local_etcd() {
+            return assessment;
+        }
+
+        // After a failed query, the plan announces an estimate.
+        let local_etcd = self.observations.tool("etcd").ok().flatten();
+        assessment.with_local_etcd(local_etcd.map(|etcd| etcd.version))
     }
 
     /// How far a backup goes, and how it relates to the cluster.
@@ -139,6 +146,13 @@ impl<'a> Remains<'a> {
             Some(store) if !backup.is_forecast => store.key_loss_warning(backup),
             _ => None,
         };
+        let later = match self.backup_store {
+            Some(store) if !backup.is_forecast => {
+                let lineage = Lineage::of(store, context.cluster, known);
+                LaterWrites::of(manifest, store, &lineage, context.run.reference_time())
+            }
+            _ => LaterWrites::default(),
+        };
         let is_comparable = !backup.is_forecast && manifest.rewound().is_none();
         let data = if is_comparable { Some(self.data_of(backup)) } else { None };
 
@@ -150,9 +164,10 @@ impl<'a> Remains<'a> {
             empty_hosts: voters.empty_hosts,
             drops_v2_data: has_v2_data && !manifest.is_v2_backup(),
             gaps: fewer_keys.into_iter().chain(manifest.lacks()).collect(),
+            later,
         });
         if manifest.has_estimated_writes() {
-            loss.other.push(OtherLoss::EstimatedReplay);
+            loss.other.push(OtherLoss::EstimatedReplay(None));
         }
         loss
     }

@@ -29,6 +29,9 @@ pub(in crate::transport::host) struct Listing {
     pub(super) exit_message: Option<String>,
     /// A second log in the data directory, besides the one that the unit names.
     pub(super) other_log: Option<String>,
+    /// The service starts an etcd executable, directly or through a script.
+    pub(super) has_executable: bool,
+    pub(super) scratch_space: u64,
 }
 
 impl Listing {
@@ -41,6 +44,8 @@ impl Listing {
             ended: frame.number("ended"),
             exit_message: frame.non_empty_text("why_ended"),
             other_log: frame.non_empty_text("other_log"),
+            has_executable: frame.non_empty_text("executable").is_some(),
+            scratch_space: frame.number("temporary_space").max(frame.number("data_space")).unwrap_or_default(),
             newest_snap: frame.all_bytes("newest_snap").first().cloned(),
             ..Self::default()
         };

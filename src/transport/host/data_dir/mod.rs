@@ -72,7 +72,11 @@ impl HostCall<'_> {
 
         let log = service.storage.wal_dir.clone().unwrap_or_else(|| format!("{data}/member/wal"));
         let member = format!("{data}/member");
-        let listing = self.list_files(&member, &log).await?;
+        let etcd = service.software.installed.keys().find(|path| path.ends_with("/etcd"));
+        let listing = self.list_files_with_binary(&member, &log, etcd.map(String::as_str)).await?;
+        data_dir.has_etcd_binary = listing.has_executable;
+        data_dir.scratch_space = listing.scratch_space;
+        data_dir.wal_size = listing.segments.values().sum();
         if listing.is_nothing() || self.is_left_by_failed_start(&member, &listing).await? {
             data_dir.has_data = false;
         }
@@ -194,9 +198,14 @@ impl HostCall<'_> {
     }
 
     async fn list_files(&self, member: &str, log: &str) -> Result<Listing, CallError> {
-        let functions = [manager(&self.state.host).script(), read_data_dir::FUNCTIONS];
+        self.list_files_with_binary(member, log, None).await
+    }
+
+    /// Also finds out whether `etcd` can run on temporary data.
+    async fn list_files_with_binary(&self, member: &str, log: &str, etcd: Option<&str>) -> Result<Listing, CallError> {
+        let functions = [manager(&self.state.host).script(), read_data_dir::FUNCTIONS, read_data_dir::TEMPORARY_ETCD];
         let list = Script::new(&functions, "op_list").with("member", member).with("log", log);
-        Ok(Listing::read(&self.run_query(&list).await?))
+        Ok(Listing::read(&self.run_query(&list.with_optional("etcd", etcd)).await?))
     }
 
     /// Returns the newest readable raft snapshot, and a note for each newer unreadable one. Those do not count as
@@ -236,7 +245,6 @@ fn initial_state(service: &ServiceState) -> DataDirState {
         has_unit: service.unit.exists,
         fenced: service.changes.fenced,
         version: service.software.version,
-        has_etcd_binary: service.software.installed.keys().any(|path| path.ends_with("/etcd")),
         ..DataDirState::default()
     }
 }

@@ -84,5 +84,5 @@ async fn the_other_certificates_of_etcds_ca_are_found_in_kubeadms_layout() {
         clients,
         [("apiserver-etcd-client.crt", false), ("healthcheck-client.crt", false), ("with-key.pem", true)]
     );
-    assert!(found.files.iter().all(|file| !file.pem.contains("KEY")));
+    assert!(found.files.iter().all(|file| !file.pem.contains("PRIVATE KEY")));
 }

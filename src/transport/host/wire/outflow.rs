@@ -27,6 +27,12 @@ impl Outflow {
         start: usize,
         to: &mpsc::Sender<Portion>,
     ) -> Result<(), ExchangeError> {
+        if matches!(self, Self::BeforeHeader) {
+            // A script may write empty lines to find out whether the connection is still open.
+            let empty_lines = output[start..].iter().take_while(|byte| **byte == b'\n').count();
+            output.drain(start..start + empty_lines);
+        }
+
         if matches!(self, Self::BeforeHeader)
             && let Some(end) = output[start..].iter().take(MAX_HEADER_BYTES).position(|byte| *byte == b'\n')
         {

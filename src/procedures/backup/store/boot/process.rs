@@ -13,7 +13,7 @@ use crate::base::directory;
 use crate::etcd_files::source::FileSource;
 use crate::etcd_files::{Form, StoredBackup, archive};
 use crate::procedures::backup::store::extract::part;
-use crate::procedures::backup::store::local_etcd::{LocalEtcd, isolation_flags, last_line, read_log};
+use crate::procedures::backup::store::local_etcd::{LocalEtcd, isolation_settings, last_line, read_log};
 use crate::transport::process;
 
 /// The time limits for the restore, and for etcd until it serves.
@@ -92,21 +92,23 @@ pub(super) struct BootedEtcd<'a> {
 
 impl<'a> BootedEtcd<'a> {
     pub(super) fn from(dir: &'a Path, tools: &'a Tools) -> Result<Self, BootFailure> {
-        let mut flags = isolation_flags();
+        let mut settings = isolation_settings();
         // The other members are not here, so it starts as a cluster of one.
         if matches!(tools.restore, RestoreMethod::Unpack(_)) {
-            flags.push("--force-new-cluster".to_owned());
+            settings["force-new-cluster"] = true.into();
         }
         if tools.v2_data {
-            flags.push("--enable-v2".to_owned());
+            settings["enable-v2"] = true.into();
         }
-        let process = LocalEtcd::start(&tools.etcd, dir, &flags)
+        let process = LocalEtcd::start(&tools.etcd, dir, &settings)
             .map_err(|error| BootFailure::failed(format!("etcd cannot be started: {error}")))?;
         Ok(Self { process, dir, tools })
     }
 
     /// Waits until etcd is the leader and serves its data.
     pub(super) async fn serves(&mut self) -> Result<ServedContent, BootFailure> {
+        self.process.confirm_data_dir(self.dir).await.map_err(|error| BootFailure::failed(error.to_string()))?;
+
         let asked = async {
             loop {
                 if let Ok(Some(status)) = self.process.child.try_wait() {

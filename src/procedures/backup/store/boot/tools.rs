@@ -8,6 +8,7 @@ use crate::cluster::version::ALLOW_ARM64;
 use crate::cluster::version::Version;
 use crate::etcd_files::data_dir::V2_DIR;
 use crate::etcd_files::{Form, StoredBackup};
+use crate::procedures::backup::store::check_executable;
 use crate::transport::process;
 
 /// Older versions are not known to run with sockets alone.
@@ -46,7 +47,7 @@ impl Tools {
 /// Finds the binaries for this backup, preferring those in `dir`. The error explains why it cannot be booted.
 pub(super) async fn find(backup: &StoredBackup, dir: Option<&Path>) -> Result<Tools, String> {
     let manifest = &backup.manifest;
-    let etcd = find_binary("etcd", dir).ok_or("no etcd here")?;
+    let etcd = find_etcd(dir)?.display().to_string();
     let version = version_of(&[&etcd, "--version"]).await.ok_or("no etcd here")?;
     if version < OLDEST {
         return Err(format!("etcd {version} here is too old to be shut off from others"));
@@ -94,6 +95,24 @@ async fn restorer(dir: Option<&Path>) -> Result<String, String> {
     }
 }
 
+/// The etcd executable in `dir`, or else on `$PATH`.
+pub(in crate::procedures::backup::store) fn find_etcd(dir: Option<&Path>) -> Result<PathBuf, String> {
+    let mut reason = "no etcd here".to_owned();
+    for path in list_etcd_files(dir) {
+        match check_executable(&path) {
+            Ok(()) => return Ok(path),
+            Err(refusal) => reason = refusal,
+        }
+    }
+    Err(reason)
+}
+
+/// The files named etcd in `dir` and on `$PATH`. Some may be scripts.
+pub(in crate::procedures::backup::store) fn list_etcd_files(dir: Option<&Path>) -> Vec<PathBuf> {
+    let in_dir = dir.and_then(|dir| place("etcd", Some(dir)));
+    in_dir.into_iter().chain(list_on_path("etcd")).collect()
+}
+
 /// The path of a binary in `dir`, or else on `$PATH`.
 fn find_binary(name: &str, dir: Option<&Path>) -> Option<String> {
     let found = dir.and_then(|dir| place(name, Some(dir))).or_else(|| place(name, None));
@@ -112,7 +131,11 @@ pub(crate) fn place(name: &str, dir: Option<&Path>) -> Option<PathBuf> {
         // Binaries are also started in other directories.
         return std::path::absolute(dir.join(name)).ok().filter(|path| path.is_file());
     }
-    let dirs = env::var_os("PATH")?;
-    let mut places = env::split_paths(&dirs).map(|dir| dir.join(name));
-    places.find(|path| path.is_absolute() && path.is_file())
+    list_on_path(name).into_iter().next()
+}
+
+fn list_on_path(name: &str) -> Vec<PathBuf> {
+    let dirs = env::var_os("PATH").unwrap_or_default();
+    let places = env::split_paths(&dirs).map(|dir| dir.join(name));
+    places.filter(|path| path.is_absolute() && path.is_file()).collect()
 }

@@ -1,26 +1,56 @@
+use std::io::Seek;
+
 use super::*;
 use crate::op::NoProgress;
 
-fn choose(names: &[&str]) -> Result<BackupInArchive, String> {
-    let names: Vec<(String, u64)> = names.iter().map(|name| ((*name).to_owned(), 1)).collect();
-    super::choose(&names)
+/// Unpacks a file with this content, as if the disk had this much space.
+fn unpack(content: &File, max_size: u64) -> Result<Unpacked, String> {
+    let (dir, add) = (tempfile::tempdir().unwrap(), Add::default());
+    let unpacker = Unpacker::new(&add, dir.path().to_owned(), SPARE + max_size, Err(String::new()), &NoProgress);
+    let found = unpacker.unpack(Unpacked::of(content.try_clone().unwrap(), None), DEEPEST);
+    assert_eq!(std::fs::read_dir(dir.path()).unwrap().count(), 0, "nothing stays");
+    found
+}
+
+fn pack(files: &[(&str, &[u8])]) -> File {
+    let mut archive = tar::Builder::new(tempfile::tempfile().unwrap());
+    for (name, content) in files {
+        let mut header = tar::Header::new_gnu();
+        header.set_size(content.len() as u64);
+        archive.append_data(&mut header, name, *content).unwrap();
+    }
+    archive.into_inner().unwrap()
+}
+
+fn find(files: &[(&str, &[u8])]) -> Vec<String> {
+    let file = pack(files);
+    let entries = archive::files(&FileSource::new(file.try_clone().unwrap()).unwrap()).unwrap();
+    list_candidates(&mut Tar { file: &file, entries }).into_iter().map(|candidate| candidate.path).collect()
 }
 
 #[test]
-fn the_backup_among_the_files_of_an_archive_is_found() {
-    assert_eq!(choose(&["s.db"]), Ok(BackupInArchive::File(0)));
-    assert_eq!(choose(&["notes.txt", "2026/s.db"]), Ok(BackupInArchive::File(1)));
-    assert_eq!(choose(&["__MACOSX/._s", "dump"]), Ok(BackupInArchive::File(1)));
-    let data = ["var/lib/etcd/member/snap/db", "var/lib/etcd/member/wal/0.wal"];
-    assert_eq!(choose(&data), Ok(BackupInArchive::DataDir("var/lib/etcd/member/".to_owned())));
-    assert_eq!(choose(&["snap/db", "wal/0.wal"]), Ok(BackupInArchive::DataDir(String::new())));
-    assert_eq!(choose(&["snap/db", "snap/1.snap"]), Ok(BackupInArchive::File(0)));
-    assert_eq!(choose(&["b/manifest.json", "b/data.tar"]), Ok(BackupInArchive::File(1)));
-    let several = choose(&["a.db", "b.db"]).unwrap_err();
-    assert!(several.contains("2 files (a.db, b.db)"), "{several}");
-    let several = choose(&["a/member/snap/db", "b/member/snap/db"]).unwrap_err();
-    assert!(several.contains("2 data directories (a/, b/)"), "{several}");
-    assert_eq!(choose(&[]).unwrap_err(), "it holds no file");
+fn the_backups_among_the_files_of_an_archive_are_found() {
+    let database = database_with_tail(1 << 16);
+    let text = b"text".as_slice();
+    assert_eq!(find(&[("notes.txt", text), ("2026/s.db", text)]), ["2026/s.db"]);
+    assert_eq!(find(&[("__MACOSX/s", &database), ("dump", &database), ("s.db.part", &database)]), ["dump"]);
+    assert_eq!(find(&[("var/member/snap/db", text), ("var/member/wal/0.wal", text)]), ["var/member"]);
+    assert_eq!(find(&[("snap/db", text), ("wal/0.wal", text)]), [""]);
+    assert_eq!(find(&[("snap/db", text), ("snap/1.snap", text)]), ["snap/db"]);
+    assert_eq!(find(&[("b/manifest.json", text), ("b/data.tar", text)]), ["b/data.tar"]);
+    assert_eq!(
+        find(&[("z_2026-01-01_10-00", &database), ("a_2026-01-02_10-00", &database), ("member/wal/0.wal", text)]),
+        ["member", "a_2026-01-02_10-00", "z_2026-01-01_10-00"]
+    );
+}
+
+#[test]
+fn an_archive_without_one_backup_says_what_it_has() {
+    let refusal = |files: &[(&str, &[u8])]| unpack(&pack(files), 1 << 20).err().unwrap();
+    let several = refusal(&[("a/member/snap/db", b"x"), ("b/member/snap/db", b"x")]);
+    assert!(several.contains("2 backups (a/member, b/member)"), "{several}");
+    assert!(refusal(&[("a", b"x"), ("b", b"x")]).contains("none of its 2 files is a snapshot"));
+    assert!(refusal(&[("empty", b"")]).ends_with("it holds no file"));
 }
 
 fn gzip(content: &[u8]) -> File {
@@ -40,35 +70,28 @@ fn database_with_tail(size: usize) -> Vec<u8> {
 
 #[test]
 fn a_file_that_unpacks_to_more_than_the_free_space_is_refused() {
-    let dir = tempfile::tempdir().unwrap();
     let packed = gzip(&database_with_tail(8 << 20));
-    let unpacked = |max_size| {
-        let unpacker = Unpacker::new(dir.path(), SPARE + max_size, Err(String::new()), &NoProgress);
-        unpacker.unpacked(&packed).map(|found| found.unwrap().file.metadata().unwrap().len())
-    };
+    let unpacked = |max_size| unpack(&packed, max_size).map(|found| found.file.metadata().unwrap().len());
     assert_eq!(unpacked(8 << 20), Ok(8 << 20));
     let refused = unpacked((8 << 20) - 1).unwrap_err();
     assert!(refused.contains("unpacks to more than 8 MiB"), "{refused}");
-    assert_eq!(std::fs::read_dir(dir.path()).unwrap().count(), 0, "nothing stays");
 }
 
 #[test]
 fn truncated_and_deeply_nested_files_are_reported() {
-    let dir = tempfile::tempdir().unwrap();
-    let unpacker = Unpacker::new(dir.path(), u64::MAX, Err(String::new()), &NoProgress);
     let content: Vec<u8> =
         (0..200_000_u32).flat_map(|number| (number.wrapping_mul(2_654_435_761)).to_le_bytes()).collect();
     let packed = gzip(&content);
     packed.set_len(packed.metadata().unwrap().len() / 2).unwrap();
-    let cut = unpacker.unpacked(&packed).err().unwrap();
+    let cut = unpack(&packed, LARGEST).err().unwrap();
     assert!(cut.contains("gzip file: it is cut off"), "{cut}");
     let mut deep = b"x".to_vec();
     for _ in 0..=DEEPEST {
         let mut file = gzip(&deep);
         deep.clear();
-        file.seek(SeekFrom::Start(0)).unwrap();
+        file.rewind().unwrap();
         file.read_to_end(&mut deep).unwrap();
     }
     let file = gzip(&deep);
-    assert!(unpacker.unpacked(&file).err().unwrap().contains("more than 5 times"));
+    assert!(unpack(&file, LARGEST).err().unwrap().contains("more than 5 times"));
 }

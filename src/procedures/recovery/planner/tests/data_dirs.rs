@@ -87,6 +87,7 @@ fn members_that_cannot_find_each_other_are_restored_on_their_hosts() {
         moved(number).map(|moved| DataDirState {
             database_intact: true,
             has_etcd_binary: true,
+            scratch_space: u64::MAX,
             stale_peer_url: moved.stale_peer_url,
             ..behind
         })
