@@ -5,7 +5,7 @@ use serde_json::json;
 use super::{ConnectedCluster, ReplaceMemberArgs};
 use crate::base::hint::etcdops;
 use crate::cluster::statefulset::{RUNNING_POD, StatefulSet};
-use crate::procedures::statefulset::replace::Replacement;
+use crate::procedures::statefulset::replace::{Replacement, is_past_removal};
 use crate::session::act::{make_plan, non_empty_parameters};
 use crate::session::statefulset::{print_procedure, read_template_for_shell, refuse_unless_manual};
 use crate::session::{Exit, Failure, runs};
@@ -27,22 +27,25 @@ pub(super) async fn print_replacement(
     }
     let member = cluster.member_or_ask(args.member.as_ref(), "Member to replace", |_| true).await?;
 
-    // The plan of the removal makes the usual checks. The procedure deletes the pod, which stands in for the fence.
-    let mut act = options.act.clone();
-    act.accept.push(RUNNING_POD.to_owned());
-    let parameters = non_empty_parameters([("member", json!(member)), ("take_backup", json!(!options.no_backup))]);
-    let plan = make_plan(context, &act, settings, transport, "remove-member", &parameters).await?;
-    runs::check_lock(context, &plan, false, transport).await?;
+    let template = read_template_for_shell(context, set, settings.query_timeout().0).await?;
+    let observed = cluster.members().await;
+
+    if !template.is_scaled_to_zero() && !is_past_removal(&settings.cluster, &observed, &template, &member) {
+        // The plan of the removal makes the usual checks. The procedure deletes the pod, which stands in for the fence.
+        let mut act = options.act.clone();
+        act.accept.push(RUNNING_POD.to_owned());
+        let parameters = non_empty_parameters([("member", json!(member)), ("take_backup", json!(!options.no_backup))]);
+        let plan = make_plan(context, &act, settings, transport, "remove-member", &parameters).await?;
+        runs::check_lock(context, &plan, false, transport).await?;
+    }
 
     let mut removal = etcdops("remove-member").args(options.no_backup.then_some("--no-backup"));
     for check in options.act.accept.iter().filter(|check| *check != RUNNING_POD) {
         removal = removal.args(["--accept", check]);
     }
 
-    let template = read_template_for_shell(context, set, settings.query_timeout().0).await?;
-    let observed = cluster.members().await;
     let flags = context.ui.cluster_flags().all;
-    let procedure = Replacement::new(&settings.cluster, &observed, &member)
-        .and_then(|replacement| replacement.write_procedure(&template, &flags, removal));
+    let replacement = Replacement::new(&settings.cluster, &observed, &template, &flags, &member);
+    let procedure = replacement.map(|replacement| replacement.write_procedure(removal));
     print_procedure(context, &format!("replace {member}"), procedure)
 }

@@ -1,15 +1,17 @@
 //! `recover --manual` for a StatefulSet: prints the procedure.
 
 use super::RecoverArgs;
-use crate::base::hint::{Command, Hint, etcdops};
+use crate::base::hint::{Command, etcdops};
 use crate::base::id::RunId;
 use crate::cluster::statefulset::StatefulSet;
+use crate::etcd_files::{BackupList, Lineage, StoredBackup};
 use crate::observe::Depth;
 use crate::procedures::health::examine::{Request, examine};
-use crate::procedures::health::verdict::ClusterVerdict;
 use crate::procedures::recovery::method::Method;
 use crate::procedures::recovery::source::RestoreSource;
-use crate::procedures::statefulset::recover::{Choice, Recovery};
+use crate::procedures::statefulset::recover::Recovery;
+use crate::procedures::statefulset::source::{Choice, Sources};
+use crate::session::backups::reader::{BackupReader, require_v3_data, resolve_file_path};
 use crate::session::refusal::check_hosts;
 use crate::session::remembered::{last_record, lineage};
 use crate::session::settings::Settings;
@@ -28,21 +30,21 @@ pub(super) async fn run(
     let method = args.method()?;
     refuse_unless_manual(set, &args.act, suggest_manual(&method))?;
 
-    let stored = backups::backup_list_of(cluster)?;
-    let newest_backup = stored.default_for_restore(&lineage(&stored, cluster), context.now());
-    let newest_backup = newest_backup.map(|backup| &backup.manifest);
+    let store = backups::backup_list_of(cluster)?;
+    let lineage = lineage(&store, cluster);
     if args.flags().next().is_some() {
         return Err(unsupported_error(set));
     }
 
+    let backup = match &method {
+        Method::Backup(source) => {
+            Some(find_backup(context, settings, source, &store, &lineage)?.ok_or_else(|| unsupported_error(set))?)
+        }
+        _ => None,
+    };
     let choice = match &method {
+        _ if let Some(backup) = &backup => Choice::Backup(&backup.manifest),
         Method::Guided => Choice::Automatic,
-        Method::Backup(RestoreSource::Newest) => {
-            Choice::Backup(newest_backup.ok_or_else(|| backups::no_backups_error(&cluster.name))?)
-        }
-        Method::Backup(RestoreSource::Named(name)) => {
-            Choice::Backup(&backups::find(&cluster.name, &stored, name)?.manifest)
-        }
         Method::DataDir(pod) => {
             check_hosts("--from-copy", pod.as_slice(), cluster)?;
             Choice::Volume(pod.as_deref())
@@ -55,13 +57,41 @@ pub(super) async fn run(
     let request = Request { before: before.as_ref(), ..Request::new(settings.query_timeout(), Depth::Thorough) };
     let examined = examine(cluster, transport, request).await;
     context.ui.status(None);
-    require_lost_quorum(&cluster.name, examined.health.verdict, &choice)?;
 
     let template = read_template_for_shell(context, set, settings.query_timeout().0).await?;
-    let id = RunId::new(context.now()).to_string();
-    let recovery = Recovery { cluster, evidence: &examined.evidence, newest_backup, id };
-    let procedure = recovery.write_procedure(&choice, &template, &context.ui.cluster_flags().all);
+    let sources = Sources { evidence: &examined.evidence, store: &store, lineage: &lineage, now: context.now() };
+    let flags = context.ui.cluster_flags().all;
+    let id = RunId::new(context.now());
+    let recovery = Recovery::new(cluster, &sources, &template, &flags);
+    let procedure =
+        recovery.and_then(|recovery| recovery.write_procedure(&choice, examined.health.verdict, id.as_str()));
     print_procedure(context, &format!("recover {}", cluster.name), procedure)
+}
+
+/// `None`: the source is not on this machine.
+fn find_backup(
+    context: &Context,
+    settings: &Settings,
+    source: &RestoreSource,
+    store: &BackupList,
+    lineage: &Lineage,
+) -> Result<Option<StoredBackup>, Failure> {
+    let name = match source {
+        RestoreSource::Newest => {
+            let newest = store.default_for_restore(lineage, context.now());
+            return Ok(Some(newest.ok_or_else(|| backups::no_backups_error(&settings.cluster.name))?.clone()));
+        }
+        RestoreSource::Named(name) => name.clone(),
+        RestoreSource::File(path) => path.display().to_string(),
+        RestoreSource::Url(_) | RestoreSource::Kubeadm { .. } => return Ok(None),
+    };
+
+    // The steps may run in another directory.
+    let path = resolve_file_path(store, &name).and_then(|path| std::path::absolute(path).ok());
+    let name = path.map_or(name, |path| path.display().to_string());
+    let backup = BackupReader::for_cluster(context, settings.clone())?.find(Some(&name))?;
+    require_v3_data(&backup)?;
+    Ok(Some(backup))
 }
 
 fn suggest_manual(method: &Method) -> Command {
@@ -76,27 +106,6 @@ fn suggest_manual(method: &Method) -> Command {
 
 fn unsupported_error(set: &StatefulSet) -> Failure {
     Failure::refused(format!("cannot recover the StatefulSet {set} with these flags"))
-        .cause("Only --from-backup NAME and --from-copy POD apply. Import a file with `backups add` first.")
+        .cause("Only --from-copy POD and --from-backup apply. Fetch an off-site copy with `backups fetch` first.")
         .hint(etcdops("recover").arg("--manual"))
-}
-
-/// The procedure empties every pod, so it is printed only if the loss of quorum is certain.
-fn require_lost_quorum(cluster: &str, verdict: ClusterVerdict, choice: &Choice<'_>) -> Result<(), Failure> {
-    match verdict {
-        ClusterVerdict::NoQuorum => Ok(()),
-        ClusterVerdict::Unknown => {
-            Err(Failure::refused(format!("cannot recover {cluster}: it is unknown whether it has quorum"))
-                .hint(etcdops("health")))
-        }
-        ClusterVerdict::Healthy | ClusterVerdict::Degraded => {
-            let replace = etcdops("replace-member").placeholder("POD").arg("--manual");
-            let restore = etcdops("restore-keys").args(["--prefix", "", "--from"]);
-            let restore = match choice {
-                Choice::Backup(backup) => restore.arg(&backup.name),
-                Choice::Automatic | Choice::Volume(_) => restore.placeholder("BACKUP"),
-            };
-            Err(Failure::refused(format!("cannot recover {cluster}: it has quorum"))
-                .hint(Hint::when("To repair a pod", replace).line(Hint::when("To restore keys", restore))))
-        }
-    }
 }

@@ -4,6 +4,7 @@
 
 mod controllers;
 mod patch;
+pub mod progress;
 #[cfg(test)]
 mod tests;
 mod variables;
@@ -14,7 +15,7 @@ use std::collections::BTreeMap;
 use serde_json::Value;
 
 pub use self::controllers::MembershipScript;
-pub use self::patch::TemplatePatch;
+pub use self::patch::{TemplatePatch, keep_update_strategy};
 use self::variables::Variables;
 pub use self::volumes::Storage;
 use super::container::file_name;
@@ -85,7 +86,7 @@ impl PodTemplate {
     /// Settings in a ConfigMap that is not among `config_maps` get their defaults.
     pub fn new(set: &StatefulSet, object: Value, config_maps: &ConfigMaps) -> Result<Self, String> {
         let container_index = find_etcd_container(set, &object["spec"]["template"]["spec"]["containers"])?;
-        let replicas = object["spec"]["replicas"].as_u64().unwrap_or(1);
+        let replicas = progress::count_replicas(&object);
         if !(1..=MAX_REPLICAS).contains(&replicas) {
             return Err(format!("it is scaled to {replicas} replicas"));
         }
@@ -121,6 +122,11 @@ impl PodTemplate {
             hosts.push(Host { client_url: Some(client.url()), peer_url: Some(peer.url()), ..host });
         }
         hosts
+    }
+
+    /// Whether the template names the client listeners, and none has TLS.
+    pub fn serves_only_http(&self) -> bool {
+        self.setting("listen-client-urls").is_some_and(|urls| urls.split(',').all(|url| url.starts_with("http:")))
     }
 
     /// The value of an etcd flag in the first pod, from any source.

@@ -11,3 +11,4 @@ mod pod_commands;
 pub(crate) mod procedure;
 pub(crate) mod recover;
 pub(crate) mod replace;
+pub(crate) mod source;

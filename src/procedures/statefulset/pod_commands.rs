@@ -2,16 +2,23 @@
 
 use std::collections::BTreeSet;
 
+use serde_json::{Value, json};
+
 use super::procedure::{Obstacle, Procedure};
 use crate::base::hint::{Command, Hint};
 use crate::base::quote::{join, quote};
 use crate::cluster::statefulset::{MANUAL, StatefulSet};
+use crate::host::settings::pod_template::progress::{BACKUP, Progress, RECORD, Record, STAGE, Stage};
 use crate::host::settings::pod_template::{PodTemplate, Storage, TemplatePatch};
 
 const RETAIN_VOLUME: &str = r#"{"spec":{"persistentVolumeReclaimPolicy":"Retain"}}"#;
+/// A claim that is lost or pending has no volume to keep.
+const BOUND_VOLUME: &str = r#"go-template={{if eq .status.phase "Bound"}}{{.spec.volumeName}}{{end}}"#;
 
 pub(super) struct PodCommands<'a> {
     pub(super) template: &'a PodTemplate,
+    /// The procedure that was begun and not finished.
+    pub(super) progress: Option<Progress>,
     pub(super) set: StatefulSet,
     /// The names of the claim templates with etcd's data. Empty if the data is deleted with the pod.
     claim_templates: Vec<String>,
@@ -39,7 +46,69 @@ impl<'a> PodCommands<'a> {
                 });
             }
         };
-        Ok(Self { template, set: template.statefulset(), claim_templates, flags })
+
+        let commands = Self { template, progress: None, set: template.statefulset(), claim_templates, flags };
+        match template.read_progress() {
+            Ok(progress) => Ok(Self { progress, ..commands }),
+            Err(reason) => {
+                Err(Obstacle { reason, hint: Hint::text(format!("To start over: {}", commands.remove_record())) })
+            }
+        }
+    }
+
+    pub(super) fn is_ephemeral(&self) -> bool {
+        self.claim_templates.is_empty()
+    }
+
+    fn annotate(&self, changes: &[String]) -> String {
+        self.set.format_pinned_kubectl(&format!(
+            "annotate statefulset {} --overwrite {}",
+            self.set.name,
+            changes.join(" ")
+        ))
+    }
+
+    /// `backup` is a word for the shell.
+    pub(super) fn write_record(&self, record: &Record, stage: Stage, backup: Option<&str>) -> String {
+        let mut changes =
+            vec![format!("{RECORD}={}", quote(&json!(record).to_string())), format!("{STAGE}={}", stage.name())];
+        changes.extend(backup.map(|backup| format!("{BACKUP}={backup}")));
+        self.annotate(&changes)
+    }
+
+    pub(super) fn set_stage(&self, stage: Stage) -> String {
+        self.annotate(&[format!("{STAGE}={}", stage.name())])
+    }
+
+    /// Fails for a step that is out of order, or is pasted again after it has succeeded.
+    pub(super) fn require_stage(&self, stage: Stage) -> String {
+        format!("test {} = {}", self.read_annotation(STAGE), stage.name())
+    }
+
+    /// The value of an annotation, as a word for the shell.
+    pub(super) fn read_annotation(&self, key: &str) -> String {
+        let path = format!("jsonpath={{.metadata.annotations.{key}}}");
+        format!("\"$({})\"", self.kubectl(["get", "statefulset", &self.set.name, "-o", &path]))
+    }
+
+    pub(super) fn remove_record(&self) -> String {
+        self.annotate(&[RECORD, STAGE, BACKUP].map(|key| format!("{key}-")))
+    }
+
+    /// What the unfinished procedure has changed in the StatefulSet, as the operations that revert it.
+    pub(super) fn list_pending_revert(&self) -> Vec<Value> {
+        let revert = self.progress.as_ref().map(|progress| progress.record.revert.clone());
+        revert.filter(|revert| self.template.needs_revert(revert)).unwrap_or_default()
+    }
+
+    /// The last commands of each procedure.
+    pub(super) fn finish(&self, revert: &[Value]) -> Vec<String> {
+        let mut commands = Vec::new();
+        if !revert.is_empty() {
+            commands.push(self.patch("json", &json!(revert).to_string()));
+        }
+        commands.push(self.remove_record());
+        commands
     }
 
     pub(super) fn etcdops(&self, command: &Command) -> String {
@@ -59,19 +128,21 @@ impl<'a> PodCommands<'a> {
         self.claim_templates.iter().map(|template| format!("{template}-{pod}")).collect()
     }
 
-    /// Deletes the claims, but only after all their volumes are set to be kept. A claim lasts until its pod is gone.
-    pub(super) fn release_claims(&self, claims: &[String]) -> Vec<String> {
-        let mut commands = Vec::new();
-        for claim in claims {
-            let volume = self.kubectl(["get", "pvc", claim, "-o", "jsonpath={.spec.volumeName}"]);
-            commands
-                .push(self.set.format_pinned_kubectl(&format!("patch pv \"$({volume})\" -p {}", quote(RETAIN_VOLUME))));
-        }
+    /// Keeps the volumes of these claims when the claims are deleted. The state of a claim may change until then.
+    pub(super) fn retain_volumes(&self, claims: &[String]) -> Vec<String> {
+        let retain = self.kubectl(["patch", "pv", "-p", RETAIN_VOLUME]);
+        let retain_volume = |claim: &String| {
+            let volume = self.kubectl(["get", "pvc", claim, "--ignore-not-found", "-o", BOUND_VOLUME]);
+            // A pipe hides the failure of its first command, so that failure becomes a name which no volume can have.
+            format!("{{ {volume} || echo UNKNOWN; }} |\n    xargs -r env {retain}")
+        };
+        claims.iter().map(retain_volume).collect()
+    }
 
-        if !claims.is_empty() {
-            commands.push(self.set.format_pinned_kubectl(&format!("delete pvc {} --wait=false", join(claims))));
-        }
-        commands
+    /// A claim lasts until its pod is gone.
+    pub(super) fn delete_claims(&self, claims: &[String]) -> Option<String> {
+        let arguments = format!("delete pvc {} --ignore-not-found --wait=false", join(claims));
+        (!claims.is_empty()).then(|| self.set.format_pinned_kubectl(&arguments))
     }
 
     /// The settings that differ from those in the pod template, as flags with their values.
@@ -114,7 +185,7 @@ impl<'a> PodCommands<'a> {
         if self.template.has_stop_hook() {
             procedure.note("The pods have a preStop hook. Charts use it to remove the member, and may erase its data.");
         }
-        if self.claim_templates.is_empty() {
+        if self.is_ephemeral() {
             procedure.note("The pods have no claim. The old data is deleted with each pod.");
         }
         for variable in ["ETCD_DISASTER_RECOVERY", "ETCD_START_FROM_SNAPSHOT"] {

@@ -47,6 +47,7 @@ impl fmt::Display for Procedure {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         write_comment(out, "", &self.title)?;
         write_comment(out, "", "Nothing was changed. Run one step at a time, and stop if one fails.")?;
+        write_comment(out, "", "Repeat this command at any time to print the steps that remain.")?;
         writeln!(out, "#")?;
         for note in &self.notes {
             write_comment(out, "- ", note)?;

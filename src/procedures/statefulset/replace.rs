@@ -1,33 +1,67 @@
 //! The procedure that gives one pod an empty volume and a new member.
 
+use serde_json::Value;
+
 use super::pod_commands::{Bootstrap, PodCommands, describe_file_edit};
 use super::procedure::{Obstacle, Procedure};
 use crate::base::hint::{Command, Hint, etcdops};
 use crate::cluster::host::{ClusterConfig, Host};
-use crate::cluster::member::Member;
+use crate::cluster::member::{Id, Member};
 use crate::cluster::member_lookup;
 use crate::cluster::observed::Observed;
 use crate::cluster::statefulset::RUNNING_POD;
-use crate::host::settings::pod_template::{MembershipScript, PodTemplate, TemplatePatch};
+use crate::host::settings::pod_template::progress::{Goal, Record, Stage};
+use crate::host::settings::pod_template::{MembershipScript, PodTemplate};
 use crate::step::membership::check_can_add;
 
 /// The pod to replace, and the rest of its cluster.
 pub(crate) struct Replacement<'a> {
     cluster: &'a ClusterConfig,
+    commands: PodCommands<'a>,
     pod: &'a Host,
-    /// `None`: the member was already removed.
+    /// The old member, or after `Stage::Empty` the new one. `None`: the pod has no member.
     member: Option<&'a Member>,
+    old_member: Option<Id>,
     is_running: bool,
     others: Vec<&'a Member>,
+    /// The next step, if this replacement was begun earlier.
+    resumed: Option<Stage>,
+}
+
+/// Whether the replacement of this pod or member has already passed the removal, so that its checks no longer apply.
+pub(crate) fn is_past_removal(
+    cluster: &ClusterConfig,
+    observed: &Observed,
+    template: &PodTemplate,
+    name: &str,
+) -> bool {
+    Replacement::new(cluster, observed, template, &[], name).is_ok_and(|found| found.resumed > Some(Stage::Empty))
 }
 
 impl<'a> Replacement<'a> {
-    /// `name` is a pod, or the name or ID of a member. The removal must have passed its own checks.
-    pub(crate) fn new(cluster: &'a ClusterConfig, observed: &'a Observed, name: &str) -> Result<Self, Obstacle> {
+    /// `name` is a pod, or the name or ID of a member. `flags` select the cluster in etcdops.
+    pub(crate) fn new(
+        cluster: &'a ClusterConfig,
+        observed: &'a Observed,
+        template: &'a PodTemplate,
+        flags: &'a [String],
+        name: &str,
+    ) -> Result<Self, Obstacle> {
+        let commands = PodCommands::new(template, flags)?;
+        let begun = commands.progress.as_ref().map(|progress| (progress.record.goal.clone(), progress.stage));
+        if let Some((Goal::Recover { .. }, _)) = begun {
+            let hint = Hint::when("To print its remaining steps", etcdops("recover").arg("--manual"));
+            return Err(Obstacle { reason: "a recovery is unfinished".to_owned(), hint });
+        }
         if !observed.quorum_verified {
             return Err(Obstacle { reason: "quorum is not confirmed".to_owned(), hint: etcdops("health").into() });
         }
 
+        // The ID that the operator named the first time is gone after the removal.
+        let name = match &begun {
+            Some((Goal::Replace { pod, old_member: Some(id) }, _)) if id.to_string() == name => pod,
+            _ => name,
+        };
         let state = member_lookup::find(&observed.members, name).ok().flatten();
         let pod = state.map_or(Some(name), |state| state.host.as_deref()).and_then(|pod| cluster.host(pod));
         let Some(pod) = pod else {
@@ -37,87 +71,121 @@ impl<'a> Replacement<'a> {
             });
         };
         let member = state.and_then(|state| state.member.as_ref());
+        let id = member.map(|member| member.id);
+
+        let (old_member, resumed) = match begun {
+            Some((Goal::Replace { pod: recorded, old_member }, next)) if recorded == pod.name => {
+                (old_member, Some(find_next_stage(member, old_member, next)))
+            }
+            _ => (id, None),
+        };
 
         let mut model = observed.model();
-        let id = member.map(|member| member.id);
         let is_running = model.members.iter().any(|known| known.id == id && !model.is_down(known));
-
-        // Otherwise the procedure would remove the member, and then fail to add the new one.
-        model.members.retain(|known| known.id != id);
-        check_can_add(&model).map_err(|reason| Obstacle { reason, hint: etcdops("health").into() })?;
+        if resumed <= Some(Stage::Empty) {
+            // Otherwise the procedure would remove the member, and then fail to add the new one.
+            model.members.retain(|known| known.id != id);
+            check_can_add(&model).map_err(|reason| Obstacle { reason, hint: etcdops("health").into() })?;
+        }
 
         let members = observed.members.iter().filter_map(|state| state.member.as_ref());
         let others = members.filter(|other| Some(other.id) != id).collect();
-        Ok(Self { cluster, pod, member, is_running, others })
+        Ok(Self { cluster, commands, pod, member, old_member, is_running, others, resumed })
     }
 
-    /// `removal` is the `remove-member` command with the operator's flags, but without a member.
-    pub(crate) fn write_procedure(
-        &self,
-        template: &PodTemplate,
-        flags: &[String],
-        removal: Command,
-    ) -> Result<Procedure, Obstacle> {
-        let commands = PodCommands::new(template, flags)?;
-        let script = template.membership_script();
+    /// `removal` is the `remove-member` command with the operator's flags, but without a member. It must have passed its
+    /// own checks.
+    pub(crate) fn write_procedure(&self, removal: Command) -> Procedure {
+        let commands = &self.commands;
+        let script = commands.template.membership_script();
         let pod = &self.pod.name;
         let set = &commands.set;
 
+        let verb = if self.resumed.is_some() { "Finish replacing" } else { "Replace" };
         let mut procedure =
-            Procedure::new(format!("Replace the member in pod {pod} of {set}, in context {}.", set.context));
+            Procedure::new(format!("{verb} the member in pod {pod} of {set}, in context {}.", set.context));
         commands.warn_of_controllers(&mut procedure);
         if let Some(script) = &script {
             procedure.note(describe_script(script));
         }
-
-        let patch = self.prepare_template(&commands, script.as_ref(), &mut procedure);
-        self.replace_volume(&commands, script.as_ref(), removal, &mut procedure);
-        self.join(&commands, script.is_some(), &mut procedure);
-
-        if let Some(patch) = patch {
-            let description = format!("Revert step 1. This restarts no other pod than {pod}.");
-            procedure.step(description, vec![commands.patch("json", &patch.to_revert())]);
+        if let Some(Goal::Replace { pod: other, .. }) = commands.progress.as_ref().map(|found| &found.record.goal)
+            && other != pod
+        {
+            procedure.note(format!("The replacement of {other} is unfinished. Check that pod afterwards."));
         }
-        Ok(procedure)
+
+        let stage = self.resumed.unwrap_or(Stage::Empty);
+        let mut revert = commands.list_pending_revert();
+        if stage < Stage::Finish {
+            revert = self.prepare_template(script.as_ref(), stage, revert, &mut procedure);
+        }
+        if stage <= Stage::Empty {
+            self.replace_volume(script.as_ref(), removal, &mut procedure);
+        }
+        if stage < Stage::Finish {
+            self.join(script.is_some(), &mut procedure);
+        }
+
+        let description = if revert.is_empty() {
+            "Remove the record of this procedure.".to_owned()
+        } else if commands.is_ephemeral() {
+            format!(
+                "Revert the pod template. The StatefulSet stays on OnDelete, because a rolling update would empty {pod}."
+            )
+        } else {
+            format!("Revert the patch of the StatefulSet. This restarts no other pod than {pod}.")
+        };
+        procedure.step(description, commands.finish(&revert));
+        procedure
     }
 
-    /// Returns the patch that must be reverted.
+    /// Adds the step that records the procedure and patches the template. Returns all that the last step must revert.
     fn prepare_template(
         &self,
-        commands: &PodCommands<'_>,
         script: Option<&MembershipScript>,
+        stage: Stage,
+        pending: Vec<Value>,
         procedure: &mut Procedure,
-    ) -> Option<TemplatePatch> {
-        let bootstrap = match script {
-            None => Bootstrap { state: "existing", members: Some(self.list_initial_cluster()) },
-            Some(MembershipScript::Bitnami) => Bootstrap { state: "existing", members: None },
-            Some(MembershipScript::Inline { .. }) => return None,
+    ) -> Vec<Value> {
+        let commands = &self.commands;
+        let members = script.is_none().then(|| self.list_initial_cluster());
+        let changes = match script {
+            Some(MembershipScript::Inline { .. }) => Vec::new(),
+            _ => commands.diff_bootstrap(&Bootstrap { state: "existing", members }),
         };
-        let changes = commands.diff_bootstrap(&bootstrap);
-        if changes.is_empty() {
-            return None;
+
+        let mut patch = commands.build_patch(&changes).filter(|_| !changes.is_empty());
+        let mut revert = pending;
+        match &mut patch {
+            // Resuming the updates would delete the new member with its pod.
+            Some(patch) if commands.is_ephemeral() => {
+                revert.splice(..0, patch.list_revert().iter().cloned());
+                patch.suspend_updates();
+            }
+            Some(patch) => {
+                patch.suspend_updates();
+                revert.splice(..0, patch.list_revert().iter().cloned());
+            }
+            None if changes.is_empty() => {}
+            None => procedure.step(describe_file_edit(&changes), Vec::new()),
         }
 
-        let Some(mut patch) = commands.build_patch(&changes) else {
-            procedure.step(describe_file_edit(&changes), Vec::new());
-            return None;
-        };
-        patch.suspend_updates();
-        procedure.step(
-            "Make an empty pod join the existing cluster. The running pods are not restarted.",
-            vec![commands.patch("json", &patch.to_apply())],
-        );
-        Some(patch)
+        let goal = Goal::Replace { pod: self.pod.name.clone(), old_member: self.old_member };
+        let record = commands.write_record(&Record::new(goal, revert.clone()), stage, None);
+        match patch {
+            Some(patch) => procedure.step(
+                "Make an empty pod join the existing cluster. The running pods are not restarted.",
+                vec![record, commands.patch("json", &patch.to_apply())],
+            ),
+            None if self.resumed.is_none() => procedure.step("Record this procedure in the StatefulSet.", vec![record]),
+            None => {}
+        }
+        revert
     }
 
     /// The member is removed first. An empty pod would otherwise start under the old ID and corrupt its new volume.
-    fn replace_volume(
-        &self,
-        commands: &PodCommands<'_>,
-        script: Option<&MembershipScript>,
-        removal: Command,
-        procedure: &mut Procedure,
-    ) {
+    fn replace_volume(&self, script: Option<&MembershipScript>, removal: Command, procedure: &mut Procedure) {
+        let commands = &self.commands;
         let pod = &self.pod.name;
         let is_removed_by_script = matches!(script, Some(MembershipScript::Inline { removes_old_member: true, .. }));
 
@@ -134,21 +202,24 @@ impl<'a> Replacement<'a> {
 
         let claims = commands.list_claims(pod);
         if !claims.is_empty() {
-            description.push_str(" Its old volume is kept, in the state Released.");
+            description.push_str(" If its old volume exists, it is kept in the state Released.");
         }
 
-        let mut lines = vec![commands.etcdops(&first)];
+        let mut lines = vec![commands.require_stage(Stage::Empty), commands.etcdops(&first)];
         if !is_removed_by_script {
-            // If the step is repeated later, this keeps it from deleting the claim of the new member.
+            // If all steps are repeated later, this keeps them from deleting the claim of the new member.
             lines.push(format!("{} >/dev/null", commands.etcdops(&self.add_command().arg("--plan"))));
         }
-        lines.extend(commands.release_claims(&claims));
-        lines.push(commands.kubectl(["delete", "pod", pod]));
+        lines.extend(commands.retain_volumes(&claims));
+        lines.extend(commands.delete_claims(&claims));
+        lines.push(commands.kubectl(["delete", "pod", pod, "--ignore-not-found"]));
+        lines.push(commands.set_stage(Stage::Start));
         procedure.step(description, lines);
     }
 
     /// The member is added only now. The old pod would otherwise join with a volume that is about to be replaced.
-    fn join(&self, commands: &PodCommands<'_>, is_added_by_script: bool, procedure: &mut Procedure) {
+    fn join(&self, is_added_by_script: bool, procedure: &mut Procedure) {
+        let commands = &self.commands;
         let pod = &self.pod.name;
         if is_added_by_script {
             procedure
@@ -184,6 +255,16 @@ impl<'a> Replacement<'a> {
         }
         entries.sort();
         entries
+    }
+}
+
+/// The member list overrules the record, because a step may have been interrupted before its last command.
+fn find_next_stage(member: Option<&Member>, old_member: Option<Id>, recorded: Stage) -> Stage {
+    match member {
+        None => recorded,
+        Some(member) if Some(member.id) == old_member => recorded,
+        Some(member) if member.learner || member.name.is_empty() => Stage::Start,
+        Some(_) => Stage::Finish,
     }
 }
 

@@ -5,7 +5,7 @@ use std::fs;
 use serde_json::Value;
 
 use super::{INIT, run_shell, wait_for_problem};
-use crate::support::lab::StatefulSet;
+use crate::support::lab::{Finished, StatefulSet};
 use crate::support::wait_until;
 
 const ROOT: &str = "--user root:pod-root-password";
@@ -17,16 +17,63 @@ fn confirm(step: &str) -> String {
     commands.iter().fold(step.to_owned(), with_yes)
 }
 
-/// Runs each step as an administrator, and requires that it succeeds.
-fn follow(set: &StatefulSet, procedure: &str) {
-    let steps = procedure.split("\n\n").skip(1);
-    let script: String = steps.map(|step| format!("{}\n[ $? -eq 0 ] || exit 1\n", confirm(step))).collect();
+/// The steps of a procedure, each with its comment.
+fn list_steps(procedure: &str) -> Vec<&str> {
+    procedure.split("\n\n").skip(1).collect()
+}
 
+/// Runs commands in a new shell of an administrator.
+fn run_step(set: &StatefulSet, step: &str) -> Finished {
     set.kubectl("create clusterrolebinding admin --clusterrole=cluster-admin --serviceaccount=store:operator");
-    let ended = run_shell(set, &script);
-    println!("{}{}", ended.stdout, ended.stderr);
+    let ended = run_shell(set, &confirm(step));
+    println!("$ {step}\n{}{}", ended.stdout, ended.stderr);
     set.kubectl("delete clusterrolebinding admin");
-    ended.expect_success();
+    ended
+}
+
+/// Runs each step in its own shell, and requires that it succeeds.
+fn follow(set: &StatefulSet, procedure: &str) {
+    for step in list_steps(procedure) {
+        run_step(set, step).expect_success();
+    }
+    assert!(!has_record(set));
+}
+
+/// Prints the procedure again after each step, as if the terminal had been closed. Returns the steps that ran.
+fn follow_with_reprints(set: &StatefulSet, command: &str) -> String {
+    let mut done = Vec::new();
+    while done.is_empty() || has_record(set) {
+        let procedure = wait_for_procedure(set, command);
+        let step = list_steps(&procedure)[0];
+        run_step(set, step).expect_success();
+        done.push(step.to_owned());
+        assert!(done.len() < 8, "{done:#?}");
+    }
+    done.join("\n")
+}
+
+/// Runs a step up to and including its command with this text.
+fn interrupt(set: &StatefulSet, step: &str, last: &str) {
+    let commands: Vec<&str> = step.split(" &&\n").collect();
+    let end = commands.iter().position(|command| command.lines().last().unwrap().contains(last)).expect(step);
+    run_step(set, &commands[..=end].join(" &&\n")).expect_success();
+}
+
+fn has_record(set: &StatefulSet) -> bool {
+    set.kubectl("get statefulset db -o jsonpath={.metadata.annotations}").contains("etcdops/")
+}
+
+fn read_spec(set: &StatefulSet) -> String {
+    set.kubectl("get statefulset db -o jsonpath={.spec}")
+}
+
+/// Deletes the volume of a pod, and then the pod.
+fn lose_volume(set: &StatefulSet, pod: &str) {
+    let volume = read_volume(set, pod);
+    set.kubectl(&format!("delete pv {volume} --wait=false"));
+    set.kubectl(&format!(r#"patch pv {volume} -p '{{"metadata":{{"finalizers":null}}}}'"#));
+    set.kubectl(&format!("wait --for=jsonpath={{.status.phase}}=Lost pvc/data-{pod} --timeout=2m"));
+    set.kubectl(&format!("delete pod {pod}"));
 }
 
 fn read_volume(set: &StatefulSet, pod: &str) -> String {
@@ -78,7 +125,7 @@ fn a_pod_that_lost_its_data_is_replaced() {
     }
     set.etcdops(&format!("{INIT} --user root --password-file secret:db-root/password")).expect_success();
     let (old_id, old_volume) = (member_id(&set, "db-2"), read_volume(&set, "db-2"));
-    let read_spec = || set.kubectl("get statefulset db -o jsonpath={.spec}");
+    let read_spec = || read_spec(&set);
     let read_others = || set.kubectl("get pods db-0 db-1 -o 'jsonpath={..containerID}'");
     let (spec, others) = (read_spec(), read_others());
 
@@ -110,8 +157,7 @@ fn a_pod_that_lost_its_data_is_replaced() {
     wait_until_healthy(&set);
 
     // A repeated step must not delete the claim of the new member.
-    set.kubectl("create clusterrolebinding admin --clusterrole=cluster-admin --serviceaccount=store:operator");
-    assert_ne!(run_shell(&set, &confirm(procedure.split("\n\n").nth(2).unwrap())).code, Some(0));
+    assert_ne!(run_step(&set, list_steps(&procedure)[1]).code, Some(0));
     assert_eq!(set.kubectl("get pvc -o 'jsonpath={..deletionTimestamp}'"), "");
 
     assert_ne!(member_id(&set, "db-2"), old_id);
@@ -128,6 +174,8 @@ fn removed_and_running_members_are_replaced() {
     for id in ["db-2", "db-1"].map(|pod| member_id(&set, pod)) {
         wait_until("the member is removed", || set.etcdctl(&format!("member remove {id}")).code == Some(0));
     }
+
+    wait_until("the last member serves", || set.json("health")["verdict"] == "degraded");
 
     // A first check has no record of the earlier size.
     fs::remove_dir_all(set.lab.bastion().home().join(".local/state/etcdops/clusters")).unwrap();
@@ -180,9 +228,10 @@ fn a_lost_quorum_is_recovered_from_the_survivor() {
 
     // Once quorum is back, the same commands must change nothing.
     let volume = read_volume(&set, "db-0");
-    let emptying = procedure.split("\n\n").take(3).collect::<Vec<_>>().join("\n\n");
-    set.kubectl("create clusterrolebinding admin --clusterrole=cluster-admin --serviceaccount=store:operator");
-    assert_ne!(run_shell(&set, &emptying).code, Some(0));
+    for step in &list_steps(&procedure)[..4] {
+        assert_ne!(run_step(&set, step).code, Some(0));
+    }
+    assert!(!has_record(&set));
     assert_eq!(set.kubectl("get pvc -o 'jsonpath={..deletionTimestamp}'"), "");
     assert_eq!(read_volume(&set, "db-0"), volume);
 }
@@ -203,13 +252,123 @@ fn behind_a_password_the_database_is_copied_from_the_claim() {
     wait_for_problem(&set, "quorum-lost", "recover");
     set.etcdops("backup --yes").assert_output(3, &["nothing was changed"]);
     let procedure = wait_for_procedure(&set, "recover --manual");
-    assert!(procedure.contains("Save the database of db-0"));
-    follow(&set, &procedure);
+    let steps = list_steps(&procedure);
+    run_step(&set, steps[0]).expect_success();
+    run_step(&set, steps[1]).expect_success();
+    interrupt(&set, steps[2], "--for=condition=Ready");
+    assert!(follow_with_reprints(&set, "recover --manual").contains("Save the database of db-0"));
+    assert!(read_spec(&set).contains(r#""whenScaled":"Delete""#));
 
     wait_until_healthy(&set);
     assert_eq!(set.etcdctl("get late --print-value-only").expect_success(), "yes\n");
     assert_volume_is_kept(&set, &volume);
     run_shell(&set, "ls ./*.db").assert_output(2, &[]);
+}
+
+#[test]
+fn a_lost_and_a_pending_claim_are_replaced_from_reprints() {
+    let set = StatefulSet::up_with_claims("http");
+    set.etcdctl("put kept yes").expect_success();
+    set.etcdops(INIT).expect_success();
+    let spec = read_spec(&set);
+
+    lose_volume(&set, "db-2");
+    let command = "replace-member db-2 --manual";
+    let procedure = wait_for_procedure(&set, command);
+    run_step(&set, list_steps(&procedure)[0]).expect_success();
+    interrupt(&set, list_steps(&procedure)[1], "remove-member");
+    let done = follow_with_reprints(&set, command);
+    assert!(!done.contains("remove-member") && done.contains("Revert the patch"), "{done}");
+    wait_until("the rollout is over", || {
+        set.kubectl("get statefulset db -o jsonpath={.status.updatedReplicas}") == "3"
+    });
+    wait_until_healthy(&set);
+
+    // No volume is available for the new claim of db-1.
+    let resize = |size: &str| {
+        let available = "get pv -o 'jsonpath={.items[?(@.status.phase==\"Available\")].metadata.name}'";
+        let patch = format!(r#"{{"spec":{{"capacity":{{"storage":"{size}"}}}}}}"#);
+        set.kubectl(&format!("patch pv {} -p '{patch}'", set.kubectl(available)));
+    };
+    resize("1Mi");
+    set.kubectl("delete pvc data-db-1 --wait=false");
+    set.kubectl("delete pod db-1");
+    let read_phase = || set.kubectl("get pvc data-db-1 --ignore-not-found -o jsonpath={.status.phase}");
+    wait_until("the claim is pending", || read_phase() == "Pending");
+
+    let command = "replace-member db-1 --manual";
+    for step in &list_steps(&wait_for_procedure(&set, command))[..2] {
+        run_step(&set, step).expect_success();
+    }
+    resize("1Gi");
+    assert!(!follow_with_reprints(&set, command).contains("delete pvc"));
+
+    wait_until_healthy(&set);
+    assert_eq!(read_spec(&set), spec);
+    assert_eq!(set.etcdctl("get kept --print-value-only").expect_success(), "yes\n");
+}
+
+#[test]
+fn a_recovery_with_a_lost_claim_is_finished_from_reprints() {
+    let set = StatefulSet::up_with_claims("http");
+    set.etcdctl("put kept yes").expect_success();
+    set.etcdops(INIT).expect_success();
+    let (spec, volume) = (read_spec(&set), read_volume(&set, "db-0"));
+
+    // Quorum is lost during a replacement, which has suspended the updates.
+    lose_volume(&set, "db-2");
+    run_step(&set, list_steps(&wait_for_procedure(&set, "replace-member db-2 --manual"))[0]).expect_success();
+    lose_volume(&set, "db-1");
+    wait_for_problem(&set, "quorum-lost", "recover");
+
+    let procedure = wait_for_procedure(&set, "recover --manual");
+    run_step(&set, list_steps(&procedure)[0]).expect_success();
+    interrupt(&set, list_steps(&procedure)[1], "--replicas=0");
+    set.etcdops("replace-member db-2 --manual").assert_output(3, &["a recovery is unfinished"]);
+    assert!(set.json("health")["problems"].to_string().contains("recover --manual"));
+    let done = follow_with_reprints(&set, "recover --manual");
+
+    assert!(!done.contains("Save the data"), "{done}");
+    wait_until_healthy(&set);
+    assert_eq!(set.etcdctl("get kept --print-value-only").expect_success(), "yes\n");
+    assert_volume_is_kept(&set, &volume);
+    let read_strategy = |spec: &str| serde_json::from_str::<Value>(spec).unwrap()["updateStrategy"].clone();
+    assert_eq!(read_strategy(&read_spec(&set)), read_strategy(&spec));
+}
+
+#[test]
+fn pods_with_an_empty_dir_are_replaced_and_recovered() {
+    let set = StatefulSet::up_with_empty_dirs("http");
+    set.etcdctl("put kept yes").expect_success();
+    set.etcdops(INIT).expect_success();
+
+    set.kubectl("delete pod db-2");
+    wait_for_problem(&set, "member-data-lost", "db-2");
+    let procedure = wait_for_procedure(&set, "replace-member db-2 --manual");
+    assert!(procedure.contains("stays on OnDelete"), "{procedure}");
+    follow(&set, &procedure);
+
+    // The controller has seen the last change, and has nothing to roll out.
+    let read = |path: &str| set.kubectl(&format!("get statefulset db -o jsonpath={{{path}}}"));
+    wait_until("the controller is done", || read(".status.observedGeneration") == read(".metadata.generation"));
+    assert_eq!(read(".spec.updateStrategy.type"), "OnDelete");
+    assert!(!read_spec(&set).contains("existing"));
+    wait_until_healthy(&set);
+
+    // An older file is the source, and the survivor is saved all the same.
+    let file = set.lab.bastion().home().join("saved.db").display().to_string();
+    let backup = set.etcdops("backup --yes --quiet").expect_success();
+    fs::copy(set.json(&format!("backups show {}", backup.trim()))["path"].as_str().unwrap(), file).unwrap();
+    set.etcdctl("put late yes").expect_success();
+    set.kubectl("delete pod db-0 db-1");
+    wait_for_problem(&set, "quorum-lost", "recover");
+
+    let procedure = wait_for_procedure(&set, "recover --from-backup ./saved.db --manual");
+    follow(&set, &procedure);
+
+    wait_until_healthy(&set);
+    assert_eq!(set.etcdctl("get '' --prefix").expect_success(), "kept\nyes\n");
+    set.etcdops("backups list").assert_output(0, &["POSSIBLY BEHIND"]);
 }
 
 #[test]

@@ -31,6 +31,11 @@ impl StatefulSet {
         Self::start(scheme, "claims")
     }
 
+    /// Like `up`, with rolling updates and an `emptyDir` for each pod.
+    pub fn up_with_empty_dirs(scheme: &'static str) -> Self {
+        Self::start(scheme, "empty-dir")
+    }
+
     fn start(scheme: &'static str, storage: &str) -> Self {
         let lab = Lab::up(&["--kubeadm", "--members", "1"]);
         let home = lab.bastion().home();

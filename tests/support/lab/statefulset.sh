@@ -1,7 +1,7 @@
 #!/bin/sh
 # Runs on a kubeadm node, and creates the StatefulSet store/db with three etcd members.
 #
-# Usage: statefulset.sh http|https host-path|claims
+# Usage: statefulset.sh http|https host-path|claims|empty-dir
 #
 # The lab has no pod network or cluster DNS. The pods use the node's network, and db-N listens on 2479N and 2480N.
 set -eu
@@ -27,7 +27,7 @@ fi
 
 # Nothing provisions volumes here. Their policy is that of a cloud's default storage class.
 create_volumes() {
-    for number in 1 2 3 4 5 6; do
+    for number in 1 2 3 4 5 6 7 8; do
         cat <<END
 ---
 apiVersion: v1
@@ -61,6 +61,9 @@ if [ "$storage" = claims ]; then
     strategy=RollingUpdate
     volume=
     claims='{metadata: {name: data}, spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Gi}}}}'
+elif [ "$storage" = empty-dir ]; then
+    strategy=RollingUpdate
+    volume='{name: data, emptyDir: {}}, '
 fi
 
 kubectl -n store apply --filename - <<END

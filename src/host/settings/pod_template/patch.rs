@@ -8,6 +8,7 @@ use super::{PodTemplate, items, text};
 use crate::host::settings::env_var_name;
 
 const UPDATE_STRATEGY: &str = "/spec/updateStrategy";
+const WHEN_SCALED: &str = "/spec/persistentVolumeClaimRetentionPolicy/whenScaled";
 
 /// Each operation first tests the value that it replaces, so a patch fails as a whole if the StatefulSet has changed.
 pub struct TemplatePatch {
@@ -27,6 +28,24 @@ impl PodTemplate {
         let container = format!("/spec/template/spec/containers/{}", self.container_index);
         Some(TemplatePatch { object: self.object.clone(), container, apply: Vec::new(), revert: Vec::new() })
     }
+
+    /// Whether the patch that these operations revert is in effect. It was applied as a whole, so its first test decides.
+    pub fn needs_revert(&self, revert: &[Value]) -> bool {
+        revert.first().is_some_and(|test| self.object.pointer(text(&test["path"])) == Some(&test["value"]))
+    }
+
+    /// The operations that let scaling delete the claims again, after a procedure has turned that off.
+    pub fn revert_claim_retention(&self) -> Vec<Value> {
+        if !self.deletes_claims_when_scaled() {
+            return Vec::new();
+        }
+        vec![operation("test", WHEN_SCALED, &json!("Retain")), operation("replace", WHEN_SCALED, &json!("Delete"))]
+    }
+}
+
+/// The part of a revert that resumes rolling updates.
+pub fn keep_update_strategy(revert: &[Value]) -> Vec<Value> {
+    revert.iter().filter(|operation| operation["path"] == UPDATE_STRATEGY).cloned().collect()
 }
 
 impl TemplatePatch {
@@ -34,8 +53,8 @@ impl TemplatePatch {
         json!(self.apply).to_string()
     }
 
-    pub fn to_revert(&self) -> String {
-        json!(self.revert).to_string()
+    pub fn list_revert(&self) -> &[Value] {
+        &self.revert
     }
 
     /// Keeps Kubernetes from restarting the pods for this patch.
