@@ -123,9 +123,8 @@ let:
   threshold: ${{ 0 if compact else min_gain }}
   hosts: ${{ members | selectattr('db_free_percent', 'ge', threshold) | map(attribute='host') | list }}
   voters: ${{ members | selectattr('db_free_percent', 'ge', threshold) | rejectattr('learner') | list }}
-  due_learners: ${{ members | selectattr('db_free_percent', 'ge', threshold) | selectattr('learner') | list }}
-  learners: ${{ due_learners | selectattr('host', 'in', stoppable) | list }}
-  running_learners: ${{ due_learners | rejectattr('host', 'in', stoppable) | names }}
+  learners: ${{ members | selectattr('db_free_percent', 'ge', threshold) | selectattr('learner') | selectattr('host', 'in', stoppable) | list }}
+  running_learners: ${{ members | selectattr('db_free_percent', 'ge', threshold) | selectattr('learner') | rejectattr('host', 'in', stoppable) | names }}
   selected: ${{ voters + learners }}
   stoppable: ${{ facts.etcd.all | selectattr('exists') | map(attribute='host') | list }}
   # The hosts whose free disk space is known.
