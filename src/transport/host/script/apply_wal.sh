@@ -43,8 +43,9 @@ remove_scratch() { cd / && as_etcd rm -rf -- "$scratch"; }
 
 # `timeout` leads the process group $group.
 start_temporary_etcd() {
-  own=$(new_scratch) && mkfifo "$own/output" || fail refused "cannot create a temporary directory"
+  own=$(new_scratch) || fail refused "cannot create a temporary directory"
   at_end remove_log
+  try mkfifo "$own/output"
   tail -n 200 <"$own/output" >"$own/log" 2>&1 &
 
   exec_as_etcd timeout -s KILL "$seconds" env -i ETCD_UNSUPPORTED_ARCH=arm64 "$binary" --config-file=etcd.yaml \
@@ -74,7 +75,8 @@ supervise() {
 }
 
 check_database() {
-  for process in $(grep -sl ") . [0-9]* $group " /proc/[0-9]*/stat | cut -d/ -f3); do
+  processes=$(grep -sl ") . [0-9]* $group " /proc/[0-9]*/stat | cut -d/ -f3)
+  for process in $processes; do
     opened=$opened$(find "/proc/$process/fd" -lname '*/member/snap/db' -printf %l -quit 2>/dev/null)
   done
 
