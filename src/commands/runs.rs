@@ -125,7 +125,7 @@ async fn list(context: &Context) -> Result<Exit, Failure> {
         }
     }
     if let Some(row) = rows.iter().find(|row| row.resumable) {
-        ui.hint(&format!("continue with: etcdops resume {0}\nor abandon the run: etcdops runs abandon {0}", row.id));
+        ui.hint(&suggest_resuming(&row.id));
     }
     Ok(Exit::Done)
 }
@@ -192,8 +192,12 @@ fn show_leftovers(context: &Context, stored: &StoredRun) {
         ui.warn(&left);
     }
     if runs_view::standing(&stored.state).resumable() {
-        ui.hint(&format!("continue with: etcdops resume {}", stored.id));
+        ui.hint(&suggest_resuming(stored.id.as_str()));
     }
+}
+
+fn suggest_resuming(run: &str) -> String {
+    format!("continue with: etcdops resume {run}\nor abandon the run: etcdops runs abandon {run}")
 }
 
 /// The run of this account, or else the one whose journal a host has.

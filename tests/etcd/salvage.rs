@@ -306,8 +306,9 @@ fn a_run_whose_clean_up_keeps_failing_can_be_abandoned() {
     let _ = cli
         .run(["run", "./lose-data.yaml", "--yes"])
         .code(1)
-        .stderr_contains(&["Only the cleanup failed", "etcdops runs abandon"]);
+        .stderr_contains(&["Only the cleanup failed", "`runs show` has details and other options"]);
     let run = playground.runs()[0]["id"].as_str().unwrap().to_owned();
+    let _ = cli.run(["runs", "show", &run]).code(0).stderr_contains(&["etcdops runs abandon"]);
 
     let _ = cli
         .run(["runs", "abandon", &run, "--yes"])
