@@ -107,7 +107,7 @@ fn an_account_without_the_journal_can_release_the_source() {
     let colleague = cli_for(&etcds);
     std::os::unix::fs::symlink(cli.work().join("library"), colleague.work().join("library")).unwrap();
     let remove = ["backups", "remove", "before", "many", "--yes"];
-    let refused = colleague.run(remove).code(3);
+    let refused = colleague.run(remove.into_iter().chain(["-v"])).code(3);
     assert!(cli.work().join("library/c/before").exists());
     let run = refused.stderr.split_whitespace().last().unwrap();
     let _ = colleague.run(["runs", "abandon", run, "--yes"]).code(0);

@@ -152,7 +152,8 @@ fn without_a_mounted_root_certificate_the_hint_works() {
             set.etcdops(&format!("init --statefulset store/{name} --yes")).assert_output(3, &["certificate of root"]);
         assert!(!file.exists() && !refusal.contains("secret:stranger"), "{refusal}");
 
-        let hint = refusal.split("certificate of root: ").nth(1).unwrap().split(" to use ").next().unwrap();
+        let hints = refusal.split("certificate of root: ").nth(1).unwrap().split(" (Add -v").next().unwrap();
+        let hint = hints.split(" to use ").next().unwrap();
         run_shell(&set, &hint.replace(" \\ ", " ")).assert_output(0, &["1 of 1"]);
         verify_and_delete(&set, name, &["cert: secret:root-client/tls.crt"]);
     }
