@@ -98,7 +98,10 @@ proptest! {
             highest_offered = highest_offered.max(revision);
 
             let summary = choice.loss.summary();
-            prop_assert!(count_lost_revisions(&choice.loss) >= highest - revision, "{}: {summary}", manifest.name);
+            // The revisions of two histories cannot be subtracted, so the line may name the other one instead.
+            let names_history = choice.loss.other.iter().any(|other| matches!(other, OtherLoss::HistoryInBackup(_)));
+            let is_counted = count_lost_revisions(&choice.loss) >= highest - revision;
+            prop_assert!(is_counted || names_history, "{}: {summary}", manifest.name);
             prop_assert!(revision == highest || !summary.contains("none known"), "{}: {summary}", manifest.name);
         }
         prop_assert_eq!(highest_offered, highest);
