@@ -124,7 +124,8 @@ let:
   hosts: ${{ members | selectattr('db_free_percent', 'ge', threshold) | map(attribute='host') | list }}
   voters: ${{ members | selectattr('db_free_percent', 'ge', threshold) | rejectattr('learner') | list }}
   learners: ${{ members | selectattr('db_free_percent', 'ge', threshold) | selectattr('learner') | selectattr('host', 'in', stoppable) | list }}
-  running_learners: ${{ members | selectattr('db_free_percent', 'ge', threshold) | selectattr('learner') | rejectattr('host', 'in', stoppable) | names }}
+  due: ${{ members | selectattr('db_free_percent', 'ge', threshold) | names }}
+  running_learners: ${{ members | selectattr('learner') | rejectattr('host', 'in', stoppable) | names | select('in', due) | list }}
   selected: ${{ voters + learners }}
   stoppable: ${{ facts.etcd.all | selectattr('exists') | map(attribute='host') | list }}
   # The hosts whose free disk space is known.
