@@ -134,6 +134,7 @@ formats:
       choices: objects with `way`, `command`, `loses` and `refused`
       full: like one of `choices`
       recommended: string
+      recommended_command: string
       better: string
   - name: rehearsal/v1
     text: Printed by `rehearse`. It has passed if `failure` is `null`.
