@@ -27,7 +27,7 @@ pub use actions::ACTIONS;
 pub use conditions::CONDITIONS;
 
 pub fn action_kind(name: &str) -> Option<&'static ActionKind> {
-    ACTIONS.iter().find(|kind| kind.name == name)
+    ACTIONS.iter().copied().find(|kind| kind.name == name)
 }
 
 /// Builds an action from its name and bound parameters.

@@ -68,7 +68,7 @@ impl ParameterPage {
 /// The pages with an example, and then the other actions and conditions by name.
 pub fn list_pages() -> Vec<ReferencePage> {
     let mut pages: Vec<_> =
-        ACTIONS.iter().map(document_action).chain(CONDITIONS.iter().map(document_condition)).collect();
+        ACTIONS.iter().copied().map(document_action).chain(CONDITIONS.iter().map(document_condition)).collect();
     pages.sort_by_cached_key(|page| {
         (list_examples().position(|(name, _)| name == page.name).unwrap_or(usize::MAX), page.sort, page.name)
     });
@@ -206,14 +206,14 @@ mod tests {
         let quorum = document_condition(condition_kind("quorum").unwrap());
         assert!(quorum.parameters[0].takes.contains("`stop` or `restart`"), "{quorum:?}");
         assert!(document_action(action_kind("service.stop").unwrap()).holds);
-        let pages = ACTIONS.iter().map(document_action).chain(CONDITIONS.iter().map(document_condition));
+        let pages = ACTIONS.iter().copied().map(document_action).chain(CONDITIONS.iter().map(document_condition));
         let vague = |parameter: &ParameterPage| parameter.takes.contains("an object or an object");
         assert!(!pages.flat_map(|page| page.parameters).any(|parameter| vague(&parameter)));
     }
 
     #[test]
     fn everything_is_documented() {
-        let actions = ACTIONS.iter().map(document_action);
+        let actions = ACTIONS.iter().copied().map(document_action);
         let undocumented: Vec<String> = actions
             .chain(CONDITIONS.iter().map(document_condition))
             .flat_map(|page| {
@@ -222,7 +222,7 @@ mod tests {
             })
             .collect();
         assert!(undocumented.is_empty(), "parameters without a doc comment: {}", undocumented.join(", "));
-        for page in ACTIONS.iter().map(document_action).chain(CONDITIONS.iter().map(document_condition)) {
+        for page in ACTIONS.iter().copied().map(document_action).chain(CONDITIONS.iter().map(document_condition)) {
             assert!(page.doc.ends_with('.') && !page.doc.contains('\n'), "{}: {:?}", page.name, page.doc);
             assert!(page.output.iter().all(|field| field.doc.ends_with('.')), "{}", page.name);
         }

@@ -12,7 +12,7 @@ pub fn json_schema() -> Value {
     let mut definitions =
         schema.get_mut("$defs").and_then(Value::as_object_mut).map(std::mem::take).unwrap_or_default();
 
-    for kind in ACTIONS {
+    for kind in ACTIONS.iter() {
         add_definition(&format!("action.{}", kind.name), kind.doc(), (kind.schema)().to_value(), &mut definitions);
     }
     for kind in CONDITIONS {

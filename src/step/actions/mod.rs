@@ -23,3 +23,40 @@ pub mod service_override;
 pub mod service_restart;
 pub mod service_start;
 pub mod service_stop;
+
+use crate::step::ActionKind;
+
+/// The actions of this directory, in the order of the reference.
+pub(crate) const ACTIONS: &[ActionKind] = &[
+    service_stop::KIND,
+    service_start::KIND,
+    service_restart::KIND,
+    service_inspect::KIND,
+    members_compare::KIND,
+    service_override::KIND,
+    config_freeze::CONFIG_FREEZE,
+    config_freeze::CONFIG_THAW,
+    file_put::KIND,
+    file_carry::KIND,
+    file_discard::KIND,
+    file_write::KIND,
+    file_move::KIND,
+    file_move_aside::KIND,
+    file_swap::KIND,
+    file_own::KIND,
+    host_run::KIND,
+    http_request::KIND,
+    etcd_configure::KIND,
+    etcd_swap::KIND,
+    clients_stop::CLIENTS_STOP,
+    clients_stop::CLIENTS_START,
+    messages::WAIT,
+    pause::KIND,
+    messages::CONFIRM,
+    messages::NOTE,
+    declarations::WARN,
+    declarations::DIFF,
+    declarations::IMPACT,
+    declarations::RESULT,
+    declarations::NEXT_STEP,
+];

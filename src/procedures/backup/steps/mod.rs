@@ -7,3 +7,16 @@ pub mod backup_salvage;
 pub mod backup_send;
 pub mod backup_take;
 pub mod backup_verify;
+
+use crate::step::ActionKind;
+
+/// The actions of this directory, in the order of the reference.
+pub(crate) const ACTIONS: &[ActionKind] = &[
+    backup_take::KIND,
+    backup_copy::KIND,
+    backup_fetch::KIND,
+    backup_salvage::KIND,
+    backup_verify::KIND,
+    backup_prune::KIND,
+    backup_send::KIND,
+];

@@ -6,3 +6,15 @@ pub mod certificates_inspect;
 pub mod certificates_make;
 pub mod certificates_renew;
 pub mod tls_inherit;
+
+use crate::step::ActionKind;
+
+/// The actions of this directory, in the order of the reference.
+pub(crate) const ACTIONS: &[ActionKind] = &[
+    certificates_inspect::KIND,
+    certificates_make::KIND,
+    certificates_renew::KIND,
+    tls_inherit::KIND,
+    authorities_inspect::KIND,
+    authorities_trust::KIND,
+];

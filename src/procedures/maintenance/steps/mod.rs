@@ -7,3 +7,16 @@ pub mod etcd_log_level;
 pub mod etcd_move_old_data;
 pub mod host_reboot;
 pub mod leader_move;
+
+use crate::step::ActionKind;
+
+/// The actions of this directory, in the order of the reference.
+pub(crate) const ACTIONS: &[ActionKind] = &[
+    etcd_log_level::KIND,
+    host_reboot::KIND,
+    leader_move::KIND,
+    etcd_alarm_disarm::KIND,
+    etcd_compact::KIND,
+    etcd_defragment::KIND,
+    etcd_move_old_data::KIND,
+];

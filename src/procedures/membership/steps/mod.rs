@@ -8,3 +8,17 @@ pub mod member_update;
 pub mod members_tell;
 pub mod service_listen;
 pub mod service_unused;
+
+use crate::step::ActionKind;
+
+/// The actions of this directory, in the order of the reference.
+pub(crate) const ACTIONS: &[ActionKind] = &[
+    member_add::KIND,
+    member_remove::KIND,
+    member_promote::KIND,
+    member_update::KIND,
+    member_order::KIND,
+    members_tell::KIND,
+    service_listen::KIND,
+    service_unused::KIND,
+];

@@ -30,3 +30,32 @@ pub mod recovery_start;
 mod remains;
 mod revisions;
 pub mod side_fence;
+
+use crate::step::ActionKind;
+
+/// The actions of this directory, in the order of the reference.
+pub(crate) const ACTIONS: &[ActionKind] = &[
+    side_fence::KIND,
+    etcd_restore::KIND,
+    etcd_restore_for::KIND,
+    etcd_send_data::KIND,
+    etcd_delete_data::KIND,
+    etcd_prove::KIND,
+    etcd_force_new_cluster::KIND,
+    etcd_raise_revision::KIND,
+    etcd_survey::KIND,
+    etcd_revoke_leases::KIND,
+    members_expect::KIND,
+    recovery_dead::KIND,
+    recovery_start::KIND,
+    recovery_own_writes::KIND,
+    recovery_put_back::KIND,
+    recovery_from_backup::KIND,
+    recovery_from_survivor::KIND,
+    recovery_from_v2_backup::KIND,
+    recovery_refresh_patroni::KIND,
+    cluster_report::KIND,
+    control_plane_inspect::KIND,
+    control_plane_stop::KIND,
+    control_plane_start::KIND,
+];

@@ -8,3 +8,8 @@ pub mod v2_check;
 pub mod v2_compare;
 pub mod v2_copy;
 pub mod v2_drop;
+
+use crate::step::ActionKind;
+
+/// The actions of this directory, in the order of the reference.
+pub(crate) const ACTIONS: &[ActionKind] = &[v2_check::KIND, v2_compare::KIND, v2_copy::KIND, v2_drop::KIND];
