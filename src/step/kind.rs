@@ -4,6 +4,7 @@ use schemars::{JsonSchema, Schema, schema_for};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
+use super::supplied::build_schema;
 use super::{Action, Output};
 
 /// A kind of action, as it appears to authors of runbooks.
@@ -29,7 +30,7 @@ impl ActionKind {
             on_hosts: false,
             is_holdable: false,
             is_output_shown: false,
-            schema: || schema_for!(T),
+            schema: build_schema::<T>,
             output: &[],
             build: |with| parse_parameters::<T>(with).map(|action| Box::new(action) as Box<dyn Action>),
         }

@@ -5,6 +5,7 @@
 
 pub mod actions;
 pub mod api_server;
+pub mod briefing;
 pub mod checks;
 pub mod condition;
 pub mod deferred;
@@ -19,6 +20,7 @@ mod output;
 pub mod peer_links;
 pub mod sides;
 pub mod snapshot_restore;
+pub mod supplied;
 
 use serde_json::Value;
 

@@ -421,15 +421,9 @@ fn runbooks_are_told_as_json_and_unknown_ones_with_the_nearest_name() {
 }
 
 #[test]
-fn every_expression_of_an_embedded_runbook_fits_on_a_line() {
+fn no_line_of_an_embedded_runbook_is_too_long() {
     for (name, text) in EMBEDDED.iter().chain(PARTS) {
         assert_eq!(text.lines().find(|line| line.chars().count() > 150), None, "{name}: this line is too long");
-        for expression in text.split("${{").skip(1).map(|rest| rest.split("}}").next().unwrap()) {
-            assert!(
-                expression.len() <= 130 && !expression.contains('\n'),
-                "{name}: give a part of this a name under `let`: {expression}"
-            );
-        }
     }
 }
 

@@ -2,6 +2,7 @@
 //! it returns the queries for them.
 
 mod api_servers;
+mod briefing;
 mod calls;
 mod changeable;
 mod checks;
@@ -290,7 +291,7 @@ impl<'a> Builder<'a> {
         }
 
         self.check_requires("", &request.runbook.requires, &scope);
-        self.plan_steps(&request.runbook.steps, "", &[], &mut scope);
+        self.plan_runbook(request.runbook, "", &mut scope);
     }
 
     /// Returns the refusals of the first check that finds unusable hosts or members.

@@ -2,6 +2,7 @@
 
 mod actions;
 mod conditions;
+mod supplied;
 
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
@@ -25,6 +26,7 @@ use crate::step::{Action, Effects, Invocation, Risk};
 
 pub use actions::ACTIONS;
 pub use conditions::CONDITIONS;
+pub use supplied::add_supplied_parameters;
 
 pub fn action_kind(name: &str) -> Option<&'static ActionKind> {
     ACTIONS.iter().copied().find(|kind| kind.name == name)

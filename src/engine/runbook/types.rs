@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use super::command::CommandHeader;
 use crate::base::duration::Span;
-use crate::base::expr::Template;
+use crate::base::expr::{Template, strip_delimiters};
 use crate::step::Risk;
 use crate::step::actions::declarations::is_declaration;
 
@@ -33,6 +33,10 @@ pub struct Runbook {
     /// Read-only queries that run before planning. Expressions read them as `facts.NAME.FIELD`.
     #[serde(default)]
     pub facts: BTreeMap<String, Fact>,
+    /// A fact, written `facts.NAME`, whose outputs are shown like `plan.*` actions. `downtime`, `data_loss`, `diff`,
+    /// `warnings` and `incomplete` apply before the first step, and `result` and `next_steps` after the last one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub briefing: Option<String>,
     /// Conditions, or parts with only conditions, that must hold before the plan is shown.
     #[serde(default)]
     pub requires: Vec<SingleKeyMap>,
@@ -69,6 +73,12 @@ impl Runbook {
     pub fn works_on_hosts(&self) -> bool {
         let on_hosts = |step: &&Step| step.hosts.is_some() || step.include.is_some();
         self.facts.values().any(|fact| fact.hosts.is_some()) || self.all_steps().iter().any(on_hosts)
+    }
+
+    /// The name of the fact in `briefing`, if that has the form `facts.NAME`.
+    pub fn briefing_fact(&self) -> Option<&str> {
+        let name = strip_delimiters(self.briefing.as_deref()?).0.strip_prefix("facts.")?;
+        name.chars().all(|c| c.is_alphanumeric() || c == '_').then_some(name)
     }
 
     /// All steps, including nested ones, in file order.

@@ -1,11 +1,12 @@
 //! How a condition is declared: its name and parameters.
 
-use schemars::{JsonSchema, Schema, schema_for};
+use schemars::{JsonSchema, Schema};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use super::Condition;
 use crate::step::kind::{description, parse_parameters};
+use crate::step::supplied::build_schema;
 
 /// The declaration of a condition that runbooks can use.
 pub struct ConditionKind {
@@ -34,7 +35,7 @@ impl ConditionKind {
     pub const fn new<T: Condition + DeserializeOwned + JsonSchema + 'static>(name: &'static str) -> Self {
         Self {
             name,
-            schema: || schema_for!(T),
+            schema: build_schema::<T>,
             overridable: false,
             host_parameter: None,
             build: |with| parse_parameters::<T>(with).map(|condition| Box::new(condition) as Box<dyn Condition>),

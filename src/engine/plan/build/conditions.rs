@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use crate::engine::plan::bind::Scope;
 use crate::engine::plan::types::CheckedCondition;
-use crate::engine::registry::{build_condition, host_fields, is_acceptable};
+use crate::engine::registry::{add_supplied_parameters, build_condition, host_fields, is_acceptable};
 use crate::engine::runbook::embedded::is_part;
 use crate::engine::runbook::types::SingleKeyMap;
 use crate::op::{Observations, Query};
@@ -51,7 +51,7 @@ impl Builder<'_> {
         };
 
         let with = if with.is_null() { Value::Object(serde_json::Map::new()) } else { with.clone() };
-        let mut with = scope.eval_value(&with)?;
+        let mut with = scope.eval_value(&add_supplied_parameters(name, &with))?;
         for field in host_fields(name) {
             if let Some(value) = with.get_mut(field) {
                 self.replace_members_with_hosts(value);

@@ -337,7 +337,7 @@ impl<'a> Builder<'a> {
         let outer = self.single_host_scope(scope, hosts);
         self.with_included(name, &step.with, &outer, |builder, runbook, inner| {
             builder.check_requires(path, &runbook.requires, inner);
-            builder.plan_steps(&runbook.steps, path, &[], inner);
+            builder.plan_runbook(runbook, path, inner);
         })
     }
 

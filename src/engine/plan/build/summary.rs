@@ -59,7 +59,7 @@ impl<'a> Builder<'a> {
         Ok(())
     }
 
-    fn add_to_summary(&mut self, declaration: Declaration) {
+    pub(super) fn add_to_summary(&mut self, declaration: Declaration) {
         let is_top_level_runbook = self.include_stack.len() == 1;
         match declaration {
             Declaration::Warn(warn) => {

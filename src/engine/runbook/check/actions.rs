@@ -7,8 +7,8 @@ use super::resolve::VisibleNames;
 use super::templates::Timing;
 use crate::base::suggest::closest_match;
 use crate::engine::registry::{
-    ACTIONS, CONDITIONS, action_kind, build_action, build_condition, condition_kind, convert_sizes,
-    exclusive_parameters, is_literal, missing_host_parameter,
+    ACTIONS, CONDITIONS, action_kind, add_supplied_parameters, build_action, build_condition, condition_kind,
+    convert_sizes, exclusive_parameters, is_literal, missing_host_parameter,
 };
 use crate::engine::runbook::document::child_pointer;
 use crate::engine::runbook::shape::validate_value;
@@ -45,7 +45,7 @@ impl<'a> Checker<'a> {
         let before = self.diagnostics.len();
         self.check_arguments(with, &(kind.schema)().to_value(), &below, scope, timing);
         if self.diagnostics.len() == before
-            && is_literal(with)
+            && is_literal(&add_supplied_parameters(name, with))
             && let Err(reason) = with_sizes(name, with).and_then(|named| build_action(&named))
         {
             self.diagnostics.push(self.file.at_value(&below, reason));
@@ -89,7 +89,7 @@ impl<'a> Checker<'a> {
         let before = self.diagnostics.len();
         self.check_arguments(with, &(kind.schema)().to_value(), &below, scope, timing);
         if self.diagnostics.len() == before
-            && is_literal(with)
+            && is_literal(&add_supplied_parameters(name, with))
             && let Err(reason) = with_sizes(name, with).and_then(|named| build_condition(&named))
         {
             self.diagnostics.push(self.file.at_value(&below, reason));

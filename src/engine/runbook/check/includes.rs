@@ -61,8 +61,13 @@ impl<'a> Checker<'a> {
             return self.check_condition(keyed, pointer, scope, Timing::PlanTime);
         };
         let at = child_pointer(pointer, name);
-        if self.catalogue.load(name).is_ok_and(|part| !part.runbook.steps.is_empty()) {
-            self.report_key_error(&at, format!("`{name}` has steps"), format!("make it a step: `include: {name}`"));
+        if let Ok(part) = self.catalogue.load(name) {
+            let hint = format!("make it a step: `include: {name}`");
+            if !part.runbook.steps.is_empty() {
+                self.report_key_error(&at, format!("`{name}` has steps"), hint);
+            } else if part.runbook.briefing.is_some() {
+                self.report_key_error(&at, format!("`{name}` has a briefing"), hint);
+            }
         }
         self.check_include(name, with, &at, &at, scope);
     }

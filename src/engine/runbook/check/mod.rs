@@ -1,6 +1,7 @@
 //! Finds all errors in a runbook that can be detected without a cluster.
 
 mod actions;
+mod briefing;
 mod includes;
 mod parameters;
 mod resolve;
@@ -111,6 +112,7 @@ impl<'a> Checker<'a> {
         for name in self.runbook.facts.keys() {
             self.check_fact(name);
         }
+        self.check_briefing();
         for (index, condition) in self.runbook.requires.iter().enumerate() {
             self.check_requirement(condition, &format!("/requires/{index}"), &scope);
         }

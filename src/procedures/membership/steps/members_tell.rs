@@ -17,8 +17,10 @@ use crate::step::{
 #[serde(deny_unknown_fields)]
 pub struct MembersTell {
     /// The client URLs before the change.
+    #[schemars(extend("x-supplied" = "cluster.client_urls"))]
     pub client_urls: Vec<String>,
     /// The peer URLs before the change.
+    #[schemars(extend("x-supplied" = "cluster.peer_urls"))]
     pub peer_urls: Vec<String>,
 }
 

@@ -23,10 +23,10 @@ const TIMEOUT: &str = "4";
 #[serde(deny_unknown_fields)]
 pub struct Dead {
     /// The dead hosts. The check passes if the list is empty.
-    #[schemars(extend("x-host" = true))]
+    #[schemars(extend("x-host" = true, "x-supplied" = "run.dead"))]
     pub hosts: Vec<String>,
     /// Additional hosts to test from.
-    #[schemars(extend("x-host" = true))]
+    #[schemars(extend("x-host" = true, "x-supplied" = "inventory.alive"))]
     pub asked_from: Vec<String>,
     /// The dead hosts had a majority of the voters. Adds a warning about their return.
     #[serde(default)]

@@ -27,7 +27,7 @@ pub struct Newest {
     #[schemars(extend("x-host" = true))]
     pub is: String,
     /// The hosts that may have data.
-    #[schemars(extend("x-host" = true))]
+    #[schemars(extend("x-host" = true, "x-supplied" = "inventory.hosts"))]
     pub among: Vec<String>,
     /// The hosts declared dead. Their data is abandoned.
     #[serde(default)]

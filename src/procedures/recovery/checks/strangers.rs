@@ -19,7 +19,7 @@ use crate::step::condition::{Condition, ConditionKind, Verdict, refuse};
 #[serde(deny_unknown_fields)]
 pub struct NoUnknownVoters {
     /// The hosts whose data directories supply the member list.
-    #[schemars(extend("x-host" = true))]
+    #[schemars(extend("x-host" = true, "x-supplied" = "inventory.alive"))]
     pub on: Vec<String>,
     /// The backup to restore. Its member list is used if there is no other.
     pub backup: String,

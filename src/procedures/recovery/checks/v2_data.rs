@@ -12,7 +12,7 @@ use crate::step::condition::{Condition, ConditionKind, Unmet, Verdict, refuse};
 #[serde(deny_unknown_fields)]
 pub struct V2Data {
     /// The hosts to check.
-    #[schemars(extend("x-host" = true))]
+    #[schemars(extend("x-host" = true, "x-supplied" = "inventory.alive"))]
     pub on: Vec<String>,
     /// The backup to restore.
     pub backup: String,

@@ -10,27 +10,14 @@ use crate::cluster::observed::{Authentication, LastKnownState};
 use crate::etcd_files::{BackupList, ClientData, Lineage, Manifest, StoredBackup};
 use crate::procedures::recovery::assess::Loss;
 use crate::procedures::recovery::assess::text::list;
+use crate::step::briefing::{DATA_LOSS, NEXT_STEPS, NextStep, WARNINGS};
 use crate::step::{Output, StepContext};
 
-pub(super) const DATA_LOSS: Output =
-    Output::text("data_loss", "The data that is lost, for `plan.impact`. Empty if none is.");
-pub(super) const WARNINGS: Output = Output::list("warnings", "The warnings, for `plan.warn`.");
-pub(super) const NEXT_STEPS: Output =
-    Output::list("next_steps", "The remaining work, for `plan.next_step`. Each item has a `text` and a `command`.");
 pub(super) const LOSS: Output = Output::text("loss", "The loss and the warnings as one paragraph.");
 pub(super) const AFTERWARDS: Output = Output::text("afterwards", "The loss and the next steps as one paragraph.");
 
-/// Work that is left to the operator.
-pub(super) struct NextStep {
-    pub(super) text: String,
-    /// Empty if there is no command for it.
-    pub(super) command: String,
-}
-
-impl NextStep {
-    fn to_sentence(&self) -> String {
-        if self.command.is_empty() { self.text.clone() } else { format!("{}: {}.", self.text, self.command) }
-    }
+fn format_as_sentence(step: &NextStep) -> String {
+    if step.command.is_empty() { step.text.clone() } else { format!("{}: {}.", step.text, step.command) }
 }
 
 /// The next steps that replace control plane nodes whose members are gone.
@@ -50,7 +37,7 @@ pub(super) fn node_replacement_steps(departed: &[String]) -> Vec<NextStep> {
 }
 
 /// Collects the texts of one recovery. Every statement about its loss comes from one [`Loss`].
-pub(super) struct Briefing<'a> {
+pub(super) struct RecoveryBriefing<'a> {
     context: &'a StepContext<'a>,
     remains: &'a Remains<'a>,
     loss: &'a Loss,
@@ -59,7 +46,7 @@ pub(super) struct Briefing<'a> {
     pub(super) has_patroni: bool,
 }
 
-impl<'a> Briefing<'a> {
+impl<'a> RecoveryBriefing<'a> {
     pub(super) fn new(context: &'a StepContext<'a>, remains: &'a Remains<'a>, loss: &'a Loss) -> Self {
         Self { context, remains, loss, warnings: loss.warnings(), next_steps: Vec::new(), has_patroni: false }
     }
@@ -69,7 +56,7 @@ impl<'a> Briefing<'a> {
     }
 
     pub(super) fn add_next_step(&mut self, text: impl Into<String>, command: impl Into<String>) {
-        self.next_steps.push(NextStep { text: text.into(), command: command.into() });
+        self.next_steps.push(NextStep::new(text, command));
     }
 
     /// Adds the outputs that all recoveries share to those of a fact.
@@ -80,14 +67,13 @@ impl<'a> Briefing<'a> {
         let mut with_warnings = vec![loss_sentence.clone()];
         with_warnings.extend_from_slice(&self.warnings);
         let mut with_next_steps = vec![loss_sentence];
-        with_next_steps.extend(self.next_steps.iter().map(NextStep::to_sentence));
+        with_next_steps.extend(self.next_steps.iter().map(format_as_sentence));
 
         output[LOSS.name] = json!(with_warnings.join(" "));
         output[AFTERWARDS.name] = json!(with_next_steps.join(" "));
         output[DATA_LOSS.name] = json!(summary);
         output[WARNINGS.name] = json!(self.warnings);
-        output[NEXT_STEPS.name] =
-            self.next_steps.iter().map(|step| json!({ "text": step.text, "command": step.command })).collect();
+        output[NEXT_STEPS.name] = json!(self.next_steps);
         output
     }
 

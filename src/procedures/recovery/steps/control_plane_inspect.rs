@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::briefing::{NextStep, node_replacement_steps};
+use super::briefing::node_replacement_steps;
 use crate::op::Observations;
 use crate::step::api_server::ApiServer;
 use crate::step::{Action, ActionKind, Effects, Output, Probe, Risk, StepContext};
@@ -13,7 +13,7 @@ use crate::step::{Action, ActionKind, Effects, Output, Probe, Risk, StepContext}
 #[serde(deny_unknown_fields)]
 pub struct ControlPlaneInspect {
     /// The hosts to check. Unreachable hosts are skipped.
-    #[schemars(extend("x-host" = true))]
+    #[schemars(extend("x-host" = true, "x-supplied" = "inventory.alive"))]
     pub among: Vec<String>,
     /// List only the API servers that use a member on one of these hosts. Default: any member.
     #[serde(default)]
@@ -61,9 +61,7 @@ impl Action for ControlPlaneInspect {
 
         let mut steps = Vec::new();
         if !hosts.is_empty() && !self.departed.is_empty() {
-            for NextStep { text, command } in node_replacement_steps(&self.departed) {
-                steps.push(json!({ "text": text, "command": command }));
-            }
+            steps = node_replacement_steps(&self.departed);
         }
 
         Ok(json!({ "hosts": hosts, "next_steps": steps }))

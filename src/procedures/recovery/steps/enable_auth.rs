@@ -1,13 +1,13 @@
 //! The work that remains after a restore with authentication disabled.
 
-use super::briefing::Briefing;
+use super::briefing::RecoveryBriefing;
 use crate::base::quote::join;
 use crate::cluster::host::ClusterConfig;
 
 /// Adds the steps that close the cluster again. `host`: a restored member. `v2_default`: its etcdctl defaults to the v2
 /// API.
 pub(super) fn add_next_steps(
-    briefing: &mut Briefing<'_>,
+    briefing: &mut RecoveryBriefing<'_>,
     cluster: &ClusterConfig,
     host: Option<&str>,
     v2_default: bool,

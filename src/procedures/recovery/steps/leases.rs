@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::briefing::Briefing;
+use super::briefing::RecoveryBriefing;
 use super::patroni::{self, Decision, LastState};
 use crate::base::humanize::{format_count, format_thousands};
 use crate::base::printable::escape_line;
@@ -105,7 +105,7 @@ impl LeasePlan {
     }
 
     /// Adds the warnings, and the next steps for Patroni.
-    pub(super) fn brief(&self, briefing: &mut Briefing<'_>) {
+    pub(super) fn brief(&self, briefing: &mut RecoveryBriefing<'_>) {
         patroni::brief(&self.patroni, briefing);
         for warning in &self.warnings {
             briefing.warn(warning.clone());

@@ -4,7 +4,7 @@
 
 use serde_json::Value;
 
-use super::briefing::Briefing;
+use super::briefing::RecoveryBriefing;
 use crate::base::printable::escape_line;
 use crate::etcd_files::leased::{Leased, Patroni};
 use crate::etcd_files::revocation::{Election, Rules};
@@ -246,7 +246,7 @@ impl Decision {
 }
 
 /// Adds the warnings and the next steps.
-pub(super) fn brief(decisions: &[Decision], briefing: &mut Briefing<'_>) {
+pub(super) fn brief(decisions: &[Decision], briefing: &mut RecoveryBriefing<'_>) {
     if decisions.is_empty() {
         return;
     }

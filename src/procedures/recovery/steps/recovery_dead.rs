@@ -14,13 +14,13 @@ use crate::step::{Action, ActionKind, Effects, Output, Probe, Risk, StepContext}
 #[serde(deny_unknown_fields)]
 pub struct RecoveryDead {
     /// The hosts whose data directories are read.
-    #[schemars(extend("x-host" = true))]
+    #[schemars(extend("x-host" = true, "x-supplied" = "inventory.alive"))]
     pub copies_on: Vec<String>,
     /// Also use the member list of this backup.
     #[serde(default)]
     pub backup: Option<String>,
-    /// The last known state of the cluster: `cluster.known`.
-    #[schemars(with = "Value")]
+    /// The last known state of the cluster.
+    #[schemars(with = "Value", extend("x-supplied" = "cluster.known"))]
     pub known: LastKnownState,
 }
 

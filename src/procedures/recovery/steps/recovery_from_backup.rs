@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::briefing::{AFTERWARDS, Briefing, DATA_LOSS, LOSS, NEXT_STEPS, WARNINGS};
+use super::briefing::{AFTERWARDS, LOSS, RecoveryBriefing};
 use super::builders::has_tool;
 use super::leases::{self, LeasePlan, REVOKE, Revoke};
 use super::patroni::LastState;
@@ -19,6 +19,7 @@ use crate::op::Observations;
 use crate::procedures::recovery::assess::text::list;
 use crate::procedures::recovery::assess::{Loss, OtherLoss};
 use crate::step::actions::service_inspect::member::{initial_cluster_entry, is_configured};
+use crate::step::briefing::{DATA_LOSS, NEXT_STEPS, WARNINGS};
 use crate::step::{Action, ActionKind, Effects, NotDone, Output, Probe, Risk, StepContext, conflict};
 
 /// Assigns each host its role in a restore, and computes the data loss. Read-only.
@@ -59,8 +60,8 @@ pub struct RecoveryFromBackup {
     #[serde(default)]
     #[schemars(with = "String")]
     pub leases: Revoke,
-    /// The last known state of the cluster: `cluster.known`.
-    #[schemars(with = "Value")]
+    /// The last known state of the cluster.
+    #[schemars(with = "Value", extend("x-supplied" = "cluster.known"))]
     pub known: LastKnownState,
 }
 
@@ -160,7 +161,7 @@ impl Restoration<'_> {
 
     fn output(&self, observations: &Observations) -> Probe {
         let loss = self.loss();
-        let mut briefing = Briefing::new(self.context, &self.remains, &loss);
+        let mut briefing = RecoveryBriefing::new(self.context, &self.remains, &loss);
         self.add_backup_warnings(&mut briefing, &loss);
         self.add_warnings(&mut briefing);
         self.compare_kubernetes_ca(observations, &mut briefing);
@@ -324,7 +325,7 @@ impl Restoration<'_> {
     }
 
     /// Adds the warnings that apply to the backup even if they are not part of `loss`.
-    fn add_backup_warnings(&self, briefing: &mut Briefing<'_>, loss: &Loss) {
+    fn add_backup_warnings(&self, briefing: &mut RecoveryBriefing<'_>, loss: &Loss) {
         let of_backup = self.remains.backup_loss(self.context, &self.wanted.known, self.backup);
         let stated = loss.warnings();
         for warning in of_backup.warnings() {
@@ -334,7 +335,7 @@ impl Restoration<'_> {
         }
     }
 
-    fn add_warnings(&self, briefing: &mut Briefing<'_>) {
+    fn add_warnings(&self, briefing: &mut RecoveryBriefing<'_>) {
         briefing.warn_of_replaced_data(self.backup, &self.wanted.known, self.wanted.copy_of.as_deref());
 
         // `--from-copy` applies the WAL, and its loss counts what remains.
@@ -363,7 +364,7 @@ impl Restoration<'_> {
     }
 
     /// A node that `kubeadm init` has set up again has a new CA, but the restored cluster publishes the old one.
-    fn compare_kubernetes_ca(&self, observations: &Observations, briefing: &mut Briefing<'_>) {
+    fn compare_kubernetes_ca(&self, observations: &Observations, briefing: &mut RecoveryBriefing<'_>) {
         let Some(restored) = self.clients.kubernetes_ca.as_ref().filter(|_| self.remains.has_static_pods()) else {
             return;
         };
@@ -382,7 +383,7 @@ impl Restoration<'_> {
     }
 
     /// Says whether watch clients notice that the data has gone back in time.
-    fn warn_of_watchers(&self, briefing: &mut Briefing<'_>) {
+    fn warn_of_watchers(&self, briefing: &mut RecoveryBriefing<'_>) {
         if self.revisions.passes_clients() {
             if self.clients.kubernetes {
                 briefing.warn_of_kubernetes_caches(Some(self.revisions.after));
@@ -399,7 +400,7 @@ impl Restoration<'_> {
         }
     }
 
-    fn add_next_steps(&self, briefing: &mut Briefing<'_>) {
+    fn add_next_steps(&self, briefing: &mut RecoveryBriefing<'_>) {
         let known = &self.wanted.known;
         let members = self.members().collect::<Vec<_>>();
         let leaving = self.leaving();

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 
-use super::briefing::{AFTERWARDS, Briefing, DATA_LOSS, LOSS, NEXT_STEPS, WARNINGS};
+use super::briefing::{AFTERWARDS, LOSS, RecoveryBriefing};
 use super::leases::{LeasePlan, REVOKE, Revoke};
 use super::patroni::LastState;
 use super::remains::{HostRemains, Remains};
@@ -13,6 +13,7 @@ use crate::cluster::observed::LastKnownState;
 use crate::host::service::cold_copy;
 use crate::op::{self, DataDirState, Observations};
 use crate::procedures::recovery::assess::{Assessment, Loss, OtherLoss};
+use crate::step::briefing::{DATA_LOSS, NEXT_STEPS, WARNINGS};
 use crate::step::{Action, ActionKind, Effects, NotDone, Output, Probe, Risk, StepContext};
 
 /// The disk space for a run's records on a host, in bytes.
@@ -55,8 +56,8 @@ pub struct RecoveryFromSurvivor {
     /// The old data of the hosts that join does not stay there.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub moves_old_data: bool,
-    /// The last known state of the cluster: `cluster.known`.
-    #[schemars(with = "Value")]
+    /// The last known state of the cluster.
+    #[schemars(with = "Value", extend("x-supplied" = "cluster.known"))]
     pub known: LastKnownState,
 }
 
@@ -315,10 +316,10 @@ impl<'a> Rebuild<'a> {
         }))
     }
 
-    fn briefing(&self, leases: &LeasePlan) -> Briefing<'_> {
+    fn briefing(&self, leases: &LeasePlan) -> RecoveryBriefing<'_> {
         let name = self.survivor.name;
         let then = self.wanted.then.as_str();
-        let mut briefing = Briefing::new(self.context, self.remains, &self.loss);
+        let mut briefing = RecoveryBriefing::new(self.context, self.remains, &self.loss);
 
         if self.loss.revisions > 0 {
             briefing.warn(format!(

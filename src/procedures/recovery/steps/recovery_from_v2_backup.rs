@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::briefing::{AFTERWARDS, Briefing, DATA_LOSS, LOSS, NEXT_STEPS, WARNINGS};
+use super::briefing::{AFTERWARDS, LOSS, RecoveryBriefing};
 use super::leases::{self, LeasePlan, REVOKE, Revoke};
 use super::patroni::LastState;
 use super::recovery_dead;
@@ -12,6 +12,7 @@ use crate::base::quote::quote;
 use crate::cluster::observed::LastKnownState;
 use crate::etcd_files::StoredBackup;
 use crate::op::Observations;
+use crate::step::briefing::{DATA_LOSS, NEXT_STEPS, WARNINGS};
 use crate::step::{Action, ActionKind, Effects, Output, Probe, Risk, StepContext, conflict};
 
 /// Assigns each host its role in a restore of v2 data, and computes the data loss. Read-only.
@@ -30,8 +31,8 @@ pub struct RecoveryFromV2Backup {
     #[serde(default)]
     #[schemars(with = "String")]
     pub leases: Revoke,
-    /// The last known state of the cluster: `cluster.known`.
-    #[schemars(with = "Value")]
+    /// The last known state of the cluster.
+    #[schemars(with = "Value", extend("x-supplied" = "cluster.known"))]
     pub known: LastKnownState,
 }
 
@@ -81,7 +82,7 @@ impl Action for RecoveryFromV2Backup {
         let fenced: Vec<&str> = stopped.iter().copied().filter(|host| !recovered.contains(host)).collect();
 
         let loss = remains.backup_loss(context, &self.known, backup);
-        let mut briefing = Briefing::new(context, &remains, &loss);
+        let mut briefing = RecoveryBriefing::new(context, &remains, &loss);
         briefing.warn_of_replaced_data(backup, &self.known, None);
         let dead_have_quorum = recovery_dead::have_quorum(context, &self.known, Some(backup), remains.data_dirs());
         briefing.warn_of_unfenced_hosts(dead_have_quorum, &[]);

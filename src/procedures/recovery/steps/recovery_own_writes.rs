@@ -20,8 +20,8 @@ pub struct RecoveryOwnWrites {
     /// Skip the comparison, because the caller has made it.
     #[serde(default)]
     pub assume: bool,
-    /// The last known state of the cluster: `cluster.known`.
-    #[schemars(with = "Value")]
+    /// The last known state of the cluster.
+    #[schemars(with = "Value", extend("x-supplied" = "cluster.known"))]
     pub known: LastKnownState,
 }
 

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::briefing::{AFTERWARDS, Briefing, DATA_LOSS, LOSS, NEXT_STEPS, WARNINGS};
+use super::briefing::{AFTERWARDS, LOSS, RecoveryBriefing};
 use super::leases::{LeasePlan, REVOKE, Revoke};
 use super::patroni::LastState;
 use super::remains::{Remains, history};
@@ -16,6 +16,7 @@ use crate::op::Observations;
 use crate::op::data_dir::{DataDirState, SetAsideData};
 use crate::procedures::recovery::assess::text::list;
 use crate::procedures::recovery::assess::{Assessment, OldData};
+use crate::step::briefing::{DATA_LOSS, NEXT_STEPS, WARNINGS};
 use crate::step::{Action, ActionKind, Effects, Output, Probe, Risk, StepContext};
 
 /// Determines what is lost if data directories that were moved aside are put back. Read-only, for `facts`.
@@ -26,7 +27,7 @@ pub struct RecoveryPutBack {
     #[schemars(extend("x-host" = true))]
     pub on: Vec<String>,
     /// All hosts that may have data.
-    #[schemars(extend("x-host" = true))]
+    #[schemars(extend("x-host" = true, "x-supplied" = "inventory.alive"))]
     pub among: Vec<String>,
     /// The ID of the cluster that the old data belongs to, in hex (default: the newest cluster).
     #[serde(default)]
@@ -38,8 +39,8 @@ pub struct RecoveryPutBack {
     #[serde(default)]
     #[schemars(with = "String")]
     pub leases: Revoke,
-    /// The last known state of the cluster: `cluster.known`.
-    #[schemars(with = "Value")]
+    /// The last known state of the cluster.
+    #[schemars(with = "Value", extend("x-supplied" = "cluster.known"))]
     pub known: LastKnownState,
 }
 
@@ -120,7 +121,7 @@ impl Action for RecoveryPutBack {
         output["term"] = json!(first.term);
 
         let remains = Remains::query(context, observations)?;
-        let mut briefing = Briefing::new(context, &remains, &old.loss);
+        let mut briefing = RecoveryBriefing::new(context, &remains, &old.loss);
         leases.brief(&mut briefing);
 
         if let Some(raised) = raised {
@@ -167,7 +168,7 @@ impl<'a> RaisedMember<'a> {
     }
 
     /// Adds the warnings and the outputs of a recovery through this member.
-    fn report(self, old: &OldData<'_>, raise_to: u64, briefing: &mut Briefing<'_>, output: &mut Value) {
+    fn report(self, old: &OldData<'_>, raise_to: u64, briefing: &mut RecoveryBriefing<'_>, output: &mut Value) {
         let Self { host, data, member } = self;
         let joiners: Vec<&str> = old.hosts().into_iter().filter(|other| *other != host).collect();
 

@@ -22,8 +22,8 @@ pub struct RecoveryRefreshPatroni {
     /// The stopped hosts. Their old data must still be in place.
     #[schemars(extend("x-host" = true))]
     pub among: Vec<String>,
-    /// The last known state of the cluster: `cluster.known`.
-    #[schemars(with = "Value")]
+    /// The last known state of the cluster.
+    #[schemars(with = "Value", extend("x-supplied" = "cluster.known"))]
     pub known: LastKnownState,
 }
 

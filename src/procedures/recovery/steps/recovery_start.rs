@@ -3,11 +3,11 @@
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::briefing::DATA_LOSS;
 use super::remains::history;
 use crate::cluster::observed::LastKnownState;
 use crate::op::Observations;
 use crate::procedures::recovery::assess::Assessment;
+use crate::step::briefing::DATA_LOSS;
 use crate::step::explain::is_hung;
 use crate::step::{Action, ActionKind, Effects, Output, Probe, Risk, StepContext};
 
