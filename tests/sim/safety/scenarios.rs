@@ -213,6 +213,13 @@ impl Clusters {
 
 /// Builds the wanted scenarios. Building a world is slow, so filter here and not afterwards.
 pub fn build(catalogue: &Catalogue, clusters: Clusters, wanted: impl Fn(&Outline) -> bool) -> Vec<Scenario> {
+    let found = build_matching(catalogue, clusters, wanted);
+    assert!(!found.is_empty(), "no scenario matches the filter");
+    found
+}
+
+/// Like [`build`], but the filter may match nothing.
+pub fn build_matching(catalogue: &Catalogue, clusters: Clusters, wanted: impl Fn(&Outline) -> bool) -> Vec<Scenario> {
     let parts = PARTS.iter().map(|(name, _)| *name);
     let load = |name: &str| Some((name.to_owned(), catalogue.load(name).ok()?.runbook.clone()));
     let runbooks = Arc::new(catalogue.names().chain(parts).filter_map(load).collect());
@@ -224,7 +231,6 @@ pub fn build(catalogue: &Catalogue, clusters: Clusters, wanted: impl Fn(&Outline
         let selected = clusters.select(number, variant.outlines(name));
         found.extend(selected.into_iter().filter(&wanted).map(|outline| variant.build(outline, &runbooks)));
     }
-    assert!(!found.is_empty(), "no scenario matches the filter");
     found
 }
 
