@@ -32,7 +32,7 @@ use crate::transport::rejection;
 use crate::transport::target::target_of;
 use crate::transport::tls::{Tls, TlsError};
 use crate::transport::trace::TracedRequest;
-use crate::transport::{FutureLogin, FutureReply, Responsiveness, Transport, process, scrub};
+use crate::transport::{FutureLogin, FutureReply, Responsiveness, Transport, local, process, scrub};
 
 /// Added to the time limit of a call to a host, which normally ends by itself.
 const BACKSTOP: Duration = Duration::from_secs(2);
@@ -209,6 +209,9 @@ impl RealTransport {
             CallTarget::Bastion { command, .. } => {
                 Box::pin(run_locally(command, timeout)).await.map(Reply::CommandOutput)
             }
+            CallTarget::Local { command, .. } => {
+                Box::pin(local::run_command(command, call.timeout)).await.map(Reply::CommandOutput)
+            }
             CallTarget::Host { host, op, tag } => {
                 let mut response = Box::pin(self.on_host(host, op, tag.as_ref(), timeout, watch)).await;
                 if let (Ok(HostResponse::Service(service)), Some(records)) = (&mut response, &self.records) {
@@ -311,7 +314,7 @@ impl Transport for RealTransport {
             CallTarget::V2(op) => &op.host,
             CallTarget::Etcd { endpoint, .. } => self.dialer.ssh_host_for(endpoint)?,
             CallTarget::Http(request) => self.dialer.ssh_host_for(&request.url)?,
-            CallTarget::BackupStore(_) | CallTarget::Bastion { .. } => return None,
+            CallTarget::BackupStore(_) | CallTarget::Bastion { .. } | CallTarget::Local { .. } => return None,
         };
         let host = host.to_owned();
         Some(Box::pin(async move { hosts.await_proxied_login(&host, timeout).await }))

@@ -17,6 +17,7 @@ mod cluster_keys;
 mod copies;
 pub mod edit;
 mod example;
+mod hooks;
 mod host_keys;
 mod keep;
 mod keys;
@@ -49,6 +50,8 @@ pub struct ClusterEntry {
     pub template: Host,
     /// The hosts that the file lists; others are made of the endpoints.
     pub listed: Vec<String>,
+    /// The directory with the team's runbooks. It is not part of `config`, so that no stored plan can name it.
+    pub runbooks: Option<PathBuf>,
     /// The number of finished runs that are kept.
     pub keep_runs: u32,
     /// The codes of problems that raise no alert.
@@ -75,6 +78,7 @@ impl ClusterEntry {
             discovery: None,
             template: Host::named(""),
             listed: Vec::new(),
+            runbooks: None,
             keep_runs: DEFAULT_KEEP_RUNS,
             ignored: Vec::new(),
             want_members: None,

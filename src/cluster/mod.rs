@@ -3,6 +3,7 @@
 pub mod certificate;
 pub mod discover;
 pub mod doubt;
+pub mod hooks;
 pub mod host;
 pub mod inventory;
 pub mod member;

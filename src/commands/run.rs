@@ -10,10 +10,12 @@ use crate::base::quote::quote;
 use crate::engine::plan::types::{FORMAT, Plan};
 use crate::engine::run::begin::begin_saved_plan;
 use crate::engine::run::other_run::EarlierRun;
+use crate::engine::run::state::State;
 use crate::session::act::{self, plan_and_run};
 use crate::session::act_options::{ActOptions, Parameters};
 use crate::session::closing::InventoryUpdate;
 use crate::session::inventory_change::UpdateMode;
+use crate::session::local_commands::{load_local_commands, warn_of_changes};
 use crate::session::parameters::ask_for_missing;
 use crate::session::{Context, Exit, Failure, choose, run_retention};
 
@@ -101,6 +103,8 @@ pub async fn apply(context: &Context, args: &ApplyArgs) -> Result<Exit, Failure>
 
     let settings = context.settings_for_run(&plan.cluster).await?;
     act::fill_inventory_commands(&mut plan, &settings)?;
+    let changes = load_local_commands(context, &settings, &mut plan);
+    warn_of_changes(context, &changes, &State::default());
     let transport = context.connect(&settings).await?;
 
     let hosts = plan.cluster.hosts.iter().map(|host| host.name.as_str());

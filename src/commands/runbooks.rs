@@ -15,7 +15,7 @@ use crate::engine::runbook::parse::parse_runbook;
 use crate::engine::runbook::schema::json_schema;
 use crate::engine::runbook::types::ParameterType;
 use crate::engine::runbook::{reference, topics};
-use crate::session::act::open_catalogue;
+use crate::session::catalogue::open_catalogue_for_browsing;
 use crate::session::{Context, Exit, Failure, dirs};
 use crate::ui::runbook_view::RunbookRow;
 use crate::ui::text;
@@ -54,7 +54,7 @@ pub enum RunbooksCommand {
 pub fn run(context: &Context, what: &RunbooksCommand) -> Result<Exit, Failure> {
     match what {
         RunbooksCommand::List => {
-            let rows: Vec<RunbookRow> = open_catalogue()?.entries().map(RunbookRow::of).collect();
+            let rows: Vec<RunbookRow> = open_catalogue_for_browsing(context)?.entries().map(RunbookRow::of).collect();
             context.ui.runbooks(&rows);
             Ok(Exit::Done)
         }
@@ -90,7 +90,7 @@ impl From<CatalogueError> for Failure {
 }
 
 fn show(context: &Context, name_or_path: &str) -> Result<Exit, Failure> {
-    let mut catalogue = open_catalogue()?;
+    let mut catalogue = open_catalogue_for_browsing(context)?;
     let name = catalogue.find_including_parts(name_or_path)?.name.clone();
     let document = catalogue.load(&name)?;
     let entry = catalogue.entry(&name)?;
@@ -102,7 +102,7 @@ fn show(context: &Context, name_or_path: &str) -> Result<Exit, Failure> {
 }
 
 fn check_all(context: &Context, requested: &[String]) -> Result<Exit, Failure> {
-    let mut catalogue = open_catalogue()?;
+    let mut catalogue = open_catalogue_for_browsing(context)?;
     let mut names = Vec::new();
     for name_or_path in requested {
         names.push(catalogue.find_including_parts(name_or_path)?.name.clone());
@@ -210,7 +210,7 @@ fn new(context: &Context, name: &str, from: Option<&str>) -> Result<Exit, Failur
         );
     }
 
-    let mut catalogue = open_catalogue()?;
+    let mut catalogue = open_catalogue_for_browsing(context)?;
     let body = match from {
         Some(name_or_path) => strip_header(&catalogue.find(name_or_path)?.source.text),
         None => TEMPLATE.to_owned(),

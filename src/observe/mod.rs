@@ -378,6 +378,7 @@ pub fn execute_query<'a>(
             Query::LiveSize { endpoint } => CallTarget::Etcd { endpoint: endpoint.clone(), op: EtcdOp::MeasureKeys },
             Query::Http(request) => CallTarget::Http(request.clone()),
             Query::Bastion { command, .. } => CallTarget::Bastion { command: command.clone(), change: false },
+            Query::Local { command, .. } => CallTarget::Local { command: command.clone(), change: false },
             Query::BackupStore(op) => CallTarget::BackupStore(op.clone()),
         };
 
@@ -388,6 +389,7 @@ pub fn execute_query<'a>(
                 ..
             }
             | Query::LiveSize { .. } => READ_DATA_DIR_TIMEOUT,
+            Query::Local { timeout, .. } => *timeout,
             Query::V2Report(_) => crate::op::v2::READ_TIMEOUT,
             Query::Bastion { long_running: true, .. }
             | Query::Host { op: HostOp::Stat(_) | HostOp::VerifyDataDir(_), .. } => HASH_FILE_TIMEOUT,

@@ -9,6 +9,7 @@ pub mod etcd;
 pub mod host;
 pub mod http;
 pub mod keys;
+pub mod local;
 mod observations;
 pub mod query;
 pub mod response;
@@ -49,6 +50,8 @@ pub enum CallTarget {
     V2(Box<v2::V2Op>),
     /// A shell command of the inventory, on the bastion.
     Bastion { command: String, change: bool },
+    /// A command of a runbook, on the bastion.
+    Local { command: local::LocalCommand, change: bool },
 }
 
 impl CallTarget {
@@ -60,7 +63,7 @@ impl CallTarget {
             Self::Http(request) => request.change,
             Self::BackupStore(op) => op.is_change(),
             Self::V2(op) => op.task != v2::V2Task::Compare,
-            Self::Bastion { change, .. } => *change,
+            Self::Bastion { change, .. } | Self::Local { change, .. } => *change,
         }
     }
 }

@@ -9,11 +9,13 @@ use std::sync::LazyLock;
 
 use super::backup_store::LocalTool;
 use super::host::{PathState, RunOutput};
+use super::local::LocalCommand;
 use super::v2::{self, V2Api};
 use super::{
     BackupStoreOp, CallError, Fault, HostQuery, HttpRequest, HttpResponse, InspectService, Observation, Query,
     Response, Stat, StoreStates, THIS_MACHINE,
 };
+use crate::base::duration::Span;
 use crate::cluster::observed::Observed;
 use crate::etcd_files::leased::Leased;
 use crate::etcd_files::wal::{V2Kind, V2Name};
@@ -91,6 +93,11 @@ impl Observations {
     /// The output of a read-only command on this machine. Set `long_running` if it reads large files.
     pub fn bastion(&self, command: String, long_running: bool) -> QueryResult<'_, RunOutput> {
         self.read(&Query::Bastion { command, long_running })
+    }
+
+    /// The output of a runbook's read-only command on this machine.
+    pub fn local_command(&self, command: LocalCommand, timeout: Span) -> QueryResult<'_, RunOutput> {
+        self.read(&Query::Local { command, timeout })
     }
 
     /// All backups in the store.

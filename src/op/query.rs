@@ -7,6 +7,7 @@ use super::error::CallError;
 use super::etcd::EtcdResponse;
 use super::host::{HostOp, HostResponse, RunOutput};
 use super::http::{HttpRequest, HttpResponse};
+use super::local::LocalCommand;
 use super::v2::{V2Content, V2Op, V2Report, V2Sources};
 use crate::base::duration::Span;
 use crate::cluster::observed::Observed;
@@ -27,6 +28,11 @@ pub enum Query {
         command: String,
         /// It reads large files, and may take longer.
         long_running: bool,
+    },
+    /// A command of a runbook that is declared read-only, on the bastion.
+    Local {
+        command: LocalCommand,
+        timeout: Span,
     },
     /// The summary of every member's store at one revision (0: the latest that one of them reports).
     Hashes {

@@ -8,6 +8,7 @@ use futures_util::future::{BoxFuture, LocalBoxFuture};
 use serde_json::Value;
 
 use super::act_options::{ActOptions, Parameters};
+use super::catalogue::open_catalogue_for_plan;
 use super::closing::InventoryUpdate;
 use super::confirm::no_terminal_error;
 use super::inventory_change::UpdateMode;
@@ -16,7 +17,7 @@ use super::refusal::{check_names, failure_from_refusals};
 use super::remembered::last_known;
 use super::settings::Settings;
 use super::takeover::Takeover;
-use super::{Context, Exit, Failure, catch_up, dirs, resume, run_retention, runs, secrets};
+use super::{Context, Exit, Failure, catch_up, local_commands, resume, run_retention, runs, secrets};
 use crate::base::files::write_private;
 use crate::base::id::RunId;
 use crate::base::quote::quote;
@@ -180,7 +181,7 @@ pub(crate) async fn make_plan(
     runbook: &str,
     parameters: &Parameters,
 ) -> Result<Box<Plan>, Failure> {
-    let mut catalogue = open_catalogue()?;
+    let mut catalogue = open_catalogue_for_plan(context, settings, runbook)?;
     let name = catalogue.find(runbook)?.name.clone();
     let selected = if options.is_named { name.clone() } else { catalogue.select_for_command(&name, parameters) };
     let document = load_runbook(context, &catalogue, &selected)?;
@@ -233,6 +234,7 @@ pub(crate) async fn make_plan(
     let refusals = match prepared {
         Ok(mut plan) => {
             check_agreed_loss(options, &plan)?;
+            local_commands::remember_named_files(&plan)?;
             // A plan without changes runs without being shown.
             if !warnings.is_empty() && !plan.changes_anything() && !options.is_dry_run() {
                 context.ui.info(&warnings.join("\n"));
@@ -270,11 +272,6 @@ fn selects_backup(runbook: &crate::engine::runbook::types::Runbook, given: &Para
     defaulted.any(|(_, parameter)| {
         parameter.default.as_ref().and_then(Value::as_str).is_some_and(|text| text.contains("backups.newest"))
     })
-}
-
-/// Embedded runbooks, and the user's own.
-pub(crate) fn open_catalogue() -> Result<Catalogue, Failure> {
-    Ok(Catalogue::open(&dirs::runbooks())?)
 }
 
 fn load_runbook(

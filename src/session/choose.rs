@@ -1,7 +1,7 @@
 //! Prompts for missing arguments. Never prompts with `--plan` or `--yes`, or without a terminal.
 
-use super::act::open_catalogue;
 use super::act_options::ActOptions;
+use super::catalogue::open_catalogue_for_browsing;
 use super::settings::Settings;
 use super::{Context, Exit, Failure};
 use crate::cluster::member::Id;
@@ -109,7 +109,7 @@ pub(crate) async fn select_runbook(
     if let Some(given) = given {
         return Ok(given.to_owned());
     }
-    let catalogue = open_catalogue()?;
+    let catalogue = open_catalogue_for_browsing(context)?;
     let title = |entry: &crate::engine::runbook::catalogue::CatalogueEntry| {
         let title = entry.document().map(|document| document.runbook.title.clone());
         title.map_or_else(|_| "invalid".to_owned(), |title| short(&title))

@@ -35,6 +35,11 @@ pub fn runbooks() -> PathBuf {
     config().join("runbooks")
 }
 
+/// One record for each runbook file with local commands that the user has named on the command line.
+pub fn named_runbooks() -> PathBuf {
+    state().join("named-runbooks")
+}
+
 /// The default place for backups.
 pub fn backups() -> PathBuf {
     state().join("backups")

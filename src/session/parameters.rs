@@ -2,8 +2,8 @@
 
 use serde_json::Value;
 
-use super::act::open_catalogue;
 use super::act_options::{ActOptions, Parameters};
+use super::catalogue::open_catalogue_for_plan;
 use super::choose::{self, declined_error};
 use super::settings::Settings;
 use super::{Context, Failure};
@@ -27,7 +27,7 @@ pub(crate) async fn ask_for_missing(
         return Ok(());
     }
 
-    let mut catalogue = open_catalogue()?;
+    let mut catalogue = open_catalogue_for_plan(context, settings, runbook)?;
     // The planner reports an invalid runbook with its location.
     let Ok(document) = catalogue.find(runbook)?.document() else { return Ok(()) };
     let declared = &document.runbook.parameters;

@@ -10,7 +10,7 @@ use super::adopt::{self, AdoptedRun};
 use super::closing::{InventoryUpdate, report_outcome};
 use super::inventory_change::{self, UpdateMode};
 use super::settings::Settings;
-use super::{Context, Exit, Failure, pins, secrets, signals};
+use super::{Context, Exit, Failure, local_commands, pins, secrets, signals};
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::model::Model;
 use crate::connect::RealTransport;
@@ -143,6 +143,8 @@ struct Reconnected {
 async fn reconnect(context: &Context, run: &mut AdoptedRun) -> Result<Reconnected, Failure> {
     let settings = context.settings_for_run(&run.stored.plan.cluster).await?;
     act::fill_inventory_commands(&mut run.stored.plan, &settings)?;
+    let changes = local_commands::load_local_commands(context, &settings, &mut run.stored.plan);
+    local_commands::warn_of_changes(context, &changes, &run.stored.state);
     let transport = context.connect(&settings).await?;
 
     let planned = std::mem::replace(&mut run.stored.plan.cluster, settings.cluster.clone());

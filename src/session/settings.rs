@@ -155,12 +155,14 @@ mod env_precedence;
 mod inventory_trust;
 mod overrides;
 mod process_env;
+mod team_runbooks;
 
 pub(crate) use choose::load_others;
 pub use choose::{LoadedInventory, load};
 pub use credentials::PasswordSource;
 use discovery::EndpointUse;
 pub use process_env::{Environment, ProcessEnv};
+pub use team_runbooks::{TeamDirectory, find_team_directory};
 
 /// The settings of one cluster, merged from flags, the environment, the inventory and DNS.
 #[derive(Clone, Debug, Default)]
@@ -175,6 +177,8 @@ pub struct Settings {
     /// `--timeout` or its variable.
     pub timeout: Option<Span>,
     pub password: PasswordSource,
+    /// The directory that `runbooks:` names.
+    pub team_runbooks: Option<TeamDirectory>,
     /// The number of finished runs that are kept.
     pub keep_runs: u32,
     /// The codes of problems that raise no alert.
@@ -262,6 +266,7 @@ async fn resolve_for(
     store::register(&entry.config);
 
     Ok(Settings {
+        team_runbooks: TeamDirectory::of_cluster(&entry, &process_env.environment),
         knows_hosts: !entry.file.is_empty() || !entry.listed.is_empty(),
         file: (!entry.file.is_empty()).then_some(entry.file),
         keep_runs: entry.keep_runs,
@@ -398,6 +403,8 @@ impl Context {
 fn with_local_access(planned: &ClusterConfig, own: &ClusterConfig) -> ClusterConfig {
     // A kubeconfig can run commands, so a plan never chooses it.
     let mut cluster = ClusterConfig { statefulset: own.statefulset.clone(), ..planned.clone() };
+    // The hooks of the plan are among its steps. Any further run gets those of the inventory.
+    cluster.hooks.clone_from(&own.hooks);
     if planned.name != own.name {
         let policy = UrlPolicy::of(&ClusterConfig { hosts: Vec::new(), ..planned.clone() });
         drop_unaccepted_host_urls(&mut cluster, &policy);

@@ -239,6 +239,10 @@ pub enum OpaqueEffect {
         declares_downtime: bool,
     },
     HttpRequest,
+    /// Runs a command on this machine. It is assumed to leave etcd alone.
+    LocalCommand {
+        text: String,
+    },
     /// The run stops until a person has followed the instruction.
     ManualStep {
         instruction: String,

@@ -7,6 +7,7 @@ pub mod host;
 pub mod host_access;
 pub mod http;
 pub mod kubernetes;
+pub mod local;
 pub mod process;
 pub mod rejection;
 mod resolver;

@@ -6,6 +6,7 @@ use std::process::{Output, Stdio};
 use std::time::Duration;
 
 use process_wrap::std::{CommandWrap, CommandWrapper, ProcessSession};
+use rustix::process::{Pid, Signal, kill_process_group};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt};
 use tokio::process::{Child, ChildStdin, Command};
 
@@ -39,16 +40,44 @@ pub async fn run(argv: &[&str], env: &[(&str, &str)], timeout: Duration) -> io::
         .unwrap_or_else(|_| Err(io::Error::new(io::ErrorKind::TimedOut, "it did not end in time")))
 }
 
+/// Like [`run`], but in the directory `/` and without a terminal. The program's whole process group is killed at the
+/// time limit, and if etcdops exits first.
+pub(super) async fn run_isolated(argv: &[&str], env: &[(&str, OsString)], timeout: Duration) -> io::Result<Finished> {
+    const WITHOUT_INPUT: [&str; 4] = ["/bin/sh", "-c", r#"exec "$@" </dev/null"#, "sh"];
+
+    let mut command = command_without_terminal(&[&TETHERED, &WITHOUT_INPUT, argv].concat())?;
+    command.current_dir("/");
+    let Tethered { mut child, tether: _tether } = Tethered::start(command, env, "").await?;
+    let group = child.id().and_then(|id| Pid::from_raw(i32::try_from(id).ok()?));
+
+    // The leader is reaped last, so that its ID cannot belong to another group when the time is up.
+    let stdout = child.stdout.take();
+    let stderr = child.stderr.take();
+    let work = async {
+        let (stdout, stderr) = tokio::try_join!(read_all(stdout), read_all(stderr))?;
+        Ok(Finished { code: child.wait().await?.code(), stdout, stderr })
+    };
+    if let Ok(finished) = tokio::time::timeout(timeout, work).await {
+        return finished;
+    }
+
+    if let Some(group) = group {
+        // The group may have exited in the meantime.
+        let _ = kill_process_group(group, Signal::KILL);
+    }
+    Err(io::ErrorKind::TimedOut.into())
+}
+
 /// Starts a program with all three streams piped.
 pub(crate) fn spawn(argv: &[&str]) -> io::Result<Child> {
     command(argv)?.stdin(Stdio::piped()).spawn()
 }
 
 /// Passes one line of its input to the command. If the input ends before the command does, it kills its process group.
-const TETHER: &str = r#"IFS= read -r input
+const TETHER: &str = r#"IFS= read -r tether_input
 exec 3<&0
 { read -r _ <&3; kill -s KILL 0; } >/dev/null 2>&1 &
-printf '%s\n' "$input" 2>/dev/null | "$@" 3<&-
+printf '%s\n' "$tether_input" 2>/dev/null | "$@" 3<&-
 status=$?
 { kill -s KILL $!; wait; } 2>/dev/null
 exit $status"#;
@@ -68,8 +97,7 @@ impl Tethered {
 
     /// Starts the program in a new session. It then cannot open the terminal, which would suspend it.
     pub(super) async fn spawn_without_terminal(argv: &[&str], env: &[(&str, OsString)]) -> io::Result<Self> {
-        let mut command = command_without_secrets(&[&TETHERED, argv].concat())?;
-        ProcessSession.pre_spawn(command.as_std_mut(), &CommandWrap::with_new("", |_| {}))?;
+        let mut command = command_without_terminal(&[&TETHERED, argv].concat())?;
         command.stdout(Stdio::null());
         Self::start(command, env, "").await
     }
@@ -151,6 +179,13 @@ pub(crate) fn of_etcdctl() -> Vec<(&'static str, String)> {
 fn command(argv: &[&str]) -> io::Result<Command> {
     let mut command = command_without_secrets(argv)?;
     command.process_group(0);
+    Ok(command)
+}
+
+/// A command without our secrets, in a session and a process group of its own.
+fn command_without_terminal(argv: &[&str]) -> io::Result<Command> {
+    let mut command = command_without_secrets(argv)?;
+    ProcessSession.pre_spawn(command.as_std_mut(), &CommandWrap::with_new("", |_| {}))?;
     Ok(command)
 }
 

@@ -46,6 +46,7 @@ impl TracedRequest {
             CallTarget::BackupStore(op) => Self::start("store", "-", &op.description()),
             CallTarget::V2(op) => Self::start("etcd", &op.endpoint, op.description()),
             CallTarget::Bastion { .. } => Self::start("local", "-", "run a command of the inventory"),
+            CallTarget::Local { .. } => Self::start("local", "-", "run a command of a runbook"),
         }
     }
 }

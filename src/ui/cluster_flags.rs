@@ -4,7 +4,7 @@
 use crate::base::hint::{Command, Hint};
 use crate::cluster::statefulset;
 use crate::engine::plan::types::Plan;
-use crate::step::effects::{Effects, OpaqueEffect};
+use crate::step::Effects;
 
 /// The flags of this command that suggested commands need as well, as unquoted words.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -51,7 +51,7 @@ impl ClusterFlags {
 
     /// A line of a run's log. It is left alone if it may quote an operator's script, or the output of one.
     pub fn add_to_log(&self, plan: &Plan, text: &str) -> String {
-        let is_script = |effects: &Effects| matches!(effects.opaque, Some(OpaqueEffect::Script { .. }));
+        let is_script = |effects: &Effects| effects.script().is_some();
         if !plan.is_built_in() && plan.has_effect(is_script) { text.to_owned() } else { self.add_to_text(text) }
     }
 

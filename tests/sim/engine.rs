@@ -11,6 +11,7 @@ mod doubt;
 mod findings;
 mod first;
 mod fresh_host;
+mod local_run;
 mod logging;
 mod meanwhile;
 mod moving;

@@ -204,6 +204,7 @@ impl Builder {
             latent: super::latent::Latent::default(),
             packed: Shared::default(),
             clients_stopped: false,
+            local: super::local::LocalCommands::default(),
         }
     }
 

@@ -190,6 +190,9 @@ impl State {
             CallTarget::BackupStore(op) => self.backup_store(op).map(Reply::BackupStore),
             CallTarget::V2(op) => self.perform_v2(op).map(|report| Reply::V2(Box::new(report))),
             CallTarget::Bastion { command, .. } => Ok(Reply::CommandOutput(self.on_bastion(command))),
+            CallTarget::Local { command, .. } => {
+                self.run_local_command(command, call.timeout).map(Reply::CommandOutput)
+            }
         }
     }
 
@@ -223,7 +226,7 @@ impl State {
             CallTarget::BackupStore(BackupStoreOp::Salvage(salvage)) => {
                 self.find(salvage.from.first()?.host.as_deref()?)
             }
-            CallTarget::BackupStore(_) | CallTarget::Bastion { .. } => None,
+            CallTarget::BackupStore(_) | CallTarget::Bastion { .. } | CallTarget::Local { .. } => None,
         }
     }
 

@@ -30,6 +30,7 @@ mod invariants;
 mod keys;
 mod latent;
 mod leases;
+pub mod local;
 mod log;
 mod machine;
 mod membership;

@@ -53,6 +53,7 @@ pub(super) struct State {
     /// The target version of a downgrade in progress.
     pub(super) downgrade: Option<Version>,
     pub(super) clients_stopped: bool,
+    pub(super) local: super::local::LocalCommands,
     pub(super) violations: Vec<String>,
     /// Hosts that the operator has declared dead. etcdops cannot stop what runs on them.
     pub(super) declared_dead: BTreeSet<usize>,

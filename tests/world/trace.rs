@@ -1,5 +1,6 @@
 //! Describes calls for errors, explanations and traces.
 
+use super::local::describe_local_command;
 use super::state::State;
 use etcdops::op::host::HostResponse;
 use etcdops::op::{Call, CallError, CallTarget, EtcdOp, Reply};
@@ -34,7 +35,7 @@ pub(super) fn describe_target(call: &Call) -> String {
         CallTarget::Http(request) => request.url.clone(),
         CallTarget::BackupStore(_) => "the library".to_owned(),
         CallTarget::V2(op) => op.host.clone(),
-        CallTarget::Bastion { .. } => "the bastion".to_owned(),
+        CallTarget::Bastion { .. } | CallTarget::Local { .. } => "the bastion".to_owned(),
     }
 }
 
@@ -50,5 +51,6 @@ pub(super) fn describe(call: &Call) -> String {
         CallTarget::BackupStore(op) => op.description(),
         CallTarget::V2(op) => op.description().to_owned(),
         CallTarget::Bastion { command, .. } => command.clone(),
+        CallTarget::Local { command, .. } => describe_local_command(command),
     }
 }

@@ -1,5 +1,6 @@
 //! The configuration of a cluster: connection, backups and hosts.
 
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize, Serializer};
@@ -8,6 +9,7 @@ use super::install::without_command;
 use super::{FreezeCommands, Host, Install, OffSite};
 use crate::base::duration::Span;
 use crate::base::secret::Secret;
+use crate::cluster::hooks::HookPoint;
 use crate::cluster::member::Member;
 use crate::cluster::model::quorum_size;
 use crate::cluster::statefulset::StatefulSet;
@@ -170,6 +172,9 @@ pub struct ClusterConfig {
     /// How another version of etcd gets onto the hosts.
     #[serde(default, skip_serializing_if = "Option::is_none", serialize_with = "without_command")]
     pub install: Option<Install>,
+    /// The names of the runbooks that are attached to each point, in order. No list is empty.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub hooks: BTreeMap<HookPoint, Vec<String>>,
     /// The timeout of each etcd call.
     pub call_timeout: Span,
 }

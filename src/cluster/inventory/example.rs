@@ -32,6 +32,7 @@ pub(super) fn mapping_example(pointer: &str, found: &Value) -> Option<String> {
         [.., "encrypt"] => "encrypt: {to: PUBLIC_KEY}".to_owned(),
         [.., "freeze"] => "freeze: {on: COMMAND, off: COMMAND}".to_owned(),
         [.., "clients"] => "clients: {stop: COMMAND, start: COMMAND}".to_owned(),
+        [.., "hooks"] => format!("hooks: {{before_run: {}}}", name_or("RUNBOOK")),
         [.., "install"] => "install: {package: etcd-server}".to_owned(),
         [.., "health"] => "health: {ignore: [v2-data]}".to_owned(),
         [.., "runs"] => "runs: {keep: 1000}".to_owned(),

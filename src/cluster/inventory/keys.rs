@@ -3,6 +3,7 @@
 use serde_json::{Map, Value, json};
 
 use self::Content::{Bool, Choice, Count, Either, List, Mapping, Named, Nothing, Number, Text};
+use crate::cluster::hooks::HookPoint;
 use crate::cluster::host::{Become, Engine, Route, ServiceKind};
 
 /// A name, the form of its value, and its meaning.
@@ -31,13 +32,13 @@ pub(super) const BECOME: [(&str, Become); 2] = [("sudo", Become::Sudo), ("none",
 
 pub(super) const FILE: &[Key] = &[
     Key("defaults", Mapping(DEFAULTS), "Settings for every cluster that does not have its own."),
-    Key("clusters", Named(&Mapping(&[LOCATION, CLUSTER_ONLY, SHARED, CLUSTER_SSH])), "The clusters, by name."),
+    Key("clusters", Named(&Mapping(&[LOCATION, CLUSTER_ONLY, TEAM, SHARED, CLUSTER_SSH])), "The clusters, by name."),
 ];
 
-pub(super) const DEFAULTS: &[&[Key]] = &[CLUSTER_ONLY, CLUSTER_SSH, SHARED];
+pub(super) const DEFAULTS: &[&[Key]] = &[CLUSTER_ONLY, TEAM, CLUSTER_SSH, SHARED];
 
 /// The sections whose keys are inherited one by one. The keys of the others depend on each other.
-pub(super) const MERGED_SECTIONS: [&str; 5] = ["auth", "backups", "ssh", "tls", "want"];
+pub(super) const MERGED_SECTIONS: [&str; 6] = ["auth", "backups", "hooks", "ssh", "tls", "want"];
 
 /// The keys that say where a cluster is. They cannot have defaults.
 pub(super) const LOCATION: &[Key] = &[
@@ -66,6 +67,23 @@ pub(super) const CLUSTER_ONLY: &[Key] = &[
     Key("timeout", Text, "The time limit of each etcd call (default: 5s)."),
     Key("want", Mapping(&[WANT]), "What `converge` brings the cluster to."),
     Key("tools", Text, "The local directory with the etcd binaries (default: on the PATH)."),
+];
+
+/// The keys of a cluster whose default can also be at the top level of the file.
+pub(super) const TEAM: &[Key] = &[
+    Key("runbooks", Text, "The directory with the team's runbooks, relative to the inventory."),
+    Key("hooks", Mapping(&[HOOKS]), "The runbooks that run around the steps of other runbooks."),
+];
+
+const RUNBOOK_NAMES: Content = Either(&[Text, List(&Text)]);
+
+pub(super) const HOOKS: &[Key] = &[
+    Key(HookPoint::BeforeRun.name(), RUNBOOK_NAMES, "Runs before the first change of a run."),
+    Key(HookPoint::AfterRun.name(), RUNBOOK_NAMES, "Runs when a run has succeeded, has failed or is abandoned."),
+    Key(HookPoint::BeforeMemberStop.name(), RUNBOOK_NAMES, "Runs before a member is stopped or restarted."),
+    Key(HookPoint::AfterMemberStart.name(), RUNBOOK_NAMES, "Runs after a member is started or restarted."),
+    Key(HookPoint::BeforeMemberJoin.name(), RUNBOOK_NAMES, "Runs before a member is added."),
+    Key(HookPoint::AfterMembershipChange.name(), RUNBOOK_NAMES, "Runs after the member list has changed."),
 ];
 
 /// The keys that both a cluster and one of its hosts can have.
@@ -208,7 +226,7 @@ fn choice_names<T>(choices: &[(&'static str, T)]) -> Vec<&'static str> {
 
 /// The JSON Schema of an inventory. It knows keys and types; `config check` finds all other errors.
 pub fn json_schema() -> Value {
-    let mut schema = Mapping(&[FILE]).schema();
+    let mut schema = Mapping(&[FILE, TEAM]).schema();
     schema["$schema"] = json!("https://json-schema.org/draft/2020-12/schema");
     schema["title"] = json!("etcdops inventory");
     schema["required"] = json!(["clusters"]);

@@ -4,6 +4,7 @@ use std::path::PathBuf;
 
 use serde_json::Value;
 
+use super::hooks::add_top_level_defaults;
 use super::reader::{InventoryReader, Node};
 use super::size::{MAX_INHERITED_SIZE, measure_inherited};
 use super::{Inventory, address, keys, resolve};
@@ -24,8 +25,9 @@ impl Inventory {
         let mut of_syntax = positions.diagnostics().to_vec();
         let reader = InventoryReader::new(source, positions, home);
         let root = Node::root(&value);
-        let fields = reader.fields(&root, keys::FILE);
-        let defaults = reader.section(&fields, "defaults", &keys::DEFAULTS.concat());
+        let fields = reader.fields(&root, &[keys::FILE, keys::TEAM].concat());
+        let mut defaults = reader.section(&fields, "defaults", &keys::DEFAULTS.concat());
+        add_top_level_defaults(&reader, &fields, &mut defaults);
         let entries = list_entries(&reader, &root, fields.get("clusters"));
 
         let mut inventory = Self::default();

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::backups::backups;
 use super::cluster_keys::{auth, clients, discovery, endpoints, install};
+use super::hooks::read_hooks;
 use super::host_keys::{HostKeys, hosts, route};
 use super::kubernetes::read_statefulset;
 use super::origin::Origin;
@@ -55,6 +56,7 @@ pub(super) fn cluster<'a>(
         statefulset: read_statefulset(reader, &fields),
         tools: reader.given(&fields, "tools", InventoryReader::local_path),
         install: reader.given(&fields, "install", install),
+        hooks: read_hooks(reader, &fields),
         call_timeout: reader.given(&fields, "timeout", InventoryReader::parsed).unwrap_or(DEFAULT_CALL_TIMEOUT),
     };
 
@@ -70,6 +72,7 @@ pub(super) fn cluster<'a>(
         discovery: reader.given(&fields, "discovery_srv", discovery),
         template,
         listed,
+        runbooks: reader.given(&fields, "runbooks", InventoryReader::local_path),
         want_version: reader.given(&want, "version", InventoryReader::parsed),
         want_members: reader.given(&want, "members", InventoryReader::count).filter(|members| *members > 0),
         keep_runs: reader.given(&runs, "keep", InventoryReader::count).unwrap_or(DEFAULT_KEEP_RUNS),

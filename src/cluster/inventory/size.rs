@@ -3,7 +3,7 @@
 
 use serde_json::Value;
 
-use super::keys::LOCATION;
+use super::keys::{LOCATION, TEAM};
 
 pub(super) const MAX_INHERITED_SIZE: usize = 64 << 20;
 /// The estimated bytes per value, in addition to its text.
@@ -11,7 +11,7 @@ const VALUE_OVERHEAD: usize = 32;
 
 /// The estimated bytes of all copies.
 pub(super) fn measure_inherited(root: &Value) -> usize {
-    let defaults = measure(&root["defaults"]);
+    let defaults = measure(&root["defaults"]) + TEAM.iter().map(|key| measure(&root[key.0])).sum::<usize>();
     let mut total: usize = 0;
 
     for (_, cluster) in root["clusters"].as_object().into_iter().flatten() {

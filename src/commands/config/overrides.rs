@@ -1,11 +1,11 @@
 //! The user's runbooks that override built-in ones.
 
 use super::findings::{CheckVerdict, Finding, finding};
-use crate::session::act::open_catalogue;
+use crate::session::catalogue::open_catalogue;
 
 pub(super) fn findings() -> Vec<Finding> {
     let warning = |text: String| finding("here", "runbook", CheckVerdict::Warning, text);
-    let catalogue = match open_catalogue() {
+    let catalogue = match open_catalogue(None) {
         Ok(catalogue) => catalogue,
         Err(failure) => return vec![warning(failure.one_line())],
     };

@@ -146,6 +146,11 @@ fn values(settings: &Settings) -> Vec<ShownValue> {
         list.add_from("clients.check", &clients.check, from);
     }
 
+    list.add("runbooks", settings.team_runbooks.as_ref().map(|team| &team.path));
+    for (point, runbooks) in &cluster.hooks {
+        list.add(format!("hooks.{}", point.name()), runbooks.join(", "));
+    }
+
     list.add("backups.store", &cluster.backups.store);
     list.add("backups.group", &cluster.backups.group);
     let keep = &cluster.backups.keep;
@@ -215,6 +220,7 @@ clusters:
         let inventory = Inventory::load_with_home(&SourceFile::new("etcdops.yaml", text), None).unwrap();
         let entry = inventory.clusters.into_iter().next().unwrap();
         Settings {
+            team_runbooks: None,
             warnings: Vec::new(),
             cluster: entry.config,
             origins: entry.origins,

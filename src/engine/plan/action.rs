@@ -2,15 +2,15 @@
 
 use std::ops::Deref;
 
-use serde::{Deserialize, Serialize, Serializer};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::engine::registry;
+use crate::step::actions::local_run::stored::{disable, to_stored_form};
 use crate::step::{Effects, Invocation};
 
 /// Only the invocation is stored and hashed. The effects are derived from it, so plans of every version have them, and
 /// an edited plan cannot lie about them.
-#[derive(Clone, Debug, PartialEq, Deserialize)]
-#[serde(from = "Invocation")]
+#[derive(Clone, Debug, PartialEq)]
 pub struct PlannedAction {
     invocation: Invocation,
     effects: Effects,
@@ -38,6 +38,18 @@ impl Deref for PlannedAction {
 
 impl Serialize for PlannedAction {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        if self.effects.runs_local_command() {
+            return to_stored_form(&self.invocation).serialize(serializer);
+        }
         self.invocation.serialize(serializer)
+    }
+}
+
+/// A stored local command cannot run until `Plan::take_local_commands` has replaced it.
+impl<'de> Deserialize<'de> for PlannedAction {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let mut invocation = Invocation::deserialize(deserializer)?;
+        disable(&mut invocation, "the command was not taken from a runbook on this machine");
+        Ok(invocation.into())
     }
 }

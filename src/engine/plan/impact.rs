@@ -78,9 +78,7 @@ impl Plan {
 
     /// Whether the step makes a change with a script, a request or a manual step, whose effect is not known.
     pub fn is_opaque(&self, step: &PlannedStep) -> bool {
-        !self.has_complete_summary()
-            && step.risk > Risk::ReadOnly
-            && step.has_effect(|effects| effects.opaque.is_some())
+        !self.has_complete_summary() && step.risk > Risk::ReadOnly && step.has_effect(Effects::is_unpredictable)
     }
 }
 

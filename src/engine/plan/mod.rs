@@ -7,6 +7,7 @@ pub mod drift;
 pub mod guarded;
 mod hosts;
 pub mod impact;
+pub mod local_commands;
 pub mod origin;
 pub mod parameters;
 mod phases;

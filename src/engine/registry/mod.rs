@@ -16,7 +16,7 @@ use crate::findings::Override;
 use crate::findings::login::{HAS_ROOT_ROLE, ROOT_ROLE};
 use crate::host::misplaced::{IDENTITY, SAME_CLUSTER, SAME_SERVICE, SERVICE_MOVED};
 use crate::host::service::requirements::{HAS_TOOLS, HOST_TOOLS};
-use crate::step::actions::host_run;
+use crate::step::actions::{host_run, local_run};
 use crate::step::checks::command;
 use crate::step::condition::Condition;
 use crate::step::condition::kind::{ConditionKind, HostParameter};
@@ -61,7 +61,7 @@ pub fn build_unbound_action(name: &str, with: &Value) -> Option<Box<dyn Action>>
 
 /// The two parameters of which an action or condition requires exactly one.
 pub fn exclusive_parameters(name: &str) -> Option<[&'static str; 2]> {
-    [host_run::KIND.name, command::KIND.name].contains(&name).then_some(["argv", "script"])
+    [host_run::KIND.name, local_run::KIND.name, command::KIND.name].contains(&name).then_some(["argv", "script"])
 }
 
 /// Returns `None` if the action cannot be built from these parameters.

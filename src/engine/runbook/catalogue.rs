@@ -1,6 +1,7 @@
-//! Loads runbooks from the binary, the user's directory or a path. Files are read up front, so that planning needs no
-//! I/O.
+//! Loads runbooks from the binary, the team's directory, the user's directory or a path. Files are read up front, so
+//! that planning needs no I/O.
 
+mod local_steps;
 mod overrides;
 
 use std::collections::BTreeMap;
@@ -21,7 +22,9 @@ use crate::base::yaml::{Diagnostic, SourceFile, render};
 pub enum RunbookOrigin {
     /// Compiled into the binary.
     Embedded,
-    /// In the user's directory. It overrides a built-in runbook of the same name.
+    /// In the directory that the inventory names. It overrides a built-in runbook of the same name.
+    Team(PathBuf),
+    /// In the user's directory. It overrides a built-in or a team's runbook of the same name.
     User(PathBuf),
     /// Named by its path.
     Path(PathBuf),
@@ -31,7 +34,7 @@ impl std::fmt::Display for RunbookOrigin {
     fn fmt(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
             Self::Embedded => out.write_str("built in"),
-            Self::User(path) | Self::Path(path) => write!(out, "{}", path.display()),
+            Self::Team(path) | Self::User(path) | Self::Path(path) => write!(out, "{}", path.display()),
         }
     }
 }
@@ -43,6 +46,8 @@ pub struct CatalogueEntry {
     pub origin: RunbookOrigin,
     /// The file overrides a built-in runbook of the same name.
     pub is_override: bool,
+    /// The team's file that this personal one overrides.
+    pub hidden_team_file: Option<PathBuf>,
     pub source: SourceFile,
     /// A built-in runbook is parsed on first use, because a command needs only a few of them.
     pub(crate) parsed: Arc<OnceLock<Result<Document, Vec<Diagnostic>>>>,
@@ -85,6 +90,7 @@ impl Catalogue {
                     name,
                     origin: RunbookOrigin::Embedded,
                     is_override: false,
+                    hidden_team_file: None,
                     source,
                     parsed: Arc::default(),
                 },
@@ -101,20 +107,31 @@ impl Catalogue {
     /// Loads the built-in runbooks and those in the user's directory, which need not exist. An invalid file becomes an
     /// entry with errors.
     pub fn open(dir: &Path) -> Result<Self, CatalogueError> {
+        Self::open_with_team(dir, None)
+    }
+
+    /// Like [`Catalogue::open`], with the team's directory. The caller has checked who can write to it.
+    pub fn open_with_team(dir: &Path, team: Option<&Path>) -> Result<Self, CatalogueError> {
         // A command may plan several runs, and parsing takes much longer than cloning.
         static BUILT_IN: LazyLock<Catalogue> = LazyLock::new(Catalogue::embedded);
         let mut catalogue = BUILT_IN.clone();
-        let files = match std::fs::read_dir(dir) {
-            Ok(files) => files,
-            Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(catalogue),
-            Err(error) => return Err(to_read_error(dir, &error)),
-        };
-        for file in files {
-            let path = file.map_err(|error| to_read_error(dir, &error))?.path();
-            if is_yaml(&path) {
-                catalogue.add(&path, RunbookOrigin::User(path.clone()))?;
+
+        if let Some(team) = team {
+            for path in list_runbook_files(team).map_err(|error| to_read_error(team, &error))? {
+                catalogue.add(&path, RunbookOrigin::Team(path.clone()))?;
             }
         }
+
+        let personal_files = match list_runbook_files(dir) {
+            Ok(_) if team.is_some_and(|team| is_same_directory(team, dir)) => Vec::new(),
+            Ok(files) => files,
+            Err(error) if error.kind() == std::io::ErrorKind::NotFound => Vec::new(),
+            Err(error) => return Err(to_read_error(dir, &error)),
+        };
+        for path in personal_files {
+            catalogue.add(&path, RunbookOrigin::User(path.clone()))?;
+        }
+
         catalogue.resolve_overrides();
         Ok(catalogue)
     }
@@ -176,15 +193,15 @@ impl Catalogue {
         self.entries.values()
     }
 
-    /// Adds a file and returns its name in the catalogue. That is the file stem in the user's directory, and the path
-    /// elsewhere.
+    /// Adds a file and returns its name in the catalogue. That is the file stem in the team's and the user's
+    /// directory, and the path elsewhere.
     fn add(&mut self, path: &Path, origin: RunbookOrigin) -> Result<String, CatalogueError> {
         let shown = path.display().to_string();
-        let name = match origin {
-            RunbookOrigin::User(_) => {
-                path.file_stem().map(|stem| stem.to_string_lossy().into_owned()).unwrap_or_default()
-            }
-            _ => shown.clone(),
+        let is_in_directory = matches!(origin, RunbookOrigin::Team(_) | RunbookOrigin::User(_));
+        let name = if is_in_directory {
+            path.file_stem().map(|stem| stem.to_string_lossy().into_owned()).unwrap_or_default()
+        } else {
+            shown.clone()
         };
 
         let (source, document) = match SourceFile::read_bytes(path) {
@@ -195,7 +212,7 @@ impl Catalogue {
                 }
             },
             // One such file must not disable the other runbooks.
-            Err(error) if matches!(origin, RunbookOrigin::User(_)) => {
+            Err(error) if is_in_directory => {
                 let source = SourceFile::new(shown, "");
                 let found = Diagnostic::at(&source, 0..0, format!("cannot read the file: {error}"));
                 (source, Err(vec![found]))
@@ -205,10 +222,19 @@ impl Catalogue {
 
         let is_override = EMBEDDED.iter().any(|(embedded, _)| *embedded == name);
         let kind = if is_override { SourceKind::Override } else { SourceKind::Custom };
-        let document = with_source(document, Source { kind, file: Some(origin.to_string()) });
+        let mut document = with_source(document, Source { kind, file: Some(origin.to_string()) });
+        if let Ok(document) = &mut document {
+            // A run may be resumed from another directory.
+            let lasting_name = if is_in_directory { name.clone() } else { to_absolute_path(path)? };
+            local_steps::mark_local_steps(&mut document.runbook.steps, &lasting_name);
+        }
 
-        let entry =
-            CatalogueEntry { name: name.clone(), origin, is_override, source, parsed: Arc::new(document.into()) };
+        let hidden_team_file = match (&origin, self.entries.get(&name).map(|known| &known.origin)) {
+            (RunbookOrigin::User(_), Some(RunbookOrigin::Team(file))) => Some(file.clone()),
+            _ => None,
+        };
+        let parsed = Arc::new(document.into());
+        let entry = CatalogueEntry { name: name.clone(), origin, is_override, hidden_team_file, source, parsed };
         let replaced = self.entries.insert(name.clone(), entry);
         if let Some(built_in) = replaced.filter(|replaced| replaced.origin == RunbookOrigin::Embedded) {
             self.fallbacks.insert(overrides::fallback_name(&name), built_in);
@@ -234,8 +260,11 @@ impl CatalogueEntry {
         self.document().ok().filter(|_| self.origin != RunbookOrigin::Embedded)
     }
 
-    /// The note for each use of a runbook that replaces the built-in one.
+    /// The note for each use of a runbook that replaces the team's or the built-in one.
     pub fn override_note(&self) -> Option<String> {
+        if let Some(team_file) = &self.hidden_team_file {
+            return Some(format!("{} overrides the team's runbook {}", self.origin, team_file.display()));
+        }
         self.is_override.then(|| format!("{} overrides the built-in runbook `{}`", self.origin, self.name))
     }
 }
@@ -244,6 +273,28 @@ fn with_source(parsed: Result<Document, Vec<Diagnostic>>, source: Source) -> Res
     let mut document = parsed?;
     document.runbook.source = source;
     Ok(document)
+}
+
+/// The YAML files in a directory, sorted.
+pub fn list_runbook_files(dir: &Path) -> std::io::Result<Vec<PathBuf>> {
+    let mut files = Vec::new();
+    for file in std::fs::read_dir(dir)? {
+        let path = file?.path();
+        if is_yaml(&path) {
+            files.push(path);
+        }
+    }
+    files.sort();
+    Ok(files)
+}
+
+fn is_same_directory(one: &Path, other: &Path) -> bool {
+    matches!((one.canonicalize(), other.canonicalize()), (Ok(one), Ok(other)) if one == other)
+}
+
+fn to_absolute_path(path: &Path) -> Result<String, CatalogueError> {
+    let absolute = std::path::absolute(path).map_err(|error| to_read_error(path, &error))?;
+    Ok(absolute.display().to_string())
 }
 
 fn is_yaml(path: &Path) -> bool {

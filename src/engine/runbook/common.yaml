@@ -6,6 +6,13 @@
   hosts: ${{ cluster.hosts }}
   do: {host.run: {script: apt-get update, affects: none, repeatable: true}}
 
+# local.run
+- id: log
+  do:
+    local.run:
+      script: logger "etcdops run $RUN has started"
+      env: {RUN: "${{ run.id }}"}
+
 # leader.move
 - {id: move_leader, do: {leader.move: {away_from: etcd-1, to: etcd-2}}}
 

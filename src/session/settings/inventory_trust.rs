@@ -13,6 +13,7 @@ const GROUP_WRITABLE: u32 = 0o020;
 const WORLD_WRITABLE: u32 = 0o002;
 
 /// The users and groups that may write an inventory which is used without being named.
+#[derive(Clone, Debug)]
 pub(super) struct TrustedWriters {
     users: Vec<u32>,
     groups: Vec<u32>,
@@ -31,6 +32,15 @@ impl TrustedWriters {
         }
     }
 
+    /// Also trusts the owner of an inventory that is in use, who can already run commands through it.
+    #[must_use]
+    pub(super) fn with_owner_of(mut self, inventory: &Path) -> Self {
+        if let Ok(metadata) = fs::metadata(inventory) {
+            self.users.push(metadata.uid());
+        }
+        self
+    }
+
     /// Why another user may have written this file, or put it there. `None`: only trusted users can.
     pub(super) fn reason_for_distrust(&self, file: &Path) -> Option<String> {
         let dir = file.parent()?;
@@ -38,7 +48,7 @@ impl TrustedWriters {
         self.writable_by_others(&dir).or_else(|| self.writable_by_others(file))
     }
 
-    fn writable_by_others(&self, path: &Path) -> Option<String> {
+    pub(super) fn writable_by_others(&self, path: &Path) -> Option<String> {
         let metadata = fs::metadata(path).ok()?;
         let name = path.display();
         let user = metadata.uid();

@@ -46,7 +46,7 @@ pub struct HostRun {
 
 pub const KIND: ActionKind = ActionKind::on_hosts::<HostRun>("host.run").with_outputs(OUTPUT);
 
-const OUTPUT: &[Output] = &[
+pub(super) const OUTPUT: &[Output] = &[
     Output::number("code", "The exit status."),
     Output::text("stdout", "Standard output, without trailing whitespace."),
     Output::text("stderr", "Standard error, without trailing whitespace."),
@@ -88,7 +88,7 @@ pub(super) fn check_secrets(secrets: &BTreeMap<String, String>) -> Result<(), St
     }
 }
 
-fn default_risk() -> Risk {
+pub(super) fn default_risk() -> Risk {
     Risk::Change
 }
 
@@ -109,7 +109,7 @@ impl HostRun {
     }
 }
 
-fn output(ran: &RunOutput) -> Value {
+pub(super) fn output(ran: &RunOutput) -> Value {
     json!({ "code": ran.code, "stdout": ran.stdout.trim_end(), "stderr": ran.stderr.trim_end() })
 }
 

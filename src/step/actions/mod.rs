@@ -15,6 +15,7 @@ pub mod file_swap;
 pub mod file_write;
 pub mod host_run;
 pub mod http_request;
+pub mod local_run;
 pub mod members_compare;
 pub mod messages;
 pub mod pause;
@@ -45,6 +46,7 @@ pub(crate) const ACTIONS: &[ActionKind] = &[
     file_swap::KIND,
     file_own::KIND,
     host_run::KIND,
+    local_run::KIND,
     http_request::KIND,
     etcd_configure::KIND,
     etcd_swap::KIND,

@@ -178,7 +178,7 @@ impl Effects {
     pub fn preserves_cluster(&self) -> bool {
         self.data.is_none()
             && self.settings.is_none()
-            && self.opaque.is_none()
+            && !self.is_unpredictable()
             && self.files.as_ref().is_none_or(FileEffect::is_in_run_dir)
             && matches!(self.cluster, None | Some(ClusterEffect::MovesLeader { .. }))
             && !self.reboots()
@@ -364,6 +364,23 @@ impl Effects {
 
     pub fn reports_members(&self) -> bool {
         self.message == Some(Message::ReportsMembers)
+    }
+
+    pub fn runs_local_command(&self) -> bool {
+        matches!(self.opaque, Some(OpaqueEffect::LocalCommand { .. }))
+    }
+
+    /// Whether the call may change the cluster in a way that the planner cannot predict.
+    pub fn is_unpredictable(&self) -> bool {
+        self.opaque.is_some() && !self.runs_local_command()
+    }
+
+    /// The operator's script that the call runs, on a host or on this machine.
+    pub fn script(&self) -> Option<&str> {
+        match &self.opaque {
+            Some(OpaqueEffect::Script { text, .. } | OpaqueEffect::LocalCommand { text }) => Some(text),
+            _ => None,
+        }
     }
 
     /// The instruction of a manual step.

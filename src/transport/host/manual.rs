@@ -25,6 +25,7 @@ pub fn manual(call: &Call, cluster: &ClusterConfig, service: Option<&ServiceStat
         CallTarget::Http(request) => curl(cluster, request),
         CallTarget::V2(op) => format!("# {}", op.description()),
         CallTarget::Bastion { command, .. } => command.clone(),
+        CallTarget::Local { command, .. } => command.manual_commands().join("\n"),
         CallTarget::BackupStore(op) => backup_store::manual(cluster, op),
     }
 }

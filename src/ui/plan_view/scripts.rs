@@ -71,6 +71,7 @@ fn scripts_of_call(call: &PlannedCall, risk: Risk) -> Vec<(&'static str, String)
             scripts.push(("a read-only script", text.clone()));
         }
         Some(OpaqueEffect::Script { text, .. }) => scripts.push(("a script", text.clone())),
+        Some(OpaqueEffect::LocalCommand { text }) => scripts.push(("a script on this machine", text.clone())),
         Some(OpaqueEffect::HttpRequest) => scripts.push(("an HTTP request", call.describe.clone())),
         _ => {}
     }

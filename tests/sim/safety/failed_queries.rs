@@ -30,7 +30,7 @@ fn identify(call: &Call) -> Option<(String, String)> {
         CallTarget::BackupStore(op) => (format!("{op:?}"), "this machine".to_owned()),
         CallTarget::Http(_) => ("Http".to_owned(), "an endpoint".to_owned()),
         CallTarget::V2(_) => ("V2".to_owned(), "a member".to_owned()),
-        CallTarget::Bastion { .. } => ("Command".to_owned(), "this machine".to_owned()),
+        CallTarget::Bastion { .. } | CallTarget::Local { .. } => ("Command".to_owned(), "this machine".to_owned()),
     };
     Some((operation.chars().take_while(char::is_ascii_alphanumeric).collect(), target))
 }

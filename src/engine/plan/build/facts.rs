@@ -11,7 +11,6 @@ use crate::engine::runbook::embedded::is_part;
 use crate::engine::runbook::types::{Fact, SingleKeyMap, Unreachable};
 use crate::step::NotDone;
 use crate::step::actions::service_inspect;
-use crate::step::effects::OpaqueEffect;
 
 use super::super::bind::{self, Scope};
 use super::Builder;
@@ -56,7 +55,7 @@ impl Builder<'_> {
 
     fn record_script(&mut self, fact: &Fact, scope: &Scope) {
         let Ok(named) = self.eval_entry(&fact.action, scope) else { return };
-        if let Some(OpaqueEffect::Script { text, .. }) = registry::action_effects(&named).opaque
+        if let Some(text) = registry::action_effects(&named).script().map(str::to_owned)
             && !self.summary.fact_scripts.contains(&text)
         {
             self.summary.fact_scripts.push(text);

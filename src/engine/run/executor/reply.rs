@@ -52,7 +52,7 @@ pub(super) fn check_exit_status(
         {
             Err(CallError::new(Fault::Refused, what, place, ran.failure_message()))
         }
-        (Reply::CommandOutput(ran), CallTarget::Bastion { .. }) if ran.code != 0 => {
+        (Reply::CommandOutput(ran), CallTarget::Bastion { .. } | CallTarget::Local { .. }) if ran.code != 0 => {
             Err(CallError::new(Fault::Refused, what, THIS_MACHINE, ran.failure_message()))
         }
         (reply, _) => Ok(reply),

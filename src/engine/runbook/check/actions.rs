@@ -14,6 +14,9 @@ use crate::engine::runbook::document::child_pointer;
 use crate::engine::runbook::shape::validate_value;
 use crate::engine::runbook::types::SingleKeyMap;
 use crate::step::Invocation;
+use crate::step::actions::local_run::is_local_run;
+use crate::step::actions::local_run::literals::find_violations;
+use crate::step::actions::local_run::stored::remove_source;
 use crate::step::kind::ActionKind;
 
 /// Converts sizes to bytes, as the planner does.
@@ -41,6 +44,12 @@ impl<'a> Checker<'a> {
             self.check_templates_only(with, &below, scope);
             return None;
         };
+
+        let written = is_local_run(name).then(|| remove_source(with));
+        let with = written.as_ref().unwrap_or(with);
+        if is_local_run(name) {
+            self.check_local_command(with, &below);
+        }
 
         let before = self.diagnostics.len();
         self.check_arguments(with, &(kind.schema)().to_value(), &below, scope, timing);
@@ -95,6 +104,13 @@ impl<'a> Checker<'a> {
             self.diagnostics.push(self.file.at_value(&below, reason));
         }
         self.check_exclusive_parameters(name, with, &below);
+    }
+
+    fn check_local_command(&mut self, with: &Value, pointer: &str) {
+        for violation in find_violations(with) {
+            let below = violation.path.iter().fold(pointer.to_owned(), |parent, key| child_pointer(&parent, key));
+            self.report_key_error(&below, violation.message, violation.hint);
+        }
     }
 
     fn check_exclusive_parameters(&mut self, name: &str, with: &Value, pointer: &str) {

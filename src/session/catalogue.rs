@@ -1,0 +1,50 @@
+//! Opens the catalogue with the built-in, the team's and the personal runbooks.
+
+use super::settings::{Settings, TeamDirectory, find_team_directory};
+use super::{Context, Failure, dirs};
+use crate::cluster::runs::summary::RunKind;
+use crate::engine::runbook::Catalogue;
+
+/// Fails if the team's directory is missing or untrusted.
+pub(crate) fn open_catalogue(team: Option<&TeamDirectory>) -> Result<Catalogue, Failure> {
+    let team = team.map(TeamDirectory::verify).transpose()?;
+    Ok(Catalogue::open_with_team(&dirs::runbooks(), team)?)
+}
+
+/// Like [`open_catalogue`], but continues without the team's runbooks if they cannot be used.
+pub(crate) fn open_catalogue_or_warn(context: &Context, team: Option<&TeamDirectory>) -> Result<Catalogue, Failure> {
+    if let Some(Err(failure)) = team.map(TeamDirectory::verify) {
+        warn_of_ignored_team(context, &failure);
+        return open_catalogue(None);
+    }
+    open_catalogue(team)
+}
+
+/// The catalogue for planning this runbook. Maintenance must not omit the team's steps, but a recovery cannot wait for
+/// them.
+pub(crate) fn open_catalogue_for_plan(
+    context: &Context,
+    settings: &Settings,
+    runbook: &str,
+) -> Result<Catalogue, Failure> {
+    let team = settings.team_runbooks.as_ref();
+    let is_urgent = matches!(context.global.command.as_str(), "recover" | "health")
+        || runbook == "health"
+        || RunKind::from_name(runbook).is_recovery;
+    if is_urgent { open_catalogue_or_warn(context, team) } else { open_catalogue(team) }
+}
+
+/// The catalogue for a command that also works without an inventory, or with an invalid one.
+pub(crate) fn open_catalogue_for_browsing(context: &Context) -> Result<Catalogue, Failure> {
+    match find_team_directory(&context.global, &context.process_env()) {
+        Ok(team) => open_catalogue_or_warn(context, team.as_ref()),
+        Err(failure) => {
+            warn_of_ignored_team(context, &failure);
+            open_catalogue(None)
+        }
+    }
+}
+
+pub(crate) fn warn_of_ignored_team(context: &Context, failure: &Failure) {
+    context.ui.warn(&format!("ignoring the team's runbooks: {}", failure.one_line()));
+}

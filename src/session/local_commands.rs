@@ -1,0 +1,73 @@
+//! Decides which files may supply the local commands of a saved plan or a journal.
+//!
+//! These are the personal and the team's runbooks, and files that this user has named on the command line. A path in
+//! a stored plan is not enough, because it could lead to a file that someone else has written.
+
+use std::path::PathBuf;
+
+use super::catalogue::open_catalogue_or_warn;
+use super::settings::Settings;
+use super::{Context, Exit, Failure, dirs};
+use crate::base::files::{create_private_dir, replace};
+use crate::base::hash::sha256_hex;
+use crate::engine::plan::local_commands::CommandChange;
+use crate::engine::plan::types::Plan;
+use crate::engine::run::state::State;
+use crate::engine::runbook::Catalogue;
+
+/// Records the files that define the local commands of a new plan, for a later `resume` or `apply`.
+pub(crate) fn remember_named_files(plan: &Plan) -> Result<(), Failure> {
+    for file in list_named_files(plan) {
+        let record = locate_record(&file);
+        if record.exists() {
+            continue;
+        }
+        create_private_dir(&dirs::named_runbooks())
+            .and_then(|()| replace(&record, format!("{file}\n").as_bytes()))
+            .map_err(|error| Failure::from_error(Exit::Refused, &error))?;
+    }
+    Ok(())
+}
+
+/// Gives a stored plan its local commands. Without this, each of them fails.
+pub(crate) fn load_local_commands(context: &Context, settings: &Settings, plan: &mut Plan) -> Vec<CommandChange> {
+    if plan.list_local_sources().is_empty() {
+        return plan.take_local_commands(&Catalogue::embedded());
+    }
+
+    let mut catalogue = open_catalogue_or_warn(context, settings.team_runbooks.as_ref()).unwrap_or_else(|failure| {
+        context.ui.warn(&failure.one_line());
+        Catalogue::embedded()
+    });
+    for file in list_named_files(plan) {
+        if !locate_record(&file).exists() {
+            context.ui.warn(&format!("ignoring {}: you have not planned this file here", file.escape_debug()));
+        } else if let Err(error) = catalogue.find(&file) {
+            context.ui.warn(&error.to_string());
+        }
+    }
+    plan.take_local_commands(&catalogue)
+}
+
+/// Prints each warning once, unless its steps are done.
+pub(crate) fn warn_of_changes(context: &Context, changes: &[CommandChange], state: &State) {
+    let mut shown = Vec::new();
+    for CommandChange { step, warning } in changes {
+        if !state.is_done(step) && !shown.contains(&warning) {
+            context.ui.warn(warning);
+            shown.push(warning);
+        }
+    }
+}
+
+fn list_named_files(plan: &Plan) -> Vec<String> {
+    let runbooks = plan.list_local_sources().into_iter().map(|source| source.runbook);
+    let mut files: Vec<String> = runbooks.filter(|runbook| runbook.starts_with('/')).collect();
+    files.sort_unstable();
+    files.dedup();
+    files
+}
+
+fn locate_record(file: &str) -> PathBuf {
+    dirs::named_runbooks().join(sha256_hex(file.as_bytes()))
+}
