@@ -1,18 +1,9 @@
 # The branches that the recorded plans do not show both ways, by reason.
-No scenario reaches these yet:
-  - parts/force-new-cluster raised when is always false
-  - parts/rebuild-raised grow for_each is always empty
-  - parts/rebuild-raised raise when is always false
-  - parts/rebuild-raised raised when is always true
+The scenario without a peer URL in the inventory gets that URL from the settings on the host:
   - recover-from-v2-backup peer_url when is always true
-  - recover-put-back only_copy when is always false
-  - recover-put-back raised when is always false
-  - recover-put-back start when is always true
-  - recover-put-back stop_newest when is always false
+The simulated world has no stopped member that is behind the others and cannot be compared with them:
   - recover-start save for_each is always empty
-  - replace-ca left_out when is always false
-  - replace-ca spares_later when is always false
-  - restore-keys suspect when is always false
+The simulated world finds only the key of the first CA, and never on a host:
   - retire-ca stale_key when is always false
+The planner counts no member as up while the cluster starts without a quorum:
   - start members when is always false
-  - upgrade settings when is always false

@@ -17,6 +17,8 @@ pub struct ReplyEdits {
     keys: KeyEdits,
     /// By host.
     data_dirs: BTreeMap<String, DataDirEdits>,
+    /// The hosts whose certificate files cannot be read.
+    unreadable_certificates: Vec<String>,
 }
 
 /// Additions to the fields of [`KeysCompared`].
@@ -34,15 +36,35 @@ struct KeyEdits {
 #[derive(Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 struct DataDirEdits {
-    /// Additional writes that are only in the WAL.
+    /// Additional committed writes that are only in the WAL.
     unapplied: u64,
     /// Additional revisions in the database.
     ahead: u64,
     unreadable: bool,
+    /// Nothing is known with which to compare the data.
+    without_samples: bool,
     /// The peer URL in its member list.
     peer_url: Option<String>,
     /// The WAL directory that belongs to the data that was moved aside.
     old_wal_dir: Option<String>,
+}
+
+impl ReplyEdits {
+    fn apply_on_host(&self, host: &str, response: &mut HostResponse) {
+        match response {
+            HostResponse::DataDir(data_dir) => {
+                if let Some(edits) = self.data_dirs.get(host) {
+                    edits.apply(data_dir);
+                }
+            }
+            HostResponse::Certificates(found) if self.unreadable_certificates.iter().any(|name| name == host) => {
+                for file in &mut found.files {
+                    file.fault = Some("cannot be read".to_owned());
+                }
+            }
+            _ => {}
+        }
+    }
 }
 
 impl KeyEdits {
@@ -61,10 +83,16 @@ impl KeyEdits {
 impl DataDirEdits {
     fn apply(&self, data_dir: &mut DataDirState) {
         data_dir.unapplied += self.unapplied;
+        data_dir.consistent_index -= self.unapplied.min(data_dir.consistent_index);
         data_dir.revision += self.ahead;
         if self.unreadable {
             data_dir.revision = 0;
             data_dir.database_intact = false;
+        }
+        if self.without_samples {
+            data_dir.samples.clear();
+            data_dir.term_starts.clear();
+            data_dir.wal_sample = DataDirState::default().wal_sample;
         }
 
         for member in &mut data_dir.members {
@@ -92,11 +120,7 @@ impl Transport for EditedWorld<'_> {
             let mut reply = self.world.perform(call, watch).await?;
             match (&call.to, &mut reply) {
                 (_, Reply::BackupStore(BackupStoreResponse::KeysCompared(compared))) => self.edits.keys.apply(compared),
-                (CallTarget::Host { host, .. }, Reply::Host(HostResponse::DataDir(data_dir))) => {
-                    if let Some(edits) = self.edits.data_dirs.get(host) {
-                        edits.apply(data_dir);
-                    }
-                }
+                (CallTarget::Host { host, .. }, Reply::Host(response)) => self.edits.apply_on_host(host, response),
                 _ => {}
             }
             Ok(reply)

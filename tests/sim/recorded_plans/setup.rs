@@ -22,7 +22,6 @@ pub fn apply_change(change: &str, world: &World, cluster: &mut ClusterConfig) {
         ["close_client_port", host] => world.close_client_port(host),
         ["make_dir", host, path] => world.make_dir(host, path),
         ["add_disk", host, path, free] => world.add_disk(host, path, free.parse().unwrap()),
-        ["write_file", host, path, content] => world.write_file(host, path, content),
         ["remove_tools", host] => world.remove_tools(host),
         ["leave_frozen", host] => world.leave_frozen(host),
         ["add_control_planes"] => world.add_control_planes(),
@@ -96,10 +95,12 @@ pub fn apply_change(change: &str, world: &World, cluster: &mut ClusterConfig) {
     }
 }
 
-/// Sets a field such as `content/revision` in the serialized form of a value.
-fn set_field<T: Serialize + DeserializeOwned>(value: &mut T, path: &str, json: &str) {
+/// Sets a field in the serialized form of a value.
+fn set_field<T: Serialize + DeserializeOwned + PartialEq>(value: &mut T, name: &str, json: &str) {
     let mut tree = serde_json::to_value(&*value).unwrap();
-    let field = path.split('/').fold(&mut tree, |parent, name| &mut parent[name]);
-    *field = serde_json::from_str(json).unwrap();
-    *value = serde_json::from_value(tree).unwrap();
+    tree[name] = serde_json::from_str(json).unwrap();
+
+    let edited = serde_json::from_value(tree).unwrap();
+    assert!(*value != edited, "setting `{name}` changes nothing");
+    *value = edited;
 }

@@ -18,6 +18,7 @@ reboot:
   of an unhealthy member: {setup: [isolate_from_peers etcd-3, advance 20], with: {hosts: etcd-3}}
 
 start:
+  of too few for a quorum: {size: 5, setup: [stop_etcd etcd-2, stop_etcd etcd-3, stop_etcd etcd-4, stop_etcd etcd-5], with: {hosts: etcd-2}}
   of one that restores the quorum: {setup: [stop_etcd etcd-2, stop_etcd etcd-3], with: {hosts: etcd-2}}
   of a spare host: {spares: 1, setup: [configure_joiner etcd-4], with: {hosts: etcd-4}}
 
@@ -52,16 +53,17 @@ upgrade:
     with: {to: "3.4", take_backup: false}
   with clients of the v2 API: {size: 1, version: 3.3.25, setup: [install_from_directory, serve_v2_data], with: {to: "3.4", take_backup: false}}
   of which one member has the new version and old settings:
+    version: 3.3.25
     setup:
-      [install_from_directory, stop_etcd etcd-3, install_version etcd-3 3.6.16, start_etcd etcd-3, advance 20,
-       configure etcd-3 ETCD_EXPERIMENTAL_COMPACTION_BATCH_LIMIT=500]
-    with: {to: 3.6.16, take_backup: false}
+      [install_from_directory, stop_etcd etcd-3, install_version etcd-3 3.4.23, start_etcd etcd-3, advance 20,
+       configure etcd-3 ETCD_CA_FILE=/ca.crt]
+    with: {to: 3.4.23, take_backup: false}
   to a patch release: {version: 3.5.16, setup: [install_from_directory], with: {to: 3.5.35, take_backup: false}}
 
 restore-keys:
   from a file: {setup: [lose_keys 5 before], with: {file: before, prefix: /, take_backup: false}}
   from a suspect backup:
-    setup: [lose_keys 5 before, 'edit_backup source/agreement "minority"']
+    setup: [lose_keys 5 before, 'edit_backup agreement "minority"']
     with: {backup: before, prefix: /}
   of which some have a lease or were written since:
     setup: [lose_keys 5 before]
@@ -86,10 +88,11 @@ renew-certificates:
 
 replace-ca:
   beside a spare host that is down: {size: 1, spares: 1, setup: [enable_tls 20, destroy_host etcd-2], with: {ca: NEXT_CA, ca_key: second.key}}
-  beside a spare host without certificates:
+  beside a spare host whose certificates are unreadable:
     size: 1
     spares: 1
-    setup: [enable_tls 20, write_file etcd-2 /etc/etcd/ca.crt damaged]
+    setup: [enable_tls 20]
+    replies: {unreadable_certificates: [etcd-2]}
     with: {ca: NEXT_CA, ca_key: second.key}
 
 retire-ca:

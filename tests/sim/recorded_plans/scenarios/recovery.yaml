@@ -28,7 +28,7 @@ recover-from-survivor:
     setup: [raise_alarm etcd-1 NOSPACE, stop_etcd etcd-2, wipe_data etcd-2]
     with: {defragment: true}
   with a CORRUPT alarm: {size: 2, setup: [raise_alarm etcd-1 CORRUPT, destroy_host etcd-2], dead: [etcd-2]}
-  with Kubernetes data: {size: 2, setup: [add_kubernetes_data, take_backup last, edit_backup content/revision 5000, destroy_host etcd-2], dead: [etcd-2]}
+  with Kubernetes data: {size: 2, setup: [add_kubernetes_data, take_backup last, edit_backup revision 5000, destroy_host etcd-2], dead: [etcd-2]}
   with Kubernetes data that is only in the WAL:
     size: 2
     setup: [add_kubernetes_data, destroy_host etcd-2]
@@ -56,13 +56,13 @@ recover-from-v2-backup:
   on a host without a peer URL:
     version: 3.4.23
     size: 1
-    setup: [take_offline_backup last etcd-1, stop_etcd etcd-1, edit_host etcd-1 peer_url null]
+    setup: [take_offline_backup last etcd-1, stop_etcd etcd-1, wipe_data etcd-1, edit_host etcd-1 peer_url null]
     with: {backup: last, host: etcd-1}
 
 recover-put-back:
   with Kubernetes data:
     setup:
-      [add_kubernetes_data, write, take_backup last, edit_backup content/revision 5000,
+      [add_kubernetes_data, write, take_backup last, edit_backup revision 5000,
        move_data_aside etcd-1, move_data_aside etcd-2, move_data_aside etcd-3]
   with a WAL directory:
     size: 1
@@ -70,12 +70,12 @@ recover-put-back:
     replies: {data_dirs: {etcd-1: {old_wal_dir: /var/lib/etcd/wal.old}}}
   with an old leader key, beside a member that has kept its data:
     setup:
-      [add_patroni_data, write, take_backup last, edit_backup content/revision 5000,
-       move_data_aside etcd-2, move_data_aside etcd-3, stop_etcd etcd-1]
+      [add_patroni_data, take_backup last, edit_backup revision 5000, make_leader etcd-1,
+       move_data_aside etcd-3, write, stop_etcd etcd-1, stop_etcd etcd-2, wipe_data etcd-2]
   over a new cluster: {size: 1, setup: [write, write, move_data_aside etcd-1, start_own_cluster etcd-1]}
   over a new cluster, while a backup is newer:
     size: 1
-    setup: [write, write, take_backup last, edit_backup content/revision 5000, move_data_aside etcd-1, start_own_cluster etcd-1]
+    setup: [write, write, take_backup last, edit_backup revision 5000, move_data_aside etcd-1, start_own_cluster etcd-1]
   and releases what a run has held:
     size: 1
     setup: [move_data_aside etcd-1, add_control_planes, add_clients, leave_frozen etcd-1]
@@ -85,7 +85,7 @@ recover-start:
   with a member that hangs: {setup: [stop_etcd etcd-2, stop_etcd etcd-3], with: {restart: [etcd-1]}}
   with a member that cannot be compared:
     setup: [write, stop_etcd etcd-3, write, write, advance 20, stop_etcd etcd-1, stop_etcd etcd-2]
-    replies: {data_dirs: {etcd-3: {ahead: 1}}}
+    replies: {data_dirs: {etcd-3: {without_samples: true}}}
 
 recover-full:
   with a member that hangs:
