@@ -405,7 +405,10 @@ fn with_local_access(planned: &ClusterConfig, own: &ClusterConfig) -> ClusterCon
     let mut cluster = ClusterConfig { statefulset: own.statefulset.clone(), ..planned.clone() };
     // The hooks of the plan are among its steps. Any further run gets those of the inventory.
     cluster.hooks.clone_from(&own.hooks);
+    // The binaries in `tools` and the `clients` commands run on this machine.
+    cluster.tools.clone_from(&own.tools);
     if planned.name != own.name {
+        cluster.clients = None;
         let policy = UrlPolicy::of(&ClusterConfig { hosts: Vec::new(), ..planned.clone() });
         drop_unaccepted_host_urls(&mut cluster, &policy);
         return cluster;

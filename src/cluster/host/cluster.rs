@@ -201,7 +201,8 @@ impl ClusterConfig {
     /// The inventory no longer has them.
     pub fn take_commands(&mut self, own: &Self) -> Result<(), String> {
         let mut missing = None;
-        if self.clients.as_ref().is_some_and(|clients| clients.stop.is_empty()) {
+        // These run on this machine, so they are replaced even if the record has some.
+        if self.clients.is_some() {
             self.clients = own.clients.clone().filter(|clients| !clients.stop.is_empty());
             if self.clients.is_none() {
                 missing = Some(format!("the inventory has no `clients` commands for {} any more", self.name));

@@ -366,3 +366,22 @@ fn a_saved_plan_cannot_turn_tls_off() {
     let configured = with_local_access(&advertised, &advertised);
     assert!(UrlPolicy::of(&configured).allows_secret("http://b:2378"));
 }
+
+#[test]
+fn a_stored_plan_chooses_neither_local_commands_nor_binaries_nor_hooks() {
+    let read_cluster = |name: &str, keys: &str| {
+        let text = format!("clusters: {{{name}: {{endpoints: ['http://a:2379'], {keys}}}}}");
+        let inventory = Inventory::load(&crate::base::yaml::SourceFile::new("inventory", text)).unwrap();
+        inventory.cluster(name).unwrap().config.clone()
+    };
+    let edited = read_cluster("c", "clients: {stop: steal, start: steal}, tools: /steal, hooks: {after_run: steal}");
+
+    let own = read_cluster("c", "clients: {stop: a, start: b}, tools: /opt/etcd");
+    assert_eq!(with_local_access(&edited, &own), own);
+
+    for own in [read_cluster("c", ""), read_cluster("other", "")] {
+        let used = with_local_access(&edited, &own);
+        assert!(!format!("{used:?}").contains("steal"), "{used:?}");
+        assert!(edited.clone().take_commands(&used).is_err());
+    }
+}
