@@ -28,7 +28,7 @@ fn every_example_is_right() {
         let _ = cli.run(["runbooks", "check", path.to_str().unwrap()]).code(0).stdout_contains(&["no errors"]);
         count += 1;
     }
-    assert_eq!(count, 4);
+    assert_eq!(count, 8);
 }
 
 #[test]

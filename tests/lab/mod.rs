@@ -32,6 +32,7 @@ mod health;
 mod hidden_faults;
 mod hint_loops;
 mod hints;
+mod hook_examples;
 mod host_tools;
 mod identity;
 mod image;
