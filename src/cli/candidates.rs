@@ -126,7 +126,7 @@ impl CompletionSource {
             ValueKind::Members => self.members(),
             ValueKind::Endpoints => self.endpoints(),
             ValueKind::Runs => Self::runs(),
-            ValueKind::Runbooks => Self::runbooks(),
+            ValueKind::Runbooks => self.runbooks(),
             ValueKind::Backups | ValueKind::BackupsAndFiles => self.backups(),
             ValueKind::Guards => guards(),
             ValueKind::ProblemCodes => {
@@ -233,12 +233,15 @@ impl CompletionSource {
         entries.iter().flat_map(of).collect()
     }
 
-    fn catalogue() -> Catalogue {
-        Catalogue::open(&dirs::runbooks()).unwrap_or_else(|_| Catalogue::embedded())
+    /// Completion cannot report errors, so it omits what it cannot read.
+    fn catalogue(&self) -> Catalogue {
+        let team = settings::find_team_directory(&self.global, &self.surroundings).ok().flatten();
+        let team = team.as_ref().and_then(|team| team.verify().ok());
+        Catalogue::open_with_team(&dirs::runbooks(), team).unwrap_or_else(|_| Catalogue::embedded())
     }
 
-    fn runbooks() -> Vec<(String, String)> {
-        let catalogue = Self::catalogue();
+    fn runbooks(&self) -> Vec<(String, String)> {
+        let catalogue = self.catalogue();
         let of = |name: &str| {
             let title = catalogue.load(name).map(|document| short(&document.runbook.title));
             (name.to_owned(), title.unwrap_or_default())
@@ -248,7 +251,7 @@ impl CompletionSource {
 
     /// `name=` until the name is complete, then its values if they are known.
     fn parameters(&self, current: &str) -> Vec<(String, String)> {
-        let mut catalogue = Self::catalogue();
+        let mut catalogue = self.catalogue();
         let Some(runbook) = self.runbook.as_deref().and_then(|word| {
             let entry = catalogue.find(word).ok()?;
             Some(entry.document().ok()?.runbook.clone())

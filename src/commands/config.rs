@@ -5,8 +5,8 @@ mod check;
 mod findings;
 mod hidden;
 mod lines;
-mod overrides;
 mod peers;
+mod runbooks;
 mod show;
 
 use crate::session::fleet::Fleet;

@@ -15,14 +15,15 @@ use crate::engine::runbook::parse::parse_runbook;
 use crate::engine::runbook::schema::json_schema;
 use crate::engine::runbook::types::ParameterType;
 use crate::engine::runbook::{reference, topics};
-use crate::session::catalogue::open_catalogue_for_browsing;
+use crate::session::catalogue::{open_catalogue, open_catalogue_for_browsing};
+use crate::session::settings::find_team_directory;
 use crate::session::{Context, Exit, Failure, dirs};
 use crate::ui::runbook_view::RunbookRow;
 use crate::ui::text;
 
 #[derive(Clone, Debug, clap::Subcommand)]
 pub enum RunbooksCommand {
-    /// List built-in and custom runbooks
+    /// List built-in, team and personal runbooks (-v adds internal ones)
     List,
     /// Show a runbook's description, parameters and source
     Show {
@@ -102,7 +103,12 @@ fn show(context: &Context, name_or_path: &str) -> Result<Exit, Failure> {
 }
 
 fn check_all(context: &Context, requested: &[String]) -> Result<Exit, Failure> {
-    let mut catalogue = open_catalogue_for_browsing(context)?;
+    let mut catalogue = match find_team_directory(&context.global, &context.process_env()) {
+        // A check of all runbooks must not succeed without the team's.
+        Ok(team) if requested.is_empty() => open_catalogue(team.as_ref())?,
+        _ => open_catalogue_for_browsing(context)?,
+    };
+
     let mut names = Vec::new();
     for name_or_path in requested {
         names.push(catalogue.find_including_parts(name_or_path)?.name.clone());
@@ -225,6 +231,9 @@ fn new(context: &Context, name: &str, from: Option<&str>) -> Result<Exit, Failur
     ui.data(&path.display().to_string());
     if crate::engine::runbook::embedded::EMBEDDED.iter().any(|(known, _)| *known == name) {
         ui.warn(&format!("this file overrides the built-in runbook `{name}`"));
+    }
+    if let Some(shared) = catalogue.entries().find(|entry| entry.name == name && entry.is_from_team()) {
+        ui.warn(&format!("this file overrides the team's runbook {}", shared.origin));
     }
     let needed = needed(&text);
     ui.hint(&format!("edit the file, then run `etcdops runbooks check {name}` and `etcdops plan {name}{needed}`"));

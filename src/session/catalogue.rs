@@ -13,11 +13,18 @@ pub(crate) fn open_catalogue(team: Option<&TeamDirectory>) -> Result<Catalogue, 
 
 /// Like [`open_catalogue`], but continues without the team's runbooks if they cannot be used.
 pub(crate) fn open_catalogue_or_warn(context: &Context, team: Option<&TeamDirectory>) -> Result<Catalogue, Failure> {
+    open_catalogue(team).or_else(|failure| {
+        let without_team = open_catalogue(None)?;
+        warn_of_ignored_team(context, &failure);
+        Ok(without_team)
+    })
+}
+
+/// For a command that needs no runbook, but should tell that maintenance will be refused.
+pub(crate) fn warn_if_team_is_unusable(context: &Context, team: Option<&TeamDirectory>) {
     if let Some(Err(failure)) = team.map(TeamDirectory::verify) {
         warn_of_ignored_team(context, &failure);
-        return open_catalogue(None);
     }
-    open_catalogue(team)
 }
 
 /// The catalogue for planning this runbook. Maintenance must not omit the team's steps, but a recovery cannot wait for
@@ -45,6 +52,7 @@ pub(crate) fn open_catalogue_for_browsing(context: &Context) -> Result<Catalogue
     }
 }
 
-pub(crate) fn warn_of_ignored_team(context: &Context, failure: &Failure) {
-    context.ui.warn(&format!("ignoring the team's runbooks: {}", failure.one_line()));
+/// A recovery opens the catalogue for each of its plans, and warns only once.
+fn warn_of_ignored_team(context: &Context, failure: &Failure) {
+    context.ui.warn_once(&format!("ignoring the team's runbooks: {}", failure.one_line()));
 }

@@ -114,7 +114,8 @@ pub(crate) async fn select_runbook(
         let title = entry.document().map(|document| document.runbook.title.clone());
         title.map_or_else(|_| "invalid".to_owned(), |title| short(&title))
     };
-    let choices: Vec<(String, String)> = catalogue.entries().map(|entry| (entry.name.clone(), title(entry))).collect();
+    let runnable = catalogue.entries().filter(|entry| !entry.is_internal());
+    let choices: Vec<(String, String)> = runnable.map(|entry| (entry.name.clone(), title(entry))).collect();
     let missing = Failure::usage("missing argument: RUNBOOK").hint("etcdops runbooks list");
     let index = select_one(context, options, "Runbook", &choices, missing).await?;
     Ok(choices[index].0.clone())

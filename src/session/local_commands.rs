@@ -8,11 +8,14 @@ use std::path::PathBuf;
 use super::catalogue::open_catalogue_or_warn;
 use super::settings::Settings;
 use super::{Context, Exit, Failure, dirs};
-use crate::base::files::{create_private_dir, replace};
+use crate::base::files::{create_private_dir, write_private};
 use crate::base::hash::sha256_hex;
+use crate::base::quote::quote;
+use crate::engine::event::{Event, EventKind};
 use crate::engine::plan::local_commands::CommandChange;
 use crate::engine::plan::types::Plan;
 use crate::engine::run::state::State;
+use crate::engine::run::store::StoredRun;
 use crate::engine::runbook::Catalogue;
 
 /// Records the files that define the local commands of a new plan, for a later `resume` or `apply`.
@@ -23,7 +26,7 @@ pub(crate) fn remember_named_files(plan: &Plan) -> Result<(), Failure> {
             continue;
         }
         create_private_dir(&dirs::named_runbooks())
-            .and_then(|()| replace(&record, format!("{file}\n").as_bytes()))
+            .and_then(|()| write_private(&record, format!("{file}\n").as_bytes()))
             .map_err(|error| Failure::from_error(Exit::Refused, &error))?;
     }
     Ok(())
@@ -41,7 +44,10 @@ pub(crate) fn load_local_commands(context: &Context, settings: &Settings, plan: 
     });
     for file in list_named_files(plan) {
         if !locate_record(&file).exists() {
-            context.ui.warn(&format!("ignoring {}: you have not planned this file here", file.escape_debug()));
+            let file = quote(&file.escape_debug().to_string());
+            context
+                .ui
+                .warn(&format!("ignoring {file}, which only the plan names. If you trust it: etcdops plan {file}"));
         } else if let Err(error) = catalogue.find(&file) {
             context.ui.warn(&error.to_string());
         }
@@ -51,13 +57,20 @@ pub(crate) fn load_local_commands(context: &Context, settings: &Settings, plan: 
 
 /// Prints each warning once, unless its steps are done.
 pub(crate) fn warn_of_changes(context: &Context, changes: &[CommandChange], state: &State) {
-    let mut shown = Vec::new();
     for CommandChange { step, warning } in changes {
-        if !state.is_done(step) && !shown.contains(&warning) {
-            context.ui.warn(warning);
-            shown.push(warning);
+        if !state.is_done(step) {
+            context.ui.warn_once(warning);
         }
     }
+}
+
+/// The past events for a renderer, which must describe the commands that will run and not the recorded ones.
+pub(crate) fn list_events_for_display(stored: &StoredRun) -> Vec<Event> {
+    let mut events = stored.events.clone();
+    if let Some(Event { kind: EventKind::Created { plan, .. }, .. }) = events.first_mut() {
+        plan.steps.clone_from(&stored.plan.steps);
+    }
+    events
 }
 
 fn list_named_files(plan: &Plan) -> Vec<String> {

@@ -97,7 +97,7 @@ pub(crate) async fn resume(context: &Context, mut run: AdoptedRun, options: Resu
     let run_context = RunContext {
         transport: &transport,
         journal: Box::new(journal),
-        renderer: act::create_renderer(context, &stored.events, &stored.id),
+        renderer: act::create_renderer(context, &local_commands::list_events_for_display(stored), &stored.id),
         interrupt: &interrupt,
         operator: operator::current_operator(),
     };

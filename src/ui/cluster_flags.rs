@@ -66,6 +66,11 @@ impl ClusterFlags {
             // The record of the run is on a host of the cluster.
             ["resume" | "runs", rest @ ..] if rest.contains(&"--from") => &self.all,
             ["apply" | "resume", ..] | ["runs", "abandon", ..] => &self.access,
+            // The inventory names the team's runbooks.
+            ["runbooks", "list" | "show" | "check", ..] => match self.access.first_chunk::<2>() {
+                Some(config) if config[0] == "--config" => config,
+                _ => &[],
+            },
             ["completions" | "generate" | "help" | "init" | "playground" | "runbooks" | "runs", ..] => &[],
             _ => &self.all,
         }

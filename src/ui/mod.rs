@@ -105,6 +105,8 @@ pub struct Ui {
     flags: Mutex<ClusterFlags>,
     /// Replaces `etcdops` in suggested commands.
     program: OnceLock<String>,
+    /// The texts that [`Ui::warn_once`] has printed.
+    shown_warnings: Mutex<Vec<String>>,
     stderr: Talk,
     bars: Bars,
     stdout: Mutex<StdoutState>,
@@ -193,6 +195,7 @@ impl Ui {
             screen,
             flags: Mutex::default(),
             program: OnceLock::new(),
+            shown_warnings: Mutex::default(),
             bars: Bars::new(screen, &stderr),
             stderr,
             terminal: tokio::sync::Mutex::default(),
@@ -309,6 +312,15 @@ impl Ui {
     pub fn warn(&self, text: &str) {
         let head = self.paint_stderr().yellow("warning:");
         self.eprint(&self.wrap_for_stderr(&format!("{head} "), text));
+    }
+
+    /// Like [`Self::warn`], unless this command has already printed the same text in this way.
+    pub fn warn_once(&self, text: &str) {
+        let mut shown = lock(&self.shown_warnings);
+        if !shown.iter().any(|known| known == text) {
+            shown.push(text.to_owned());
+            self.warn(text);
+        }
     }
 
     /// Suggests the next command or action.

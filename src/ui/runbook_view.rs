@@ -17,8 +17,12 @@ pub struct RunbookRow {
     /// `built in`, or the file.
     pub from: String,
     pub built_in: bool,
-    /// It replaces a built-in one.
+    /// It is in the directory of `runbooks:`.
+    pub team: bool,
+    /// It replaces a built-in one or the team's.
     pub shadows: bool,
+    /// Only other runbooks and commands use it.
+    pub internal: bool,
     /// With placeholders for its expressions, such as `Restart etcd on HOSTS`; none for a broken one.
     pub title: Option<String>,
     pub parameters: Vec<String>,
@@ -31,10 +35,20 @@ impl RunbookRow {
             name: entry.name.clone(),
             from: entry.origin.to_string(),
             built_in: entry.origin == RunbookOrigin::Embedded,
-            shadows: entry.is_override,
+            team: entry.is_from_team(),
+            shadows: entry.override_note().is_some(),
+            internal: entry.is_internal(),
             title: runbook.map(|runbook| short(&runbook.title)),
             parameters: runbook.map(|runbook| runbook.parameters.keys().cloned().collect()).unwrap_or_default(),
         }
+    }
+
+    fn describe_source(&self) -> String {
+        if self.built_in {
+            return if self.internal { "built-in (internal)" } else { "built-in" }.to_owned();
+        }
+        let owner = if self.team { "team" } else { "user" };
+        if self.shadows { format!("{owner} (override)") } else { owner.to_owned() }
     }
 }
 
@@ -76,21 +90,16 @@ fn flowing(text: &str) -> String {
 }
 
 impl Ui {
-    /// All runbooks, one per line.
+    /// One runbook per line. The table has the internal ones only with `-v`.
     pub fn runbooks(&self, rows: &[RunbookRow]) {
         if self.is_json() {
             self.json(&serde_json::json!({"schema": "etcdops/runbooks/v1", "runbooks": rows}));
             return;
         }
         let mut table = Table::new([Column::Name("RUNBOOK"), Column::Name("SOURCE"), Column::Prose("TITLE")]);
-        for row in rows {
+        for row in rows.iter().filter(|row| !row.internal || self.options.verbose > 0) {
             let does = row.title.clone().unwrap_or_else(|| "invalid, see `etcdops runbooks check`".to_owned());
-            let from = match (row.built_in, row.shadows) {
-                (true, _) => "built-in",
-                (false, false) => "user",
-                (false, true) => "user (override)",
-            };
-            table.row([Cell::new(&row.name), Cell::new(from), Cell::new(does)]);
+            table.row([Cell::new(&row.name), Cell::new(row.describe_source()), Cell::new(does)]);
         }
         self.data(&table.render(self.paint(), self.screen.data_columns));
     }
@@ -103,6 +112,7 @@ impl Ui {
                 "name": entry.name,
                 "from": entry.origin.to_string(),
                 "built_in": entry.origin == RunbookOrigin::Embedded,
+                "team": entry.is_from_team(),
                 "title": runbook.title,
                 "description": runbook.description,
                 "parameters": runbook.parameters,

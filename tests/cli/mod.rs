@@ -7,4 +7,5 @@ mod frame;
 mod overrides;
 mod oversized;
 mod runbooks;
+mod team_runbooks;
 mod watch;

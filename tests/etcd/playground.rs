@@ -8,6 +8,7 @@ mod leases;
 mod lost;
 mod raised;
 mod recovery;
+mod team_runbooks;
 mod tour;
 mod without_tools;
 

@@ -446,3 +446,48 @@ fn invalid_defaults_and_statefulsets_are_reported_once() {
         assert!(matches!(errors.as_slice(), [only] if only.message.contains(expected)), "{expected}: {errors:?}");
     }
 }
+
+#[test]
+fn runbooks_and_hooks_at_the_top_level_are_defaults() {
+    let text = "\
+runbooks: team
+hooks: {before_run: [silence, announce], after_run: end-silence}
+clusters:
+  a: {endpoints: [http://a:2379]}
+  b: {endpoints: [http://b:2379], runbooks: /srv/b, hooks: {before_run: null, before_member_stop: drain}}
+";
+    let inventory = load(text).unwrap();
+    let read = |name: &str| {
+        let entry = inventory.cluster(name).unwrap();
+        serde_json::json!([entry.runbooks, entry.config.hooks])
+    };
+    let of_a = serde_json::json!({ "before_run": ["silence", "announce"], "after_run": ["end-silence"] });
+    let of_b = serde_json::json!({ "after_run": ["end-silence"], "before_member_stop": ["drain"] });
+    assert_eq!(read("a"), serde_json::json!(["/etc/etcdops/team", of_a]));
+    assert_eq!(read("b"), serde_json::json!(["/srv/b", of_b]));
+}
+
+#[test]
+fn a_plan_stores_neither_the_runbook_directory_nor_empty_hooks() {
+    let store = |line: &str| serde_json::to_string(&load(&with(line)).unwrap().clusters[0].config).unwrap();
+    for line in ["runbooks: team", "hooks: {}", "hooks: {before_run: []}"] {
+        assert_eq!(store(line), store(""), "{line}");
+    }
+    assert!(!store("").contains("hooks"));
+}
+
+#[test]
+fn invalid_hooks_are_reported_with_their_line() {
+    for (text, line, expected) in [
+        (format!("hooks:\n  before_stop_member: a\n  befor_run: a\n{}", with("")), 3, "did you mean `before_run`"),
+        (with("hooks: {after_run: ./notify.yaml}"), 4, "is not the name of a runbook"),
+        (with("hooks: {after_run: curl example.org}"), 4, "is not the name of a runbook"),
+        (with("hooks: {after_run: [a, a]}"), 4, "appears twice"),
+        (with("hooks: notify"), 4, "hooks: {before_run: notify}"),
+        (format!("runbooks: a\ndefaults: {{runbooks: b}}\n{}", with("")), 1, "both at the top level"),
+    ] {
+        let found = problems(&text);
+        let is_expected = |problem: &Diagnostic| problem.line == line && format!("{problem:?}").contains(expected);
+        assert!(found.iter().any(is_expected), "{found:?}");
+    }
+}

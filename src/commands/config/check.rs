@@ -9,7 +9,7 @@ use jiff::Timestamp;
 
 use super::findings::{CheckVerdict, Finding, finding, print};
 use super::lines::WrittenHosts;
-use super::{backups, hidden, overrides, peers};
+use super::{backups, hidden, peers, runbooks};
 use crate::base::duration::Span;
 use crate::base::files::read_private_secret;
 use crate::base::humanize::format_count;
@@ -31,7 +31,7 @@ use crate::transport::{Transport, query_host};
 pub(super) async fn run(context: &Context) -> Result<Exit, Failure> {
     let settings = context.settings().await?;
     let mut found = check_local_files(&settings, context.now());
-    found.extend(overrides::findings());
+    found.extend(runbooks::findings(&settings));
     match context.connect(&settings).await {
         Ok(transport) => found.extend(check_hosts(&settings.cluster, &transport, settings.query_timeout()).await),
         // A file that is wrong has been reported already.

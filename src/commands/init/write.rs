@@ -128,8 +128,9 @@ impl InventoryFile {
         let Some((source, inventory)) = &self.before else {
             return Ok(format!("clusters:\n{}", draft.text()));
         };
-        let end = if source.text.ends_with('\n') { "" } else { "\n" };
-        let text = format!("{}{end}{}", source.text, draft.text());
+        let (clusters, rest) = source.text.split_at(find_end_of_clusters(&source.text));
+        let end = if clusters.ends_with('\n') { "" } else { "\n" };
+        let text = format!("{clusters}{end}{}{rest}", draft.text());
         let after = Inventory::load(&SourceFile::new(source.name.clone(), text.clone()));
         let has_all_clusters = after.is_ok_and(|after| {
             let names = after.names();
@@ -144,6 +145,26 @@ impl InventoryFile {
     }
 }
 
+/// The offset after the last line of the `clusters:` section, which keys such as `hooks:` may follow.
+fn find_end_of_clusters(text: &str) -> usize {
+    let mut is_inside = false;
+    let mut offset = 0;
+    let mut end = 0;
+    for line in text.split_inclusive('\n') {
+        if is_inside && line.starts_with(|first: char| first.is_ascii_alphabetic()) {
+            return end;
+        }
+
+        offset += line.len();
+        is_inside |= line.starts_with("clusters:");
+        // Comments and empty lines before the next key belong to that key.
+        if !line.starts_with('#') && !line.trim().is_empty() {
+            end = offset;
+        }
+    }
+    text.len()
+}
+
 /// Whether a URL of both clusters leads to the same machine. Through SSH, every host has its own 127.0.0.1.
 fn is_same_place(known: &ClusterConfig, draft: &ClusterDraft, url: &str) -> bool {
     let tunnel = |cluster: &ClusterConfig| {
@@ -154,4 +175,16 @@ fn is_same_place(known: &ClusterConfig, draft: &ClusterDraft, url: &str) -> bool
         }
     };
     parse_url(url).is_none_or(|at| !at.is_local()) || draft.cluster().is_ok_and(|new| tunnel(&new) == tunnel(known))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::find_end_of_clusters;
+
+    #[test]
+    fn a_cluster_is_added_before_the_keys_that_follow_the_clusters() {
+        let clusters = "runbooks: team\nclusters:\n  a:\n    endpoints: [a]\n";
+        assert_eq!(find_end_of_clusters(clusters), clusters.len());
+        assert_eq!(find_end_of_clusters(&format!("{clusters}\n# Hooks\nhooks:\n  after_run: b\n")), clusters.len());
+    }
 }

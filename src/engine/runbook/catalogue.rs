@@ -17,6 +17,22 @@ use crate::base::suggest::{closest_match, describes_deletion};
 use crate::base::text::decode_with_bom;
 use crate::base::yaml::{Diagnostic, SourceFile, render};
 
+/// The built-in runbooks that only other runbooks and commands use, because those compute their parameters.
+const INTERNAL: [&str; 12] = [
+    "backup-database",
+    "fence-members",
+    "join-member",
+    "join-pod",
+    "prepare-restore",
+    "recover-from-backup",
+    "recover-from-survivor",
+    "recover-from-v2-backup",
+    "recover-full",
+    "recover-put-back",
+    "recover-start",
+    "salvage",
+];
+
 /// The source of a runbook.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RunbookOrigin {
@@ -253,6 +269,15 @@ impl CatalogueEntry {
     fn document_mut(&mut self) -> Option<&mut Document> {
         self.document().ok()?;
         Arc::make_mut(&mut self.parsed).get_mut()?.as_mut().ok()
+    }
+
+    /// Whether lists for operators omit it. An override is always listed.
+    pub fn is_internal(&self) -> bool {
+        self.origin == RunbookOrigin::Embedded && INTERNAL.contains(&self.name.as_str())
+    }
+
+    pub fn is_from_team(&self) -> bool {
+        matches!(self.origin, RunbookOrigin::Team(_))
     }
 
     /// The parsed file, unless the runbook is built in.

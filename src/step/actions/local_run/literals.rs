@@ -24,13 +24,8 @@ pub struct Violation {
 
 /// Checks the parameters as the runbook has written them.
 pub fn find_violations(with: &Value) -> Vec<Violation> {
-    let Value::Object(parameters) = with else {
-        let message = "the parameters of `local.run` must be a mapping".to_owned();
-        return vec![Violation { path: Vec::new(), message, hint: "write for example `{script: ./update-dns}`" }];
-    };
-
     let mut violations = Vec::new();
-    for (parameter, value) in parameters {
+    for (parameter, value) in with.as_object().into_iter().flatten() {
         if VARIABLE_PARAMETERS.contains(&parameter.as_str())
             && let Value::Object(variables) = value
         {
