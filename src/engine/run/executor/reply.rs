@@ -5,6 +5,7 @@ use std::sync::PoisonError;
 use super::CallExecutor;
 use crate::engine::event::EventKind;
 use crate::op::host::{HostOp, HostResponse};
+use crate::op::local::LocalCommand;
 use crate::op::{Call, CallError, CallTarget, Fault, ProgressSink, Reply, THIS_MACHINE};
 
 impl ProgressSink for CallExecutor<'_, '_, '_> {
@@ -52,8 +53,11 @@ pub(super) fn check_exit_status(
         {
             Err(CallError::new(Fault::Refused, what, place, ran.failure_message()))
         }
-        (Reply::CommandOutput(ran), CallTarget::Bastion { .. } | CallTarget::Local { .. }) if ran.code != 0 => {
+        (Reply::CommandOutput(ran), CallTarget::Bastion { .. }) if ran.code != 0 => {
             Err(CallError::new(Fault::Refused, what, THIS_MACHINE, ran.failure_message()))
+        }
+        (Reply::CommandOutput(ran), CallTarget::Local { .. }) if ran.code != 0 => {
+            Err(LocalCommand::failure(ran.failure_message()))
         }
         (reply, _) => Ok(reply),
     }
