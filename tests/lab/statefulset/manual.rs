@@ -179,7 +179,9 @@ fn removed_and_running_members_are_replaced() {
 
     // A first check has no record of the earlier size.
     fs::remove_dir_all(set.lab.bastion().home().join(".local/state/etcdops/clusters")).unwrap();
-    let health = set.etcdops("health").assert_output(10, &["degraded", "3 replicas", "replace-member db-", "--manual"]);
+    let health = set.etcdops("health").assert_output(10, &["degraded", "3 replicas"]);
+    // The hint names the pod that has first logged its removal.
+    assert!(["db-1", "db-2"].iter().any(|pod| health.contains(&format!("replace-member {pod} --manual"))), "{health}");
     assert!(!health.contains("remove-member"), "{health}");
     set.etcdops("health --all").assert_output(10, &["degraded"]);
     wait_for_problem(&set, "member-removed", "db-2");

@@ -67,6 +67,13 @@ fn find_manifest<'s>(store: &'s BackupList, choice: &Choice) -> Option<&'s Manif
     Some(&store.find(choice.method.source()?)?.manifest)
 }
 
+fn find_other_history(loss: &Loss) -> Option<&str> {
+    loss.other.iter().find_map(|other| match other {
+        OtherLoss::HistoryInBackup(name) => Some(name.as_str()),
+        _ => None,
+    })
+}
+
 /// The revisions that the loss line counts, in all its parts.
 fn count_lost_revisions(loss: &Loss) -> u64 {
     let in_backups = loss.other.iter().map(|other| match other {
@@ -98,10 +105,14 @@ proptest! {
             highest_offered = highest_offered.max(revision);
 
             let summary = choice.loss.summary();
-            // The revisions of two histories cannot be subtracted, so the line may name the other one instead.
-            let names_history = choice.loss.other.iter().any(|other| matches!(other, OtherLoss::HistoryInBackup(_)));
-            let is_counted = count_lost_revisions(&choice.loss) >= highest - revision;
-            prop_assert!(is_counted || names_history, "{}: {summary}", manifest.name);
+            // The revisions of two histories cannot be subtracted, so the line may name a forked backup instead.
+            let named = find_other_history(&choice.loss).and_then(|name| store.find(name));
+            prop_assert!(named.is_none_or(|fork| fork.manifest.source.diverges_from.is_some()), "{summary}");
+
+            let needs_count = |kind: Kind| kind != Kind::Damaged && (kind != Kind::Forked || named.is_none());
+            let to_count = backups.iter().filter(|(kind, _)| needs_count(*kind)).map(|(_, revision)| *revision);
+            let lost = to_count.max().unwrap_or(0).saturating_sub(revision);
+            prop_assert!(count_lost_revisions(&choice.loss) >= lost, "{}: {summary}", manifest.name);
             prop_assert!(revision == highest || !summary.contains("none known"), "{}: {summary}", manifest.name);
         }
         prop_assert_eq!(highest_offered, highest);
