@@ -24,6 +24,26 @@ impl HookPoint {
         Self::AfterMembershipChange,
     ];
 
+    pub const fn is_after(self) -> bool {
+        matches!(self, Self::AfterRun | Self::AfterMemberStart | Self::AfterMembershipChange)
+    }
+
+    /// Whether its hooks concern one member, and receive its host.
+    pub const fn has_host(self) -> bool {
+        !matches!(self, Self::BeforeRun | Self::AfterRun)
+    }
+
+    /// The point whose hooks revert those of this one, or are reverted by them.
+    pub const fn counterpart(self) -> Option<Self> {
+        match self {
+            Self::BeforeRun => Some(Self::AfterRun),
+            Self::AfterRun => Some(Self::BeforeRun),
+            Self::BeforeMemberStop => Some(Self::AfterMemberStart),
+            Self::AfterMemberStart => Some(Self::BeforeMemberStop),
+            Self::BeforeMemberJoin | Self::AfterMembershipChange => None,
+        }
+    }
+
     /// The key in the inventory.
     pub const fn name(self) -> &'static str {
         match self {

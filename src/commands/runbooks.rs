@@ -1,5 +1,6 @@
 //! `etcdops runbooks list|show|check|new|schema|reference`: the runbooks, and what their authors need.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use serde_json::json;
@@ -7,8 +8,9 @@ use serde_json::json;
 use crate::base::files::{create_private_dir, replace, write_private};
 use crate::base::suggest::closest_match;
 use crate::base::yaml::{Diagnostic, SourceFile, render};
+use crate::cluster::hooks::HookPoint;
 use crate::engine::runbook::catalogue::{CatalogueEntry, CatalogueError};
-use crate::engine::runbook::check::check_runbook;
+use crate::engine::runbook::check::hooks::check_hook;
 use crate::engine::runbook::command::strip_header;
 use crate::engine::runbook::lint::lint_runbook;
 use crate::engine::runbook::parse::parse_runbook;
@@ -117,11 +119,21 @@ fn check_all(context: &Context, requested: &[String]) -> Result<Exit, Failure> {
         names = catalogue.names().map(str::to_owned).collect();
     }
 
+    let hooks = crate::session::settings::find_hooks(&context.global, &context.process_env());
+    if requested.is_empty()
+        && let Some((name, points)) = hooks.iter().find(|(name, _)| catalogue.entry(name).is_err())
+    {
+        let keys: Vec<&str> = points.iter().map(|point| point.name()).collect();
+        let failure = Failure::usage(format!("the runbook `{name}` of the hook {} was not found", keys.join(", ")));
+        return Err(failure.hint("list all runbooks with: etcdops runbooks list"));
+    }
+
     let mut checked = Vec::new();
     for name in &names {
         let entry = catalogue.entry(name)?;
+        let points = find_hook_points(&hooks, entry);
         let found = match entry.document() {
-            Ok(document) => check_runbook(document, &catalogue),
+            Ok(document) => check_hook(document, &points, &catalogue),
             Err(found) => found.clone(),
         };
         if let Some(misfit) = catalogue.describe_ignored_override(entry) {
@@ -134,6 +146,13 @@ fn check_all(context: &Context, requested: &[String]) -> Result<Exit, Failure> {
     report(context, &checked);
     let is_clean = checked.iter().all(|(_, found)| found.is_empty());
     Ok(if is_clean { Exit::Done } else { Exit::Usage })
+}
+
+/// A file that is given by its path is checked like the hook of the same name, which it may be about to become.
+fn find_hook_points(hooks: &BTreeMap<String, BTreeSet<HookPoint>>, entry: &CatalogueEntry) -> Vec<HookPoint> {
+    let stem = Path::new(&entry.name).file_stem().and_then(|stem| stem.to_str());
+    let points = hooks.get(&entry.name).or_else(|| hooks.get(stem?));
+    points.into_iter().flatten().copied().collect()
 }
 
 /// The schema for editors next to the operator's runbooks is that of this version. Without a right to write there it stays.

@@ -4,15 +4,19 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 pub use crate::cluster::runs::summary::{Operator, RunOutcome};
+use crate::engine::plan::hooks::HookOutcome;
 use crate::engine::plan::promises::{InitialState, UnmetPromise};
 use crate::engine::plan::types::Plan;
 
 /// The format of journals, named in their first line. Format 2 omits the commands of the inventory, and refers to secrets by their source.
-/// Format 3 adds the records `baseline`, `verified` and `reverting`, and format 4 adds `paused`.
-pub const FORMAT: u32 = 4;
+/// Format 3 adds the records `baseline`, `verified` and `reverting`, format 4 adds `paused`, and format 5 adds hooks.
+pub const FORMAT: u32 = 5;
 
 /// The oldest format that can hold a run of this plan, so that a bastion with an earlier release can still resume it.
 pub fn journal_schema(plan: &Plan) -> &'static str {
+    if !plan.hooks.is_empty() {
+        return "etcdops/journal/v5";
+    }
     if plan.has_effect(|effects| effects.instruction().is_some()) { "etcdops/journal/v4" } else { "etcdops/journal/v3" }
 }
 
@@ -85,6 +89,15 @@ pub enum EventKind {
     StepEnded {
         step: String,
         outcome: Outcome,
+    },
+    /// The calls of the hook's steps follow. `outcome` is what an `after_` hook is told.
+    HookStarted {
+        hook: String,
+        outcome: Option<HookOutcome>,
+    },
+    HookEnded {
+        hook: String,
+        error: Option<String>,
     },
     /// The run has shown the instruction of a manual step. The end of that step's call is the acknowledgment.
     Paused {

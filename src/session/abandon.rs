@@ -1,28 +1,35 @@
 //! Abandons a run by closing its journal and clearing its markers.
 
+mod hooks;
+
 use futures_util::future::join_all;
 
+pub(crate) use self::hooks::describe_due_hooks;
+use self::hooks::{AfterHooks, run_due_hooks};
+use super::settings::Settings;
 use super::{Context, Exit, Failure, runs};
 use crate::base::id::RunId;
 use crate::cluster::host::ClusterConfig;
 use crate::engine::event::{Event, EventKind};
 use crate::engine::run::journal::{FileJournal, Journal, Record};
-use crate::engine::run::state::State;
 use crate::engine::run::store::StoredRun;
 use crate::engine::run::{lock, operator, summary};
 use crate::op;
 use crate::transport::Transport;
 
-/// Appends the last record to the journal, and to its copies on all hosts but the dead ones.
+/// Runs the `after_` hooks. Then appends the last record to the journal, and to its copies on all hosts but the dead ones.
 pub(crate) async fn record_abandonment(
     context: &Context,
+    settings: &Settings,
     stored: &StoredRun,
     journal: &mut FileJournal,
     dead: &[String],
     transport: &dyn Transport,
 ) -> Result<(), Failure> {
+    let AfterHooks { mut state, lines } = Box::pin(run_due_hooks(context, settings, stored, journal, transport)).await;
+
     let event = Event {
-        seq: stored.state.last_seq + 1,
+        seq: state.last_seq + 1,
         at: context.now(),
         kind: EventKind::Abandoned { operator: operator::current_operator() },
     };
@@ -30,15 +37,15 @@ pub(crate) async fn record_abandonment(
     let record = Record::from_event(event).map_err(to_failure)?;
     journal.append(&record).map_err(to_failure)?;
 
-    let state = State::from_events(&stored.plan, stored.events.iter().chain([&*record]));
+    state.apply(&stored.plan, &record);
     let run = stored.id.clone();
-    let text = format!("{}\n", record.line());
+    let text = format!("{lines}{}\n", record.line());
     let summary = summary::summarize_run(&stored.plan, &state);
     let op = op::AppendJournal {
         run,
         attempt: None,
         requires_marker: false,
-        from_seq: record.seq,
+        from_seq: stored.state.last_seq + 1,
         text,
         summary: summary.into(),
     };

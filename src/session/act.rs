@@ -8,7 +8,7 @@ use futures_util::future::{BoxFuture, LocalBoxFuture};
 use serde_json::Value;
 
 use super::act_options::{ActOptions, Parameters};
-use super::catalogue::open_catalogue_for_plan;
+use super::catalogue::{is_urgent, load_included, open_catalogue_for_plan};
 use super::closing::InventoryUpdate;
 use super::confirm::no_terminal_error;
 use super::inventory_change::UpdateMode;
@@ -121,7 +121,8 @@ pub(crate) async fn run_plan(
         is_confirmed = true;
         // Somebody may have resumed the run while the operator was reading the plan.
         runs::check_lock(context, plan, true, transport).await?;
-        Box::pin(find_takeover(context, options, plan, transport).await?.complete(context, plan, transport)).await?;
+        Box::pin(find_takeover(context, options, plan, transport).await?.complete(context, settings, plan, transport))
+            .await?;
     }
 
     let mode = if is_confirmed && !options.yes {
@@ -190,21 +191,26 @@ pub(crate) async fn make_plan(
     let loaded = RefCell::new(BTreeSet::from([selected]));
     let includes = |name: &str| {
         loaded.borrow_mut().insert(name.to_owned());
-        catalogue.load(name).map(|found| found.runbook.clone()).map_err(|error| error.to_string())
+        load_included(&catalogue, name, &settings.cluster)
     };
 
     let run = RunId::new(context.now());
     let remembered = last_known(&settings.cluster.name);
+    let mut cluster = settings.cluster.clone();
+    if context.global.no_hooks {
+        cluster.hooks.clear();
+    }
     let request = Request {
         name: &name,
         runbook: &document,
         includes: &includes,
-        cluster: &settings.cluster,
+        cluster: &cluster,
         parameters,
         run: &run,
         dead: &options.dead,
         remembered: &remembered,
         accept: &options.accept,
+        is_urgent: is_urgent(context, runbook),
     };
 
     check_names(options, &settings.cluster)?;
@@ -240,7 +246,7 @@ pub(crate) async fn make_plan(
                 context.ui.info(&warnings.join("\n"));
             }
 
-            let takeover = find_takeover(context, options, &plan, transport).await?.list_warnings(&plan);
+            let takeover = find_takeover(context, options, &plan, transport).await?.list_warnings(context, &plan);
             plan.summary.warnings.extend(takeover.into_iter().chain(warnings));
             return Ok(plan);
         }
@@ -383,6 +389,8 @@ pub(crate) fn show_before_confirmation(
     if yes && ui.options.quiet {
         return;
     }
+    let without_hooks = context.global.no_hooks.then(|| Plan { hooks: Vec::new(), ..plan.clone() });
+    let plan = without_hooks.as_ref().unwrap_or(plan);
 
     if ui.options.verbose > 0 {
         ui.eprint(&render_full_plan(context, plan, done));
@@ -498,5 +506,5 @@ pub(crate) async fn obtain_confirmation<'p>(
     if mode == ConfirmMode::Prompt && !confirmation::list_questions(plan, state).is_empty() {
         context.ui.eprint("");
     }
-    Ok(confirmation)
+    Ok(if context.global.no_hooks { confirmation.without_hooks() } else { confirmation })
 }

@@ -2,8 +2,10 @@
 
 use super::settings::{Settings, TeamDirectory, find_team_directory};
 use super::{Context, Failure, dirs};
+use crate::cluster::host::ClusterConfig;
 use crate::cluster::runs::summary::RunKind;
 use crate::engine::runbook::Catalogue;
+use crate::engine::runbook::types::Runbook;
 
 /// Fails if the team's directory is missing or untrusted.
 pub(crate) fn open_catalogue(team: Option<&TeamDirectory>) -> Result<Catalogue, Failure> {
@@ -35,10 +37,25 @@ pub(crate) fn open_catalogue_for_plan(
     runbook: &str,
 ) -> Result<Catalogue, Failure> {
     let team = settings.team_runbooks.as_ref();
-    let is_urgent = matches!(context.global.command.as_str(), "recover" | "health")
+    if is_urgent(context, runbook) { open_catalogue_or_warn(context, team) } else { open_catalogue(team) }
+}
+
+/// Whether the command must work even if the team's runbooks or hooks do not.
+pub(super) fn is_urgent(context: &Context, runbook: &str) -> bool {
+    matches!(context.global.command.as_str(), "recover" | "health")
         || runbook == "health"
-        || RunKind::from_name(runbook).is_recovery;
-    if is_urgent { open_catalogue_or_warn(context, team) } else { open_catalogue(team) }
+        || RunKind::from_name(runbook).is_recovery
+}
+
+/// Loads a runbook for the planner. No runbook includes a hook, so it is checked here.
+pub(super) fn load_included(catalogue: &Catalogue, name: &str, cluster: &ClusterConfig) -> Result<Runbook, String> {
+    let points = cluster.hook_points(name);
+    if !points.is_empty()
+        && let Some(error) = catalogue.find_hook_error(name, &points)
+    {
+        return Err(error);
+    }
+    catalogue.load(name).map(|found| found.runbook.clone()).map_err(|error| error.to_string())
 }
 
 /// The catalogue for a command that also works without an inventory, or with an invalid one.

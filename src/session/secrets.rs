@@ -10,7 +10,8 @@ use super::act_options::Parameters;
 use super::{Context, Exit, Failure};
 use crate::base::files::read_private_secret;
 use crate::base::secret::{Secret, SecretSource, lookup, register};
-use crate::engine::plan::types::Plan;
+use crate::engine::plan::hooks::PlannedHook;
+use crate::engine::plan::types::{Plan, PlannedStep};
 use crate::engine::runbook::types::{ParameterType, Runbook};
 use crate::step::Invocation;
 
@@ -54,21 +55,35 @@ pub(super) async fn load_for_runbook(
 /// Reads or prompts for the secrets that a plan needs. A plan from a host is untrusted and must not choose which local
 /// files or variables are read, so all its secrets are prompted for.
 pub(crate) async fn load_for_plan(context: &Context, plan: &Plan, is_untrusted: bool) -> Result<(), Failure> {
-    let calls = plan.steps.iter().flat_map(|step| &step.calls);
-    let parts = calls.flat_map(|call| {
-        let conditions = call.guard.iter().chain(&call.done_when).chain(&call.expect);
-        conditions.chain([&*call.action])
-    });
+    let hooks = plan.hooks.iter().filter(|_| !context.global.no_hooks);
+    let required_hooks = hooks.filter(|hook| !hook.is_optional).flat_map(PlannedHook::all_steps);
+    for source in &list_sources(plan.steps.iter().chain(required_hooks)) {
+        load_secret(context, source, is_untrusted).await?;
+    }
+
+    if !is_untrusted {
+        load_available_for_hooks(plan);
+    }
+    Ok(())
+}
+
+/// Reads the secrets of hooks without a prompt or an error. A hook that lacks one fails when it runs.
+pub(super) fn load_available_for_hooks(plan: &Plan) {
+    for source in list_sources(plan.hooks.iter().flat_map(PlannedHook::all_steps)) {
+        if let Ok(Some(secret)) = read_secret(&source) {
+            register(Some(source), &secret);
+        }
+    }
+}
+
+fn list_sources<'p>(steps: impl Iterator<Item = &'p PlannedStep>) -> BTreeSet<SecretSource> {
+    let parts = steps.flat_map(|step| &step.calls).flat_map(|call| call.list_conditions().chain([&*call.action]));
     let named = |part: &Invocation| -> Vec<SecretSource> {
         let secrets = part.with.get("secrets").and_then(Value::as_object);
         let texts = secrets.into_iter().flat_map(|secrets| secrets.values()).filter_map(Value::as_str);
         texts.filter_map(|text| text.parse().ok()).collect()
     };
-    let sources: BTreeSet<SecretSource> = parts.flat_map(named).collect();
-    for source in &sources {
-        load_secret(context, source, is_untrusted).await?;
-    }
-    Ok(())
+    parts.flat_map(named).collect()
 }
 
 fn reads_secrets(keyed: &BTreeMap<String, Value>) -> bool {

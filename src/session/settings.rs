@@ -75,6 +75,10 @@ pub struct GlobalOptions {
     #[arg(long, global = true)]
     pub no_ssh: bool,
 
+    /// Skip the hooks of the inventory
+    #[arg(long, global = true)]
+    pub no_hooks: bool,
+
     /// Limit a whole read-only command (default: 10s), or each etcd request of any other command (default: 5s)
     #[arg(long, global = true, value_name = "DURATION")]
     pub timeout: Option<Span>,
@@ -152,6 +156,7 @@ pub mod control_plane;
 mod credentials;
 mod discovery;
 mod env_precedence;
+mod hooks;
 mod inventory_trust;
 mod overrides;
 mod process_env;
@@ -161,6 +166,7 @@ pub(crate) use choose::load_others;
 pub use choose::{LoadedInventory, load};
 pub use credentials::PasswordSource;
 use discovery::EndpointUse;
+pub use hooks::find_hooks;
 pub use process_env::{Environment, ProcessEnv};
 pub use team_runbooks::{TeamDirectory, find_team_directory};
 

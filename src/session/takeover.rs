@@ -8,7 +8,9 @@ use serde_json::{Value, json};
 use super::adopt::{self, AdoptedRun};
 use super::failed_starts;
 use super::runs::{self, LocalRuns};
+use super::settings::Settings;
 use super::{Context, Exit, Failure, abandon, pins};
+use crate::base::humanize::and_list;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::observed::Observed;
 use crate::cluster::runs::summary::RunSummary;
@@ -100,11 +102,16 @@ impl Takeover {
         self.0.is_empty()
     }
 
-    pub(super) fn list_warnings(&self, plan: &Plan) -> Vec<String> {
+    pub(super) fn list_warnings(&self, context: &Context, plan: &Plan) -> Vec<String> {
         let mut warnings = Vec::new();
         for AdoptedRun { stored, .. } in self.0.iter().filter(|run| !run.stored.summary().is_closed()) {
             warnings
                 .push(format!("This replaces the unfinished run {}, which can then no longer be resumed.", stored.id));
+            let hooks = abandon::describe_due_hooks(context, stored);
+            if !hooks.is_empty() {
+                warnings.push(format!("That run first ends with its {}.", and_list(&hooks)));
+            }
+
             let is_planned = |owed: &PlannedCall| {
                 owed.host.as_ref().is_some_and(|host| plan.dead.contains(host))
                     || plan.calls().any(|(_, call)| call.action.name == owed.action.name && call.host == owed.host)
@@ -121,6 +128,7 @@ impl Takeover {
     pub(super) async fn complete(
         &self,
         context: &Context,
+        settings: &Settings,
         plan: &Plan,
         transport: &dyn Transport,
     ) -> Result<(), Failure> {
@@ -128,8 +136,15 @@ impl Takeover {
             let mut stored = run.stored.clone();
             stored.plan.cluster.hosts.retain(|host| !plan.dead.contains(&host.name));
             if !stored.summary().is_closed() {
-                abandon::record_abandonment(context, &run.stored, &mut run.open_journal()?, &plan.dead, transport)
-                    .await?;
+                abandon::record_abandonment(
+                    context,
+                    settings,
+                    &run.stored,
+                    &mut run.open_journal()?,
+                    &plan.dead,
+                    transport,
+                )
+                .await?;
             }
             // The new run refuses a host that it needs and that is still locked.
             let _still_locked = abandon::clear_markers(&stored.plan.cluster, &stored.id, transport, "").await;

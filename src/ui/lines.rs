@@ -13,6 +13,7 @@ use super::transfer_rate::TransferRates;
 use super::{Ui, step_output, text};
 use crate::base::duration::Span;
 use crate::engine::event::{CallEnd, Event, EventKind, Outcome, Renderer, RunOutcome};
+use crate::engine::plan::hooks::PlannedHook;
 use crate::engine::plan::types::{Plan, PlannedStep};
 
 /// Without a terminal, a line about the same wait is printed at most this often, in seconds.
@@ -287,6 +288,11 @@ impl Lines {
                     event.at,
                     &format!("{} {}", self.ui.paint().yellow("paused:"), escape_controls(instruction)),
                 );
+            }
+            EventKind::HookStarted { hook, outcome } => {
+                let label = self.plan.as_ref().and_then(|plan| plan.hook(hook)).map(PlannedHook::label);
+                let outcome = outcome.map(|outcome| format!(" (outcome: {})", outcome.name())).unwrap_or_default();
+                self.timed(event.at, &escape_controls(&format!("{}{outcome}", label.as_ref().unwrap_or(hook))));
             }
             EventKind::Abandoned { operator } => {
                 self.timed(event.at, &format!("{} by {}", self.ui.paint().yellow("abandoned"), operator.who));

@@ -37,7 +37,10 @@ impl Live {
                 return true;
             }
             EventKind::CallEnded { host, .. } => bars.end(host.as_deref().unwrap_or_default()),
-            EventKind::StepStarted { .. } | EventKind::StepEnded { .. } | EventKind::Ended { .. } => bars.end_all(),
+            EventKind::StepStarted { .. }
+            | EventKind::StepEnded { .. }
+            | EventKind::HookEnded { .. }
+            | EventKind::Ended { .. } => bars.end_all(),
             _ => {}
         }
         false

@@ -2,6 +2,7 @@
 
 mod brief;
 pub mod chain;
+mod hooks;
 mod impact;
 mod outline;
 mod scripts;

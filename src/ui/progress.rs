@@ -11,6 +11,7 @@ use super::text::{self, escape_controls};
 use super::transfer_rate::TransferRates;
 use super::{Ui, closing};
 use crate::engine::event::{CallEnd, Event, EventKind, Outcome, Renderer, RunOutcome};
+use crate::engine::plan::hooks::PlannedHook;
 use crate::engine::plan::summary::Phase;
 use crate::engine::plan::types::{Plan, PlannedStep};
 use crate::engine::run::state::State;
@@ -37,7 +38,7 @@ pub(super) fn phases(plan: &Plan) -> Vec<Phase> {
     phases
 }
 
-/// The phase that is running, or a cleanup step that runs out of order after a failure or an interruption.
+/// The phase that is running, a hook, or a cleanup step that runs out of order after a failure or an interruption.
 struct Current {
     phase: Phase,
     is_cleanup: bool,
@@ -54,6 +55,8 @@ pub struct Progress {
     phases: Vec<Phase>,
     state: State,
     current: Option<Current>,
+    /// The phase that continues after the current hook.
+    suspended: Option<Current>,
     /// When the last line was printed or the phase began, and the reason of the last reported wait.
     last_wait: (Timestamp, String),
     transfers: TransferRates,
@@ -68,6 +71,7 @@ impl Progress {
             phases: Vec::new(),
             state: State::default(),
             current: None,
+            suspended: None,
             last_wait: (Timestamp::UNIX_EPOCH, String::new()),
             transfers: TransferRates::default(),
             warnings: Vec::new(),
@@ -139,7 +143,43 @@ impl Progress {
         } else {
             self.phases.iter().find(|phase| phase.steps.contains(&index)).cloned()
         };
-        let Some(phase) = phase else { return };
+        if let Some(phase) = phase {
+            self.begin_phase(at, phase, is_cleanup);
+        }
+    }
+
+    fn hook_started(&mut self, at: Timestamp, hook: &PlannedHook) {
+        // An interrupted hook has no record of its end.
+        if self.current.as_ref().is_some_and(|current| current.phase.steps.is_empty()) {
+            self.end_unfinished(at, None);
+        }
+
+        let label = hook.label();
+        let running = format!("Running the {label}");
+        let phase = Phase { title: running.clone(), running, done: format!("Ran the {label}"), steps: 0..0 };
+        self.suspended = self.current.take();
+        self.begin_phase(at, phase, false);
+    }
+
+    /// A failure that does not fail the run is followed by a warning.
+    fn hook_ended(&mut self, at: Timestamp, plan: &Plan, path: &str, has_failed: bool) {
+        if self.state.find_failed_hook(plan).is_some_and(|(hook, _)| hook.path == path) {
+            self.end_unfinished(at, Some(Outcome::Failed));
+            return;
+        }
+
+        self.ui.bars.end_all();
+        if let Some(hook) = self.current.take().filter(|_| !has_failed) {
+            self.end_phase(at, &hook, &self.ui.paint().green("✓"), &hook.phase.done);
+        }
+
+        self.current = self.suspended.take();
+        if let Some(current) = self.current.as_ref().filter(|_| self.is_live()) {
+            self.ui.bars.heading(&current.phase.running);
+        }
+    }
+
+    fn begin_phase(&mut self, at: Timestamp, phase: Phase, is_cleanup: bool) {
         if self.is_live() {
             self.ui.bars.end_all();
             self.ui.bars.heading(&phase.running);
@@ -199,7 +239,6 @@ impl Progress {
 
     /// Ends the current phase, if there is one. Without an outcome, it was interrupted.
     fn end_unfinished(&mut self, at: Timestamp, outcome: Option<Outcome>) {
-        let Some(current) = self.current.take() else { return };
         let paint = self.ui.paint();
         let (mark, suffix) = match outcome {
             Some(Outcome::InDoubt) => (paint.yellow("?"), " (outcome unknown)"),
@@ -207,7 +246,9 @@ impl Progress {
             None if self.state.paused.is_some() && !self.state.stopping => (paint.yellow("!"), " (paused)"),
             None => (paint.yellow("!"), " (interrupted)"),
         };
-        self.end_phase(at, &current, &mark, &format!("{}{suffix}", current.phase.running));
+        for current in self.current.take().into_iter().chain(self.suspended.take()) {
+            self.end_phase(at, &current, &mark, &format!("{}{suffix}", current.phase.running));
+        }
     }
 
     fn end_phase(&self, at: Timestamp, current: &Current, mark: &str, description: &str) {
@@ -285,7 +326,18 @@ impl Renderer for Progress {
                 if let (Some(index), CallEnd::Done { output, .. }) = (index_of(step), end) {
                     self.call_done(&plan, &plan.steps[index], host.as_deref(), output);
                 }
+                if let Some(note) =
+                    self.state.find_open_hook_step(&plan, step).and_then(|step| note(step.calls.first()?))
+                {
+                    self.print(&self.wrapped("", &note, 0));
+                }
             }
+            EventKind::HookStarted { hook, .. } => {
+                if let Some(hook) = plan.hook(hook) {
+                    self.hook_started(event.at, hook);
+                }
+            }
+            EventKind::HookEnded { hook, error } => self.hook_ended(event.at, &plan, hook, error.is_some()),
             EventKind::Locked { .. } => self.between_phases(&plan),
             EventKind::StepEnded { outcome, .. } => {
                 self.step_ended(event.at, &plan, *outcome);

@@ -167,6 +167,13 @@ fn facts(stored: &StoredRun) -> Vec<(&'static str, String)> {
             }
             EventKind::Paused { instruction, .. } => ("Paused", format!("{at}: {instruction}")),
             EventKind::Abandoned { operator } => ("Abandoned", format!("{at} by {}", operator.who)),
+            EventKind::HookEnded { hook, error } => {
+                let Some(hook) = stored.plan.hook(hook) else { continue };
+                match error {
+                    Some(error) => ("Hook", format!("{at}: the {} failed: {error}", hook.label())),
+                    None => ("Hook", format!("{at}: ran the {}", hook.label())),
+                }
+            }
             _ => continue,
         });
     }

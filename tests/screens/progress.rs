@@ -113,6 +113,7 @@ impl Run {
             run: &RunId::from_parts("2026-11-20T12:00:00Z".parse().unwrap(), 7),
             dead: &[],
             remembered: &LastKnownState::default(),
+            is_urgent: false,
             accept: &[],
         };
         let plan = *world.drive(prepare_plan(&request, &world)).unwrap().unwrap();

@@ -159,6 +159,7 @@ fn from_catalogue(
         run: &run,
         dead: &[],
         remembered: &LastKnownState::default(),
+        is_urgent: false,
         accept,
     };
     world.drive(prepare_plan(&request, transport)).expect("planning ends")

@@ -67,6 +67,7 @@ impl Asked<'_> {
             run: &run,
             dead: &owned(self.dead),
             remembered: &self.remembered,
+            is_urgent: false,
             accept: &owned(self.accept),
         };
         let prepared = world.drive(prepare_plan(&request, world)).expect("planning ends");

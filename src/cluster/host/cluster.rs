@@ -180,6 +180,12 @@ pub struct ClusterConfig {
 }
 
 impl ClusterConfig {
+    /// The points to which the inventory attaches this runbook.
+    pub fn hook_points(&self, runbook: &str) -> Vec<HookPoint> {
+        let attached = self.hooks.iter().filter(|(_, names)| names.iter().any(|name| name == runbook));
+        attached.map(|(point, _)| *point).collect()
+    }
+
     /// All commands that the inventory gives.
     pub fn commands(&self) -> Vec<&str> {
         let mut found: Vec<&String> = Vec::new();

@@ -20,7 +20,7 @@ use crate::engine::run::other_run::suggest_revert;
 use crate::engine::run::store::StoredRun;
 use crate::observe::{Depth, observe};
 use crate::procedures::health::leftovers;
-use crate::session::abandon::{clear_markers, clear_old_markers, record_abandonment};
+use crate::session::abandon::{clear_markers, clear_old_markers, describe_due_hooks, record_abandonment};
 use crate::session::adopt::{self, AdoptedRun};
 use crate::session::cleanup::offer_cleanup;
 use crate::session::confirm::confirm;
@@ -108,6 +108,7 @@ async fn confirm_abandon(context: &Context, stored: &StoredRun, restarts: &Resta
         };
         detail.push(format!("{what}: {}", left.text()));
     }
+    detail.extend(describe_due_hooks(context, stored).iter().map(|hook| format!("Will be run: {hook}")));
     detail.push("An abandoned run cannot be resumed.".to_owned());
     let question = Question {
         text: format!("Abandon run {} ({}) on cluster {name}?", stored.id, stored.plan.title),
@@ -133,7 +134,7 @@ async fn complete_abandonment(
     let stored = &stored;
 
     if !stored.state.abandoned {
-        record_abandonment(context, stored, &mut journal, &stored.plan.dead, transport).await?;
+        record_abandonment(context, settings, stored, &mut journal, &stored.plan.dead, transport).await?;
     }
 
     let cluster = &mut stored.plan.cluster.clone();

@@ -11,6 +11,7 @@ mod deletions;
 mod facts;
 mod failed_queries;
 mod findings;
+mod hooks;
 mod lock_space;
 mod peer_links;
 mod reach;
@@ -31,6 +32,8 @@ use serde_json::Value;
 
 use self::calls::BoundCall;
 use self::checks::UnsupportedHosts;
+use self::hooks::DeferredRequirement;
+use super::hooks::PlannedHook;
 use super::hosts::ResolvedCluster;
 use super::origin::Origin;
 use super::phases::{PhaseStart, build_phases};
@@ -54,7 +57,7 @@ use crate::step::{Effects, Risk, StepContext};
 
 use super::bind::{Roots, Scope};
 use super::scope::{ExpressionCache, NO_BACKUPS, ValueSources};
-use super::types::{CALL_TIMEOUT, CheckedCondition, Plan, PlannedCall, PlannedStep, SCHEMA};
+use super::types::{CALL_TIMEOUT, CheckedCondition, Plan, PlannedCall, PlannedStep, SCHEMA, SCHEMA_WITH_HOOKS};
 use super::{drift, hosts, parameters};
 use crate::engine::runbook::scope::collapse_entities;
 use crate::host::service::ServiceState;
@@ -82,11 +85,17 @@ pub fn build_plan(request: &Request<'_>, observations: &Observations) -> BuildRe
     let inventory = request.cluster;
     let request = &Request { cluster: &cluster, ..*request };
 
-    let mut builder = Builder { backups, notes: notes.clone(), ..Builder::new(request, observations, observed) };
+    let new_builder = || Builder { backups, notes: notes.clone(), ..Builder::new(request, observations, observed) };
+    let mut builder = new_builder();
     builder.build();
     // The requirements of a recovery differ, and only the steps show that a custom runbook is one.
     if !builder.is_recovery && builder.steps.iter().any(|step| step.has_effect(Effects::rebuilds_cluster)) {
-        builder = Builder { backups, notes, is_recovery: true, ..Builder::new(request, observations, observed) };
+        builder = Builder { is_recovery: true, ..new_builder() };
+        builder.build();
+    }
+    // A requirement was left to a hook that the plan does not have, so it fails after all.
+    if !builder.deferred.is_empty() && builder.refusals.is_empty() {
+        builder = Builder { is_recovery: builder.is_recovery, may_defer: false, ..new_builder() };
         builder.build();
     }
 
@@ -189,6 +198,13 @@ struct Builder<'a> {
     in_marked_step: bool,
     /// The path of the outermost loop around the current step.
     outer_loop: Option<String>,
+    hooks: Vec<PlannedHook>,
+    /// This builder plans the runbook of a hook.
+    is_hook: bool,
+    /// A failed requirement may be left to a hook.
+    may_defer: bool,
+    /// The failed requirements that no hook has taken on yet.
+    deferred: Vec<DeferredRequirement>,
 }
 
 impl<'a> Builder<'a> {
@@ -271,6 +287,10 @@ impl<'a> Builder<'a> {
             markers: Vec::new(),
             in_marked_step: ignores_markers,
             outer_loop: None,
+            hooks: Vec::new(),
+            is_hook: false,
+            may_defer: true,
+            deferred: Vec::new(),
         }
     }
 
@@ -292,6 +312,7 @@ impl<'a> Builder<'a> {
 
         self.check_requires("", &request.runbook.requires, &scope);
         self.plan_runbook(request.runbook, "", &mut scope);
+        self.plan_hooks();
     }
 
     /// Returns the refusals of the first check that finds unusable hosts or members.
@@ -465,8 +486,9 @@ impl<'a> Builder<'a> {
         self.warn_of_failed_queries();
         self.summary.phases = build_phases(self.markers, &self.steps);
 
+        let schema = if self.hooks.is_empty() { SCHEMA } else { SCHEMA_WITH_HOOKS };
         Plan {
-            schema: SCHEMA.to_owned(),
+            schema: schema.to_owned(),
             made_by: env!("CARGO_PKG_VERSION").to_owned(),
             run: self.request.run.clone(),
             runbook: self.request.name.to_owned(),
@@ -483,6 +505,7 @@ impl<'a> Builder<'a> {
             targets: self.targets,
             loss: self.loss,
             notes: self.notes,
+            hooks: self.hooks,
         }
     }
 }

@@ -251,6 +251,7 @@ mod tests {
             dead: &[],
             remembered: &remembered,
             accept: &[],
+            is_urgent: false,
         };
         let ResolvedCluster { cluster, retired_hosts } = resolve_cluster(&request, observed, observations);
         (cluster, retired_hosts)

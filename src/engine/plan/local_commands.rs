@@ -1,5 +1,6 @@
 //! Replaces the local commands of a stored plan with those of the runbook files on this machine.
 
+use super::hooks::PlannedHook;
 use super::types::{Plan, PlannedCall};
 use crate::engine::registry::build_action;
 use crate::engine::runbook::Catalogue;
@@ -18,7 +19,7 @@ pub struct CommandChange {
 impl Plan {
     /// The steps that define the plan's local commands.
     pub fn list_local_sources(&self) -> Vec<StepSource> {
-        let local_calls = self.calls().filter(|(_, call)| is_local_run(&call.action.name));
+        let local_calls = self.calls().chain(self.hook_calls()).filter(|(_, call)| is_local_run(&call.action.name));
         local_calls.filter_map(|(_, call)| read_source(&call.action.with)).collect()
     }
 
@@ -28,8 +29,11 @@ impl Plan {
     pub fn take_local_commands(&mut self, catalogue: &Catalogue) -> Vec<CommandChange> {
         let mut changes = Vec::new();
         let mut steps = self.steps.clone();
+        let mut hooks = self.hooks.clone();
 
-        for (stored, step) in self.steps.iter().zip(&mut steps) {
+        let stored_steps = self.steps.iter().chain(self.hooks.iter().flat_map(PlannedHook::all_steps));
+        let new_steps = steps.iter_mut().chain(hooks.iter_mut().flat_map(PlannedHook::all_steps_mut));
+        for (stored, step) in stored_steps.zip(new_steps) {
             for call in step.calls.iter_mut().filter(|call| is_local_run(&call.action.name)) {
                 let warning = replace_command(call, stored.risk, catalogue);
                 if let Ok(action) = build_action(&call.action) {
@@ -42,6 +46,7 @@ impl Plan {
         }
 
         self.steps = steps;
+        self.hooks = hooks;
         changes
     }
 }

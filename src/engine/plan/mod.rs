@@ -5,6 +5,7 @@ pub mod bind;
 pub mod build;
 pub mod drift;
 pub mod guarded;
+pub mod hooks;
 mod hosts;
 pub mod impact;
 pub mod local_commands;

@@ -1,11 +1,13 @@
 //! Regenerates the descriptions in a plan that was read from a file or a host, because they cannot be trusted.
 
+use super::hooks::WRITE_TO_DATA_DIR;
 use super::quorum::{self, SimulatedCall, SimulationError};
 use super::types::{Plan, PlannedStep};
 use crate::cluster::model::Model;
 use crate::engine::registry;
 use crate::engine::runbook::types::Allow;
 use crate::step::Risk;
+use crate::step::effects::ChangeLevel;
 
 impl Plan {
     /// Derives everything that the operator confirms from the plan's calls, because a plan file or a host's journal can
@@ -25,7 +27,29 @@ impl Plan {
         for (stored, step) in self.steps.iter().zip(&mut redescribed.steps) {
             self.redescribe_step(stored, step, &mut model).map_err(|reason| format!("{}: {reason}", stored.path))?;
         }
+        for hook in &mut redescribed.hooks {
+            hook.is_untrusted = true;
+            for step in hook.all_steps_mut() {
+                self.redescribe_hook_step(step).map_err(|reason| format!("{}: {reason}", step.path))?;
+            }
+        }
         Ok(redescribed.without_temporary_losses())
+    }
+
+    /// A hook bypasses the checks of the cluster, so an edited plan must not hide a change of etcd in one.
+    fn redescribe_hook_step(&self, step: &mut PlannedStep) -> Result<(), String> {
+        for call in &step.calls {
+            let writes_data = self.targets.change_level(call) > ChangeLevel::Nothing;
+            if let Some(reason) = call.effects().forbidden_in_hook().or(writes_data.then_some(WRITE_TO_DATA_DIR)) {
+                return Err(format!("a hook may not {reason}"));
+            }
+        }
+
+        self.redescribe_step(&step.clone(), step, &mut self.baseline.model.clone())?;
+        step.outage = None;
+        step.model_before = None;
+        step.model_after = None;
+        Ok(())
     }
 
     /// Regenerates the descriptions in `step`, which is a copy of `stored`, and advances the model past it.

@@ -24,6 +24,8 @@ pub struct Request<'a> {
     pub remembered: &'a LastKnownState,
     /// The names of checks that `--accept` overrides.
     pub accept: &'a [String],
+    /// The plan belongs to a recovery, even if its own steps do not show that.
+    pub is_urgent: bool,
 }
 
 impl Request<'_> {

@@ -103,6 +103,7 @@ pub(crate) fn plan() -> Plan {
     );
     give.hold = Some(HoldRole::Release { hold: "restart[etcd-2]".to_owned(), release_when: ReleaseWhen::Always });
     Plan {
+        hooks: Vec::new(),
         schema: SCHEMA.to_owned(),
         made_by: "0.1.0".to_owned(),
         run: "2026-11-20-1304-k3f9".parse().expect("it is a run's name"),

@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::action::PlannedAction;
+use super::hooks::PlannedHook;
 use super::origin::Origin;
 use super::summary::Summary;
 use super::targets::Targets;
@@ -20,9 +21,11 @@ use crate::procedures::recovery::assess::LossLimit;
 use crate::step::{Effects, Invocation, ReleaseWhen, Risk, StepContext};
 
 /// The format version of plans in files and journals. Version 2 omits the inventory's commands, and refers to secrets
-/// by their source.
-pub const FORMAT: u32 = 2;
+/// by their source. Version 3 adds hooks.
+pub const FORMAT: u32 = 3;
+/// A plan without hooks keeps version 2, so that an earlier release can run it.
 pub const SCHEMA: &str = "etcdops/plan/v2";
+pub const SCHEMA_WITH_HOOKS: &str = "etcdops/plan/v3";
 /// Ends the note about a step without hosts.
 pub const NO_HOST_SUFFIX: &str = "is left out: it has no host";
 /// Ends the note about a host that `--dead` names.
@@ -60,6 +63,9 @@ pub struct Plan {
     /// The maximum data loss that the run may cause.
     #[serde(default, skip_serializing_if = "LossLimit::is_empty")]
     pub loss: LossLimit,
+    /// In the order in which they run.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub hooks: Vec<PlannedHook>,
 }
 
 /// The facts that must still hold when the run begins; any difference is drift.
@@ -246,6 +252,11 @@ impl Plan {
 impl PlannedCall {
     pub fn effects(&self) -> &Effects {
         self.action.effects()
+    }
+
+    /// The conditions that are checked before and after the call.
+    pub fn list_conditions(&self) -> impl Iterator<Item = &Invocation> {
+        self.done_when.iter().chain(&self.guard).chain(&self.expect)
     }
 
     pub fn starts_member(&self) -> bool {

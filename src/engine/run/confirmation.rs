@@ -18,6 +18,7 @@ pub struct Confirmation<'p> {
     hash: String,
     how: String,
     acknowledged: Option<String>,
+    skips_hooks: bool,
 }
 
 impl<'p> Confirmation<'p> {
@@ -38,6 +39,16 @@ impl<'p> Confirmation<'p> {
     #[must_use]
     pub fn acknowledging(self, step: Option<String>) -> Self {
         Self { acknowledged: step, ..self }
+    }
+
+    /// Adds the operator's decision to run the plan without its hooks.
+    #[must_use]
+    pub fn without_hooks(self) -> Self {
+        Self { skips_hooks: true, ..self }
+    }
+
+    pub(super) fn skips_hooks(&self) -> bool {
+        self.skips_hooks
     }
 
     pub(super) fn acknowledged(&self) -> Option<&str> {
@@ -94,7 +105,7 @@ pub enum ConfirmationError {
 /// The questions for the rest of a plan: one for the plan itself, and then those of its `confirm` steps.
 pub fn list_questions(plan: &Plan, state: &State) -> Vec<Question> {
     let pending = plan.pending_steps(|path| state.is_done(path));
-    if pending.iter().all(|(_, step)| step.risk == Risk::ReadOnly) {
+    if pending.iter().all(|(_, step)| step.risk == Risk::ReadOnly) && plan.hooks.is_empty() {
         return Vec::new();
     }
 
@@ -159,5 +170,5 @@ pub async fn confirm_plan<'p>(
         }
     }
 
-    Ok(Confirmation { plan, hash: plan.hash(), how: how.to_owned(), acknowledged: None })
+    Ok(Confirmation { plan, hash: plan.hash(), how: how.to_owned(), acknowledged: None, skips_hooks: false })
 }

@@ -3,6 +3,7 @@
 mod cache;
 mod gate;
 mod halt;
+mod hooks;
 mod recheck;
 mod starts;
 
@@ -20,6 +21,7 @@ use crate::op::{self, Call, CallError, Fault, ProgressSink, Reply};
 use crate::transport::Transport;
 
 pub use self::halt::{Halt, RunResult};
+pub use self::hooks::run_hooks_before_abandonment;
 pub use self::recheck::{UndoneCall, find_undone_service_calls};
 pub(super) use self::starts::Preparation;
 use super::confirmation::Confirmation;
@@ -43,6 +45,7 @@ pub struct Driver<'a, 'r> {
     pub(super) operator: Operator,
     /// The manual step that the operator has declared done.
     pub(super) acknowledged: Option<String>,
+    skips_hooks: bool,
     pub(super) locked: LockedHosts,
     pub(super) promises: Promises,
     pub(super) outage: OutageTracker,
@@ -63,15 +66,26 @@ impl<'a, 'r> Driver<'a, 'r> {
         locked: LockedHosts,
     ) -> Self {
         Self {
-            plan: confirmation.plan(),
+            acknowledged: confirmation.acknowledged().map(str::to_owned),
+            skips_hooks: confirmation.skips_hooks(),
+            locked,
+            ..Self::without_confirmation(recorder, operator, interrupt)
+        }
+    }
+
+    /// A driver that holds no lock. Only the hooks of an abandonment may run with it.
+    fn without_confirmation(recorder: &'a Recorder<'r>, operator: &Operator, interrupt: &'a Interrupt) -> Self {
+        Self {
+            plan: recorder.plan,
             transport: recorder.transport,
             recorder,
             interrupt,
             attempt: operator.attempt(),
             operator: operator.clone(),
-            acknowledged: confirmation.acknowledged().map(str::to_owned),
-            locked,
-            promises: Promises::from_plan(confirmation.plan()),
+            acknowledged: None,
+            skips_hooks: false,
+            locked: LockedHosts::default(),
+            promises: Promises::from_plan(recorder.plan),
             outage: OutageTracker::default(),
             failed_hosts: FailedHosts::default(),
             unsent_records: tokio::sync::Mutex::default(),
@@ -86,6 +100,7 @@ impl<'a, 'r> Driver<'a, 'r> {
         self.copy_journal().await;
 
         let end = self.run_interruptible(async {
+            self.record_skipped_hooks()?;
             self.recheck_holds().await?;
             self.recheck_services().await?;
             self.recheck_restores().await?;
@@ -197,13 +212,15 @@ impl<'a, 'r> Driver<'a, 'r> {
 
             let next = self.recorder.with_state(|state| choose_next(self.plan, state));
             let checkpoint = self.recorder.with_state(|state| self.due_checkpoint(state, next));
-            let end = match (checkpoint, next) {
-                (Some(checkpoint), _) => Box::pin(self.verify(checkpoint)).await,
-                (None, Next::Step(index)) => {
+            let hook = self.recorder.with_state(|state| self.due_hook(state, next));
+            let end = match (checkpoint, hook, next) {
+                (Some(checkpoint), ..) => Box::pin(self.verify(checkpoint)).await,
+                (None, Some(hook), _) => Box::pin(self.run_hook(hook)).await,
+                (None, None, Next::Step(index)) => {
                     self.record_cold_start(index).await?;
                     self.with_quorum_watch(index, self.run_step(&self.plan.steps[index])).await
                 }
-                (None, Next::End(outcome)) => return Ok(outcome),
+                (None, None, Next::End(outcome)) => return Ok(outcome),
             };
 
             match end {
@@ -218,14 +235,17 @@ impl<'a, 'r> Driver<'a, 'r> {
         let refusal = Box::pin(self.check_loss(step)).await?;
         self.recorder.record(EventKind::StepStarted { step: step.path.clone() })?;
 
-        let limit = step.at_once.map_or(step.calls.len(), |limit| limit as usize).max(1);
-        let calls =
-            step.calls.iter().map(|call| self.run_call(step, call, refusal.as_ref(), self.preparations.begin()));
-        let ends = futures_util::stream::iter(calls).buffer_unordered(limit).collect::<Vec<_>>().await;
-
-        let outcome = combine_call_ends(ends)?;
+        let outcome = self.run_calls(step, refusal.as_ref()).await?;
         self.recorder.record(EventKind::StepEnded { step: step.path.clone(), outcome })?;
         Ok(())
+    }
+
+    /// With a `refusal`, every call that is not done ends with it.
+    async fn run_calls(&self, step: &PlannedStep, refusal: Option<&CallEnd>) -> Result<Outcome, Halt> {
+        let limit = step.at_once.map_or(step.calls.len(), |limit| limit as usize).max(1);
+        let calls = step.calls.iter().map(|call| self.run_call(step, call, refusal, self.preparations.begin()));
+        let ends = futures_util::stream::iter(calls).buffer_unordered(limit).collect::<Vec<_>>().await;
+        combine_call_ends(ends)
     }
 
     /// Skips the call if an earlier process has finished it.

@@ -256,7 +256,7 @@ impl<'d, 'a, 'r> CallExecutor<'d, 'a, 'r> {
 
     /// Ends the call if its host has died or rejects the login, or if its probe depends on a cluster that has lost quorum.
     async fn check_dead_end(&mut self, observations: &Observations) -> Option<CallEnd> {
-        let quorum = observations.has(&Query::Cluster) && self.step.keeps_quorum() && !self.step.releases_hold();
+        let quorum = observations.has(&Query::Cluster) && self.step.keeps_quorum() && !self.is_cleanup();
         let has_failed_query = observations.all().any(|(query, _)| observations.has_failed(query));
         let host = if has_failed_query { self.call.host.clone() } else { None };
         let needs = Dependencies { host, quorum, ..Dependencies::default() };
@@ -487,9 +487,14 @@ impl<'d, 'a, 'r> CallExecutor<'d, 'a, 'r> {
         self.driver.transport.timeout_clock() < self.deadline
     }
 
-    /// After the first Ctrl-C, calls that have not started are skipped unless they release a hold.
+    /// After the first Ctrl-C, calls that have not started are skipped unless they clean up.
     fn should_stop(&self) -> bool {
-        self.driver.interrupt.is_stop_requested() && !self.step.releases_hold() && self.call_state().attempts == 0
+        self.driver.interrupt.is_stop_requested() && !self.is_cleanup() && self.call_state().attempts == 0
+    }
+
+    fn is_cleanup(&self) -> bool {
+        let hook = self.driver.plan.hook_of_step(&self.step.path);
+        self.step.releases_hold() || hook.is_some_and(|hook| hook.point.is_after())
     }
 
     async fn pause(&mut self) -> Result<(), Halt> {

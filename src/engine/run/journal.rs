@@ -56,6 +56,16 @@ pub trait Journal: Send {
     }
 }
 
+impl<J: Journal> Journal for &mut J {
+    fn append(&mut self, record: &Record) -> Result<(), JournalError> {
+        (**self).append(record)
+    }
+
+    fn load_other_run(&self, run: &RunId) -> Option<StoredRun> {
+        (**self).load_other_run(run)
+    }
+}
+
 #[derive(Debug, thiserror::Error)]
 pub enum JournalError {
     #[error("failed to write the journal: {0}")]

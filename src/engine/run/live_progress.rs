@@ -52,7 +52,7 @@ impl Renderer for ProgressWriter<'_> {
             {
                 self.write(event.at);
             }
-            EventKind::StepEnded { .. } if !self.latest.is_empty() => {
+            EventKind::StepEnded { .. } | EventKind::HookEnded { .. } if !self.latest.is_empty() => {
                 self.latest.clear();
                 self.write(event.at);
             }

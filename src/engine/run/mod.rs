@@ -5,6 +5,7 @@ pub mod confirmation;
 pub mod driver;
 pub mod executor;
 pub mod guard;
+pub mod hooks;
 mod index;
 pub mod interrupt;
 pub mod journal;

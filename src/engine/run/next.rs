@@ -36,12 +36,13 @@ pub fn choose_next(plan: &Plan, state: &State) -> Next {
     }
 }
 
-/// The worst outcome of any step. A broken promise counts as a failure.
+/// The worst outcome of any step. A broken promise and a failed hook count as failures.
 fn find_worst_outcome(plan: &Plan, state: &State) -> Outcome {
     let outcomes = plan.steps.iter().filter_map(|step| state.steps.get(&step.path).copied());
     let worst = outcomes.max().unwrap_or(Outcome::Done);
 
-    if state.broken_promises.is_empty() { worst } else { worst.max(Outcome::Failed) }
+    let has_other_failure = !state.broken_promises.is_empty() || state.failed_hook.is_some();
+    if has_other_failure { worst.max(Outcome::Failed) } else { worst }
 }
 
 /// The outcome of a run that has failed or was interrupted.

@@ -10,6 +10,7 @@ use crate::engine::plan::types::{Hold, Plan, PlannedCall, PlannedStep, StepCall}
 use crate::step::deferred::Slot;
 use crate::step::effects::ServiceEffect;
 
+use super::hooks::HookState;
 use super::reverted;
 use super::transition::Phase;
 
@@ -151,6 +152,12 @@ pub struct State {
     pub locked: BTreeSet<String>,
     pub calls: BTreeMap<(String, Option<String>), CallState>,
     pub steps: BTreeMap<String, Outcome>,
+    /// The hooks that have started, by their path. Their calls are in `calls`, but their steps are not in `steps`.
+    pub hooks: BTreeMap<String, HookState>,
+    /// The hook that has started and not ended.
+    pub(super) current_hook: Option<String>,
+    /// The hook that has failed the run since it was last started or resumed.
+    pub(super) failed_hook: Option<String>,
     /// A call was started that may have changed something.
     pub changes_began: bool,
     /// The cluster before the first change, with the revision of the last verification.
@@ -234,6 +241,8 @@ impl State {
                     self.reset_released_holds(plan);
                 }
             }
+            EventKind::HookStarted { hook, outcome } => self.start_hook(plan, hook, *outcome),
+            EventKind::HookEnded { hook, error } => self.end_hook(plan, hook, error.as_ref()),
             EventKind::Baseline { before } => self.initial = Some(before.clone()),
             EventKind::Verified { step, enforced, broken, revision, .. } => {
                 self.broken_promises = if *enforced { broken.clone() } else { Vec::new() };
@@ -270,6 +279,7 @@ impl State {
         for (step, call) in self.find_calls_before_reverted_stops(plan) {
             self.undo(&step.path, call.host.as_deref());
         }
+        self.reopen_hooks(plan);
         self.reset_unfinished_calls(plan);
         self.reset_released_holds(plan);
     }
@@ -334,6 +344,7 @@ impl State {
     /// Whether the run has had no failure or interrupt since it was last started or resumed.
     pub(super) fn is_on_track(&self) -> bool {
         !self.stopping
+            && self.failed_hook.is_none()
             && self.broken_promises.is_empty()
             && self.steps.values().all(|outcome| *outcome == Outcome::Done)
     }
@@ -357,7 +368,7 @@ impl State {
     }
 
     /// Marks the matching calls as pending, but keeps their attempt numbers.
-    fn reset_calls(&mut self, which: impl Fn(&str, &Option<String>) -> bool) {
+    pub(super) fn reset_calls(&mut self, which: impl Fn(&str, &Option<String>) -> bool) {
         for (_, call) in self.calls.iter_mut().filter(|((step, host), _)| which(step, host)) {
             *call = CallState { earlier_attempts: call.last_attempt(), ..CallState::default() };
         }

@@ -2,6 +2,7 @@
 //! disk.
 
 use crate::engine::event::{CallEnd, EventKind, Outcome, RunOutcome};
+use crate::engine::plan::hooks::HookOutcome;
 use crate::engine::plan::types::{Plan, PlannedStep};
 
 use super::state::{CallState, State};
@@ -32,6 +33,7 @@ impl Phase {
             EventKind::Confirmed { .. } => Self::Confirmed,
             EventKind::Locked { .. } => Self::Locked,
             EventKind::StepStarted { .. } => Self::Running,
+            EventKind::HookStarted { .. } if matches!(self, Self::Confirmed | Self::Locked) => Self::Running,
             EventKind::Ended { .. } | EventKind::Abandoned { .. } => Self::Ended,
             _ => self,
         }
@@ -44,7 +46,7 @@ impl State {
     /// # Errors
     /// Returns the reason why the event is invalid here.
     pub fn validate_event(&self, plan: &Plan, kind: &EventKind) -> Result<(), String> {
-        self.validate_phase(kind)?;
+        self.validate_phase(plan, kind)?;
 
         match kind {
             EventKind::Confirmed { .. } if self.phase != Phase::Unconfirmed => {
@@ -52,6 +54,10 @@ impl State {
             }
             EventKind::Locked { hosts, .. } => self.validate_lock(plan, hosts),
             EventKind::StepStarted { step } => self.validate_step_start(plan, step),
+            EventKind::HookStarted { hook, outcome } => self.validate_hook_start(plan, hook, *outcome),
+            EventKind::HookEnded { hook, .. } if self.current_hook.as_ref() != Some(hook) => {
+                Err(format!("hook {hook} ends without having begun"))
+            }
             EventKind::CallStarted { step, host, attempt, .. } => {
                 let last = self.validate_open_call(plan, step, host.as_deref())?;
                 if *attempt != last + 1 {
@@ -72,7 +78,7 @@ impl State {
     }
 
     /// Checks that the run is created first and only once, and that it continues after its end only if it is resumed.
-    fn validate_phase(&self, kind: &EventKind) -> Result<(), String> {
+    fn validate_phase(&self, plan: &Plan, kind: &EventKind) -> Result<(), String> {
         let is_creation = matches!(kind, EventKind::Created { .. });
         if is_creation && self.phase != Phase::New {
             return Err("the run is created a second time".to_owned());
@@ -84,9 +90,19 @@ impl State {
         if self.abandoned {
             return Err("the run was abandoned before".to_owned());
         }
-        let may_follow_end = matches!(kind, EventKind::Resumed { .. } | EventKind::Abandoned { .. });
-        if self.phase == Phase::Ended && !may_follow_end {
+        if self.phase == Phase::Ended && !may_follow_end(plan, kind) {
             return Err("the run had ended before and was not resumed".to_owned());
+        }
+        Ok(())
+    }
+
+    fn validate_hook_start(&self, plan: &Plan, path: &str, outcome: Option<HookOutcome>) -> Result<(), String> {
+        let hook = plan.hook(path).ok_or_else(|| format!("the plan has no hook {path}"))?;
+        if hook.point.is_after() != outcome.is_some() {
+            return Err(format!("only an `after_` hook has an outcome, unlike the record of hook {path}"));
+        }
+        if self.phase == Phase::Unconfirmed && outcome != Some(HookOutcome::Abandoned) {
+            return Err(format!("hook {path} begins without confirmation"));
         }
         Ok(())
     }
@@ -145,11 +161,11 @@ impl State {
     /// Checks that the call belongs to the current step and is not done. Returns the number of its last attempt.
     fn validate_open_call(&self, plan: &Plan, path: &str, host: Option<&str>) -> Result<u32, String> {
         let place = host.map_or_else(String::new, |host| format!(" on {host}"));
-        if self.current_step.as_deref() != Some(path) {
-            return Err(format!("a call of step {path}{place}, which is not under way"));
-        }
-
-        let (_, step) = find_step(plan, path)?;
+        let step = match self.find_open_hook_step(plan, path) {
+            Some(step) => step,
+            None if self.current_step.as_deref() == Some(path) => find_step(plan, path)?.1,
+            None => return Err(format!("a call of step {path}{place}, which is not under way")),
+        };
         if !step.calls.iter().any(|call| call.host.as_deref() == host) {
             return Err(format!("the plan has no call{place} in step {path}"));
         }
@@ -182,6 +198,17 @@ impl State {
             Some(_) => Ok(()),
             None => Err(format!("step {path} cannot be undone: it was not done")),
         }
+    }
+}
+
+/// The hooks of an abandonment run between the end of the run and the record of that abandonment.
+fn may_follow_end(plan: &Plan, kind: &EventKind) -> bool {
+    match kind {
+        EventKind::Resumed { .. } | EventKind::Abandoned { .. } => true,
+        EventKind::HookStarted { outcome, .. } => *outcome == Some(HookOutcome::Abandoned),
+        EventKind::CallStarted { step, .. } | EventKind::CallEnded { step, .. } => plan.hook_of_step(step).is_some(),
+        EventKind::HookEnded { .. } | EventKind::Message { .. } => !plan.hooks.is_empty(),
+        _ => false,
     }
 }
 

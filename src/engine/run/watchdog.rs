@@ -129,6 +129,10 @@ impl<'d, 'a, 'r> Watchdog<'d, 'a, 'r> {
         if self.has_reported_quorum_loss || self.step.releases_hold() || !self.step.keeps_quorum() {
             return None;
         }
+        // A hook is planned without a model, and fails for reasons of its own.
+        if self.driver.plan.hook_of_step(&self.step.path).is_some() {
+            return None;
+        }
 
         let model = self.driver.plan.model_after(self.earlier_steps().count());
         let needs = Dependencies { quorum: true, ..Dependencies::default() };
@@ -140,7 +144,7 @@ impl<'d, 'a, 'r> Watchdog<'d, 'a, 'r> {
     }
 
     fn earlier_steps(&self) -> impl Iterator<Item = &PlannedStep> {
-        self.driver.plan.steps.iter().take_while(|step| step.path != self.step.path)
+        self.driver.plan.steps.iter().take(self.driver.plan.count_steps_before(&self.step.path))
     }
 
     /// With `has_waited`, every failure counts at once, because the step has already failed.

@@ -81,6 +81,11 @@ impl Runbook {
         name.chars().all(|c| c.is_alphanumeric() || c == '_').then_some(name)
     }
 
+    /// Whether it has this parameter, without a default.
+    pub fn requires_parameter(&self, name: &str) -> bool {
+        self.parameters.get(name).is_some_and(|parameter| parameter.default.is_none())
+    }
+
     /// All steps, including nested ones, in file order.
     pub fn all_steps(&self) -> Vec<&Step> {
         fn flatten_steps(steps: &[Step]) -> Vec<&Step> {

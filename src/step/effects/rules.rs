@@ -391,3 +391,30 @@ impl Effects {
         }
     }
 }
+
+/// Questions about hooks.
+impl Effects {
+    /// What the call does that a hook may not, as the end of that sentence. A hook runs without the planner's checks
+    /// of the cluster, also after a failure, and cannot hold anything.
+    pub fn forbidden_in_hook(&self) -> Option<&'static str> {
+        let Self { service, settings, data, files, cluster, backups, dependents, opaque, message } = self;
+
+        let displaces_files = files.as_ref().is_some_and(|effect| {
+            !matches!(effect, FileEffect::Writes(_) | FileEffect::Uploads(_) | FileEffect::Discards)
+        });
+        let asks = self.instruction().is_some() || matches!(message, Some(Message::Question { .. }));
+
+        let rules = [
+            (service.is_some(), "stop or start etcd"),
+            (data.is_some(), "change the data of etcd"),
+            (settings.is_some(), "change the settings of etcd"),
+            (cluster.is_some(), "change the cluster"),
+            (displaces_files, "move files or change their owner"),
+            (backups.is_some(), "use the backup store"),
+            (dependents.is_some(), "stop or start clients or configuration management"),
+            (asks, "wait for the operator"),
+            (*opaque == Some(OpaqueEffect::Undeclared), "use an action with unknown effects"),
+        ];
+        rules.into_iter().find(|(applies, _)| *applies).map(|(_, reason)| reason)
+    }
+}

@@ -1,10 +1,10 @@
-//! The Downtime, Data loss, Quorum and Freeze rows of a plan.
+//! The Downtime, Data loss, Quorum, Freeze and Hooks rows of a plan.
 
 use std::time::Duration;
 
 use super::chain::has_sequel;
 use super::short::{tone, voters};
-use super::{View, during};
+use super::{View, during, hooks};
 use crate::base::duration::Span;
 use crate::base::humanize::and_list;
 use crate::cluster::host::Host;
@@ -40,6 +40,7 @@ pub(super) fn render(plan: &Plan, open: &[PendingStep<'_>], view: &View<'_>, num
         ("Data loss", loss_tone, loss),
         ("Quorum", Tone::Plain, quorum),
         ("Freeze", Tone::Plain, describe_freeze(plan, open)),
+        ("Hooks", Tone::Plain, hooks::describe(plan)),
     ];
     let lines = rows.into_iter().filter_map(|(label, tone, body)| {
         let head = format!("  {}  ", text::pad(&view.paint.tone(tone, label), 9));

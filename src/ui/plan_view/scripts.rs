@@ -33,6 +33,17 @@ pub(super) fn render(plan: &Plan, open: &[PendingStep<'_>], outline: &Outline, v
         let place = if hosts.is_empty() { String::new() } else { format!(" on {}", hosts.join(", ")) };
         blocks.push(render_script(&format!("Step {number} runs {role}{place}:"), &script, MAX_LINES, view));
     }
+    for hook in &plan.hooks {
+        let calls = hook.list_untrusted_calls();
+        if !calls.is_empty() {
+            blocks.push(render_script(
+                &format!("The {} does this:", hook.label()),
+                &calls.join("\n"),
+                usize::MAX,
+                view,
+            ));
+        }
+    }
     blocks.join("\n")
 }
 
@@ -76,8 +87,7 @@ fn scripts_of_call(call: &PlannedCall, risk: Risk) -> Vec<(&'static str, String)
         _ => {}
     }
 
-    let conditions = call.done_when.iter().chain(&call.guard).chain(&call.expect);
-    scripts.extend(conditions.filter_map(condition_script).map(|script| (CHECK, script)));
+    scripts.extend(call.list_conditions().filter_map(condition_script).map(|script| (CHECK, script)));
     scripts
 }
 

@@ -1,7 +1,7 @@
 //! The steps of a plan: grouped by phase, numbered, each with what must hold before and after.
 
 use super::short::{strip, voters};
-use super::{View, during, section};
+use super::{View, during, hooks, section};
 use crate::engine::plan::types::{Plan, PlannedCall, PlannedStep};
 use crate::step::{ReleaseWhen, Risk};
 use crate::ui::paint::Tone;
@@ -18,6 +18,7 @@ const UNDER: usize = 14;
 pub(super) fn render(plan: &Plan, view: &View<'_>) -> String {
     let mut lines: Vec<String> = Vec::new();
     for (index, step) in plan.steps.iter().enumerate() {
+        lines.extend(hooks::render_at(plan, index, view));
         if let Some(phase) = plan.summary.phases.iter().find(|phase| phase.steps.start == index) {
             if index > 0 {
                 lines.push(String::new());
@@ -26,6 +27,7 @@ pub(super) fn render(plan: &Plan, view: &View<'_>) -> String {
         }
         lines.extend(one(plan, index, step, view));
     }
+    lines.extend(hooks::render_at(plan, plan.steps.len(), view));
     section(view, "Steps", &lines.join("\n"))
 }
 

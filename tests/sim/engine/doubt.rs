@@ -21,6 +21,7 @@ pub(super) fn trial(world: &World, steps: &str) -> Plan {
         run: &run,
         dead: &[],
         remembered: &LastKnownState::default(),
+        is_urgent: false,
         accept: &[],
     };
     *world.drive(prepare_plan(&request, world)).unwrap().unwrap()

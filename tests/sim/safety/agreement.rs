@@ -76,6 +76,7 @@ impl Case<'_> {
             run: &run_id(),
             dead: &choice.dead,
             remembered: &self.last_known_state(),
+            is_urgent: false,
             accept: &choice.accept,
         };
 

@@ -296,6 +296,7 @@ impl Job<'_> {
             run,
             dead: self.dead,
             remembered: &LastKnownState::default(),
+            is_urgent: false,
             accept: &[],
         };
         let prepared = world.drive(prepare_plan(&request, transport)).expect("planning is not killed");

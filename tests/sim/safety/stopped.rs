@@ -125,6 +125,7 @@ fn plan_with_accepted_guard(
         run: &RunId::from_parts(jiff::Timestamp::UNIX_EPOCH, 1),
         dead: &[],
         remembered: &LastKnownState::default(),
+        is_urgent: false,
         accept: &[guard.to_owned()],
     };
     world.drive(prepare_plan(&request, world)).unwrap()

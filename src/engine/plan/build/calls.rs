@@ -162,7 +162,8 @@ impl Builder<'_> {
 
     /// The quorum model assumes that a script without `affects` leaves the member running.
     fn warn_of_undeclared_effect(&mut self, id: &str, planned: &PlannedStep) {
-        if planned.risk == Risk::ReadOnly {
+        // The author of a hook has agreed not to stop etcd.
+        if planned.risk == Risk::ReadOnly || self.is_hook {
             return;
         }
 

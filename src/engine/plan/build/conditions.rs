@@ -235,6 +235,9 @@ impl Builder<'_> {
         let causes_others = condition.causes_other_refusals(&context, self.observations);
         let refusal_index = self.refusals.len();
         let found = CheckedCondition { condition: named, text, saw, accepted: false };
+        if evaluation.unresponsive_hosts.is_empty() && missing_peer_url.is_none() && self.defer_to_hook(&found) {
+            return Ok(());
+        }
         self.report_unmet(at, found, hint, evaluation.may_accept);
 
         // There is no new refusal if `--accept` overrides the condition.

@@ -250,6 +250,7 @@ impl Driver<'_, '_> {
         let mut failures = self.release_holds(overrides).await;
         let starts = join_all(fences.iter().map(|fence| self.start_again_if_safe(fence, &state, &excess))).await;
         failures.extend(self.release_holds(other_holds).await);
+        Box::pin(self.run_abandonment_hooks()).await;
 
         let mut started = Vec::new();
         let mut still_fenced = Vec::new();

@@ -5,6 +5,7 @@ use super::gate::ExcessLoss;
 use crate::base::hint::Hint;
 use crate::base::id::RunId;
 use crate::engine::event::{CallEnd, EventKind, Outcome, RunOutcome};
+use crate::engine::plan::hooks::HookOutcome;
 use crate::engine::plan::promises::{Promise, UnmetPromise};
 use crate::engine::plan::types::{Plan, PlannedCall, PlannedStep};
 use crate::engine::registry;
@@ -116,6 +117,14 @@ impl RunResult {
         self
     }
 
+    /// Adds the commands that resume and abandon the run. A failure with advice of its own on resuming keeps that.
+    fn with_resume_hints(self, [resume, abandon]: [String; 2]) -> Self {
+        if self.hints.iter().any(|hint| hint.ends_with("--no-hooks")) {
+            return self.hints([abandon]);
+        }
+        self.hints([resume, abandon])
+    }
+
     /// All lines, as the journal records them.
     pub fn text(&self) -> String {
         let lines = std::iter::once(&self.headline).chain(&self.causes).chain(&self.hints);
@@ -188,8 +197,8 @@ impl Driver<'_, '_> {
 
     /// The temporary changes that were not reverted: etcd may be down because of them until the run is resumed.
     fn describe_pending_releases(&self) -> Vec<String> {
+        let mut lines = Vec::new();
         self.recorder.with_state(|state| {
-            let mut lines = Vec::new();
             for step in list_due_releases(self.plan, state) {
                 for call in &step.calls {
                     if !state.is_call_done(&step.path, call) {
@@ -197,8 +206,12 @@ impl Driver<'_, '_> {
                     }
                 }
             }
-            lines
-        })
+        });
+
+        for due in self.list_owed_hooks(HookOutcome::Interrupted) {
+            lines.push(format!("Pending cleanup: {}", due.hook.label()));
+        }
+        lines
     }
 
     /// Tries to release the holds although the journal is not writable. Returns a status line for each.
@@ -224,13 +237,13 @@ impl Driver<'_, '_> {
             RunOutcome::DoneUncleanly => self
                 .report_failure(outcome)
                 .causes(["Only the cleanup failed. All other steps are done."])
-                .hints(self.resume_hints("retry the cleanup")),
+                .with_resume_hints(self.resume_hints("retry the cleanup")),
             RunOutcome::Failed => {
                 let failure = self.report_failure(outcome);
                 if failure.hints.iter().any(|hint| abandons_run(hint)) {
                     return failure;
                 }
-                failure.hints(self.resume_hints("fix the cause, then run")).hints(self.stuck_hint())
+                failure.with_resume_hints(self.resume_hints("fix the cause, then run")).hints(self.stuck_hint())
             }
             RunOutcome::InDoubt => self.report_in_doubt("the outcome of a step is unknown").hints(self.stuck_hint()),
             RunOutcome::Stopped => RunResult::new(outcome, "the run was interrupted")
@@ -262,6 +275,9 @@ impl Driver<'_, '_> {
         if !broken.is_empty() {
             return self.report_broken_promises(outcome, &broken, &failures);
         }
+        if let Some(failure) = self.report_failed_hook(outcome) {
+            return failure.causes(self.describe_failures(&failures));
+        }
         let Some((first, others)) = failures.split_first() else {
             return RunResult::new(outcome, "a step failed");
         };
@@ -286,6 +302,22 @@ impl Driver<'_, '_> {
             .causes(describe_broken_promises(self.outage.take().as_slice()))
             .causes(self.describe_failures(others))
             .hints(collect_hints(&failures))
+    }
+
+    fn report_failed_hook(&self, outcome: RunOutcome) -> Option<RunResult> {
+        self.recorder.with_state(|state| {
+            let (hook, error) = state.find_failed_hook(self.plan)?;
+            let ending = RunResult::new(outcome, format!("the {} failed", hook.label())).causes([error]);
+
+            if outcome == RunOutcome::Refused {
+                return Some(ending.hints(["fix the cause, or skip all hooks with: --no-hooks"]));
+            }
+            let run = &self.plan.run;
+            Some(ending.hints([
+                format!("fix the cause, then run: etcdops resume {run}"),
+                format!("or continue without hooks: etcdops resume {run} --no-hooks"),
+            ]))
+        })
     }
 
     fn report_broken_promises(

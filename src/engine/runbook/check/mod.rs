@@ -2,6 +2,7 @@
 
 mod actions;
 mod briefing;
+pub mod hooks;
 mod includes;
 mod parameters;
 mod resolve;
