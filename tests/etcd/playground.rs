@@ -3,6 +3,7 @@
 mod accidents;
 mod clients;
 mod corrupt;
+mod hooks;
 mod json_reference;
 mod leases;
 mod lost;

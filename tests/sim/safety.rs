@@ -14,6 +14,7 @@ mod control_plane;
 mod dead_joiner;
 mod failed_queries;
 pub mod harness;
+mod hooks;
 mod members;
 mod monitor;
 mod offline_backup;
@@ -150,6 +151,10 @@ fn sweep(scenario: &Scenario, scenario_index: usize, tally: &Tally, sample_inter
     // Regenerated descriptions have no titles, phases or downtime, but must otherwise be the same.
     let mut expected = plan.clone();
     expected.steps.iter_mut().for_each(|step| step.title = None);
+    for hook in &mut expected.hooks {
+        hook.is_untrusted = true;
+        hook.all_steps_mut().for_each(|step| step.title = None);
+    }
     (expected.summary.phases, expected.summary.downtime) = (Vec::new(), None);
     if plan.regenerate_descriptions() != Ok(expected) {
         tally.fail(scenario, "undisturbed", "the plan differs after its descriptions are regenerated", None);
@@ -173,6 +178,7 @@ fn sweep(scenario: &Scenario, scenario_index: usize, tally: &Tally, sample_inter
     violations.extend(monitor::find_unexpected_warnings(scenario, &world, &plan, &journal));
     violations.extend((scenario.check_end)(&world));
     violations.extend(find_early_releases(&plan));
+    violations.extend(hooks::find_violations(&plan, &journal));
     violations.extend(offline_backup::find_early_restart_timers(&plan));
     if !is_done(result.as_ref()) {
         violations.push(format!("{result:?}"));

@@ -67,6 +67,7 @@ pub use backup_store::OFF_SITE;
 pub use build::Builder;
 pub use fault::{InjectedFault, When};
 pub use invariants::RunStatus;
+pub use local::LocalBehavior;
 pub use next_start::DataFile;
 use state::State;
 pub use upgrade::BINARY_DIR;

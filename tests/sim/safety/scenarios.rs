@@ -85,6 +85,11 @@ impl fmt::Display for Scenario {
 }
 
 impl Scenario {
+    /// Makes a runbook available to includes and hooks.
+    pub fn add_runbook(&mut self, name: &str, runbook: Runbook) {
+        Arc::make_mut(&mut self.runbooks).insert(name.to_owned(), runbook);
+    }
+
     pub fn job(&self) -> Job<'_> {
         Job {
             name: &self.name,

@@ -46,6 +46,7 @@ fn kill_point(kind: &EventKind) -> KillPoint {
         EventKind::CallStarted { step, host, .. }
         | EventKind::CallEnded { step, host, .. }
         | EventKind::HoldLost { step, host, .. } => (Some(step), host.as_ref()),
+        EventKind::HookStarted { hook, .. } | EventKind::HookEnded { hook, .. } => (Some(hook), None),
         _ => (None, None),
     };
     (discriminant(kind), step.cloned(), host.cloned())
