@@ -11,14 +11,20 @@ facts:
   etcd: {hosts: "${{ host }}", do: {service.inspect: {}}}
   copies: {hosts: "${{ host }}", do: {etcd.survey: {}}}
   data: {do: {members.compare: {member: "${{ host }}"}}}
-let:
-  cannot_start: ${{ facts.etcd.crashing or facts.etcd.cannot_start is not none or facts.copies.read and not facts.copies.intact }}
+  offline:
+    do:
+      backup.offline:
+        host: ${{ host }}
+        voter: ${{ host.voter }}
+        up: ${{ host.up }}
+        only_database: true
+        keep_stopped: ${{ keep_stopped }}
+        notice: ${{ notice }}
+briefing: facts.offline
 requires:
   - service: {on: "${{ host }}", exists: "${{ none if facts.etcd.masked else true }}", data_dir_empty: false}
-  - disk: {of: ["${{ host }}"], own: 1048576, library: "${{ facts.copies.size }}"}
+  - disk: {of: ["${{ host }}"], own: 1MiB, library: "${{ facts.offline.size }}"}
 steps:
-  - {id: notice, do: {plan.warn: {text: "${{ notice }}"}}}
-  - {id: result, do: {plan.result: {text: "Backed up the database of ${{ host.name }}"}}}
   - id: host_work
     phase:
       title: Stop ${{ host.name }} and copy its database to the backup store
@@ -27,17 +33,20 @@ steps:
     hosts: ${{ host }}
     hold: {config.freeze: {at_most: 6h}}
     steps:
+      # Move leadership to another member.
       - id: hand_over
-        when: host.voter and host.up and (cluster.has_quorum or not keep_stopped)
+        when: facts.offline.hands_over
         do: {leader.move: {away_from: "${{ host }}"}}
+      # Keep etcd stopped during the copy.
       - id: stopped
         # Longer than the fetch may take: an etcd that starts meanwhile would spoil it.
         hold:
           service.stop:
             start_again_after: 5h
-            keep_stopped: ${{ keep_stopped or cannot_start }}
+            keep_stopped: ${{ facts.offline.stays_stopped }}
         allow: [quorum_loss]
         steps:
+          # Download the database, and verify every page.
           - id: fetch
             do:
               backup.fetch:

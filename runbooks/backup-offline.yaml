@@ -10,33 +10,31 @@ parameters:
   keep_stopped: {type: bool, default: false, help: "Leave etcd stopped, because a restore of this data follows."}
 facts:
   etcd: {hosts: "${{ host }}", do: {service.inspect: {}}}
-  copies: {hosts: "${{ host }}", do: {etcd.survey: {}}}
   data: {do: {members.compare: {member: "${{ host }}"}}}
   plane: {do: {control_plane.inspect: {among: "${{ [] if cluster.has_quorum else [host.name] }}"}}}
-let:
-  copy_size: ${{ facts.etcd.copy_size + 1048576 }}
-  damaged: ${{ facts.copies.read and not facts.copies.intact }}
-  obstacle: ${{ facts.etcd.cannot_start or (facts.copies.why if damaged else '') }}
-  # A backup must not end the quorum for good, so the start checks refuse such a member.
-  needed: ${{ host.voter and host.up and cluster.has_quorum and cluster.tolerates == 0 }}
-  stays_stopped: ${{ obstacle != '' and not (needed and facts.etcd.cannot_start) }}
+  offline:
+    do:
+      backup.offline:
+        host: ${{ host }}
+        voter: ${{ host.voter }}
+        up: ${{ host.up }}
+        keep_stopped: ${{ keep_stopped }}
+        notice: ${{ notice }}
+briefing: facts.offline
 requires:
   - service: {on: "${{ host }}", exists: "${{ none if facts.etcd.masked else true }}", data_dir_empty: false}
   # Space for the archive, on the host and in the backup store.
-  - disk: {of: ["${{ host }}"], own: "${{ copy_size }}", library: "${{ copy_size }}"}
+  - disk: {of: ["${{ host }}"], own: "${{ facts.offline.size }}", library: "${{ facts.offline.size }}"}
 steps:
-  - {id: alarm, when: facts.data.alarm, do: {plan.warn: {text: "${{ facts.data.says }}."}}}
-  - {id: notice, do: {plan.warn: {text: "${{ notice }}"}}}
-  - id: broken
-    when: stays_stopped and facts.etcd.active
-    do: {plan.warn: {text: "etcd on ${{ host.name }} stays stopped, because it cannot start again: ${{ obstacle }}."}}
+  # Pause configuration management, which would start etcd during the copy. Without quorum, also stop Kubernetes on the host.
   - id: host_work
     hosts: ${{ host }}
     hold: {config.freeze: {at_most: 4h}}
     also: {hosts: "${{ facts.plane.hosts }}", hold: {control_plane.stop: {}}}
     steps:
+      # Move leadership to another member.
       - id: hand_over
-        when: host.voter and host.up and (cluster.has_quorum or not keep_stopped)
+        when: facts.offline.hands_over
         do: {leader.move: {away_from: "${{ host }}"}}
       - id: stopped
         phase:
@@ -46,9 +44,10 @@ steps:
         hold:
           service.stop:
             start_again_after: 3m
-            keep_stopped: ${{ keep_stopped or stays_stopped or facts.etcd.crashing and not host.up }}
+            keep_stopped: ${{ facts.offline.stays_stopped }}
         allow: [quorum_loss]
         steps:
+          # Archive the data directory and the WAL on the host.
           - {id: take, do: {backup.copy: {}}, timeout: 1h}
       - id: fetch
         phase:
@@ -59,7 +58,7 @@ steps:
         timeout: 4h
       - id: verify
         phase: {title: Verify the backup, running: Verifying the backup, done: Verified the backup}
-        when: not damaged
+        when: not facts.offline.damaged
         do: {backup.verify: {backup: "${{ steps.fetch.name }}", boot: "${{ boot }}"}}
         timeout: 1h
       # After the backup, so that a member that does not recover cannot cost it.
@@ -69,12 +68,11 @@ steps:
           running: Waiting for ${{ host.name }} to catch up
           done: ${{ host.name }} has caught up
         # Without a quorum no member can catch up.
-        when: host.up and cluster.has_quorum and not (stays_stopped or keep_stopped)
+        when: host.up and cluster.has_quorum and not facts.offline.stays_stopped
         do: {wait: {}}
         expect: [{member: {is: "${{ host }}", healthy: true, caught_up: true}}]
         within: 15m
         if_stuck: >-
           the backup is verified and in the backup store; to continue without this member: etcdops runs abandon ${{ run.id }}
-  # It would fill the disk that etcd lives on.
+  # Delete the archive from the host, where it would fill etcd's disk.
   - {id: clear, hosts: "${{ host }}", do: {file.discard: {path: "${{ steps.take.path }}"}}}
-  - {id: result, do: {plan.result: {text: "Backed up the ${{ 'damaged ' if damaged else '' }}data directory of ${{ host.name }}"}}}

@@ -25,4 +25,5 @@ steps:
     when: copies
     do: {backup.send: {}}
     timeout: 12h
+  # Print the result.
   - {id: result, do: {plan.result: {text: "Backed up ${{ cluster.name }}"}}}

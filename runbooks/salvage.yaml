@@ -10,32 +10,26 @@ parameters:
   keep_stopped: {type: bool, default: false, help: "Leave etcd stopped, because a restore of this data follows."}
   notice: {type: text, default: "''", help: A warning for the plan. `recover` uses it to announce the restore that follows.}
 facts:
+  # Refuses a host that cannot be accessed.
   etcd: {hosts: "${{ hosts }}", do: {service.inspect: {}}}
-  copies: {hosts: "${{ hosts }}", do: {etcd.survey: {}}}
   data: {do: {members.compare: {member: "${{ wal_of or hosts | first }}"}}}
   plane: {do: {control_plane.inspect: {among: "${{ [] if cluster.has_quorum else hosts }}"}}}
-let:
-  named: ${{ hosts | names }}
-  size: ${{ facts.copies.all | sum(attribute='size') }}
-  known: ${{ facts.copies.all | selectattr('cluster_id') | map(attribute='cluster_id') | unique | list }}
-  whole: ${{ facts.copies.all | selectattr('intact') | map(attribute='host') | list }}
-  bare: ${{ facts.etcd.all | rejectattr('exists') | rejectattr('masked') | map(attribute='host') | list }}
-  empty: ${{ facts.etcd.all | selectattr('data_dir_empty') | map(attribute='host') | list }}
+  salvage:
+    do:
+      backup.salvage_sources:
+        hosts: ${{ hosts }}
+        wal_of: ${{ wal_of }}
+        keep_stopped: ${{ keep_stopped }}
+        notice: ${{ notice }}
+briefing: facts.salvage
 requires:
   # Any host without a unit or without data, if there is one.
-  - service: {on: "${{ (bare + empty + named) | first }}", exists: "${{ true if bare else none }}", data_dir_empty: false}
-  # Space for the data directories with their WALs, and for the new database. A temporary etcd needs two more copies.
-  - disk: {of: ["${{ hosts | first }}"], own: 1048576, library: "${{ size * (4 if wal_of else 2) + 536870912 }}"}
+  - service:
+      on: ${{ (facts.salvage.without_unit + facts.salvage.without_data + hosts | names) | first }}
+      exists: ${{ true if facts.salvage.without_unit else none }}
+      data_dir_empty: false
+  - disk: {of: ["${{ hosts | first }}"], own: 1MiB, library: "${{ facts.salvage.size }}"}
 steps:
-  - id: impact
-    when: not wal_of
-    do: {plan.impact: {data_loss: "once the salvaged backup is restored, keys on unreadable pages and the latest changes of other keys"}}
-  - id: needless
-    when: whole | length > 0 and not wal_of
-    do: {plan.warn: {text: "The data on ${{ whole | join(', ') }} is intact. To recover without salvaging, run: etcdops recover"}}
-  - {id: last_resort, when: not wal_of, do: {plan.warn: {text: Continue only if no host has intact data and there is no usable backup.}}}
-  - {id: notice, do: {plan.warn: {text: "${{ notice }}"}}}
-  - {id: result, do: {plan.result: {text: Saved the readable data as a backup}}}
   - id: host_work
     phase:
       title: Stop etcd and build a backup from the readable data
@@ -45,24 +39,26 @@ steps:
     hold: {config.freeze: {at_most: 12h}}
     also: {hosts: "${{ facts.plane.hosts }}", hold: {control_plane.stop: {}}}
     steps:
+      # If only one host is stopped, move leadership to another member.
       - id: hand_over
-        when: named | length == 1 and host.voter and host.up and (cluster.has_quorum or not keep_stopped)
+        when: hosts | length == 1 and host.voter and host.up and (cluster.has_quorum or not keep_stopped)
         do: {leader.move: {away_from: "${{ host }}"}}
+      # Keep etcd stopped during the copy.
       - id: stopped
         # Longer than the copying may take: an etcd that starts meanwhile would change the data.
         hold:
           service.stop:
             start_again_after: 3h
-            keep_stopped: >-
-              ${{ keep_stopped or facts.etcd.crashing or facts.etcd.cannot_start is not none or facts.copies.read and not facts.copies.intact }}
+            keep_stopped: ${{ host.name in facts.salvage.stay_stopped }}
         allow: [quorum_loss]
         steps:
+          # Copy the readable data, and build a backup from it.
           - id: read
             do:
               backup.salvage:
-                from: ${{ (named | select('eq', wal_of) | list) + (named | reject('eq', wal_of) | list) }}
-                replay: ${{ wal_of in named }}
+                from: ${{ facts.salvage.from }}
+                replay: ${{ wal_of in facts.salvage.from }}
                 etcd_hosts: ${{ etcd_hosts }}
                 agreement: ${{ facts.data.agreement if wal_of else none }}
-                cluster_id: ${{ known[0] if known | length == 1 else none }}
+                cluster_id: ${{ facts.salvage.cluster_id }}
             timeout: 2h

@@ -239,6 +239,15 @@ impl DataDirState {
         self.has_data && self.damage.is_empty() && self.member.is_some()
     }
 
+    /// The reason why the data is not intact; empty if it is.
+    pub fn describe_damage(&self) -> String {
+        if self.has_data {
+            self.damage.join("; ")
+        } else {
+            format!("no data in {}", self.data_dir.as_deref().unwrap_or("its data directory"))
+        }
+    }
+
     /// Whether the cluster has ever elected a leader. Until then, restored data has only entries of term 1.
     pub fn has_served(&self) -> bool {
         self.has_data && self.last_term > 1

@@ -2,8 +2,8 @@
 //!
 //! - Commands: `backup`, `backups`, `top`
 //! - Runbooks: `backup`, `backup-offline`, `backup-database`, `salvage`
-//! - Actions: `backup.copy`, `backup.fetch`, `backup.prune`, `backup.salvage`, `backup.send`, `backup.take`,
-//!   `backup.verify`
+//! - Actions: `backup.copy`, `backup.fetch`, `backup.offline`, `backup.prune`, `backup.salvage`,
+//!   `backup.salvage_sources`, `backup.send`, `backup.take`, `backup.verify`
 //! - Conditions: `backup`
 
 pub mod accepted;

@@ -57,15 +57,13 @@ const OUTPUT: &[Output] = &[
     Output::SUMMARY,
 ];
 
-impl EtcdSurvey {
-    /// The data that was put aside and would return.
-    fn old_data<'c>(&self, data_dir: &'c DataDirState) -> Option<&'c SetAsideData> {
-        let Some(wanted) = &self.old_data_of else {
-            return data_dir.set_aside.first();
-        };
-        let wanted: Id = wanted.parse().ok()?;
-        data_dir.set_aside.iter().find(|old| old.cluster == Some(wanted))
-    }
+/// The data that was put aside and would return. `cluster` is a hex ID, and defaults to the most recently written data.
+pub(super) fn find_old_data<'c>(data_dir: &'c DataDirState, cluster: Option<&str>) -> Option<&'c SetAsideData> {
+    let Some(wanted) = cluster else {
+        return data_dir.set_aside.first();
+    };
+    let wanted: Id = wanted.parse().ok()?;
+    data_dir.set_aside.iter().find(|old| old.cluster == Some(wanted))
 }
 
 impl Action for EtcdSurvey {
@@ -84,7 +82,10 @@ impl Action for EtcdSurvey {
     /// A host that does not respond is reported as an unusable data directory: the others must still be seen.
     fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
         Ok(match observations.query_host(context.host_name(), op::ReadDataDir) {
-            Ok(data_dir) => build_output(context, data_dir, self.old_data(data_dir), true, &describe_damage(data_dir)),
+            Ok(data_dir) => {
+                let old = find_old_data(data_dir, self.old_data_of.as_deref());
+                build_output(context, data_dir, old, true, &data_dir.describe_damage())
+            }
             Err(reason) => build_output(context, &DataDirState::default(), None, false, &reason.to_string()),
         })
     }
@@ -143,15 +144,6 @@ fn build_output(
         "beside_log": old.and_then(|old| old.wal_dir.as_deref()).unwrap_or_default(),
         SUMMARY_KEY: describe_data_dir(data_dir, reason),
     })
-}
-
-/// The reason why the data directory is not intact; empty if it is.
-fn describe_damage(data_dir: &DataDirState) -> String {
-    if data_dir.has_data {
-        data_dir.damage.join("; ")
-    } else {
-        format!("no data in {}", data_dir.data_dir.as_deref().unwrap_or("its data directory"))
-    }
 }
 
 fn describe_data_dir(data_dir: &DataDirState, reason: &str) -> String {
