@@ -19,11 +19,14 @@ let:
   lacking: ${{ members | names | reject('in', names) | list }}
   helping: ${{ [helper.name] if helper else [] }}
 steps:
+  # Upload the backup.
   - id: upload
     hosts: ${{ (names + helping) | unique | list }}
     do: {file.put: {backup: "${{ backup }}", mode: "600"}}
     timeout: 4h
+  # With `lent`, upload etcdutl too.
   - {id: tool, when: lent, hosts: "${{ names }}", do: {file.put: {tool: etcdutl, mode: "700"}}, timeout: 1h}
+  # Restore the backup next to the old data directory.
   - id: restore
     when: names | length > 0
     hosts: ${{ names }}
@@ -38,12 +41,14 @@ steps:
         lent: ${{ lent }}
         build: ${{ backup.name if build else none }}
     timeout: 1h
+  # Delete the uploaded etcdutl.
   - {id: clear_tool, when: lent, hosts: "${{ names }}", do: {file.discard: {path: "${{ steps.tool.path }}"}}}
   - id: helped
     title: Build the data directory on a host that has the restore tool
     for_each: lacking if helper else []
     as: without
     steps:
+      # Build the host's data directory on the helper, as an archive.
       - id: pack
         hosts: ${{ helper }}
         do:
@@ -55,10 +60,12 @@ steps:
             name: ${{ (facts.etcd.all | selectattr('host', 'eq', without) | first).name }}
             bump: ${{ bump }}
         timeout: 1h
+      # Copy the archive to the host.
       - id: carry
         hosts: ${{ without }}
         do: {file.carry: {from: "${{ helper }}", file: "${{ steps.pack.path }}", sha256: "${{ steps.pack.sha256 }}"}}
         timeout: 4h
+      # Unpack it next to the old data directory.
       - id: unpack
         hosts: ${{ without }}
         do:
@@ -71,7 +78,9 @@ steps:
             initial_cluster: ${{ initial_cluster }}
             bump: ${{ bump }}
         timeout: 1h
+      # Delete the archive from the host.
       - {id: clear, hosts: "${{ without }}", do: {file.discard: {path: "${{ steps.carry.path }}"}}}
+      # Delete it from the helper.
       - {id: clear_there, hosts: "${{ helper }}", do: {file.discard: {path: "${{ steps.pack.path }}"}}}
-  # The upload contains all of etcd's data, and would fill etcd's disk.
+  # Delete the upload. It contains all of etcd's data, and would fill etcd's disk.
   - {id: clear_upload, hosts: "${{ (names + helping) | unique | list }}", do: {file.discard: {path: "${{ steps.upload.path }}"}}}

@@ -3,8 +3,7 @@ description: |
   Restores all members from one verified backup. Writes made after the backup are lost, and users and passwords revert to those in the backup.
   The new data directories are built next to the old ones before etcd is stopped. A new cluster token keeps old members from joining.
   The old data directories are kept. If a disk cannot hold both, the old data can be moved to the backup store or another host first.
-  If a member has no fitting
-  etcdutl or etcdctl, etcdops builds the data directories itself.
+  If a member has no fitting etcdutl or etcdctl, etcdops builds the data directories itself.
 parameters:
   backup: {type: backup, default: backups.newest_verified, help: The backup to restore.}
   members:
@@ -36,8 +35,9 @@ parameters:
     help: "The leases to revoke before clients connect: locks (recognized leader keys and locks, if writes may be lost), all or none."
 facts:
   etcd: {hosts: "${{ inventory.alive }}", do: {service.inspect: {}}}
+  # Refuses a host whose etcd runs outside its unit, where it could not be fenced.
   units: {hosts: "${{ inventory.alive | rejectattr('name', 'in', without) | list }}", do: {service.inspect: {by_unit: true}}}
-  plane: {do: {control_plane.inspect: {among: "${{ inventory.alive }}"}}}
+  plane: {do: {control_plane.inspect: {}}}
   restore:
     do:
       recovery.from_backup:
@@ -52,73 +52,49 @@ facts:
         without: ${{ without }}
         followed: ${{ followed }}
         leases: ${{ leases }}
-        known: ${{ cluster.known }}
+briefing: facts.restore
 let:
-  leaving: ${{ facts.restore.leaving }}
-  leaving_logs: ${{ facts.etcd.all | selectattr('wal_dir') | selectattr('host', 'in', leaving) | map(attribute='host') | list }}
-  new_cluster: ${{ facts.restore.initial_cluster }}
   stopped: ${{ facts.restore.stopped | sort | join(', ') }}
-  named: ${{ members | names }}
 requires:
   - backup: {is: "${{ backup }}", verified: true, restorable: true}
   - parts/replaceable: {backup: "${{ backup }}", without: "${{ without }}"}
-  - v2_data: {on: "${{ inventory.alive }}", backup: "${{ backup }}"}
-  # Space for the database, its initial growth, two WAL files of 64 MB, and the upload.
-  - disk:
-      of: ${{ members }}
-      found: ${{ facts.etcd.all }}
-      free: ${{ backup.size * 2 }}
-      log: 134217728
-      own: ${{ backup.size }}
-      leaving: ${{ leaving }}
-      kept_on: ${{ old_data_on }}
-      kept_in: ${{ old_data_path }}
-      kept_in_backups: ${{ old_data_to_backups }}
-      hint: >-
-        ${{ 'or use another host or directory:' if leaving else 'or move the old data away first: --old-data-to backups, or' }}
-        --old-data-to HOST:PATH
-  - old_data:
-      of: ${{ leaving if old_data_on else [] }}
-      found: ${{ facts.etcd.all }}
-      on: ${{ old_data_on or '' }}
-      folder: ${{ old_data_path }}
-  # Space for the journal on each host that is stopped.
-  - disk: {of: "${{ facts.restore.stopped }}", own: 1048576}
-  - clock: {of: "${{ members }}", within: 60s}
-  - certificates: {of: "${{ members }}"}
-  - restorable:
-      on: ${{ members }}
-      version: ${{ backup.storage_version }}
-      bump: ${{ facts.restore.bump }}
-      build: ${{ facts.restore.build }}
-  - recovered_version: {on: "${{ members }}", backup: "${{ backup }}"}
-  - members_listen: {found: "${{ facts.etcd.all | selectattr('host', 'in', named) | list }}"}
-  - configurable: {of: "${{ facts.restore.newcomers }}", begins: "${{ new_cluster }}"}
-  - quota: {of: "${{ members }}", above: "${{ 0 if defragment else backup.size }}"}
+  - v2_data: {backup: "${{ backup }}"}
+  - parts/check-restore-hosts:
+      backup: ${{ backup }}
+      members: ${{ members }}
+      restore: ${{ facts.restore }}
+      old_data_on: ${{ old_data_on }}
+      old_data_path: ${{ old_data_path }}
+      old_data_to_backups: ${{ old_data_to_backups }}
+      defragment: ${{ defragment }}
 steps:
-  - {id: impact, do: {plan.impact: {data_loss: "${{ facts.restore.data_loss }}"}}}
-  - {id: warnings, do: {plan.warn: {text: "${{ facts.restore.warnings }}"}}}
   - id: prepared
-    phase:
+    phase: &build
       title: Build new data directories from the backup
       running: Building new data directories from the backup
       done: Built new data directories from the backup
-    when: leaving | length == 0
+    when: facts.restore.builds_first
     include: prepare-restore
     with: &prepare
       backup: ${{ backup }}
       members: ${{ members }}
       build: ${{ facts.restore.build }}
       bump: ${{ facts.restore.bump }}
-      initial_cluster: ${{ new_cluster }}
+      initial_cluster: ${{ facts.restore.initial_cluster }}
+
+  # Pause configuration management, which would start etcd again.
   - id: frozen
     hosts: ${{ facts.restore.stopped }}
     hold: {config.freeze: {at_most: 8h}}
     steps:
+      # Prepare the hosts that are new to the cluster.
       - id: fresh
         for_each: facts.restore.newcomers
         steps:
+          # Give the host its certificates and TLS settings.
           - {id: tls, include: parts/set-up-tls, with: {host: "${{ item }}"}}
+
+      # Keep clients and Kubernetes stopped until the restored cluster serves.
       - id: clients
         hold: {clients.stop: {}}
         also: {hosts: "${{ facts.plane.hosts }}", hold: {control_plane.stop: {}}}
@@ -130,66 +106,32 @@ steps:
               done: Stopped and fenced etcd on ${{ stopped }}
             include: parts/stop-and-fence
             with: {hosts: "${{ facts.restore.stopped }}", last: "${{ cluster.leader.host if cluster.leader else none }}"}
+          # Read Patroni's last state from the stopped members, before their data is moved.
           - id: final
             when: facts.restore.revoke is not none
-            do:
-              recovery.refresh_patroni:
-                revoke: ${{ facts.restore.revoke }}
-                among: ${{ facts.restore.stopped }}
-                known: ${{ cluster.known }}
+            do: {recovery.refresh_patroni: {revoke: "${{ facts.restore.revoke }}", among: "${{ facts.restore.stopped }}"}}
+
           - id: moved_off
             phase:
               title: Move the old data to ${{ old_data_on }}
               running: Moving the old data to ${{ old_data_on }}
               done: Moved the old data to ${{ old_data_on }}
-            when: leaving | length > 0 and old_data_on is not none
-            if_stuck: >-
-              nothing is deleted before ${{ old_data_on }} has a complete copy; once ${{ old_data_on }} is reachable and has disk space:
-              etcdops resume ${{ run.id }}; to use another host instead: repeat the recovery with another --old-data-to
-            steps:
-              - id: send
-                hosts: ${{ leaving }}
-                at_once: 4
-                do:
-                  etcd.send_data:
-                    data_dir: ${{ facts.etcd.data_dir }}
-                    wal_dir: ${{ facts.etcd.wal_dir }}
-                    to: ${{ old_data_on }}
-                    folder: ${{ old_data_path }}
-                timeout: 12h
-              - id: delete
-                hosts: ${{ leaving }}
-                do:
-                  etcd.delete_data:
-                    data_dir: ${{ facts.etcd.data_dir }}
-                    wal_dir: ${{ facts.etcd.wal_dir }}
-                    kept_on: ${{ old_data_on }}
-                    kept: ${{ steps.send.path }}
-                    sha256: ${{ steps.send.sha256 }}
-                    size: ${{ steps.send.size }}
-                timeout: 4h
+            when: facts.restore.sent_away | length > 0
+            include: parts/vacate-to-host
+            with: {hosts: "${{ facts.restore.sent_away }}", keeper: "${{ old_data_on }}", path: "${{ old_data_path }}"}
           - id: saved
             phase:
               title: Move the old data to the backup store
               running: Moving the old data to the backup store
               done: Moved the old data to the backup store
-            when: leaving | length > 0 and old_data_on is none
-            steps:
-              - {id: data_aside, hosts: "${{ leaving }}", do: {file.move_aside: {path: "${{ facts.etcd.data_dir }}"}}}
-              - {id: log_aside, hosts: "${{ leaving_logs }}", do: {file.move_aside: {path: "${{ facts.etcd.wal_dir }}"}}}
-              - id: move
-                hosts: ${{ leaving }}
-                do: {etcd.move_old_data: {data_dir: "${{ facts.etcd.data_dir }}", wal_dir: "${{ facts.etcd.wal_dir }}"}}
-                timeout: 12h
-          - id: restored
-            phase:
-              title: Build new data directories from the backup
-              running: Building new data directories from the backup
-              done: Built new data directories from the backup
-            when: leaving | length > 0
-            include: prepare-restore
-            with: *prepare
+            when: facts.restore.stored | length > 0
+            include: parts/vacate-to-store
+            with: {hosts: "${{ facts.restore.stored }}"}
+          - {id: restored, phase: *build, when: not facts.restore.builds_first, include: prepare-restore, with: *prepare}
+
+          # Move the data directory aside on the hosts that are left out of the restored cluster.
           - {id: aside, hosts: "${{ facts.restore.other_data }}", do: {file.move_aside: {path: "${{ facts.etcd.data_dir }}"}}}
+          # Move their separate WAL aside too.
           - {id: wal_aside, hosts: "${{ facts.restore.other_logs }}", do: {file.move_aside: {path: "${{ facts.etcd.wal_dir }}"}}}
           # After an interruption, a recovery starts restored data as it finds it. The settings must be in place by then.
           - id: configure
@@ -197,27 +139,30 @@ steps:
             hosts: ${{ facts.restore.newcomers }}
             do:
               etcd.configure:
-                initial_cluster: "${{ new_cluster }}"
+                initial_cluster: ${{ facts.restore.initial_cluster }}
                 state: new
-                name: "${{ facts.etcd.name }}"
-                token: "etcdops-${{ run.id }}"
+                name: ${{ facts.etcd.name }}
+                token: etcdops-${{ run.id }}
+
           - id: new
             phase:
               title: Start etcd with the restored data
               running: Starting etcd with the restored data
               done: Started etcd with the restored data
             include: parts/use-restored-data
-            with: {hosts: "${{ members }}", initial_cluster: "${{ new_cluster }}"}
+            with: {hosts: "${{ members }}", initial_cluster: "${{ facts.restore.initial_cluster }}"}
+          # Revoke stale locks and leader keys before any client can read them.
           - id: revoke
             when: facts.restore.revoke is not none
             hosts: ${{ members }}
             do: {etcd.revoke_leases: {revoke: "${{ steps.final.revoke }}", backup: "${{ backup }}"}}
+          # Start all members at once.
           - id: start
             when: not facts.restore.in_turn
             hosts: ${{ members }}
             do: {service.start: {enable: true, unfence: true}}
             within: 2m
-          # Members that compare their data at the start, as kubeadm's do, would wait 7 s for each other that starts as well.
+          # Or start them one at a time. Members that compare their data at the start, as kubeadm's do, would wait 7 s for each other.
           - id: start_in_turn
             when: facts.restore.in_turn
             hosts: ${{ members }}
@@ -236,21 +181,23 @@ steps:
                   revision: ${{ facts.restore.revision }}
                   keys: ${{ backup.keys }}
             within: 5m
+
+          # Shrink a database that has reached its quota.
           - {id: reclaim, when: defragment, include: parts/reclaim-space}
+          # Disarm a restored NOSPACE alarm, which blocks writes.
           - {id: disarm, when: "'NOSPACE' in backup.alarms", do: {etcd.alarm_disarm: {alarm: nospace}}}
-          # The alarm was about the old members. All new ones start from the same database.
+          # Disarm a restored CORRUPT alarm. It was about the old members, and all new ones start from the same database.
           - {id: disarm_corrupt, when: "'CORRUPT' in backup.alarms", do: {etcd.alarm_disarm: {alarm: corrupt}}}
+
       - id: members
         phase: {title: Verify reads and writes, running: Verifying reads and writes, done: Verified reads and writes}
         include: parts/prove-members
         with: {hosts: "${{ members }}"}
+
+  # Wait for the Kubernetes API servers that were stopped.
   - id: control_plane
     when: facts.plane.hosts | length > 0
     include: parts/await-control-plane
     with: {hosts: "${{ facts.plane.hosts }}", members: "${{ members }}"}
+  # Report the state of the restored cluster.
   - {id: report, do: {cluster.report: {}}}
-  - id: result
-    do: {plan.result: {text: "Restored ${{ cluster.name }} at revision ${{ facts.restore.revision }}"}}
-  - id: next_steps
-    for_each: facts.restore.next_steps
-    do: {plan.next_step: {text: "${{ item.text }}", command: "${{ item.command }}"}}

@@ -1,4 +1,4 @@
-title: Rebuild ${{ cluster.name }} from the surviving member ${{ survivor_host }} (force-new-cluster)
+title: Rebuild ${{ cluster.name }} from the surviving member ${{ source }} (force-new-cluster)
 description: |
   Recovers from permanent quorum loss. The member with the newest data becomes a single-member cluster, and the other reachable members rejoin
   it one at a time. All members are stopped and fenced first, and the survivor's data directory is saved as a backup.
@@ -23,132 +23,13 @@ parameters:
     type: text
     default: "'locks'"
     help: "The leases to revoke before clients connect: locks (recognized leader keys and locks, if writes may be lost), all or none."
-steps:
-  - {id: impact, do: {plan.impact: {data_loss: "${{ facts.rebuild.data_loss }}"}}}
-  - {id: second_outage, when: "then != ''", do: {plan.impact: {data_loss: writes between the backup and the restore}}}
-  - {id: warnings, do: {plan.warn: {text: "${{ facts.rebuild.warnings }}"}}}
-  - id: frozen
-    hosts: ${{ facts.rebuild.stopped }}
-    hold: {config.freeze: {at_most: 12h}}
-    steps:
-      - id: clients
-        hold: {clients.stop: {}}
-        also: {hosts: "${{ facts.plane.hosts }}", hold: {control_plane.stop: {}}}
-        steps:
-          - id: old
-            phase:
-              title: Stop ${{ stopped }} and save a copy of ${{ saved }}
-              running: Stopping ${{ stopped }} and saving ${{ saved }}
-              done: Stopped ${{ stopped }} and saved ${{ saved }}
-            include: parts/stop-and-fence
-            with: {hosts: "${{ facts.rebuild.stopped }}"}
-          - {id: archive, when: archived, hosts: "${{ survivor_host }}", do: {backup.copy: {}}, timeout: 1h}
-          - id: database
-            when: not archived
-            hosts: ${{ survivor_host }}
-            do:
-              backup.fetch:
-                path: ${{ facts.data.data_dir }}/member/snap/db
-                database_of: ${{ facts.data.cluster_id }}
-                purpose: before-force-new-cluster
-            timeout: 4h
-
-          - id: alone
-            phase:
-              title: Start ${{ survivor_host }} as a single-member cluster
-              running: Starting ${{ survivor_host }} as a single-member cluster
-              done: Started ${{ survivor_host }} as a single-member cluster
-            include: parts/force-new-cluster
-            with:
-              survivor: ${{ survivor_host }}
-              rebuild: ${{ facts.rebuild }}
-              named: ${{ survivor is not none }}
-              defragment: ${{ defragment }}
-
-      - id: grow
-        phase:
-          title: Add ${{ joiners | join(', ') }} to the cluster
-          running: Adding ${{ joiners | join(', ') }} to the cluster
-          done: Added ${{ joiners | join(', ') }} to the cluster
-        for_each: joiners
-        as: joiner
-        if_stuck: "or plan again from the present state: etcdops recover"
-        steps:
-          - id: join
-            include: join-member
-            with:
-              host: ${{ joiner }}
-              like: ${{ survivor_host }}
-              recovering: true
-              dialled: true
-              size: ${{ facts.rebuild.size }}
-              compacted: ${{ defragment }}
-              old_data_to: ${{ old_data_to }}
-              command: ${{ command or own_command ~ dead_flags ~ without_flags }}
-          # etcd accepts the next member only after this one has been connected for 5 s. Use that time to prepare the next host, and to
-          # download the archive now that two hosts have the data.
-          - id: next
-            when: joiner != joiners | last
-            hosts: ${{ facts.rebuild.next[joiner] }}
-            steps:
-              - {id: next_aside, when: "':' not in old_data_to", do: {file.move_aside: {path: "${{ facts.etcd.data_dir }}"}}}
-              - {id: next_ready, do: {etcd.configure: {initial_cluster: "${{ initial_cluster }}", state: existing}}}
-          - id: fetch
-            when: downloads_early and joiner == joiners | first
-            hosts: ${{ survivor_host }}
-            do: {backup.fetch: {path: "${{ steps.archive.path }}", purpose: before-force-new-cluster}}
-            timeout: 4h
-      # A new member may replay the whole WAL, which fills its database again.
-      - {id: reclaim_again, when: defragment and joiners | length > 0, include: parts/reclaim-space}
-
-      - id: members
-        phase:
-          title: Verify reads and writes${{ ', and store the copy as a backup' if downloads_late else '' }}
-          running: Verifying reads and writes${{ ', and storing the copy' if downloads_late else '' }}
-          done: Verified reads and writes${{ ', and stored the copy as a backup' if downloads_late else '' }}
-        include: parts/prove-members
-        with: {hosts: "${{ members }}"}
-  - id: fetch_late
-    when: downloads_late
-    hosts: ${{ survivor_host }}
-    do: {backup.fetch: {path: "${{ steps.archive.path }}", purpose: before-force-new-cluster}}
-    timeout: 4h
-  # The backup store now has the archive, which would fill etcd's disk.
-  - {id: clear, when: archived, hosts: "${{ survivor_host }}", do: {file.discard: {path: "${{ steps.archive.path }}"}}}
-  - id: control_plane
-    when: facts.plane.hosts | length > 0
-    include: parts/await-control-plane
-    with: {hosts: "${{ facts.plane.hosts }}", members: "${{ members }}"}
-  - {id: report, do: {cluster.report: {}}}
-  - id: result
-    do: {plan.result: {text: "Recovered ${{ cluster.name }} from ${{ survivor_host }}"}}
-  - id: next_steps
-    for_each: facts.rebuild.next_steps
-    do: {plan.next_step: {text: "${{ item.text }}", command: "${{ item.command }}"}}
-
-requires:
-  # Space for the survivor's archive, on its host and in the backup store, and for the journal on each host.
-  - disk: {of: ["${{ survivor_host }}"], own: "${{ facts.rebuild.copy_size if archived else 1048576 }}", library: "${{ facts.rebuild.copy_size }}"}
-  - disk: {of: "${{ facts.rebuild.stopped }}", own: 1048576}
-  - newest:
-      is: ${{ survivor_host }}
-      among: ${{ inventory.hosts }}
-      dead: ${{ run.dead }}
-      members: ${{ facts.dead.members }}
-      seen: ${{ facts.rebuild.latest }}
-      named: ${{ survivor is not none }}
-      discarded: ${{ facts.rebuild.discarded }}
-  - service: {on: "${{ survivor_host }}", exists: true, may_override: force-new-cluster}
-  - recovered_version: {on: ["${{ survivor_host }}"]}
-  - clock: {of: ["${{ survivor_host }}"], within: 60s}
-  - certificates: {of: "${{ members }}"}
-  - quota: {of: ["${{ survivor_host }}"], above: "${{ 0 if defragment else facts.rebuild.size }}"}
 facts:
+  dead: {do: {recovery.dead: {}}}
   data: {hosts: "${{ inventory.alive }}", do: {etcd.survey: {}}}
-  dead: {do: {recovery.dead: {copies_on: "${{ inventory.alive }}", known: "${{ cluster.known }}"}}}
   etcd: {hosts: "${{ inventory.alive }}", unreachable: skip, do: {service.inspect: {}}}
+  # Refuses a host whose etcd runs outside its unit, where it could not be fenced.
   units: {hosts: "${{ inventory.alive | rejectattr('name', 'in', without) | list }}", unreachable: skip, do: {service.inspect: {by_unit: true}}}
-  plane: {do: {control_plane.inspect: {among: "${{ inventory.alive }}"}}}
+  plane: {do: {control_plane.inspect: {}}}
   rebuild:
     do:
       recovery.from_survivor:
@@ -162,19 +43,125 @@ facts:
         then: ${{ then }}
         moves_old_data: ${{ old_data_to != '' }}
         leases: ${{ leases }}
-        known: ${{ cluster.known }}
+briefing: facts.rebuild
 let:
-  survivor_host: ${{ facts.rebuild.survivor }}
+  source: ${{ facts.rebuild.survivor }}
   joiners: ${{ facts.rebuild.joiners }}
-  members: ${{ [survivor_host] + joiners }}
-  initial_cluster: ${{ (cluster.named_peers + [host.as_member]) | sort | join(',') }}
-  # Downloading a large archive between two joins would delay the third member.
-  downloads_early: ${{ archived and joiners | length > 1 and facts.rebuild.size < 134217728 }}
-  downloads_late: ${{ archived and not downloads_early }}
-  archived: ${{ facts.rebuild.has_room and facts.rebuild.stopped | length > 0 }}
   stopped: ${{ facts.rebuild.stopped | sort | join(', ') }}
-  files: ${{ 'data directory' if archived else 'database' }}
-  saved: ${{ 'its ' ~ files if stopped == survivor_host else 'the ' ~ files ~ ' of ' ~ survivor_host }}
-  own_command: etcdops recover --force-new-cluster ${{ survivor_host | quote }}${{ ' --hosts ' ~ onto | names | join(',') | quote if onto else '' }}
-  dead_flags: ${{ ([''] + run.dead | map('quote') | list) | join(' --dead ') }}
-  without_flags: ${{ ([''] + without | map('quote') | list) | join(' --without ') }}
+requires:
+  # Space for the survivor's archive, on its host and in the backup store, and for the journal on each host.
+  - disk: {of: ["${{ source }}"], own: "${{ facts.rebuild.own_space }}", library: "${{ facts.rebuild.copy_size }}"}
+  - disk: {of: "${{ facts.rebuild.stopped }}", own: 1MiB}
+  - newest:
+      is: ${{ source }}
+      dead: ${{ run.dead }}
+      members: ${{ facts.dead.members }}
+      seen: ${{ facts.rebuild.latest }}
+      named: ${{ survivor is not none }}
+      discarded: ${{ facts.rebuild.discarded }}
+  - service: {on: "${{ source }}", exists: true, may_override: force-new-cluster}
+  - recovered_version: {on: ["${{ source }}"]}
+  - clock: {of: ["${{ source }}"], within: 60s}
+  - certificates: {of: "${{ facts.rebuild.members }}"}
+  - quota: {of: ["${{ source }}"], above: "${{ 0 if defragment else facts.rebuild.size }}"}
+steps:
+  # Pause configuration management, which would start etcd again.
+  - id: frozen
+    hosts: ${{ facts.rebuild.stopped }}
+    hold: {config.freeze: {at_most: 12h}}
+    steps:
+      # Keep clients and Kubernetes stopped until the survivor serves.
+      - id: clients
+        hold: {clients.stop: {}}
+        also: {hosts: "${{ facts.plane.hosts }}", hold: {control_plane.stop: {}}}
+        steps:
+          - id: old
+            phase:
+              title: Stop ${{ stopped }} and save a copy of ${{ facts.rebuild.saved }}
+              running: Stopping ${{ stopped }} and saving ${{ facts.rebuild.saved }}
+              done: Stopped ${{ stopped }} and saved ${{ facts.rebuild.saved }}
+            include: parts/stop-and-fence
+            with: {hosts: "${{ facts.rebuild.stopped }}"}
+          # Archive the survivor's data directory on its host.
+          - {id: archive, when: facts.rebuild.archives, hosts: "${{ source }}", do: {backup.copy: {}}, timeout: 1h}
+          # Without the disk space for an archive, download its database.
+          - id: database
+            when: not facts.rebuild.archives
+            hosts: ${{ source }}
+            do:
+              backup.fetch:
+                path: ${{ facts.data.data_dir }}/member/snap/db
+                database_of: ${{ facts.data.cluster_id }}
+                purpose: before-force-new-cluster
+            timeout: 4h
+
+          - id: alone
+            phase:
+              title: Start ${{ source }} as a single-member cluster
+              running: Starting ${{ source }} as a single-member cluster
+              done: Started ${{ source }} as a single-member cluster
+            include: parts/force-new-cluster
+            with:
+              survivor: ${{ source }}
+              rebuild: ${{ facts.rebuild }}
+              named: ${{ survivor is not none }}
+              defragment: ${{ defragment }}
+
+      - id: grow
+        phase:
+          title: Add ${{ joiners | join(', ') }} to the cluster
+          running: Adding ${{ joiners | join(', ') }} to the cluster
+          done: Added ${{ joiners | join(', ') }} to the cluster
+        for_each: joiners
+        as: joiner
+        if_stuck: "or plan again from the present state: etcdops recover"
+        steps:
+          # Add a new member on the host.
+          - id: join
+            include: join-member
+            with:
+              host: ${{ joiner }}
+              like: ${{ source }}
+              recovering: true
+              dialled: true
+              size: ${{ facts.rebuild.size }}
+              compacted: ${{ defragment }}
+              old_data_to: ${{ old_data_to }}
+              command: ${{ command or facts.rebuild.command }}
+          # Prepare the next host meanwhile. etcd accepts its member only after this one has been connected for 5 s.
+          - id: next
+            hosts: ${{ facts.rebuild.next[joiner] }}
+            steps:
+              # Move its old data aside, unless the join sends that to another host.
+              - {id: next_aside, when: "':' not in old_data_to", do: {file.move_aside: {path: "${{ facts.etcd.data_dir }}"}}}
+              # Write its settings.
+              - id: next_ready
+                do: {etcd.configure: {initial_cluster: "${{ (cluster.named_peers + [host.as_member]) | sort | join(',') }}", state: existing}}
+          # Download a small archive during the same wait, now that two hosts have the data.
+          - id: fetch
+            when: joiner == facts.rebuild.downloads_after
+            hosts: ${{ source }}
+            do: &download {backup.fetch: {path: "${{ steps.archive.path }}", purpose: before-force-new-cluster}}
+            timeout: 4h
+      # Defragment again. A new member may replay the whole WAL, which fills its database.
+      - {id: reclaim_again, when: defragment and joiners | length > 0, include: parts/reclaim-space}
+
+      - id: members
+        phase:
+          title: Verify reads and writes${{ ', and store the copy as a backup' if facts.rebuild.downloads_late else '' }}
+          running: Verifying reads and writes${{ ', and storing the copy' if facts.rebuild.downloads_late else '' }}
+          done: Verified reads and writes${{ ', and stored the copy as a backup' if facts.rebuild.downloads_late else '' }}
+        include: parts/prove-members
+        with: {hosts: "${{ facts.rebuild.members }}"}
+
+  # Download the archive, unless that was done between two joins.
+  - {id: fetch_late, when: facts.rebuild.downloads_late, hosts: "${{ source }}", do: *download, timeout: 4h}
+  # Delete the archive from the host, where it would fill etcd's disk.
+  - {id: clear, when: facts.rebuild.archives, hosts: "${{ source }}", do: {file.discard: {path: "${{ steps.archive.path }}"}}}
+  # Wait for the Kubernetes API servers that were stopped.
+  - id: control_plane
+    when: facts.plane.hosts | length > 0
+    include: parts/await-control-plane
+    with: {hosts: "${{ facts.plane.hosts }}", members: "${{ facts.rebuild.members }}"}
+  # Report the state of the rebuilt cluster.
+  - {id: report, do: {cluster.report: {}}}

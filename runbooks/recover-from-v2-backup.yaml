@@ -15,22 +15,13 @@ parameters:
     help: "The leases to revoke before clients connect: locks (recognized leader keys and locks, if writes may be lost), all or none."
 facts:
   etcd: {hosts: "${{ inventory.alive }}", do: {service.inspect: {by_unit: true}}}
-  plane: {do: {control_plane.inspect: {among: "${{ inventory.alive }}"}}}
-  restore:
-    do:
-      recovery.from_v2_backup:
-        backup: "${{ backup }}"
-        host: "${{ host }}"
-        otherwise: "${{ inventory.member_hosts }}"
-        leases: "${{ leases }}"
-        known: "${{ cluster.known }}"
+  plane: {do: {control_plane.inspect: {}}}
+  restore: {do: {recovery.from_v2_backup: {backup: "${{ backup }}", host: "${{ host }}", leases: "${{ leases }}"}}}
+briefing: facts.restore
 let:
   chosen: ${{ host.name }}
   stopped: ${{ facts.restore.stopped }}
   others: ${{ facts.restore.joiners }}
-  members: ${{ [chosen] + others }}
-  # See parts/force-new-cluster for these settings. The WAL of a backup may be behind its database.
-  snapped: "${{ {'force-new-cluster': 'true', 'heartbeat-interval': '10', 'election-timeout': '100', 'snapshot-count': '1'} }}"
 requires:
   - backup: {is: "${{ backup }}", verified: true, v2_backup: true}
   - parts/replaceable: {backup: "${{ backup }}"}
@@ -38,12 +29,10 @@ requires:
   # Space for the unpacked data, its initial growth, and the upload.
   - disk: {of: ["${{ chosen }}"], found: "${{ facts.etcd.all }}", free: "${{ backup.size * 2 }}", own: "${{ backup.size }}"}
   # Space for the journal on each host that is stopped.
-  - disk: {of: "${{ stopped }}", own: 1048576}
+  - disk: {of: "${{ stopped }}", own: 1MiB}
   - clock: {of: "${{ stopped }}", within: 60s}
-  - certificates: {of: "${{ members }}"}
+  - certificates: {of: "${{ facts.restore.members }}"}
 steps:
-  - {id: impact, do: {plan.impact: {data_loss: "${{ facts.restore.data_loss }}"}}}
-  - {id: warnings, do: {plan.warn: {text: "${{ facts.restore.warnings }}"}}}
   - id: prepared
     phase:
       title: Unpack the backup on ${{ chosen }}
@@ -51,7 +40,9 @@ steps:
       done: Unpacked the backup on ${{ chosen }}
     hosts: ${{ chosen }}
     steps:
+      # Upload the backup.
       - {id: upload, do: {file.put: {backup: "${{ backup }}", mode: "600"}}, timeout: 4h}
+      # Unpack it next to the old data directory.
       - id: unpack
         do:
           etcd.restore:
@@ -63,12 +54,14 @@ steps:
             wal_into: ${{ facts.etcd.restore_wal_into }}
             initial_cluster: ${{ facts.etcd.as_member }}
         timeout: 1h
-      # It contains all of etcd's data, and would fill etcd's disk.
+      # Delete the upload. It contains all of etcd's data, and would fill etcd's disk.
       - {id: clear, do: {file.discard: {path: "${{ steps.upload.path }}"}}}
+  # Pause configuration management, which would start etcd again.
   - id: frozen
     hosts: ${{ stopped }}
     hold: {config.freeze: {at_most: 12h}}
     steps:
+      # Keep clients and Kubernetes stopped until the first member serves.
       - id: clients
         hold: {clients.stop: {}}
         also: {hosts: "${{ facts.plane.hosts }}", hold: {control_plane.stop: {}}}
@@ -80,13 +73,10 @@ steps:
               done: Stopped and fenced etcd on ${{ stopped | sort | join(', ') }}
             include: parts/stop-and-fence
             with: {hosts: "${{ stopped }}"}
+          # Read Patroni's last state from the stopped members, before their data is moved.
           - id: final
             when: facts.restore.revoke is not none
-            do:
-              recovery.refresh_patroni:
-                revoke: ${{ facts.restore.revoke }}
-                among: ${{ facts.restore.stopped }}
-                known: ${{ cluster.known }}
+            do: {recovery.refresh_patroni: {revoke: "${{ facts.restore.revoke }}", among: "${{ stopped }}"}}
           - id: alone
             phase:
               title: Start ${{ chosen }} as a single-member cluster (force-new-cluster)
@@ -94,15 +84,19 @@ steps:
               done: Started ${{ chosen }} as a single-member cluster (force-new-cluster)
             hosts: ${{ chosen }}
             steps:
+              # Put the unpacked data in place.
               - id: new
                 include: parts/use-restored-data
                 with: {hosts: ["${{ chosen }}"], initial_cluster: "${{ facts.etcd.as_member }}"}
+              # Revoke stale locks and leader keys before any client can read them.
               - id: revoke
                 when: facts.restore.revoke is not none
                 do: {etcd.revoke_leases: {revoke: "${{ steps.final.revoke }}", backup: "${{ backup }}", alone: true}}
+              # Set force-new-cluster for one start.
               - id: forced
-                hold: {service.override: {name: force-new-cluster, settings: "${{ snapped }}"}}
+                hold: {service.override: {name: force-new-cluster, settings: "${{ facts.restore.forced_settings }}"}}
                 steps:
+                  # Start etcd as the only member.
                   - id: start
                     do:
                       etcd.force_new_cluster:
@@ -112,17 +106,22 @@ steps:
                         peer_url: http://localhost:2380
                         client_url: ${{ host.client_url }}
                         version: ${{ facts.etcd.version }}
-                        settings: ${{ snapped }}
+                        settings: ${{ facts.restore.forced_settings }}
                     expect: [{cluster: {quorum: true}}, {members: {count: 1, voters: 1}}]
                     within: 5m
+              # Restart etcd with its normal settings.
               - {id: unforced, include: parts/restart-unforced, with: {host: "${{ chosen }}"}}
+              # Wait until the member is healthy.
               - {id: back, do: {wait: {}}, expect: [{cluster: {healthy: true}}], within: 5m}
+              # Give the member the peer URL of its host.
               - id: peer_url
                 when: host.peer_url is not none
                 do: {member.update: {member: "${{ facts.restore.member }}", peer_url: "${{ host.peer_url }}"}}
                 expect: [{cluster: {healthy: true}}]
                 within: 1m
+              # Disarm a restored NOSPACE alarm, which blocks writes.
               - {id: disarm, when: "'NOSPACE' in backup.alarms", do: {etcd.alarm_disarm: {alarm: nospace}}}
+              # Verify a read and a write.
               - {id: prove, do: {etcd.prove: {}}, within: 1m}
       - id: grow
         phase:
@@ -135,20 +134,18 @@ steps:
           to continue without ${{ joiner }}: etcdops runs abandon ${{ run.id }}, then etcdops remove-member
           ${{ joiner }}, then etcdops add-member for each host that has not joined yet (${{ others | reject('eq', joiner) | join(', ') or 'none' }})
         steps:
+          # Add a new member on the host.
           - id: join
             include: join-member
             with: {host: "${{ joiner }}", like: "${{ chosen }}", recovering: true, dialled: true, size: "${{ backup.size }}"}
       - id: members
         phase: {title: Verify reads and writes, running: Verifying reads and writes, done: Verified reads and writes}
         include: parts/prove-members
-        with: {hosts: "${{ members }}"}
+        with: {hosts: "${{ facts.restore.members }}"}
+  # Wait for the Kubernetes API servers that were stopped.
   - id: api_servers
     when: facts.plane.hosts | length > 0
     include: parts/await-control-plane
-    with: {hosts: "${{ facts.plane.hosts }}", members: "${{ members }}"}
+    with: {hosts: "${{ facts.plane.hosts }}", members: "${{ facts.restore.members }}"}
+  # Report the state of the restored cluster.
   - {id: report, do: {cluster.report: {}}}
-  - id: result
-    do: {plan.result: {text: "Restored ${{ cluster.name }} with its v2 data"}}
-  - id: next_steps
-    for_each: facts.restore.next_steps
-    do: {plan.next_step: {text: "${{ item.text }}", command: "${{ item.command }}"}}

@@ -35,28 +35,30 @@ parameters:
   old_data_to: {type: text, default: "''", help: "Where a host's old data goes before it joins: backups or HOST:PATH (default: it stays)."}
 facts:
   newest: {hosts: "${{ [source] if quorum == 'start' else [] }}", do: {etcd.survey: {}}}
-  dead:
+  dead: {do: {recovery.dead: {copies_on: "${{ [source] if source else [] }}", backup: "${{ backup }}"}}}
+  full:
     do:
-      recovery.dead:
-        copies_on: ${{ [source] if source else [] }}
-        backup: ${{ backup.name if backup else none }}
-        known: ${{ cluster.known }}
-  plane: {do: {control_plane.inspect: {among: "${{ inventory.alive if departed else [] }}", departed: "${{ departed }}"}}}
+      recovery.full:
+        voters: ${{ voters }}
+        remove: ${{ remove }}
+        promote: ${{ promote }}
+        join: ${{ join }}
+        replace: ${{ replace }}
+        without: ${{ without }}
+        departed: ${{ departed }}
+        spares: ${{ spares }}
+        old_data_to: ${{ old_data_to }}
+        warnings: ${{ warnings }}
+        advice: ${{ advice }}
+        advice_command: ${{ advice_command }}
+briefing: facts.full
 let:
-  dead_flags: ${{ ([''] + run.dead | map('quote') | list) | join(' --dead ') }}
-  without_flags: ${{ ([''] + without | map('quote') | list) | join(' --without ') }}
-  command: etcdops recover --full${{ dead_flags }}${{ without_flags }}
-  remaining: ${{ voters | reject('in', join | names) | list }}
-  keeper: ${{ old_data_to | split(':') | first if ':' in old_data_to else none }}
-  sent_away: ${{ (join + replace) | names if keeper else [] }}
   was_down: ${{ quorum == 'start' }}
-  overruled: ${{ overrule | names | join(', ') }}
-  served: ${{ cluster.known_members | map(attribute='client_urls') | map('join', ' ') | join(' ') | split | list }}
 requires:
-  - dead: {hosts: "${{ run.dead }}", asked_from: "${{ inventory.alive }}", members: "${{ facts.dead.members }}"}
-  - recovered_version: {on: "${{ remaining if was_down and remove else [] }}"}
+  - dead: {members: "${{ facts.dead.members }}"}
+  - recovered_version: {on: "${{ facts.full.remaining if was_down and remove else [] }}"}
 steps:
-  - {id: warnings, do: {plan.warn: {text: "${{ warnings }}"}}}
+  # Remove force-new-cluster where an interrupted recovery has left it.
   - {id: unforce, when: unforce | length > 0, include: parts/drop-force, with: {hosts: "${{ unforce }}", restart: "${{ quorum == 'kept' }}"}}
   - id: returned
     phase:
@@ -65,10 +67,13 @@ steps:
       done: Saved the old data of ${{ save | names | join(', ') }}
     for_each: save
     steps:
+      # Save the writes that only this host may have.
       - {id: own_writes, include: parts/save-own-writes, with: {host: "${{ item }}", assume: true}}
+  # Save the data that could not be compared, before the leader overwrites it.
   - id: uncompared
     for_each: overwritten
     steps:
+      # Back up the data directory of the host.
       - {id: save_first, include: parts/save-own-writes, with: {host: "${{ item }}", assume: true, rejoins: true}}
   - id: revive
     when: quorum == 'kept' and start | length > 0
@@ -77,26 +82,17 @@ steps:
       running: Starting etcd on ${{ start | names | join(', ') }}
       done: Started etcd on ${{ start | names | join(', ') }}
     steps:
+      # Stop the members that hang.
       - {id: hung, when: restart | length > 0, hosts: "${{ restart }}", do: {service.stop: {}}, within: 2m}
+      # Start the members with their own data.
       - {id: start, include: start, with: {hosts: "${{ start }}"}}
+
+  # Regain quorum by starting the members whose data is intact.
   - id: regain
     when: was_down
-    steps:
-      - id: lost
-        when: overrule | length > 0
-        phase:
-          title: Stop and fence etcd on ${{ overruled }}
-          running: Stopping etcd on ${{ overruled }}
-          done: Stopped and fenced etcd on ${{ overruled }}
-        include: parts/stop-and-fence
-        with: {hosts: "${{ overrule }}"}
-      - id: listed
-        do:
-          members.expect:
-            members: ${{ facts.newest.members }}
-            cluster: ${{ facts.newest.cluster_id }}
-            version: ${{ facts.newest.version }}
-      - {id: intact, include: recover-start, with: {hosts: "${{ start }}", restart: "${{ restart | names }}"}}
+    include: parts/regain-quorum
+    with: {source: "${{ source }}", start: "${{ start }}", restart: "${{ restart }}", overrule: "${{ overrule }}"}
+  # Or rebuild the cluster from the survivor (force-new-cluster).
   - id: rebuild
     when: quorum == 'survivor'
     include: recover-from-survivor
@@ -107,10 +103,11 @@ steps:
       without: ${{ without }}
       defragment: ${{ defragment }}
       raise: ${{ raise != false }}
-      command: ${{ command }}
+      command: ${{ facts.full.command }}
       leases: ${{ leases }}
       old_data_to: ${{ old_data_to }}
       followed: true
+  # Or restore the cluster from a backup.
   - id: restore
     when: quorum == 'backup'
     include: recover-from-backup
@@ -124,36 +121,29 @@ steps:
       raise: ${{ raise }}
       leases: ${{ leases }}
       old_data_to_backups: ${{ old_data_to == 'backups' }}
-      old_data_on: ${{ keeper }}
-      old_data_path: ${{ old_data_to | replace(keeper ~ ':/', '/') if keeper else none }}
+      old_data_on: ${{ facts.full.old_data_on }}
+      old_data_path: ${{ facts.full.old_data_path }}
       followed: true
+
   - id: clear
     when: remove | length > 0
     phase:
       title: Back up the cluster and remove ${{ remove | join(', ') }}
       running: Removing ${{ remove | join(', ') }}
       done: Backed up the cluster and removed ${{ remove | join(', ') }}
-    steps:
-      - {id: backup, include: backup, with: {copies: false, prune: false, purpose: before-recovery}}
-      - id: each
-        for_each: remove
-        steps:
-          - id: out
-            include: remove-member
-            with:
-              member: ${{ item }}
-              take_backup: false
-              tell: false
-              recovering: ${{ was_down }}
-              abandon: ${{ item in without }}
-              keep_data: ${{ item in sent_away }}
+    include: parts/clear-lost-members
+    with: {members: "${{ remove }}", recovering: "${{ was_down }}", without: "${{ without }}", sent_away: "${{ facts.full.sent_away }}"}
+  # Shrink a database that has reached its quota. A rebuild or a restore does that itself.
   - id: reclaim
     when: defragment and quorum in ['kept', 'start']
     include: parts/reclaim-space
     with: {take_backup: "${{ remove | length == 0 }}"}
+
+  # Promote the learners, one at a time.
   - id: promote
     for_each: promote
     steps:
+      # Make the learner a voter.
       - {id: vote, include: promote-member, with: {member: "${{ item }}", take_backup: false, tell: false}}
   - id: grow
     phase:
@@ -162,11 +152,12 @@ steps:
       done: Added ${{ join | names | join(', ') }} to the cluster
     for_each: join
     steps:
-      # A former member that starts between the move of its data and its new configuration would bootstrap a cluster.
+      # Fence a former member, which would bootstrap a cluster if it started without its data.
       - id: fence
-        when: item.name not in remove and item.name not in spares | names
+        when: item.name in facts.full.fenced_first
         hosts: ${{ item }}
         do: {service.stop: {fence: true}}
+      # Add a new member on the host.
       - id: join
         include: join-member
         with:
@@ -177,12 +168,14 @@ steps:
           dialled: true
           several: true
           compacted: ${{ defragment }}
-          voters: ${{ remaining }}
+          voters: ${{ facts.full.remaining }}
           old_data_to: ${{ old_data_to }}
-          command: ${{ command }}
+          command: ${{ facts.full.command }}
+  # Remove the members that had to serve until the new ones joined.
   - id: retire
     for_each: retire
     steps:
+      # Remove the member, and abandon its host.
       - {id: depart, include: remove-member, with: {member: "${{ item.name }}", tell: false, abandon: true}}
   - id: replace
     phase:
@@ -191,15 +184,20 @@ steps:
       done: Replaced ${{ item.name }}
     for_each: replace
     steps:
+      # Back up the cluster.
       - {id: save, include: backup, with: {copies: false, prune: false, purpose: "before-replace-${{ item.name }}"}}
+      # Remove the old member.
       - id: leave
         include: remove-member
-        with: {member: "${{ item.name }}", take_backup: false, tell: false, keep_data: "${{ item.name in sent_away }}"}
+        with: {member: "${{ item.name }}", take_backup: false, tell: false, keep_data: "${{ item.name in facts.full.sent_away }}"}
+      # Add a new member on the same host.
       - id: rejoin
         include: join-member
-        with: {host: "${{ item }}", dialled: true, several: true, old_data_to: "${{ old_data_to }}", command: "${{ command }}"}
-  # A new member may replay the whole log, which fills its database again.
+        with: {host: "${{ item }}", dialled: true, several: true, old_data_to: "${{ old_data_to }}", command: "${{ facts.full.command }}"}
+  # Defragment again. A new member may replay the whole WAL, which fills its database.
   - {id: reclaim_again, when: defragment and (join + replace) | length > 0, include: parts/reclaim-space}
+
+  # Resume the clients and agents that an earlier recovery has paused.
   - id: release
     include: parts/release-holds
     with: {thaw: "${{ thaw }}", control_planes: "${{ control_planes }}", start_clients: "${{ start_clients and quorum in ['kept', 'start'] }}"}
@@ -207,17 +205,5 @@ steps:
     phase: {title: Take a backup, running: Taking a backup, done: Took a backup}
     include: backup
     with: {copies: false, prune: false, purpose: after-recovery}
-  - {id: tell, do: {members.tell: {client_urls: "${{ served }}", peer_urls: "${{ cluster.known_peer_urls }}"}}}
-  - {id: result, do: {plan.result: {text: "Recovered ${{ cluster.name }}"}}}
-  - id: nodes
-    for_each: facts.plane.next_steps
-    do: {plan.next_step: {text: "${{ item.text }}", command: "${{ item.command }}"}}
-  - id: missing
-    when: facts.plane.next_steps | length == 0
-    do: {plan.next_step: {text: "${{ advice }}", command: "${{ advice_command }}"}}
-  - id: clients
-    when: departed | length > 0 or spares | length > 0 or promote | length > 0
-    do:
-      plan.next_step:
-        text: "Update the list of members in clients, load balancers and configuration management"
-        command: etcdops members
+  # Show what to update in clients and load balancers.
+  - {id: tell, do: {members.tell: {client_urls: "${{ facts.full.client_urls }}", peer_urls: "${{ cluster.known_peer_urls }}"}}}

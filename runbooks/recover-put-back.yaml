@@ -24,36 +24,21 @@ parameters:
   start_clients: {type: bool, default: false, help: An earlier recovery has left the clients stopped.}
 facts:
   copies: {hosts: "${{ inventory.alive }}", do: {etcd.survey: {old_data_of: "${{ of_cluster }}"}}}
-  plane: {do: {control_plane.inspect: {among: "${{ inventory.alive }}"}}}
-  old:
-    do:
-      recovery.put_back:
-        on: ${{ hosts }}
-        among: ${{ inventory.alive }}
-        of_cluster: ${{ of_cluster }}
-        raise: ${{ raise }}
-        leases: ${{ leases }}
-        known: ${{ cluster.known }}
+  plane: {do: {control_plane.inspect: {}}}
+  old: {do: {recovery.put_back: {on: "${{ hosts }}", of_cluster: "${{ of_cluster }}", raise: "${{ raise }}", leases: "${{ leases }}"}}}
+briefing: facts.old
 let:
-  named: ${{ hosts | names }}
-  found: ${{ facts.copies.all | selectattr('beside') | selectattr('host', 'in', named) | list }}
-  back: ${{ found | map(attribute='host') | list }}
-  replaced: ${{ found | rejectattr('empty') | map(attribute='host') | list }}
-  swapped: ${{ back | reject('in', facts.old.joiners) | list }}
-  with_log: ${{ found | selectattr('beside_log') | map(attribute='host') | select('in', swapped) | list }}
-  same_cluster: ${{ facts.copies.all | selectattr('cluster_id', 'eq', facts.old.cluster_id) | list }}
-  usable: ${{ same_cluster | selectattr('intact') | selectattr('voter') | rejectattr('blank') | map(attribute='host') | list }}
-  ready: ${{ usable | reject('in', back) | list }}
+  back: ${{ facts.old.stopped }}
 requires:
   - old_copies:
       on: ${{ back }}
       among: ${{ inventory.alive }}
       of_cluster: ${{ of_cluster }}
       last_cluster: ${{ cluster.known_id }}
-  - disk: {of: "${{ back }}", own: 1048576}
+  # Space for the journal on each host that is stopped.
+  - disk: {of: "${{ back }}", own: 1MiB}
 steps:
-  - {id: impact, do: {plan.impact: {data_loss: "${{ facts.old.data_loss }}"}}}
-  - {id: warnings, do: {plan.warn: {text: "${{ facts.old.warnings }}"}}}
+  # Pause configuration management, which would start etcd again, and stop Kubernetes.
   - id: frozen
     hosts: ${{ back }}
     hold: {config.freeze: {at_most: 4h}}
@@ -73,17 +58,21 @@ steps:
           title: Move the old data directories back into place
           running: Moving the old data directories back into place
           done: Moved the old data directories back into place
-        hosts: ${{ swapped }}
+        hosts: ${{ facts.old.swapped }}
         do: {file.swap: {path: "${{ facts.copies.beside_place }}", new: "${{ facts.copies.beside }}"}}
+      # Move a separate WAL back too.
       - id: log
-        when: with_log | length > 0
-        hosts: "${{ with_log }}"
+        when: facts.old.swapped_wals | length > 0
+        hosts: "${{ facts.old.swapped_wals }}"
         do: {file.swap: {path: "${{ facts.copies.wal_dir }}", new: "${{ facts.copies.beside_log }}"}}
+      # Revoke stale locks and leader keys on the host with the newest WAL.
       - id: revoked
         when: facts.old.revoke is not none
         hosts: ${{ facts.old.first[:1] }}
         steps:
+          # Stop and fence that host if its data was already in place.
           - {id: stop_newest, when: host.name not in back, allow: [quorum_loss], do: {service.stop: {fence: true}}, within: 2m}
+          # Append the revocations to its WAL.
           - id: revoke
             do: {etcd.revoke_leases: {revoke: "${{ facts.old.revoke }}", alone: "${{ facts.old.raise_to > 0 }}", term: "${{ facts.old.term }}"}}
       # Without the first of these hosts, the others could elect a leader that does not have the revocations.
@@ -91,18 +80,21 @@ steps:
         when: facts.old.revoke is not none and facts.old.raise_to == 0
         phase: {title: Start a quorum and revoke old leases, running: Starting a quorum, done: Started a quorum and revoked old leases}
         steps:
+          # Start just enough members for a quorum.
           - id: start_first
             hosts: ${{ facts.old.first }}
             at_once: 1
             do: {service.start: {unfence: true}}
             expect: [{service: {running: true}}]
             within: 2m
+          # Wait for a leader.
           - {id: elected, hosts: "${{ facts.old.first[:1] }}", do: {wait: {}}, expect: [{cluster: {quorum: true, leader: true}}], within: 5m}
+      # If Kubernetes data goes back in time, start one member with a raised revision, and add the others to it.
       - id: raised
         when: facts.old.raise_to > 0
         include: parts/rebuild-raised
         with:
-          host: ${{ swapped | first }}
+          host: ${{ facts.old.swapped | first }}
           joiners: ${{ facts.old.joiners }}
           member: ${{ facts.old.member_id }}
           cluster_id: ${{ facts.old.cluster_id }}
@@ -115,33 +107,21 @@ steps:
       - id: start
         when: facts.old.raise_to == 0
         phase: {title: Start etcd and wait for a leader, running: Starting etcd and waiting for a leader, done: Started etcd}
-        hosts: "${{ back + ready }}"
+        hosts: "${{ facts.old.started }}"
         at_once: 1
         do: {service.start: {unfence: true}}
         expect: [{service: {running: true}}]
         within: 2m
+      # Wait for a leader.
       - {id: verify, do: {wait: {}}, expect: [{cluster: {quorum: true, leader: true}}], within: 5m}
+  # Resume the clients and agents that an earlier recovery has paused.
   - id: release
     include: parts/release-holds
     with: {thaw: "${{ thaw }}", control_planes: "${{ control_planes }}", start_clients: "${{ start_clients }}"}
+  # Wait for the Kubernetes API servers that were stopped.
   - id: control_plane
     when: facts.plane.hosts | length > 0
     include: parts/await-control-plane
-    with: {hosts: "${{ facts.plane.hosts }}", members: "${{ back + ready + facts.old.joiners }}"}
+    with: {hosts: "${{ facts.plane.hosts }}", members: "${{ facts.old.started + facts.old.joiners }}"}
+  # Report the state of the cluster.
   - {id: report, do: {cluster.report: {}}}
-  - {id: result, do: {plan.result: {text: "Put the old data back on ${{ back | join(', ') }}"}}}
-  - id: next_steps
-    for_each: facts.old.next_steps
-    do: {plan.next_step: {text: "${{ item.text }}", command: "${{ item.command }}"}}
-  - {id: take_backup, do: {plan.next_step: {text: Take a backup, command: etcdops backup}}}
-  - id: only_copy
-    when: replaced | length > 0 and facts.old.data_loss != ''
-    do:
-      plan.next_step:
-        text: Keep the replaced data (*.etcdops-${{ run.id }}.old). It may have the only copy of the lost writes.
-  - id: replaced
-    when: replaced | length > 0 and facts.old.data_loss == ''
-    do:
-      plan.next_step:
-        text: Later, delete the replaced data on ${{ replaced | join(', ') }} (*.etcdops-${{ run.id }}.old)
-        command: etcdops clean

@@ -14,7 +14,7 @@ parameters:
   control_planes: {type: host, many: true, default: "${{ [] }}", help: The hosts whose control plane an earlier recovery has left stopped.}
   start_clients: {type: bool, default: false, help: An earlier recovery has left the clients stopped.}
 facts:
-  dead: {do: {recovery.dead: {copies_on: "${{ hosts }}", known: "${{ cluster.known }}"}}}
+  dead: {do: {recovery.dead: {copies_on: "${{ hosts }}"}}}
   hosts: {do: {recovery.start: {among: "${{ hosts }}", known: "${{ cluster.known }}"}}}
   plane: {do: {control_plane.inspect: {among: "${{ [] if cluster.has_quorum else hosts }}"}}}
 let:
@@ -22,15 +22,19 @@ let:
   named: ${{ ((facts.hosts.stopped + facts.hosts.uncompared + hung) or facts.hosts.started) | unique | sort | join(', ') }}
 requires:
   - startable: {hosts: "${{ facts.hosts.current }}", seen: "${{ facts.hosts.seen }}", of_cluster: "${{ cluster.known_id }}"}
-  - dead: {hosts: "${{ run.dead }}", asked_from: "${{ hosts }}", quorum: "${{ facts.dead.quorum }}", members: "${{ facts.dead.members }}"}
+  - dead: {asked_from: "${{ hosts }}", quorum: "${{ facts.dead.quorum }}", members: "${{ facts.dead.members }}"}
 steps:
+  # Declare the loss. It leaves out the hosts whose data is saved below.
   - {id: impact, do: {plan.impact: {data_loss: "${{ facts.hosts.other_data_loss }}"}}}
+  # Warn of each member that is restarted.
   - id: hangs
     for_each: hung
     do: {plan.warn: {text: "etcd on ${{ item }} does not respond, and is restarted."}}
+  # Save the data that could not be compared, before the leader overwrites it.
   - id: save
     for_each: facts.hosts.uncompared
     steps:
+      # Back up the data directory of the host.
       - {id: own_writes, include: parts/save-own-writes, with: {host: "${{ item }}", assume: true, rejoins: true}}
   - id: hung
     phase: &start
@@ -58,11 +62,14 @@ steps:
     within: 10m
     if_stuck: >-
       if a majority runs but elects no leader, check the peer ports and the disks: etcdops logs
+  # Resume the clients and agents that an earlier recovery has paused.
   - id: release
     include: parts/release-holds
     with: {thaw: "${{ thaw }}", control_planes: "${{ control_planes }}", start_clients: "${{ start_clients }}"}
+  # Wait for the Kubernetes API servers that were stopped.
   - id: control_plane
     when: facts.plane.hosts | length > 0
     include: parts/await-control-plane
     with: {hosts: "${{ facts.plane.hosts }}", members: "${{ facts.hosts.started }}"}
+  # Print the result.
   - {id: result, do: {plan.result: {text: "Restored the quorum of ${{ cluster.name }}"}}}

@@ -7,25 +7,31 @@ parameters:
   rebuild: {type: object, help: The output of `recovery.from_survivor`.}
   named: {type: bool, help: The operator chose the survivor.}
   defragment: {type: bool, help: Compact and defragment the database.}
+facts:
+  data: {hosts: "${{ survivor }}", do: {etcd.survey: {}}}
+  dead: {do: {recovery.dead: {}}}
+  joiner: {hosts: "${{ rebuild.joiners[:1] }}", unreachable: skip, do: {service.inspect: {}}}
 steps:
+  # Warn of data that no majority can verify.
   - id: suspect
     when: "'CORRUPT' in facts.data.alarms"
     do: {plan.warn: {text: "The data on ${{ survivor.name }} is suspect. It has a CORRUPT alarm, and no majority is left to verify it."}}
+  # Raise the revision in the database, so that Kubernetes reloads its caches.
   - id: raise
     hosts: ${{ survivor }}
     when: rebuild.raise_to > 0 and not rebuild.has_unapplied
     do: {etcd.raise_revision: {data_dir: "${{ facts.data.data_dir }}", to: "${{ rebuild.raise_to }}"}}
+  # Set force-new-cluster for one start.
   - id: forced
     hosts: ${{ survivor }}
-    hold: {service.override: {name: force-new-cluster, settings: "${{ settings }}"}}
+    hold: {service.override: {name: force-new-cluster, settings: "${{ rebuild.forced_settings }}"}}
     steps:
-      # The revocation already removes the other members, so it needs the same guard as the start.
+      # Revoke stale locks and leader keys. This already removes the other members, so it needs the same guard as the start.
       - id: revoke
         when: rebuild.revoke is not none
-        guard:
+        guard: &newest
           - newest:
               is: ${{ survivor }}
-              among: ${{ inventory.hosts }}
               dead: ${{ run.dead }}
               members: ${{ facts.dead.members }}
               empty: ${{ rebuild.empty }}
@@ -34,18 +40,9 @@ steps:
               discarded: ${{ rebuild.discarded }}
               forced: true
         do: {etcd.revoke_leases: {revoke: "${{ rebuild.revoke }}", alone: true}}
+      # Start etcd, which removes all other members.
       - id: start
-        guard:
-          - newest:
-              is: ${{ survivor }}
-              among: ${{ inventory.hosts }}
-              dead: ${{ run.dead }}
-              members: ${{ facts.dead.members }}
-              empty: ${{ rebuild.empty }}
-              seen: ${{ rebuild.latest }}
-              named: ${{ named }}
-              discarded: ${{ rebuild.discarded }}
-              forced: true
+        guard: *newest
         do:
           etcd.force_new_cluster:
             member: ${{ facts.data.member_id }}
@@ -55,11 +52,13 @@ steps:
             client_url: ${{ host.client_url }}
             discards: ${{ facts.data.uncommitted }}
             past: ${{ facts.data.commit }}
-            settings: ${{ settings }}
+            settings: ${{ rebuild.forced_settings }}
             version: ${{ facts.data.version }}
         expect: [{cluster: {quorum: true}}, {members: {count: 1, voters: 1}}]
         within: 5m
+  # Restart etcd with its normal settings.
   - {id: unforced, include: parts/restart-unforced, with: {host: "${{ survivor }}"}}
+  # If the WAL had unapplied requests, raise the revision only now.
   - id: raised
     when: rebuild.raise_to > 0 and rebuild.has_unapplied
     include: parts/restart-raised
@@ -70,32 +69,26 @@ steps:
     when: rebuild.joiners | length > 0
     hosts: ${{ rebuild.joiners[:1] }}
     steps:
-      # A directory with data stays in place until the survivor is verified.
+      # Move an empty data directory aside. A directory with data stays in place until the survivor is verified.
       - {id: aside, when: host.name in rebuild.empty, do: {file.move_aside: {path: "${{ facts.joiner.data_dir }}"}}}
-      - {id: ready, do: {etcd.configure: {initial_cluster: "${{ initial_cluster }}", state: existing}}}
+      # Write its settings.
+      - id: ready
+        do: {etcd.configure: {initial_cluster: "${{ (cluster.named_peers + [host.as_member]) | sort | join(',') }}", state: existing}}
 
-  # Make the cluster writable, and verify it.
+  # Wait until the survivor is healthy.
   - {id: back, do: {wait: {}}, expect: [{cluster: {healthy: true}}], within: 5m}
+  # Shrink a database that has reached its quota.
   - {id: reclaim, when: defragment, include: parts/reclaim-space}
+  # Disarm a NOSPACE alarm, which blocks writes.
   - {id: disarm, when: "'NOSPACE' in facts.data.alarms", do: {etcd.alarm_disarm: {alarm: nospace}}}
+  # Disarm a CORRUPT alarm, because the other members are gone.
   - {id: disarm_corrupt, when: "'CORRUPT' in facts.data.alarms", do: {etcd.alarm_disarm: {alarm: corrupt}}}
+  # Replace a peer URL on localhost, which no other member could reach.
   - id: peer_url
     hosts: ${{ survivor }}
     when: "'//localhost' in facts.data.peer_url and host.peer_url is not none"
     do: {member.update: {member: "${{ facts.data.member_id }}", peer_url: "${{ host.peer_url }}"}}
     expect: [{cluster: {healthy: true}}]
     within: 1m
+  # Verify a read and a write.
   - {id: prove, hosts: "${{ survivor }}", do: {etcd.prove: {}}, within: 1m}
-facts:
-  data: {hosts: "${{ survivor }}", do: {etcd.survey: {}}}
-  dead: {do: {recovery.dead: {copies_on: "${{ inventory.alive }}", known: "${{ cluster.known }}"}}}
-  joiner: {hosts: "${{ rebuild.joiners[:1] }}", unreachable: skip, do: {service.inspect: {}}}
-let:
-  # With these timeouts, a single member elects itself in a tenth of a second instead of one or two.
-  fast_election: "${{ {'force-new-cluster': 'true', 'heartbeat-interval': '10', 'election-timeout': '100'} }}"
-  # etcd writes the commit index to the WAL only with the next entry, so the WAL of a killed member may be behind its database. A forced
-  # start truncates the WAL there, and a member that joins by replaying it silently lacks the rest (seen up to 3.5.16). A raised revision
-  # is not in the WAL either. After a raft snapshot, joining members receive the database instead, which costs each 7 s (3.5.35).
-  with_snapshot: "${{ {'force-new-cluster': 'true', 'heartbeat-interval': '10', 'election-timeout': '100', 'snapshot-count': '1'} }}"
-  settings: ${{ with_snapshot if rebuild.log_may_be_short or rebuild.raise_to > 0 else fast_election }}
-  initial_cluster: ${{ (cluster.named_peers + [host.as_member]) | sort | join(',') }}

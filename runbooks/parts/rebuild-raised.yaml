@@ -27,12 +27,15 @@ steps:
       done: Started ${{ host.name }} with a raised revision
     hosts: ${{ host }}
     steps:
+      # Raise the revision in the database, so that Kubernetes reloads its caches.
       - id: raise
         when: not has_unapplied
         do: {etcd.raise_revision: {data_dir: "${{ facts.copies.data_dir }}", to: "${{ to }}"}}
+      # Set force-new-cluster for one start.
       - id: forced
         hold: {service.override: {name: force-new-cluster, settings: "${{ forced }}"}}
         steps:
+          # Start etcd, which removes all other members.
           - id: start
             do:
               etcd.force_new_cluster:
@@ -46,12 +49,16 @@ steps:
                 version: ${{ facts.copies.version }}
             expect: [{cluster: {quorum: true}}, {members: {count: 1, voters: 1}}]
             within: 5m
+      # Restart etcd with its normal settings.
       - {id: unforced, include: parts/restart-unforced, with: {host: "${{ host }}"}}
+      # If the WAL had unapplied requests, raise the revision only now.
       - id: raised
         when: has_unapplied
         include: parts/restart-raised
         with: {host: "${{ host }}", data_dir: "${{ facts.copies.data_dir }}", to: "${{ to }}"}
+      # Wait until the member is healthy.
       - {id: back, do: {wait: {}}, expect: [{cluster: {healthy: true}}], within: 5m}
+      # Verify a read and a write.
       - {id: prove, do: {etcd.prove: {}}, within: 1m}
   - id: grow
     for_each: others
@@ -61,6 +68,7 @@ steps:
       running: Adding ${{ others | join(', ') }} back to the cluster
       done: Added ${{ others | join(', ') }} back to the cluster
     steps:
+      # Add a new member on the host.
       - id: join
         include: join-member
         with: {host: "${{ joiner }}", like: "${{ host }}", recovering: true, dialled: true, size: "${{ size }}"}

@@ -10,5 +10,7 @@ steps:
       running: Defragmenting the full database
       done: Compacted and defragmented the full database
     steps:
+      # Back up the key history, which the compaction deletes.
       - {id: history, when: take_backup, include: backup, with: {copies: false, prune: false, purpose: before-recovery}}
+      # Compact the history, defragment each member, and disarm the alarm.
       - {id: defrag, include: defrag, with: {compact: true, recovering: true}}

@@ -12,6 +12,9 @@ steps:
       running: Resuming what the earlier recovery has paused
       done: Resumed what the earlier recovery had paused
     steps:
+      # Start the Kubernetes control plane.
       - {id: planes, when: control_planes | length > 0, hosts: "${{ control_planes }}", do: {control_plane.start: {}}}
+      # Start the clients.
       - {id: clients, when: start_clients, do: {clients.start: {}}}
+      # Resume configuration management.
       - {id: agents, when: thaw | length > 0, hosts: "${{ thaw }}", do: {config.thaw: {}}}

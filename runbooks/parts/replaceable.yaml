@@ -6,7 +6,7 @@ parameters:
   backup: {type: backup, help: The backup.}
   without: {type: text, many: true, default: "${{ [] }}", help: The abandoned hosts.}
 facts:
-  dead: {do: {recovery.dead: {copies_on: "${{ inventory.alive }}", backup: "${{ backup }}", known: "${{ cluster.known }}"}}}
+  dead: {do: {recovery.dead: {backup: "${{ backup }}"}}}
 requires:
   - backup:
       is: ${{ backup }}
@@ -15,15 +15,10 @@ requires:
       of_ids: ${{ cluster.known_member_ids }}
       known: ${{ cluster.known }}
   - strangers:
-      on: ${{ inventory.alive }}
       backup: ${{ backup }}
       seen: ${{ cluster.known_members }}
       of_cluster: ${{ cluster.known_id }}
       without: ${{ without }}
       revision: ${{ cluster.revision }}
-  - dead:
-      hosts: ${{ run.dead }}
-      asked_from: ${{ inventory.alive }}
-      quorum: ${{ facts.dead.quorum }}
-      members: ${{ facts.dead.members }}
+  - dead: {quorum: "${{ facts.dead.quorum }}", members: "${{ facts.dead.members }}"}
 steps: []

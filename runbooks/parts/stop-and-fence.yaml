@@ -5,12 +5,14 @@ parameters:
   hosts: {type: host, many: true, help: The hosts.}
   last: {type: text, default: none, help: The host that is stopped after the others.}
 steps:
+  # Stop etcd, and keep it from starting again.
   - id: stop
     hosts: ${{ hosts }}
     risk: destroy
     allow: [quorum_loss]
     do: {service.stop: {fence: true, last: "${{ host.name == last }}"}}
     within: 2m
+  # Verify that etcd neither runs nor can start on any of the hosts.
   - id: fenced
     do: {wait: {}}
     expect: [{fenced: {members: "${{ hosts + run.dead }}", dead: "${{ run.dead }}"}}]

@@ -7,6 +7,7 @@ parameters:
 facts:
   etcd: {hosts: "${{ hosts }}", do: {service.inspect: {}}}
 steps:
+  # Swap the old directories for the restored ones.
   - id: swap
     hosts: ${{ hosts }}
     do:

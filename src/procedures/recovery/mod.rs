@@ -10,7 +10,7 @@
 //!   `etcd.restore`, `etcd.restore_for`, `etcd.revoke_leases`,
 //!   `etcd.send_data`, `etcd.survey`, `members.expect`, `recovery.dead`, `recovery.from_backup`,
 //!   `recovery.from_survivor`, `recovery.from_v2_backup`, `recovery.put_back`, `recovery.refresh_patroni`,
-//!   `recovery.own_writes`, `recovery.start`, `side.fence`
+//!   `recovery.full`, `recovery.own_writes`, `recovery.start`, `side.fence`
 //! - Actions for Kubernetes: `control_plane.inspect`, `control_plane.start`, `control_plane.stop`
 //! - Conditions: `content`, `dead`, `disk`, `fenced`, `newest`, `old_copies`, `old_data`, `quota`,
 //!   `recovered_version`, `restorable`, `startable`, `strangers`, `v2_data`

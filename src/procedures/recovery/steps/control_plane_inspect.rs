@@ -48,16 +48,7 @@ impl Action for ControlPlaneInspect {
     }
 
     fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
-        let mut hosts = Vec::new();
-        for host in &self.among {
-            if context.dead_hosts.contains(host) || observations.service(host).is_err() {
-                continue;
-            }
-            let Some(api_server) = ApiServer::find_on_host(context.cluster, host, observations) else { continue };
-            if self.members.is_empty() || api_server.is_served_by(&self.members) {
-                hosts.push(api_server.host);
-            }
-        }
+        let hosts = find_api_server_hosts(context, observations, &self.among, &self.members);
 
         let mut steps = Vec::new();
         if !hosts.is_empty() && !self.departed.is_empty() {
@@ -66,4 +57,24 @@ impl Action for ControlPlaneInspect {
 
         Ok(json!({ "hosts": hosts, "next_steps": steps }))
     }
+}
+
+/// The reachable hosts with an API server that uses one of `members`, or any member if that is empty.
+pub(super) fn find_api_server_hosts<'a>(
+    context: &StepContext<'_>,
+    observations: &Observations,
+    among: impl IntoIterator<Item = &'a String>,
+    members: &[String],
+) -> Vec<String> {
+    let mut hosts = Vec::new();
+    for host in among {
+        if context.dead_hosts.contains(host) || observations.service(host).is_err() {
+            continue;
+        }
+        let Some(api_server) = ApiServer::find_on_host(context.cluster, host, observations) else { continue };
+        if members.is_empty() || api_server.is_served_by(members) {
+            hosts.push(api_server.host);
+        }
+    }
+    hosts
 }

@@ -16,13 +16,16 @@ pub mod etcd_restore_for;
 pub mod etcd_revoke_leases;
 pub mod etcd_send_data;
 pub mod etcd_survey;
+mod forced_start;
 pub mod leases;
 pub mod members_expect;
 mod patroni;
+mod put_back_hosts;
 pub mod recovery_dead;
 pub mod recovery_from_backup;
 pub mod recovery_from_survivor;
 pub mod recovery_from_v2_backup;
+pub mod recovery_full;
 pub mod recovery_own_writes;
 pub mod recovery_put_back;
 pub mod recovery_refresh_patroni;
@@ -30,6 +33,7 @@ pub mod recovery_start;
 mod remains;
 mod revisions;
 pub mod side_fence;
+mod survivor_copy;
 
 use crate::step::ActionKind;
 
@@ -53,6 +57,7 @@ pub(crate) const ACTIONS: &[ActionKind] = &[
     recovery_from_backup::KIND,
     recovery_from_survivor::KIND,
     recovery_from_v2_backup::KIND,
+    recovery_full::KIND,
     recovery_refresh_patroni::KIND,
     cluster_report::KIND,
     control_plane_inspect::KIND,

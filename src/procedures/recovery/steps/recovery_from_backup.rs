@@ -19,7 +19,7 @@ use crate::op::Observations;
 use crate::procedures::recovery::assess::text::list;
 use crate::procedures::recovery::assess::{Loss, OtherLoss};
 use crate::step::actions::service_inspect::member::{initial_cluster_entry, is_configured};
-use crate::step::briefing::{DATA_LOSS, NEXT_STEPS, WARNINGS};
+use crate::step::briefing::{DATA_LOSS, NEXT_STEPS, RESULT, WARNINGS};
 use crate::step::{Action, ActionKind, Effects, NotDone, Output, Probe, Risk, StepContext, conflict};
 
 /// Assigns each host its role in a restore, and computes the data loss. Read-only.
@@ -74,6 +74,10 @@ const OUTPUT: &[Output] = &[
     Output::list("other_data", "The non-member hosts that have a data directory."),
     Output::list("other_logs", "The non-member hosts that have a separate WAL."),
     Output::list("leaving", "The members whose old data moves to another host or to the backup store."),
+    Output::bool("builds_first", "The new data directories are built before etcd is stopped, next to the old ones."),
+    Output::list("sent_away", "Those of `leaving` whose old data moves to another host."),
+    Output::list("stored", "Those of `leaving` whose old data moves to the backup store."),
+    Output::text("space_hint", "The advice if a disk is too small."),
     Output::list("able", "All members."),
     Output::text("helper", "Always none."),
     Output::bool("lent", "Always false."),
@@ -86,6 +90,7 @@ const OUTPUT: &[Output] = &[
     REVOKE,
     DATA_LOSS,
     WARNINGS,
+    RESULT,
     NEXT_STEPS,
     LOSS,
     AFTERWARDS,
@@ -126,6 +131,30 @@ fn read_client_data(backup: &StoredBackup, observations: &Observations) -> Clien
         return checked.manifest.client_data();
     }
     backup.manifest.client_data()
+}
+
+/// Where the old data of the leaving members goes. It is deleted from its host, so each has exactly one destination.
+#[derive(Debug, PartialEq, Eq)]
+struct OldDataMoves<'a> {
+    sent_away: &'a [&'a str],
+    stored: &'a [&'a str],
+}
+
+impl<'a> OldDataMoves<'a> {
+    fn of(leaving: &'a [&'a str], keeper: Option<&str>) -> Self {
+        match keeper {
+            Some(_) => Self { sent_away: leaving, stored: &[] },
+            None => Self { sent_away: &[], stored: leaving },
+        }
+    }
+}
+
+fn suggest_more_space(leaving: &[&str]) -> &'static str {
+    if leaving.is_empty() {
+        "or move the old data away first: --old-data-to backups, or --old-data-to HOST:PATH"
+    } else {
+        "or use another host or directory: --old-data-to HOST:PATH"
+    }
 }
 
 /// The unit of a member, with the context of its host.
@@ -176,12 +205,18 @@ impl Restoration<'_> {
         let other_logs = self.remains.names(|host| self.moves_data_aside(host) && has_separate_wal(host));
         let all_have_tools = self.units().all(|unit| has_tool(unit.service, self.revisions.bump));
         let entries: Vec<_> = self.units().map(|unit| initial_cluster_entry(unit.service, &unit.context)).collect();
+        let leaving = self.leaving();
+        let OldDataMoves { sent_away, stored } = OldDataMoves::of(&leaving, self.wanted.old_data_on.as_deref());
 
         Ok(briefing.add_to(json!({
             "stopped": self.members().chain(self.others()).collect::<Vec<_>>(),
             "other_data": other_data,
             "other_logs": other_logs,
-            "leaving": self.leaving(),
+            "leaving": leaving,
+            "builds_first": leaving.is_empty(),
+            "sent_away": sent_away,
+            "stored": stored,
+            "space_hint": suggest_more_space(&leaving),
             "able": self.wanted.members,
             "helper": null,
             "lent": false,
@@ -192,6 +227,7 @@ impl Restoration<'_> {
             "bump": self.revisions.bump,
             "revision": self.revisions.after,
             "revoke": lease_plan.revoke(),
+            "result": format!("Restored {} at revision {}", self.context.cluster.name, self.revisions.after),
         })))
     }
 
@@ -461,4 +497,16 @@ fn combine_losses_while_serving(of_backup: Loss, of_source: Loss) -> Loss {
     loss.other.retain(|other| !other.is_history());
     loss.other.extend(of_source.other.into_iter().filter(OtherLoss::is_history));
     loss
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn old_data_has_exactly_one_destination() {
+        let leaving = ["etcd-1"];
+        assert_eq!(OldDataMoves::of(&leaving, Some("etcd-4")), OldDataMoves { sent_away: &leaving, stored: &[] });
+        assert_eq!(OldDataMoves::of(&leaving, None), OldDataMoves { sent_away: &[], stored: &leaving });
+    }
 }

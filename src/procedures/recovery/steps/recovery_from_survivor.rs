@@ -4,16 +4,20 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 
 use super::briefing::{AFTERWARDS, LOSS, RecoveryBriefing};
+use super::forced_start::{FORCED_SETTINGS, ForcedSettings};
 use super::leases::{LeasePlan, REVOKE, Revoke};
 use super::patroni::LastState;
 use super::remains::{HostRemains, Remains};
+use super::survivor_copy::SurvivorCopy;
 use super::{recovery_dead, revisions};
+use crate::base::quote::quote;
 use crate::cluster::host::Host;
 use crate::cluster::observed::LastKnownState;
 use crate::host::service::cold_copy;
 use crate::op::{self, DataDirState, Observations};
+use crate::procedures::recovery::assess::text::{dead_flags, without_flags};
 use crate::procedures::recovery::assess::{Assessment, Loss, OtherLoss};
-use crate::step::briefing::{DATA_LOSS, NEXT_STEPS, WARNINGS};
+use crate::step::briefing::{DATA_LOSS, NEXT_STEPS, RESULT, WARNINGS};
 use crate::step::{Action, ActionKind, Effects, NotDone, Output, Probe, Risk, StepContext};
 
 /// The disk space for a run's records on a host, in bytes.
@@ -78,9 +82,18 @@ const OUTPUT: &[Output] = &[
     Output::bool("log_may_be_short", "The database may have entries that the WAL does not mark as committed."),
     Output::number("raise_to", "The revision to which the survivor is raised. 0: it is not raised."),
     Output::bool("has_unapplied", "The WAL has committed requests that the database has not applied."),
+    Output::list("members", "The survivor and the joiners."),
+    Output::bool("archives", "The survivor's data directory is archived. Otherwise only its database is saved."),
+    Output::text("saved", "The files that are saved, for a title."),
+    Output::number("own_space", "The bytes that the run needs on the survivor's host."),
+    Output::text("downloads_after", "The joiner after which the archive is downloaded, or none."),
+    Output::bool("downloads_late", "The archive is downloaded after all members are verified."),
+    Output::text("command", "The command of this recovery, for hints."),
+    FORCED_SETTINGS,
     REVOKE,
     DATA_LOSS,
     WARNINGS,
+    RESULT,
     NEXT_STEPS,
     LOSS,
     AFTERWARDS,
@@ -296,7 +309,14 @@ impl<'a> Rebuild<'a> {
                 .warn(format!("{name} lacks the disk space for an archive. Its database is saved, but not its WAL."));
         }
 
-        briefing.add_to(json!({
+        let copy =
+            SurvivorCopy::choose(has_free_space && !self.stopped.is_empty(), joiners.len(), self.data_dir.db_size);
+        let downloads_after = if copy == SurvivorCopy::EarlyArchive { joiners.first() } else { None };
+        // A member that runs may still be killed.
+        let wal_may_be_short = self.data_dir.is_wal_commit_behind() || self.data_dir.running;
+        let raise_to = self.raise_to().unwrap_or_default();
+
+        let mut output = briefing.add_to(json!({
             "discarded": self.discarded,
             "has_room": has_free_space,
             "revoke": leases.revoke(),
@@ -309,11 +329,37 @@ impl<'a> Rebuild<'a> {
             "missing": self.loss.revisions,
             "size": self.data_dir.db_size,
             "copy_size": self.archive_size(),
-            // A member that runs may still be killed.
-            "log_may_be_short": self.data_dir.is_wal_commit_behind() || self.data_dir.running,
-            "raise_to": self.raise_to().unwrap_or_default(),
+            "log_may_be_short": wal_may_be_short,
+            "raise_to": raise_to,
             "has_unapplied": self.data_dir.has_unapplied(),
-        }))
+            "members": self.list_members(),
+            "archives": copy.is_archive(),
+            "saved": copy.describe_files(self.survivor.name, &self.stopped),
+            "own_space": if copy.is_archive() { self.archive_size() } else { RUN_RECORDS_SIZE },
+            "downloads_after": downloads_after,
+            "downloads_late": copy == SurvivorCopy::LateArchive,
+            "command": self.format_command(),
+            "forced_settings": ForcedSettings::choose(wal_may_be_short, raise_to > 0),
+            "result": format!("Recovered {} from {}", self.context.cluster.name, self.survivor.name),
+        }));
+        output[DATA_LOSS.name] = json!(describe_data_loss(self.loss.summary(), !self.wanted.then.is_empty()));
+        output
+    }
+
+    /// The hosts of the cluster after this run.
+    fn list_members(&self) -> Vec<&'a str> {
+        [&[self.survivor.name], self.joiners()].concat()
+    }
+
+    fn format_command(&self) -> String {
+        let RecoveryFromSurvivor { onto, without, .. } = self.wanted;
+        let hosts = if onto.is_empty() { String::new() } else { format!(" --hosts {}", quote(&onto.join(","))) };
+        format!(
+            "etcdops recover --force-new-cluster {}{hosts}{}{}",
+            quote(self.survivor.name),
+            dead_flags(self.context.dead_hosts),
+            without_flags(without)
+        )
     }
 
     fn briefing(&self, leases: &LeasePlan) -> RecoveryBriefing<'_> {
@@ -349,7 +395,7 @@ impl<'a> Rebuild<'a> {
             briefing.advise_client_restart(self.has_stale_caches());
         }
 
-        let members = [&[name], self.joiners()].concat();
+        let members = self.list_members();
         let fenced: Vec<&str> = self.stopped.iter().copied().filter(|host| !members.contains(host)).collect();
         if !self.wanted.followed {
             briefing.advise_growing_back(&members, self.data_dir.voters.len(), &fenced);
@@ -359,5 +405,34 @@ impl<'a> Rebuild<'a> {
             briefing.advise_on_old_data(self.joiners());
         }
         briefing
+    }
+}
+
+/// If a backup and a restore follow, clients can write between them. One confirmation covers both runs, so this plan
+/// names that loss too.
+fn describe_data_loss(own_loss: String, is_restored_later: bool) -> String {
+    const LATER_LOSS: &str = "writes between the backup and the restore";
+
+    if !is_restored_later {
+        own_loss
+    } else if own_loss.is_empty() {
+        LATER_LOSS.to_owned()
+    } else {
+        format!("{own_loss}; {LATER_LOSS}")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_later_restore_is_never_announced_as_lossless() {
+        assert_eq!(describe_data_loss(String::new(), false), "");
+        assert_eq!(describe_data_loss(String::new(), true), "writes between the backup and the restore");
+        assert_eq!(
+            describe_data_loss("3 revisions".to_owned(), true),
+            "3 revisions; writes between the backup and the restore"
+        );
     }
 }

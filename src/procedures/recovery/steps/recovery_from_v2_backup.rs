@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::briefing::{AFTERWARDS, LOSS, RecoveryBriefing};
+use super::forced_start::{FORCED_SETTINGS, ForcedSettings};
 use super::leases::{self, LeasePlan, REVOKE, Revoke};
 use super::patroni::LastState;
 use super::recovery_dead;
@@ -12,7 +13,7 @@ use crate::base::quote::quote;
 use crate::cluster::observed::LastKnownState;
 use crate::etcd_files::StoredBackup;
 use crate::op::Observations;
-use crate::step::briefing::{DATA_LOSS, NEXT_STEPS, WARNINGS};
+use crate::step::briefing::{DATA_LOSS, NEXT_STEPS, RESULT, WARNINGS};
 use crate::step::{Action, ActionKind, Effects, Output, Probe, Risk, StepContext, conflict};
 
 /// Assigns each host its role in a restore of v2 data, and computes the data loss. Read-only.
@@ -24,8 +25,8 @@ pub struct RecoveryFromV2Backup {
     /// The host on which the backup is unpacked.
     #[schemars(extend("x-host" = true))]
     pub host: String,
-    /// The hosts to use if the backup lists none, as with `etcdctl backup`. Usually `inventory.member_hosts`.
-    #[schemars(extend("x-host" = true))]
+    /// The hosts to use if the backup lists none, as with `etcdctl backup`.
+    #[schemars(extend("x-host" = true, "x-supplied" = "inventory.member_hosts"))]
     pub otherwise: Vec<String>,
     /// The leases to revoke if writes may be lost: `locks` (the default), `all` or `none`.
     #[serde(default)]
@@ -44,9 +45,12 @@ const OUTPUT: &[Output] = &[
     Output::bool("packed", "The member's own data directory is restored, not the output of `etcdctl backup`."),
     Output::text("member", "The member ID of the restored data, in hex."),
     Output::text("cluster", "The cluster ID of the restored data, in hex."),
+    Output::list("members", "The first member's host and the joiners."),
+    FORCED_SETTINGS,
     REVOKE,
     DATA_LOSS,
     WARNINGS,
+    RESULT,
     NEXT_STEPS,
     LOSS,
     AFTERWARDS,
@@ -107,6 +111,10 @@ impl Action for RecoveryFromV2Backup {
         Ok(briefing.add_to(json!({
             "stopped": stopped,
             "joiners": joiners,
+            "members": recovered,
+            // The WAL of a backup may be behind its database.
+            "forced_settings": ForcedSettings::WITH_SNAPSHOT,
+            "result": format!("Restored {} with its v2 data", context.cluster.name),
             "revoke": lease_plan.revoke(),
             "packed": own.is_some(),
             "member": ids.map(|ids| ids.member_id.to_string()).unwrap_or_default(),

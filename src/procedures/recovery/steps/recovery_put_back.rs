@@ -4,19 +4,21 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::briefing::{AFTERWARDS, LOSS, RecoveryBriefing};
+use super::etcd_survey::find_old_data;
 use super::leases::{LeasePlan, REVOKE, Revoke};
 use super::patroni::LastState;
+use super::put_back_hosts::{PutBackHosts, SurveyedHost};
 use super::remains::{Remains, history};
 use super::revisions;
-use crate::cluster::member::Member;
+use crate::cluster::member::{Id, Member};
 use crate::cluster::model::quorum_size;
 use crate::cluster::observed::LastKnownState;
 use crate::etcd_files::leased::Leased;
-use crate::op::Observations;
 use crate::op::data_dir::{DataDirState, SetAsideData};
+use crate::op::{self, Observations};
 use crate::procedures::recovery::assess::text::list;
 use crate::procedures::recovery::assess::{Assessment, OldData};
-use crate::step::briefing::{DATA_LOSS, NEXT_STEPS, WARNINGS};
+use crate::step::briefing::{DATA_LOSS, NEXT_STEPS, NextStep, RESULT, WARNINGS};
 use crate::step::{Action, ActionKind, Effects, Output, Probe, Risk, StepContext};
 
 /// Determines what is lost if data directories that were moved aside are put back. Read-only, for `facts`.
@@ -61,9 +63,14 @@ const OUTPUT: &[Output] = &[
     Output::bool("has_unapplied", "Its WAL has committed requests that its database has not applied."),
     Output::list("first", "If leases are revoked, the hosts that start first. The first one has the newest WAL."),
     Output::number("term", "A Raft term that makes that host win the election."),
+    Output::list("stopped", "The hosts with old data, on which etcd is stopped."),
+    Output::list("swapped", "Those of them whose old data directory returns."),
+    Output::list("swapped_wals", "Those of them whose separate WAL returns too."),
+    Output::list("started", "The stopped hosts, and the voters of the old cluster whose data is in place."),
     REVOKE,
     DATA_LOSS,
     WARNINGS,
+    RESULT,
     NEXT_STEPS,
     LOSS,
     AFTERWARDS,
@@ -84,6 +91,51 @@ impl Action for RecoveryPutBack {
 
     /// If no old data can be put back, the condition `old_copies` refuses the plan and gives the reason.
     fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
+        let hosts = self.survey_hosts(observations);
+        let mut output = self.assess_old_data(context, observations)?;
+        let assessed = AssessedOldData::deserialize(&output).map_err(|error| error.to_string())?;
+
+        let joiners: Vec<&str> = assessed.joiners.iter().map(String::as_str).collect();
+        let roles = PutBackHosts::assign(&hosts, assessed.cluster_id.parse::<Id>().ok(), &joiners);
+
+        let mut next_steps = assessed.next_steps;
+        next_steps.push(NextStep::new("Take a backup", "etcdops backup"));
+        next_steps.extend(roles.advise_on_replaced_data(context, !assessed.data_loss.is_empty()));
+
+        output["stopped"] = json!(roles.stopped);
+        output["swapped"] = json!(roles.swapped);
+        output["swapped_wals"] = json!(roles.swapped_wals);
+        output["started"] = json!(roles.list_started());
+        output[RESULT.name] = json!(format!("Put the old data back on {}", roles.stopped.join(", ")));
+        output[NEXT_STEPS.name] = json!(next_steps);
+        Ok(output)
+    }
+}
+
+/// The outputs from which the roles of the hosts follow.
+#[derive(Deserialize)]
+struct AssessedOldData {
+    /// Empty if no old data was found.
+    cluster_id: String,
+    joiners: Vec<String>,
+    data_loss: String,
+    next_steps: Vec<NextStep>,
+}
+
+impl RecoveryPutBack {
+    /// A host whose data cannot be read gets no role, so it is neither changed nor started.
+    fn survey_hosts<'a>(&'a self, observations: &'a Observations) -> Vec<SurveyedHost<'a>> {
+        let mut hosts = Vec::new();
+        for name in &self.among {
+            let Ok(data_dir) = observations.query_host(name, op::ReadDataDir) else { continue };
+            let old_data = find_old_data(data_dir, self.of_cluster.as_deref()).filter(|_| self.on.contains(name));
+            hosts.push(SurveyedHost { name, data_dir, old_data });
+        }
+        hosts
+    }
+
+    /// Returns the outputs about the loss, the leases and a raised revision.
+    fn assess_old_data(&self, context: &StepContext<'_>, observations: &Observations) -> Probe {
         // The old data is on the hosts, so an unreadable backup store must not prevent this recovery.
         let history = history(context, &self.known, observations.backup_list().ok()).for_put_back();
         let assessment = Assessment::from_observations(context.cluster, observations, &self.among, history);
