@@ -1,9 +1,12 @@
 //! The runbook format: reported mistakes, and the embedded runbooks.
 
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use crate::support::schema::validation_errors;
 use etcdops::base::yaml::{SourceFile, render};
+use etcdops::cluster::version::Version;
+use etcdops::engine::plan::types::Plan;
 use etcdops::engine::runbook::catalogue::Catalogue;
 use etcdops::engine::runbook::check::check_runbook;
 use etcdops::engine::runbook::embedded::{EMBEDDED, PARTS};
@@ -11,10 +14,13 @@ use etcdops::engine::runbook::lint::lint_runbook;
 use etcdops::engine::runbook::parse::parse_runbook;
 use etcdops::engine::runbook::reference::{list_examples, list_pages};
 use etcdops::engine::runbook::schema::json_schema;
+use etcdops::engine::runbook::types::Runbook;
 use proptest::prelude::*;
 use serde_json::Value;
 
+use crate::sim::safety::harness::Job;
 use crate::support::cli::Cli;
+use crate::world::World;
 
 fn dir(name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join(name)
@@ -200,7 +206,7 @@ fn no_runbook_repeats_a_block_of_another() {
     const BLOCK: usize = 7;
     let all: Vec<(&str, Vec<&str>)> =
         EMBEDDED.iter().chain(PARTS).map(|(name, text)| (*name, statements(text))).collect();
-    let mut observed = std::collections::BTreeMap::new();
+    let mut observed = BTreeMap::new();
     for (name, lines) in &all {
         for block in lines.windows(BLOCK) {
             let first = *observed.entry(block).or_insert(name);
@@ -210,7 +216,7 @@ fn no_runbook_repeats_a_block_of_another() {
 }
 
 #[test]
-fn runbooks_have_no_long_expression_and_no_question_with_conditions() {
+fn runbooks_have_no_multiline_expression_and_no_question_with_conditions() {
     for (name, text) in EMBEDDED.iter().chain(PARTS) {
         for line in text.lines() {
             assert_eq!(
@@ -219,7 +225,7 @@ fn runbooks_have_no_long_expression_and_no_question_with_conditions() {
                 "{name}: {line}"
             );
         }
-        let runbook: etcdops::engine::runbook::types::Runbook = serde_yaml::from_str(text).unwrap();
+        let runbook: Runbook = serde_yaml::from_str(text).unwrap();
         for confirm in runbook.all_steps().iter().filter_map(|step| step.action.as_ref()?.get("confirm")) {
             let question = confirm["question"].as_str().unwrap();
             let mut expressions = question.split("${{").skip(1).filter_map(|rest| rest.split("}}").next());
@@ -442,4 +448,128 @@ fn a_confirm_that_looks_like_a_pause_gets_a_warning() {
         let output = format!("{}{}", checked.stdout, checked.stderr);
         assert_eq!(output.contains("is asked before the run starts"), is_warned, "{output}");
     }
+}
+
+/// Plans a custom runbook on three members. It can include `BRIEFED` under any name.
+fn plan_custom(text: &str) -> Plan {
+    let (world, cluster) = World::of(Version::new(3, 5, 35), 3).build();
+    let runbook: Runbook = serde_yaml::from_str(text).unwrap();
+    let includes = |_: &str| Ok(serde_yaml::from_str::<Runbook>(BRIEFED).unwrap());
+    let parameters = BTreeMap::new();
+
+    let job = Job {
+        name: "mine",
+        runbook: &runbook,
+        includes: &includes,
+        cluster: &cluster,
+        parameters: &parameters,
+        dead: &[],
+    };
+    job.plan(&world, 1).unwrap()
+}
+
+const BRIEFED: &str = r#"title: Briefed
+facts:
+  members: {do: {members.compare: {}}}
+  full:
+    do:
+      recovery.full:
+        {voters: [], remove: [], promote: [], join: [], replace: [], without: [], departed: [], spares: [], old_data_to: "",
+         warnings: [From the fact., ""], advice: From the fact, advice_command: etcdops health}
+briefing: facts.full
+steps:
+  - {id: warn, do: {plan.warn: {text: From a step.}}}
+  - {id: next, do: {plan.next_step: {text: From a step}}}
+  - {id: result, do: {plan.result: {text: From a step}}}
+  - {id: idle, do: {wait: {}}}
+"#;
+
+fn list_next_steps(plan: &Plan) -> Vec<&str> {
+    plan.summary.next_steps.iter().map(|step| step.text.as_str()).collect()
+}
+
+#[test]
+fn a_briefing_surrounds_the_declarations_of_the_steps() {
+    assert_eq!(told("briefed.yaml", BRIEFED), "");
+    let plan = plan_custom(BRIEFED);
+
+    assert_eq!(plan.summary.warnings, ["From the fact.", "From a step."]);
+    assert_eq!(list_next_steps(&plan), ["From a step", "From the fact"]);
+    assert_eq!(plan.summary.next_steps[1].command.as_deref(), Some("etcdops health"));
+    assert_eq!(plan.summary.result, Some(format!("Recovered {}", plan.cluster.name)));
+    assert_eq!(plan.steps.len(), 1);
+}
+
+#[test]
+fn an_included_briefing_applies_at_its_step_and_sets_no_result() {
+    let plan = plan_custom(
+        "title: Outer
+steps:
+  - {id: before, do: {plan.warn: {text: Before.}}}
+  - {id: inner, include: briefed}
+  - {id: after, do: {plan.next_step: {text: After}}}",
+    );
+
+    assert_eq!(plan.summary.warnings, ["Before.", "From the fact.", "From a step."]);
+    assert_eq!(list_next_steps(&plan), ["From a step", "From the fact", "After"]);
+    assert_eq!(plan.summary.result, None);
+}
+
+#[test]
+fn a_briefing_can_name_a_fact_with_several_hosts() {
+    let plan = plan_custom(
+        r#"title: Loss
+facts:
+  each: {hosts: [etcd-1, etcd-2], do: {backup.salvage_sources: {hosts: [etcd-1]}}}
+briefing: "${{ facts.each }}"
+steps: [{id: idle, do: {wait: {}}}]"#,
+    );
+    assert!(plan.summary.data_loss.unwrap().contains("keys on unreadable pages"));
+}
+
+#[test]
+fn an_invalid_briefing_is_reported_with_its_location() {
+    for (briefing, message, help) in [
+        ("facts.ful", "unknown fact `ful`", "did you mean `facts.full`?"),
+        ("facts.members", "`members.compare` has no output for a briefing", "data_loss, diff, warnings"),
+        ("facts.full.warnings", "expected a fact", "write `briefing: facts.NAME`"),
+        ("full", "expected a fact", "write `briefing: facts.NAME`"),
+    ] {
+        let told = told("briefed.yaml", &BRIEFED.replace("facts.full", briefing));
+        assert_eq!(told.matches("error:").count(), 1, "{told}");
+        assert!(told.contains(message) && told.contains(help) && told.contains("briefed.yaml:9:11"), "{told}");
+    }
+}
+
+#[test]
+fn supplied_parameters_give_the_same_invocations_as_written_ones() {
+    let omitted = "title: x
+requires: [dead: {quorum: false}, disk: {of: [etcd-1], own: 1MiB}]
+steps:
+  - {id: dead, do: {recovery.dead: {}}}
+  - {id: tell, do: {members.tell: {peer_urls: []}}}";
+    let written = r#"title: x
+requires:
+  - dead: {hosts: "${{ run.dead }}", asked_from: "${{ inventory.alive }}", quorum: false}
+  - disk: {of: [etcd-1], own: 1048576}
+steps:
+  - {id: dead, do: {recovery.dead: {copies_on: "${{ inventory.alive }}", known: "${{ cluster.known }}"}}}
+  - {id: tell, do: {members.tell: {client_urls: "${{ cluster.client_urls }}", peer_urls: []}}}"#;
+    assert_eq!(told("x.yaml", omitted), "");
+
+    let [omitted, written] = [omitted, written].map(|text| {
+        let plan = plan_custom(text);
+        serde_json::to_string(&(plan.requires, plan.steps)).unwrap()
+    });
+    assert_eq!(omitted, written);
+}
+
+#[test]
+fn only_supplied_parameters_may_be_omitted() {
+    let told = told("x.yaml", "title: x\nsteps: [{id: a, do: {recovery.from_backup: {backup: nightly}}}]");
+    assert!(told.contains("the parameter `members` is missing") && told.matches("error:").count() == 1, "{told}");
+
+    let pages = list_pages();
+    let tell = pages.iter().find(|page| page.name == "members.tell").unwrap();
+    assert!(!tell.parameters[0].required && tell.parameters[0].doc.ends_with("Default: `cluster.client_urls`."));
 }
