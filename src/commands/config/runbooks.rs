@@ -1,6 +1,7 @@
 //! Checks the team's runbooks, the overrides and the hooks.
 
 use super::findings::{CheckVerdict, Finding, finding};
+use crate::cluster::hooks::HookPoint;
 use crate::engine::runbook::Catalogue;
 use crate::session::catalogue::open_catalogue;
 use crate::session::settings::{Settings, TeamDirectory};
@@ -50,7 +51,7 @@ fn check_hooks(settings: &Settings, catalogue: &Catalogue) -> Vec<Finding> {
     let mut found = Vec::new();
     for (point, names) in &settings.cluster.hooks {
         for name in names {
-            let (verdict, text) = match locate_hook(name, catalogue) {
+            let (verdict, text) = match locate_hook(name, *point, catalogue) {
                 Ok(origin) => (CheckVerdict::Ok, origin),
                 Err(problem) => (CheckVerdict::Wrong, problem),
             };
@@ -61,10 +62,10 @@ fn check_hooks(settings: &Settings, catalogue: &Catalogue) -> Vec<Finding> {
 }
 
 /// Returns the file of a usable hook, or else the problem.
-fn locate_hook(name: &str, catalogue: &Catalogue) -> Result<String, String> {
+fn locate_hook(name: &str, point: HookPoint, catalogue: &Catalogue) -> Result<String, String> {
     let entry = catalogue.entry(name).map_err(|error| error.to_string())?;
-    match catalogue.first_error(entry) {
-        Some(error) => Err(format!("{} is invalid ({error})", entry.origin)),
+    match catalogue.find_hook_error(name, &[point]) {
+        Some(error) => Err(error),
         None => Ok(format!("{name} ({})", entry.origin)),
     }
 }
