@@ -169,7 +169,7 @@ fn inventories_are_read() {
 
 #[test]
 fn the_runbooks_of_the_guide_are_valid() {
-    for source in ["docs/guide/runbooks.md", "docs/reference/runbooks.md"]
+    for source in ["docs/guide/runbooks.md", "docs/guide/hooks.md", "docs/reference/runbooks.md"]
         .into_iter()
         .flat_map(|name| page(name).blocks("title:"))
     {

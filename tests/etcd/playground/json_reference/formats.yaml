@@ -82,12 +82,13 @@ formats:
       Printed during a run, and by `runs show`. `event` names the kind, which decides the keys after it. The first event is `created`, which has
       the `plan`. Each step has `step-started`, a `call-ended` for each host, and `step-ended`. `end` has one key: `done` with the call's
       `output`, or `failed` or `in-doubt` with `why`. The last event is `ended`, whose `outcome` is `done`, `done-uncleanly`, `failed`,
-      `in-doubt`, `stopped` or `refused`. Ignore the kinds that you do not know.
+      `in-doubt`, `stopped` or `refused`. The calls of a hook lie between `hook-started` and `hook-ended`. Ignore the kinds that you do not know.
     only: [run, seq, at, event, plan, step, host, end, outcome, text]
     types: {end: object}
   - name: plan/v2
     text: >-
-      Printed by a command with `--plan`, and saved by `--plan-out`. Its other keys are the input of `apply`.
+      Printed by a command with `--plan`, and saved by `--plan-out`. Its other keys are the input of `apply`. A plan with hooks is
+      `plan/v3`, which has the same keys and `hooks`.
     only: [run, runbook, title, parameters, accepted, dead, notes, summary, steps]
     types:
       parameters: object
