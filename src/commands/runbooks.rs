@@ -18,7 +18,7 @@ use crate::engine::runbook::schema::json_schema;
 use crate::engine::runbook::types::ParameterType;
 use crate::engine::runbook::{reference, topics};
 use crate::session::catalogue::{open_catalogue, open_catalogue_for_browsing};
-use crate::session::settings::find_team_directory;
+use crate::session::settings::{find_hooks, find_team_directory};
 use crate::session::{Context, Exit, Failure, dirs};
 use crate::ui::runbook_view::RunbookRow;
 use crate::ui::text;
@@ -119,7 +119,7 @@ fn check_all(context: &Context, requested: &[String]) -> Result<Exit, Failure> {
         names = catalogue.names().map(str::to_owned).collect();
     }
 
-    let hooks = crate::session::settings::find_hooks(&context.global, &context.process_env());
+    let hooks = find_hooks(&context.global, &context.process_env());
     if requested.is_empty()
         && let Some((name, points)) = hooks.iter().find(|(name, _)| catalogue.entry(name).is_err())
     {

@@ -237,6 +237,9 @@ fn remaining_steps(stored: &StoredRun, state: &State) -> String {
             lines.push(format!("  Failed, will be retried: {what}\n    {}", plan.replace_member_ids(reason)));
         }
     }
+    if let Some((hook, error)) = stored.state.find_failed_hook(plan) {
+        lines.push(format!("  Failed: the {}\n    {error}", hook.label()));
+    }
     for broken in &stored.state.broken_promises {
         lines.push(format!("  Broken promise, will be verified again: {}\n    {}", broken.promised, broken.found));
     }

@@ -8,13 +8,11 @@ use std::ops::Range;
 
 use serde::{Deserialize, Serialize};
 
-use super::types::{Plan, PlannedStep, StepCall};
-use crate::base::hint::{Command, etcdops};
+use super::targets::Target;
+use super::types::{Plan, PlannedCall, PlannedStep, StepCall};
 use crate::cluster::hooks::HookPoint;
 use crate::engine::registry::build_condition;
-
-/// Follows "a hook may not" for a file whose path only the plan can judge.
-pub(super) const WRITE_TO_DATA_DIR: &str = "write to the data directory";
+use crate::step::effects::ChangeLevel;
 
 /// One use of a hook in a plan.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -111,11 +109,6 @@ impl PlannedHook {
         }
         described
     }
-
-    /// The command that shows the hook's runbook.
-    pub fn show_command(&self) -> Command {
-        etcdops("runbooks show").arg(&self.runbook)
-    }
 }
 
 pub(super) fn describe_hook(runbook: &str, host: Option<&str>) -> String {
@@ -123,6 +116,17 @@ pub(super) fn describe_hook(runbook: &str, host: Option<&str>) -> String {
         Some(host) => format!("hook {runbook} for {host}"),
         None => format!("hook {runbook}"),
     }
+}
+
+/// Fails if a hook may not make this call. `target` is the etcd on the call's host.
+pub(super) fn check_hook_call(call: &PlannedCall, target: Option<&Target>) -> Result<(), String> {
+    if let Some(reason) = call.effects().forbidden_in_hook() {
+        return Err(format!("a hook may not {reason}"));
+    }
+    if target.is_some_and(|target| target.change_level(call) > ChangeLevel::Nothing) {
+        return Err("a hook may not write to the data directory".to_owned());
+    }
+    Ok(())
 }
 
 impl Plan {

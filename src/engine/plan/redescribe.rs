@@ -1,13 +1,12 @@
 //! Regenerates the descriptions in a plan that was read from a file or a host, because they cannot be trusted.
 
-use super::hooks::WRITE_TO_DATA_DIR;
+use super::hooks::check_hook_call;
 use super::quorum::{self, SimulatedCall, SimulationError};
 use super::types::{Plan, PlannedStep};
 use crate::cluster::model::Model;
 use crate::engine::registry;
 use crate::engine::runbook::types::Allow;
 use crate::step::Risk;
-use crate::step::effects::ChangeLevel;
 
 impl Plan {
     /// Derives everything that the operator confirms from the plan's calls, because a plan file or a host's journal can
@@ -28,6 +27,10 @@ impl Plan {
             self.redescribe_step(stored, step, &mut model).map_err(|reason| format!("{}: {reason}", stored.path))?;
         }
         for hook in &mut redescribed.hooks {
+            if self.hooks.iter().filter(|other| other.path == hook.path).count() > 1 {
+                return Err(format!("{}: several hooks have this path", hook.path));
+            }
+
             hook.is_untrusted = true;
             for step in hook.all_steps_mut() {
                 self.redescribe_hook_step(step).map_err(|reason| format!("{}: {reason}", step.path))?;
@@ -39,10 +42,7 @@ impl Plan {
     /// A hook bypasses the checks of the cluster, so an edited plan must not hide a change of etcd in one.
     fn redescribe_hook_step(&self, step: &mut PlannedStep) -> Result<(), String> {
         for call in &step.calls {
-            let writes_data = self.targets.change_level(call) > ChangeLevel::Nothing;
-            if let Some(reason) = call.effects().forbidden_in_hook().or(writes_data.then_some(WRITE_TO_DATA_DIR)) {
-                return Err(format!("a hook may not {reason}"));
-            }
+            check_hook_call(call, self.targets.for_call(call))?;
         }
 
         self.redescribe_step(&step.clone(), step, &mut self.baseline.model.clone())?;

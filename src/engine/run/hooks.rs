@@ -17,11 +17,18 @@ pub struct HookState {
     pub progress: HookProgress,
 }
 
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum HookProgress {
     Started,
     Done,
-    Failed(String),
+    Failed,
+}
+
+/// The hook that has failed a run.
+#[derive(Clone, Debug)]
+pub(super) struct HookFailure {
+    path: String,
+    error: String,
 }
 
 /// A hook that must run now.
@@ -140,15 +147,20 @@ impl State {
         self.current_hook = None;
         let (Some(hook), Some(known)) = (plan.hook(path), self.hooks.get_mut(path)) else { return };
 
-        known.progress = error.map_or(HookProgress::Done, |error| HookProgress::Failed(error.clone()));
-        if error.is_some() && (DueHook { hook, outcome: known.outcome }).is_required() {
-            self.failed_hook = Some(path.to_owned());
+        let Some(error) = error else {
+            known.progress = HookProgress::Done;
+            return;
+        };
+
+        known.progress = HookProgress::Failed;
+        if (DueHook { hook, outcome: known.outcome }).is_required() {
+            self.failed_hook = Some(HookFailure { path: path.to_owned(), error: error.clone() });
         }
     }
 
     /// Lets a resume retry the hook that has failed the run, and report another early end.
     pub(super) fn reopen_hooks(&mut self, plan: &Plan) {
-        if let Some(failed) = self.failed_hook.take().and_then(|path| self.hooks.get_mut(&path)) {
+        if let Some(failed) = self.failed_hook.take().and_then(|failure| self.hooks.get_mut(&failure.path)) {
             failed.progress = HookProgress::Started;
         }
 
@@ -167,11 +179,8 @@ impl State {
 
     /// The hook that has failed the run, and its error.
     pub fn find_failed_hook<'a>(&'a self, plan: &'a Plan) -> Option<(&'a PlannedHook, &'a str)> {
-        let hook = plan.hook(self.failed_hook.as_ref()?)?;
-        match &self.hooks.get(&hook.path)?.progress {
-            HookProgress::Failed(error) => Some((hook, error)),
-            HookProgress::Started | HookProgress::Done => None,
-        }
+        let failure = self.failed_hook.as_ref()?;
+        Some((plan.hook(&failure.path)?, &failure.error))
     }
 
     /// The step with this path, if it belongs to the hook that is running.

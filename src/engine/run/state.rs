@@ -10,7 +10,7 @@ use crate::engine::plan::types::{Hold, Plan, PlannedCall, PlannedStep, StepCall}
 use crate::step::deferred::Slot;
 use crate::step::effects::ServiceEffect;
 
-use super::hooks::HookState;
+use super::hooks::{HookFailure, HookState};
 use super::reverted;
 use super::transition::Phase;
 
@@ -157,7 +157,7 @@ pub struct State {
     /// The hook that has started and not ended.
     pub(super) current_hook: Option<String>,
     /// The hook that has failed the run since it was last started or resumed.
-    pub(super) failed_hook: Option<String>,
+    pub(super) failed_hook: Option<HookFailure>,
     /// A call was started that may have changed something.
     pub changes_began: bool,
     /// The cluster before the first change, with the revision of the last verification.

@@ -22,9 +22,8 @@ fn start_with_hooks() -> Play {
         let script = format!(
             "echo {name} $HOST $OUTCOME >>~/log; while [ -e ~/{name}.waits ]; do sleep 0.1; done; [ ! -e ~/{name}.fails ]"
         );
-        let call =
-            serde_json::json!({ "script": script, "env": { "HOST": "${{ host }}", "OUTCOME": "${{ outcome }}" } });
-        let parameters = "{host: {type: text, default: \"''\"}, outcome: {type: text, default: \"''\"}}";
+        let call = serde_json::json!({ "script": script, "env": { "HOST": "${{ host.name if host else '' }}", "OUTCOME": "${{ outcome }}" } });
+        let parameters = "{host: {type: host, default: none}, outcome: {type: text, default: \"''\"}}";
         let text = format!("title: Log\nparameters: {parameters}\nsteps: [{{id: log, do: {{local.run: {call}}}}}]\n");
         play.cli.write(&format!("team/{name}.yaml"), &text);
     }

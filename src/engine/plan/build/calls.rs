@@ -152,6 +152,7 @@ impl Builder<'_> {
         }
 
         let call = self.plan_call(step, path, host, invocation, action.as_ref(), scope)?;
+        self.check_allowed_in_hook(&call)?;
         self.check_guards(path, host, &call.guard)?;
         self.check_majority(action.as_ref(), host, path);
         self.note_required_members(action.as_ref());

@@ -10,7 +10,7 @@ use crate::base::hint::etcdops;
 use crate::cluster::hooks::HookPoint;
 use crate::cluster::model::Model;
 use crate::engine::plan::hooks::attach::{Attachment, find_attachments};
-use crate::engine::plan::hooks::{HookOutcome, PlannedHook, WRITE_TO_DATA_DIR, describe_hook};
+use crate::engine::plan::hooks::{HookOutcome, PlannedHook, check_hook_call, describe_hook};
 use crate::engine::plan::request::Refusal;
 use crate::engine::plan::summary::Summary;
 use crate::engine::plan::targets::Target;
@@ -19,7 +19,6 @@ use crate::engine::runbook::check::hooks::{HOST_PARAMETER, OUTCOME_PARAMETER};
 use crate::engine::runbook::types::Runbook;
 use crate::procedures::membership::checks::peers;
 use crate::step::actions::messages;
-use crate::step::effects::ChangeLevel;
 use crate::step::{Effects, Invocation, Risk};
 
 /// How long a requirement may take to hold after the hook that is expected to meet it.
@@ -161,12 +160,6 @@ impl Builder<'_> {
             builder.plan_runbook(runbook, path, &mut scope);
         }
         builder.dedup_host_refusals();
-
-        // A forbidden action explains its other refusals.
-        let forbidden = builder.find_forbidden_calls();
-        if !forbidden.is_empty() {
-            return Err(forbidden);
-        }
         if !builder.refusals.is_empty() {
             return Err(builder.refusals);
         }
@@ -185,19 +178,13 @@ impl Builder<'_> {
         planned.unwrap_or_else(|| self.observed.model())
     }
 
-    fn find_forbidden_calls(&self) -> Vec<Refusal> {
-        let mut refusals = Vec::new();
-        for (step, call) in self.steps.iter().flat_map(PlannedStep::with_calls) {
-            let service = call.host.as_deref().and_then(|host| self.inspected_service(host));
-            let writes_data =
-                service.is_some_and(|service| Target::from_service(service).change_level(call) > ChangeLevel::Nothing);
-
-            let reason = call.effects().forbidden_in_hook().or(writes_data.then_some(WRITE_TO_DATA_DIR));
-            if let Some(reason) = reason {
-                refusals.push(Refusal::usage(format!("a hook may not {reason}, as step `{}` does", last_id(step))));
-            }
+    /// Fails if this builder plans a hook, and a hook may not make the call.
+    pub(super) fn check_allowed_in_hook(&self, call: &PlannedCall) -> Result<(), String> {
+        if !self.is_hook {
+            return Ok(());
         }
-        refusals
+        let service = call.host.as_deref().and_then(|host| self.inspected_service(host));
+        check_hook_call(call, service.map(Target::from_service).as_ref())
     }
 
     /// A hook can warn and leave work to the operator. It cannot declare downtime, data loss or a result.
@@ -230,6 +217,11 @@ impl Builder<'_> {
             return;
         }
 
+        // One cause fills a screen. `runbooks check` lists them all.
+        if !self.refusals.is_empty() {
+            return;
+        }
+
         let mut hints = vec!["to skip all hooks, add: --no-hooks".to_owned()];
         if first.is_usage_error {
             hints.insert(0, etcdops("runbooks check").to_string());
@@ -257,10 +249,6 @@ impl Builder<'_> {
         );
         self.warn_once(warning);
     }
-}
-
-fn last_id(step: &PlannedStep) -> &str {
-    step.path.rsplit('/').next().unwrap_or_default()
 }
 
 fn wait_for_condition(path: String, condition: &Invocation) -> PlannedStep {

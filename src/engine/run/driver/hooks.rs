@@ -109,11 +109,6 @@ fn describe_step_error(step: &PlannedStep, state: &State) -> String {
 }
 
 fn describe_ignored_failure(hook: &PlannedHook, error: &str) -> String {
-    let error = error.split_whitespace().collect::<Vec<_>>().join(" ");
-    format!(
-        "The {} failed ({}), and is not repeated. To see what it leaves to you: {}",
-        hook.label(),
-        error.trim_end_matches('.'),
-        hook.show_command()
-    )
+    let words: Vec<&str> = error.split_whitespace().collect();
+    format!("The {} failed: {}", hook.label(), words.join(" "))
 }

@@ -60,23 +60,17 @@ struct HookChecker<'a> {
 impl HookChecker<'_> {
     fn check_parameter(&mut self, point: HookPoint, name: &str, parameter: &Parameter) {
         let pointer = child_pointer("/parameters", name);
-        let passed_type = match name {
-            HOST_PARAMETER if point.has_host() => Some(ParameterType::Host),
-            OUTCOME_PARAMETER if point.is_after() => Some(ParameterType::Text),
-            _ => None,
-        };
+        let is_outcome = name == OUTCOME_PARAMETER && point.is_after();
+        // Every runbook's parameter `host` is checked to be one host.
+        let is_passed = is_outcome || name == HOST_PARAMETER && point.has_host();
 
-        match passed_type {
-            Some(kind) if parameter.many || ![kind, ParameterType::Text].contains(&parameter.kind) => {
-                let error =
-                    self.file.at_key(&pointer, format!("`{}` passes one {} in `{name}`", point.name(), kind.name()));
-                self.errors.push(error.hint(format!("write `{name}: {{type: {}}}`", kind.name())));
-            }
-            None if parameter.default.is_none() && parameter.kind != ParameterType::Secret => {
-                let error = self.file.at_key(&pointer, format!("`{}` does not pass `{name}`", point.name()));
-                self.errors.push(error.hint("give the parameter a `default`, or remove it"));
-            }
-            _ => {}
+        if is_outcome && (parameter.many || parameter.kind != ParameterType::Text) {
+            let error = self.file.at_key(&pointer, format!("`{}` passes text in `{name}`", point.name()));
+            self.errors.push(error.hint(format!("write `{name}: {{type: text}}`")));
+        }
+        if !is_passed && parameter.default.is_none() && parameter.kind != ParameterType::Secret {
+            let error = self.file.at_key(&pointer, format!("`{}` does not pass `{name}`", point.name()));
+            self.errors.push(error.hint("give the parameter a `default`, or remove it"));
         }
     }
 
@@ -176,13 +170,13 @@ mod tests {
 
     #[test]
     fn a_hook_requires_only_the_parameters_that_its_point_passes() {
-        let text = "parameters: {host: {type: host}, outcome: {type: text}}\nsteps: []";
+        let text = "parameters: {host: {type: host}, outcome: {type: text}}\nsteps: [{id: wait, do: {wait: {}}}]";
         assert_eq!(list_errors(HookPoint::AfterMemberStart, text), [""; 0]);
         assert_eq!(list_errors(HookPoint::BeforeMemberStop, text), ["`before_member_stop` does not pass `outcome`"]);
         assert_eq!(list_errors(HookPoint::AfterRun, text), ["`after_run` does not pass `host`"]);
 
-        let list = "parameters: {host: {type: host, many: true}}\nsteps: []";
-        assert_eq!(list_errors(HookPoint::BeforeMemberJoin, list), ["`before_member_join` passes one host in `host`"]);
+        let number = "parameters: {outcome: {type: number}}\nsteps: [{id: wait, do: {wait: {}}}]";
+        assert_eq!(list_errors(HookPoint::AfterRun, number), ["`after_run` passes text in `outcome`"]);
     }
 
     #[test]
@@ -192,7 +186,9 @@ mod tests {
 
         let hold = "steps: [{id: held, hosts: etcd-1, hold: {service.stop: {}}, steps: [{id: wait, do: {wait: {}}}]}]";
         assert_eq!(list_errors(HookPoint::BeforeRun, hold), ["a hook may not hold a change"]);
-        assert_eq!(list_errors(HookPoint::BeforeRun, "steps: [{id: health, include: health}]"), [""; 0]);
+
+        let wait = "steps: [{id: wait, include: parts/await-member, with: {host: etcd-1}}]";
+        assert_eq!(list_errors(HookPoint::BeforeRun, wait), [""; 0]);
     }
 
     /// The built-in runbooks use nearly every action, with expressions in their parameters.

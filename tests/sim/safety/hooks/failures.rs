@@ -153,7 +153,7 @@ fn a_recovery_limits_a_hook_that_would_wait_for_hours() {
 
     assert_eq!(trial.run().outcome, RunOutcome::Done);
     assert!(trial.world.time() < began + Duration::from_mins(10));
-    assert!(trial.list_warnings()[0].starts_with("The hook silence failed (timed out after 1m)"));
+    assert!(trial.list_warnings()[0].starts_with("The hook silence failed: timed out after 1m"));
 }
 
 #[test]
@@ -206,7 +206,8 @@ fn closed_peer_ports_are_tested_again_after_the_join_hook() {
     assert!(trial.world.serves("etcd-4"));
 
     // A hook without steps opens nothing.
-    set_hook(&mut scenario, HookPoint::BeforeMemberJoin, "firewall", "title: Nothing\nsteps: []\n");
+    let text = "title: Nothing\nsteps: [{id: never, when: 1 == 2, do: {wait: {}}}]\n";
+    set_hook(&mut scenario, HookPoint::BeforeMemberJoin, "firewall", text);
     let refusals = scenario.job().plan(&scenario.world, 1).unwrap_err();
     assert_eq!(refusals[0].accept.as_deref(), Some("peers"));
 }
