@@ -573,3 +573,27 @@ fn only_supplied_parameters_may_be_omitted() {
     let tell = pages.iter().find(|page| page.name == "members.tell").unwrap();
     assert!(!tell.parameters[0].required && tell.parameters[0].doc.ends_with("Default: `cluster.client_urls`."));
 }
+
+/// Whether the line above the step with this ID is a comment.
+fn has_comment(text: &str, id: &str) -> bool {
+    let starts_step = |line: &str| {
+        let rest = line.strip_prefix("- id: ").or_else(|| line.strip_prefix("- {id: "));
+        rest.is_some_and(|rest| rest.split(',').next() == Some(id))
+    };
+    let lines: Vec<&str> = text.lines().map(str::trim).collect();
+    lines.windows(2).any(|pair| pair[0].starts_with('#') && starts_step(pair[1]))
+}
+
+#[test]
+fn every_built_in_step_says_what_it_does() {
+    let mut unexplained = Vec::new();
+    for (name, text) in EMBEDDED.iter().chain(PARTS) {
+        let runbook: Runbook = serde_yaml::from_str(text).unwrap();
+        for step in runbook.all_steps() {
+            if step.title.is_none() && step.phase.is_none() && !has_comment(text, &step.id) {
+                unexplained.push(format!("{name}: {}", step.id));
+            }
+        }
+    }
+    assert!(unexplained.is_empty(), "add a title, or a comment above the step:\n{}", unexplained.join("\n"));
+}
