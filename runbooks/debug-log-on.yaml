@@ -1,4 +1,5 @@
-title: Turn on debug logging on ${{ hosts | names | join(', ') }} for ${{ duration }}
+# `runbooks list` shows the `else` branch.
+title: Turn on debug logging on ${{ hosts | names | join(', ') }} for ${{ for if for else 'DURATION' }}
 description: |
   Turns on debug logging for a limited time. etcd 3.4 and older change the level while running. etcd
   3.5 and newer need a temporary override under /run and a restart, one member at a time, the leader
@@ -21,65 +22,48 @@ parameters:
   hosts: {type: host, many: true, default: cluster.hosts, help: The hosts to turn debug logging on for.}
   for: {type: duration, default: 30m, help: How long debug logging stays on.}
 facts:
+  # Refuse a host that is unreachable or lacks the etcd service.
   unit: {hosts: "${{ hosts }}", do: {service.inspect: {required: true}}}
-let:
-  duration: ${{ for }}
-  running: ${{ facts.unit.all | selectattr('active') | map(attribute='host') | list }}
-  restarted: ${{ hosts | selectattr('log_level_needs_restart') | names | select('in', running) | list }}
+  work: {do: {debug_log.activation: {hosts: "${{ hosts }}", for: "${{ for }}"}}}
+briefing: facts.work
 requires:
   - cluster: {quorum: true}
   - way_back: {of: "${{ hosts }}"}
 steps:
+  # A stopped etcd stays stopped.
   - id: nothing
-    when: running | length == 0
+    when: not facts.work.changes
     do: {note: {text: "etcd is not running on ${{ hosts | names | join(', ') }}; nothing to do"}}
-  - id: second_restart
-    when: restarted | length > 0
-    do:
-      plan.warn:
-        text: "After ${{ for }}, etcd restarts a second time on ${{ restarted | join(', ') }} to turn debug logging off."
+  # One host at a time, the leader last.
   - id: each
     for_each: hosts | sort(attribute='leads, name')
     hosts: ${{ item }}
     steps:
-      - id: stopped
-        when: not facts.unit.active
-        do:
-          plan.warn:
-            text: "etcd is not running on ${{ host.name }}. It stays stopped, and its log level is not changed."
       - id: live
         phase:
           title: Set the log level of ${{ host.name }} to debug
           running: Setting the log level of ${{ host.name }} to debug
           done: Set the log level of ${{ host.name }} to debug
-        when: facts.unit.active and not host.log_level_needs_restart
+        when: host.name in facts.work.live
         do: {etcd.log_level: {level: debug, for: "${{ for }}"}}
       - id: rolling
         phase:
           title: Restart etcd on ${{ host.name }} with debug logging
           running: Restarting etcd on ${{ host.name }} with debug logging
           done: Restarted etcd on ${{ host.name }} with debug logging
-        when: facts.unit.active and host.log_level_needs_restart
+        when: host.name in facts.work.restarted
         steps:
+          # Set the level for the next start, and a timer on the host that reverts it.
           - id: override
             do: {service.override: {name: debug-log, settings: {log-level: debug}, lease: "${{ for }}"}}
+          # Move leadership away, so that clients see no election.
           - id: hand_over
             when: host.voter and host.up
             do: {leader.move: {away_from: "${{ host }}"}}
+          # Restart etcd, and verify that it runs with the new level.
           - id: restart
             do: {service.restart: {}}
             expect: [{service: {running: true, runs_with: {log-level: debug}}}]
             within: 2m
+          # Wait until the member is healthy, has caught up, and is reachable by its peers.
           - {id: back, include: parts/await-member, with: {host: "${{ host }}"}}
-  - id: result
-    when: running | length > 0
-    do: {plan.result: {text: "Turned on debug logging on ${{ running | join(', ') }}"}}
-  - id: logs
-    when: running | length > 0
-    do: {plan.next_step: {text: "Read the logs", command: "etcdops logs ${{ running | map('quote') | join(' ') }}"}}
-  - id: earlier
-    when: running | length > 0
-    do:
-      plan.next_step:
-        text: "Debug logging ends after ${{ for }}. To end it sooner"
-        command: "etcdops debug-log off ${{ running | map('quote') | join(' ') }}"

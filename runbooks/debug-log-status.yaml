@@ -14,6 +14,7 @@ command:
 parameters:
   hosts: {type: host, many: true, default: cluster.hosts}
 steps:
+  # Show the level and the revert timer of each reachable host.
   - id: look
     hosts: ${{ hosts }}
     unreachable: skip

@@ -30,41 +30,45 @@ parameters:
     default: "'NOSPACE' in cluster.alarms"
     help: Compact the key history first. Watches on older revisions must start over.
   recovering: {type: bool, default: false, help: Earlier steps of the same plan restore the quorum and save the key history.}
+facts:
+  # Refuse a learner that its unit cannot stop.
+  etcd:
+    hosts: "${{ members | selectattr('learner') | selectattr('host') | map(attribute='host') | list }}"
+    unreachable: skip
+    do: {service.inspect: {by_unit: true}}
+  selection:
+    do:
+      defrag.selection:
+        members: ${{ members }}
+        all: ${{ 'members' not in run.given }}
+        min_gain: ${{ min_gain }}
+        compact: ${{ compact }}
+        recovering: ${{ recovering }}
+briefing: facts.selection
+let:
+  # The host of the current member, if its free disk space is known.
+  measured_host: ${{ item.host if item.host in facts.selection.measured else none }}
+requires:
+  - cluster: {quorum: "${{ not recovering }}"}
+  - defrag_room: {on: "${{ [] if recovering else facts.selection.checked }}", compacted: "${{ compact }}"}
 steps:
+  # If no member is defragmented, say why.
   - id: advice
     include: parts/advise-defrag
-    with:
-      members: ${{ members }}
-      selected: ${{ selected }}
-      min_gain: ${{ threshold }}
-      measured: ${{ measured }}
-      stoppable: ${{ stoppable }}
-      compact: ${{ compact }}
-      recovering: ${{ recovering }}
-  - id: not_queried
-    when: down | length > 0
-    do: {plan.warn: {text: "Members that are down or could not be queried are skipped: ${{ down | join(', ') }}.", incomplete: true}}
-  - id: not_stopped
-    when: running_learners | length > 0
-    do:
-      plan.warn:
-        text: >-
-          Learners on unknown or unreachable hosts are skipped, because etcd cannot defragment a running learner:
-          ${{ running_learners | join(', ') }}.
-        incomplete: true
+    with: {members: "${{ members }}", min_gain: "${{ min_gain }}", compact: "${{ compact }}", recovering: "${{ recovering }}"}
 
   - id: compact
     phase:
       title: Compact the key history
       running: Compacting the key history
       done: Compacted the key history
-    for_each: members | sort(attribute=order)
+    for_each: facts.selection.compaction_order
     when: compact
     steps:
+      # Wait for each member to free its pages. Check the disk space first, so that the history is not discarded in vain.
       - id: free
-        # The history must not be discarded in vain.
-        guard: [{defrag_room: {on: "${{ checked if is_first else [] }}", compacted: true}}]
-        do: {etcd.compact: {member: "${{ item }}", keep: "${{ later_members }}"}}
+        guard: [{defrag_room: {on: "${{ facts.selection.compactions[item].checked }}", compacted: true}}]
+        do: {etcd.compact: {member: "${{ item }}", keep: "${{ facts.selection.compactions[item].keep }}"}}
 
   - id: each
     phase:
@@ -72,24 +76,31 @@ steps:
       running: Defragmenting ${{ item.name }}
       done: Defragmented ${{ item.name }}
     for_each: members | rejectattr('learner') | sort(attribute='leads, name')
-    when: item.db_free_percent >= threshold
+    when: item.id not in facts.selection.skipped
     steps:
+      # Move leadership away, because the member blocks while it is defragmented.
       - id: hand_over
-        guard: [{defrag_room: {on: "${{ measured_host }}", compacted: "${{ compact }}"}}]
+        guard: [{defrag_room: {on: "${{ [measured_host] if measured_host else [] }}", compacted: "${{ compact }}"}}]
         do: {leader.move: {away_from: "${{ item }}"}}
+      # Rewrite the database, which needs disk space for a second copy.
       - id: defragment
-        guard: [{defrag_room: {on: "${{ measured_host }}", compacted: "${{ compact }}"}}]
+        guard: [{defrag_room: {on: "${{ [measured_host] if measured_host else [] }}", compacted: "${{ compact }}"}}]
         do:
           etcd.defragment:
             member: ${{ item }}
             endpoint: ${{ item.endpoint }}
-            host: "${{ item.host if item.host in measured else none }}"
-            min_gain: ${{ threshold }}
+            host: ${{ measured_host }}
+            min_gain: ${{ facts.selection.min_gain }}
+      # Wait until the member is healthy and has caught up.
       - id: back
         do: {wait: {}}
         expect: [{member: {is: "${{ item }}", healthy: true, caught_up: true}}]
         within: 15m
-  - {id: offline, include: parts/defrag-learners, with: {learners: "${{ learners }}", measured: "${{ measured }}"}}
+
+  # Stop each learner, and defragment it offline.
+  - id: offline
+    include: parts/defrag-learners
+    with: {learners: "${{ facts.selection.learners }}", measured: "${{ facts.selection.measured }}"}
 
   - id: disarm
     phase:
@@ -100,39 +111,3 @@ steps:
     # Above the quota, etcd would raise the alarm again at the next write.
     guard: [{below_quota: {defragmented: true}}]
     do: {etcd.alarm_disarm: {alarm: nospace}}
-  - id: result
-    when: selected | length > 0
-    do: {plan.result: {text: "Defragmented ${{ selected | join(', ') }}"}}
-
-requires:
-  - cluster: {quorum: "${{ not recovering }}"}
-  - defrag_room: {on: "${{ [] if recovering else checked }}", compacted: "${{ compact }}"}
-facts:
-  disks:
-    hosts: "${{ members | selectattr('host') | map(attribute='host') | list }}"
-    unreachable: skip
-    do: {service.inspect: {}}
-  etcd:
-    hosts: "${{ members | selectattr('learner') | selectattr('host') | map(attribute='host') | list }}"
-    unreachable: skip
-    do: {service.inspect: {by_unit: true}}
-let:
-  # The members that only the default has left out.
-  down: "${{ [] if 'members' in run.given or recovering else cluster.members | selectattr('down') | names }}"
-  # Members report the pages that a compaction frees with a delay, so none is skipped after one.
-  threshold: ${{ 0 if compact else min_gain }}
-  hosts: ${{ members | selectattr('db_free_percent', 'ge', threshold) | map(attribute='host') | list }}
-  voters: ${{ members | selectattr('db_free_percent', 'ge', threshold) | rejectattr('learner') | list }}
-  learners: ${{ members | selectattr('db_free_percent', 'ge', threshold) | selectattr('learner') | selectattr('host', 'in', stoppable) | list }}
-  due: ${{ members | selectattr('db_free_percent', 'ge', threshold) | names }}
-  running_learners: ${{ members | selectattr('learner') | rejectattr('host', 'in', stoppable) | names | select('in', due) | list }}
-  selected: ${{ voters + learners }}
-  stoppable: ${{ facts.etcd.all | selectattr('exists') | map(attribute='host') | list }}
-  # The hosts whose free disk space is known.
-  measured: ${{ facts.disks.all | selectattr('data_dir') | map(attribute='host') | list }}
-  checked: ${{ hosts | select('in', measured) | list }}
-  measured_host: ${{ [item.host] if item.host in measured else [] }}
-  # Members that the same plan creates have no ID yet.
-  order: ${{ 'name' if recovering else 'id' }}
-  later_members: ${{ members | selectattr(order, 'gt', item[order]) | list | length }}
-  is_first: ${{ later_members == members | length - 1 }}

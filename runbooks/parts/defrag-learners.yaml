@@ -4,6 +4,8 @@ description: |
 parameters:
   learners: {type: member, many: true, help: The learners. Their hosts must be reachable.}
   measured: {type: text, many: true, help: The hosts whose free disk space is known.}
+facts:
+  etcd: {hosts: "${{ learners | map(attribute='host') | list }}", do: {service.inspect: {by_unit: true}}}
 steps:
   - id: disk
     phase:
@@ -12,6 +14,7 @@ steps:
       done: Checked disk space for the learners
     for_each: learners | selectattr('host', 'in', measured)
     steps:
+      # Require space for a second copy of the database.
       - id: free_space
         do: {wait: {}}
         expect: [{defrag_room: {on: ["${{ item.host }}"]}}]
@@ -25,8 +28,8 @@ steps:
     hosts: ${{ item.host }}
     hold: {config.freeze: {at_most: 2h}}
     steps:
+      # Keep etcd stopped for longer than the timeout below. An etcd that starts meanwhile would keep the old file open.
       - id: stopped
-        # Longer than the timeout below, because an etcd that starts meanwhile would keep the old file open.
         hold: {service.stop: {start_again_after: 2h}}
         steps:
           - id: rewrite
@@ -45,9 +48,8 @@ steps:
                   exit 1
                 repeatable: true
             timeout: 1h
+      # Wait until the learner is healthy and has caught up.
       - id: caught_up
         do: {wait: {}}
         expect: [{member: {is: "${{ item }}", healthy: true, caught_up: true}}]
         within: 15m
-facts:
-  etcd: {hosts: "${{ learners | map(attribute='host') | list }}", do: {service.inspect: {by_unit: true}}}

@@ -1,5 +1,8 @@
 //! The runbook actions of this procedure. They do no I/O.
 
+pub mod debug_log_activation;
+pub mod debug_log_deactivation;
+pub mod defrag_selection;
 pub mod etcd_alarm_disarm;
 pub mod etcd_compact;
 pub mod etcd_defragment;
@@ -19,4 +22,7 @@ pub(crate) const ACTIONS: &[ActionKind] = &[
     etcd_compact::KIND,
     etcd_defragment::KIND,
     etcd_move_old_data::KIND,
+    debug_log_activation::KIND,
+    debug_log_deactivation::KIND,
+    defrag_selection::KIND,
 ];
