@@ -19,26 +19,24 @@ facts:
   found:
     hosts: ${{ hosts }}
     do:
-      certificates.inspect:
+      certificates.inspect: &selection
         ca_key: "${{ ca_key }}"
         ca: "${{ ca }}"
         by_command: "${{ command is not none }}"
         ending_in: "${{ ending_in }}"
         valid_for: "${{ valid_for }}"
+  renewal: {do: {certificates.renewal: {hosts: "${{ hosts }}", select: *selection}}}
+briefing: facts.renewal
 let:
   expiry: ${{ ' (' ~ facts.found.expiry ~ ')' if facts.found.expiry else '' }}
-  short: ${{ facts.found.all | selectattr('short') | map(attribute='short') | unique | join('; ') }}
-  earlier: ${{ facts.found.all | map(attribute='earlier') | select | first | default('') }}
-  renewed: ${{ facts.found.all | selectattr('due') | list + facts.found.all | selectattr('made') | list }}
-  due: ${{ renewed | map(attribute='host') | unique | sort }}
 steps:
-  - {id: short, do: {plan.warn: {text: "${{ short }}"}}}
-  - {id: earlier, do: {plan.warn: {text: "${{ earlier }}"}}}
+  # Show the remarks about each host.
   - id: left
     for_each: hosts
     hosts: ${{ item }}
     when: facts.found.says != ''
     steps:
+      # Name the files that are skipped, and the client certificates that are included.
       - {id: why, do: {note: {text: "${{ host.name }}: ${{ facts.found.says }}"}}}
   - id: each
     phase:
@@ -50,6 +48,7 @@ steps:
     when: facts.found.due | length > 0 or facts.found.made is not none
     hold: {config.freeze: {at_most: 1h}}
     steps:
+      # Replace the files, and verify them with a new connection.
       - id: renew
         when: facts.found.due | length > 0
         do:
@@ -59,27 +58,25 @@ steps:
             ca: ${{ ca }}
             command: ${{ command }}
             valid_for: ${{ valid_for }}
+      # Verify that the member is still healthy.
       - id: serves
         when: facts.found.due | length > 0 and host.up
         do: {wait: {}}
         expect: [{member: {is: "${{ host }}", healthy: true}}]
         within: 2m
+      # With auto-TLS, etcd generates missing certificates when it starts.
       - id: made_by_etcd
         when: facts.found.made is not none
         steps:
+          # Move leadership away, so that clients see no election.
           - id: hand_over
             when: host.voter and host.up
             do: {leader.move: {away_from: "${{ host }}"}}
+          # Stop etcd, and start it again afterwards.
           - id: stopped
             hold: {service.stop: {start_again_after: 3m}}
             steps:
+              # Move the old certificates aside.
               - {id: aside, do: {file.move_aside: {path: "${{ facts.found.made }}"}}}
+          # Wait until the member is healthy, has caught up, and is reachable by its peers.
           - {id: back, when: host.up, include: parts/await-member, with: {host: "${{ host }}"}}
-  - id: result
-    when: due | length > 0
-    do: {plan.result: {text: "Renewed the certificates on ${{ due | join(', ') }}"}}
-  - id: managed
-    when: facts.found.all | selectattr('due') | list | length > 0
-    do:
-      plan.next_step:
-        text: If configuration management copies these certificates to the hosts, update them there before its next run.

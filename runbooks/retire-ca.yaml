@@ -7,53 +7,20 @@ description: |
 parameters:
   clients: {type: text, many: true, default: "[]", help: "Client certificates, as PEM, whose CAs stay trusted."}
 facts:
+  # Refuse a member's host that cannot be inspected, or on which another program needs an unused CA.
   trust: {hosts: "${{ cluster.hosts }}", do: {authorities.inspect: {drop_unused: true, clients: "${{ clients }}"}}}
-  spares:
-    hosts: "${{ inventory.spare_hosts }}"
-    unreachable: skip
-    do: {authorities.inspect: {drop_unused: true, clients: "${{ clients }}", spare: true}}
-let:
-  dropped: ${{ (facts.trust.all + facts.spares.all) | selectattr('changed') | map(attribute='dropped') | unique | join(' or ') }}
-  uses: ${{ facts.trust.all | map(attribute='uses') | unique | join('; ') }}
-  stale: ${{ facts.trust.all | map(attribute='stale_key') | select | list }}
+  unused: {do: {authorities.retirement: {clients: "${{ clients }}"}}}
+briefing: facts.unused
 requires:
   - cluster: {healthy: true}
 steps:
+  # Say so if no CA can be dropped.
   - id: nothing
-    when: dropped == ''
+    when: not facts.unused.changes
     do: {note: {text: Every trusted CA is in use; nothing to do}}
+  # Show which certificates keep each CA in use.
   - id: in_use
-    when: dropped == '' and uses != ''
-    do:
-      note:
-        text: "Certificates in use: ${{ uses }}."
-  - id: hosts_first
-    when: dropped == '' and uses != ''
-    do: {plan.next_step: {text: "To move the hosts to a new CA", command: "etcdops certs replace-ca"}}
-  - id: client_first
-    when: dropped == '' and uses != ''
-    do:
-      plan.next_step:
-        text: "To move this machine's client certificate to it"
-        command: "etcdops certs renew --client --ca-key FILE"
-  - id: clients
-    when: dropped != ''
-    do:
-      plan.warn:
-        text: >-
-          Client certificates issued by the CA "${{ dropped }}" will be rejected. Give every client a
-          certificate from another CA.
+    when: facts.unused.uses != ''
+    do: {note: {text: "Certificates in use: ${{ facts.unused.uses }}."}}
+  # Remove the CAs from each host, and restart its member.
   - {id: trust, include: parts/change-authorities, with: {drop_unused: true, clients: "${{ clients }}"}}
-  - id: stale_key
-    when: stale | length > 0
-    do:
-      plan.next_step:
-        text: >-
-          Replace ${{ stale | join(', ') }} with the key of the new CA, or delete it. An installer that
-          signs with the old key fails.
-  - id: managed
-    when: dropped != ''
-    do: {plan.next_step: {text: Remove the old CA from configuration management before its next run.}}
-  - id: result
-    when: dropped != ''
-    do: {plan.result: {text: "Stopped trusting the CA \"${{ dropped }}\""}}

@@ -25,7 +25,9 @@ steps:
     when: facts.trust.changed
     hold: {config.freeze: {at_most: 1h}}
     steps:
+      # Write the new CA bundles.
       - {id: write, do: {authorities.trust: {files: "${{ facts.trust.changes }}"}}}
+      # Restart etcd, so that it reads them.
       - {id: restart, include: restart, with: {hosts: ["${{ host }}"]}}
   - id: spares
     phase:
@@ -36,4 +38,5 @@ steps:
     hosts: ${{ item }}
     hold: {config.freeze: {at_most: 1h}}
     steps:
+      # Write the new CA bundles. No etcd runs here.
       - {id: write_there, do: {authorities.trust: {files: "${{ facts.spares.changes }}"}}}

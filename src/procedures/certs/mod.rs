@@ -2,8 +2,8 @@
 //!
 //! - Commands: `certs`
 //! - Runbooks: `renew-certificates`, `replace-ca`, `retire-ca`
-//! - Actions: `authorities.inspect`, `authorities.trust`, `certificates.inspect`, `certificates.make`,
-//!   `certificates.renew`, `tls.inherit`
+//! - Actions: `authorities.inspect`, `authorities.replacement`, `authorities.retirement`, `authorities.trust`,
+//!   `certificates.inspect`, `certificates.make`, `certificates.renew`, `certificates.renewal`, `tls.inherit`
 //! - Conditions: `certificates`, `served`, `tls_available`
 
 pub mod checks;

@@ -9,7 +9,7 @@ use crate::base::humanize::and_list;
 use crate::cluster::certificate::{Certificate, chains_to, decode_pem, encode_pem};
 use crate::op::host::{CaKey, CertificateState};
 use crate::op::{self, Observations};
-use crate::step::{Action, ActionKind, Effects, Output, Probe, Risk, SUMMARY_KEY, StepContext, conflict, unknown};
+use crate::step::{Action, ActionKind, Effects, NotDone, Output, Probe, Risk, StepContext};
 
 /// Lists the CAs that etcd trusts on a host, and computes the file changes that add or drop a CA. Read-only.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -39,6 +39,20 @@ const OUTPUT: &[Output] = &[
     Output::SUMMARY,
 ];
 
+/// The output for one host. `OUTPUT` describes the fields.
+#[derive(Debug, Default, Serialize)]
+pub(super) struct TrustedCas {
+    pub(super) changes: Vec<Bundle>,
+    pub(super) changed: bool,
+    pub(super) trusts: Vec<String>,
+    pub(super) dropped: String,
+    pub(super) uses: String,
+    pub(super) stale_key: Option<String>,
+    pub(super) ready: bool,
+    pub(super) trouble: Option<String>,
+    pub(super) says: String,
+}
+
 /// A CA bundle and its new content.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -49,6 +63,79 @@ pub struct Bundle {
 }
 
 impl AuthoritiesInspect {
+    pub(super) fn inspect(
+        &self,
+        context: &StepContext<'_>,
+        observations: &Observations,
+    ) -> Result<TrustedCas, NotDone> {
+        let mut files = Vec::new();
+        for (_, certificates) in observations.query_hosts(self.hosts(context), &op::Certificates) {
+            files.push(&certificates?.files);
+        }
+        let Some(own) = files.first() else {
+            return Err(NotDone::Unknown("no certificates were inspected".to_owned()));
+        };
+
+        let fault = find_fault(context.host_name(), own);
+        let ready = fault.is_none() && own.iter().any(|file| file.setting.ends_with("cert-file"));
+        if self.spare && !ready {
+            let message = fault.clone().unwrap_or_else(|| "etcd has no certificate configured".to_owned());
+            return Ok(TrustedCas { trouble: fault, says: message, ..TrustedCas::default() });
+        }
+
+        let used = self.in_use(&files, true);
+        let mut changes: Vec<Bundle> = Vec::new();
+        let mut trusts: Vec<String> = Vec::new();
+        let mut dropped: Vec<String> = Vec::new();
+        let mut kept: Vec<CertificateDer<'static>> = Vec::new();
+        for file in own.iter().filter(|file| is_trusted(file)) {
+            if let Some(fault) = &file.fault {
+                return Err(NotDone::Unknown(format!("{}, its {}, {fault}", file.path, file.setting)));
+            }
+
+            let before = decode_pem(&file.pem);
+            let after = self.content(file, &used);
+            if after.is_empty() && self.spare {
+                continue;
+            }
+            if let Some(reason) = self.held_by_clients(context, file, &files) {
+                return Err(NotDone::Conflict(reason));
+            }
+
+            trusts.extend(subjects(after.iter()));
+            dropped.extend(subjects(before.iter().filter(|one| !after.contains(one))));
+            if after.is_empty() {
+                return Err(NotDone::Conflict(format!(
+                    "none of the CAs in {} has issued a certificate in use",
+                    file.path
+                )));
+            }
+
+            let new: Vec<_> = after.iter().filter(|one| !kept.contains(one)).cloned().collect();
+            kept.extend(new);
+            if before != after && !changes.iter().any(|known| known.path == file.path) {
+                changes.push(Bundle { path: file.path.clone(), content: encode_pem(&after) });
+            }
+        }
+
+        for names in [&mut trusts, &mut dropped] {
+            names.sort();
+            names.dedup();
+        }
+        let message = format!("trusts {}", trusts.join(" and "));
+        Ok(TrustedCas {
+            changed: !changes.is_empty(),
+            trusts,
+            dropped: dropped.join(" or "),
+            uses: if self.drop_unused { self.uses(context, &kept, &files) } else { String::new() },
+            stale_key: if self.drop_unused { stale_key(context, observations, &changes) } else { None },
+            changes,
+            ready,
+            trouble: fault,
+            says: message,
+        })
+    }
+
     /// The hosts to inspect, starting with the step's host. The certificates of the others show which CAs are in use.
     fn hosts<'a>(&self, context: &'a StepContext<'_>) -> Vec<&'a str> {
         let others = context.cluster.hosts.iter().map(|host| host.name.as_str());
@@ -177,72 +264,7 @@ impl Action for AuthoritiesInspect {
     }
 
     fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
-        let mut files = Vec::new();
-        for (_, certificates) in observations.query_hosts(self.hosts(context), &op::Certificates) {
-            files.push(&certificates?.files);
-        }
-        let Some(own) = files.first() else {
-            return unknown("no certificates were inspected");
-        };
-
-        let fault = find_fault(context.host_name(), own);
-        let ready = fault.is_none() && own.iter().any(|file| file.setting.ends_with("cert-file"));
-        if self.spare && !ready {
-            let message = fault.clone().unwrap_or_else(|| "etcd has no certificate configured".to_owned());
-            return Ok(json!({
-                "changes": [], "changed": false, "trusts": [], "dropped": "", "uses": "", "stale_key": null,
-                "ready": false, "trouble": fault, SUMMARY_KEY: message,
-            }));
-        }
-
-        let used = self.in_use(&files, true);
-        let mut changes: Vec<Bundle> = Vec::new();
-        let mut trusts: Vec<String> = Vec::new();
-        let mut dropped: Vec<String> = Vec::new();
-        let mut kept: Vec<CertificateDer<'static>> = Vec::new();
-        for file in own.iter().filter(|file| is_trusted(file)) {
-            if let Some(fault) = &file.fault {
-                return unknown(format!("{}, its {}, {fault}", file.path, file.setting));
-            }
-
-            let before = decode_pem(&file.pem);
-            let after = self.content(file, &used);
-            if after.is_empty() && self.spare {
-                continue;
-            }
-            if let Some(reason) = self.held_by_clients(context, file, &files) {
-                return conflict(reason);
-            }
-
-            trusts.extend(subjects(after.iter()));
-            dropped.extend(subjects(before.iter().filter(|one| !after.contains(one))));
-            if after.is_empty() {
-                return conflict(format!("none of the CAs in {} has issued a certificate in use", file.path));
-            }
-
-            let new: Vec<_> = after.iter().filter(|one| !kept.contains(one)).cloned().collect();
-            kept.extend(new);
-            if before != after && !changes.iter().any(|known| known.path == file.path) {
-                changes.push(Bundle { path: file.path.clone(), content: encode_pem(&after) });
-            }
-        }
-
-        for names in [&mut trusts, &mut dropped] {
-            names.sort();
-            names.dedup();
-        }
-        let message = format!("trusts {}", trusts.join(" and "));
-        Ok(json!({
-            "changes": changes,
-            "changed": !changes.is_empty(),
-            "trusts": trusts,
-            "dropped": dropped.join(" or "),
-            "uses": if self.drop_unused { self.uses(context, &kept, &files) } else { String::new() },
-            "stale_key": self.drop_unused.then(|| stale_key(context, observations, &changes)),
-            "ready": ready,
-            "trouble": fault,
-            SUMMARY_KEY: message,
-        }))
+        Ok(json!(self.inspect(context, observations)?))
     }
 }
 
@@ -252,7 +274,6 @@ mod tests {
     use crate::cluster::host::Host;
     use crate::op::Observation;
     use crate::op::host::{CertificatesState, HostResponse};
-    use crate::step::NotDone;
     use crate::step::membership::tests::{ActionTestExt, with_context};
 
     struct CertificateAuthority(rcgen::CertifiedIssuer<'static, rcgen::KeyPair>);

@@ -12,7 +12,7 @@ use crate::host::service::ServiceState;
 use crate::op::host::{CaKey, CaState, CertificateState, CertificatesState, Renewed};
 use crate::op::{self, Observations};
 use crate::procedures::certs::expiry::Expiry;
-use crate::step::{Action, ActionKind, Effects, Output, Probe, Risk, SUMMARY_KEY, StepContext};
+use crate::step::{Action, ActionKind, Effects, NotDone, Output, Probe, Risk, StepContext};
 
 /// Finds the certificates on a host that are due for renewal, and their CA key. Read-only.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -42,12 +42,68 @@ const OUTPUT: &[Output] = &[
     Output::SUMMARY,
 ];
 
+/// The output for one host. `OUTPUT` describes the fields.
+#[derive(Debug, Default, Serialize)]
+pub(super) struct DueCertificates {
+    pub(super) due: Vec<Renewed>,
+    pub(super) made: Option<String>,
+    pub(super) ca_key: Option<String>,
+    pub(super) short: Option<String>,
+    pub(super) expiry: Option<String>,
+    pub(super) earlier: Option<String>,
+    pub(super) says: String,
+}
+
+impl DueCertificates {
+    pub(super) fn has_any(&self) -> bool {
+        !self.due.is_empty() || self.made.is_some()
+    }
+}
+
 /// CA bundles, as opposed to etcd's own certificates.
 pub(super) fn is_trusted(file: &CertificateState) -> bool {
     file.setting.ends_with("trusted-ca-file")
 }
 
 impl CertificatesInspect {
+    pub(super) fn inspect(
+        &self,
+        context: &StepContext<'_>,
+        observations: &Observations,
+    ) -> Result<DueCertificates, NotDone> {
+        let (due, mut left) = self.due(context, observations)?;
+        let found = observations.query_host(context.host_name(), op::Certificates)?;
+
+        let clients = found
+            .files
+            .iter()
+            .filter(|file| file.is_client_certificate() && due.iter().any(|one| one.path == file.path));
+        let clients: Vec<&str> = clients.filter_map(|file| file.path.rsplit('/').next()).collect();
+        if !clients.is_empty() {
+            left.push(format!("the renewal includes {}", clients.join(", ")));
+        }
+
+        let made = found.files.iter().filter(|file| file.setting.ends_with("auto-tls"));
+        let mut made = made.filter(|file| self.is_due(file, found.now));
+        // When etcd starts, it creates the certificates that are missing in this directory.
+        let made = made.find_map(|file| Some(file.path.strip_suffix("/cert.pem")?.rsplit_once('/')?.0));
+
+        // Here the CA only adds details to the plan. The step that signs fails without it.
+        let ca = self.issuing_ca(context, observations).ok().flatten().filter(|_| !due.is_empty());
+        let ca_key = ca.map(|ca| ca.key.clone());
+        let short = ca.and_then(|ca| self.cut_short(ca, found.now));
+        let expiry = ca.and_then(|ca| self.expiry(ca, found, &due));
+        let earlier = expiry.and_then(Expiry::warning);
+        let expiry = expiry.map(Expiry::text);
+
+        let message = if due.is_empty() && made.is_none() && left.is_empty() {
+            "etcd has no certificates configured".to_owned()
+        } else {
+            left.join("; ")
+        };
+        Ok(DueCertificates { due, made: made.map(str::to_owned), ca_key, short, expiry, earlier, says: message })
+    }
+
     fn is_due(&self, file: &CertificateState, now: Timestamp) -> bool {
         let within = self.ending_in.and_then(|span| SignedDuration::try_from(span.0).ok());
         within.is_none_or(|within| now.saturating_add(within).is_ok_and(|soon| file.not_after <= soon))
@@ -184,44 +240,6 @@ impl Action for CertificatesInspect {
     }
 
     fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
-        let (due, mut left) = self.due(context, observations)?;
-        let found = observations.query_host(context.host_name(), op::Certificates)?;
-
-        let clients = found
-            .files
-            .iter()
-            .filter(|file| file.is_client_certificate() && due.iter().any(|one| one.path == file.path));
-        let clients: Vec<&str> = clients.filter_map(|file| file.path.rsplit('/').next()).collect();
-        if !clients.is_empty() {
-            left.push(format!("the renewal includes {}", clients.join(", ")));
-        }
-
-        let made = found.files.iter().filter(|file| file.setting.ends_with("auto-tls"));
-        let mut made = made.filter(|file| self.is_due(file, found.now));
-        // When etcd starts, it creates the certificates that are missing in this directory.
-        let made = made.find_map(|file| Some(file.path.strip_suffix("/cert.pem")?.rsplit_once('/')?.0));
-
-        // Here the CA only adds details to the plan. The step that signs fails without it.
-        let ca = self.issuing_ca(context, observations).ok().flatten().filter(|_| !due.is_empty());
-        let key = ca.map(|ca| &ca.key);
-        let short = ca.and_then(|ca| self.cut_short(ca, found.now));
-        let expiry = ca.and_then(|ca| self.expiry(ca, found, &due));
-        let earlier = expiry.and_then(Expiry::warning);
-        let expiry = expiry.map(Expiry::text);
-
-        let message = if due.is_empty() && made.is_none() && left.is_empty() {
-            "etcd has no certificates configured".to_owned()
-        } else {
-            left.join("; ")
-        };
-        Ok(json!({
-            "due": due,
-            "made": made,
-            "ca_key": key,
-            "short": short,
-            "expiry": expiry,
-            "earlier": earlier,
-            SUMMARY_KEY: message,
-        }))
+        Ok(json!(self.inspect(context, observations)?))
     }
 }

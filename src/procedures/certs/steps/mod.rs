@@ -1,10 +1,14 @@
 //! The runbook actions of this procedure. They do no I/O.
 
 pub mod authorities_inspect;
+pub mod authorities_replacement;
+pub mod authorities_retirement;
 pub mod authorities_trust;
 pub mod certificates_inspect;
 pub mod certificates_make;
 pub mod certificates_renew;
+pub mod certificates_renewal;
+mod inspect_each;
 pub mod tls_inherit;
 
 use crate::step::ActionKind;
@@ -14,7 +18,10 @@ pub(crate) const ACTIONS: &[ActionKind] = &[
     certificates_inspect::KIND,
     certificates_make::KIND,
     certificates_renew::KIND,
+    certificates_renewal::KIND,
     tls_inherit::KIND,
     authorities_inspect::KIND,
+    authorities_replacement::KIND,
+    authorities_retirement::KIND,
     authorities_trust::KIND,
 ];

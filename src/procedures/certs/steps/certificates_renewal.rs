@@ -1,0 +1,114 @@
+//! The action `certificates.renewal`.
+
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use super::certificates_inspect::{CertificatesInspect, DueCertificates};
+use super::inspect_each::{inspect_each_host, list_distinct};
+use crate::op::Observations;
+use crate::step::briefing::{self, Briefing};
+use crate::step::{Action, ActionKind, Effects, Output, Probe, Risk, StepContext};
+
+/// Summarizes a renewal of certificates on several hosts. Read-only.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct CertificatesRenewal {
+    /// The hosts to renew certificates on.
+    #[schemars(extend("x-host" = true))]
+    pub hosts: Vec<String>,
+    /// The parameters of `certificates.inspect`.
+    #[serde(default)]
+    #[schemars(with = "Value")]
+    pub select: CertificatesInspect,
+}
+
+pub const KIND: ActionKind = ActionKind::new::<CertificatesRenewal>("certificates.renewal").with_outputs(OUTPUT);
+
+const OUTPUT: &[Output] = &[briefing::WARNINGS, briefing::RESULT, briefing::NEXT_STEPS];
+
+fn write_briefing(found: &[(&str, DueCertificates)]) -> Briefing {
+    let mut briefing = Briefing::default();
+
+    let cut_short = list_distinct(found.iter().filter_map(|(_, certificates)| certificates.short.as_deref()));
+    if !cut_short.is_empty() {
+        briefing.warn(cut_short.join("; "));
+    }
+    if let Some(earlier) = found.iter().find_map(|(_, certificates)| certificates.earlier.as_deref()) {
+        briefing.warn(earlier);
+    }
+
+    let renewed = found.iter().filter(|(_, certificates)| certificates.has_any());
+    let mut renewed = list_distinct(renewed.map(|(host, _)| *host));
+    renewed.sort_by_key(|host| host.to_lowercase());
+    if !renewed.is_empty() {
+        briefing.result = format!("Renewed the certificates on {}", renewed.join(", "));
+    }
+
+    // Configuration management has no copy of the certificates that etcd generates.
+    if found.iter().any(|(_, certificates)| !certificates.due.is_empty()) {
+        briefing.add_next_step(
+            "If configuration management copies these certificates to the hosts, update them there before its next run.",
+            "",
+        );
+    }
+    briefing
+}
+
+impl Action for CertificatesRenewal {
+    fn effects(&self) -> Effects {
+        Effects::NONE
+    }
+
+    fn risk(&self) -> Risk {
+        Risk::ReadOnly
+    }
+
+    fn describe(&self, _context: &StepContext<'_>) -> String {
+        "summarize the renewal of the certificates".to_owned()
+    }
+
+    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
+        let found = inspect_each_host(context, &self.hosts, |on_host| self.select.inspect(on_host, observations))?;
+        Ok(json!(write_briefing(&found)))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::op::host::Renewed;
+
+    fn due(short: &str, earlier: &str) -> DueCertificates {
+        let file = Renewed { path: "/pki/server.crt".to_owned(), fingerprint: String::new(), key: None, names: vec![] };
+        DueCertificates {
+            due: vec![file],
+            short: Some(short.to_owned()),
+            earlier: Some(earlier.to_owned()),
+            ..DueCertificates::default()
+        }
+    }
+
+    #[test]
+    fn each_kind_of_warning_appears_once() {
+        let found = [("c", due("CA 1", "May")), ("a", due("CA 2", "June")), ("b", due("CA 1", "July"))];
+        let briefing = write_briefing(&found);
+
+        assert_eq!(briefing.warnings, ["CA 1; CA 2", "May"]);
+        assert_eq!(briefing.result, "Renewed the certificates on a, b, c");
+        assert_eq!(briefing.next_steps.len(), 1);
+    }
+
+    #[test]
+    fn auto_tls_needs_no_next_step() {
+        let auto_tls = DueCertificates { made: Some("/data/fixtures".to_owned()), ..DueCertificates::default() };
+        let briefing = write_briefing(&[("a", DueCertificates::default()), ("b", auto_tls)]);
+
+        assert_eq!(briefing.result, "Renewed the certificates on b");
+        assert_eq!(briefing.next_steps, []);
+    }
+
+    #[test]
+    fn nothing_is_said_if_nothing_is_due() {
+        assert_eq!(write_briefing(&[("a", DueCertificates::default())]), Briefing::default());
+    }
+}
