@@ -24,9 +24,6 @@ let:
   source: ${{ backup.name if backup else file }}
   origin: backup ${{ source }}${{ ' at revision ' ~ revision if revision else '' }}
   changed: the change at revision ${{ change }}
-  replaced: ${{ facts.keys.changed + facts.keys.removed }}
-  counts: add ${{ facts.keys.added }}, change ${{ facts.keys.changed }}, delete ${{ facts.keys.removed }}
-  voters: ${{ cluster.voters | selectattr('up') | map(attribute='endpoint') | list }}
 facts:
   keys:
     do:
@@ -43,30 +40,24 @@ facts:
         escaped: ${{ escaped }}
         delete_extra: ${{ delete_extra }}
         leased: ${{ leased }}
-        endpoint: ${{ (voters + [none]) | first }}
+        advise: true
+        endpoint: ${{ cluster.voters | selectattr('up') | map(attribute='endpoint') | first | default(none) }}
+briefing: facts.keys
 requires:
   - cluster: {quorum: true}
   - room: {for: "${{ facts.keys.bytes }}"}
 steps:
-  # A file is verified when it is opened.
+  # Refuse a backup that is not verified. A file is verified when it is opened.
   - {id: source, when: backup is not none, include: parts/verified-backup, with: {backup: "${{ backup }}"}}
-  - {id: suspect, when: "backup is not none and backup.suspect != ''", do: {plan.warn: {text: "Check the backup: ${{ backup.suspect }}."}}}
+  # Say so if all keys are equal.
   - id: same
     when: facts.keys.total == 0 and facts.keys.written_since == 0
     do: {note: {text: "Nothing differs. Keys compared: ${{ facts.keys.same }}."}}
+  # Say so if the only keys that differ were written after the change.
   - id: only_skipped
     when: facts.keys.total == 0 and facts.keys.written_since > 0
-    do: {note: {text: "Nothing to write. ${{ facts.keys.warnings | first }}"}}
-  - id: impact
-    when: replaced > 0
-    do: {plan.impact: {data_loss: "the current values of ${{ replaced }} ${{ 'key' if replaced == 1 else 'keys' }}"}}
-  - id: leased
-    when: facts.keys.leased > 0
-    do: {plan.warn: {text: "Keys that belong to a lease are skipped (${{ facts.keys.leased }})."}}
-  - id: kubernetes
-    when: facts.keys.kubernetes and not facts.keys.objects
-    do: {plan.warn: {text: Kubernetes deletes an object whose owner is gone or was recreated. Restore the owners too.}}
-  - {id: findings, do: {plan.warn: {text: "${{ facts.keys.warnings }}"}}}
+    do: {note: {text: "Nothing to write. ${{ facts.keys.skipped }}"}}
+  # Refuse objects that Kubernetes could not use.
   - id: objects
     when: facts.keys.objects
     include: parts/check-objects
@@ -75,22 +66,14 @@ steps:
       in_backup: ${{ facts.keys.terminating_in_backup }}
       unused: ${{ facts.keys.unused_encryption_keys }}
       taken: ${{ facts.keys.taken_addresses }}
-  - id: namespaces
-    when: facts.keys.kubernetes and facts.keys.without_namespace | length > 0
-    do:
-      plan.warn:
-        text: "These namespaces do not exist: ${{ facts.keys.without_namespace | join(', ') }}. Restore each of them with --namespace."
-  - id: result
-    when: facts.keys.total > 0
-    do: {plan.result: {text: "${{ 'Undid ' ~ changed if change else 'Restored keys from ' ~ origin }}"}}
   # No older backup is removed after this one: it may be the one that is read.
   - id: backup
     phase: {title: Back up the cluster, running: Backing up the cluster, done: Backed up the cluster}
-    when: take_backup and replaced > 0
+    when: take_backup and facts.keys.loses_values
     do: {backup.take: {purpose: before-restore-keys}}
   - id: write
     phase:
-      title: Write the keys (${{ counts }})${{ ' and verify them' if facts.keys.objects else '' }}
+      title: Write the keys (${{ facts.keys.counts }})${{ ' and verify them' if facts.keys.objects else '' }}
       running: Writing the keys${{ ' and verifying them after 10s' if facts.keys.objects else '' }}
       done: Wrote the keys
     when: facts.keys.total > 0
@@ -103,9 +86,3 @@ steps:
         changed: ${{ facts.keys.changed }}
         removed: ${{ facts.keys.removed }}
         bytes: ${{ facts.keys.bytes }}
-  - id: skipped
-    when: facts.keys.written_since > 0
-    do: {plan.next_step: {text: To revert the skipped keys too, command: "${{ facts.keys.overwrite_command }}"}}
-  - id: undo
-    when: facts.keys.total > 0
-    do: {plan.next_step: {text: To undo the restore, command: "etcdops restore-keys --undo ${{ run.id }}"}}

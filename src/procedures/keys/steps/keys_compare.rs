@@ -1,15 +1,18 @@
 //! The action `keys.compare`.
 
+mod comparison;
+
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
+use self::comparison::Comparison;
 use crate::base::hint::etcdops;
 use crate::etcd_files::keys::Selection;
 use crate::op::keys::{CompareKeys, KeysCompared};
 use crate::op::{BackupStoreOp, Observations, Query};
 use crate::procedures::keys::command::{RevertFlags, revert};
 use crate::step::effects::BackupEffect;
-use crate::step::{Action, ActionKind, Effects, Output, Probe, Risk, StepContext, majority, unknown};
+use crate::step::{Action, ActionKind, Effects, Output, Probe, Risk, StepContext, briefing, majority, unknown};
 
 /// Compares the keys of a backup with the live cluster. Read-only.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -53,6 +56,9 @@ pub struct KeysCompare {
     /// Compare the state before the `restore-keys` run whose ID is in `backup`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub undo: bool,
+    /// Also warn about a suspect backup, skipped keys with a lease, and missing owners and namespaces.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub advise: bool,
     /// The client URL of a healthy voter, if there is one.
     #[serde(default)]
     pub endpoint: Option<String>,
@@ -77,14 +83,25 @@ const OUTPUT: &[Output] = &[
     Output::list("terminating_in_backup", "The terminating namespaces and CRDs in the backup."),
     Output::list("unused_encryption_keys", "The encryption keys that no live value uses."),
     Output::list("taken_addresses", "The cluster IPs and node ports that other services have."),
-    Output::list("warnings", "Warnings for the plan."),
     Output::text("list", "The digest of the list of differences, for `keys.restore`."),
+    Output::text("counts", "The numbers of keys, such as `add 1, change 2, delete 0`."),
+    Output::bool("loses_values", "Keys are overwritten or deleted."),
+    Output::text("skipped", "The warning about the keys that were written after `change`. Empty if there are none."),
+    briefing::DATA_LOSS,
+    briefing::WARNINGS,
+    briefing::RESULT,
+    briefing::NEXT_STEPS,
 ];
 
 impl KeysCompare {
     fn selection(&self) -> Selection {
         let given = |text: &Option<String>| text.clone().filter(|text| !text.is_empty());
         Selection { prefix: given(&self.prefix), namespace: given(&self.namespace), key: given(&self.key) }
+    }
+
+    /// A snapshot file has no manifest, so it needs no readable backup store and is never suspect.
+    fn find_suspicion(&self, observations: &Observations) -> Option<String> {
+        observations.backup_list().ok()?.find(&self.backup)?.manifest.suspicion()
     }
 
     fn nothing_selected(&self) -> String {
@@ -177,31 +194,7 @@ impl Action for KeysCompare {
             ));
         }
 
-        Ok(output(found, &overwrite))
+        let suspicion = if self.advise { self.find_suspicion(observations) } else { None };
+        Ok(json!(Comparison::new(self, found, overwrite, suspicion.as_deref(), context.run)))
     }
-}
-
-fn output(found: &KeysCompared, overwrite_command: &str) -> Value {
-    let objects = found.objects.clone().unwrap_or_default();
-    let warnings = [found.warnings.clone(), objects.warnings].concat();
-    json!({
-        "total": found.added + found.changed + found.removed,
-        "added": found.added,
-        "changed": found.changed,
-        "removed": found.removed,
-        "same": found.unchanged,
-        "leased": found.leased,
-        "written_since": found.written_since,
-        "overwrite_command": overwrite_command,
-        "bytes": found.bytes,
-        "kubernetes": found.kubernetes,
-        "without_namespace": found.without_namespace,
-        "objects": found.objects.is_some(),
-        "terminating": objects.terminating,
-        "terminating_in_backup": objects.terminating_in_backup,
-        "unused_encryption_keys": objects.unused_encryption_keys,
-        "taken_addresses": objects.taken_addresses,
-        "warnings": warnings,
-        "list": found.list_digest,
-    })
 }
