@@ -23,13 +23,12 @@ parameters:
   host: {type: host, default: none, help: "The host that is backed up and read (default: a follower that serves the v2 API)."}
 facts:
   v2: {do: {v2.compare: {host: "${{ host }}", prefix: "${{ prefix }}", drop: "${{ drop }}", partial: "${{ partial }}"}}}
+briefing: facts.v2
 requires:
   - cluster: {healthy: true}
   - room: {for: "${{ facts.v2.bytes }}"}
 steps:
-  - {id: content, do: {plan.diff: {lines: "${{ facts.v2.listing }}"}}}
-  - {id: impact, do: {plan.impact: {data_loss: "${{ facts.v2.data_loss }}"}}}
-  - {id: warnings, do: {plan.warn: {text: "${{ facts.v2.warnings }}"}}}
+  # Say so if there is nothing to copy or delete.
   - id: unchanged
     when: not facts.v2.changes
     do: {note: {text: "Nothing to ${{ 'delete' if drop else 'copy' }}. ${{ facts.v2.says }}"}}
@@ -57,9 +56,3 @@ steps:
     when: facts.v2.changes and drop
     do: {v2.drop: {host: "${{ facts.v2.host }}", mark: "${{ facts.v2.mark }}"}}
     timeout: 2m
-  - id: result
-    when: facts.v2.changes
-    do: {plan.result: {text: "${{ 'Deleted the v2 data' if drop else 'Copied the v2 keys to v3' }}"}}
-  - id: next_steps
-    for_each: facts.v2.next_steps
-    do: {plan.next_step: {text: "${{ item.text }}", command: "${{ item.command }}"}}

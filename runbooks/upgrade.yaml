@@ -15,9 +15,8 @@ parameters:
 let:
   target: ${{ facts.path.to }}
   from: "${{ dict(binaries=binaries) if binaries else dict(package=package) if package else dict(command=command) if command else none }}"
-  changes: ${{ facts.path.versions | length > 0 }}
-  members: ${{ cluster.hosts | names }}
-  spares: ${{ inventory.hosts | names | reject('in', members) | list }}
+  # The work for the current version of the path.
+  stage: ${{ facts.path.steps[version] }}
 facts:
   path:
     do:
@@ -27,12 +26,13 @@ facts:
         from: ${{ from }}
         down: ${{ down }}
         old: "${{ cluster.version is not none and cluster.version < '3.6' }}"
+briefing: facts.path
 requires:
   - cluster: {healthy: true}
   - bootstrap: {none_on: "${{ cluster.hosts }}"}
   # The new binaries, the old binaries and the data are often on one disk, and etcd exits if it is full.
   - disk:
-      of: ${{ cluster.hosts if changes else [] }}
+      of: ${{ cluster.hosts if facts.path.changes else [] }}
       found: ${{ facts.path.found }}
       free: ${{ facts.path.room.etcd }}
       log: ${{ facts.path.room.etcd }}
@@ -40,20 +40,13 @@ requires:
       programs: ${{ facts.path.room.programs }}
       hint: "remove the files of earlier runs: etcdops clean"
 steps:
+  # Say so if all members already run the version.
   - id: so_already
-    when: not changes and not facts.path.cancels
+    when: not facts.path.changes and not facts.path.cancels
     do: {note: {text: "all members run etcd ${{ facts.path.to }}; nothing to do"}}
-  - {id: note, do: {plan.warn: {text: "${{ facts.path.note }}"}}}
-  - id: spares
-    when: changes and spares | length > 0
-    do:
-      plan.warn:
-        text: >-
-          Spare hosts keep their etcd version (${{ spares | join(', ') }}). Install etcd ${{ target }} there before you add
-          them to the cluster.
   - id: backup
     phase: {title: Back up the cluster, running: Backing up the cluster, done: Backed up the cluster}
-    when: take_backup and changes
+    when: take_backup and facts.path.changes
     include: backup
     with: {copies: false, purpose: "before-${{ 'downgrade' if down else 'upgrade' }}"}
   # A downgrade that was stopped is still under way in etcd.
@@ -64,8 +57,9 @@ steps:
       done: Canceled the unfinished downgrade
     when: facts.path.cancels
     do: {cluster.cancel_downgrade: {}}
+  # Keep configuration management from reverting binaries and settings meanwhile.
   - id: work
-    when: changes
+    when: facts.path.changes
     hosts: ${{ cluster.hosts }}
     hold: {config.freeze: {at_most: 8h}}
     steps:
@@ -77,11 +71,12 @@ steps:
         for_each: facts.path.versions if facts.path.sent else []
         as: version
         steps:
-          # One host at a time, so that a full disk affects only one member.
+          # Copy to one host at a time, so that a full disk affects only one member.
           - id: onto
-            for_each: cluster.hosts | sort(attribute='leads, name') | selectattr('name', 'in', facts.path.steps[version].hosts)
+            for_each: cluster.hosts | sort(attribute='leads, name') | selectattr('name', 'in', stage.hosts)
             hosts: ${{ item }}
             steps:
+              # Copy the binaries without installing them.
               - {id: programs, do: {etcd.send_programs: {version: "${{ version }}", from: "${{ from }}"}}, timeout: 1h}
       - id: to
         phase:
@@ -92,73 +87,76 @@ steps:
         as: version
         steps:
           - id: diff
-            when: facts.path.steps[version].changed | length > 0
-            title: "Settings for etcd ${{ version }}\n${{ facts.path.steps[version].diff }}"
+            when: stage.changed | length > 0
+            title: "Settings for etcd ${{ version }}\n${{ stage.diff }}"
             do: {note: {text: "Each host changes its settings together with its binaries, and restores both if etcd does not start."}}
-          - id: announce_diff
-            when: facts.path.steps[version].changed | length > 0
-            do:
-              plan.warn:
-                text: >-
-                  The configuration of ${{ facts.path.steps[version].changed | join(', ') }} is edited for etcd
-                  ${{ version }}. The full plan shows the diff.
+          # Point to the diff, which the short plan does not show.
+          - {id: announce_diff, do: {plan.warn: {text: "${{ stage.warning }}"}}}
           - id: v2_api
-            when: facts.path.steps[version].v2_hosts | length > 0
+            when: stage.v2_hosts | length > 0
             title: Set enable-v2 before the first member is upgraded (a rollback keeps this change)
-            hosts: ${{ facts.path.steps[version].v2_hosts }}
-            do: {etcd.configure: {settings: "${{ facts.path.steps[version].settings }}"}}
+            hosts: ${{ stage.v2_hosts }}
+            do: {etcd.configure: {settings: "${{ stage.settings }}"}}
           - id: settings
-            when: facts.path.steps[version].outdated | length > 0
+            when: stage.outdated | length > 0
             title: Update the settings of members that already run etcd ${{ version }}
-            hosts: ${{ facts.path.steps[version].outdated }}
+            hosts: ${{ stage.outdated }}
             do: {etcd.configure: {for_version: "${{ version }}"}}
+          # Write a raft snapshot on each member whose WAL the new version cannot read.
           - id: log
-            for_each: cluster.hosts | sort(attribute='leads, name') | selectattr('name', 'in', facts.path.steps[version].snapshot_on)
+            for_each: cluster.hosts | sort(attribute='leads, name') | selectattr('name', 'in', stage.snapshot_on)
             hosts: ${{ item }}
             steps:
+              # Move leadership away, so that clients see no election.
               - {id: hand_over, do: {leader.move: {away_from: "${{ host }}"}}}
+              # Write the snapshot, so that the new version skips the old entries.
               - {id: raft_snapshot, do: {etcd.raft_snapshot: {}}, within: 10m}
+              # Wait until the member is healthy and has caught up.
               - id: well
                 do: {wait: {}}
                 expect: [{member: {is: "${{ host }}", healthy: true, caught_up: true}}]
                 within: 15m
-          # A v2 client may have written since the plan.
+          # Verify that the v2 store is empty. A v2 client may have written since the plan.
           - id: v2_store
-            when: facts.path.steps[version].series == '3.6' and not down
+            when: stage.checks_v2_store
             do: {v2.check: {}}
+          # Verify the member list in the database, which etcd 3.6 reads instead of the v2 store.
           - id: store
-            when: facts.path.steps[version].series == '3.6' and not down
+            when: stage.checks_v2_store
             do: {wait: {}}
             expect: [{member_store: {on: "${{ cluster.hosts }}"}}]
             within: 1m
+          # For a downgrade, lower the cluster version first.
           - id: announce
-            when: facts.path.steps[version].announced
-            do: {cluster.downgrade: {to: "${{ facts.path.steps[version].series }}"}}
-            expect: [{cluster_version: {is: "${{ facts.path.steps[version].series }}", on: "${{ cluster.hosts }}"}}]
+            when: stage.announced
+            do: {cluster.downgrade: {to: "${{ stage.series }}"}}
+            expect: [{cluster_version: {is: "${{ stage.series }}", on: "${{ cluster.hosts }}"}}]
             within: 5m
-          # Earlier restarts have moved the leadership: the last host has it, so that it moves only once more.
+          # Earlier restarts have moved leadership. Give it to the last host, so that it moves only once more.
           - id: lead
             when: cluster.voters | length > 1
             do:
               leader.move:
                 away_from: ${{ cluster.hosts | selectattr('voter') | sort(attribute='leads, name') | first }}
                 to: ${{ cluster.hosts | selectattr('voter') | sort(attribute='leads, name') | last }}
+          # Install the version on one host at a time, the leader last.
           - id: each
-            for_each: cluster.hosts | sort(attribute='leads, name') | selectattr('name', 'in', facts.path.steps[version].hosts)
+            for_each: cluster.hosts | sort(attribute='leads, name') | selectattr('name', 'in', stage.hosts)
             hosts: ${{ item }}
             steps:
+              # Move leadership away, so that clients see no election.
               - {id: away, do: {leader.move: {away_from: "${{ host }}"}}}
+              # Replace binaries and settings, and restart etcd. Roll back if it does not start.
               - {id: upgrade, do: {etcd.upgrade: {version: "${{ version }}", from: "${{ from }}"}}, timeout: 30m}
+              # Wait until the member is healthy and has caught up with the new version.
               - id: back
                 do: {wait: {}}
                 expect: [{member: {is: "${{ host }}", healthy: true, caught_up: true, version: "${{ version }}"}}]
                 within: 15m
+              # Wait until its peers can reach it.
               - {id: reached, include: parts/await-peers, with: {host: "${{ host }}"}}
-          # The next minor version may only follow when all members agree on this one.
+          # Wait until all members agree on this version. Only then may the next minor version follow.
           - id: agreed
             do: {wait: {}}
-            expect: [{cluster_version: {is: "${{ facts.path.steps[version].series }}", on: "${{ cluster.hosts }}"}}]
+            expect: [{cluster_version: {is: "${{ stage.series }}", on: "${{ cluster.hosts }}"}}]
             within: 5m
-  - id: result
-    when: changes
-    do: {plan.result: {text: "${{ 'Downgraded' if down else 'Upgraded' }} ${{ cluster.name }} to etcd ${{ target }}"}}

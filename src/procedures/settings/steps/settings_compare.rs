@@ -14,6 +14,7 @@ use crate::op::Observations;
 use crate::procedures::settings::change::Change;
 use crate::procedures::settings::effective::HIDDEN;
 use crate::procedures::settings::member::{MODE, MemberChange, RETENTION};
+use crate::step::briefing::{self, Briefing};
 use crate::step::{Action, ActionKind, Effects, Output, Probe, Risk, StepContext};
 
 /// Compares the settings of the members with the requested ones. Invalid requests change no host, and are reported
@@ -37,11 +38,40 @@ pub const KIND: ActionKind = ActionKind::new::<SettingsCompare>("settings.compar
 const OUTPUT: &[Output] = &[
     Output::list("hosts", "The hosts that must be changed or restarted."),
     Output::text("names", "The names of the settings."),
-    Output::list("diff", "The lines for `plan.diff`."),
-    Output::list("warnings", "The side effects of the change."),
     Output::bool("raises_quota", "The quota of a member grows."),
     Output::bool("static_pods", "A changed member runs in a static pod."),
+    briefing::DIFF,
+    briefing::WARNINGS,
+    briefing::RESULT,
+    briefing::NEXT_STEPS,
 ];
+
+#[derive(Debug, Default, Serialize)]
+struct Comparison<'a> {
+    hosts: Vec<&'a str>,
+    names: String,
+    raises_quota: bool,
+    static_pods: bool,
+    #[serde(flatten)]
+    briefing: Briefing,
+}
+
+impl Comparison<'_> {
+    /// Adds the result, and names the tool that would revert the change.
+    fn describe_outcome(&mut self) {
+        if self.hosts.is_empty() {
+            return;
+        }
+
+        let advice = if self.static_pods {
+            "Make the same change in etcd.local.extraArgs of kubeadm, or 'kubeadm upgrade' reverts it."
+        } else {
+            "Make the same change in your configuration management and on spare hosts."
+        };
+        self.briefing.add_next_step(advice, "");
+        self.briefing.result = format!("Changed {}", self.names);
+    }
+}
 
 /// The largest quota that etcd recommends.
 const RECOMMENDED_QUOTA: u64 = 8 << 30;
@@ -72,14 +102,16 @@ impl Action for SettingsCompare {
         let each =
             changed.iter().flat_map(|(member, _)| warnings(member).into_iter().map(move |text| (member.host, text)));
         let warnings = grouped(each).into_iter().map(|(text, hosts)| text.replace(HOSTS, &and_list(&hosts)));
-        Ok(json!({
-            "hosts": changed.iter().map(|(member, _)| member.host).collect::<Vec<_>>(),
-            "names": and_list(&change.names()),
-            "diff": diff.collect::<Vec<_>>(),
-            "warnings": warnings.collect::<Vec<_>>(),
-            "raises_quota": changed.iter().any(|(member, _)| raises_quota(member)),
-            "static_pods": changed.iter().any(|(member, _)| member.service.kind == ServiceKind::StaticPod),
-        }))
+
+        let mut comparison = Comparison {
+            hosts: changed.iter().map(|(member, _)| member.host).collect(),
+            names: and_list(&change.names()),
+            raises_quota: changed.iter().any(|(member, _)| raises_quota(member)),
+            static_pods: changed.iter().any(|(member, _)| member.service.kind == ServiceKind::StaticPod),
+            briefing: Briefing { diff: diff.collect(), warnings: warnings.collect(), ..Briefing::default() },
+        };
+        comparison.describe_outcome();
+        Ok(json!(comparison))
     }
 }
 
@@ -174,4 +206,27 @@ fn warnings(member: &MemberChange<'_>) -> Vec<String> {
     }
 
     found
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn describe(hosts: Vec<&str>, static_pods: bool) -> Briefing {
+        let mut comparison = Comparison { hosts, names: "log-level".to_owned(), static_pods, ..Comparison::default() };
+        comparison.describe_outcome();
+        comparison.briefing
+    }
+
+    #[test]
+    fn the_next_step_names_the_tool_that_would_revert_the_change() {
+        assert!(describe(vec!["a"], true).next_steps[0].text.contains("kubeadm"));
+        assert!(describe(vec!["a"], false).next_steps[0].text.contains("configuration management"));
+        assert_eq!(describe(vec!["a"], false).result, "Changed log-level");
+    }
+
+    #[test]
+    fn there_is_no_outcome_without_a_change() {
+        assert_eq!(describe(Vec::new(), false), Briefing::default());
+    }
 }

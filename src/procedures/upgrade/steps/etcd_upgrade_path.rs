@@ -18,9 +18,9 @@ use crate::host::service::ServiceState;
 use crate::op::host::{Command, RunOutput};
 use crate::op::{self, DataDirState, Observations, QueryResult};
 use crate::procedures::v2::steps::gate;
+use crate::step::briefing::{self, Briefing};
 use crate::step::{
-    Action, ActionKind, Effects, NotDone, Output, Probe, Risk, SUMMARY_KEY, StepContext, conflict, membership,
-    observation,
+    Action, ActionKind, Effects, NotDone, Output, Probe, Risk, StepContext, conflict, membership, observation,
 };
 
 /// Computes the intermediate versions of an upgrade, and checks that etcd can start with each. Read-only.
@@ -54,8 +54,27 @@ const OUTPUT: &[Output] = &[
     Output::bool("cancels", "An unfinished downgrade must be cancelled first."),
     Output::object("room", "The bytes that each host needs: `own`, `programs` and `etcd`."),
     Output::list("found", "The directories that need this space, by host."),
+    Output::bool("changes", "At least one version is installed."),
+    briefing::WARNINGS,
+    briefing::RESULT,
     Output::SUMMARY,
 ];
+
+#[derive(Debug, Serialize)]
+struct PlannedPath<'a> {
+    says: String,
+    versions: Vec<String>,
+    steps: BTreeMap<String, gates::Stage<'a>>,
+    note: String,
+    to: String,
+    sent: bool,
+    cancels: bool,
+    room: Value,
+    found: Vec<Value>,
+    changes: bool,
+    #[serde(flatten)]
+    briefing: Briefing,
+}
 
 /// The installation method, from the step or else from the inventory.
 pub(super) fn install<'a>(given: Option<&'a Install>, context: &StepContext<'a>) -> Result<&'a Install, String> {
@@ -199,17 +218,45 @@ impl UpgradePath {
         };
         // A downgrade in progress keeps the members from agreeing on a newer version.
         let cancels = observed.downgrade_to.is_some_and(|target| !self.down && to.version().series() > target.series());
-        Ok(json!({
-            SUMMARY_KEY: format!("etcd {lowest} → {}", if versions.is_empty() { last.clone() } else { versions.join(" → ") }),
-            "versions": versions,
-            "steps": checked.details,
-            "note": notes.join(" "),
-            "to": last,
-            "sent": sent.is_some(),
-            "cancels": cancels,
-            "room": disk_space::needed(&units, &steps, sent.as_deref()),
-            "found": disk_space::places(&units),
+        let note = notes.join(" ");
+        let changes = !versions.is_empty();
+
+        Ok(json!(PlannedPath {
+            says: format!("etcd {lowest} → {}", if changes { versions.join(" → ") } else { last.clone() }),
+            briefing: self.write_briefing(context, &note, changes.then_some(last.as_str())),
+            versions,
+            steps: checked.details,
+            note,
+            to: last,
+            sent: sent.is_some(),
+            cancels,
+            room: disk_space::needed(&units, &steps, sent.as_deref()),
+            found: disk_space::places(&units),
+            changes,
         }))
+    }
+
+    /// `installed`: the final version, unless all members already run it.
+    fn write_briefing(&self, context: &StepContext<'_>, note: &str, installed: Option<&str>) -> Briefing {
+        let mut briefing = Briefing::default();
+        if !note.is_empty() {
+            briefing.warn(note);
+        }
+        let Some(version) = installed else { return briefing };
+
+        let spares = context.cluster.hosts.iter().filter(|host| !self.hosts.contains(&host.name));
+        let spares: Vec<&str> = spares.map(|host| host.name.as_str()).collect();
+        if !spares.is_empty() {
+            briefing.warn(format!(
+                "Spare hosts keep their etcd version ({}). Install etcd {version} there before you add them to the \
+                 cluster.",
+                spares.join(", ")
+            ));
+        }
+
+        let verb = if self.down { "Downgraded" } else { "Upgraded" };
+        briefing.result = format!("{verb} {} to etcd {version}", context.cluster.name);
+        briefing
     }
 }
 
@@ -265,8 +312,23 @@ impl Action for UpgradePath {
 
 #[cfg(test)]
 mod tests {
-    use super::{member_versions, versions_of_apt};
-    use crate::step::membership::tests::{member, observed};
+    use super::{Briefing, UpgradePath, member_versions, versions_of_apt};
+    use crate::step::membership::tests::{member, observed, with_context};
+
+    #[test]
+    fn spare_hosts_are_named_only_if_a_version_is_installed() {
+        let hosts = ["etcd-1", "etcd-2", "etcd-3"].map(str::to_owned).to_vec();
+        let request = UpgradePath { to: "3.5".to_owned(), hosts, from: None, down: true, old: false };
+
+        with_context(|context| {
+            assert_eq!(request.write_briefing(context, "", None), Briefing::default());
+
+            let briefing = request.write_briefing(context, "A note.", Some("3.5.16"));
+            assert_eq!(briefing.warnings[0], "A note.");
+            assert!(briefing.warnings[1].contains("(etcd-4). Install etcd 3.5.16 there"), "{briefing:?}");
+            assert_eq!(briefing.result, "Downgraded c to etcd 3.5.16");
+        });
+    }
 
     #[test]
     fn a_member_without_a_version_is_named_with_the_next_command() {

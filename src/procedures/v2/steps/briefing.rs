@@ -2,13 +2,12 @@
 
 use std::cmp::Reverse;
 
-use serde_json::{Value, json};
-
 use crate::base::hint::etcdops;
 use crate::base::humanize::format_thousands;
 use crate::op::v2::{NameSample, V2Report};
 use crate::procedures::backup::naming::name_offline_backup;
 use crate::step::StepContext;
+use crate::step::briefing::NextStep;
 
 const MAX_ROWS: usize = 20;
 
@@ -94,31 +93,33 @@ pub(super) fn list_warnings(report: &V2Report, is_drop: bool) -> Vec<String> {
     warnings
 }
 
-fn step(text: &str, command: &str) -> Value {
-    json!({ "text": text, "command": command })
-}
-
-pub(super) fn list_steps_after_drop(host: &str, context: &StepContext<'_>) -> Vec<Value> {
+pub(super) fn list_steps_after_drop(host: &str, context: &StepContext<'_>) -> Vec<NextStep> {
     let restore = etcdops("recover").args(["--from-backup", &name_offline_backup(context, host)]);
     vec![
-        step("Upgrade the cluster", &etcdops("upgrade").args(["--to", "3.6"]).to_string()),
-        step("To get the v2 data back instead, and lose all later writes", &restore.to_string()),
+        NextStep::new("Upgrade the cluster", etcdops("upgrade").args(["--to", "3.6"]).to_string()),
+        NextStep::new("To get the v2 data back instead, and lose all later writes", restore.to_string()),
     ]
 }
 
-pub(super) fn list_steps_after_copy(report: &V2Report) -> Vec<Value> {
+pub(super) fn list_steps_after_copy(report: &V2Report) -> Vec<NextStep> {
     let mut steps = Vec::new();
     if !report.patroni.is_empty() {
-        steps.push(step("On each Patroni node, rename `etcd:` to `etcd3:` and start Patroni, the primary last.", ""));
-        steps.push(step("Once `patronictl list` shows the leader", "patronictl resume --wait"));
+        steps.push(NextStep::new(
+            "On each Patroni node, rename `etcd:` to `etcd3:` and start Patroni, the primary last.",
+            "",
+        ));
+        steps.push(NextStep::new("Once `patronictl list` shows the leader", "patronictl resume --wait"));
     }
     if report.by_top_level.keys().any(|top| top.name == b"coreos.com") {
-        steps.push(step("Replace flannel with a release that uses the v3 API, before its subnet leases expire.", ""));
+        steps.push(NextStep::new(
+            "Replace flannel with a release that uses the v3 API, before its subnet leases expire.",
+            "",
+        ));
     }
-    steps.push(step(
+    steps.push(NextStep::new(
         "Switch all v2 clients to the v3 API. Keys keep their names, but v2 indexes are not valid as revisions.",
         "",
     ));
-    steps.push(step("Delete the v2 data", &etcdops("migrate-v2").arg("--drop").to_string()));
+    steps.push(NextStep::new("Delete the v2 data", etcdops("migrate-v2").arg("--drop").to_string()));
     steps
 }

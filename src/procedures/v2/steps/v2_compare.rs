@@ -6,11 +6,12 @@ use serde_json::{Value, json};
 use super::briefing;
 use super::other_members::OtherMembers;
 use crate::cluster::observed::{Observed, Role, Symptom};
-use crate::op::v2::{V2Api, V2Content, V2Op, V2Report, V2Task};
+use crate::op::v2::{V2Api, V2Content, V2Mark, V2Op, V2Report, V2Task};
 use crate::op::{self, CHECK_CONNECTIONS_HINT, CallError, Fault, Observations, Query};
 use crate::procedures::v2::steps::gate::{ENABLE_API_HINT, query_content};
+use crate::step::briefing::{Briefing, DATA_LOSS, DIFF, NEXT_STEPS, RESULT, WARNINGS};
 use crate::step::membership::is_healthy_voter;
-use crate::step::{Action, ActionKind, Effects, NotDone, Output, Probe, Risk, SUMMARY_KEY, StepContext};
+use crate::step::{Action, ActionKind, Effects, NotDone, Output, Probe, Risk, StepContext};
 
 /// Lists the v2 keys, users and roles, and compares the keys with v3. Read-only.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -40,11 +41,26 @@ const OUTPUT: &[Output] = &[
     Output::text("keys", "The number of keys to copy, such as `3 keys`."),
     Output::number("bytes", "The space that the copies need in the database."),
     Output::list("listing", "The content by top-level name."),
-    Output::text("data_loss", "What `v2.drop` deletes."),
-    Output::list("warnings", "The warnings for the plan."),
-    Output::list("next_steps", "What is left to do, as `text` and `command`."),
+    DATA_LOSS,
+    DIFF,
+    WARNINGS,
+    RESULT,
+    NEXT_STEPS,
     Output::SUMMARY,
 ];
+
+#[derive(Debug, Serialize)]
+struct Comparison<'a> {
+    host: Option<String>,
+    mark: &'a V2Mark,
+    changes: bool,
+    keys: String,
+    bytes: u64,
+    listing: Vec<String>,
+    says: String,
+    #[serde(flatten)]
+    briefing: Briefing,
+}
 
 /// The approximate bytes that the database stores for each key, besides its name and value.
 const KEY_OVERHEAD: u64 = 64;
@@ -184,17 +200,24 @@ impl Action for V2Compare {
             None => Vec::new(),
         };
 
-        Ok(json!({
-            "host": host,
-            "mark": report.mark,
-            "changes": if self.drop { has_data } else { report.missing.count > 0 },
-            "keys": briefing::format_keys(report.missing.count),
-            "bytes": if self.drop { 0 } else { report.missing_bytes + report.missing.count * KEY_OVERHEAD },
-            "listing": listing,
-            "data_loss": if self.drop && has_data { briefing::describe_loss(report, extra.as_deref()) } else { String::new() },
-            "warnings": warnings,
-            "next_steps": next_steps,
-            SUMMARY_KEY: if has_data { briefing::describe_copies(report) } else { "The cluster has no v2 data.".to_owned() },
+        let changes = if self.drop { has_data } else { report.missing.count > 0 };
+        let mut plan_text = Briefing { diff: listing.clone(), warnings, next_steps, ..Briefing::default() };
+        if changes && self.drop {
+            plan_text.data_loss = briefing::describe_loss(report, extra.as_deref());
+            plan_text.result = "Deleted the v2 data".to_owned();
+        } else if changes {
+            plan_text.result = "Copied the v2 keys to v3".to_owned();
+        }
+
+        Ok(json!(Comparison {
+            host,
+            mark: &report.mark,
+            changes,
+            keys: briefing::format_keys(report.missing.count),
+            bytes: if self.drop { 0 } else { report.missing_bytes + report.missing.count * KEY_OVERHEAD },
+            listing,
+            says: if has_data { briefing::describe_copies(report) } else { "The cluster has no v2 data.".to_owned() },
+            briefing: plan_text,
         }))
     }
 }

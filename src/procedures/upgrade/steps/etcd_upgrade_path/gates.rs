@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use serde_json::{Value, json};
+use serde::Serialize;
 
 use crate::cluster::member::Id;
 use crate::cluster::upgrade::WantedVersion;
@@ -44,9 +44,31 @@ struct PlannedHost<'a> {
 #[derive(Default)]
 pub(super) struct CheckedPath<'a> {
     /// The details of each step, by version: such as whether the log needs a raft snapshot first, and which settings change on which hosts.
-    pub(super) details: BTreeMap<String, Value>,
+    pub(super) details: BTreeMap<String, Stage<'a>>,
     pub(super) notes: Vec<String>,
     pub(super) settings: Vec<PlannedSettings<'a>>,
+}
+
+/// The work for one version of the path.
+#[derive(Debug, Serialize)]
+pub(super) struct Stage<'a> {
+    /// The hosts that need a raft snapshot first.
+    snapshot_on: Vec<String>,
+    /// The hosts that get this version.
+    hosts: Vec<String>,
+    /// The settings for `v2_hosts`.
+    settings: BTreeMap<&'static str, String>,
+    /// The hosts whose configuration is edited.
+    changed: BTreeSet<&'a str>,
+    v2_hosts: Vec<&'a str>,
+    outdated: Vec<&'a str>,
+    diff: String,
+    /// The cluster must be told about the downgrade first.
+    announced: bool,
+    series: String,
+    checks_v2_store: bool,
+    /// Points to the diff. Empty if no configuration is edited.
+    warning: String,
 }
 
 /// The settings with which hosts will start a version.
@@ -136,21 +158,22 @@ impl VersionPath<'_> {
             }
 
             let hosts = self.running.iter().filter(|(_, running)| needs_step(running));
-            let hosts: Vec<&String> = hosts.map(|(host, _)| host).collect();
-            checked.details.insert(
-                step.to_string(),
-                json!({
-                    "snapshot_on": if flush { hosts.as_slice() } else { &[] },
-                    "hosts": hosts,
-                    "settings": enable_v2.map_or_else(|| json!({}), |on| json!({ ENABLE_V2: on.to_string() })),
-                    "changed": edits.diffs.iter().flat_map(|(_, hosts)| hosts).collect::<BTreeSet<_>>(),
-                    "v2_hosts": edits.v2_hosts,
-                    "outdated": edits.outdated,
-                    "diff": edits.diff(),
-                    "announced": is_other_minor && self.down,
-                    "series": format!("{}.{}", next.major, next.minor),
-                }),
-            );
+            let hosts: Vec<String> = hosts.map(|(host, _)| host.clone()).collect();
+            let changed = edits.diffs.iter().flat_map(|(_, hosts)| hosts).copied().collect();
+            let stage = Stage {
+                snapshot_on: if flush { hosts.clone() } else { Vec::new() },
+                hosts,
+                settings: enable_v2.map(|on| (ENABLE_V2, on.to_string())).into_iter().collect(),
+                warning: describe_edits(&changed, *step),
+                changed,
+                diff: edits.diff(),
+                v2_hosts: edits.v2_hosts,
+                outdated: edits.outdated,
+                announced: is_other_minor && self.down,
+                series: format!("{}.{}", next.major, next.minor),
+                checks_v2_store: needs_v2_store_check(next, self.down),
+            };
+            checked.details.insert(step.to_string(), stage);
             checked.settings.push(settings);
             now = next;
         }
@@ -266,6 +289,19 @@ impl<'a> PlannedHost<'a> {
     }
 }
 
+/// etcd 3.6 has no v2 store. A v2 client may write between the plan and the upgrade, so the run checks the store again.
+fn needs_v2_store_check(next: Version, is_downgrade: bool) -> bool {
+    !is_downgrade && next.series() == V3_6.series()
+}
+
+fn describe_edits(hosts: &BTreeSet<&str>, version: WantedVersion) -> String {
+    if hosts.is_empty() {
+        return String::new();
+    }
+    let hosts: Vec<&str> = hosts.iter().copied().collect();
+    format!("The configuration of {} is edited for etcd {version}. The full plan shows the diff.", hosts.join(", "))
+}
+
 /// The message about a present member that the data lists as removed.
 pub fn why_wrong(id: Id) -> String {
     format!(
@@ -281,4 +317,26 @@ fn diff_text(edits: &[Edit]) -> String {
         format!("{}\n{}", edit.path, lines.join("\n"))
     });
     each.collect::<Vec<_>>().join("\n")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_an_upgrade_to_3_6_checks_the_v2_store() {
+        assert!(needs_v2_store_check(Version::new(3, 6, 16), false));
+        assert!(!needs_v2_store_check(Version::new(3, 6, 16), true));
+        assert!(!needs_v2_store_check(V3_5, false));
+        assert!(!needs_v2_store_check(V3_7, false));
+    }
+
+    #[test]
+    fn edits_are_announced_with_their_hosts() {
+        let version = WantedVersion::exactly(Version::new(3, 6, 16));
+
+        assert_eq!(describe_edits(&BTreeSet::new(), version), "");
+        let warning = describe_edits(&["b", "a"].into(), version);
+        assert!(warning.starts_with("The configuration of a, b is edited for etcd 3.6.16."), "{warning}");
+    }
 }
