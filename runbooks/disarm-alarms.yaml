@@ -13,6 +13,7 @@ requires:
   - below_quota: {needed: "${{ 'nospace' in alarms }}"}
   - content: {equal_on: "${{ inventory.member_hosts if 'corrupt' in alarms else [] }}"}
 steps:
+  # Say so if no alarm is active.
   - {id: none_raised, when: alarms | length == 0, do: {note: {text: "no member reports an alarm; nothing to do"}}}
   - id: each
     phase:
@@ -21,7 +22,9 @@ steps:
       done: Disarmed the ${{ item | upper }} alarm
     for_each: alarms
     steps:
+      # Disarm the alarm on all members.
       - {id: disarm, do: {etcd.alarm_disarm: {alarm: "${{ item }}"}}}
+  # Report the result.
   - id: result
     when: alarms | length > 0
     do: {plan.result: {text: "Disarmed ${{ alarms | map('upper') | join(' and ') }}"}}

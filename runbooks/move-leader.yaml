@@ -22,5 +22,6 @@ steps:
       running: Transferring leadership
       done: Transferred leadership
     do: {leader.move: {away_from: "${{ cluster.leader.id }}", to: "${{ to }}"}}
+  # Report the result.
   - id: result
     do: {plan.result: {text: "Moved leadership to ${{ to.name if to else 'another member' }}"}}

@@ -22,6 +22,7 @@ facts:
 requires:
   - bootstrap: {none_on: "${{ hosts }}"}
 steps:
+  # The only voter has the only copy of the data.
   - id: backup
     phase: {title: Back up the cluster, running: Backing up the cluster, done: Backed up the cluster}
     when: not no_backup and cluster.size == 1 and hosts | selectattr('voter') | selectattr('up') | list | length > 0
@@ -38,20 +39,26 @@ steps:
       if ${{ item.name }} has not come back, check its console. If it is gone for good, run etcdops runs abandon ${{ run.id }}, then
       etcdops replace-member ${{ item.name }} --host NEW
     steps:
+      # Move leadership away, so that clients see no election.
       - id: hand_over
         when: host.voter and host.up
         do: {leader.move: {away_from: "${{ host }}"}}
+      # Reboot the host, and wait until it is back.
       - {id: reboot, do: {host.reboot: {starts_etcd: "${{ facts.unit.enabled }}"}}, within: 15m}
+      # Start etcd if it ran before, but does not start at boot.
       - id: start
         when: host.is_member and not host.up and facts.unit.active
         do: {service.start: {}}
         expect: [{service: {running: true}}]
         within: 2m
+      # Wait until the member is healthy and has caught up.
       - id: back
         when: host.up
         do: {wait: {}}
         expect: [{member: {is: "${{ host }}", healthy: true, caught_up: true}}]
         within: 15m
+      # Wait until its peers can reach it.
       - {id: reached, include: parts/await-peers, with: {host: "${{ host }}"}}
+  # Report the result.
   - id: result
     do: {plan.result: {text: "Rebooted ${{ hosts | names | join(', ') }}"}}

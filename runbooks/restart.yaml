@@ -25,13 +25,17 @@ steps:
     for_each: hosts | sort(attribute='leads, name')
     hosts: ${{ item }}
     steps:
+      # Move leadership away, so that clients see no election.
       - id: hand_over
         when: host.voter and host.up
         do: {leader.move: {away_from: "${{ host }}"}}
+      # Restart etcd, and verify that it runs.
       - id: restart
         do: {service.restart: {}}
         expect: [{service: {running: true}}]
         within: 2m
+      # Wait until the member is healthy, has caught up, and is reachable by its peers.
       - {id: await, include: parts/await-member, with: {host: "${{ host }}"}}
+  # Report the result.
   - id: result
     do: {plan.result: {text: "Restarted etcd on ${{ hosts | names | join(', ') }}"}}

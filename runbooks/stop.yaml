@@ -22,6 +22,7 @@ parameters:
   disable: {type: bool, default: false, help: Also keep etcd from starting at boot.}
   fence: {type: bool, default: false, help: The hosts are one side of a split cluster. Stop them at once and fence them.}
 steps:
+  # With `--fence`, stop and fence one side of a split cluster at once.
   - id: side
     when: fence
     include: parts/fence-side
@@ -35,21 +36,27 @@ steps:
     for_each: hosts | sort(attribute='leads, name')
     hosts: ${{ item }}
     steps:
+      # Move leadership away, so that clients see no election.
       - id: hand_over
         when: host.voter and host.up and cluster.has_quorum
         do: {leader.move: {away_from: "${{ host }}"}}
+      # Keep configuration management from starting etcd again.
       - {id: freeze, do: {config.freeze: {}}}
+      # Stop etcd, and verify that it has exited.
       - id: stop
         do: {service.stop: {disable: "${{ disable }}"}}
         expect: [{service: {running: false}}]
         within: 2m
+      # Verify that the other members still have quorum and a leader.
       - id: others
         when: cluster.has_quorum
         do: {wait: {}}
         expect: [{cluster: {quorum: true, leader: true}}]
         within: 1m
+  # Report the result.
   - id: result
     do: {plan.result: {text: "Stopped ${{ 'and fenced ' if fence else '' }}etcd on ${{ hosts | names | join(', ') }}"}}
+  # Name the command that reverts the stop.
   - id: later
     when: not fence
     do:

@@ -6,6 +6,7 @@ parameters:
 let:
   names: ${{ hosts | names | join(', ') }}
 steps:
+  # Declare the loss, so that the operator must type the cluster name.
   - {id: impact, do: {plan.impact: {data_loss: "the writes that only ${{ names }} received (their data directories stay)"}}}
   - id: fence
     phase: &fence
@@ -20,5 +21,6 @@ steps:
     do: {wait: {}}
     expect: [{cluster: {quorum: true, leader: true}}]
     within: 1m
+  # Clients may still use the fenced side.
   - id: next
     do: {plan.next_step: {text: "Point all clients at the other side, then check it", command: etcdops health}}
