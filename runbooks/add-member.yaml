@@ -15,17 +15,22 @@ let:
 requires:
   - cluster: {quorum: true}
 steps:
+  # Say so if the host already has a member.
   - id: there
     when: started
     do:
       note:
         text: ${{ host.name }} is already a member; nothing to add
+
+  # Suggest the promotion if that member is a learner.
   - id: learner
     when: started and host.member.learner
     do:
       plan.next_step:
         text: "${{ host.name }} is a learner. Promote it to voter"
         command: "etcdops promote-member ${{ host.name | quote }}"
+
+  # Otherwise add a member.
   - id: new
     when: not started
     steps:
@@ -34,12 +39,21 @@ steps:
         when: take_backup
         include: backup
         with: {copies: false, purpose: "before-add-${{ host.name }}"}
+
+      # Back up the writes that only the old data on the host has.
       - {id: own_writes, include: parts/save-own-writes, with: {host: "${{ host }}", take_backup: "${{ take_backup }}"}}
+
+      # Add the member, wait until it has caught up, and promote it.
       - id: join
         include: join-member
         with: {host: "${{ host }}", old_data_to: "${{ old_data_to }}", command: "etcdops add-member ${{ host.name | quote }}"}
-      - {id: tell, do: {members.tell: {client_urls: "${{ cluster.client_urls }}", peer_urls: "${{ cluster.peer_urls }}"}}}
+
+      # Show the URLs that were added.
+      - {id: tell, do: {members.tell: {}}}
+
+      # Report the result, and what is left to do.
       - id: result
         do: {plan.result: {text: "Added ${{ host.name }}"}}
+
       - id: clients
         do: {plan.next_step: {text: "Add ${{ address }} to clients, load balancers and configuration management."}}

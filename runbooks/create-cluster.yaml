@@ -35,6 +35,7 @@ requires:
   - clock: {of: "${{ hosts }}", within: 60s}
   - certificates: {of: "${{ hosts }}", needed: "${{ ca is none }}"}
 steps:
+  # Warn if a package has already started etcd.
   - id: there
     when: begun | length > 0
     do:
@@ -42,6 +43,8 @@ steps:
         text: >-
           etcd was already started on ${{ begun | join(', ') }} but has no client data. It is stopped, and its
           data directory is renamed.
+
+  # Bootstrap the cluster, while configuration management is paused on its hosts.
   - id: founded
     hosts: ${{ hosts }}
     hold: {config.freeze: {at_most: 1h}}
@@ -55,11 +58,14 @@ steps:
         hosts: ${{ running }}
         allow: [quorum_loss]
         do: {service.stop: {}}
+
+      # Rename the data directory that the existing etcd has created.
       - id: aside
         phase: *clear
         when: filled | length > 0
         hosts: ${{ filled }}
         do: {file.move_aside: {path: "${{ facts.etcd.data_dir }}"}}
+
       - id: configure
         phase:
           title: Configure etcd
@@ -73,6 +79,7 @@ steps:
             token: etcdops-${{ run.id }}
             urls_of_inventory: true
             settings: ${{ found_by }}
+
       - id: tls
         phase:
           title: Issue certificates
@@ -80,6 +87,7 @@ steps:
           done: Issued certificates
         when: ca is not none
         steps:
+          # Require TLS with client certificates on both ports.
           - id: settings
             do:
               etcd.configure:
@@ -92,7 +100,10 @@ steps:
                   peer-key-file: /etc/etcd/pki/server.key
                   peer-trusted-ca-file: /etc/etcd/pki/ca.crt
                   peer-client-cert-auth: "true"
+
+          # Issue a certificate on each host.
           - {id: certificates, do: {certificates.make: {ca: "${{ ca }}", ca_key: "${{ ca_key }}", valid_for: "${{ valid_for }}"}}}
+
       - id: start
         phase:
           title: Start etcd and wait for a leader
@@ -100,13 +111,17 @@ steps:
           done: Started etcd
         do: {service.start: {enable: true}}
         within: 2m
+
+      # Wait for the first leader.
       - id: serves
         do: {wait: {}}
         expect: [{cluster: {quorum: true, leader: true}}]
         within: 2m
+
       - id: settled
         title: Set initial-cluster-state to existing
         do: {etcd.configure: {state: existing}}
+
   - id: verify
     phase:
       title: Verify that all members are healthy
@@ -115,7 +130,10 @@ steps:
     do: {wait: {}}
     expect: [{cluster: {healthy: true}}]
     within: 2m
+
+  # Report the result, and what is left to do.
   - id: result
     do: {plan.result: {text: "Created ${{ cluster.name }}"}}
+
   - id: first_backup
     do: {plan.next_step: {text: "Take a first backup", command: "etcdops backup"}}

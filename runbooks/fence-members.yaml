@@ -11,8 +11,11 @@ let:
 requires:
   - disk: {of: "${{ hosts }}", own: 1048576, library: "${{ backup_size }}"}
 steps:
+  # Announce the outage, and the restore that follows.
   - {id: impact, do: {plan.impact: {downtime: until the members are restored or started again}}}
+
   - {id: notice, do: {plan.warn: {text: "${{ notice }}"}}}
+
   - id: frozen
     phase:
       title: Stop and fence etcd on ${{ names }}
@@ -21,9 +24,13 @@ steps:
     hosts: ${{ hosts }}
     hold: {config.freeze: {at_most: 1h}}
     steps:
+      # Stop the leader last.
       - id: all
         include: parts/stop-and-fence
         with: {hosts: "${{ hosts }}", last: "${{ cluster.leader.host if cluster.leader else none }}"}
+
+  # Report the result, and how to cancel the recovery.
   - {id: result, do: {plan.result: {text: "Stopped ${{ cluster.name }}"}}}
+
   - id: cancel
     do: {plan.next_step: {text: "To cancel the recovery and start etcd with its data unchanged", command: etcdops recover --start}}

@@ -18,66 +18,61 @@ parameters:
   voters: {type: text, many: true, default: "${{ [like.name] if like else [] }}", help: "The hosts of the voters, for when no member responds."}
   old_data_to: {type: text, default: "''", help: "Where a host's old data goes before it joins: backups or HOST:PATH (default: it stays)."}
   command: {type: text, default: none, help: "The command of this plan, if it has the flag --old-data-to."}
-let:
-  keeper: ${{ old_data_to | split(':') | first if ':' in old_data_to else none }}
-  keeper_dir: ${{ old_data_to | replace(keeper ~ ':/', '/') if keeper else none }}
-  is_leaving: ${{ old_data_to != '' and keeper != host.name and not facts.etcd.data_dir_empty }}
-  leaving: ${{ [host.name] if is_leaving else [] }}
-  is_sent: ${{ is_leaving and keeper is not none }}
-  destination: ${{ old_data_to if keeper else 'the backup store' }}
-  voter_hosts: ${{ voters if recovering else cluster.voters | map(attribute='host') | select | list }}
-  # The name in the host's own settings, unless another member has it, or it is what etcd takes if none is set.
-  taken: ${{ cluster.members | rejectattr('host', 'eq', host.name) | names + ['default'] }}
-  called: ${{ host.name if facts.etcd.name in taken else facts.etcd.name }}
-  # The kubelet kills a pod that is not ready in time, and a learner is never ready. The transfer rate allows for a slow network.
-  hurried: ${{ facts.etcd.ready_within is not none and size / 4194304 > facts.etcd.ready_within }}
-  learners: ${{ facts.members.all | map(attribute='max_learners') | min if facts.members.all else 1 }}
-  outsiders: ${{ [] if recovering else cluster.voters | map(attribute='id') | select('in', facts.data.outsiders) | list }}
-  # Somebody else may have listed the member as a voter.
-  needs_promotion: ${{ cluster.has_learners and not (host.is_member and not host.member.learner) }}
-  role: ${{ 'learner' if needs_promotion else 'voter' }}
-  unprepared: ${{ facts.tls.needed or facts.unused.running }}
-  peer_hosts: ${{ cluster.members | selectattr('up') | selectattr('host') | map(attribute='host') | list }}
-  peer_urls: ${{ cluster.members | selectattr('up') | selectattr('host') | map(attribute='peer_urls') | list }}
-  # Members dial a listed host, whether it has started or not; those of an earlier cluster still dial a host that has its data.
-  is_dialled: ${{ dialled or host.is_member or not (facts.etcd.data_dir_empty or facts.unused.running) }}
 facts:
-  data: {do: {members.compare: {}}}
   etcd: {hosts: "${{ host }}", do: {service.inspect: {}}}
+  # See: etcdops runbooks reference member.joining
+  joining:
+    hosts: ${{ host }}
+    do:
+      member.joining:
+        names_in_use: ${{ cluster.members | rejectattr('host', 'eq', host.name) | names }}
+        size: ${{ size }}
+        old_data_to: ${{ old_data_to }}
+        recovering: ${{ recovering }}
+        dialled: ${{ dialled }}
   settings: {hosts: "${{ host }}", do: {settings.inherit: {like: "${{ like }}", size: "${{ size }}"}}}
   tls: {hosts: "${{ host }}", do: {tls.inherit: {like: "${{ like }}"}}}
-  unused: {hosts: "${{ host }}", do: {service.unused: {}}}
-  # Asked only where another learner may be in the way.
-  members:
-    hosts: "${{ cluster.members | selectattr('up') | selectattr('host') | map(attribute='host') | list if cluster.learners else [] }}"
-    unreachable: skip
-    do: {service.inspect: {}}
+# Shows the settings that the new member takes from the cluster.
+briefing: facts.settings
+let:
+  peer_hosts: ${{ cluster.members | selectattr('up') | selectattr('host') | map(attribute='host') | list }}
+  peer_urls: ${{ cluster.members | selectattr('up') | selectattr('host') | map(attribute='peer_urls') | list }}
+  # The peer port can be tested only after the first steps.
+  unprepared: ${{ facts.tls.needed or facts.joining.runs_unused_etcd }}
 requires:
   - cluster: {quorum: "${{ not recovering }}"}
   - members:
-      no_name: ${{ called }}
+      no_name: ${{ facts.joining.name }}
       no_peer_url: ${{ none if host.is_member else host.peer_url }}
-      no_learner: ${{ not host.is_member and learners == 1 }}
-  - service: {on: "${{ host }}", exists: true, running: "${{ none if facts.unused.running else false }}"}
+      no_learner: ${{ not host.is_member and facts.joining.max_learners == 1 }}
+  - service: {on: "${{ host }}", exists: true, running: "${{ none if facts.joining.runs_unused_etcd else false }}"}
   - service: {on: "${{ host }}", may_begin: true}
   - listens: {on: "${{ host }}", at: "${{ host.peer_url }}", clients_at: "${{ host.client_url }}"}
-  - version: {of: "${{ host }}", may_join: true, voters: "${{ voter_hosts }}", recovering: "${{ recovering }}"}
+  - version:
+      of: ${{ host }}
+      may_join: true
+      voters: ${{ voters if recovering else cluster.voters | map(attribute='host') | select | list }}
+      recovering: ${{ recovering }}
   - configurable: {of: ["${{ host }}"], at: "${{ host.peer_url }}", beside: "${{ cluster.named_peers }}"}
   - quota: {of: ["${{ host }}"], above: "${{ 0 if compacted else size }}", planned: "${{ facts.settings.quota }}"}
   - clock: {of: ["${{ host }}"], within: 60s}
-  # Space for the database, for as much again in replayed WAL entries, and for two preallocated WAL files of 64 MB.
+  # Space for the database, for as much again in replayed WAL entries, and for two preallocated WAL files.
   - disk:
       of: ["${{ host }}"]
       found: ${{ facts.etcd.all }}
       free: ${{ size * 2 }}
-      log: 134217728
+      log: 128MiB
       senders: ${{ voters if recovering else peer_hosts }}
-      leaving: ${{ leaving }}
-      kept_on: ${{ keeper }}
-      kept_in: ${{ keeper_dir }}
+      leaving: ${{ facts.joining.leaving }}
+      kept_on: ${{ facts.joining.kept_on }}
+      kept_in: ${{ facts.joining.kept_in }}
       kept_in_backups: ${{ old_data_to == 'backups' }}
       command: ${{ command }}
-  - old_data: {of: "${{ leaving if keeper else [] }}", found: "${{ facts.etcd.all }}", on: "${{ keeper or '' }}", folder: "${{ keeper_dir }}"}
+  - old_data:
+      of: ${{ facts.joining.leaving if facts.joining.sends_data else [] }}
+      found: ${{ facts.etcd.all }}
+      on: ${{ facts.joining.kept_on or '' }}
+      folder: ${{ facts.joining.kept_in }}
   - peers:
       between: ${{ peer_hosts }}
       urls: ${{ peer_urls }}
@@ -86,35 +81,40 @@ requires:
       at: ${{ host.peer_url }}
       tls: ${{ host.peer_url is startingwith('https:') }}
       silent: ${{ recovering or several }}
-      dialled: ${{ is_dialled }}
+      dialled: ${{ facts.joining.is_dialled }}
       unprepared: ${{ unprepared }}
 steps:
-  - {id: inherited, do: {plan.diff: {lines: "${{ facts.settings.diff }}"}}}
-  - {id: not_inherited, do: {plan.warn: {text: "${{ facts.settings.warnings }}"}}}
+  # Say what happens to the host's old data.
   - id: old_data
-    when: not recovering and not facts.etcd.data_dir_empty and not facts.unused.running and not is_leaving
-    do: {plan.warn: {text: "The old data directory on ${{ host.name }} is renamed, not deleted."}}
-  - id: leaving
-    when: is_leaving
-    do: {plan.warn: {text: "The old data of ${{ host.name }} is copied to ${{ destination }} and then deleted from its host."}}
-  - id: unused
-    when: facts.unused.running
-    do: {plan.warn: {text: "etcd on ${{ host.name }} is running but has no client data. It is stopped, and its data directory is renamed."}}
-  # The new member receives the leader's data.
+    do: {plan.warn: {text: "${{ facts.joining.old_data_warnings }}"}}
+
+  # Move leadership away from diverged members, because the new member receives the leader's data.
   - id: source
     phase: &add
-      title: Add ${{ host.name }} as a ${{ role }} and wait until it catches up
-      running: Adding ${{ host.name }} as a ${{ role }}
-      done: Added ${{ host.name }} as a ${{ role }}
-    for_each: outsiders
+      title: Add ${{ host.name }} as a ${{ facts.joining.role }} and wait until it catches up
+      running: Adding ${{ host.name }} as a ${{ facts.joining.role }}
+      done: Added ${{ host.name }} as a ${{ facts.joining.role }}
+    for_each: facts.joining.diverged
     steps:
       - {id: new_leader, do: {leader.move: {away_from: "${{ item }}"}}}
+
+  # Prepare the host and add its member, while configuration management is paused there.
   - id: joined
     hosts: ${{ host }}
     hold: {config.freeze: {at_most: 4h}}
     steps:
-      - {id: tls, include: parts/set-up-tls, with: {host: "${{ host }}", like: "${{ like }}"}}
-      - {id: stop_unused, phase: *add, when: facts.unused.running or is_sent, do: {service.stop: {fence: true}}, within: 2m}
+      # Give a host without TLS settings those of the cluster, and certificates.
+      - id: tls
+        include: parts/set-up-tls
+        with: {host: "${{ host }}", like: "${{ like }}"}
+
+      # Stop and fence an etcd that a package has started, or whose data is sent away.
+      - id: stop_unused
+        phase: *add
+        when: facts.joining.stops_etcd
+        do: {service.stop: {fence: true}}
+        within: 2m
+
       - id: reachable
         phase: *add
         title: Verify that ${{ host.name }} and the members reach each other's peer ports
@@ -129,105 +129,103 @@ steps:
               at: ${{ host.peer_url }}
               tls: ${{ host.peer_url is startingwith('https:') }}
               silent: ${{ recovering or several }}
-              dialled: ${{ is_dialled }}
+              dialled: ${{ facts.joining.is_dialled }}
         within: 1m
+
+      # Move the old data to another host.
       - id: sent
-        when: is_sent
-        steps:
-          - id: send
-            do:
-              etcd.send_data:
-                data_dir: ${{ facts.etcd.data_dir }}
-                wal_dir: ${{ facts.etcd.wal_dir }}
-                to: ${{ keeper }}
-                folder: ${{ keeper_dir }}
-            timeout: 12h
-          - id: delete
-            do:
-              etcd.delete_data:
-                data_dir: ${{ facts.etcd.data_dir }}
-                wal_dir: ${{ facts.etcd.wal_dir }}
-                kept_on: ${{ keeper }}
-                kept: ${{ steps.send.path }}
-                sha256: ${{ steps.send.sha256 }}
-                size: ${{ steps.send.size }}
-            timeout: 4h
+        when: facts.joining.sends_data
+        include: parts/move-data-to-host
+        with: {host: "${{ host }}", to: "${{ facts.joining.kept_on }}", directory: "${{ facts.joining.kept_in }}"}
+
       - id: aside
         phase: *add
         title: Make sure that ${{ host.name }} joins without old data
-        # A recovery includes hosts without data, because a boot before the fence may bootstrap a cluster there.
-        when: recovering or not facts.etcd.data_dir_empty
+        when: facts.joining.renames_data_dir
         do: {file.move_aside: {path: "${{ facts.etcd.data_dir }}"}}
+
+      # Rename a separate WAL directory even if the data directory is gone. An old WAL would bring the old member back.
       - id: wal_aside
         phase: *add
-        # Also when the data directory is gone: an old log would bring the old member back.
         when: facts.etcd.wal_dir is not none
         do: {file.move_aside: {path: "${{ facts.etcd.wal_dir }}"}}
+
+      # Move the renamed data to the backup store.
       - id: saved
-        when: is_leaving and not is_sent
+        when: facts.joining.stores_data
         do: {etcd.move_old_data: {data_dir: "${{ facts.etcd.data_dir }}", wal_dir: "${{ facts.etcd.wal_dir }}"}}
         timeout: 12h
+
+      # Add the member to the member list. A member that is already listed adds no vote.
       - id: add
         phase: *add
-        # A listed member adds no vote.
         guard: [{quorum: {survives: add, learner: "${{ cluster.has_learners or host.is_member }}"}}]
         do:
           member.add:
-            name: "${{ called }}"
-            peer_url: "${{ host.peer_url }}"
-            learner: "${{ cluster.has_learners }}"
-            most_learners: "${{ learners }}"
+            name: ${{ facts.joining.name }}
+            peer_url: ${{ host.peer_url }}
+            learner: ${{ cluster.has_learners }}
+            most_learners: ${{ facts.joining.max_learners }}
         within: 1m
+
+      # Write the member list and the cluster's settings to the host's configuration.
       - id: write
         do:
           etcd.configure:
-            name: "${{ called }}"
-            initial_cluster: "${{ steps.add.initial_cluster }}"
+            name: ${{ facts.joining.name }}
+            initial_cluster: ${{ steps.add.initial_cluster }}
             state: existing
             settings: ${{ facts.settings.set }}
             unset: ${{ facts.settings.unset }}
-            ready_within: "${{ 3600 if hurried else none }}"
+            ready_within: ${{ facts.joining.ready_within }}
+
+      # Start etcd, unless the leader's data is outside the majority.
       - id: start
         guard: [{majority: {}}]
         do: {service.start: {enable: true, unfence: true}}
         expect: [{member: {is: "${{ steps.add.id }}", started: true}}]
         within: 2m
+
       - id: sync
         title: Wait until ${{ host.name }} is healthy and has caught up with the leader
         do: {wait: {}}
-        expect: [{member: {is: "${{ steps.add.id }}", on: "${{ host }}", healthy: true, caught_up: true}}]
+        expect: &caught_up [{member: {is: "${{ steps.add.id }}", on: "${{ host }}", healthy: true, caught_up: true}}]
         within: 1h
+
       - id: promote
         phase:
           title: Promote ${{ host.name }} to voter
           running: Promoting ${{ host.name }}
           done: Promoted ${{ host.name }}
         title: Promote ${{ host.name }} to voter
-        when: needs_promotion
+        when: facts.joining.needs_promotion
         do: {member.promote: {id: "${{ steps.add.id }}"}}
         expect: [{member: {is: "${{ steps.add.id }}", voter: true}}]
         within: 2m
+
       - id: verify
         title: Wait until all members list ${{ host.name }} and agree on the leader
         do: {wait: {}}
         expect: [{cluster: {quorum: true, leader: true}}, {members: {agree: true, include: ["${{ steps.add.id }}"]}}]
         within: 2m
+
       - id: same_data
         title: Verify that ${{ host.name }} holds the majority's data
-        when: facts.data.alarm
+        when: facts.joining.verifies_data
         do: {wait: {}}
         expect: [{majority: {includes: "${{ steps.add.id }}"}}]
         within: 2m
+
+      # A static pod got more time to receive a large database. Reverting that takes a restart.
       - id: usual
         title: Restore the original startup probe of the pod
-        when: hurried
+        when: facts.joining.ready_within is not none
         steps:
           - {id: limit, do: {etcd.configure: {ready_within: "${{ facts.etcd.ready_within }}"}}}
           - {id: hand_over, do: {leader.move: {away_from: "${{ host }}"}}}
           - {id: restart, do: {service.restart: {}}, expect: [{service: {running: true}}], within: 2m}
-          - id: back
-            do: {wait: {}}
-            expect: [{member: {is: "${{ steps.add.id }}", on: "${{ host }}", healthy: true, caught_up: true}}]
-            within: 15m
+          - {id: back, do: {wait: {}}, expect: *caught_up, within: 15m}
+
+  # The last line of a run of this runbook alone.
   - id: result
     do: {plan.result: {text: "Added ${{ host.name }}"}}

@@ -19,6 +19,7 @@ steps:
     guard: [{quorum: {survives: add, learner: "${{ cluster.has_learners or host.is_member }}"}}]
     do: {member.add: {name: "${{ host.name }}", peer_url: "${{ peer_url }}", learner: "${{ cluster.has_learners }}"}}
     within: 1m
+
   - id: started
     phase:
       title: Wait until ${{ host.name }} has started
@@ -29,4 +30,6 @@ steps:
     expect: [{member: {is: "${{ host.name }}", started: true, healthy: true}}]
     # kubelet waits up to five minutes before it restarts a container.
     within: 15m
+
+  # Report the result.
   - {id: result, when: wait, do: {plan.result: {text: "Joined ${{ host.name }} to ${{ cluster.name }}"}}}

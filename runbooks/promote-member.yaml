@@ -12,9 +12,12 @@ requires:
   - cluster: {quorum: true}
   - member: {is: "${{ member.id }}", started: true, healthy: true}
 steps:
+  # Say so if the member already votes.
   - id: voter
     when: not member.learner
     do: {note: {text: "${{ member.name }} is already a voter; nothing to do"}}
+
+  # Otherwise promote it.
   - id: learner
     when: member.learner
     steps:
@@ -23,6 +26,7 @@ steps:
         when: take_backup
         include: backup
         with: {copies: false, purpose: "before-promote-${{ member.name }}"}
+
       - id: sync
         phase:
           title: Wait until ${{ member.name }} catches up, and promote it to voter
@@ -31,20 +35,23 @@ steps:
         do: {wait: {}}
         expect: [{member: {is: "${{ member.id }}", on: "${{ member.host }}", caught_up: true}}]
         within: 1h
+
+      # Promote the learner, unless that would endanger the quorum.
       - id: promote
         guard: [{quorum: {survives: promote, of: "${{ member.id }}"}}]
         do: {member.promote: {id: "${{ member.id }}"}}
         expect: [{member: {is: "${{ member.id }}", voter: true}}, {cluster: {quorum: true, leader: true}}]
         within: 2m
+
+      # Show the URLs that were added. A learner serves no clients, so its client URL counts as new.
       - id: tell
         when: tell
-        # A learner serves no clients: its URL is announced once it votes.
-        do:
-          members.tell:
-            client_urls: "${{ cluster.client_urls | reject('in', member.client_urls) | list }}"
-            peer_urls: "${{ cluster.peer_urls }}"
+        do: {members.tell: {client_urls: "${{ cluster.client_urls | reject('in', member.client_urls) | list }}"}}
+
+      # Report the result, and what is left to do.
       - id: result
         do: {plan.result: {text: "Promoted ${{ member.name }} to voter"}}
+
       - id: clients
         when: tell
         do: {plan.next_step: {text: "Add ${{ address }} to clients, load balancers and configuration management."}}

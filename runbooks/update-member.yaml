@@ -22,7 +22,7 @@ let:
 requires:
   - cluster: {healthy: true}
   - member: {is: "${{ member.id }}", voter: true}
-  - members: {no_peer_url: "${{ none if member.peer_urls == [peer_url] else peer_url }}"}
+  - members: {no_peer_url: "${{ none if same else peer_url }}"}
   - next_start: {on: "${{ settled }}"}
   - configurable: {of: "${{ [member.host] if writes else [] }}", settings: {listen-peer-urls: "${{ facts.listen.both }}"}}
   # Where etcd does not listen yet, a throw-away listener with its certificate does.
@@ -34,9 +34,12 @@ requires:
       at: ${{ peer_url }}
       tls: ${{ peer_url is startingwith('https:') }}
 steps:
+  # Say so if the member already has the URL.
   - id: so_already
     when: same
     do: {note: {text: "${{ member.name }} already has the peer URL ${{ peer_url }}; nothing to do"}}
+
+  # Otherwise change it.
   - id: change
     when: not same
     steps:
@@ -45,6 +48,8 @@ steps:
         when: take_backup
         include: backup
         with: {copies: false, purpose: "before-update-${{ member.name }}"}
+
+      # Switch to the new URL, while configuration management is paused on the host.
       - id: move
         hosts: ${{ member.host }}
         hold: {config.freeze: {at_most: 4h}}
@@ -56,12 +61,18 @@ steps:
               done: Restarted ${{ member.name }} to listen on both URLs
             when: facts.listen.changes
             steps:
+              # Add the new URL to the listeners.
               - {id: write, do: {etcd.configure: {settings: {listen-peer-urls: "${{ facts.listen.both }}"}}}}
+
+              # Move leadership away, restart etcd, and wait until it has caught up.
               - {id: restart, include: restart, with: {hosts: ["${{ member.host }}"]}}
+
+              # Verify that etcd listens on both URLs.
               - id: in_effect
                 do: {wait: {}}
                 expect: [{service: {on: "${{ member.host }}", running: true, runs_with: {listen-peer-urls: "${{ facts.listen.both }}"}}}]
                 within: 1m
+
           - id: update
             phase:
               title: Update the member list
@@ -79,6 +90,7 @@ steps:
             do: {member.update: {member: "${{ member.id }}", peer_url: "${{ peer_url }}"}}
             expect: [{cluster: {healthy: true}}, {members: {agree: true}}]
             within: 1m
+
           - id: listen_on_new
             phase:
               title: Restart ${{ member.name }} to listen only on the new URL
@@ -86,15 +98,25 @@ steps:
               done: Restarted ${{ member.name }} to listen only on the new URL
             when: facts.listen.changes
             steps:
+              # Drop the old URL from the listeners.
               - {id: write_new, do: {etcd.configure: {settings: {listen-peer-urls: "${{ facts.listen.after }}"}}}}
+
+              # Restart etcd as above.
               - {id: restart_again, include: restart, with: {hosts: ["${{ member.host }}"]}}
+
+              # Verify that etcd no longer listens on the old URL.
               - id: new_in_effect
                 do: {wait: {}}
                 expect: [{service: {on: "${{ member.host }}", running: true, runs_with: {listen-peer-urls: "${{ facts.listen.after }}"}}}]
                 within: 1m
-      - {id: tell, do: {members.tell: {client_urls: "${{ cluster.client_urls }}", peer_urls: "${{ cluster.peer_urls }}"}}}
+
+      # Show the URLs that were added and removed.
+      - {id: tell, do: {members.tell: {}}}
+
+      # Report the result, and what is left to do.
       - id: result
         do: {plan.result: {text: "Changed the peer URL of ${{ member.name }}"}}
+
       - id: elsewhere
         do:
           plan.next_step:

@@ -5,6 +5,7 @@ description: |
 parameters:
   host: {type: host, help: The host.}
 steps:
+  # Wait only for a running member of a cluster that has other members and a quorum.
   - id: peers
     when: host.is_member and host.up and cluster.has_quorum and cluster.members | length > 1
     hosts: ${{ host }}

@@ -12,11 +12,13 @@ let:
   differs: ${{ member.is_member and member.up and not member.learner and facts.data.agreement in ['minority', 'unknown'] }}
   is_certain: ${{ facts.data.agreement == 'minority' }}
 steps:
+  # Declare the loss.
   - id: impact
     when: differs
     do:
       plan.impact:
         data_loss: "${{ '' if is_certain else 'any ' }}keys that only ${{ member.name }} has${{ ' (it is backed up first)' if take_backup else '' }}"
+
   - id: save
     when: differs and take_backup
     phase:
@@ -24,7 +26,10 @@ steps:
       running: Backing up ${{ member.name }}
       done: Backed up ${{ member.name }}
     steps:
+      # Take a snapshot from the member itself.
       - id: take
         do: {backup.take: {member: "${{ member.id }}", purpose: "minority-${{ member.host or member.id }}"}}
         if_stuck: If the database of this member is damaged, abandon the run and repeat the command with --no-backup.
+
+      # Verify that snapshot.
       - {id: verify, do: {backup.verify: {backup: "${{ steps.take.name }}"}}, timeout: 1h}

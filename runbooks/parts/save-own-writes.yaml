@@ -15,16 +15,20 @@ let:
   awaits_quorum: ${{ rejoins and not cluster.has_quorum }}
   saved: ${{ ' (saved as a backup, except those that are only in its WAL)' if facts.own.omits_wal else ' (saved as a backup)' }}
 steps:
+  # Declare the loss.
   - id: impact
     when: facts.own.found
     do:
       plan.impact:
         data_loss: "${{ writes }} that only ${{ host.name }} has${{ saved if take_backup else '' }}"
+
+  # Warn if the data could be neither compared nor saved.
   - id: unreadable
     when: facts.own.unreadable
     do:
       plan.warn:
         text: The data on ${{ host.name }} is unreadable, so it was not compared with the cluster. Its directory is kept.
+
   - id: save
     when: facts.own.found and take_backup
     phase:
@@ -36,8 +40,13 @@ steps:
       to continue without this backup, abandon the run and
       ${{ 'run: etcdops start' if rejoins else 'rename the data directory on' }} ${{ host.name }}
     steps:
+      # Stop etcd, so that its data no longer changes.
       - {id: stop, when: not awaits_quorum, do: {service.stop: {fence: "${{ not rejoins }}"}}, within: 2m}
+
+      # Stop an etcd that only waits for a quorum.
       - {id: stop_waiting, when: awaits_quorum, allow: [quorum_loss], do: {service.stop: {}}, within: 2m}
+
+      # Download the database if it has all the writes.
       - id: database
         when: not facts.own.with_wal
         do:
@@ -48,15 +57,22 @@ steps:
             keep_damaged: true
             purpose: old-history-${{ host.name }}
         timeout: 4h
+
+      # Otherwise archive the data directory with its WAL, then download, verify and delete the archive.
       - id: archive
         when: facts.own.with_wal
         steps:
           - {id: copy, do: {backup.copy: {}}, timeout: 1h}
+
           - id: fetch
             do: {backup.fetch: {path: "${{ steps.copy.path }}", agreement: minority, keep_damaged: true, purpose: "old-history-${{ host.name }}"}}
             timeout: 4h
+
           - {id: verify, do: {backup.verify: {backup: "${{ steps.fetch.name }}"}}, timeout: 1h}
+
           - {id: clear, do: {file.discard: {path: "${{ steps.copy.path }}"}}}
+
+      # Point the operator to the backup.
       - id: next
         when: not facts.own.unverified and not rejoins
         do:

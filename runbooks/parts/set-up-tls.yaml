@@ -7,6 +7,7 @@ parameters:
   like: {type: host, default: none, help: "The host whose settings to copy, for when no member responds."}
 facts:
   tls: {hosts: "${{ host }}", do: {tls.inherit: {like: "${{ like }}"}}}
+briefing: facts.tls
 requires:
   - tls_available: {of: "${{ [host.name] if facts.tls.needed else [] }}", like: "${{ like }}"}
 steps:
@@ -18,8 +19,7 @@ steps:
       done: Set up TLS on ${{ host.name }}
     hosts: ${{ host }}
     steps:
-      - {id: changes, do: {plan.diff: {lines: "${{ facts.tls.diff }}"}}}
-      - {id: warnings, do: {plan.warn: {text: "${{ facts.tls.warnings }}"}}}
+      # Write each CA file that the host lacks.
       - id: ca
         for_each: facts.tls.bundles | list
         steps:
@@ -29,6 +29,8 @@ steps:
                 path: ${{ facts.tls.bundles[item].path }}
                 content: ${{ facts.tls.bundles[item].content }}
                 keep_existing: true
+
+      # Issue each certificate that the host lacks.
       - id: certificates
         for_each: facts.tls.certificates | list
         steps:
@@ -39,5 +41,6 @@ steps:
                 ca_key: ${{ facts.tls.certificates[item].ca_key }}
                 files: ${{ facts.tls.certificates[item].files }}
                 valid_for: 8760h
-      # The settings come last, so that a host that has them also has the files.
+
+      # Write the settings last, so that a host that has them also has the files.
       - {id: settings, do: {etcd.configure: {settings: "${{ facts.tls.set }}"}}}

@@ -1,5 +1,8 @@
 //! Which members an API server in a static pod uses, according to its `--etcd-servers`.
 
+use super::briefing::NextStep;
+use crate::base::humanize::and_list;
+use crate::base::quote::join;
 use crate::cluster::host::{ClusterConfig, Host};
 use crate::cluster::inventory::address::{Address, parse_url};
 use crate::host::service::ServiceState;
@@ -54,6 +57,17 @@ impl ApiServer {
         let is_member = |host: &String| members.contains(host);
         self.backends.iter().flatten().any(is_member) || self.backends.iter().all(Option::is_none)
     }
+}
+
+/// The next steps that replace control plane nodes whose members are gone.
+pub fn list_node_replacement_steps(departed: &[String]) -> Vec<NextStep> {
+    let mut steps = Vec::new();
+    if !departed.is_empty() {
+        let text = format!("Delete {} from Kubernetes", and_list(departed));
+        steps.push(NextStep::new(text, format!("kubectl delete node {}", join(departed))));
+    }
+    steps.push(NextStep::new("Add each new control plane node, on that node", "kubeadm join --control-plane ..."));
+    steps
 }
 
 /// The addresses at which clients reach etcd on this host.

@@ -6,6 +6,8 @@
 //!   `converge`, `create-cluster`
 //! - Actions: `member.add`, `member.order`, `member.promote`, `member.remove`, `member.update`, `members.tell`,
 //!   `service.listen`, `service.unused`
+//! - Facts that decide for a runbook: `member.advice`, `member.joining`, `member.removal`, `member.replacement`,
+//!   `members.resizing`
 //! - Conditions: `bootstrap`, `dns`, `listens`, `members`, `members_listen`, `peers`, `spares`, `unused`, `version`
 
 pub mod checks;

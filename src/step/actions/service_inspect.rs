@@ -140,7 +140,7 @@ impl Action for ServiceInspect {
             "version": service.software.version,
             "data_dir": service.storage.data_dir,
             "data_dir_doubt": service.data_dir_doubt().map(|doubt| doubt.message),
-            "data_dir_empty": service.storage.data_dir_empty || !service.storage.data_dir_exists,
+            "data_dir_empty": is_data_dir_empty(service),
             "data_dir_is_mount": service.storage.data_dir_is_mount,
             "copy_size": cold_copy::needed_space(service),
             "wal_dir": service.storage.wal_dir,
@@ -164,10 +164,20 @@ impl Action for ServiceInspect {
             "can_restore": find_restore_tool(service, context.host_name()).is_ok(),
             "can_bump": find_restore_tool(service, context.host_name()).is_ok_and(|(_, version)| version.restore_can_bump()),
             "kind": service.kind.name(),
-            "ready_within": service.config.manifest().and_then(|file| manifest::ready_within(file.text.as_deref()?)),
+            "ready_within": read_startup_limit(service),
             SUMMARY_KEY: summary(service, context.host_name(), &level),
         }))
     }
+}
+
+/// Whether the data directory is empty or missing.
+pub(crate) fn is_data_dir_empty(service: &ServiceState) -> bool {
+    service.storage.data_dir_empty || !service.storage.data_dir_exists
+}
+
+/// The seconds that kubelet gives a static pod to become ready.
+pub(crate) fn read_startup_limit(service: &ServiceState) -> Option<u64> {
+    manifest::ready_within(service.config.manifest()?.text.as_deref()?)
 }
 
 /// The path for a data directory that this run restores: next to the present one, or inside it if it is a mount point.
@@ -189,7 +199,7 @@ fn staging_path(path: &str, is_mount: bool, context: &StepContext<'_>) -> String
 }
 
 /// The number of learners that the member accepts at a time: etcd 3.6 knows the setting by two names.
-fn max_learners(service: &ServiceState) -> u64 {
+pub(crate) fn max_learners(service: &ServiceState) -> u64 {
     let set = service.setting("max-learners").or_else(|| service.setting("experimental-max-learners"));
     set.and_then(|value| value.parse().ok()).unwrap_or(1)
 }
@@ -241,11 +251,15 @@ pub fn describe_failed_revert(name: &str, due: &str, since: &str) -> String {
     format!("the host should have reverted {name} at {due}, but gave up at {since}: it must be reverted by hand")
 }
 
+pub(crate) fn describe_missing_unit(service: &ServiceState) -> String {
+    let masked = service.unit.masked.as_ref().map(|unit| format!("{unit} is masked"));
+    masked.unwrap_or_else(|| "no such unit".to_owned())
+}
+
 /// A one-line summary of the service.
 fn summary(service: &ServiceState, host: &str, level: &str) -> String {
     if !service.unit.exists {
-        let masked = service.unit.masked.as_ref().map(|unit| format!("{unit} is masked"));
-        return masked.unwrap_or_else(|| "no such unit".to_owned());
+        return describe_missing_unit(service);
     }
     let version = service.software.version.map(|version| format!("etcd {version}, ")).unwrap_or_default();
     let until = if is_debug_until_restart(service) { " until etcd restarts: debug logging has ended" } else { "" };

@@ -9,7 +9,7 @@ use crate::cluster::model::{Model, ModelMember};
 use crate::cluster::observed::Observed;
 use crate::op::Observations;
 use crate::step::majority::Majority;
-use crate::step::{Action, ActionKind, Effects, Output, Probe, Risk, StepContext, membership, observation};
+use crate::step::{Action, ActionKind, Effects, NotDone, Output, Probe, Risk, StepContext, membership, observation};
 
 /// Simulates a replacement in both orders and decides whether to add or remove first. Read-only.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -33,6 +33,15 @@ const OUTPUT: &[Output] = &[
     Output::text("why", "The reason for the order."),
     Output::text("warning", "A warning if the old member's data differs from the majority's, otherwise empty."),
 ];
+
+/// The output of the action.
+#[derive(Serialize)]
+pub(super) struct ChosenOrder {
+    pub(super) add_first: bool,
+    pub(super) initial_cluster: String,
+    pub(super) why: String,
+    pub(super) warning: String,
+}
 
 /// The order, and its reason.
 struct Order {
@@ -131,12 +140,15 @@ impl MemberOrder {
         Ok(membership::format_initial_cluster(urls.chain([format!("{}={url}", self.host)])))
     }
 
-    fn output(
+    pub(super) fn choose(
         &self,
         context: &StepContext<'_>,
-        observed: &Observed,
-        majority: Option<&Majority>,
-    ) -> Result<Value, Ambiguous> {
+        observations: &Observations,
+    ) -> Result<ChosenOrder, NotDone> {
+        let observed = membership::require_member_list(observations)?;
+        let majority = Majority::from_observations(observations);
+        let majority = majority.as_ref();
+
         let model = observed.model();
         let is_outsider =
             |old: &&ModelMember| old.id.zip(majority).is_some_and(|(id, majority)| majority.outsiders().contains(&id));
@@ -159,7 +171,7 @@ impl MemberOrder {
             Some((old, _)) => format!("{} is removed first, so that its diverged data cannot be copied.", old.name),
             None => String::new(),
         };
-        Ok(json!({ "add_first": add_first, "initial_cluster": initial_cluster, "why": reason, "warning": warning }))
+        Ok(ChosenOrder { add_first, initial_cluster, why: reason, warning })
     }
 }
 
@@ -177,11 +189,7 @@ impl Action for MemberOrder {
     }
 
     fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
-        Ok(self.output(
-            context,
-            membership::require_member_list(observations)?,
-            Majority::from_observations(observations).as_ref(),
-        )?)
+        Ok(json!(self.choose(context, observations)?))
     }
 }
 

@@ -1,11 +1,18 @@
 //! The runbook actions of this procedure. They do no I/O.
 
 pub mod member_add;
+pub mod member_advice;
+pub mod member_joining;
 pub mod member_order;
 pub mod member_promote;
+pub mod member_removal;
 pub mod member_remove;
+pub mod member_replacement;
 pub mod member_update;
+pub mod members_resizing;
 pub mod members_tell;
+mod old_data_place;
+pub mod planned_member;
 pub mod service_listen;
 pub mod service_unused;
 
@@ -18,6 +25,11 @@ pub(crate) const ACTIONS: &[ActionKind] = &[
     member_promote::KIND,
     member_update::KIND,
     member_order::KIND,
+    member_replacement::KIND,
+    member_advice::KIND,
+    member_removal::KIND,
+    member_joining::KIND,
+    members_resizing::KIND,
     members_tell::KIND,
     service_listen::KIND,
     service_unused::KIND,

@@ -39,7 +39,7 @@ impl Action for ServiceUnused {
 }
 
 /// An etcd that cannot be read counts as used.
-fn runs_unused_etcd(host: &str, observations: &Observations) -> bool {
+pub(super) fn runs_unused_etcd(host: &str, observations: &Observations) -> bool {
     let (Ok(service), Ok(observed)) = (observations.service(host), observations.cluster()) else { return false };
     is_separate_local_etcd(service, observed.cluster_id)
         && observations.query_host(host, op::ReadDataDir).is_ok_and(has_no_client_data)

@@ -1,0 +1,335 @@
+//! The action `member.joining`.
+
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use super::old_data_place::OldDataPlace;
+use super::service_unused::runs_unused_etcd;
+use crate::op::Observations;
+use crate::step::actions::service_inspect::{is_data_dir_empty, max_learners, member_name, read_startup_limit};
+use crate::step::majority::Majority;
+use crate::step::{Action, ActionKind, Effects, Output, Probe, Risk, StepContext};
+
+/// Decides how a host joins the cluster, and what happens to its old data. Read-only.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct MemberJoining {
+    /// The names of the members on other hosts.
+    pub names_in_use: Vec<String>,
+    /// The size of the database.
+    #[schemars(extend("x-bytes" = true))]
+    pub size: u64,
+    /// Where the old data goes: `backups` or `HOST:PATH`. By default it is renamed.
+    #[serde(default)]
+    pub old_data_to: String,
+    /// Earlier steps of the plan restore the quorum.
+    #[serde(default)]
+    pub recovering: bool,
+    /// The caller expects other connections to the host's peer port.
+    #[serde(default)]
+    pub dialled: bool,
+    /// The version of the cluster supports learners.
+    #[schemars(extend("x-supplied" = "cluster.has_learners"))]
+    pub has_learners: bool,
+    /// The voters.
+    #[schemars(extend("x-supplied" = "cluster.voters"))]
+    pub voters: Vec<String>,
+    /// The learners.
+    #[schemars(extend("x-supplied" = "cluster.learners"))]
+    pub learners: Vec<String>,
+    /// The hosts of all members.
+    #[schemars(extend("x-supplied" = "cluster.hosts"))]
+    pub member_hosts: Vec<String>,
+    /// The hosts of the voters.
+    #[schemars(extend("x-supplied" = "cluster.hosts | selectattr('voter') | list"))]
+    pub voter_hosts: Vec<String>,
+    /// The hosts whose members are up.
+    #[schemars(extend("x-supplied" = "cluster.hosts | selectattr('up') | list"))]
+    pub running: Vec<String>,
+}
+
+pub const KIND: ActionKind = ActionKind::on_hosts::<MemberJoining>("member.joining").with_outputs(OUTPUT);
+
+const OUTPUT: &[Output] = &[
+    Output::text("name", "The name of the new member."),
+    Output::text("role", "`learner` or `voter`."),
+    Output::bool("needs_promotion", "The member joins as a learner."),
+    Output::number("max_learners", "How many learners the cluster accepts at a time."),
+    Output::bool("is_dialled", "Members may already connect to the host's peer port."),
+    Output::bool("runs_unused_etcd", "The host runs the etcd that its package has started."),
+    Output::bool("stops_etcd", "etcd must be stopped and fenced first."),
+    Output::bool("renames_data_dir", "The data directory is renamed, if it exists."),
+    Output::bool("sends_data", "The old data moves to another host."),
+    Output::bool("stores_data", "The old data moves to the backup store."),
+    Output::list("leaving", "The host if its old data moves away, for the condition `disk`."),
+    Output::text("kept_on", "The host in `old_data_to`, or none."),
+    Output::text("kept_in", "The directory in `old_data_to`, or none."),
+    Output::list("old_data_warnings", "What happens to the old data, for `plan.warn`."),
+    Output::list("diverged", "The IDs of the voters that must not lead while the member receives its data."),
+    Output::bool("verifies_data", "The voters' data is in doubt, so the new member is compared with the majority."),
+    Output::number(
+        "ready_within",
+        "The seconds that a static pod needs for its first start, or none if it has enough.",
+    ),
+];
+
+/// The name that etcd takes if none is set.
+const DEFAULT_NAME: &str = "default";
+/// The bytes per second at which a new member receives the database, allowing for a slow network.
+const TRANSFER_RATE: u64 = 4 << 20;
+/// The seconds that a static pod gets to receive a large database.
+const EXTENDED_STARTUP_LIMIT: u64 = 3600;
+
+#[derive(Debug, Serialize)]
+struct Joining {
+    name: String,
+    role: &'static str,
+    needs_promotion: bool,
+    max_learners: u64,
+    is_dialled: bool,
+    runs_unused_etcd: bool,
+    stops_etcd: bool,
+    #[serde(flatten)]
+    old_data: OldData,
+    diverged: Vec<String>,
+    verifies_data: bool,
+    ready_within: Option<u64>,
+}
+
+#[derive(Debug, Default, Serialize)]
+struct OldData {
+    renames_data_dir: bool,
+    sends_data: bool,
+    stores_data: bool,
+    leaving: Vec<String>,
+    kept_on: Option<String>,
+    kept_in: Option<String>,
+    #[serde(rename = "old_data_warnings")]
+    warnings: Vec<String>,
+}
+
+/// The joining host before the first step.
+#[derive(Clone, Copy)]
+struct Joiner<'a> {
+    host: &'a str,
+    has_data: bool,
+    runs_unused_etcd: bool,
+}
+
+impl Action for MemberJoining {
+    fn effects(&self) -> Effects {
+        Effects::NONE
+    }
+
+    fn risk(&self) -> Risk {
+        Risk::ReadOnly
+    }
+
+    fn describe(&self, _context: &StepContext<'_>) -> String {
+        "decide how the host joins".to_owned()
+    }
+
+    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
+        let host = context.host_name();
+        let majority = Majority::from_observations(observations);
+        let max_learners = self.read_learner_limit(context, observations);
+        let runs_unused_etcd = runs_unused_etcd(host, observations);
+        let service = observations.service(host)?;
+
+        let joiner = Joiner { host, has_data: !is_data_dir_empty(service), runs_unused_etcd };
+        let old_data = self.place_old_data(joiner);
+        let needs_promotion = self.needs_promotion(host);
+        let outsiders: Vec<String> = majority.iter().flat_map(Majority::outsiders).map(|id| id.to_string()).collect();
+
+        Ok(json!(Joining {
+            name: self.choose_name(host, &member_name(service, context)),
+            role: if needs_promotion { "learner" } else { "voter" },
+            needs_promotion,
+            max_learners,
+            is_dialled: self.is_dialled(joiner),
+            runs_unused_etcd,
+            stops_etcd: must_stop_etcd(joiner, &old_data),
+            old_data,
+            diverged: self.list_diverged_voters(&outsiders),
+            verifies_data: majority.is_some(),
+            ready_within: self.extend_startup_limit(read_startup_limit(service)),
+        }))
+    }
+}
+
+impl MemberJoining {
+    /// The name in the host's own settings, unless it would make two members indistinguishable.
+    fn choose_name(&self, host: &str, configured: &str) -> String {
+        let is_taken = configured == DEFAULT_NAME || self.names_in_use.iter().any(|name| name == configured);
+        if is_taken { host.to_owned() } else { configured.to_owned() }
+    }
+
+    /// Somebody else may already have listed the member as a voter, and etcd refuses to promote that.
+    fn needs_promotion(&self, host: &str) -> bool {
+        self.has_learners && !self.voter_hosts.iter().any(|voter| voter == host)
+    }
+
+    /// The lowest limit of the members. It is read only if another learner may be in the way. A member that cannot be
+    /// inspected is skipped, because etcd enforces its limit anyway.
+    fn read_learner_limit(&self, context: &StepContext<'_>, observations: &Observations) -> u64 {
+        if self.learners.is_empty() {
+            return 1;
+        }
+
+        let hosts = self.running.iter().filter(|host| !context.dead_hosts.contains(host));
+        hosts.filter_map(|host| observations.service(host).ok()).map(max_learners).min().unwrap_or(1)
+    }
+
+    /// Members dial a listed host, whether it has started or not. Those of an earlier cluster still dial a host that has
+    /// its data.
+    fn is_dialled(&self, joiner: Joiner<'_>) -> bool {
+        let is_listed = self.member_hosts.iter().any(|host| host == joiner.host);
+        self.dialled || is_listed || (joiner.has_data && !joiner.runs_unused_etcd)
+    }
+
+    /// Old data would bring the old member back. A recovery also includes hosts without data, because a boot before the
+    /// fence may bootstrap a cluster there.
+    fn renames_data_dir(&self, joiner: Joiner<'_>) -> bool {
+        joiner.has_data || self.recovering
+    }
+
+    fn place_old_data(&self, joiner: Joiner<'_>) -> OldData {
+        let Joiner { host, has_data, runs_unused_etcd } = joiner;
+        let mut old = OldData { renames_data_dir: self.renames_data_dir(joiner), ..OldData::default() };
+
+        match OldDataPlace::parse(&self.old_data_to) {
+            OldDataPlace::SameDisk => {}
+            OldDataPlace::BackupStore => old.stores_data = has_data,
+            OldDataPlace::Host { host: keeper, directory } => {
+                // Sending the data to its own host would free no space.
+                old.sends_data = has_data && keeper != host;
+                old.kept_on = Some(keeper);
+                old.kept_in = Some(directory);
+            }
+        }
+
+        let warnings = &mut old.warnings;
+        if old.sends_data || old.stores_data {
+            let destination = if old.sends_data { &self.old_data_to } else { "the backup store" };
+            warnings.push(format!("The old data of {host} is copied to {destination} and then deleted from its host."));
+            old.leaving.push(host.to_owned());
+        } else if has_data && !runs_unused_etcd && !self.recovering {
+            warnings.push(format!("The old data directory on {host} is renamed, not deleted."));
+        }
+        if runs_unused_etcd {
+            warnings.push(format!(
+                "etcd on {host} is running but has no client data. It is stopped, and its data directory is renamed."
+            ));
+        }
+        old
+    }
+
+    /// The new member receives the leader's data, so a voter outside the majority must not lead. After a recovery, the
+    /// comparison of the old members no longer applies.
+    fn list_diverged_voters(&self, outsiders: &[String]) -> Vec<String> {
+        if self.recovering {
+            return Vec::new();
+        }
+        self.voters.iter().filter(|voter| outsiders.contains(voter)).cloned().collect()
+    }
+
+    /// The kubelet kills a pod that is not ready in time, and a member that is still receiving its data is not ready.
+    fn extend_startup_limit(&self, present_limit: Option<u64>) -> Option<u64> {
+        let is_too_short = self.size > present_limit?.saturating_mul(TRANSFER_RATE);
+        is_too_short.then_some(EXTENDED_STARTUP_LIMIT)
+    }
+}
+
+/// A running etcd keeps writing to a renamed directory. Sent data is deleted afterwards, so nothing may start etcd and
+/// change that data during the transfer.
+fn must_stop_etcd(joiner: Joiner<'_>, old_data: &OldData) -> bool {
+    joiner.runs_unused_etcd || old_data.sends_data
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const EMPTY: Joiner<'_> = Joiner { host: "etcd-4", has_data: false, runs_unused_etcd: false };
+    const WITH_DATA: Joiner<'_> = Joiner { has_data: true, ..EMPTY };
+    const WITH_UNUSED_ETCD: Joiner<'_> = Joiner { runs_unused_etcd: true, ..WITH_DATA };
+
+    fn strings(words: &[&str]) -> Vec<String> {
+        words.iter().map(|word| (*word).to_owned()).collect()
+    }
+
+    fn place(old_data_to: &str, joiner: Joiner<'_>) -> OldData {
+        MemberJoining { old_data_to: old_data_to.to_owned(), ..MemberJoining::default() }.place_old_data(joiner)
+    }
+
+    #[test]
+    fn the_configured_name_is_kept_unless_it_is_taken_or_the_default() {
+        let joining = MemberJoining { names_in_use: strings(&["first"]), ..MemberJoining::default() };
+        assert_eq!(joining.choose_name("etcd-4", "fourth"), "fourth");
+        assert_eq!(joining.choose_name("etcd-4", "first"), "etcd-4");
+        assert_eq!(joining.choose_name("etcd-4", "default"), "etcd-4");
+    }
+
+    #[test]
+    fn only_a_learner_is_promoted() {
+        let joining =
+            MemberJoining { has_learners: true, voter_hosts: strings(&["etcd-3"]), ..MemberJoining::default() };
+        assert!(joining.needs_promotion("etcd-4"));
+        assert!(!joining.needs_promotion("etcd-3"));
+        assert!(!MemberJoining { has_learners: false, ..joining }.needs_promotion("etcd-4"));
+    }
+
+    #[test]
+    fn a_host_is_dialled_if_it_is_listed_or_has_the_data_of_a_cluster() {
+        let joining = MemberJoining::default();
+        assert!(!joining.is_dialled(EMPTY) && !joining.is_dialled(WITH_UNUSED_ETCD));
+        assert!(joining.is_dialled(WITH_DATA));
+        assert!(MemberJoining { member_hosts: strings(&["etcd-4"]), ..joining }.is_dialled(EMPTY));
+    }
+
+    #[test]
+    fn a_recovery_renames_the_data_directory_even_if_it_is_empty_now() {
+        assert!(place("", WITH_DATA).renames_data_dir && !place("", EMPTY).renames_data_dir);
+        assert!(MemberJoining { recovering: true, ..MemberJoining::default() }.renames_data_dir(EMPTY));
+    }
+
+    #[test]
+    fn old_data_leaves_only_if_it_exists_and_has_another_place() {
+        let sent = place("etcd-1:/srv/old", WITH_DATA);
+        assert!(sent.sends_data && !sent.stores_data && sent.leaving == ["etcd-4"], "{sent:?}");
+        assert_eq!((sent.kept_on.as_deref(), sent.kept_in.as_deref()), (Some("etcd-1"), Some("/srv/old")));
+
+        let stored = place("backups", WITH_DATA);
+        assert!(stored.stores_data && !stored.sends_data && stored.leaving == ["etcd-4"], "{stored:?}");
+
+        for (to, joiner) in
+            [("", WITH_DATA), ("etcd-4:/srv/old", WITH_DATA), ("etcd-1:/srv", EMPTY), ("backups", EMPTY)]
+        {
+            let kept = place(to, joiner);
+            assert!(!kept.sends_data && !kept.stores_data && kept.leaving.is_empty(), "{to}: {kept:?}");
+        }
+    }
+
+    #[test]
+    fn etcd_is_stopped_if_it_runs_or_its_data_is_sent_away() {
+        assert!(must_stop_etcd(WITH_UNUSED_ETCD, &place("", WITH_UNUSED_ETCD)));
+        assert!(must_stop_etcd(WITH_DATA, &place("etcd-1:/srv/old", WITH_DATA)));
+        assert!(!must_stop_etcd(WITH_DATA, &place("", WITH_DATA)));
+    }
+
+    #[test]
+    fn only_a_diverged_member_that_still_votes_gives_up_leadership() {
+        let joining = MemberJoining { voters: strings(&["a1", "a2"]), ..MemberJoining::default() };
+        let outsiders = strings(&["a2", "a3"]);
+        assert_eq!(joining.list_diverged_voters(&outsiders), ["a2"]);
+        assert!(MemberJoining { recovering: true, ..joining }.list_diverged_voters(&outsiders).is_empty());
+    }
+
+    #[test]
+    fn a_pod_gets_more_time_only_if_the_transfer_would_exceed_its_limit() {
+        let joining = MemberJoining { size: 240 * TRANSFER_RATE, ..MemberJoining::default() };
+        assert_eq!(joining.extend_startup_limit(Some(239)), Some(3600));
+        assert_eq!(joining.extend_startup_limit(Some(240)), None);
+        assert_eq!(joining.extend_startup_limit(None), None);
+    }
+}
