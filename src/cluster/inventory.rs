@@ -52,6 +52,8 @@ pub struct ClusterEntry {
     pub listed: Vec<String>,
     /// The directory with the team's runbooks. It is not part of `config`, so that no stored plan can name it.
     pub runbooks: Option<PathBuf>,
+    /// The errors under `hooks:`. They leave the entry usable, because a hook must not block a recovery.
+    pub hook_problems: Vec<Diagnostic>,
     /// The number of finished runs that are kept.
     pub keep_runs: u32,
     /// The codes of problems that raise no alert.
@@ -79,6 +81,7 @@ impl ClusterEntry {
             template: Host::named(""),
             listed: Vec::new(),
             runbooks: None,
+            hook_problems: Vec::new(),
             keep_runs: DEFAULT_KEEP_RUNS,
             ignored: Vec::new(),
             want_members: None,

@@ -11,6 +11,7 @@ use super::act_options::{ActOptions, Parameters};
 use super::catalogue::{is_urgent, load_included, open_catalogue_for_plan};
 use super::closing::InventoryUpdate;
 use super::confirm::no_terminal_error;
+use super::hooks::check_hook_keys;
 use super::inventory_change::UpdateMode;
 use super::manual::{inspect_overridden_services, manual_commands};
 use super::refusal::{check_names, failure_from_refusals};
@@ -240,6 +241,7 @@ pub(crate) async fn make_plan(
     let refusals = match prepared {
         Ok(mut plan) => {
             check_agreed_loss(options, &plan)?;
+            check_hook_keys(context, settings, &mut plan, is_urgent(context, runbook))?;
             local_commands::remember_named_files(&plan)?;
             // A plan without changes runs without being shown.
             if !warnings.is_empty() && !plan.changes_anything() && !options.is_dry_run() {

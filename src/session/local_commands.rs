@@ -18,6 +18,9 @@ use crate::engine::run::state::State;
 use crate::engine::run::store::StoredRun;
 use crate::engine::runbook::Catalogue;
 
+/// The first line of a record. The second is the path, whose hash is the name of the record.
+const RECORD_SCHEMA: &str = "etcdops/named-runbook/v1";
+
 /// Records the files that define the local commands of a new plan, for a later `resume` or `apply`.
 pub(crate) fn remember_named_files(plan: &Plan) -> Result<(), Failure> {
     for file in list_named_files(plan) {
@@ -26,7 +29,7 @@ pub(crate) fn remember_named_files(plan: &Plan) -> Result<(), Failure> {
             continue;
         }
         create_private_dir(&dirs::named_runbooks())
-            .and_then(|()| write_private(&record, format!("{file}\n").as_bytes()))
+            .and_then(|()| write_private(&record, format!("{RECORD_SCHEMA}\n{file}\n").as_bytes()))
             .map_err(|error| Failure::from_error(Exit::Refused, &error))?;
     }
     Ok(())

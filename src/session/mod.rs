@@ -20,6 +20,7 @@ pub mod dirs;
 pub(crate) mod failed_starts;
 pub mod failure;
 pub(crate) mod fleet;
+mod hooks;
 pub(crate) mod hosts;
 pub(crate) mod install_options;
 pub(crate) mod inventory_change;

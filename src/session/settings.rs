@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use super::failure::NoCluster;
 use super::{Context, Failure, statefulset};
 use crate::base::duration::Span;
+use crate::base::yaml::Diagnostic;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::inventory::{ClusterEntry, Discovery, Inventory, Origin, Origins};
 use crate::cluster::upgrade::WantedVersion;
@@ -185,6 +186,8 @@ pub struct Settings {
     pub password: PasswordSource,
     /// The directory that `runbooks:` names.
     pub team_runbooks: Option<TeamDirectory>,
+    /// The errors under `hooks:`, which must not block a recovery.
+    pub hook_problems: Vec<Diagnostic>,
     /// The number of finished runs that are kept.
     pub keep_runs: u32,
     /// The codes of problems that raise no alert.
@@ -273,6 +276,7 @@ async fn resolve_for(
 
     Ok(Settings {
         team_runbooks: TeamDirectory::of_cluster(&entry, &process_env.environment),
+        hook_problems: entry.hook_problems,
         knows_hosts: !entry.file.is_empty() || !entry.listed.is_empty(),
         file: (!entry.file.is_empty()).then_some(entry.file),
         keep_runs: entry.keep_runs,

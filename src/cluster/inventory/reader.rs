@@ -73,6 +73,13 @@ impl<'a> InventoryReader<'a> {
         self.problems.take()
     }
 
+    /// Returns the problems that `read` finds, so that they do not make the inventory invalid.
+    pub(super) fn isolate_problems<T>(&self, read: impl FnOnce() -> T) -> (T, Vec<Diagnostic>) {
+        let earlier = self.problems.take();
+        let value = read();
+        (value, self.problems.replace(earlier))
+    }
+
     /// The part of the file from a key to the end of its value.
     pub(super) fn extent(&self, node: &Node) -> Range<usize> {
         self.key_or_value(node).start..self.positions.nearest(&node.pointer).end

@@ -43,6 +43,7 @@ pub(super) fn cluster<'a>(
 
     let hosts: Vec<Host> = hosts.into_iter().map(|(host, _)| host).collect();
     let listed = hosts.iter().map(|host| host.name.clone()).collect();
+    let (hooks, hook_problems) = reader.isolate_problems(|| read_hooks(reader, &fields));
     let config = ClusterConfig {
         name: name.to_owned(),
         endpoints: endpoints.iter().map(|(url, _)| url.clone()).collect(),
@@ -56,7 +57,7 @@ pub(super) fn cluster<'a>(
         statefulset: read_statefulset(reader, &fields),
         tools: reader.given(&fields, "tools", InventoryReader::local_path),
         install: reader.given(&fields, "install", install),
-        hooks: read_hooks(reader, &fields),
+        hooks,
         call_timeout: reader.given(&fields, "timeout", InventoryReader::parsed).unwrap_or(DEFAULT_CALL_TIMEOUT),
     };
 
@@ -73,6 +74,7 @@ pub(super) fn cluster<'a>(
         template,
         listed,
         runbooks: reader.given(&fields, "runbooks", InventoryReader::local_path),
+        hook_problems,
         want_version: reader.given(&want, "version", InventoryReader::parsed),
         want_members: reader.given(&want, "members", InventoryReader::count).filter(|members| *members > 0),
         keep_runs: reader.given(&runs, "keep", InventoryReader::count).unwrap_or(DEFAULT_KEEP_RUNS),

@@ -477,17 +477,19 @@ fn a_plan_stores_neither_the_runbook_directory_nor_empty_hooks() {
 }
 
 #[test]
-fn invalid_hooks_are_reported_with_their_line() {
+fn invalid_hooks_are_reported_with_their_line_and_leave_the_cluster_usable() {
     for (text, line, expected) in [
         (format!("hooks:\n  before_stop_member: a\n  befor_run: a\n{}", with("")), 3, "did you mean `before_run`"),
         (with("hooks: {after_run: ./notify.yaml}"), 4, "is not the name of a runbook"),
         (with("hooks: {after_run: curl example.org}"), 4, "is not the name of a runbook"),
         (with("hooks: {after_run: [a, a]}"), 4, "appears twice"),
         (with("hooks: notify"), 4, "hooks: {before_run: notify}"),
-        (format!("runbooks: a\ndefaults: {{runbooks: b}}\n{}", with("")), 1, "both at the top level"),
     ] {
-        let found = problems(&text);
+        let found = Inventory::load(&SourceFile::new("etcdops.yaml", text)).unwrap().clusters.remove(0).hook_problems;
         let is_expected = |problem: &Diagnostic| problem.line == line && format!("{problem:?}").contains(expected);
         assert!(found.iter().any(is_expected), "{found:?}");
     }
+
+    let found = problems(&format!("runbooks: a\ndefaults: {{runbooks: b}}\n{}", with("")));
+    assert!(found[0].message.contains("both at the top level"), "{found:?}");
 }

@@ -49,6 +49,10 @@ fn check_files(catalogue: &Catalogue) -> Vec<Finding> {
 
 fn check_hooks(settings: &Settings, catalogue: &Catalogue) -> Vec<Finding> {
     let mut found = Vec::new();
+    for problem in &settings.hook_problems {
+        found.push(finding("here", "hook", CheckVerdict::Wrong, problem.to_string()));
+    }
+
     for (point, names) in &settings.cluster.hooks {
         for name in names {
             let (verdict, text) = match locate_hook(name, *point, catalogue) {

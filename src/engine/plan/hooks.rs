@@ -11,7 +11,9 @@ use serde::{Deserialize, Serialize};
 use super::targets::Target;
 use super::types::{Plan, PlannedCall, PlannedStep, StepCall};
 use crate::cluster::hooks::HookPoint;
+use crate::cluster::model::Model;
 use crate::engine::registry::build_condition;
+use crate::step::Effects;
 use crate::step::effects::ChangeLevel;
 
 /// One use of a hook in a plan.
@@ -116,6 +118,12 @@ pub(super) fn describe_hook(runbook: &str, host: Option<&str>) -> String {
         Some(host) => format!("hook {runbook} for {host}"),
         None => format!("hook {runbook}"),
     }
+}
+
+/// Whether the cluster is down before these steps, or they fence it as a recovery does. No hook may block them then.
+pub fn involves_outage(model: &Model, steps: &[PlannedStep]) -> bool {
+    let is_down = !model.has_quorum() && !model.is_quorum_unreachable();
+    is_down || steps.iter().any(|step| step.fences_cluster() || step.has_effect(Effects::fences_side))
 }
 
 /// Fails if a hook may not make this call. `target` is the etcd on the call's host.

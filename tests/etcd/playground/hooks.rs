@@ -142,3 +142,20 @@ fn a_hook_that_stops_etcd_is_rejected_and_a_recovery_goes_on() {
     assert_eq!(take_log(&play), ["silence", "unmute succeeded"]);
     let _ = play.line("health").code(0);
 }
+
+#[test]
+fn a_misspelled_hook_key_refuses_only_maintenance() {
+    let play = start_with_hooks();
+    let inventory = fs::read_to_string(play.cli.work().join("ops.yaml")).unwrap();
+    play.cli.write("ops.yaml", &inventory.replace("before_run", "befor_run"));
+
+    let _ = play.line("restart etcd-2 --yes").code(2).stderr_contains(&["ops.yaml:2", "befor_run"]);
+    let _ = play.line("config check").stdout_contains(&["befor_run"]);
+    let _ = play.line("backup --yes").code(0);
+    assert_eq!(take_log(&play), [""; 0]);
+
+    play.kill(2);
+    play.kill(3);
+    let _ = play.line("start etcd-2 etcd-3 --yes").code(0).stderr_contains(&["An invalid hook is skipped"]);
+    assert_eq!(take_log(&play), ["enable etcd-2 succeeded", "enable etcd-3 succeeded", "unmute succeeded"]);
+}

@@ -10,7 +10,7 @@ use crate::base::hint::etcdops;
 use crate::cluster::hooks::HookPoint;
 use crate::cluster::model::Model;
 use crate::engine::plan::hooks::attach::{Attachment, find_attachments};
-use crate::engine::plan::hooks::{HookOutcome, PlannedHook, check_hook_call, describe_hook};
+use crate::engine::plan::hooks::{HookOutcome, PlannedHook, check_hook_call, describe_hook, involves_outage};
 use crate::engine::plan::request::Refusal;
 use crate::engine::plan::summary::Summary;
 use crate::engine::plan::targets::Target;
@@ -19,7 +19,7 @@ use crate::engine::runbook::check::hooks::{HOST_PARAMETER, OUTCOME_PARAMETER};
 use crate::engine::runbook::types::Runbook;
 use crate::procedures::membership::checks::peers;
 use crate::step::actions::messages;
-use crate::step::{Effects, Invocation, Risk};
+use crate::step::{Invocation, Risk};
 
 /// How long a requirement may take to hold after the hook that is expected to meet it.
 const REQUIREMENT_TIMEOUT: Span = Span::seconds(30);
@@ -76,13 +76,8 @@ impl Builder<'_> {
             && self.changing_calls().any(|call| !call.effects().is_confined_to_backup_store())
     }
 
-    /// Whether the plan is part of a recovery, or runs while the cluster is down.
     fn are_hooks_optional(&self) -> bool {
-        let model = self.observed.model();
-        let is_down = !model.has_quorum() && !model.is_quorum_unreachable();
-        let stops_cluster =
-            self.steps.iter().any(|step| step.fences_cluster() || step.has_effect(Effects::fences_side));
-        self.is_recovery || self.request.is_urgent || is_down || stops_cluster
+        self.is_recovery || self.request.is_urgent || involves_outage(&self.observed.model(), &self.steps)
     }
 
     fn plan_hook(&mut self, name: &str, attachment: &Attachment) -> Result<(), Vec<Refusal>> {
