@@ -4,12 +4,13 @@ use serde_json::{Value, json};
 
 use super::enable_auth::etcdctl_argv;
 use super::remains::Remains;
-use crate::base::humanize::{and_list, format_count, format_thousands};
+use crate::base::humanize::{format_count, format_thousands};
 use crate::base::quote::{join, quote};
 use crate::cluster::observed::{Authentication, LastKnownState};
 use crate::etcd_files::{BackupList, ClientData, Lineage, Manifest, StoredBackup};
 use crate::procedures::recovery::assess::Loss;
 use crate::procedures::recovery::assess::text::list;
+use crate::step::api_server::list_node_replacement_steps;
 use crate::step::briefing::{DATA_LOSS, NEXT_STEPS, NextStep, WARNINGS};
 use crate::step::{Output, StepContext};
 
@@ -18,22 +19,6 @@ pub(super) const AFTERWARDS: Output = Output::text("afterwards", "The loss and t
 
 fn format_as_sentence(step: &NextStep) -> String {
     if step.command.is_empty() { step.text.clone() } else { format!("{}: {}.", step.text, step.command) }
-}
-
-/// The next steps that replace control plane nodes whose members are gone.
-pub(super) fn node_replacement_steps(departed: &[String]) -> Vec<NextStep> {
-    let mut steps = Vec::new();
-    if !departed.is_empty() {
-        steps.push(NextStep {
-            text: format!("Delete {} from Kubernetes", and_list(departed)),
-            command: format!("kubectl delete node {}", join(departed)),
-        });
-    }
-    steps.push(NextStep {
-        text: "Add each new control plane node, on that node".to_owned(),
-        command: "kubeadm join --control-plane ...".to_owned(),
-    });
-    steps
 }
 
 /// Collects the texts of one recovery. Every statement about its loss comes from one [`Loss`].
@@ -256,7 +241,7 @@ impl<'a> RecoveryBriefing<'a> {
         }
 
         if self.remains.has_control_plane && fenced.is_empty() {
-            self.next_steps.extend(node_replacement_steps(self.context.dead_hosts));
+            self.next_steps.extend(list_node_replacement_steps(self.context.dead_hosts));
             return;
         }
 

@@ -3,9 +3,8 @@
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::briefing::node_replacement_steps;
 use crate::op::Observations;
-use crate::step::api_server::ApiServer;
+use crate::step::api_server::{ApiServer, list_node_replacement_steps};
 use crate::step::{Action, ActionKind, Effects, Output, Probe, Risk, StepContext};
 
 /// Finds the hosts with a Kubernetes API server that is a static pod and uses this cluster. Read-only.
@@ -52,7 +51,7 @@ impl Action for ControlPlaneInspect {
 
         let mut steps = Vec::new();
         if !hosts.is_empty() && !self.departed.is_empty() {
-            steps = node_replacement_steps(&self.departed);
+            steps = list_node_replacement_steps(&self.departed);
         }
 
         Ok(json!({ "hosts": hosts, "next_steps": steps }))

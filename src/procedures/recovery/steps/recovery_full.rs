@@ -3,11 +3,11 @@
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::briefing::node_replacement_steps;
 use super::control_plane_inspect::find_api_server_hosts;
 use crate::cluster::observed::LastKnownState;
 use crate::op::Observations;
 use crate::procedures::recovery::assess::text::{dead_flags, without_flags};
+use crate::step::api_server::list_node_replacement_steps;
 use crate::step::briefing::{Briefing, NEXT_STEPS, RESULT, WARNINGS};
 use crate::step::{Action, ActionKind, Effects, Output, Probe, Risk, StepContext};
 
@@ -129,7 +129,7 @@ impl RecoveryFull {
             Briefing { warnings: self.warnings.clone(), result: format!("Recovered {cluster}"), ..Briefing::default() };
 
         if replaces_nodes {
-            briefing.next_steps = node_replacement_steps(&self.departed);
+            briefing.next_steps = list_node_replacement_steps(&self.departed);
         } else if !self.advice.is_empty() {
             briefing.add_next_step(&self.advice, &self.advice_command);
         }
