@@ -3,7 +3,5 @@ The scenario without a peer URL in the inventory gets that URL from the settings
   - recover-from-v2-backup peer_url when is always true
 The simulated world has no stopped member that is behind the others and cannot be compared with them:
   - recover-start save for_each is always empty
-The simulated world finds only the key of the first CA, and never on a host:
-  - retire-ca stale_key when is always false
 The planner counts no member as up while the cluster starts without a quorum:
   - start members when is always false
