@@ -16,7 +16,7 @@ use crate::findings::Override;
 use crate::findings::login::{HAS_ROOT_ROLE, ROOT_ROLE};
 use crate::host::misplaced::{IDENTITY, SAME_CLUSTER, SAME_SERVICE, SERVICE_MOVED};
 use crate::host::service::requirements::{HAS_TOOLS, HOST_TOOLS};
-use crate::step::actions::{host_run, local_run};
+use crate::step::actions::{file_put, file_write, host_run, http_request, local_run, messages};
 use crate::step::checks::command;
 use crate::step::condition::Condition;
 use crate::step::condition::kind::{ConditionKind, HostParameter};
@@ -57,6 +57,12 @@ pub fn build_unbound_action(name: &str, with: &Value) -> Option<Box<dyn Action>>
 
     named.with.as_object_mut()?.retain(|_, value| is_literal(value));
     build_action(&named).ok()
+}
+
+/// Whether hooks commonly use the action. Only the plan can judge such a call if it depends on expressions.
+pub fn is_meant_for_hooks(name: &str) -> bool {
+    let kinds = [host_run::KIND, local_run::KIND, http_request::KIND, file_write::KIND, file_put::KIND, messages::NOTE];
+    kinds.iter().any(|kind| kind.name == name)
 }
 
 /// The two parameters of which an action or condition requires exactly one.

@@ -2,12 +2,12 @@
 
 use std::collections::BTreeSet;
 
-use serde_json::Value;
+use serde_json::json;
 
 use super::check_runbook;
 use crate::base::yaml::Diagnostic;
 use crate::cluster::hooks::HookPoint;
-use crate::engine::registry::{action_kind, build_unbound_action};
+use crate::engine::registry::{build_unbound_action, is_meant_for_hooks};
 use crate::engine::runbook::catalogue::Catalogue;
 use crate::engine::runbook::document::{CheckedFile, Document, child_pointer};
 use crate::engine::runbook::types::{Parameter, ParameterType, Runbook, Step};
@@ -78,14 +78,14 @@ impl HookChecker<'_> {
         for (index, step) in steps.iter().enumerate() {
             let pointer = child_pointer(parent, &index.to_string());
             if let Some(violation) = find_violation(step) {
-                let error = self.file.at_value(&child_pointer(&pointer, violation.key), violation.message());
+                let error = self.file.at_value(&child_pointer(&pointer, violation.key), violation.message);
                 self.errors.push(error.hint("move the step to a runbook that includes the built-in one"));
             }
 
             if let Some(name) = &step.include
                 && let Some(violation) = self.find_included_violation(name, &mut BTreeSet::new())
             {
-                let error = self.file.at_value(&child_pointer(&pointer, "include"), violation.message());
+                let error = self.file.at_value(&child_pointer(&pointer, "include"), violation.message);
                 self.errors.push(error.hint(format!("`{name}` does that")));
             }
             self.check_steps(&step.steps, &child_pointer(&pointer, "steps"));
@@ -108,52 +108,29 @@ impl HookChecker<'_> {
 struct Violation {
     /// The key of the step that is at fault.
     key: &'static str,
-    reason: &'static str,
+    message: String,
 }
 
 impl Violation {
-    fn message(&self) -> String {
-        format!("a hook may not {}", self.reason)
+    fn new(key: &'static str, forbidden: &str) -> Self {
+        Self { key, message: format!("a hook may not {forbidden}") }
     }
 }
 
 fn find_violation(step: &Step) -> Option<Violation> {
     if step.hold.is_some() || step.also.is_some() {
         let key = if step.hold.is_some() { "hold" } else { "also" };
-        return Some(Violation { key, reason: "hold a change" });
+        return Some(Violation::new(key, "hold a change"));
     }
 
-    let (name, with) = step.action.as_ref()?.iter().next()?;
-    let reason = find_forbidden_effect(name, with)?;
-    Some(Violation { key: "do", reason })
-}
-
-/// Expressions have no value yet, so an action that cannot be built without them is built from placeholders.
-fn find_forbidden_effect(name: &str, with: &Value) -> Option<&'static str> {
-    let with = if with.is_null() { &Value::Object(serde_json::Map::new()) } else { with };
-    let action =
-        build_unbound_action(name, with).or_else(|| build_unbound_action(name, &with_placeholders(name, with)))?;
-    action.effects().forbidden_in_hook()
-}
-
-/// Replaces each expression with an empty value of the type that its parameter has.
-fn with_placeholders(name: &str, with: &Value) -> Value {
-    let schema = action_kind(name).map(|kind| (kind.schema)().to_value()).unwrap_or_default();
-    let mut with = with.clone();
-
-    for (parameter, value) in with.as_object_mut().into_iter().flatten() {
-        if !value.as_str().is_some_and(|text| text.contains("${{")) {
-            continue;
-        }
-        *value = match schema["properties"][parameter]["type"].as_str() {
-            Some("array") => Value::Array(Vec::new()),
-            Some("object") => Value::Object(serde_json::Map::new()),
-            Some("boolean") => Value::Bool(false),
-            Some("integer" | "number") => Value::from(1),
-            _ => continue,
-        };
+    let (name, with) = step.action.as_ref().filter(|_| !step.is_declaration())?.iter().next()?;
+    let with = if with.is_null() { &json!({}) } else { with };
+    match build_unbound_action(name, with) {
+        Some(action) => action.effects().forbidden_in_hook().map(|forbidden| Violation::new("do", forbidden)),
+        None if is_meant_for_hooks(name) => None,
+        // Its effects depend on expressions, which have no value yet.
+        None => Some(Violation::new("do", &format!("use `{name}`"))),
     }
-    with
 }
 
 #[cfg(test)]
@@ -202,9 +179,8 @@ mod tests {
             allowed.extend(passing.flat_map(|step| step.action.iter().flatten()).map(|(action, _)| action.as_str()));
         }
 
-        for action in ["service.stop", "etcd.configure", "member.add", "file.move_aside", "etcd.swap", "etcd.upgrade"] {
-            assert!(!allowed.contains(action), "{allowed:?}");
-        }
+        let changes = ["service.stop", "etcd.configure", "member.add", "file.move_aside", "etcd.swap", "etcd.upgrade"];
+        assert!(changes.iter().all(|action| !allowed.contains(action)), "{allowed:?}");
         assert!(allowed.contains("wait"), "{allowed:?}");
     }
 }
