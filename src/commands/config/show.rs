@@ -221,6 +221,7 @@ clusters:
         let entry = inventory.clusters.into_iter().next().unwrap();
         Settings {
             team_runbooks: None,
+            hook_problems: Vec::new(),
             warnings: Vec::new(),
             cluster: entry.config,
             origins: entry.origins,
