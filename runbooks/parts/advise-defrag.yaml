@@ -13,14 +13,10 @@ facts:
   selection:
     do:
       defrag.selection: {members: "${{ members }}", min_gain: "${{ min_gain }}", compact: "${{ compact }}", recovering: "${{ recovering }}"}
+# Older copies of `defrag` have no briefing. A plan shows a repeated text only once.
+briefing: facts.selection
 steps:
   # Name the members that have too little to reclaim.
   - {id: nothing, when: facts.selection.no_gain != '', do: {note: {text: "${{ facts.selection.no_gain }}"}}}
   # Name the learners that cannot be stopped.
   - {id: only_learners, when: facts.selection.no_access != '', do: {note: {text: "${{ facts.selection.no_access }}"}}}
-  # Add the warnings for older copies of `defrag`, which have no briefing. A plan shows a repeated text only once.
-  - {id: warnings, do: {plan.warn: {text: "${{ facts.selection.warnings }}"}}}
-  # Add the next step in the same way.
-  - id: rest
-    for_each: facts.selection.next_steps
-    do: {plan.next_step: {text: "${{ item.text }}", command: "${{ item.command }}"}}
