@@ -51,9 +51,10 @@ steps:
       # Show the URLs that were added.
       - {id: tell, do: {members.tell: {}}}
 
-      # Report the result, and what is left to do.
+      # Report the result.
       - id: result
         do: {plan.result: {text: "Added ${{ host.name }}"}}
 
+      # Remind the operator to add the new address to clients.
       - id: clients
         do: {plan.next_step: {text: "Add ${{ address }} to clients, load balancers and configuration management."}}

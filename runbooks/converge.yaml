@@ -53,6 +53,7 @@ steps:
           done: Removed the learner ${{ item }}
         for_each: facts.resizing.idle
         steps:
+          # Remove the learner and fence its host.
           - {id: learner, include: remove-member, with: {member: "${{ item }}", take_backup: false, tell: false}}
 
       - id: promote
@@ -62,6 +63,7 @@ steps:
           done: Promoted ${{ item }} to voter
         for_each: facts.resizing.promoted
         steps:
+          # Wait until the learner has caught up, and promote it.
           - {id: vote, include: promote-member, with: {member: "${{ item }}", take_backup: false, tell: false}}
 
       - id: grow
@@ -91,6 +93,7 @@ steps:
           done: Removed ${{ item }}
         for_each: facts.resizing.leaving
         steps:
+          # Remove the voter and fence its host.
           - {id: out, include: remove-member, with: {member: "${{ item }}", take_backup: false, tell: false}}
 
       # Show the URLs that were added and removed.

@@ -131,9 +131,10 @@ steps:
     expect: [{cluster: {healthy: true}}]
     within: 2m
 
-  # Report the result, and what is left to do.
+  # Report the result.
   - id: result
     do: {plan.result: {text: "Created ${{ cluster.name }}"}}
 
+  # Suggest the first backup.
   - id: first_backup
     do: {plan.next_step: {text: "Take a first backup", command: "etcdops backup"}}

@@ -11,9 +11,10 @@ let:
 requires:
   - disk: {of: "${{ hosts }}", own: 1048576, library: "${{ backup_size }}"}
 steps:
-  # Announce the outage, and the restore that follows.
+  # Announce the outage.
   - {id: impact, do: {plan.impact: {downtime: until the members are restored or started again}}}
 
+  # Show the warning of the recovery that follows.
   - {id: notice, do: {plan.warn: {text: "${{ notice }}"}}}
 
   - id: frozen
@@ -29,8 +30,9 @@ steps:
         include: parts/stop-and-fence
         with: {hosts: "${{ hosts }}", last: "${{ cluster.leader.host if cluster.leader else none }}"}
 
-  # Report the result, and how to cancel the recovery.
+  # Report the result.
   - {id: result, do: {plan.result: {text: "Stopped ${{ cluster.name }}"}}}
 
+  # Name the command that cancels the recovery.
   - id: cancel
     do: {plan.next_step: {text: "To cancel the recovery and start etcd with its data unchanged", command: etcdops recover --start}}

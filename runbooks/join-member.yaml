@@ -96,6 +96,7 @@ steps:
       done: Added ${{ host.name }} as a ${{ facts.joining.role }}
     for_each: facts.joining.diverged
     steps:
+      # Transfer leadership to another voter.
       - {id: new_leader, do: {leader.move: {away_from: "${{ item }}"}}}
 
   # Prepare the host and add its member, while configuration management is paused there.
@@ -221,9 +222,13 @@ steps:
         title: Restore the original startup probe of the pod
         when: facts.joining.ready_within is not none
         steps:
+          # Write the original time limit back to the manifest.
           - {id: limit, do: {etcd.configure: {ready_within: "${{ facts.etcd.ready_within }}"}}}
+          # Move leadership away before the restart.
           - {id: hand_over, do: {leader.move: {away_from: "${{ host }}"}}}
+          # Restart the pod with that limit.
           - {id: restart, do: {service.restart: {}}, expect: [{service: {running: true}}], within: 2m}
+          # Wait until the member has caught up again.
           - {id: back, do: {wait: {}}, expect: *caught_up, within: 15m}
 
   # The last line of a run of this runbook alone.

@@ -48,10 +48,11 @@ steps:
         when: tell
         do: {members.tell: {client_urls: "${{ cluster.client_urls | reject('in', member.client_urls) | list }}"}}
 
-      # Report the result, and what is left to do.
+      # Report the result.
       - id: result
         do: {plan.result: {text: "Promoted ${{ member.name }} to voter"}}
 
+      # Remind the operator to add the new address to clients.
       - id: clients
         when: tell
         do: {plan.next_step: {text: "Add ${{ address }} to clients, load balancers and configuration management."}}

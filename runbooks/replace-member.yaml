@@ -35,6 +35,7 @@ steps:
   - id: old_data
     for_each: facts.change.old_data_hosts
     steps:
+      # Compare the data on this host with the cluster, and save it if it has more.
       - id: own_writes
         include: parts/save-own-writes
         with: {host: "${{ item }}", take_backup: "${{ take_backup }}"}

@@ -113,10 +113,11 @@ steps:
       # Show the URLs that were added and removed.
       - {id: tell, do: {members.tell: {}}}
 
-      # Report the result, and what is left to do.
+      # Report the result.
       - id: result
         do: {plan.result: {text: "Changed the peer URL of ${{ member.name }}"}}
 
+      # Name the other places that still have the old URL.
       - id: elsewhere
         do:
           plan.next_step:

@@ -62,14 +62,18 @@ steps:
       - id: archive
         when: facts.own.with_wal
         steps:
+          # Archive the data directory on its host.
           - {id: copy, do: {backup.copy: {}}, timeout: 1h}
 
+          # Download the archive into the backup store.
           - id: fetch
             do: {backup.fetch: {path: "${{ steps.copy.path }}", agreement: minority, keep_damaged: true, purpose: "old-history-${{ host.name }}"}}
             timeout: 4h
 
+          # Verify the new backup.
           - {id: verify, do: {backup.verify: {backup: "${{ steps.fetch.name }}"}}, timeout: 1h}
 
+          # Delete the archive on the host.
           - {id: clear, do: {file.discard: {path: "${{ steps.copy.path }}"}}}
 
       # Point the operator to the backup.

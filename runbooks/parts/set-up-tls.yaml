@@ -23,6 +23,7 @@ steps:
       - id: ca
         for_each: facts.tls.bundles | list
         steps:
+          # Write this CA file.
           - id: write
             do:
               file.write:
@@ -34,6 +35,7 @@ steps:
       - id: certificates
         for_each: facts.tls.certificates | list
         steps:
+          # Create the key on the host, and sign its certificate.
           - id: make
             do:
               certificates.make:
