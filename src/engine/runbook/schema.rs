@@ -90,6 +90,7 @@ fn add_definition(prefix: &str, doc: String, mut schema: Value, definitions: &mu
     let inner = schema.get_mut("$defs").and_then(Value::as_object_mut).map(std::mem::take);
     for (name, mut definition) in inner.unwrap_or_default() {
         prefix_refs(&mut definition, prefix);
+        allow_expressions(&mut definition);
         definitions.insert(format!("{prefix}.{name}"), definition);
     }
     prefix_refs(&mut schema, prefix);
