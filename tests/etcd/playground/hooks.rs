@@ -38,6 +38,11 @@ fn take_log(play: &Play) -> Vec<String> {
     lines
 }
 
+fn find_last_run(play: &Play) -> String {
+    let runs: Value = serde_json::from_str(&play.line("runs list -o json").code(0).stdout).unwrap();
+    runs["runs"][0]["id"].as_str().unwrap().to_owned()
+}
+
 fn set_flag(play: &Play, name: &str, is_set: bool) {
     let flag = play.cli.dir("home").join(name);
     if is_set { fs::write(flag, "").unwrap() } else { fs::remove_file(flag).unwrap() }
@@ -59,7 +64,7 @@ fn hooks_are_shown_run_and_skipped() {
 
     let _ = play.line("restart etcd-2 --yes").code(0).stdout_contains(&["Ran the hook drain for etcd-2"]);
     assert_eq!(take_log(&play), all);
-    let _ = play.line("runs show last").code(0).stdout_contains(&["ran the hook enable for etcd-2"]);
+    let _ = play.line("runs show").code(0).stdout_contains(&["ran the hook enable for etcd-2"]);
 
     // A saved plan shows what its hooks do, because its names prove nothing.
     let _ = play.line("restart etcd-2 --plan-out plan.json").code(0);
@@ -81,7 +86,10 @@ fn after_hooks_hear_of_a_failure_and_of_the_abandonment() {
 
     // A hook cannot keep a run from being abandoned.
     set_flag(&play, "enable.fails", true);
-    let _ = play.line("runs abandon last --yes").code(0).stdout_contains(&["The hook enable for etcd-2 failed"]);
+    let _ = play
+        .run(&["runs", "abandon", &find_last_run(&play), "--yes"])
+        .code(0)
+        .stdout_contains(&["The hook enable for etcd-2 failed"]);
     assert_eq!(take_log(&play), ["enable etcd-2 abandoned", "unmute abandoned"]);
     let _ = play.line("runs list").code(0).stdout_contains(&["abandoned"]);
     assert_eq!(play.pid(2), pid);
@@ -105,8 +113,7 @@ fn another_machine_runs_the_after_hooks_of_a_killed_run() {
     set_flag(&play, "drain.waits", false);
     take_log(&play);
 
-    let runs: Value = serde_json::from_str(&play.line("runs list -o json").code(0).stdout).unwrap();
-    let run = runs["runs"][0]["id"].as_str().unwrap();
+    let run = find_last_run(&play);
     let forget_local_runs = || fs::remove_dir_all(play.cli.dir("state").join("etcdops/runs")).unwrap();
     forget_local_runs();
 

@@ -117,14 +117,6 @@ impl RunResult {
         self
     }
 
-    /// Adds the commands that resume and abandon the run. A failure with advice of its own on resuming keeps that.
-    fn with_resume_hints(self, [resume, abandon]: [String; 2]) -> Self {
-        if self.hints.iter().any(|hint| hint.ends_with("--no-hooks")) {
-            return self.hints([abandon]);
-        }
-        self.hints([resume, abandon])
-    }
-
     /// All lines, as the journal records them.
     pub fn text(&self) -> String {
         let lines = std::iter::once(&self.headline).chain(&self.causes).chain(&self.hints);
@@ -237,13 +229,13 @@ impl Driver<'_, '_> {
             RunOutcome::DoneUncleanly => self
                 .report_failure(outcome)
                 .causes(["Only the cleanup failed. All other steps are done."])
-                .with_resume_hints(self.resume_hints("retry the cleanup")),
+                .hints(self.resume_hints("retry the cleanup")),
             RunOutcome::Failed => {
                 let failure = self.report_failure(outcome);
                 if failure.hints.iter().any(|hint| abandons_run(hint)) {
                     return failure;
                 }
-                failure.with_resume_hints(self.resume_hints("fix the cause, then run")).hints(self.stuck_hint())
+                failure.hints(self.resume_hints("fix the cause, then run")).hints(self.stuck_hint())
             }
             RunOutcome::InDoubt => self.report_in_doubt("the outcome of a step is unknown").hints(self.stuck_hint()),
             RunOutcome::Stopped => RunResult::new(outcome, "the run was interrupted")
@@ -307,16 +299,8 @@ impl Driver<'_, '_> {
     fn report_failed_hook(&self, outcome: RunOutcome) -> Option<RunResult> {
         self.recorder.with_state(|state| {
             let (hook, error) = state.find_failed_hook(self.plan)?;
-            let ending = RunResult::new(outcome, format!("the {} failed", hook.label())).causes([error]);
-
-            if outcome == RunOutcome::Refused {
-                return Some(ending.hints(["fix the cause, or skip all hooks with: --no-hooks"]));
-            }
-            let run = &self.plan.run;
-            Some(ending.hints([
-                format!("fix the cause, then run: etcdops resume {run}"),
-                format!("or continue without hooks: etcdops resume {run} --no-hooks"),
-            ]))
+            let headline = format!("the {} failed", hook.label());
+            Some(RunResult::new(outcome, headline).causes([error, "`--no-hooks` skips all hooks."]))
         })
     }
 

@@ -158,7 +158,7 @@ fn a_recovery_limits_a_hook_that_would_wait_for_hours() {
 
 #[test]
 fn an_invalid_hook_refuses_maintenance_and_is_skipped_in_a_recovery() {
-    let write = "{file.write: {path: /var/lib/etcd/member/wal/0.wal, content: ''}}";
+    let write = "{file.write: {path: /var/lib/etcd/default/member/wal/0.wal, content: ''}}";
     for (action, reason) in [
         ("{service.stop: {}}", "a hook may not stop or start etcd"),
         ("{host.run: {script: reboot, affects: member_down}}", "a hook may not stop or start etcd"),
