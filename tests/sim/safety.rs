@@ -178,7 +178,7 @@ fn sweep(scenario: &Scenario, scenario_index: usize, tally: &Tally, sample_inter
     violations.extend(monitor::find_unexpected_warnings(scenario, &world, &plan, &journal));
     violations.extend((scenario.check_end)(&world));
     violations.extend(find_early_releases(&plan));
-    violations.extend(hooks::find_violations(&plan, &journal));
+    violations.extend(hooks::find_violations(&journal));
     violations.extend(offline_backup::find_early_restart_timers(&plan));
     if !is_done(result.as_ref()) {
         violations.push(format!("{result:?}"));

@@ -417,7 +417,7 @@ impl Sweep<'_> {
     fn compare_final_state(&self, world: &World, journal: &MemoryJournal, case: &str) {
         world.advance(SETTLE_TIME);
         let mut violations = world.check_final_state(RunStatus::Done, self.scenario.kept_overrides);
-        violations.extend(super::hooks::find_violations(self.plan, journal));
+        violations.extend(super::hooks::find_violations(journal));
 
         let actual_state = world.state_summary();
         if actual_state != self.expected_state {

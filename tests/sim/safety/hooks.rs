@@ -8,7 +8,6 @@ use std::collections::BTreeSet;
 use etcdops::base::yaml::SourceFile;
 use etcdops::cluster::hooks::HookPoint;
 use etcdops::engine::event::{EventKind, RunOutcome};
-use etcdops::engine::plan::types::Plan;
 use etcdops::engine::runbook::catalogue::Catalogue;
 use etcdops::engine::runbook::parse::parse_runbook;
 
@@ -72,7 +71,11 @@ fn list_hook_calls(world: &World) -> Vec<String> {
 
 /// Replays the journal with the meaning that the hooks' names have. Every change needs the silence, and every stop a
 /// drained member. A run that is done has lifted the silence, and enabled each member that it has started.
-pub(super) fn find_violations(plan: &Plan, journal: &MemoryJournal) -> Vec<String> {
+pub(super) fn find_violations(journal: &MemoryJournal) -> Vec<String> {
+    let records = journal.events();
+    let Some(EventKind::Created { plan, .. }) = records.first().map(|record| &record.kind) else {
+        return Vec::new();
+    };
     if plan.hooks.is_empty() {
         return Vec::new();
     }
@@ -82,7 +85,7 @@ pub(super) fn find_violations(plan: &Plan, journal: &MemoryJournal) -> Vec<Strin
     let mut drained = BTreeSet::new();
     let mut awaiting_enable = BTreeSet::new();
 
-    for record in journal.events().iter() {
+    for record in records.iter() {
         match &record.kind {
             EventKind::HookEnded { hook, error } => {
                 let hook = plan.hook(hook).unwrap();

@@ -66,7 +66,7 @@ fn a_failed_before_hook_stops_maintenance_before_the_change() {
     trial.world.set_local_behavior("drain", WORKS);
     assert_eq!(trial.run().outcome, RunOutcome::Done);
     assert_eq!(list_hook_calls(&trial.world)[4..7], ["silence", "drain etcd-2", "enable etcd-2 succeeded"]);
-    assert_eq!(find_violations(&trial.plan, &trial.journal), Vec::<String>::new());
+    assert_eq!(find_violations(&trial.journal), Vec::<String>::new());
 }
 
 #[test]
