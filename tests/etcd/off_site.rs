@@ -128,7 +128,7 @@ fn backups_come_back_from_their_copies_when_the_library_is_lost() {
     assert_eq!(entries(&cli.work().join("library/c")), [""; 0]);
     etcdops::base::files::replace(&file, &bytes[..last]).unwrap();
     let _ = cli.run(["backups", "list"]).code(0).stdout_contains(&["DAMAGED"]);
-    let _ = cli.run(["backups", "list", "-v"]).code(0).stdout_contains(&["DAMAGED: the copy"]);
+    let _ = cli.run(["backups", "list", "-o", "json"]).code(0).stdout_contains(&["the copy has"]);
     let _ = cli.run(["backups", "fetch", &name]).code(3).stderr_contains(&["the copy has"]);
 }
 
