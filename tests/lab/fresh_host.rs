@@ -1,7 +1,12 @@
 //! Hosts that have only the etcd package become members.
 
+use super::kubelet::ends;
 use crate::support::lab::Lab;
 use crate::support::wait_until;
+
+const CERTIFICATE: &str = "/etc/etcd/pki/server.crt";
+/// The name of a load balancer in front of the members.
+const SHARED_NAME: &str = "etcd.example.test";
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum PackageState {
@@ -39,4 +44,49 @@ fn peer_auto_tls_and_client_certificates_reach_a_spare_in_a_recovery() {
     assert!(lab.keys_of_voters(&["etcd-1", "etcd-3"]).contains("kept"));
     let settings = lab.exec("etcd-3", "cat /etc/default/etcd");
     assert!(settings.contains("ETCD_PEER_AUTO_TLS=") && !settings.contains("ETCD_PEER_CERT_FILE"), "{settings}");
+}
+
+/// Gives a member a new certificate from the lab's CA, with its own names and a shared one.
+fn add_shared_name(lab: &Lab, host: &str) {
+    let script = format!(
+        "cd {}/pki && names=$(openssl x509 -in {host}.crt -noout -ext subjectAltName | tail -n 1 | sed 's/IP Address/IP/g')
+         echo \"subjectAltName=$names,DNS:{SHARED_NAME}\" >names.ext
+         openssl req -new -key {host}.key -subj /CN={host} |
+             openssl x509 -req -days 365 -CA ca.crt -CAkey ca.key -set_serial 7 -extfile names.ext -out {host}.crt",
+        lab.dir().display()
+    );
+    assert!(lab.bastion().command("sh", &["-ec", &script]).status().unwrap().success());
+    lab.put(&lab.dir().join(format!("pki/{host}.crt")), host, CERTIFICATE, "644");
+}
+
+/// Whether a client that calls the host's etcd by this name accepts its certificate.
+fn verifies_as(lab: &Lab, host: &str, name: &str) -> bool {
+    let pki = lab.dir().join("pki").display().to_string();
+    let script = format!(
+        "curl -sf --noproxy '*' --cacert {pki}/ca.crt --cert {pki}/client.crt --key {pki}/client.key \
+         --connect-to {name}:2379:{host}:2379 https://{name}:2379/version"
+    );
+    lab.bastion().command("sh", &["-c", &script]).status().unwrap().success()
+}
+
+#[test]
+fn a_new_certificate_has_the_shared_names_and_the_address_of_its_host() {
+    let lab = Lab::up(&["--members", "1", "--spare", "3", "--tls"]);
+    add_shared_name(&lab, "etcd-1");
+    let address_of = |host| lab.exec("etcd-1", &format!("getent ahostsv4 {host} | awk 'NR == 1 {{ printf $1 }}'"));
+
+    // The first host copies from the only member, and the second from two.
+    for host in ["etcd-2", "etcd-3"] {
+        reinstall(&lab, host, PackageState::Stopped);
+        let output = ends(&lab, &["add-member", host, "--yes"], 0);
+        assert!(output.contains(SHARED_NAME) && output.contains(&address_of(host)), "{output}");
+
+        assert!(verifies_as(&lab, host, SHARED_NAME) && verifies_as(&lab, host, &address_of(host)), "{output}");
+        assert!(!verifies_as(&lab, host, "etcd-1") && !verifies_as(&lab, host, &address_of("etcd-1")), "{output}");
+    }
+
+    // This host has its own certificate, and no TLS settings.
+    lab.exec("etcd-4", "systemctl stop etcd; : >/etc/default/etcd");
+    let plan = ends(&lab, &["add-member", "etcd-4", "--plan"], 0);
+    assert!(plan.contains(&format!("on etcd-4 is not valid for {SHARED_NAME}")), "{plan}");
 }

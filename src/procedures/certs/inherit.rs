@@ -1,6 +1,7 @@
 //! Computes the TLS settings and files that a host needs before it can join. Pure.
 
 mod files;
+mod names;
 mod source;
 
 use std::collections::BTreeMap;
@@ -67,13 +68,14 @@ pub(super) fn plan_tls_setup(
     }
 
     let Some(source) = Source::find(context, like, &sides, observations)? else { return Ok(None) };
-    let (settings, warnings) = source.copy_settings(context, config, &sides)?;
+    let (settings, mut warnings) = source.copy_settings(context, config, &sides)?;
     let configure = EtcdConfigure { settings: settings.clone(), ..EtcdConfigure::default() };
     if let Err(reason) = configure.preview_edits(context, observations.query_host(host, op::ReadConfig)?) {
         return Err(Unmet::Failed { detail: format!("{host}: {reason}"), hint: None });
     }
 
     let files = Files::plan(context, &source, &settings, observations)?;
+    warnings.extend(files.warnings.iter().cloned());
     Ok(Some(TlsSetup { source: source.hosts.first().map(|host| (*host).to_owned()), settings, files, warnings }))
 }
 

@@ -1,6 +1,7 @@
 //! A host without TLS settings joins a cluster that has them.
 
 use etcdops::cluster::certificate::{Certificate, decode_pem, is_issued_by};
+use etcdops::cluster::host::Discovery;
 
 use super::*;
 
@@ -66,6 +67,18 @@ fn the_new_member_gets_the_settings_the_ca_and_a_certificate() {
     let certificate = Certificate::first_from_pem(&pem).unwrap();
     assert!(is_issued_by(&pem, &ca[0]) && certificate.names.contains(&"etcd-4".to_owned()), "{certificate:?}");
     assert_eq!(certificate.subject, "peers");
+}
+
+#[test]
+fn the_certificate_has_the_srv_domain_and_the_plan_shows_it() {
+    let (world, mut cluster) = secure_cluster("");
+    cluster.discovery = Some(Discovery { domain: "example.test.".to_owned(), name: None });
+    let diff = plan_join(&world, &cluster).unwrap().summary.diff;
+    assert!(diff.contains(&format!("+ {CERT} for 127.0.0.1, etcd-4, example.test, localhost")), "{diff:#?}");
+
+    join(&world, &cluster);
+    let certificate = Certificate::first_from_pem(&world.read_file("etcd-4", CERT).unwrap()).unwrap();
+    assert!(certificate.names.contains(&"example.test".to_owned()), "{certificate:?}");
 }
 
 #[test]

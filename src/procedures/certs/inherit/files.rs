@@ -1,16 +1,20 @@
 //! Decides which TLS files a new host already has, which ones etcdops creates, and which ones the operator must provide.
 
 use std::collections::BTreeMap;
+use std::net::IpAddr;
 
 use serde::Serialize;
 
+use super::names::{InheritedNames, MemberCertificate, inherit_names};
 use super::source::{CA_FILES, KEY_PAIRS, Source, read_value};
 use super::{Side, refusal};
+use crate::base::humanize::and_list;
 use crate::cluster::certificate::{Certificate, build_chain, chains_to, decode_pem, encode_pem, is_issued_by};
 use crate::cluster::inventory::address::parse_url;
+use crate::host::settings::ConfigState;
 use crate::op::host::{CaKey, PemFiles};
 use crate::op::{self, Observations};
-use crate::procedures::certs::steps::certificates_make::NewKeyPair;
+use crate::procedures::certs::steps::certificates_make::{NewKeyPair, list_cluster_names};
 use crate::step::StepContext;
 use crate::step::condition::Unmet;
 
@@ -19,6 +23,8 @@ use crate::step::condition::Unmet;
 pub(crate) struct Files {
     pub(crate) bundles: BTreeMap<String, Bundle>,
     pub(crate) certificates: BTreeMap<String, Issuance>,
+    /// The names under which clients can verify the other members, but not this one.
+    pub(super) warnings: Vec<String>,
 }
 
 /// A file of trusted CAs.
@@ -40,7 +46,19 @@ pub(crate) struct Issuance {
 struct Needed {
     /// The first flag that names it.
     flag: String,
+    /// With the names without which etcd cannot join.
     files: NewKeyPair,
+    /// The names that only clients may need.
+    inherited: InheritedNames,
+}
+
+impl Needed {
+    /// The certificate to issue, with all its names.
+    fn with_inherited_names(&self) -> NewKeyPair {
+        let mut files = self.files.clone();
+        files.names.extend(self.inherited.names.iter().filter(|name| !self.files.names.contains(name)).cloned());
+        files
+    }
 }
 
 /// A CA with the location of its key.
@@ -82,6 +100,10 @@ impl Files {
         let read = op::ReadCertificates { paths: paths.iter().map(|(_, path)| (*path).clone()).collect() };
         let own = observations.query_host(context.host_name(), read);
         let flags: Vec<&str> = paths.iter().map(|(flag, _)| flag.as_str()).collect();
+        let mut all_needed = list_needed(context, settings);
+        for needed in &mut all_needed {
+            needed.inherited = find_inherited_names(context, source, &needed.flag, &flags, observations);
+        }
         let theirs = read_source_files(source, &flags, observations)?;
         let mut planner = Planner {
             context,
@@ -95,7 +117,7 @@ impl Files {
             key_error: None,
         };
 
-        for needed in list_needed(context, settings) {
+        for needed in all_needed {
             planner.plan_certificate(needed);
         }
         for (flag, path) in paths {
@@ -115,12 +137,62 @@ fn read_source_files<'a>(
     observations: &'a Observations,
 ) -> Result<BTreeMap<&'a str, &'a str>, Unmet> {
     let (Some(host), Some(config)) = (source.hosts.first(), source.config) else { return Ok(BTreeMap::new()) };
+    read_files(host, config, flags, observations)
+}
+
+/// The certificates in the files that these flags name on a host.
+fn read_files<'a>(
+    host: &str,
+    config: &ConfigState,
+    flags: &[&'a str],
+    observations: &'a Observations,
+) -> Result<BTreeMap<&'a str, &'a str>, Unmet> {
     let named: Vec<(&str, &str)> = flags.iter().filter_map(|flag| Some((*flag, read_value(config, flag)?))).collect();
     let paths = named.iter().map(|(_, path)| (*path).to_owned()).collect();
     let found = observations.query_host(host, op::ReadCertificates { paths })?;
 
     let contents = named.into_iter().filter_map(|(flag, path)| Some((flag, found.get(path)?)));
     Ok(contents.filter(|(_, pem)| !decode_pem(pem).is_empty()).collect())
+}
+
+/// The names for the certificate of `flag`. All `flags` are read, so that each host is queried once.
+fn find_inherited_names(
+    context: &StepContext<'_>,
+    source: &Source<'_>,
+    flag: &str,
+    flags: &[&str],
+    observations: &Observations,
+) -> InheritedNames {
+    // The plan names a host whose files cannot be read, and the other hosts have the shared names too.
+    let read = |host: &&str| {
+        let service = observations.service(host).ok()?;
+        let files = read_files(host, &service.config, flags, observations).ok()?;
+        let certificate = Certificate::first_from_pem(files.get(flag)?)?;
+        Some(MemberCertificate {
+            names: certificate.names,
+            host_names: list_host_names(context, host, &service.config),
+            addresses: service.start_environment.addresses.clone(),
+        })
+    };
+    let members: Vec<MemberCertificate> = source.hosts.iter().filter_map(read).collect();
+
+    let service = observations.service(context.host_name()).ok();
+    let addresses = service.and_then(|service| service.start_environment.addresses.as_deref());
+    let mut inherited = inherit_names(&members, addresses.unwrap_or_default());
+    inherited.names.extend(list_cluster_names(context));
+    inherited
+}
+
+/// What the inventory and etcd's configuration call a host.
+fn list_host_names(context: &StepContext<'_>, host: &str, config: &ConfigState) -> Vec<String> {
+    let in_inventory = context.cluster.host(host).into_iter().flat_map(|host| [&host.peer_url, &host.client_url]);
+    let advertised = read_value(config, "initial-advertise-peer-urls").unwrap_or_default().split(',');
+    let urls = in_inventory.flatten().map(String::as_str).chain(advertised);
+
+    let mut names: Vec<String> = urls.filter_map(|url| Some(parse_url(url)?.host)).collect();
+    names.push(host.to_owned());
+    names.extend(read_value(config, "name").map(str::to_owned));
+    names
 }
 
 /// One entry for each certificate file, with the names that all its uses require.
@@ -145,7 +217,7 @@ fn list_needed(context: &StepContext<'_>, settings: &BTreeMap<String, String>) -
                     files.names.retain(|name| !known.files.names.contains(name));
                     known.files.names.extend(files.names);
                 }
-                None => all.push(Needed { flag, files }),
+                None => all.push(Needed { flag, files, inherited: InheritedNames::default() }),
             }
         }
     }
@@ -165,14 +237,15 @@ impl Planner<'_> {
             (Some(pem), true) => {
                 let fault = self.find_fault(&needed, pem);
                 self.conflicts.extend(fault.map(|fault| format!("{cert} {fault}")));
+                self.warn_of_missing_names(&needed, pem);
             }
             (Some(_), false) => self.conflicts.push(format!("{cert} exists without its key {key}")),
             (None, true) => self.conflicts.push(format!("{key} exists without its certificate {cert}")),
             (None, false) => match self.find_issuer(&needed.flag) {
                 Ok(Issuer { chain, key }) => {
-                    self.files
-                        .certificates
-                        .insert(needed.flag, Issuance { ca: chain, ca_key: key, files: needed.files });
+                    let files = needed.with_inherited_names();
+                    self.warn_of_unknown_address(&needed);
+                    self.files.certificates.insert(needed.flag, Issuance { ca: chain, ca_key: key, files });
                 }
                 Err(reason) => {
                     self.key_error.get_or_insert(reason);
@@ -180,6 +253,33 @@ impl Planner<'_> {
                     self.require(format!("{key}: its private key"));
                 }
             },
+        }
+    }
+
+    /// An existing certificate is used even if it lacks a name, because no client may need that name.
+    fn warn_of_missing_names(&mut self, needed: &Needed, pem: &str) {
+        let Some(certificate) = Certificate::first_from_pem(pem) else { return };
+        let is_local = |name: &str| name == "localhost" || name.parse().is_ok_and(|ip: IpAddr| ip.is_loopback());
+        let mut missing: Vec<String> = needed.inherited.names.iter().cloned().collect();
+        missing.retain(|name| !is_local(name) && !has_name(&certificate, name));
+        if missing.is_empty() {
+            return;
+        }
+
+        self.files.warnings.push(format!(
+            "{} on {} is not valid for {}. Connections under these names will fail.",
+            needed.files.cert,
+            self.context.host_name(),
+            and_list(&missing)
+        ));
+    }
+
+    fn warn_of_unknown_address(&mut self, needed: &Needed) {
+        if needed.inherited.lacks_address && !needed.files.names.iter().any(|name| name.parse::<IpAddr>().is_ok()) {
+            let host = self.context.host_name();
+            self.files.warnings.push(format!(
+                "The members' certificates have their IP addresses. That of {host} is unknown, and is left out."
+            ));
         }
     }
 
@@ -228,8 +328,9 @@ impl Planner<'_> {
 
     fn describe_certificate(&self, needed: &Needed) -> String {
         let mut parts = vec!["a server and client certificate".to_owned()];
-        if !needed.files.names.is_empty() {
-            parts.push(format!("for {}", needed.files.names.join(" and ")));
+        let names = needed.with_inherited_names().names;
+        if !names.is_empty() {
+            parts.push(format!("for {}", and_list(&names)));
         }
         parts.extend(needed.files.common_name.iter().map(|name| format!("with the common name {name}")));
         let model = self.theirs.get(needed.flag.as_str()).and_then(|pem| Certificate::first_from_pem(pem));

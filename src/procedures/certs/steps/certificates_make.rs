@@ -51,16 +51,31 @@ impl CertificatesMake {
         self.files.as_ref().map_or(op::MakeCertificates::CERTIFICATE, |files| &files.cert)
     }
 
-    /// The names that others use for etcd on the host, and the local ones.
     fn names(&self, context: &StepContext<'_>) -> Vec<String> {
-        let urls = context.host.map_or([None, None], |host| [&host.peer_url, &host.client_url].map(Option::as_deref));
-        let called = urls.into_iter().flatten().filter_map(|url| Some(parse_url(url)?.host));
-        let mut names: Vec<String> = called.chain(["localhost", "127.0.0.1"].map(str::to_owned)).collect();
-        names.extend(self.files.iter().flat_map(|files| files.names.clone()));
-        names.sort();
-        names.dedup();
-        names
+        match &self.files {
+            Some(files) => list_names(context, &files.names),
+            None => list_names(context, &list_cluster_names(context)),
+        }
     }
+}
+
+/// The names that others use for etcd on the host, the local ones, and `more`.
+pub(crate) fn list_names(context: &StepContext<'_>, more: &[String]) -> Vec<String> {
+    let urls = context.host.map_or([None, None], |host| [&host.peer_url, &host.client_url].map(Option::as_deref));
+    let called = urls.into_iter().flatten().filter_map(|url| Some(parse_url(url)?.host));
+    let mut names: Vec<String> = called.chain(["localhost", "127.0.0.1"].map(str::to_owned)).collect();
+    names.extend_from_slice(more);
+    names.sort();
+    names.dedup();
+    names
+}
+
+/// The names that clients verify instead of the host's. With SRV discovery, etcdctl verifies the domain.
+pub(crate) fn list_cluster_names(context: &StepContext<'_>) -> Vec<String> {
+    let cluster = context.cluster;
+    let domain = cluster.discovery.as_ref().map(|discovery| discovery.domain.trim_end_matches('.').to_owned());
+    let server_name = context.host.and_then(|host| cluster.tls_for(host).server_name.clone());
+    domain.into_iter().chain(server_name).collect()
 }
 
 impl Action for CertificatesMake {

@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
+use super::certificates_make::list_names;
 use crate::op::Observations;
 use crate::procedures::certs::inherit::{TlsSetup, plan_tls_setup};
 use crate::step::{Action, ActionKind, Effects, Output, Probe, Risk, StepContext};
@@ -25,7 +26,7 @@ const OUTPUT: &[Output] = &[
     Output::object("bundles", "The CA files to write by flag, each with `path` and `content`."),
     Output::object("certificates", "The certificates to issue by flag, each with `ca`, `ca_key` and `files`."),
     Output::list("diff", "The lines for `plan.diff`."),
-    Output::list("warnings", "The settings that cannot be copied."),
+    Output::list("warnings", "The settings that cannot be copied, and the names that a certificate lacks."),
 ];
 
 impl Action for TlsInherit {
@@ -55,20 +56,21 @@ impl Action for TlsInherit {
             "set": setup.settings,
             "bundles": setup.files.bundles,
             "certificates": setup.files.certificates,
-            "diff": format_diff(context.host_name(), &setup),
+            "diff": format_diff(context, &setup),
             "warnings": setup.warnings,
         }))
     }
 }
 
-fn format_diff(host: &str, setup: &TlsSetup) -> Vec<String> {
+fn format_diff(context: &StepContext<'_>, setup: &TlsSetup) -> Vec<String> {
+    let host = context.host_name();
     let origin = setup.source.as_ref().map(|source| format!(", to match {source}")).unwrap_or_default();
     let mut lines = vec![format!("TLS settings on {host}{origin}")];
     lines.extend(setup.settings.iter().map(|(flag, value)| format!("+ {flag}={value}")));
 
     for issuance in setup.files.certificates.values() {
         lines.push(format!("New certificate on {host}, signed with {}", issuance.ca_key));
-        lines.push(format!("+ {}", issuance.files.cert));
+        lines.push(format!("+ {} for {}", issuance.files.cert, list_names(context, &issuance.files.names).join(", ")));
     }
     lines
 }
