@@ -82,6 +82,7 @@ codes! {
         MemberIsolated: "A member runs on its open peer connections, and could not open new ones after a restart.",
         PeerUrlWrong: "A member does not listen at its registered peer URL.",
         ClientUrlWrong: "A member advertises a client URL that clients cannot use.",
+        ApiServerEndpointsStale: "The `--etcd-servers` of a Kubernetes API server has a URL that is no member and accepts no connection.",
     }
     "Members" {
         MemberUnreachable: "A member does not respond, and the cause is unknown.",

@@ -120,6 +120,7 @@ impl Check {
             | Code::InventoryMismatch
             | Code::MemberOutsideUnit
             | Code::NeverCompacted
+            | Code::ApiServerEndpointsStale
             | Code::ClockSkew
             | Code::SettingsDiffer => Self::Configuration,
             Code::CertificateExpiring

@@ -155,6 +155,7 @@ impl Code {
             | Self::GrpcProxy
             | Self::DuplicateCluster
             | Self::ClientUrlWrong
+            | Self::ApiServerEndpointsStale
             | Self::SettingsDiffer
             | Self::NeverCompacted
             | Self::EvenVoterCount

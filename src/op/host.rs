@@ -40,6 +40,7 @@ pub mod peer;
 pub mod peer_listen;
 mod peer_probe;
 pub mod peer_reach;
+pub mod probe_port;
 pub mod put_file;
 pub mod raise_revision;
 pub mod read_certificates;
@@ -105,6 +106,7 @@ pub use log::LogState;
 pub use old_data::OldDataState;
 pub use old_data_dirs::{OldDataDir, OldDataDirList};
 pub use peer::{PeerState, PeerVerification};
+pub use probe_port::{PortReply, PortState};
 pub use read_certificates::PemFiles;
 pub use read_part::FilePart;
 pub use reboot::BOOT_ID;
@@ -272,6 +274,7 @@ operations! {
         old_data::OldData,
         peer_listen::PeerListen,
         peer_reach::PeerReach,
+        probe_port::ProbePort,
         read_certificates::ReadCertificates,
         read_config::ReadConfig,
         read_data_dir::LookUpEntries,

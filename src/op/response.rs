@@ -152,6 +152,7 @@ host_responses! {
     PemFiles(super::host::PemFiles),
     SudoIoLog(super::host::SudoIoLog),
     Pod(super::host::PodState),
+    Port(super::host::PortState),
     RecentLog(RecentLog),
     Sample(super::host::sample::HostSample, in Box<super::host::sample::HostSample>),
     Service(ServiceState, in Box<ServiceState>),

@@ -3,6 +3,7 @@
 //! Commands run in this process, through the real argument parser. Instead of the sample,
 //! `ETCDOPS_HINTS=TEXT,…` runs the cases whose name contains a text, and prints their transcripts. `/` selects all.
 
+mod api_servers;
 pub(super) mod bastion;
 mod colleague;
 mod faults;

@@ -1,19 +1,27 @@
-//! The static pods of a Kubernetes control plane. Each API server uses only the member on its own host, as with
-//! kubeadm.
+//! The static pods of a Kubernetes control plane. By default, each API server uses only the member on its own host, as
+//! with kubeadm.
+
+use std::collections::BTreeSet;
 
 use super::World;
 use super::build::client_url;
 use super::state::{ScheduledEvent, State};
+use etcdops::host::service::KubernetesState;
 use etcdops::op::host::inspect_control_plane::{ControlPlaneState, Readiness};
 use etcdops::op::host::stop_control_plane::IDLE_MINUTES;
-use etcdops::op::host::{HostOp, Marker};
+use etcdops::op::host::{HostOp, Marker, PortReply, PortState};
 
 /// A host restarts the pods after the run has been inactive for this many milliseconds.
 const IDLE_TIMEOUT: u64 = IDLE_MINUTES * 60_000;
 
+/// The name of a load balancer in front of all members.
+const BALANCER: &str = "balancer";
+
 #[derive(Clone, Debug)]
 pub(super) struct ControlPlane {
     pods: Pods,
+    /// The `--etcd-servers` of the API server.
+    endpoints: Vec<String>,
     /// The last run that started the pods since the host booted.
     started_by: Option<String>,
     /// The time of the last change or journal record on the host.
@@ -32,16 +40,30 @@ enum Pods {
 }
 
 impl State {
-    pub(super) fn api_server_endpoints(&self, host: usize) -> Vec<String> {
-        let target = &self.hosts[host];
-        target.control_plane.iter().map(|_| client_url(&target.name)).collect()
+    pub(super) fn inspect_kubernetes(&self, host: usize) -> KubernetesState {
+        let Some(plane) = &self.hosts[host].control_plane else { return KubernetesState::default() };
+        KubernetesState {
+            api_server_endpoints: plane.endpoints.clone(),
+            api_server_manifest: "/etc/kubernetes/manifests/kube-apiserver.yaml".to_owned(),
+            ..KubernetesState::default()
+        }
+    }
+
+    /// Only running members and the load balancer accept connections.
+    pub(super) fn probe_port(&self, host: usize, address: &str) -> PortState {
+        let serves = |other: usize| self.can_connect(host, other) && self.hosts[other].process.is_some();
+        let is_open = address == BALANCER || self.find(address).is_some_and(serves);
+        PortState { resolved: BTreeSet::new(), reply: if is_open { PortReply::Open } else { PortReply::Closed } }
     }
 
     pub(super) fn inspect_control_plane(&self, host: usize, readyz: bool) -> ControlPlaneState {
         let Some(plane) = &self.hosts[host].control_plane else { return ControlPlaneState::default() };
         let held_by = if let Pods::Held(run) = &plane.pods { Some(run.clone()) } else { None };
         let running = matches!(plane.pods, Pods::Running | Pods::Stale);
-        let has_etcd = self.hosts[host].process.as_ref().is_some_and(|process| process.leader.is_some());
+        let mut backends = self.hosts.iter().filter(|backend| {
+            plane.endpoints.contains(&client_url(&backend.name)) || plane.endpoints.contains(&client_url(BALANCER))
+        });
+        let has_etcd = backends.any(|backend| backend.process.as_ref().is_some_and(|process| process.leader.is_some()));
         let readiness = match (running, has_etcd) {
             (true, true) => Readiness::Ready,
             (true, false) => Readiness::NotReady("the API server fails the readiness check etcd".to_owned()),
@@ -125,8 +147,16 @@ impl World {
     pub fn add_control_planes(&self) {
         for host in &mut self.state().hosts {
             let pods = if host.process.is_some() { Pods::Running } else { Pods::BackingOff };
-            host.control_plane = Some(ControlPlane { pods, started_by: None, last_activity: 0 });
+            let endpoints = vec![client_url(&host.name)];
+            host.control_plane = Some(ControlPlane { pods, endpoints, started_by: None, last_activity: 0 });
         }
+    }
+
+    /// The host gets a control plane whose API server has the client URLs of these names. They need not be hosts.
+    pub fn add_api_server(&self, host: &str, backends: &[&str]) {
+        let endpoints = backends.iter().map(|name| client_url(name)).collect();
+        let plane = ControlPlane { pods: Pods::Running, endpoints, started_by: None, last_activity: 0 };
+        self.with_host(host, |state, index| state.hosts[index].control_plane = Some(plane));
     }
 
     /// The control plane on this host crashes, and does not start again by itself.

@@ -175,6 +175,7 @@ impl State {
             HostOp::PeerReach(op::PeerReach { address, port, retry_refused, .. }) => {
                 HostResponse::Peer(self.reach_peer(host, address, *port, *retry_refused))
             }
+            HostOp::ProbePort(probe) => self.probe_port(host, &probe.address).into(),
             HostOp::FreezeCheck(_) if !target.agent => return Err(freeze_unsupported()),
             HostOp::FreezeCheck(_) => HostResponse::Frozen(target.frozen),
             HostOp::Leftovers(_) => HostResponse::Leftovers(self.leftovers(host)),

@@ -12,8 +12,8 @@ use etcdops::cluster::host::ServiceKind;
 use etcdops::cluster::member::{Id, MemberIds};
 use etcdops::cluster::version::Version;
 use etcdops::host::service::{
-    ActiveState, ChangesState, KubernetesState, LogExcerpts, NetworkState, ProcessState, ServiceState, SoftwareState,
-    StorageState, Traces, UnitState,
+    ActiveState, ChangesState, LogExcerpts, NetworkState, ProcessState, ServiceState, SoftwareState, StorageState,
+    Traces, UnitState,
 };
 use etcdops::host::settings::next_start::{Ground, ResolvedDir};
 use etcdops::host::settings::overriding::{OverridePath, draft};
@@ -291,10 +291,7 @@ impl State {
                 restart_timer_armed: target.start_again.is_some(),
                 ..ChangesState::default()
             },
-            kubernetes: KubernetesState {
-                api_server_endpoints: self.api_server_endpoints(host),
-                ..KubernetesState::default()
-            },
+            kubernetes: self.inspect_kubernetes(host),
             logs: LogExcerpts { last: self.last_lines(host), ..LogExcerpts::default() },
             at_next_start: settings::diff_settings(settings, &configured),
             config: Arc::clone(self.configured(host)),

@@ -98,6 +98,8 @@ pub fn etcdctl_endpoints<'a>(given: impl IntoIterator<Item = &'a str>) -> Vec<St
 }
 
 /// Reads `http://host:port` or `https://host:port`; a bare `host:port` gets https if `bare_is_https`.
+///
+/// etcd accepts a peer URL with a path or without a port, which then crashes the other members at every start.
 pub fn address(text: &str, bare_is_https: bool) -> Result<Address, AddressError> {
     plain_word("URL", text)?;
     let (is_https, rest) = match text.split_once("://") {

@@ -107,6 +107,7 @@ pub fn build_plan(request: &Request<'_>, observations: &Observations) -> BuildRe
     if unusable_hosts.is_empty() {
         builder.check_root_role();
         builder.check_findings();
+        builder.check_api_servers();
         builder.check_facts_have_sources();
         builder.warn_of_sudo_log();
     }
@@ -482,7 +483,6 @@ impl<'a> Builder<'a> {
         let hosts = self.hosts();
         let timer_notes = self.describe_revert_timers();
         self.notes.extend(timer_notes);
-        self.warn_about_api_servers();
         self.warn_of_failed_queries();
         self.summary.phases = build_phases(self.markers, &self.steps);
 

@@ -17,6 +17,7 @@ use crate::findings::login::{HAS_ROOT_ROLE, ROOT_ROLE};
 use crate::host::misplaced::{IDENTITY, SAME_CLUSTER, SAME_SERVICE, SERVICE_MOVED};
 use crate::host::service::requirements::{HAS_TOOLS, HOST_TOOLS};
 use crate::step::actions::{file_put, file_write, host_run, http_request, local_run, messages};
+use crate::step::api_server::endpoints::{API_SERVERS, KEEPS_A_MEMBER};
 use crate::step::checks::command;
 use crate::step::condition::Condition;
 use crate::step::condition::kind::{ConditionKind, HostParameter};
@@ -101,6 +102,7 @@ pub fn list_acceptable_checks() -> impl Iterator<Item = (&'static str, String)> 
         (IDENTITY, SAME_CLUSTER),
         (HOST_TOOLS, HAS_TOOLS),
         (RUNNING_POD, POD_IS_DOWN),
+        (API_SERVERS, KEEPS_A_MEMBER),
     ];
     conditions.chain(findings).chain(of_planner.map(|(name, text)| (name, text.to_owned())))
 }

@@ -62,7 +62,9 @@ api_server_facts() {
   [ -n "$kubelet" ] || return 0
   api_manifest=$(manifests_of kube-apiserver "$manifests"/* "$aside"/control-plane/*)
   api_manifest=${api_manifest%%"$nl"*}
-  [ -z "$api_manifest" ] || put api_server_endpoints "$(manifest_flag etcd-servers "$api_manifest")"
+  [ -n "$api_manifest" ] || return 0
+  put api_server_manifest "$api_manifest"
+  put api_server_endpoints "$(manifest_flag etcd-servers "$api_manifest")"
 }
 # Whether process $1 belongs to a static pod of this host's kubelet. Only their UIDs have no dashes.
 in_static_pod() {

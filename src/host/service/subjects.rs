@@ -152,6 +152,8 @@ pub struct KubernetesState {
     pub pod_logs_dir: Option<String>,
     /// The `--etcd-servers` of a Kubernetes API server that is a static pod on this host.
     pub api_server_endpoints: Vec<String>,
+    /// The path of that pod's manifest.
+    pub api_server_manifest: String,
 }
 
 /// The space on a file system.

@@ -18,6 +18,7 @@ pub enum Alert {
     MembersLost,
     DataDiffers,
     ClientCertificateExpired,
+    ApiServerCutOff,
     ChainRejected,
     /// A recovery has replaced the cluster or holds its members, and has not finished.
     PartlyRecovered,
@@ -37,6 +38,7 @@ impl Alert {
             Self::MembersLost => "has lost members".to_owned(),
             Self::DataDiffers => "has inconsistent data".to_owned(),
             Self::ClientCertificateExpired => "has an expired client certificate".to_owned(),
+            Self::ApiServerCutOff => "is unreachable from an API server".to_owned(),
             Self::ChainRejected => "has an invalid certificate chain".to_owned(),
             Self::PartlyRecovered => "is only partly recovered".to_owned(),
         }
@@ -54,6 +56,7 @@ impl Alert {
             Self::MembersLost => "members lost".to_owned(),
             Self::DataDiffers => "members hold different data".to_owned(),
             Self::ClientCertificateExpired => "client certificate expired".to_owned(),
+            Self::ApiServerCutOff => "API server without a member".to_owned(),
             Self::ChainRejected => "certificate chain invalid".to_owned(),
             Self::PartlyRecovered => "recovery unfinished".to_owned(),
         }

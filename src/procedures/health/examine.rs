@@ -2,6 +2,7 @@
 //!
 //! `health` prints the result, and the guards of a run are evaluated against it.
 
+mod api_server_endpoints;
 mod clocks;
 mod coverage;
 mod hosts;
@@ -14,6 +15,7 @@ use std::time::Duration;
 
 use futures_util::future::LocalBoxFuture;
 
+use self::api_server_endpoints::check_endpoints;
 use self::hosts::Inspection;
 pub use self::hosts::{HostResponse, host_gap};
 use self::member_list::MemberListTap;
@@ -28,7 +30,7 @@ use crate::base::duration::Span;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::Member;
 use crate::cluster::observed::MemberHealth;
-use crate::findings::Gap;
+use crate::findings::{CheckResult, Gap};
 use crate::host::service::ServiceState;
 use crate::host::settings::quota;
 use crate::observe::compare::{HashPolicy, compare_members};
@@ -195,7 +197,7 @@ pub fn examine<'a>(
             if let Some(progress) = request.progress {
                 let responses = inspection.responses();
                 state.explain(cluster, request, &responses);
-                let (evidence, health) = judge(cluster, &state, &responses, &[]);
+                let (evidence, health) = judge(cluster, &state, &responses, &[], Vec::new());
                 progress(&evidence, &health, &inspection.awaited());
             }
             if !inspection.advance(&state.evidence).await {
@@ -227,8 +229,15 @@ pub fn examine<'a>(
             Box::pin(v2_store::complete_content(&mut state.evidence, &hosts, transport, Span(left))).await;
         }
 
+        let mut api_servers = Vec::new();
+        if request.depth != Depth::Brief {
+            let left = request.limit.0.saturating_sub(transport.timeout_clock().duration_since(began).unsigned_abs());
+            let observed = &state.evidence.observed;
+            api_servers = Box::pin(check_endpoints(cluster, observed, &hosts, transport, Span(left))).await;
+        }
+
         let runs = state.explain(cluster, request, &hosts);
-        let (evidence, health) = judge(cluster, &state, &hosts, &streams);
+        let (evidence, health) = judge(cluster, &state, &hosts, &streams, api_servers);
         Examined { evidence, health, hosts, record: state.record, runs }
     })
 }
@@ -269,6 +278,7 @@ fn judge(
     state: &EtcdState,
     responses: &[HostResponse],
     streams: &[Stream],
+    api_servers: Vec<CheckResult>,
 ) -> (Evidence, Health) {
     let inspected_services =
         responses.iter().filter_map(|(host, response)| Some((host.clone(), response.as_ref().ok()?.clone())));
@@ -295,6 +305,7 @@ fn judge(
     health.report.add(results);
     health.report.add(package_defaults::check(&evidence, &hosts));
     health.report.add(compaction::check(&evidence, &hosts));
+    health.report.add(api_servers);
     quotas::apply(&mut health.report, observed, &next_start::own_units(cluster, observed, &hosts));
 
     peer_links::drop_symptoms(observed, &mut health.report);

@@ -7,6 +7,7 @@
 pub mod acceptance;
 mod addresses;
 mod alert;
+mod api_servers;
 mod certificates;
 pub mod checks;
 mod compaction;

@@ -51,11 +51,15 @@ pub(super) fn apply(health: &mut Health, observed: &Observed) {
     }
 
     // etcd serves, but the API server cannot connect to it.
-    let locks_out =
-        |problem: &Problem| (problem.code, problem.severity) == (Code::ClientCertificateExpired, Severity::Critical);
-    if health.report.problems().any(locks_out) && health.verdict == ClusterVerdict::Healthy {
-        health.verdict = ClusterVerdict::Degraded;
-        health.alert.get_or_insert(Alert::ClientCertificateExpired);
+    for (code, alert) in [
+        (Code::ClientCertificateExpired, Alert::ClientCertificateExpired),
+        (Code::ApiServerEndpointsStale, Alert::ApiServerCutOff),
+    ] {
+        let locks_out = |problem: &Problem| (problem.code, problem.severity) == (code, Severity::Critical);
+        if health.report.problems().any(locks_out) && health.verdict == ClusterVerdict::Healthy {
+            health.verdict = ClusterVerdict::Degraded;
+            health.alert.get_or_insert(alert);
+        }
     }
 }
 

@@ -55,6 +55,7 @@ pub(super) fn read(host: &Host, frame: &Frame) -> ServiceState {
     // k3s and rke2 start and stop their control plane themselves.
     if let Some(urls) = frame.non_empty_text("api_server_endpoints").filter(|_| service.kind != ServiceKind::K3s) {
         service.kubernetes.api_server_endpoints = urls.split(',').map(str::to_owned).collect();
+        service.kubernetes.api_server_manifest = frame.text("api_server_manifest").unwrap_or_default();
     }
 
     service.traces = Traces {

@@ -1,4 +1,5 @@
 //! Tests with real clients of etcd on the lab.
 
+mod api_servers;
 mod kubeadm;
 mod patroni;
