@@ -86,6 +86,9 @@ Examples:
 pub(super) const CERTS: &str = "\
 Examples:
   etcdops certs                            # list certificates by expiry date
+  etcdops certs enable                     # add TLS to a running cluster
+  etcdops certs enable --require           # close plain HTTP afterwards
+  etcdops certs issue kube-apiserver
   etcdops certs renew --within 30d         # sign with the CA key on the hosts
   etcdops certs renew --ca-key ~/pki/ca.key --plan
   etcdops certs renew etcd-1 --command 'renew-etcd-certs'

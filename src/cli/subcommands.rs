@@ -71,7 +71,7 @@ pub(super) enum CliCommand {
     /// configuration is restored and the run stops.
     #[command(after_help = examples::SETTINGS)]
     Settings(commands::settings::SettingsArgs),
-    /// List and renew certificates, or replace the CA
+    /// Enable TLS, renew certificates, or replace the CA
     #[command(after_help = examples::CERTS)]
     Certs(commands::certs::CertsArgs),
     /// Match the size and version declared in the inventory

@@ -20,8 +20,10 @@ pub const RUNNING_POD: &str = "running_pod";
 pub const POD_IS_DOWN: &str = "the member to remove from a StatefulSet is down";
 
 /// The commands that work on hosts. Some inspect the hosts before the planner can refuse their steps.
-const HOST_COMMANDS: [&str; 17] = [
+const HOST_COMMANDS: [&str; 19] = [
     "add-member",
+    "certs enable",
+    "certs issue",
     "certs renew",
     "certs replace-ca",
     "certs retire-ca",

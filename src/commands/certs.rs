@@ -1,6 +1,8 @@
-//! `etcdops certs`: all certificates of a cluster; `renew`, `replace-ca` and `retire-ca` run the runbooks of these names.
+//! `etcdops certs`: all certificates of a cluster; `enable`, `renew`, `replace-ca` and `retire-ca` run runbooks.
 
 mod client;
+mod enable;
+mod issue;
 
 use std::path::Path;
 
@@ -51,6 +53,10 @@ pub struct ListArgs {
 pub enum CertsCommand {
     /// List certificates by expiry date (default)
     List(ListArgs),
+    /// Add TLS to a running cluster, or close plain HTTP
+    Enable(enable::EnableArgs),
+    /// Issue a key and a certificate for a client
+    Issue(issue::IssueArgs),
     /// Renew certificates one host at a time, without a restart
     Renew(RenewArgs),
     /// Trust a new CA and reissue all certificates from it
@@ -105,6 +111,8 @@ pub async fn run(context: &Context, args: &CertsArgs) -> Result<Exit, Failure> {
     match &args.command {
         None => list_selected(context, &args.list).await,
         Some(CertsCommand::List(args)) => list_selected(context, args).await,
+        Some(CertsCommand::Enable(args)) => Box::pin(enable::run(context, args)).await,
+        Some(CertsCommand::Issue(args)) => issue::run(context, args).await,
         Some(CertsCommand::Renew(args)) if args.client => client::renew(context, args).await,
         Some(CertsCommand::Renew(args)) => {
             plan_and_run(context, &args.act, "renew-certificates", renewal_parameters(args)?).await

@@ -9,6 +9,7 @@ use crate::cluster::observed::Observed;
 use crate::host::service::ServiceState;
 use crate::observe::{Depth, observe};
 use crate::op::{self, CallError};
+use crate::procedures::certs::enable;
 use crate::procedures::settings::change::{Change, flag_name};
 use crate::procedures::settings::effective::{self, Effective, Inspected};
 use crate::session::act::{non_empty_parameters, plan_and_run};
@@ -81,6 +82,14 @@ async fn change(context: &Context, set: &[String], unset: &[String], options: &C
     if let Err(rejection) = Change::parse(set, unset) {
         let exit = if rejection.is_usage { Exit::Usage } else { Exit::Refused };
         let what = format!("cannot change the settings: {}", rejection.reason);
+
+        // The refusal needs no inventory. One only improves the hint.
+        if !rejection.is_usage
+            && let Ok(settings) = context.settings().await
+            && set.iter().any(|assignment| enable::is_enabling_tls(assignment, &settings.cluster))
+        {
+            return Err(Failure::new(exit, what).hint(enable::COMMAND));
+        }
         return Err(Failure::new(exit, what).maybe_hint(rejection.hint));
     }
     let parameters = [("set", json!(set)), ("unset", json!(unset)), ("start_timeout", json!(options.start_timeout))];

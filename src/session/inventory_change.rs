@@ -1,5 +1,7 @@
 //! Updates the inventory after a membership change, if the operator requests or confirms it.
 
+mod tls;
+
 use std::path::Path;
 
 use futures_util::future::join_all;
@@ -20,6 +22,7 @@ use crate::engine::plan::types::Plan;
 use crate::engine::run::left_behind;
 use crate::observe::{Depth, execute_query, observe};
 use crate::op::{Observation, Query};
+use crate::procedures::certs::enable;
 use crate::procedures::health::unfenced;
 use crate::step::Effects;
 use crate::transport::Transport;
@@ -94,6 +97,9 @@ pub(crate) async fn update_after_run(
     if cluster.statefulset.is_some() {
         // The inventory does not list the pods.
         return Ok(None);
+    }
+    if plan.runbook == enable::RUNBOOK {
+        return Box::pin(tls::switch_to_tls(context, settings, plan, update)).await;
     }
     if !changes_members(plan) {
         if write {

@@ -25,6 +25,7 @@ pub(crate) mod hosts;
 pub(crate) mod install_options;
 pub(crate) mod inventory_change;
 pub(crate) mod local_commands;
+pub(crate) mod local_pki;
 pub(crate) mod logins;
 pub(crate) mod manual;
 pub(crate) mod misplaced;

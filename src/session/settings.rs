@@ -393,6 +393,7 @@ impl Context {
         }
 
         Box::pin(statefulset::load_pods_and_secrets(&mut settings)).await?;
+        super::local_pki::catch_up_with_plan(&mut settings.cluster, cluster);
         settings.cluster = with_local_access(cluster, &settings.cluster);
         Ok(settings)
     }

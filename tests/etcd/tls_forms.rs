@@ -15,7 +15,7 @@ enum Expected {
     Rejected(&'static str),
     /// etcdctl rejects it, and etcdops raises a critical alert that says this.
     Critical(&'static str),
-    /// Only etcdctl accepts it, and etcdops says this. `docs/reference/certificates.md` lists these cases.
+    /// Only etcdctl accepts it, and etcdops says this. `docs/guide/certificates.md` lists these cases.
     Unsupported(&'static str),
 }
 

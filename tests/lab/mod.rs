@@ -19,6 +19,7 @@ mod daily;
 mod dead_ends;
 mod diagnose;
 mod dist;
+mod enable_tls;
 mod examples;
 mod faulty_hosts;
 mod freeze;

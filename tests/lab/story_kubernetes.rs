@@ -1,6 +1,7 @@
 //! A cluster with client certificates, as Kubernetes needs it: a failed member is replaced on a new machine, and the
-//! backups that were made without etcdops are restored.
+//! backups that were made without etcdops are restored. A cluster without TLS is secured first.
 
+use super::enable_tls::{assert_tls_peers, issue_client, read_with};
 use crate::support::lab::Lab;
 use crate::support::membership::{assert_healthy_with, endpoint};
 use crate::support::writer::Writer;
@@ -19,6 +20,28 @@ fn a_member_is_replaced_and_the_cluster_is_restored_and_upgraded() {
     restore_a_snapshot(&lab);
     restore_the_database_of_a_stopped_member(&lab);
     upgrade_by_one_minor_version(&lab);
+}
+
+#[test]
+fn a_running_cluster_is_secured_and_can_still_be_repaired() {
+    let lab = Lab::up(&["--etcd", VERSION, "--inventory", "smallest"]);
+    put_object(&lab, "first");
+
+    // Peers first. Clients then get a certificate, and only those with one keep their access.
+    lab.etcdops(&["certs", "enable", "--write-inventory", "--yes"]).expect_success();
+    assert_tls_peers(&lab);
+    let pki = issue_client(&lab, &[]);
+    lab.etcdops(&["certs", "enable", "--client-certs", "--yes"]).expect_success();
+
+    let read_object = |files: &[&str]| read_with(&lab, "https://etcd-1:2379", &pki, files, "/registry/first");
+    assert_eq!(read_object(&["ca.crt"]), None);
+    assert_eq!(read_object(&["ca.crt", "client.crt", "client.key"]).as_deref(), Some("object"));
+
+    lab.etcdops(&["certs", "renew", "--yes"]).expect_success();
+    lab.etcdops(&["replace-member", "etcd-1", "--yes"]).expect_success();
+    lab.etcdops(&["recover", "--from-backup", "--yes"]).expect_success();
+    assert_tls_peers(&lab);
+    assert_eq!(read_object(&["ca.crt", "client.crt", "client.key"]).as_deref(), Some("object"));
 }
 
 fn put_object(lab: &Lab, name: &str) {

@@ -23,9 +23,9 @@ const LAYERS: [&str; 38] = [
     "procedures/backup",
     "procedures/keys",
     "procedures/membership",
-    "procedures/certs",
     "procedures/maintenance",
     "procedures/settings",
+    "procedures/certs",
     "procedures/v2",
     "procedures/upgrade",
     "procedures/recovery",
@@ -51,7 +51,7 @@ const LAYERS: [&str; 38] = [
 const GROUPS: [&str; 4] = ["", "host", "procedures", "engine"];
 
 /// The modules at or above `transport` that decide without I/O. `*` matches any name.
-const PURE: [&str; 21] = [
+const PURE: [&str; 22] = [
     "step",
     "procedures/*/steps",
     "procedures/*/checks",
@@ -67,6 +67,7 @@ const PURE: [&str; 21] = [
     "procedures/backup/retention",
     "procedures/backup/off_site_retention",
     "procedures/keys/command",
+    "procedures/certs/enable",
     "procedures/certs/expiry",
     "procedures/certs/inherit",
     "engine/registry",

@@ -99,6 +99,11 @@ impl Kubernetes {
         kubernetes
     }
 
+    /// Takes effect at the next restart of the API server.
+    pub fn set_etcd_flags(&mut self, flags: Vec<String>) {
+        self.etcd_flags = flags;
+    }
+
     fn write(&self, name: &str, text: &str) {
         fs::write(self.directory.path().join(name), text).unwrap();
     }

@@ -74,6 +74,18 @@ impl<'a> Patroni<'a> {
         fs::set_permissions(&path, fs::Permissions::from_mode(0o644)).unwrap();
     }
 
+    /// Switches the configuration of a node to TLS. `pki` has `ca.crt`, `client.crt` and `client.key`.
+    pub fn configure_tls(&self, name: &str, urls: &[String], pki: &Path) {
+        let mut configuration = self.configuration(name, "etcd3", urls);
+        configuration["etcd3"]["protocol"] = "https".into();
+        for (key, file) in [("cacert", "ca.crt"), ("cert", "client.crt"), ("key", "client.key")] {
+            fs::copy(pki.join(file), self.path(file)).unwrap();
+            fs::set_permissions(self.path(file), fs::Permissions::from_mode(0o644)).unwrap();
+            configuration["etcd3"][key] = json!(self.path(file));
+        }
+        fs::write(self.path(&format!("{name}.yml")), configuration.to_string()).unwrap();
+    }
+
     /// Stops Patroni on a node. PostgreSQL keeps running if the cluster is paused.
     pub fn stop_node(&mut self, name: &str) {
         self.signal(name, Signal::TERM);

@@ -9,7 +9,7 @@
 
 use std::collections::BTreeSet;
 use std::fs;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::{Child, Stdio};
 use std::time::Duration;
 
@@ -17,6 +17,7 @@ use super::lab::Lab;
 use super::wait_until;
 
 const SCRIPT: &str = include_str!("writer.py");
+const TLS_FILES: [(&str, &str); 3] = [("CACERT", "ca.crt"), ("CERT", "client.crt"), ("KEY", "client.key")];
 
 /// The events that the clients have reported so far.
 #[derive(Default)]
@@ -34,6 +35,8 @@ pub struct Writer {
     child: Child,
     run_flag: PathBuf,
     endpoints: String,
+    /// For certificates that the lab's etcdctl does not know.
+    tls_flags: Vec<String>,
     log: PathBuf,
 }
 
@@ -41,12 +44,24 @@ impl Writer {
     /// Returns once the watcher has received a write and the lease was renewed. `version` is the lab's exact etcd
     /// version.
     pub fn start(lab: &Lab, version: &str, hosts: &[&str]) -> Self {
+        Self::spawn(lab, version, hosts, &lab.dir().join("pki"))
+    }
+
+    /// Like [`Self::start`], over TLS in a lab that began without it. `pki` has `ca.crt`, `client.crt` and `client.key`.
+    pub fn start_with_tls(lab: &Lab, version: &str, hosts: &[&str], pki: &Path) -> Self {
+        let mut writer = Self::spawn(lab, version, hosts, pki);
+        for (flag, file) in TLS_FILES {
+            writer.tls_flags.push(format!("--{}={}", flag.to_lowercase(), pki.join(file).display()));
+        }
+        writer
+    }
+
+    fn spawn(lab: &Lab, version: &str, hosts: &[&str], pki: &Path) -> Self {
         let home = lab.bastion().home();
         let run_flag = home.join("writer.go");
         let log = home.join("writer.log");
         fs::write(&run_flag, "").unwrap();
 
-        let pki = lab.dir().join("pki");
         let scheme = if pki.exists() { "https" } else { "http" };
         let port = |host: &str| if host.contains(':') { "" } else { ":2379" };
         let urls: Vec<String> = hosts.iter().map(|host| format!("{scheme}://{host}{}", port(host))).collect();
@@ -56,7 +71,7 @@ impl Writer {
         let etcdctl = format!("{cache}/etcd/{version}/etcdctl");
         let mut environment = vec!["ETCDCTL_API=3".to_owned(), format!("ETCDCTL_ENDPOINTS={endpoints}")];
         if pki.exists() {
-            for (name, file) in [("CACERT", "ca.crt"), ("CERT", "client.crt"), ("KEY", "client.key")] {
+            for (name, file) in TLS_FILES {
                 environment.push(format!("ETCDCTL_{name}={}", pki.join(file).display()));
             }
         }
@@ -75,7 +90,7 @@ impl Writer {
             .spawn()
             .unwrap();
 
-        let mut writer = Self { child, run_flag, endpoints, log };
+        let mut writer = Self { child, run_flag, endpoints, tls_flags: Vec::new(), log };
         writer.wait_for("the watcher and the keep-alive are connected", |events| {
             !events.watched.is_empty() && events.renewals > 0
         });
@@ -132,7 +147,9 @@ impl Writer {
 
         let Events { acknowledged, watched, .. } = self.events();
         let numbers = || acknowledged.iter().map(|(number, _)| *number);
-        let get = |arguments: &[&str]| lab.etcdctl(&[&["--endpoints", &self.endpoints, "get"], arguments].concat());
+        let mut command = vec!["--endpoints", &self.endpoints, "get"];
+        command.extend(self.tls_flags.iter().map(String::as_str));
+        let get = |arguments: &[&str]| lab.etcdctl(&[&command, arguments].concat());
         let stored = get(&["--prefix", "--keys-only", "writer/"]);
         let stored: BTreeSet<&str> = stored.lines().collect();
         let lost: Vec<u64> = numbers().filter(|number| !stored.contains(format!("writer/{number}").as_str())).collect();

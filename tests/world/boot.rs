@@ -90,6 +90,7 @@ impl State {
         let cluster = data.cluster;
         let member = data.member;
         let version = self.hosts[host].version;
+        self.hosts[host].load_certificate_files(&settings);
         self.hosts[host].trusted = self.hosts[host].configured_cas();
         self.log_line(host, format!("starting etcd {version}, log-level {}", if debug { "debug" } else { "info" }));
 

@@ -1,19 +1,24 @@
 //! Simulates TLS certificates. A running etcd rereads its own certificates for each connection, but loads the trusted
 //! CAs only when it starts.
 
+use std::collections::BTreeMap;
 use std::sync::LazyLock;
+use std::time::Duration;
 
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair};
 
 use super::World;
 use super::state::{SimHost, State, time_at};
 use etcdops::cluster::certificate::{Certificate, CertificateAuthority, Terms, decode_pem, encode_pem};
+use etcdops::host::settings::Setting;
 use etcdops::op::host::{CaKey, CaState, CertificateState, FileState, Issuer, PemFiles, ServedCertificate};
 use etcdops::op::{self, Fault};
 
 /// etcd's own certificate, for clients and for peers.
 const CERT_FILE: &str = "/etc/etcd/server.crt";
 const CA_FILE: &str = "/etc/etcd/ca.crt";
+const PKI_DIR: &str = "/etc/etcd/pki/";
+const ENV_FILE: &str = "/etc/default/etcd";
 /// The key of the first CA, as a runbook would name it.
 const FIRST_KEY: &str = "first.key";
 
@@ -55,6 +60,22 @@ impl SimHost {
     pub(super) fn configured_cas(&self) -> Option<Vec<String>> {
         let file = self.file("peer-trusted-ca-file")?;
         Some(Certificate::all_from_pem(&file.pem).into_iter().map(|one| one.subject).collect())
+    }
+
+    /// Loads the certificates that `certs enable` has configured.
+    pub(super) fn load_certificate_files(&mut self, settings: &BTreeMap<String, Setting>) {
+        if self.certificates.iter().any(|file| !file.path.starts_with(PKI_DIR)) {
+            return;
+        }
+        for setting in ["peer-cert-file", "peer-trusted-ca-file", "cert-file", "trusted-ca-file"] {
+            let Some(path) = settings.get(setting).map(|set| set.value.clone()) else { continue };
+            let Some(content) = self.files.get(&path).map(|file| file.content.clone()) else { continue };
+            if path.starts_with(PKI_DIR) && self.file(setting).is_none() {
+                let file = CertificateState { setting: setting.to_owned(), path: path.clone(), ..Default::default() };
+                self.certificates.push(file);
+                self.update_certificate_file(&path, &content);
+            }
+        }
     }
 
     /// Updates the certificates that are read from `path`.
@@ -240,6 +261,45 @@ impl World {
             }
             host.trusted = host.configured_cas();
         }
+    }
+
+    /// Gives a member a certificate of the first CA, and restarts it with HTTPS next to HTTP for clients.
+    pub fn offer_tls(&self, host: &str) {
+        self.with_host(host, |state, index| {
+            let terms = Terms { names: &[host.to_owned()], now: time_at(0, 0), valid_for: "8760h".parse().unwrap() };
+            let issued = CAS[0].ca().unwrap().issue(host, terms).unwrap();
+            for (name, content) in
+                [("ca.crt", &CAS[0].pem), ("server.crt", &issued.certificate), ("server.key", &issued.key)]
+            {
+                state.hosts[index].write_file(&format!("{PKI_DIR}{name}"), content, None, None).unwrap();
+            }
+        });
+
+        let listeners = format!("LISTEN_CLIENT_URLS=\"http://{host}:2379");
+        self.restart_with(host, |text| {
+            let text = text.replace(&listeners, &format!("{listeners},https://{host}:2379"));
+            format!(
+                "{text}ETCD_CERT_FILE={PKI_DIR}server.crt\nETCD_KEY_FILE={PKI_DIR}server.key\n\
+                 ETCD_PEER_CERT_FILE={PKI_DIR}server.crt\nETCD_PEER_KEY_FILE={PKI_DIR}server.key\n\
+                 ETCD_PEER_TRUSTED_CA_FILE={PKI_DIR}ca.crt\nETCD_PEER_CLIENT_CERT_AUTH=true\n"
+            )
+        });
+    }
+
+    /// Changes the peer URL and the listener of a member to HTTPS.
+    pub fn move_peer_to_tls(&self, host: &str) {
+        let id = self.members().iter().find(|member| member.name == host).unwrap().id;
+        self.with_host(host, |state, index| {
+            state.member_update(index, id.0, &[format!("https://{host}:2380")]).unwrap()
+        });
+        self.restart_with(host, |text| text.replace("PEER_URLS=\"http:", "PEER_URLS=\"https:"));
+    }
+
+    fn restart_with(&self, host: &str, edit: impl FnOnce(&str) -> String) {
+        self.write_file(host, ENV_FILE, &edit(&self.read_file(host, ENV_FILE).unwrap()));
+        self.stop_etcd(host);
+        self.start_etcd(host);
+        self.advance(Duration::from_secs(30));
     }
 
     /// Reverts [`Self::enable_tls`] on one host.

@@ -40,6 +40,23 @@ pub fn new_ca(name: &str, now: jiff::Timestamp) -> Result<Issued, String> {
     make().map_err(|error: rcgen::Error| error.to_string())
 }
 
+/// A new key with a self-signed certificate for a client, which a CA then signs as a renewal.
+pub fn draft_client(common_name: Option<&str>) -> Result<Issued, String> {
+    let make = || {
+        let mut params = params_for(&[], common_name.unwrap_or_default())?;
+        if common_name.is_none() {
+            // A certificate without names needs a subject.
+            params.distinguished_name = DistinguishedName::new();
+            params.distinguished_name.push(DnType::OrganizationalUnitName, "etcd client");
+        }
+        params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
+        params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ClientAuth];
+        let key = KeyPair::generate()?;
+        Ok(Issued { certificate: params.self_signed(&key)?.pem(), key: key.serialize_pem() })
+    };
+    make().map_err(|error: rcgen::Error| error.to_string())
+}
+
 impl CertificateAuthority {
     /// A certificate for a new key, for both servers and clients.
     pub fn issue(&self, name: &str, terms: Terms<'_>) -> Result<Issued, String> {

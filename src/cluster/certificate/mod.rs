@@ -19,7 +19,7 @@ use x509_parser::extensions::GeneralName;
 use crate::base::clock::rfc3339;
 use crate::base::hash::sha256_hex;
 
-pub use issue::{Issued, new_ca};
+pub use issue::{Issued, draft_client, new_ca};
 pub use renew::{CertificateAuthority, Terms};
 
 /// The fields of a certificate that determine whether a peer accepts it.
@@ -54,6 +54,12 @@ impl Certificate {
             is_ca: parsed.is_ca(),
             fingerprint: sha256_hex(der),
         })
+    }
+
+    /// Whether it is valid for this DNS name or address, also through a wildcard.
+    pub fn has_name(&self, name: &str) -> bool {
+        let wildcard = name.split_once('.').map(|(_, domain)| format!("*.{domain}"));
+        self.names.iter().any(|own| own.eq_ignore_ascii_case(name) || Some(own) == wildcard.as_ref())
     }
 
     /// Returns a message if `now` is outside the validity period.

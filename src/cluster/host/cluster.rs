@@ -10,6 +10,7 @@ use super::{FreezeCommands, Host, Install, OffSite};
 use crate::base::duration::Span;
 use crate::base::secret::Secret;
 use crate::cluster::hooks::HookPoint;
+use crate::cluster::inventory::address::to_https_at;
 use crate::cluster::member::Member;
 use crate::cluster::model::quorum_size;
 use crate::cluster::statefulset::StatefulSet;
@@ -267,6 +268,21 @@ impl ClusterConfig {
     /// Whether the operator has configured this URL, and therefore expects it to be reachable.
     pub fn lists_url(&self, url: &str) -> bool {
         self.endpoints.iter().any(|endpoint| endpoint == url) || self.host_of_url(url).is_some()
+    }
+
+    /// The endpoints, and the client URLs of the hosts.
+    pub fn client_urls_mut(&mut self) -> impl Iterator<Item = &mut String> {
+        self.endpoints.iter_mut().chain(self.hosts.iter_mut().filter_map(|host| host.client_url.as_mut()))
+    }
+
+    /// The same cluster with TLS at all client URLs. `port` replaces that of the plain ones.
+    #[must_use]
+    pub fn with_https(&self, port: Option<u16>) -> Self {
+        let mut secure = self.clone();
+        for url in secure.client_urls_mut() {
+            *url = to_https_at(url, port);
+        }
+        secure
     }
 
     /// Whether the voters on these hosts alone are a quorum.

@@ -79,6 +79,19 @@ pub fn on_its_host(url: &str) -> String {
     }
 }
 
+/// The URL with `https://` in place of `http://`. Any other text stays as it is.
+pub fn to_https(url: &str) -> String {
+    url.strip_prefix("http://").map_or_else(|| url.to_owned(), |rest| format!("https://{rest}"))
+}
+
+/// Like [`to_https`], but moves a plain URL to `port` if one is given.
+pub fn to_https_at(url: &str, port: Option<u16>) -> String {
+    match parse_url(url).filter(|address| !address.is_https).zip(port) {
+        Some((address, port)) => Address { is_https: true, port, ..address }.url(),
+        None => to_https(url),
+    }
+}
+
 /// A list of endpoints as etcdctl reads it: empty entries, paths and queries are ignored, and a missing host is `localhost`.
 pub fn etcdctl_endpoints<'a>(given: impl IntoIterator<Item = &'a str>) -> Vec<String> {
     let read = |text: &str| {

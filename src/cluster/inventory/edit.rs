@@ -3,11 +3,11 @@
 use serde_json::Value;
 
 use super::Inventory;
-use super::address::address;
+use super::address::{address, to_https_at};
 use crate::base::diff::align_lines;
 use crate::base::yaml::SourceFile;
 use crate::base::yaml::edit::{add_entry, insert_after, pointer, remove, set};
-use crate::cluster::host::{ClusterConfig, Host, Shell};
+use crate::cluster::host::{ClusterConfig, Host, Shell, TlsFiles};
 
 /// The text with other endpoints of a cluster: `old` URLs leave their list, and `new` ones join it. Without a list nothing changes.
 ///
@@ -77,6 +77,82 @@ pub fn peer_url(text: &str, cluster: &str, host: &str, url: &str) -> Result<Stri
         Some(Value::String(known)) if !same(&known, url) => set(text, &place, url).ok_or_else(|| unclear(&known)),
         _ => Ok(text.to_owned()),
     }
+}
+
+/// The text in which all URLs of a cluster use TLS, and which names these files unless it has its own. `port`
+/// replaces that of the plain client URLs.
+///
+/// # Errors
+/// Why it cannot be edited safely.
+pub fn with_tls(text: &str, cluster: &str, files: &TlsFiles, port: Option<u16>) -> Result<String, String> {
+    let written = read_cluster(text, cluster).ok_or_else(|| unclear(cluster))?;
+    let mut text = text.to_owned();
+
+    for place in list_url_places(&text, cluster) {
+        let Some(Value::String(urls)) = value(&text, &place) else { continue };
+        let port = port.filter(|_| !place.ends_with("/peer_url"));
+        let listed: Vec<&str> = urls.split(',').map(str::trim).collect();
+
+        let mut secure = Vec::new();
+        for url in &listed {
+            // A URL without a scheme means https:// once the cluster has TLS files.
+            let plain = address(url, written.tls.is_used()).ok().filter(|at| !at.is_https);
+            secure.push(plain.map_or_else(|| (*url).to_owned(), |at| to_https_at(&at.url(), port)));
+        }
+        if secure != listed {
+            text = set(&text, &place, &secure.join(",")).ok_or_else(|| unclear(&urls))?;
+        }
+    }
+
+    let missing = list_missing_tls_keys(&written.tls, files);
+    let section = pointer(["clusters", cluster, "tls"]);
+    for (key, path) in missing {
+        let path = Value::from(path).to_string();
+        let edited = match value(&text, &section) {
+            Some(_) => add_entry(&text, &section, key, None, &path),
+            None => add_entry(&text, &pointer(["clusters", cluster]), "tls", Some(key), &path),
+        };
+        text = edited.ok_or_else(|| unclear("tls"))?;
+    }
+
+    match read_cluster(&text, cluster) {
+        Some(edited) if edited == edited.with_https(None) => Ok(text),
+        _ => Err("the edited inventory would be invalid".to_owned()),
+    }
+}
+
+/// The places at which a cluster may have URLs.
+fn list_url_places(text: &str, cluster: &str) -> Vec<String> {
+    let endpoints = pointer(["clusters", cluster, "endpoints"]);
+    let mut places = match value(text, &endpoints) {
+        Some(Value::Array(urls)) => (0..urls.len()).map(|index| format!("{endpoints}/{index}")).collect(),
+        _ => vec![endpoints],
+    };
+
+    if let Some(Value::Object(hosts)) = value(text, &pointer(["clusters", cluster, "hosts"])) {
+        for host in hosts.keys() {
+            places.extend(["peer_url", "client_url"].map(|key| pointer(["clusters", cluster, "hosts", host, key])));
+        }
+    }
+    places
+}
+
+fn list_missing_tls_keys(written: &TlsFiles, wanted: &TlsFiles) -> Vec<(&'static str, String)> {
+    let files =
+        [("ca", &written.ca, &wanted.ca), ("cert", &written.cert, &wanted.cert), ("key", &written.key, &wanted.key)];
+
+    let mut missing = Vec::new();
+    for (key, written, wanted) in files {
+        // A relative path in the inventory would start at its directory.
+        if let (None, Some(path)) = (written, wanted) {
+            let absolute = std::path::absolute(path).unwrap_or_else(|_| path.clone());
+            missing.push((key, absolute.display().to_string()));
+        }
+    }
+    if let (None, Some(location)) = (&written.ca_key, &wanted.ca_key) {
+        missing.push(("ca_key", location.clone()));
+    }
+    missing
 }
 
 /// The text without a host. The list of hosts goes with the last one, because the inventory allows no empty list.
@@ -203,6 +279,36 @@ mod tests {
             let after = read_cluster(&kept, "c").unwrap();
             assert_eq!(after.endpoints, ["http://10.0.0.1:2379", "http://10.0.0.2:2379"]);
             assert!(before.iter().all(|host| after.hosts.contains(host)) && kept.contains("# ours"), "{kept}");
+        }
+    }
+
+    #[test]
+    fn tls_is_added_once_to_each_form_of_a_cluster() {
+        let files = TlsFiles {
+            ca: Some("/pki/ca.crt".into()),
+            cert: Some("/pki/client.crt".into()),
+            key: Some("/pki/client.key".into()),
+            ca_key: Some("a:/pki/ca.key".to_owned()),
+            ..TlsFiles::default()
+        };
+        for body in [
+            " {endpoints: ['http://a:2379', 'b:2379']} # ours",
+            "\n    endpoints: http://a:2379, http://b:2379 # ours",
+            "\n    tls: {ca: /pki/ca.crt}\n    endpoints:\n      - http://a:2379 # ours\n      - http://b:2379",
+            "\n    hosts:\n      a: {client_url: 'http://a:2379', peer_url: 'http://a:2380'} # ours\n      b:\n        client_url: http://b:2379",
+        ] {
+            let other = "  other: {endpoints: ['http://c:2379']}\n";
+            let edited = with_tls(&format!("clusters:\n  c:{body}\n{other}"), "c", &files, None).unwrap();
+
+            let cluster = read_cluster(&edited, "c").unwrap();
+            assert_eq!((cluster.endpoints, cluster.tls), (vec![url("a"), url("b")], files.clone()), "{edited}");
+            assert!(edited.contains("# ours") && edited.ends_with(other), "{edited}");
+            assert_eq!(edited.matches("http://").count(), 1, "{edited}");
+            assert_eq!(with_tls(&edited, "c", &files, None), Ok(edited));
+
+            let moved = with_tls(&format!("clusters:\n  c:{body}\n"), "c", &files, Some(2382)).unwrap();
+            assert_eq!(read_cluster(&moved, "c").unwrap().endpoints, ["https://a:2382", "https://b:2382"]);
+            assert_eq!(moved.contains("https://a:2380"), body.contains("peer_url"), "{moved}");
         }
     }
 

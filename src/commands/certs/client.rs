@@ -5,7 +5,7 @@ use super::RenewArgs;
 use crate::base::clock::rfc3339;
 use crate::base::duration::Span;
 use crate::base::files::{replace, write_public};
-use crate::cluster::certificate::Certificate;
+use crate::cluster::certificate::{Certificate, Issued, draft_client};
 use crate::op::host::{CaKey, CaState};
 use crate::op::{self};
 use crate::procedures::certs::expiry::Expiry;
@@ -31,7 +31,11 @@ pub(super) async fn renew(context: &Context, args: &RenewArgs) -> Result<Exit, F
     }
 
     let transport = context.connect(&settings).await?;
-    let issued = issue(&settings, &transport, args, &old).await?;
+    let key = args.ca_key.as_deref().map(resolve_key_location).transpose()?;
+    let request =
+        op::IssueCertificate { ca: CaKey { key, certificate: None }, old: old.clone(), valid_for: args.valid_for };
+    let issued =
+        sign(&settings, &transport, request, "etcdops certs renew --client --ca-key FILE, or HOST:FILE").await?;
     let Some(new) = Certificate::first_from_pem(&issued.pem) else {
         return Err(Failure::bug("the new certificate cannot be read"));
     };
@@ -59,27 +63,35 @@ pub(super) async fn renew(context: &Context, args: &RenewArgs) -> Result<Exit, F
     Ok(Exit::Done)
 }
 
-/// Issues the certificate through the first host that has the CA key, or the CA certificate for the given key.
-async fn issue(
+/// A new key, and a client certificate for it. The key stays on this machine.
+pub(super) async fn issue_new(
     settings: &Settings,
     transport: &dyn Transport,
-    args: &RenewArgs,
-    old: &str,
+    common_name: Option<&str>,
+    ca: CaKey,
+    valid_for: Span,
+) -> Result<Issued, Failure> {
+    let draft = draft_client(common_name)
+        .map_err(|reason| Failure::new(Exit::Failed, format!("failed to create a key: {reason}")))?;
+
+    let request = op::IssueCertificate { ca, old: draft.certificate, valid_for };
+    let signed =
+        sign(settings, transport, request, "name the CA's key with --ca-key FILE or --ca-key HOST:FILE").await?;
+    Ok(Issued { certificate: signed.pem, key: draft.key })
+}
+
+/// Issues the certificate through the first host that has the CA key, or the CA certificate for the given key.
+async fn sign(
+    settings: &Settings,
+    transport: &dyn Transport,
+    request: op::IssueCertificate,
+    hint: &'static str,
 ) -> Result<CaState, Failure> {
-    let key = args.ca_key.as_deref().map(resolve_key_location).transpose()?;
     let mut failure = Failure::usage("the inventory names no hosts of this cluster").hint("etcdops config show");
     for host in &settings.cluster.hosts {
-        let issue = op::IssueCertificate {
-            ca: CaKey { key: key.clone(), certificate: None },
-            old: old.to_owned(),
-            valid_for: args.valid_for,
-        };
-        match query_host(&host.name, issue, transport, TIMEOUT).await {
+        match query_host(&host.name, request.clone(), transport, TIMEOUT).await {
             Ok(issued) => return Ok(issued),
-            Err(error) => {
-                failure = Failure::from_error(Exit::Refused, &error)
-                    .hint("etcdops certs renew --client --ca-key FILE, or HOST:FILE");
-            }
+            Err(error) => failure = Failure::from_error(Exit::Refused, &error).hint(hint),
         }
     }
     Err(failure)

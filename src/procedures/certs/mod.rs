@@ -1,12 +1,14 @@
-//! Lists, issues and renews certificates, and replaces their CA. `renewal` does the I/O.
+//! Enables TLS, lists, issues and renews certificates, and replaces their CA. `renewal` does the I/O.
 //!
 //! - Commands: `certs`
-//! - Runbooks: `renew-certificates`, `replace-ca`, `retire-ca`
+//! - Runbooks: `enable-tls`, `renew-certificates`, `replace-ca`, `retire-ca`
 //! - Actions: `authorities.inspect`, `authorities.replacement`, `authorities.retirement`, `authorities.trust`,
-//!   `certificates.inspect`, `certificates.make`, `certificates.renew`, `certificates.renewal`, `tls.inherit`
+//!   `certificates.inspect`, `certificates.make`, `certificates.renew`, `certificates.renewal`, `tls.apply`,
+//!   `tls.compare`, `tls.inherit`
 //! - Conditions: `certificates`, `served`, `tls_available`
 
 pub mod checks;
+pub mod enable;
 pub mod expiry;
 mod inherit;
 pub mod listing;

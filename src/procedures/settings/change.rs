@@ -35,9 +35,7 @@ impl Change {
     pub fn parse(set: &[String], unset: &[String]) -> Result<Self, Rejection> {
         let mut change = Self::default();
         for pair in set {
-            let split = pair.split_once('=');
-            let (name, typed) =
-                split.ok_or_else(|| Rejection::usage(format!("expected NAME=VALUE, found `{pair}`")))?;
+            let (name, typed) = split_assignment(pair)?;
             let name = changeable(name)?;
             let value = value_of(&name, typed.trim())?;
             change.add(name, Some(value))?;
@@ -47,6 +45,16 @@ impl Change {
         }
         if change.0.is_empty() {
             return Err(Rejection::usage("no setting is given".to_owned()));
+        }
+        Ok(change)
+    }
+
+    /// Like [`Self::parse`], but also accepts URLs, TLS files and the other structural settings.
+    pub(super) fn parse_structural(set: &[String]) -> Result<Self, Rejection> {
+        let mut change = Self::default();
+        for pair in set {
+            let (name, value) = split_assignment(pair)?;
+            change.add(flag_name(name), Some(value.to_owned()))?;
         }
         Ok(change)
     }
@@ -71,6 +79,10 @@ impl Change {
     pub(super) fn values(&self) -> impl Iterator<Item = (&str, &str)> {
         self.0.iter().filter_map(|(name, value)| Some((name.as_str(), value.as_deref()?)))
     }
+}
+
+fn split_assignment(pair: &str) -> Result<(&str, &str), Rejection> {
+    pair.split_once('=').ok_or_else(|| Rejection::usage(format!("expected NAME=VALUE, found `{pair}`")))
 }
 
 /// The name of the flag for `name`, `--name` or `ETCD_NAME`.
@@ -114,7 +126,8 @@ fn unsafe_setting(name: &str, what: Structural) -> Rejection {
         ),
         Structural::Certificates => (
             "must match the certificates of the other members",
-            "to renew certificates: etcdops certs renew\nto change the CA: etcdops certs replace-ca",
+            "to renew certificates: etcdops certs renew\nto change the CA: etcdops certs replace-ca\n\
+             to add TLS or client certificates: etcdops certs enable",
         ),
         Structural::PeerAccess => ("can make a member reject its peers", BY_HAND),
         Structural::Mode => ("changes how etcd is started", BY_HAND),

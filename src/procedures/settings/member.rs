@@ -15,7 +15,7 @@ pub(super) const RETENTION: &str = "auto-compaction-retention";
 pub(super) const MODE: &str = "auto-compaction-mode";
 
 /// A member with its configuration and the requested change.
-pub(super) struct MemberChange<'a> {
+pub(crate) struct MemberChange<'a> {
     pub host: &'a str,
     unit: &'a str,
     pub change: &'a Change,
@@ -26,7 +26,7 @@ pub(super) struct MemberChange<'a> {
 }
 
 impl<'a> MemberChange<'a> {
-    pub(super) fn of(
+    pub(crate) fn of(
         context: &StepContext<'a>,
         host: &'a str,
         change: &'a Change,
@@ -39,13 +39,21 @@ impl<'a> MemberChange<'a> {
         Ok(Self { host, unit, change, service: service?, config: config?, status })
     }
 
+    /// The same member with another change.
+    pub(crate) fn with_change<'c>(&self, change: &'c Change) -> MemberChange<'c>
+    where
+        'a: 'c,
+    {
+        MemberChange { change, ..*self }
+    }
+
     /// The version that the next start uses.
-    pub(super) fn version(&self) -> Option<Version> {
+    pub(crate) fn version(&self) -> Option<Version> {
         self.service.software.version.or_else(|| self.status?.version)
     }
 
     /// The value in the host's files, as the value of a flag.
-    pub(super) fn configured(&self, name: &str) -> Option<String> {
+    pub(crate) fn configured(&self, name: &str) -> Option<String> {
         let setting = self.config.setting_for(name).filter(|setting| !setting.value.is_empty())?;
         Some(catalog::kind_of(name).normalize(setting))
     }
@@ -78,7 +86,7 @@ impl<'a> MemberChange<'a> {
     }
 
     /// The edits of the host's files. There are none if the files have the settings already.
-    pub(super) fn edits(&self) -> Result<Vec<Edit>, Rejection> {
+    pub(crate) fn edits(&self) -> Result<Vec<Edit>, Rejection> {
         let host = self.host;
         if self.service.kind == ServiceKind::K3s {
             return Err(Rejection::new(
@@ -114,7 +122,7 @@ impl<'a> MemberChange<'a> {
     }
 
     /// Whether the running process is known to have other values than the files.
-    pub(super) fn is_outdated(&self) -> bool {
+    pub(crate) fn is_outdated(&self) -> bool {
         let differs = |name: &str| self.service.is_outdated(&self.config.key_for(name)) == Some(true);
         self.change.names().into_iter().any(differs) || self.reports_other_quota()
     }

@@ -8,6 +8,6 @@
 pub mod change;
 pub mod checks;
 pub mod effective;
-mod member;
+pub(super) mod member;
 mod rules;
 pub mod steps;

@@ -249,7 +249,12 @@ fn dependencies(member: &MemberChange<'_>, version: Version) -> Checked {
 
     for (names, is_broken, reason) in rules {
         if is_broken && names.iter().any(|name| member.change.has(name)) {
-            return Err(Rejection::new(format!("{}: {reason}", member.host), "etcdops settings --all"));
+            let hint = match names {
+                ["client-cert-auth"] => "etcdops certs enable --client-certs",
+                ["peer-client-cert-auth"] => "etcdops certs enable",
+                _ => "etcdops settings --all",
+            };
+            return Err(Rejection::new(format!("{}: {reason}", member.host), hint));
         }
     }
     Ok(())

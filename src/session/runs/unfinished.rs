@@ -28,6 +28,7 @@ use crate::transport::Transport;
 const LOCKING_COMMANDS: &[&str] = &[
     "add-member",
     "alarms disarm",
+    "certs enable",
     "certs renew",
     "certs replace-ca",
     "certs retire-ca",

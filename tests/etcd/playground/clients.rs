@@ -1,4 +1,4 @@
-//! Recoveries under a real kube-apiserver that keeps running, as with an external etcd.
+//! Recoveries and other changes under a real kube-apiserver that keeps running, as with an external etcd.
 
 mod patroni;
 
@@ -96,4 +96,31 @@ fn an_api_server_that_keeps_running_serves_the_recovered_data() {
     assert_eq!(lost, None);
     assert_eq!(kubernetes.kubectl(&["get", "secret", "token", "-o", "jsonpath={.data.a}"]), "Yg==");
     cluster.run("health");
+}
+
+#[test]
+fn an_api_server_keeps_writing_while_tls_is_enabled_and_required() {
+    let cluster = Cluster::up("3.6.16");
+    let mut kubernetes = Kubernetes::start_with(vec![format!("--etcd-servers={}", cluster.urls.join(","))], &[]);
+    let mut written = written_during(&kubernetes, || drop(cluster.run("certs enable --yes --write-inventory")));
+    kubernetes.kubectl(&["create", "configmap", "plain"]);
+
+    let directory = tempfile::tempdir().unwrap();
+    let pki = directory.path().display();
+    let issued = cluster.run(&format!("certs issue kube-apiserver --dir {pki}"));
+    kubernetes.set_etcd_flags(vec![
+        format!("--etcd-servers={}", cluster.urls.join(",").replace("http:", "https:")),
+        format!("--etcd-cafile={}", issued.split(' ').find(|word| word.ends_with("/ca.crt")).unwrap()),
+        format!("--etcd-certfile={pki}/kube-apiserver.crt"),
+        format!("--etcd-keyfile={pki}/kube-apiserver.key"),
+    ]);
+    kubernetes.restart_api_server(&[]);
+    cluster.run("certs enable --client-certs --yes");
+
+    kubernetes.kubectl(&["create", "configmap", "secure"]);
+    lists(&kubernetes, &["plain", "secure"]);
+    let stored = kubernetes.kubectl(&["get", "configmaps", "-o", "name"]);
+    assert!(!written.is_empty());
+    written.retain(|name| !stored.lines().any(|line| line == format!("configmap/{name}")));
+    assert_eq!(written, [""; 0], "acknowledged writes are lost");
 }

@@ -1,5 +1,6 @@
 //! Recoveries and migrations of etcd on real hosts, under a real Patroni with synchronous replication.
 
+use crate::lab::enable_tls::issue_client;
 use crate::support::lab::Lab;
 use crate::support::patroni::Patroni;
 use crate::support::runs::{spawn_until_step, while_paused};
@@ -103,4 +104,37 @@ fn patroni_moves_from_v2_to_v3_without_a_failover() {
     patroni.sql("pg1", "insert into orders select generate_series(21, 30)").unwrap();
     wait_until("pg3 has all rows", || patroni.sql("pg3", ROWS).as_deref() == Some("30"));
     assert_eq!(NODES.map(|name| patroni.sql(name, state).unwrap()), before);
+}
+
+#[test]
+fn the_primary_stays_while_tls_is_enabled_and_required() {
+    let lab = Lab::up(&["--members", "3"]);
+    let mut patroni = Patroni::start(&urls(3), Some(lab.bastion()));
+    patroni.sql("pg1", "create table orders as select generate_series(1, 10)").unwrap();
+
+    lab.etcdops(&["certs", "enable", "--write-inventory", "--yes"]).expect_success();
+    patroni.await_primary("pg1");
+    for name in ["pg1", "pg2", "pg3"] {
+        assert!(!patroni.log(name).contains("https://"), "{name} was sent to a URL whose CA it does not know");
+    }
+
+    // While it is paused, Patroni restarts without stopping PostgreSQL.
+    let pki = issue_client(&lab, &["--no-common-name"]);
+    patroni.control(&["pause", "--wait"]);
+    for name in ["pg1", "pg2", "pg3"] {
+        patroni.stop_node(name);
+        patroni.configure_tls(name, &urls(3), &pki);
+        patroni.start_node(name);
+    }
+    patroni.await_primary("pg1");
+    wait_until("Patroni resumes", || {
+        patroni.control(&["resume"]);
+        !patroni.is_paused()
+    });
+
+    lab.etcdops(&["certs", "enable", "--client-certs", "--yes"]).expect_success();
+    patroni.await_primary("pg1");
+    patroni.sql("pg1", "insert into orders select generate_series(11, 100)").unwrap();
+    wait_until("pg3 has all rows", || patroni.sql("pg3", ROWS).as_deref() == Some("100"));
+    assert!(!patroni.log("pg1").to_lowercase().contains("demot"), "{}", patroni.log("pg1"));
 }

@@ -3,6 +3,7 @@
 mod certificates;
 mod containers;
 mod daily;
+mod enable_tls;
 mod leases;
 mod membership;
 mod pods;
@@ -168,6 +169,7 @@ fn all_hosts(size: usize) -> Value {
 fn variants(name: &str) -> Vec<Variant> {
     let mut found = daily::variants(name)
         .or_else(|| certificates::variants(name))
+        .or_else(|| enable_tls::variants(name))
         .or_else(|| membership::variants(name))
         .or_else(|| recovery::variants(name))
         .or_else(|| settings::variants(name))

@@ -52,6 +52,9 @@ pub(super) struct DueCertificates {
     pub(super) expiry: Option<String>,
     pub(super) earlier: Option<String>,
     pub(super) says: String,
+    /// etcd has no certificates at all.
+    #[serde(skip)]
+    pub(super) is_plain: bool,
 }
 
 impl DueCertificates {
@@ -96,12 +99,22 @@ impl CertificatesInspect {
         let earlier = expiry.and_then(Expiry::warning);
         let expiry = expiry.map(Expiry::text);
 
+        let is_plain = found.files.is_empty();
         let message = if due.is_empty() && made.is_none() && left.is_empty() {
             "etcd has no certificates configured".to_owned()
         } else {
             left.join("; ")
         };
-        Ok(DueCertificates { due, made: made.map(str::to_owned), ca_key, short, expiry, earlier, says: message })
+        Ok(DueCertificates {
+            due,
+            made: made.map(str::to_owned),
+            ca_key,
+            short,
+            expiry,
+            earlier,
+            says: message,
+            is_plain,
+        })
     }
 
     fn is_due(&self, file: &CertificateState, now: Timestamp) -> bool {

@@ -6,6 +6,7 @@ use serde_json::{Value, json};
 use super::certificates_inspect::{CertificatesInspect, DueCertificates};
 use super::inspect_each::{inspect_each_host, list_distinct};
 use crate::op::Observations;
+use crate::procedures::certs::enable;
 use crate::step::briefing::{self, Briefing};
 use crate::step::{Action, ActionKind, Effects, Output, Probe, Risk, StepContext};
 
@@ -42,6 +43,10 @@ fn write_briefing(found: &[(&str, DueCertificates)]) -> Briefing {
     renewed.sort_by_key(|host| host.to_lowercase());
     if !renewed.is_empty() {
         briefing.result = format!("Renewed the certificates on {}", renewed.join(", "));
+    }
+
+    if !found.is_empty() && found.iter().all(|(_, certificates)| certificates.is_plain) {
+        briefing.add_next_step("To enable TLS", enable::COMMAND);
     }
 
     // Configuration management has no copy of the certificates that etcd generates.

@@ -9,6 +9,8 @@ pub mod certificates_make;
 pub mod certificates_renew;
 pub mod certificates_renewal;
 mod inspect_each;
+pub mod tls_apply;
+pub mod tls_compare;
 pub mod tls_inherit;
 
 use crate::step::ActionKind;
@@ -19,6 +21,8 @@ pub(crate) const ACTIONS: &[ActionKind] = &[
     certificates_make::KIND,
     certificates_renew::KIND,
     certificates_renewal::KIND,
+    tls_apply::KIND,
+    tls_compare::KIND,
     tls_inherit::KIND,
     authorities_inspect::KIND,
     authorities_replacement::KIND,

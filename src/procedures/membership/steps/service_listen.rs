@@ -47,9 +47,7 @@ fn listen_urls(
     for text in now.split(',').map(str::trim).filter(|text| !text.is_empty()) {
         let place = parse_url(text).ok_or_else(|| wrong(text))?;
         if place.is_https != wanted.is_https {
-            return Err(format!(
-                "it listens for its peers at {text}, and the new URL is {peer_url}: TLS comes first, member by member"
-            ));
+            return Err(format!("it listens for its peers at {text}, and the new URL {peer_url} has another scheme"));
         }
         places.push(place);
     }
@@ -120,6 +118,13 @@ impl Action for ServiceListen {
             return unknown(reason.clone());
         }
         let now = service.setting(FOR_PEERS).unwrap_or(DEFAULT);
+        if self.peer_url.starts_with("https://") && !now.contains("https://") {
+            return Err(NotDone::Refused {
+                reason: format!("{} serves its peers without TLS, and all members must switch", context.host_name()),
+                hint: "etcdops certs enable".to_owned(),
+            });
+        }
+
         let own = service.start_environment.addresses.as_deref();
         let others = other_listeners(service);
         Ok(match listen_urls(now, &self.peer_url, own, &others).map_err(NotDone::Conflict)? {
@@ -194,7 +199,7 @@ mod tests {
             Some(("https://0.0.0.0:2380,https://0.0.0.0:2390".to_owned(), "https://0.0.0.0:2390".to_owned()))
         );
         assert_eq!(listen_urls("https://0.0.0.0:2380", "https://other-name:2380").unwrap(), None);
-        assert!(listen_urls("http://0.0.0.0:2380", "https://etcd-3:2380").unwrap_err().contains("TLS comes first"));
+        assert!(listen_urls("http://0.0.0.0:2380", "https://etcd-3:2380").unwrap_err().contains("another scheme"));
         assert!(listen_urls("", "https://etcd-3:2380").is_err());
         let moved = listen_urls("http://10.0.0.3:2380", "http://10.0.0.7:2380").unwrap().unwrap();
         assert_eq!(moved.0, "http://10.0.0.3:2380,http://10.0.0.7:2380");

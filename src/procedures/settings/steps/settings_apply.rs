@@ -35,6 +35,9 @@ pub struct SettingsApply {
     /// The time that etcd has to become healthy. Default: 5m.
     #[serde(default = "default_start_timeout")]
     pub start_timeout: Span,
+    /// A procedure has computed the settings, and coordinates those that a rolling restart alone cannot change.
+    #[serde(skip)]
+    is_structural: bool,
 }
 
 pub const KIND: ActionKind = ActionKind::on_hosts::<SettingsApply>("settings.apply");
@@ -65,8 +68,16 @@ impl From<Rejection> for NotDone {
 }
 
 impl SettingsApply {
+    pub(crate) fn structural(set: Vec<String>) -> Self {
+        Self { set, unset: Vec::new(), start_timeout: default_start_timeout(), is_structural: true }
+    }
+
+    fn change(&self) -> Result<Change, Rejection> {
+        if self.is_structural { Change::parse_structural(&self.set) } else { Change::parse(&self.set, &self.unset) }
+    }
+
     fn next(&self, context: &StepContext<'_>, observations: &Observations) -> Result<Next, NotDone> {
-        let change = Change::parse(&self.set, &self.unset)?;
+        let change = self.change()?;
         let is_restarted = observation::last_call_succeeded(context, observations);
         let member = MemberChange::of(context, context.host_name(), &change, observations)?;
         if member.service.changes.fenced {
@@ -170,7 +181,7 @@ impl Action for SettingsApply {
         let Some(host) = context.host else { return Vec::new() };
         let (place, afterwards) = service::manager(host).settings_hint();
         let place = host.service.env_file.as_deref().unwrap_or(place);
-        let change = Change::parse(&self.set, &self.unset).unwrap_or_default();
+        let change = self.change().unwrap_or_default();
         let lines = change.0.iter().map(|(name, value)| match value {
             Some(value) => format!("# in {place}: set {name} to {value}"),
             None => format!("# in {place}: remove {name}"),

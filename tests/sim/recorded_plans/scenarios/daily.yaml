@@ -83,6 +83,9 @@ undo-restore-keys:
   while nothing differs: {setup: [take_backup before], with: {of: before}}
   that are Kubernetes objects: {setup: [lose_keys 5 before], replies: {keys: {kubernetes: true, objects: true}}, with: {of: before}}
 
+enable-tls:
+  with a backup: {size: 1, with: {ca: NEXT_CA, ca_key: second.key}}
+
 renew-certificates:
   that etcd made itself, of a stopped member: {setup: [enable_auto_tls, stop_etcd etcd-3], with: {hosts: etcd-3}}
 
