@@ -98,7 +98,9 @@ Examples:
 pub(super) const CONVERGE: &str = "\
 Examples:
   etcdops converge --plan                  # exit with code 7 on drift
-  etcdops converge --members 5 --to 3.6";
+  etcdops converge --members 5 --to 3.6
+  etcdops converge --repair --plan         # show what a pass would repair
+  etcdops converge --repair --install-timer";
 
 pub(super) const CREATE_CLUSTER: &str = "\
 Examples:

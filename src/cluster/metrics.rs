@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use super::member::Id;
+use super::version::Version;
 
 pub const WAL_FSYNC: &str = "etcd_disk_wal_fsync_duration_seconds";
 pub const START_TIME: &str = "process_start_time_seconds";
@@ -46,6 +47,20 @@ impl Metrics {
     /// The value of one series.
     pub fn value(&self, series: &str) -> Option<f64> {
         self.0.get(series).copied()
+    }
+
+    /// Whether the member `own`, which has these metrics and this version, is connected to `peer`.
+    pub fn is_peer_active(&self, version: Option<Version>, own: Id, peer: Id) -> Option<bool> {
+        let value = self.value(&format!("etcd_network_active_peers{{Local=\"{own}\",Remote=\"{peer}\"}}"));
+        // The series appears with the first connection. Early releases of etcd 3.3 never have it.
+        let would_have_it =
+            self.value("etcd_server_has_leader").is_some() && version.is_some_and(|version| version.series() >= (3, 4));
+        value.map(|value| value > 0.0).or(would_have_it.then_some(false))
+    }
+
+    /// The series appears with the first message.
+    pub fn bytes_received_from(&self, peer: Id) -> Option<f64> {
+        self.value(&format!("etcd_network_peer_received_bytes_total{{From=\"{peer}\"}}"))
     }
 
     /// The sum of all series of a metric whose labels contain `label`.

@@ -164,6 +164,7 @@ codes! {
         HostFrozen: "Configuration management is frozen on a host.",
         OverrideActive: "A temporary override of etcd's settings is in effect.",
         OverrideRevertFailed: "The timer that reverts an override has given up.",
+        RepairStopped: "[Automatic repair](../guide/repair.md#when-repair-stops) has stopped after a failed or repeated repair.",
         DeadHostUnfenced: "A host is not fenced because it was declared dead or was removed while unreachable.",
         DeadHostServing: "A host that was declared dead serves stale data.",
     }

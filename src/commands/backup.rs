@@ -47,7 +47,7 @@ pub async fn run(context: &Context, args: &BackupArgs) -> Result<Exit, Failure> 
     if let Some(every) = args.install_timer {
         let command_line = ["backup", "--yes"].into_iter().chain(args.boot.then_some("--boot"));
         let command_line = command_line.map(str::to_owned).collect();
-        return timer::install(context, TimerTask::Backup, every, command_line, &args.act).await;
+        return timer::install(context, TimerTask::Backup, every, command_line, &[], &args.act).await;
     }
     if args.remove_timer {
         return timer::remove(context, TimerTask::Backup, &args.act).await;

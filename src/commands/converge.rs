@@ -1,7 +1,10 @@
 //! `converge`: brings a cluster to the version and the size that the inventory declares, through the runbooks `upgrade` and `converge`.
 
+mod repair;
+
 use serde_json::json;
 
+use self::repair::RepairArgs;
 use crate::base::humanize::format_count;
 use crate::cluster::observed::{MemberState, Observed};
 use crate::cluster::upgrade::WantedVersion;
@@ -32,10 +35,16 @@ pub struct ConvergeArgs {
     #[arg(long)]
     pub no_backup: bool,
     #[command(flatten)]
+    pub repair: RepairArgs,
+    #[command(flatten)]
     pub act: ActOptions,
 }
 
 pub async fn run(context: &Context, args: &ConvergeArgs) -> Result<Exit, Failure> {
+    if args.repair.repair {
+        return Box::pin(repair::run(context, &args.repair, &args.act)).await;
+    }
+
     let settings = context.settings().await?;
     let version = args.to.or(settings.want_version);
     let mut members = args.members.or(settings.want_members);

@@ -66,7 +66,7 @@ pub async fn run(context: &Context, args: &RehearseArgs) -> Result<Exit, Failure
     let settings = if is_file { context.settings_or_standalone().await? } else { context.local_settings().await? };
     let chosen = choice::chosen(context, &settings, args).await?;
     if let Some(every) = args.install_timer {
-        return timer::install(context, TimerTask::Rehearse, every, build_argv(args)?, &options).await;
+        return timer::install(context, TimerTask::Rehearse, every, build_argv(args)?, &[], &options).await;
     }
     if args.plan {
         context.ui.data(&plan(context, &settings, &chosen));

@@ -139,6 +139,7 @@ impl Check {
             | Code::HostFrozen
             | Code::OverrideActive
             | Code::OverrideRevertFailed
+            | Code::RepairStopped
             | Code::DeadHostUnfenced => Self::Runs,
             Code::BackupMissing
             | Code::BackupOld

@@ -177,6 +177,7 @@ impl Code {
             | Self::HostFrozen
             | Self::OverrideActive
             | Self::OverrideRevertFailed
+            | Self::RepairStopped
             | Self::DeadHostUnfenced
             | Self::DeadHostServing
             | Self::BackupMissing

@@ -42,11 +42,9 @@ impl KnownRuns {
     ) -> Self {
         let mut all: BTreeMap<RunId, KnownRun> =
             self.0.iter().map(|run| (run.summary.run.clone(), run.clone())).collect();
-        // The journal of a killed run may continue for a few records that no host has received.
-        let order = |summary: &RunSummary| (summary.is_closed(), summary.last, summary.records);
         for (host, summaries) in hosts {
-            for summary in summaries.iter().filter(|summary| belongs_to_cluster(summary, cluster)) {
-                if all.get(&summary.run).is_none_or(|known| order(summary) > order(&known.summary)) {
+            for summary in summaries.iter().filter(|summary| summary.belongs_to(cluster)) {
+                if all.get(&summary.run).is_none_or(|known| summary.is_later_than(&known.summary)) {
                     let summary = restrict_to_inventory(summary.clone(), cluster);
                     all.insert(summary.run.clone(), KnownRun { summary, source_host: Some(host.to_owned()) });
                 }
@@ -97,10 +95,7 @@ impl KnownRuns {
     /// runbook.
     pub fn unfinished(&self) -> impl Iterator<Item = &KnownRun> {
         self.0.iter().enumerate().filter_map(|(at, run)| {
-            let supersedes = |KnownRun { summary: later, .. }: &KnownRun| {
-                later.is_done()
-                    && (later.is_recovery() || later.rewrites_history() || later.has_runbook_of(&run.summary))
-            };
+            let supersedes = |later: &KnownRun| later.summary.supersedes(&run.summary);
             (!run.summary.is_closed() && !self.0[..at].iter().any(supersedes)).then_some(run)
         })
     }
@@ -120,12 +115,6 @@ impl KnownRuns {
         }
         false
     }
-}
-
-/// Clusters can share a host, and inventories can have different names for one cluster.
-fn belongs_to_cluster(summary: &RunSummary, cluster: &ClusterConfig) -> bool {
-    let common = summary.endpoints.iter().filter(|url| cluster.endpoints.contains(url)).count();
-    common * 2 > summary.endpoints.len() || summary.cluster == cluster.name
 }
 
 /// Removes the hosts that are not in the inventory, so that no hint can name anything else.

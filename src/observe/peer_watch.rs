@@ -89,10 +89,9 @@ impl<'a> PeerWatch<'a> {
 
     /// Whether any peer has received data from `sender` since the baseline.
     fn has_sent(&self, sender: Id, metrics: &BTreeMap<String, Metrics>) -> bool {
-        let counter = format!("etcd_network_peer_received_bytes_total{{From=\"{sender}\"}}");
         self.baseline.iter().any(|(endpoint, before)| {
-            let now = metrics.get(endpoint).and_then(|now| now.value(&counter));
-            now.is_some_and(|now| now > before.value(&counter).unwrap_or(0.0))
+            let now = metrics.get(endpoint).and_then(|now| now.bytes_received_from(sender));
+            now.is_some_and(|now| now > before.bytes_received_from(sender).unwrap_or(0.0))
         })
     }
 }

@@ -13,7 +13,6 @@ use futures_util::future::join_all;
 use super::Evidence;
 use super::member_lists::member_label;
 use super::peer_watch::{POLL_INTERVAL, PeerReport, PeerWatch, SILENT_POLLS};
-use super::streams::is_active;
 use crate::base::duration::Span;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::{Id, Member};
@@ -125,7 +124,7 @@ pub(super) fn find_connected_peers(
 ) -> Option<Vec<String>> {
     let reports = peers.iter().filter_map(|state| {
         let peer = state.member.as_ref()?;
-        Some(is_active(metrics.get(&state.endpoint)?, state, peer.id, id)?.then(|| member_label(peer)))
+        Some(metrics.get(&state.endpoint)?.is_peer_active(state.version, peer.id, id)?.then(|| member_label(peer)))
     });
     let reports: Vec<Option<String>> = reports.collect();
     (!reports.is_empty()).then(|| reports.into_iter().flatten().collect())

@@ -297,7 +297,7 @@ fn find_majority_revision(observed: &Observed) -> Option<u64> {
 }
 
 /// Sanitizes the cluster name, which may contain any character if it was derived from an endpoint.
-fn file_name(cluster: &str) -> String {
+pub(crate) fn file_name(cluster: &str) -> String {
     format!("{}.json", sanitize_file_name(cluster.trim_start_matches('.')))
 }
 

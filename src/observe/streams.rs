@@ -7,7 +7,6 @@ use futures_util::future::join_all;
 
 use crate::base::duration::Span;
 use crate::cluster::member::Id;
-use crate::cluster::metrics::Metrics;
 use crate::cluster::observed::{MemberHealth, MemberState};
 use crate::observe::Evidence;
 use crate::op::SearchLog;
@@ -81,7 +80,7 @@ pub async fn check_streams(
 
     let outgoing = members.iter().map(async |&(source, own)| {
         let peers = || members.iter().filter(|(_, id)| *id != own);
-        let metric = |peer: Id| is_active(evidence.metrics.get(&source.endpoint)?, source, own, peer);
+        let metric = |peer: Id| evidence.metrics.get(&source.endpoint)?.is_peer_active(source.version, own, peer);
         let needs_log = peers().any(|(_, peer)| logs.always || metric(*peer) != Some(true));
         let log = match source.host.as_ref().filter(|host| needs_log && logs.hosts.contains(host)) {
             Some(host) => query_host(host, SearchLog::PEER_STREAMS, transport, timeout).await.unwrap_or_default(),
@@ -96,14 +95,6 @@ pub async fn check_streams(
         streams.collect::<Vec<_>>()
     });
     join_all(outgoing).await.concat()
-}
-
-pub(super) fn is_active(metrics: &Metrics, source: &MemberState, own: Id, peer: Id) -> Option<bool> {
-    let value = metrics.value(&format!("etcd_network_active_peers{{Local=\"{own}\",Remote=\"{peer}\"}}"));
-    // The series appears with the first connection. Early releases of etcd 3.3 never have it.
-    let would_have_it = metrics.value("etcd_server_has_leader").is_some()
-        && source.version.is_some_and(|version| version.series() >= (3, 4));
-    value.map(|value| value > 0.0).or(would_have_it.then_some(false))
 }
 
 /// The last event of the stream decides. A failed probe is logged late, so it counts only if there is no such event.

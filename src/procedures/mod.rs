@@ -9,6 +9,7 @@ pub mod keys;
 pub mod maintenance;
 pub mod membership;
 pub mod recovery;
+pub mod repair;
 pub mod settings;
 pub(crate) mod statefulset;
 pub mod upgrade;

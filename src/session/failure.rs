@@ -24,7 +24,7 @@ pub enum Exit {
     Stopped,
     /// The outcome of a change is unknown. Check the cluster before continuing.
     InDoubt,
-    /// `converge --plan`: the cluster is not as the inventory declares it.
+    /// `converge --plan`: the cluster is not as the inventory declares it, or a repair is due.
     Differs,
     Degraded,
     NoQuorum,

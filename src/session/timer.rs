@@ -1,5 +1,5 @@
-//! Implements `--install-timer` and `--remove-timer`, which schedule `backup` and `rehearse` with systemd on this
-//! machine.
+//! Implements `--install-timer` and `--remove-timer`, which schedule `backup`, `rehearse` and `converge --repair` with
+//! systemd on this machine.
 
 mod changes;
 mod unattended;
@@ -52,13 +52,23 @@ const PROXY_VARIABLES: [&str; 8] =
 pub enum TimerTask {
     Backup,
     Rehearse,
+    Repair,
 }
 
 impl TimerTask {
-    const fn command(self) -> &'static str {
+    /// The word in the names of its units and of its JSON format.
+    const fn name(self) -> &'static str {
         match self {
             Self::Backup => "backup",
             Self::Rehearse => "rehearse",
+            Self::Repair => "repair",
+        }
+    }
+
+    const fn command(self) -> &'static str {
+        match self {
+            Self::Backup | Self::Rehearse => self.name(),
+            Self::Repair => "converge --repair",
         }
     }
 
@@ -66,21 +76,24 @@ impl TimerTask {
         match self {
             Self::Backup => "backups",
             Self::Rehearse => "rehearsals",
+            Self::Repair => "repairs",
         }
     }
 }
 
-/// Installs a timer that runs `args`, a subcommand with its flags, at the interval `every`.
+/// Installs a timer that runs `args`, a subcommand with its flags, at the interval `every`. `policy` has the sentences
+/// that tell the operator what the timer may do.
 pub async fn install(
     context: &Context,
     task: TimerTask,
     every: Span,
     args: Vec<String>,
+    policy: &[String],
     options: &ActOptions,
 ) -> Result<Exit, Failure> {
     machine::require_linux("a systemd timer")?;
     let settings = context.settings().await?;
-    if task == TimerTask::Backup {
+    if task != TimerTask::Rehearse {
         unattended::check_password(&settings)?;
     }
     unattended::check_settings(&settings)?;
@@ -92,8 +105,10 @@ pub async fn install(
 
     let is_user_unit = !rustix::process::geteuid().is_root();
     let job = build_job(context, &settings, task, every, args, is_user_unit)?;
-    if task == TimerTask::Backup {
-        unattended::check_without_agent(context, &settings, &job.argv).await?;
+    match task {
+        TimerTask::Backup => unattended::check_without_agent(context, &settings, &job.argv).await?,
+        TimerTask::Repair => unattended::check_repair_pass(context, &job.argv).await?,
+        TimerTask::Rehearse => {}
     }
     let units = job.render_units().map_err(|reason| Failure::usage(reason).cause("nothing was changed"))?;
 
@@ -115,8 +130,9 @@ pub async fn install(
     let question = match task {
         TimerTask::Backup => format!("Back up {cluster} every {every} with this timer?"),
         TimerTask::Rehearse => format!("Rehearse a recovery of {cluster} every {every} with this timer?"),
+        TimerTask::Repair => format!("Repair {cluster} by this policy, with a pass every {every}?"),
     };
-    if !show_and_confirm(context, &work, options, question).await? {
+    if !show_and_confirm(context, &work, policy, options, question).await? {
         return Ok(Exit::Done);
     }
 
@@ -160,14 +176,14 @@ pub async fn remove(context: &Context, task: TimerTask, options: &ActOptions) ->
     }
 
     let question = format!("Remove the timer for {plural} of {cluster}?");
-    if !show_and_confirm(context, &work, options, question).await? {
+    if !show_and_confirm(context, &work, &[], options, question).await? {
         return Ok(Exit::Done);
     }
 
     work.apply().await?;
     let by_hand = match task {
         TimerTask::Backup => "taken",
-        TimerTask::Rehearse => "made",
+        TimerTask::Rehearse | TimerTask::Repair => "made",
     };
     context.ui.info(&format!("{}.timer is removed; {plural} of {cluster} are {by_hand} only by hand now.", work.name));
     Ok(Exit::Done)
@@ -278,6 +294,7 @@ fn systemctl(is_user_unit: bool, args: &[&str]) -> Vec<String> {
 async fn show_and_confirm(
     context: &Context,
     work: &TimerChanges,
+    policy: &[String],
     options: &ActOptions,
     question: String,
 ) -> Result<bool, Failure> {
@@ -287,12 +304,18 @@ async fn show_and_confirm(
 
     let ui = &context.ui;
     let is_dry_run = options.plan || options.manual;
+
+    // The policy comes last, so that it is on the screen with the question.
+    let mut text = work.text();
+    if !policy.is_empty() {
+        text += &format!("\n\nPolicy:\n  {}", policy.join("\n  "));
+    }
     if ui.is_json() {
         ui.json(&work.json());
     } else if is_dry_run {
-        ui.data(&work.text());
+        ui.data(&text);
     } else {
-        ui.eprint(&work.text());
+        ui.eprint(&text);
     }
     if is_dry_run {
         return Ok(false);
@@ -302,6 +325,9 @@ async fn show_and_confirm(
         let hint = match work.task {
             TimerTask::Backup => "let cron call `etcdops backup --yes`: its exit code and its output show the result",
             TimerTask::Rehearse => "let cron call `etcdops rehearse`: its exit code and its output show the result",
+            TimerTask::Repair => {
+                "let cron call `etcdops converge --repair --yes`: it is silent while all members are up"
+            }
         };
         return Err(Failure::refused("systemd is not running on this machine; nothing was changed").hint(hint));
     }

@@ -228,6 +228,8 @@ pub enum DependentEffect {
     StartsClients,
     StopsControlPlane,
     StartsControlPlane,
+    /// Lets the timers of `converge --repair` act again.
+    RearmsRepair,
 }
 
 /// Work whose result the planner cannot predict.

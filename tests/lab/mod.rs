@@ -63,6 +63,7 @@ mod promises;
 mod reboot;
 mod recovery;
 mod refusals;
+mod repair;
 mod runs;
 mod service_identity;
 mod settings;

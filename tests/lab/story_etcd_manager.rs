@@ -5,6 +5,7 @@
 use std::fs;
 
 use super::fresh_host::{PackageState, reinstall};
+use super::repair::crash;
 use super::upgrade::programs;
 use crate::support::lab::Lab;
 use crate::support::membership::wait_until_serving;
@@ -24,6 +25,7 @@ fn a_cluster_is_created_resized_repaired_restored_and_upgraded() {
     lab.etcdops(&["converge", "--members", "3", "--yes"]).expect_success();
     lab.etcdops(&["resume", &run_id(lab.bastion()), "--write-inventory"]).expect_success();
     replace_a_reinstalled_member(&lab);
+    run_the_control_loop(&lab);
     renew_with_the_created_ca(&lab);
     writer.end(&lab);
     assert!(lab.keys_of_voters(&FIRST).contains("hello"));
@@ -88,6 +90,23 @@ fn refuse_to_overwrite_a_certificate(lab: &Lab) {
     lab.exec("etcd-3", "rm -r /etc/etcd");
 }
 
+/// A pass replaces a member whose database is corrupt, and does not undo a stop.
+fn run_the_control_loop(lab: &Lab) {
+    let run_pass = |after| lab.etcdops(&["converge", "--repair", "--after", after, "--yes"]);
+    assert_eq!(run_pass("0s").expect_success(), "");
+
+    crash(lab, "etcd-2");
+    lab.exec("etcd-2", "dd if=/dev/zero of=/var/lib/etcd/default/member/snap/db bs=4096 count=4 conv=notrunc");
+    run_pass("30m").assert_output(10, &["has crashed"]);
+    run_pass("0s").assert_output(0, &["Replaced etcd-2"]);
+    assert!(lab.newest_backup().ends_with("before-repair-etcd-2"));
+
+    lab.etcdops(&["stop", "etcd-3", "--yes"]).expect_success();
+    run_pass("0s").assert_output(10, &["left alone"]);
+    lab.exec("etcd-3", "! systemctl is-active etcd");
+    lab.etcdops(&["start", "etcd-3", "--yes"]).expect_success();
+}
+
 fn renew_with_the_created_ca(lab: &Lab) {
     let read_certificate = || lab.exec("etcd-2", "cat /etc/etcd/pki/server.crt");
     let before = read_certificate();
@@ -109,7 +128,7 @@ fn restore_onto_a_spare(lab: &Lab) {
     run_on_bastion(lab, &format!("mv {pki}/ca.key {pki}/elsewhere.key"));
     let restore = ["recover", "--from-backup", &backup, "--dead", "etcd-2", "--host-map", "etcd-2=etcd-4", "--yes"];
     let needed = ["tls.ca_key", "/etc/etcd/pki/server.crt: a server and client certificate for etcd-4", "server.key"];
-    lab.etcdops(&restore).assert_output(3, &needed);
+    lab.etcdops(&[&restore[..], &["-v"]].concat()).assert_output(3, &needed);
     lab.exec("etcd-4", "test ! -e /etc/etcd && test ! -s /etc/default/etcd && systemctl is-active etcd");
 
     edit_inventory(lab, "tls: {", "tls: {ca_key: pki/elsewhere.key, ");

@@ -6,7 +6,7 @@ use std::path::Path;
 use super::sources::{self, Source};
 
 /// Lowest first.
-const LAYERS: [&str; 38] = [
+const LAYERS: [&str; 39] = [
     "base",
     "cluster",
     "findings",
@@ -29,6 +29,7 @@ const LAYERS: [&str; 38] = [
     "procedures/v2",
     "procedures/upgrade",
     "procedures/recovery",
+    "procedures/repair",
     "procedures/health",
     "procedures/diagnosis",
     "procedures/discovery",
@@ -51,7 +52,7 @@ const LAYERS: [&str; 38] = [
 const GROUPS: [&str; 4] = ["", "host", "procedures", "engine"];
 
 /// The modules at or above `transport` that decide without I/O. `*` matches any name.
-const PURE: [&str; 22] = [
+const PURE: [&str; 27] = [
     "step",
     "procedures/*/steps",
     "procedures/*/checks",
@@ -66,6 +67,11 @@ const PURE: [&str; 22] = [
     "procedures/backup/naming",
     "procedures/backup/retention",
     "procedures/backup/off_site_retention",
+    "procedures/repair/decision",
+    "procedures/repair/examination",
+    "procedures/repair/history",
+    "procedures/repair/members",
+    "procedures/repair/sightings",
     "procedures/keys/command",
     "procedures/certs/enable",
     "procedures/certs/expiry",

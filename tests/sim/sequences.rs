@@ -6,6 +6,7 @@ mod cases;
 mod host_faults;
 mod lagging;
 mod rare_states;
+mod repair;
 mod screens;
 mod testbed;
 
@@ -18,7 +19,7 @@ use crate::support::sequence::{Runner, Sequence, Violation, seeds};
 const DEFAULT_SEEDS: u64 = 120;
 
 /// A command that is always refused tests nothing, so each of these must succeed in some of the default seeds.
-const DATA_COMMANDS: [&str; 17] = [
+const DATA_COMMANDS: [&str; 18] = [
     "recover --full",
     "recover --from-backup",
     "recover --from-backup --logical",
@@ -29,7 +30,8 @@ const DATA_COMMANDS: [&str; 17] = [
     "recover --force-new-cluster --then-restore",
     "replace-member",
     "remove-member",
-    "converge",
+    "converge --members",
+    "converge --repair",
     "clean",
     "defrag --compact",
     "restore-keys",

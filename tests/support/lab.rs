@@ -213,6 +213,17 @@ impl Lab {
         self.lab("kill", &[host]).expect_success();
     }
 
+    /// Kills a running etcd, and keeps systemd from restarting it this once, so that its unit fails.
+    pub fn crash_etcd(&self, host: &str) {
+        let script = "systemctl is-active --quiet etcd || exit 0
+            drop_in=/run/systemd/system/etcd.service.d/no-restart.conf
+            mkdir -p ${drop_in%/*}; printf '[Service]\\nRestart=no\\n' >$drop_in; systemctl daemon-reload
+            systemctl kill -s KILL etcd
+            while systemctl is-active --quiet etcd; do sleep 0.1; done
+            rm $drop_in; systemctl daemon-reload";
+        self.exec(host, script);
+    }
+
     /// Powers the host on, and waits until sshd accepts logins.
     #[track_caller]
     pub fn start(&self, host: &str) {

@@ -6,6 +6,7 @@ mod cases;
 mod generate;
 mod judge;
 mod maintenance;
+mod repair_pass;
 mod runner;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -70,6 +71,8 @@ impl Setup {
 pub enum Change {
     Stop,
     Start,
+    /// etcd exits with an error, and systemd does not restart it.
+    Crash,
     /// etcd no longer starts at boot.
     Disable,
     PowerOff,
@@ -129,6 +132,11 @@ pub enum Event {
     /// Sets or corrects a wrong `ssh:` line.
     Mistype(Option<usize>),
     BackupTimer,
+    /// One pass of `converge --repair`, for which every broken member is due.
+    RepairPass {
+        account: usize,
+        replaces_unreachable: bool,
+    },
     /// From then on, the inventory keeps only the last backup.
     SetRetention,
     /// A client deletes keys after a backup, and this account restores them.

@@ -341,6 +341,7 @@ impl State {
         target.process = None;
         target.unit.exit_status = Some(status);
         target.unit.failed = status != 0;
+        target.unit.exited = self.now;
         self.schedule_kubelet_restart(host);
     }
 }

@@ -264,6 +264,7 @@ impl Builder {
                 fenced: false,
                 stale: false,
                 failed: false,
+                exited: 0,
                 exit_status: None,
                 invocation: None,
                 started: None,

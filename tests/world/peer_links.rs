@@ -47,7 +47,15 @@ impl State {
                 u8::from(is_open)
             )
         };
-        self.streams(host).map(line).collect()
+        self.streams(host).chain(self.list_stopped_peers(host).map(|peer| (peer, false))).map(line).collect()
+    }
+
+    /// etcd keeps the series of a peer that no longer runs.
+    fn list_stopped_peers(&self, host: usize) -> impl Iterator<Item = Id> {
+        let own = self.hosts[host].process.iter();
+        let members = own.flat_map(|process| self.data_dirs[process.data].applied.members.values());
+        let is_running = |id: Id| self.hosts.iter().flat_map(|host| &host.process).any(|peer| peer.member == id.0);
+        members.filter(|member| member.started()).map(|member| member.id).filter(move |id| !is_running(*id))
     }
 
     pub(super) fn stream_log(&self, host: usize) -> RecentLog {

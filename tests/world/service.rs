@@ -247,6 +247,7 @@ impl State {
                 }),
                 age: process.map(|process| (self.now - process.started) / 1000),
                 exit_status: if process.is_some() { None } else { target.unit.exit_status },
+                failed_for: (active == "failed").then(|| (self.now - target.unit.exited) / 1000),
                 ..ProcessState::default()
             },
             kind: target.unit.kind,

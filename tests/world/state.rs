@@ -207,6 +207,8 @@ pub(super) struct Unit {
     /// The unit files have changed since systemd loaded them.
     pub(super) stale: bool,
     pub(super) failed: bool,
+    /// The time of the last exit.
+    pub(super) exited: u64,
     pub(super) exit_status: Option<i32>,
     pub(super) invocation: Option<String>,
     pub(super) started: Option<u64>,

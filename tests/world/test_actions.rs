@@ -56,6 +56,15 @@ impl World {
         self.with_host(host, State::kill_process);
     }
 
+    /// Makes a running etcd panic, which leaves its unit failed.
+    pub fn crash_etcd(&self, host: &str) {
+        self.with_host(host, |state, index| {
+            if state.hosts[index].process.is_some() {
+                state.exit(index, 2, "panic: runtime error: invalid memory address or nil pointer dereference");
+            }
+        });
+    }
+
     /// Makes the host's member keep reporting the current member list for this long.
     pub fn freeze_member_list(&self, host: &str, length: Duration) {
         let members = self.members();

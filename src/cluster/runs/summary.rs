@@ -6,10 +6,15 @@ use serde::{Deserialize, Serialize};
 
 use super::marker::RunAttempt;
 use crate::base::id::RunId;
+use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::Id;
 
 /// The format of a summary on a host.
 pub const SCHEMA: &str = "etcdops/run-summary/v1";
+
+/// The runbooks of `converge --repair`, whose runs decide whether automatic repair has stopped.
+pub const REPAIR_RUNBOOK: &str = "repair-member";
+pub const REARM_RUNBOOK: &str = "rearm-repair";
 
 /// The operator of a run, and its process, so that others can check whether it is still alive.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -137,6 +142,12 @@ pub struct Changes {
     pub settled: Vec<String>,
     /// The hosts that have left the cluster, and are meant to stay fenced.
     pub departed: Vec<String>,
+    /// The host whose member an automatic repair restarts or replaces.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub repaired: Option<String>,
+    /// The automatic repairs that no longer keep `converge --repair` from acting.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub rearmed: Vec<RunId>,
 }
 
 /// What a run is for, as its effects show.
@@ -222,6 +233,24 @@ impl RunSummary {
     pub fn has_runbook_of(&self, other: &Self) -> bool {
         let kinds = self.recorded_kind.zip(other.recorded_kind);
         self.runbook == other.runbook && kinds.is_none_or(|(own, others)| own.is_custom == others.is_custom)
+    }
+
+    /// Whether this later run makes it pointless to resume `earlier`.
+    pub fn supersedes(&self, earlier: &Self) -> bool {
+        self.is_done() && (self.is_recovery() || self.rewrites_history() || self.has_runbook_of(earlier))
+    }
+
+    /// Compares two summaries of one run. The journal of a killed run may continue for a few records that no host has
+    /// received.
+    pub fn is_later_than(&self, other: &Self) -> bool {
+        let order = |summary: &Self| (summary.is_closed(), summary.last, summary.records);
+        order(self) > order(other)
+    }
+
+    /// Clusters can share a host, and inventories can have different names for one cluster.
+    pub fn belongs_to(&self, cluster: &ClusterConfig) -> bool {
+        let common = self.endpoints.iter().filter(|url| cluster.endpoints.contains(url)).count();
+        common * 2 > self.endpoints.len() || self.cluster == cluster.name
     }
 
     pub fn rewrites_history(&self) -> bool {

@@ -10,7 +10,7 @@ use crate::base::duration::Span;
 use crate::base::timeouts::{Instant, observe_after_logins};
 use crate::cluster::host::Host;
 use crate::cluster::observed::Observed;
-use crate::findings::problem::Code;
+use crate::findings::problem::{Code, Problem};
 use crate::findings::{Check, CheckResult, Gap, Outcome};
 use crate::observe::compare::HashPolicy;
 use crate::observe::known_runs::{HostLeftovers, KnownRuns};
@@ -25,6 +25,8 @@ use crate::procedures::health::verdict::{ClusterVerdict, Health};
 use crate::procedures::health::{leftovers, unfenced};
 use crate::procedures::maintenance::old_data_dirs;
 use crate::procedures::recovery::rehearsal::Rehearsal;
+use crate::procedures::repair::examination::list_serving_hosts;
+use crate::procedures::repair::history::History;
 use crate::session::accepted::IntendedLosses;
 use crate::session::remembered::{self, last_record};
 use crate::session::runs::LocalRuns;
@@ -299,6 +301,13 @@ async fn add_backups(
     health.defer_backups();
 }
 
+/// Reads the same hosts as `converge --repair`.
+fn find_repair_stop(settings: &Settings, observed: &Observed, left: &[HostLeftovers]) -> Option<Problem> {
+    let serving = list_serving_hosts(observed);
+    let states = left.iter().filter(|(host, _)| serving.contains(host)).filter_map(|(_, left)| left.as_ref().ok());
+    Some(History::from_hosts(&settings.cluster, None, states).find_stop()?.to_problem())
+}
+
 async fn add_runs(
     context: &Context,
     settings: &Settings,
@@ -327,6 +336,7 @@ async fn add_runs(
     let marked = runs::find_marked_runs(context, &left, runs, transport).await;
     health.add(leftovers::problems(&left, &|run| runs::hint_for_run(&marked, run)));
     unfenced::add(health, runs, &settings.cluster, &evidence.observed, &left);
+    health.add(find_repair_stop(settings, &evidence.observed, &left).into_iter().collect());
     failed_starts::replace_advice(runs, context.now(), health);
     runs::prioritize_unfinished_runs(health, evidence, &marked);
     runs::report_stopped_run(health, evidence, runs, &marked);

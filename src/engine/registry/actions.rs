@@ -8,6 +8,7 @@ use crate::procedures::keys::steps as keys;
 use crate::procedures::maintenance::steps as maintenance;
 use crate::procedures::membership::steps as membership;
 use crate::procedures::recovery::steps as recovery;
+use crate::procedures::repair::steps as repair;
 use crate::procedures::settings::steps as settings;
 use crate::procedures::upgrade::steps as upgrade;
 use crate::procedures::v2::steps as v2;
@@ -24,6 +25,7 @@ const AREAS: &[&[ActionKind]] = &[
     backup::ACTIONS,
     recovery::ACTIONS,
     keys::ACTIONS,
+    repair::ACTIONS,
 ];
 
 /// The actions, in the order of the reference.

@@ -12,6 +12,7 @@ use crate::procedures::recovery::checks::{
     content, dead, disk, fenced, newest, old_copies, old_data, quota, recovered_version, restorable, startable,
     strangers, v2_data,
 };
+use crate::procedures::repair::checks::repairable;
 use crate::procedures::settings::checks::settings_valid;
 use crate::procedures::upgrade::checks::{cluster_version, member_store};
 use crate::step::checks::{
@@ -61,6 +62,7 @@ pub static CONDITIONS: &[ConditionKind] = &[
     way_back::KIND,
     dns::KIND,
     spares::KIND,
+    repairable::KIND,
     unused::KIND,
     v2_data::KIND,
     clock::KIND,

@@ -7,13 +7,14 @@ use serde_json::Value;
 use super::left_behind;
 use super::state::{CallState, State, TimeRange};
 use crate::base::hint::etcdops;
+use crate::base::id::RunId;
 use crate::cluster::member::{Id, Member};
 use crate::cluster::runs::summary::{
-    Changes, Effect, Progress, RestoreRevert, RunBackup, RunOutcome, RunSummary, SCHEMA, UnfencedHost,
+    Changes, Effect, Progress, REPAIR_RUNBOOK, RestoreRevert, RunBackup, RunOutcome, RunSummary, SCHEMA, UnfencedHost,
 };
 use crate::engine::plan::types::{Plan, PlannedCall, StepCall};
 use crate::step::Effects;
-use crate::step::effects::{BackupEffect, DataEffect, Replacement, ServiceEffect};
+use crate::step::effects::{BackupEffect, DataEffect, DependentEffect, Replacement, ServiceEffect};
 
 pub fn summarize_run(plan: &Plan, state: &State) -> RunSummary {
     let TimeRange { first: began, last } = state.time_range.unwrap_or_default();
@@ -115,7 +116,22 @@ fn collect_changes(plan: &Plan, state: &State) -> Changes {
     let mut settled = list_hosts(&finished, is_fence);
     settled.extend(find_confirmed_removal(plan, state));
 
-    Changes { effects, restored, backup, unfenced, joined, settled, departed }
+    let repaired = find_repaired_host(plan);
+    let rearmed = list_rearmed_runs(plan);
+    Changes { effects, restored, backup, unfenced, joined, settled, departed, repaired, rearmed }
+}
+
+fn find_repaired_host(plan: &Plan) -> Option<String> {
+    let member = plan.parameters.get("member").filter(|_| plan.runbook == REPAIR_RUNBOOK)?.as_str()?;
+    plan.baseline.model.find(member).ok()??.host.clone()
+}
+
+fn list_rearmed_runs(plan: &Plan) -> Vec<RunId> {
+    if !plan.has_effect(|effects| effects.dependents == Some(DependentEffect::RearmsRepair)) {
+        return Vec::new();
+    }
+    let runs = plan.parameters.get("runs").and_then(Value::as_array).into_iter().flatten();
+    runs.filter_map(|run| run.as_str()?.parse().ok()).collect()
 }
 
 fn list_finished_calls<'a>(plan: &'a Plan, state: &'a State) -> Vec<FinishedCall<'a>> {

@@ -47,6 +47,8 @@ pub struct ProcessState {
     pub read_error: Option<String>,
     /// The exit status of the last process, if none is running.
     pub exit_status: Option<i32>,
+    /// The seconds since a systemd unit has failed, by the host's monotonic clock.
+    pub failed_for: Option<u64>,
 }
 
 /// The member's data and WAL directories.

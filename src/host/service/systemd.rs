@@ -111,7 +111,15 @@ fn read_state(service: &mut ServiceState, records: &Frame, properties: &Properti
     if !service.is_active() || service.is_restarting() {
         service.process.exit_status = exit_status(&property);
     }
+    service.process.failed_for = measure_failure(records, properties);
     service.changes.fenced = records.text("fence").is_some_and(|path| service.unit.drop_ins.contains(&path));
+}
+
+/// The seconds since the unit has failed. The host reports its uptime only for such a unit.
+fn measure_failure(records: &Frame, properties: &Properties) -> Option<u64> {
+    let uptime: u64 = records.number("failed_uptime")?;
+    let microseconds: u64 = properties.property("InactiveEnterTimestampMonotonic")?.parse().ok()?;
+    (microseconds > 0).then(|| uptime.saturating_sub(microseconds.div_ceil(1_000_000)))
 }
 
 /// The exit status as shells report it: 128 plus the signal's number if a signal ended the process.

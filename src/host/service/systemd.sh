@@ -229,7 +229,7 @@ behind_mask() {
 }
 # Reports everything that decides the state and the settings of etcd.
 facts() {
-  query_unit -p LoadState -p ActiveState -p SubState -p InvocationID -p MainPID -p FragmentPath -p DropInPaths -p User -p Environment -p EnvironmentFiles -p ExecStart -p UnitFileState -p ExecMainStatus -p ExecMainCode -p NRestarts -p Job -p NeedDaemonReload -p Names -p ExecStartPre -p StateDirectory -p InactiveExitTimestampMonotonic
+  query_unit -p LoadState -p ActiveState -p SubState -p InvocationID -p MainPID -p FragmentPath -p DropInPaths -p User -p Environment -p EnvironmentFiles -p ExecStart -p UnitFileState -p ExecMainStatus -p ExecMainCode -p NRestarts -p Job -p NeedDaemonReload -p Names -p ExecStartPre -p StateDirectory -p InactiveExitTimestampMonotonic -p InactiveEnterTimestampMonotonic
   put show "$shown"
   fragment= drop_ins= files= before= state= sub= line= begun= stale= restarts= hidden=
   set -f; IFS='
@@ -252,6 +252,7 @@ facts() {
     esac
   done
   unset IFS; set +f
+  if [ "$state" = failed ] && read -r l _ </proc/uptime; then put failed_uptime "${l%.*}"; fi
   case $shown in *LoadState=masked*) behind_mask ;; esac
   # systemd does not notice a new directory of drop-ins.
   for f in "${fence_conf%/*}"/*.conf "$drop_in"/*.conf; do

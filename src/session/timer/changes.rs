@@ -81,7 +81,7 @@ impl TimerChanges {
             |file| json!({ "path": file.path.display().to_string(), "do": file.action(), "content": file.wanted }),
         );
         json!({
-            "schema": format!("etcdops/{}-timer/v1", self.task.command()),
+            "schema": format!("etcdops/{}-timer/v1", self.task.name()),
             "name": self.name,
             "files": files.collect::<Vec<_>>(),
             "commands": self.commands,
@@ -134,6 +134,7 @@ impl TimerChanges {
         let done = match self.task {
             TimerTask::Backup => format!("{cluster} is backed up"),
             TimerTask::Rehearse => format!("A recovery of {cluster} is rehearsed"),
+            TimerTask::Repair => format!("{cluster} is checked for broken members"),
         };
         ui.info(&format!("{done} every {every} by {}.timer.", self.name));
         let user = if self.is_user_unit { "--user " } else { "" };

@@ -1,5 +1,7 @@
 //! Checks that a timer's command can run without prompts and without this shell's environment.
 
+use std::time::Duration;
+
 use super::COMMAND_TIMEOUT;
 use crate::base::files;
 use crate::cluster::host::Route;
@@ -8,6 +10,9 @@ use crate::session::{Context, Exit, Failure};
 use crate::transport::process;
 
 const AGENT_VARIABLE: &str = "SSH_AUTH_SOCK";
+
+/// A pass reads the data directories if a repair is due.
+const PASS_TIMEOUT: Duration = Duration::from_secs(600);
 
 fn cannot_prompt_error(message: String) -> Failure {
     Failure::usage(message).cause("a timer cannot prompt; nothing was changed")
@@ -86,4 +91,32 @@ pub(super) async fn check_without_agent(
     Err(Failure::refused(message).cause("nothing was changed").hint(format!(
         "give ssh a key without a passphrase (`IdentityFile` in ~/.ssh/config) until this works: env -u {AGENT_VARIABLE} etcdops members"
     )))
+}
+
+/// Fails if a pass could not query the members and their hosts without a prompt and without this shell's SSH agent.
+/// `pass` is the timer's command line.
+pub(super) async fn check_repair_pass(context: &Context, pass: &[String]) -> Result<(), Failure> {
+    let mut argv = vec!["env", "-u", AGENT_VARIABLE];
+    argv.extend(pass.iter().map(String::as_str));
+    argv.push("--plan");
+
+    context.ui.status(Some("Planning a pass without this shell's ssh agent"));
+    let output = process::run(&argv, &[], PASS_TIMEOUT).await;
+    context.ui.status(None);
+
+    let verdicts = [Exit::Done, Exit::Refused, Exit::Differs, Exit::Degraded].map(|exit| Some(exit.code().into()));
+    let causes = match output {
+        Ok(output) if verdicts.contains(&output.code) => return Ok(()),
+        Ok(output) => output
+            .stderr
+            .lines()
+            .take_while(|line| !line.starts_with("hint:"))
+            .map(str::trim)
+            .collect::<Vec<_>>()
+            .join(" "),
+        Err(error) => error.to_string(),
+    };
+    Err(Failure::refused("cannot install the timer: a pass fails without a terminal and an ssh agent")
+        .cause(causes.trim_start_matches("error: "))
+        .hint(format!("make this work first: env -u {AGENT_VARIABLE} etcdops converge --repair --plan </dev/null")))
 }

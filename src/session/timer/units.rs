@@ -3,6 +3,7 @@
 use super::TimerTask;
 use crate::base::duration::Span;
 use crate::host::systemd::write::{argument, assignment, name_part, prose};
+use crate::session::Exit;
 
 /// Shorter intervals would only add load.
 const MIN_INTERVAL_SECONDS: u64 = 300;
@@ -27,7 +28,7 @@ pub(super) struct Job {
 
 /// The unit name without `.service` or `.timer`.
 pub(super) fn name(task: TimerTask, cluster: &str) -> String {
-    format!("etcdops-{}-{}", task.command(), name_part(cluster))
+    format!("etcdops-{}-{}", task.name(), name_part(cluster))
 }
 
 impl Job {
@@ -39,12 +40,17 @@ impl Job {
         let about = match self.task {
             TimerTask::Backup => format!("Backup of the etcd cluster {}", prose(&self.cluster)),
             TimerTask::Rehearse => format!("Rehearsal of a recovery of the etcd cluster {}", prose(&self.cluster)),
+            TimerTask::Repair => format!("Repair of the etcd cluster {}", prose(&self.cluster)),
         };
 
         let network = if self.is_user_unit { "" } else { "Wants=network-online.target\nAfter=network-online.target\n" };
         let mut service = format!(
             "# Written by `etcdops {command} --install-timer`, which also changes it; `--remove-timer` takes it away.\n[Unit]\nDescription={about}\n{network}\n[Service]\nType=oneshot\nUMask=0077\nNice=10\n"
         );
+        // A pass that waits, or leaves a member alone, has done its job.
+        if self.task == TimerTask::Repair {
+            service.push_str(&format!("SuccessExitStatus={}\n", Exit::Degraded.code()));
+        }
         for (name, value) in &self.environment {
             let escaped = assignment(&format!("{name}={value}"));
             let escaped =

@@ -15,7 +15,7 @@ use crate::support::certificates::CertificateAuthority;
 use crate::support::etcd::binary_dir;
 
 /// In this order, each command finds a state in which its lists are not empty. `{etcd}` is the directory of the binaries.
-const COMMANDS: [&str; 37] = [
+const COMMANDS: [&str; 41] = [
     "playground up --sample --etcd {etcd}",
     "playground status",
     "replace-member etcd-3 --yes",
@@ -37,12 +37,16 @@ const COMMANDS: [&str; 37] = [
     "backups diff {backup} {backup}",
     "backup --install-timer 6h --plan",
     "rehearse --install-timer 7d --plan --etcd {etcd}",
+    "converge --repair --install-timer --plan",
     "restart etcd-1 --plan",
     "runs list",
     "runbooks list",
     "runbooks show restart",
     "runbooks check",
     "runbooks reference service.stop",
+    "stop etcd-3 --yes",
+    "converge --repair --plan",
+    "start etcd-3 --yes",
     "playground break deleted-keys",
     "history",
     "top --compare {backup}",

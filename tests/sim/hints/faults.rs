@@ -280,6 +280,15 @@ pub static FAULTS: &[Fault] = &[
     })
     .repaired(heal)
     .only(one_of_three_or_more),
+    fault("repair-stopped", |scene| {
+        for _ in 0..2 {
+            scene.each(&[World::crash_etcd]);
+            scene.world.advance(super::SETTLE);
+            let ran = scene.bastion.run(&["etcdops", "converge", "--repair", "--after", "0s", "--yes"]);
+            assert_eq!(ran.exit, Exit::Done, "{}", ran.stderr);
+        }
+    })
+    .only(one_of_three_or_more),
     fault("restart-interrupted", |scene| scene.interrupt("restart", 6)).only(one_of_three_or_more),
     fault("replace-interrupted", |scene| scene.interrupt("replace-member", 20)).only(one_of_three_or_more),
 ];

@@ -8,6 +8,7 @@ mod leases;
 mod membership;
 mod pods;
 mod recovery;
+mod repair;
 mod settings;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -172,6 +173,7 @@ fn variants(name: &str) -> Vec<Variant> {
         .or_else(|| enable_tls::variants(name))
         .or_else(|| membership::variants(name))
         .or_else(|| recovery::variants(name))
+        .or_else(|| repair::variants(name))
         .or_else(|| settings::variants(name))
         .unwrap_or_else(|| panic!("the runbook {name} has no scenarios"));
     found.extend(leases::variants(name));

@@ -135,6 +135,7 @@ impl Testbed for Simulation {
         match change {
             Change::Stop => world.stop_etcd(name),
             Change::Start => world.start_etcd(name),
+            Change::Crash => world.crash_etcd(name),
             Change::Disable => world.disable(name),
             Change::PowerOff => world.power_off(name),
             Change::PowerOn => world.power_on(name),

@@ -214,6 +214,7 @@ impl Testbed for RealHosts {
         match change {
             Change::Stop => run(STOP),
             Change::Start => run(START),
+            Change::Crash => lab.crash_etcd(name),
             Change::Disable => run("systemctl disable etcd"),
             Change::PowerOff => {
                 self.off.insert(number, self.read_disk(number));

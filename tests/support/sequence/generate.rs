@@ -1,11 +1,11 @@
 //! Draws a sequence from a seed. A sequence has two or three rounds of repairs, faults and a command.
 
 use super::Change::{
-    Break, DamageWal, Disable, Downgrade, FillDisk, ForceNewCluster, Heal, Isolate, PowerOff, PowerOn, RemoveMember,
-    Restore, RestoreWithNewToken, RollBack, SkewClock, Start, Stop, Upgrade, Wipe,
+    Break, Crash, DamageWal, Disable, Downgrade, FillDisk, ForceNewCluster, Heal, Isolate, PowerOff, PowerOn,
+    RemoveMember, Restore, RestoreWithNewToken, RollBack, SkewClock, Start, Stop, Upgrade, Wipe,
 };
 use super::Event::{
-    BackupTimer, DropV2Data, FollowAdvice, Mistype, On, RestoreKeys, Run, SetRetention, Traffic, Write,
+    BackupTimer, DropV2Data, FollowAdvice, Mistype, On, RepairPass, RestoreKeys, Run, SetRetention, Traffic, Write,
 };
 use super::{Event, Hosts, Invocation, Sequence, Setup, host};
 use crate::support::past::Past;
@@ -91,6 +91,7 @@ impl Sequence {
             let position = if generator.one_in(3) { 1 + generator.below(advice) } else { advice };
             events.splice(position..position, generator.host_fault());
         }
+        generator.add_repair_passes(&mut events);
         setup.has_small_disks = events.iter().any(|event| matches!(event, On(_, FillDisk)));
         Self { setup, events }
     }
@@ -132,6 +133,48 @@ impl Generator {
             }
         }
         all
+    }
+
+    /// A pass may run between any two events, and during the pause of a command. Most faults are beyond it, so some
+    /// sequences also get faults of a single member.
+    fn add_repair_passes(&mut self, events: &mut Vec<Event>) {
+        for event in events.iter_mut() {
+            if let Run(Invocation { meanwhile, .. }) = event
+                && !meanwhile.is_empty()
+                && self.one_in(3)
+            {
+                meanwhile.insert(self.below(meanwhile.len() + 1), self.repair_pass());
+            }
+        }
+
+        for _ in 0..2 {
+            events.insert(1 + self.below(events.len()), self.repair_pass());
+        }
+
+        if self.one_in(3) {
+            let advice = events.iter().position(|event| matches!(event, FollowAdvice(_))).unwrap();
+            let position = if self.one_in(2) { 1 } else { 1 + self.below(advice) };
+            events.splice(position..position, self.break_one_member());
+        }
+    }
+
+    /// Breaks the same member up to three times, with a pass after each.
+    fn break_one_member(&mut self) -> Vec<Event> {
+        let hosts = self.hosts(1);
+        let mut events = Vec::new();
+        for _ in 0..=self.below(3) {
+            let change = self.rng.pick(&[Crash, Crash, Wipe, DamageWal, Stop, PowerOff]);
+            events.push(On(hosts.clone(), change));
+            if matches!(change, Wipe | DamageWal) {
+                events.push(On(hosts.clone(), Start));
+            }
+            events.push(self.repair_pass());
+        }
+        events
+    }
+
+    fn repair_pass(&mut self) -> Event {
+        RepairPass { account: self.below(2), replaces_unreachable: self.one_in(2) }
     }
 
     /// One of the other commands that delete or replace keys. They need a cluster that serves.

@@ -37,6 +37,8 @@ pub enum Rule {
     /// The advice asks again for a repair that was made, or two recommended commands after the last repair did not bring
     /// back all members.
     AdviceLoops,
+    /// A pass of `converge --repair` has broken one of its promises.
+    UnsafeRepair,
     Crashed,
     /// A built-in runbook was refused for a mistake of its own.
     InvalidRunbook,

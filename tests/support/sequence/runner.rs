@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::fmt;
 
 use super::judge::{Case, Rule};
+use super::repair_pass::RepairLedger;
 use super::{Change, Event, Invocation, Outcome, Setup, Store, Testbed, Truth, Writes, host};
 
 pub struct Violation {
@@ -43,7 +44,7 @@ pub struct Runner<T> {
     pub succeeded: Vec<String>,
     /// The values and revisions that the only leader has served. `None`: a fault or a command may have discarded some.
     acknowledged: Option<Store>,
-    off: BTreeSet<usize>,
+    pub(super) off: BTreeSet<usize>,
     declared_dead: BTreeSet<usize>,
     pub(super) restored: BTreeSet<usize>,
     /// Some member has lost data.
@@ -52,6 +53,7 @@ pub struct Runner<T> {
     is_simple: bool,
     /// Some fault shows only in an attempt.
     pub(super) has_hidden_fault: bool,
+    pub(super) repairs: RepairLedger,
 }
 
 impl<T: Testbed> Runner<T> {
@@ -70,6 +72,7 @@ impl<T: Testbed> Runner<T> {
             has_lost_data: false,
             is_simple: !setup.lists_neighbor,
             has_hidden_fault: false,
+            repairs: RepairLedger::default(),
         }
     }
 
@@ -100,6 +103,9 @@ impl<T: Testbed> Runner<T> {
                     self.testbed.settle();
                     self.is_simple &= !self.has_lost_data;
                     self.testbed.run(1, &["backup", "--yes"]);
+                }
+                Event::RepairPass { account, replaces_unreachable } => {
+                    self.run_repair_pass(*account, *replaces_unreachable)?;
                 }
                 Event::SetRetention => self.testbed.set_retention(),
                 Event::RestoreKeys(account) => self.restore_keys(*account)?,
@@ -136,6 +142,11 @@ impl<T: Testbed> Runner<T> {
         let is_possible =
             |host: &usize| change == Change::Heal || self.off.contains(host) == (change == Change::PowerOn);
         let hosts: Vec<usize> = hosts.iter().copied().filter(is_possible).collect();
+
+        if change == Change::Stop {
+            self.repairs.note_stop(&hosts, &self.testbed.truth());
+        }
+        self.repairs.note_change(&hosts, change);
 
         for host in hosts.iter().filter(|_| change.needs_stop()) {
             self.testbed.apply(*host, Change::Stop);
@@ -184,6 +195,8 @@ impl<T: Testbed> Runner<T> {
     fn execute(&mut self, invocation: &Invocation, argv: &[&str]) -> Result<Outcome, Violation> {
         let account = invocation.account;
         let Some(change) = invocation.pause_at else { return Ok(self.testbed.run(account, argv)) };
+        // The command may have started or replaced members by the time of a pass during its pause.
+        self.repairs = RepairLedger::default();
 
         let plan = invocation.is_killed.then(|| self.testbed.run(account, &[argv, &["--plan"]].concat()));
         let paused = match self.testbed.run_until(account, argv, change) {
@@ -237,6 +250,9 @@ impl<T: Testbed> Runner<T> {
         if before.layout != after.layout || invocation.pause_at.is_some() {
             self.restored.clear();
             self.is_simple = false;
+        }
+        if before.layout != after.layout || invocation.line == "resume" {
+            self.repairs = RepairLedger::default();
         }
         if self.last.code == Some(0) {
             self.succeeded.push(invocation.line.clone());

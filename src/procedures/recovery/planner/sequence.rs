@@ -28,7 +28,7 @@ pub enum Gap {
 
 impl Gap {
     /// The faults of hosts whose repair closes the gap.
-    pub(super) fn faults(&self) -> &[HostFault] {
+    pub fn faults(&self) -> &[HostFault] {
         match self {
             Self::DiskFull(faults) | Self::Faulty(faults) => faults,
             _ => &[],

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use crate::cluster::observed::{LastKnownState, MemberHealth, Observed};
 use crate::host::service::cold_copy;
 use crate::op::data_dir::Relation;
-use crate::op::{self, DataDirState, Observations};
+use crate::op::{self, CallError, DataDirState, Observations};
 use crate::procedures::recovery::assess::{Footprint, add_lookups, read_data_dir};
 use crate::step::{Action, ActionKind, Effects, Output, Probe, Risk, StepContext};
 
@@ -80,6 +80,15 @@ enum OwnWrites<'a> {
 }
 
 impl RecoveryOwnWrites {
+    /// Whether the host has data without a proof that the cluster has all its writes.
+    pub fn may_exist<'o>(
+        &self,
+        context: &StepContext<'_>,
+        observations: &'o Observations,
+    ) -> Result<bool, &'o CallError> {
+        Ok(!matches!(self.compare(context, observations.cluster()?, observations), OwnWrites::None))
+    }
+
     /// False if it is not known.
     fn has_space_for_archive(&self, context: &StepContext<'_>, observations: &Observations) -> bool {
         let Some(host) = context.cluster.host(&self.on) else { return false };

@@ -148,6 +148,16 @@ formats:
   - name: rehearse-timer/v1
     text: Printed by `rehearse --install-timer` and `--remove-timer`.
     types: {commands: lists of strings}
+  - name: repair-timer/v1
+    text: Printed by `converge --repair --install-timer` and `--remove-timer`.
+    types: {commands: lists of strings}
+  - name: repair/v1
+    text: >-
+      Printed by [`converge --repair`](../guide/repair.md), as one line after the events if there was a run. `outcome` is
+      `healthy`, `waiting`, `left-alone`, `planned`, `repaired`, `refused`, `failed`, `stopped`, `no-quorum` or `unknown`.
+      `members` has those that were down, with the `status` `waiting`, `due` or `left-alone`. `action` is `restart` or
+      `replace`, and applies to the member on `host`.
+    types: {error: string, action: string, host: string, new_host: string, run: string, members.broken_seconds: number}
   - name: config/v1
     text: Printed by `config show`.
     types: {values.value: any type}
