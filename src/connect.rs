@@ -13,6 +13,7 @@ use crate::base::timeouts;
 use crate::cluster::host::{ClusterConfig, Route, TlsFiles};
 use crate::cluster::inventory::address::Address;
 use crate::cluster::url_policy::{Guarded, UrlPolicy};
+use crate::cluster::version::Version;
 use crate::observe::services;
 use crate::op::host::RunOutput;
 use crate::op::{
@@ -23,6 +24,7 @@ use crate::procedures::keys::restore::{KeyRestorer, MemberClient};
 use crate::procedures::v2::migration::Migration;
 use crate::transport::dial::Dialer;
 use crate::transport::etcd::{Credentials, Etcd};
+use crate::transport::etcd2::{Etcd2Gate, Sighting};
 use crate::transport::host::Hosts;
 use crate::transport::host::login::Logins;
 use crate::transport::host_access::HostAccess;
@@ -47,7 +49,7 @@ const MAX_FORWARD_ATTEMPTS: u32 = 3;
 pub struct RealTransport {
     dialer: Arc<Dialer>,
     etcd: Etcd,
-    http: Http,
+    http: Arc<Http>,
     hosts: Option<Arc<Hosts>>,
     pods: Option<Pods>,
     backup_store: Option<BackupStore>,
@@ -55,6 +57,8 @@ pub struct RealTransport {
     records: Option<PathBuf>,
     /// In tests, the simulated cluster that answers all calls.
     simulation: Option<Arc<dyn Transport>>,
+    /// `None`: the command works with etcd 2.
+    etcd2_gate: Option<Etcd2Gate>,
 }
 
 impl RealTransport {
@@ -89,9 +93,16 @@ impl RealTransport {
         }
         let credentials = credentials.map(|credentials| Guarded::new(credentials, UrlPolicy::of(cluster)));
 
+        let http = Arc::new(Http::new(dialer.clone(), world, credentials.clone()));
+        let mut etcd = Etcd::new(dialer.clone(), credentials);
+        // A port forward to a pod has its own retries for lost connections.
+        if cluster.statefulset.is_none() {
+            etcd = etcd.with_etcd2_fallback(http.clone());
+        }
+
         Ok(Self {
-            etcd: Etcd::new(dialer.clone(), credentials.clone()),
-            http: Http::new(dialer.clone(), world, credentials),
+            etcd,
+            http,
             dialer,
             hosts,
             pods: cluster.statefulset.as_ref().map(Pods::new),
@@ -99,6 +110,7 @@ impl RealTransport {
             cluster: Box::new(cluster.clone()),
             records: None,
             simulation: None,
+            etcd2_gate: None,
         })
     }
 
@@ -106,6 +118,11 @@ impl RealTransport {
     #[must_use]
     pub(crate) fn or_simulated(self, simulation: Option<Arc<dyn Transport>>) -> Self {
         Self { simulation, ..self }
+    }
+
+    #[must_use]
+    pub(crate) fn with_etcd2_gate(self, etcd2_gate: Option<Etcd2Gate>) -> Self {
+        Self { etcd2_gate, ..self }
     }
 
     /// Uses the last known state of the cluster in this directory, and records there the members' services and differences between members.
@@ -186,7 +203,14 @@ impl RealTransport {
     async fn carry_out(&self, call: &Call, watch: &dyn ProgressSink) -> Result<Reply, CallError> {
         let timeout = call.timeout.0;
         match &call.to {
-            CallTarget::Etcd { endpoint, op } => self.etcd.perform(endpoint, op, timeout, watch).await.map(Reply::Etcd),
+            CallTarget::Etcd { endpoint, op } => {
+                let response = self.etcd.perform(endpoint, op, timeout, watch).await;
+                if let Some(version) = self.etcd.etcd2_version(endpoint) {
+                    let place = self.cluster.host_of_url(endpoint).map_or(endpoint, |host| &host.name);
+                    Box::pin(self.pass_etcd2_gate(place, version)).await;
+                }
+                response.map(Reply::Etcd)
+            }
             CallTarget::Http(request) => Box::pin(self.http.perform(request, timeout)).await.map(Reply::Http),
             CallTarget::BackupStore(op) => match &self.backup_store {
                 Some(backup_store) => {
@@ -217,8 +241,27 @@ impl RealTransport {
                 if let (Ok(HostResponse::Service(service)), Some(records)) = (&mut response, &self.records) {
                     services::record_service(records, &self.cluster, host, service);
                 }
+                let installed = match &response {
+                    Ok(HostResponse::Service(service)) => service.software.version,
+                    Ok(HostResponse::DataDir(data_dir)) => data_dir.version,
+                    _ => None,
+                };
+                if let Some(version) = installed {
+                    self.pass_etcd2_gate(host, version).await;
+                }
                 response.map(Reply::Host)
             }
+        }
+    }
+
+    /// `place` is a host or an endpoint. An old package on a spare host says nothing about the cluster.
+    async fn pass_etcd2_gate(&self, place: &str, version: Version) {
+        let Some(gate) = self.etcd2_gate.as_ref().filter(|_| !version.has_v3_api()) else { return };
+
+        let leads_there =
+            |url: &String| url == place || self.cluster.host_of_url(url).is_some_and(|host| host.name == place);
+        if self.cluster.endpoints.is_empty() || self.cluster.endpoints.iter().any(leads_there) {
+            gate.stop_command(Sighting { place: place.to_owned(), version }).await;
         }
     }
 
@@ -275,6 +318,12 @@ impl Transport for RealTransport {
             return simulation.perform(call, watch);
         }
         Box::pin(async move {
+            // A recovery may write to the backup store before it queries the cluster.
+            let changes_cluster = call.to.is_change() && !matches!(call.to, CallTarget::BackupStore(_));
+            if let Some(gate) = self.etcd2_gate.as_ref().filter(|_| changes_cluster) {
+                gate.note_change();
+            }
+
             let _traced = TracedRequest::for_call(&call.to);
             let watch = scrub::Watched(watch);
             let mut response = match self.find_forwarded_target(&call.to).filter(|_| !call.to.is_change()) {

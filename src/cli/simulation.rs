@@ -34,6 +34,7 @@ pub async fn simulate(argv: &[String], cluster: Arc<dyn Transport>) -> Simulated
                 skips_password: false,
                 fleet: None,
                 try_command: Some(trial::try_command),
+                etcd2_gate: None,
             };
             dispatch_and_advise(&context, &command).await
         }

@@ -7,7 +7,7 @@ use clap::Subcommand;
 use super::{build_command, examples, help};
 use crate::commands;
 use crate::commands::backups::BackupsCommand;
-use crate::session::{Context, Exit, Failure};
+use crate::session::{Context, Exit, Failure, etcd2};
 
 #[derive(Debug, Subcommand)]
 pub(super) enum CliCommand {
@@ -163,6 +163,10 @@ fn keep_short_help_short(argument: clap::Arg) -> clap::Arg {
 }
 
 pub(super) async fn dispatch(context: &Context, command: &CliCommand) -> Result<Exit, Failure> {
+    etcd2::run_behind_gate(context, async |context| Box::pin(run_command(context, command)).await).await
+}
+
+async fn run_command(context: &Context, command: &CliCommand) -> Result<Exit, Failure> {
     match command {
         CliCommand::Health(args) => commands::health::run(context, args).await,
         CliCommand::Diagnose(args) => commands::diagnose::run(context, args).await,

@@ -54,7 +54,7 @@ impl Metrics {
         let value = self.value(&format!("etcd_network_active_peers{{Local=\"{own}\",Remote=\"{peer}\"}}"));
         // The series appears with the first connection. Early releases of etcd 3.3 never have it.
         let would_have_it =
-            self.value("etcd_server_has_leader").is_some() && version.is_some_and(|version| version.series() >= (3, 4));
+            self.value("etcd_server_has_leader").is_some() && version.is_some_and(Version::reports_active_peers);
         value.map(|value| value > 0.0).or(would_have_it.then_some(false))
     }
 

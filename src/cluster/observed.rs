@@ -445,6 +445,22 @@ impl Observed {
         self.members.iter().filter_map(|state| state.version).any(Version::restricts_maintenance)
     }
 
+    /// The lowest version that a member reports.
+    pub fn lowest_version(&self) -> Option<Version> {
+        let members = self.members.iter().filter(|state| state.member.is_some() || !self.member_list_known);
+        members.filter_map(|state| state.version).min()
+    }
+
+    /// The lowest version, if it is a release of etcd 2.
+    pub fn etcd_2_version(&self) -> Option<Version> {
+        self.lowest_version().filter(|version| !version.has_v3_api())
+    }
+
+    /// The leader's version, if it has no call to transfer leadership.
+    pub fn leader_without_transfer(&self) -> Option<Version> {
+        self.by_id(self.leader?)?.version.filter(|version| !version.can_transfer_leadership())
+    }
+
     pub fn out_of_reach(&self) -> impl Iterator<Item = &MemberState> {
         self.members.iter().filter(|state| state.is_out_of_reach)
     }

@@ -1,4 +1,6 @@
-//! An etcd version, ordered.
+//! An etcd version, ordered. What each version can do is in [`table`].
+
+pub mod table;
 
 use std::fmt;
 use std::str::FromStr;
@@ -25,58 +27,6 @@ impl Version {
     /// Major and minor version.
     pub fn series(self) -> (u16, u16) {
         (self.major, self.minor)
-    }
-
-    /// Learners came with 3.4.
-    pub fn has_learners(self) -> bool {
-        self >= Self::new(3, 4, 0)
-    }
-
-    /// Since 3.5 the log level is fixed at start; before, `PUT /config/local/log` sets it.
-    pub fn log_level_needs_restart(self) -> bool {
-        self >= Self::new(3, 5, 0)
-    }
-
-    /// Since 3.4.27, 3.5.10 and 3.6.0 a restore can raise the revision.
-    pub fn restore_can_bump(self) -> bool {
-        match (self.major, self.minor) {
-            (3, 4) => self.patch >= 27,
-            (3, 5) => self.patch >= 10,
-            _ => self >= Self::new(3, 6, 0),
-        }
-    }
-
-    /// Since 3.4.42, 3.5.28 and 3.6.9, moving leadership, compacting and disarming alarms require the root role.
-    pub fn restricts_maintenance(self) -> bool {
-        match (self.major, self.minor) {
-            (3, 4) => self.patch >= 42,
-            (3, 5) => self.patch >= 28,
-            _ => self >= Self::new(3, 6, 9),
-        }
-    }
-
-    /// Up to 3.5 etcd serves data of the v2 API.
-    pub fn has_v2_api(self) -> bool {
-        self < Self::new(3, 6, 0)
-    }
-
-    /// 3.5.1 to 3.5.19 do not save a learner's promotion in the store from which 3.6 reads its members.
-    pub fn forgets_promotions(self) -> bool {
-        (Self::new(3, 5, 1)..=Self::new(3, 5, 19)).contains(&self)
-    }
-
-    /// Before 3.5.26, the store from which 3.6 reads its members may still contain members that were removed.
-    pub fn keeps_zombies(self) -> bool {
-        (Self::new(3, 5, 0)..Self::new(3, 5, 26)).contains(&self)
-    }
-
-    /// Since 3.5.30, 3.6.11 and 3.7.0 an add needs a healthy quorum of the enlarged cluster; before, every voter.
-    pub fn add_needs_only_quorum(self) -> bool {
-        match (self.major, self.minor) {
-            (3, 5) => self.patch >= 30,
-            (3, 6) => self.patch >= 11,
-            _ => self >= Self::new(3, 7, 0),
-        }
     }
 }
 

@@ -167,11 +167,11 @@ async fn choose_next_step(
     }
 }
 
-/// The notes about a cluster. Only one of the inventory gets advice, and the playground is temporary.
+/// The notes about a cluster. Only one of the inventory gets advice. The playground is temporary, and etcd 2 cannot follow it.
 fn advice(context: &Context, settings: &Settings, evidence: &Evidence, health: &Health, rounds: &Rounds) -> Vec<Note> {
     let cluster = &settings.cluster;
     let events = rounds.run_notes(context.now()).chain(rounds.notes.clone());
-    if !settings.knows_hosts || cluster.name == PLAYGROUND {
+    if !settings.knows_hosts || cluster.name == PLAYGROUND || evidence.observed.etcd_2_version().is_some() {
         return events.collect();
     }
     let first = (rounds.is_first_check && evidence.observed.quorum_verified).then(|| notes::first_check(cluster));

@@ -10,6 +10,7 @@ use super::manifest::BackupContent;
 use super::source::{ReadAt, SourcePart};
 use super::wal::{self, Demand, Position, ReplayedLog, SegmentName, Snap, SnapName, Unapplied, V2OnDisk};
 use crate::cluster::member::Id;
+use crate::cluster::version::Version;
 
 /// The path of the database in a data directory.
 pub const DATABASE: &str = "member/snap/db";
@@ -37,11 +38,20 @@ pub struct DataDir {
 /// Reads the data directory whose paths begin with `prefix`. Damage names the file and the place in it.
 pub fn read<S: ReadAt + ?Sized>(source: &S, entries: &[ArchiveFile], prefix: &str) -> Result<DataDir, Damage> {
     let reading = DirReading { source, entries, prefix };
-    let snap = reading.snap()?;
+    let mut snap = reading.snap()?;
     let content = reading.database()?;
     let applied = content.as_ref().map_or(0, |content| content.applied_index);
+
+    let has_usable_file = snap.as_ref().is_some_and(|snap| reading.select_segments(Some(snap.at.index)).is_ok());
+    let log = if !has_usable_file && content.as_ref().is_some_and(has_snapshot_in_wal) {
+        let mut log = reading.log(None, applied)?;
+        snap = Snap::take_from_log(&mut log);
+        log
+    } else {
+        reading.log(Some(snap.as_ref().map_or(0, |snap| snap.at.index)), applied)?
+    };
     let from = snap.as_ref().map_or(0, |snap| snap.at.index);
-    let log = reading.log(from, applied)?;
+    reading.select_segments(Some(from))?;
 
     // Entries between the database and the raft snapshot, which the log may no longer have.
     let between = match (&snap, &content) {
@@ -67,6 +77,12 @@ pub fn read<S: ReadAt + ?Sized>(source: &S, entries: &[ArchiveFile], prefix: &st
         v2_data: !V2OnDisk::new(snap.as_ref().map(|snap| &snap.v2), &log.v2_changes).names.is_empty(),
         unapplied: Unapplied { committed: unapplied.committed + between, ..unapplied },
     })
+}
+
+/// Whether the version that wrote this database ignores `*.snap` files.
+fn has_snapshot_in_wal(content: &BackupContent) -> bool {
+    let written_by = content.storage_version.as_ref().or(content.cluster_version.as_ref());
+    written_by.and_then(|text| text.parse::<Version>().ok()).is_some_and(|version| !version.needs_snap_files())
 }
 
 struct DirReading<'a, S: ?Sized> {
@@ -104,13 +120,26 @@ impl<'a, S: ReadAt + ?Sized> DirReading<'a, S> {
         Ok(None)
     }
 
+    fn list_segments(&self) -> Vec<(SegmentName, &'a ArchiveFile)> {
+        self.dir("member/wal").filter_map(|(name, entry)| Some((name.parse().ok()?, entry))).collect()
+    }
+
+    /// The segments that etcd reads after a raft snapshot at `from`. `None`: the log itself has that position.
+    fn select_segments(&self, from: Option<u64>) -> Result<Vec<SegmentName>, Damage> {
+        let mut names = self.list_segments().into_iter().map(|(name, _)| name).collect();
+        let selected = match from {
+            Some(index) => wal::needed(&mut names, index),
+            None => wal::needed_without_snap(&mut names),
+        };
+        selected.map_err(|reason| Damage::file(format!("{}member/wal: {reason}", self.prefix)))?;
+        Ok(names)
+    }
+
     /// Reads the log from where etcd would start, and counts the requests to the store after `applied`.
-    fn log(&self, from: u64, applied: u64) -> Result<ReplayedLog, Damage> {
-        let segments: Vec<(SegmentName, &ArchiveFile)> =
-            self.dir("member/wal").filter_map(|(name, entry)| Some((name.parse().ok()?, entry))).collect();
-        let mut names: Vec<SegmentName> = segments.iter().map(|(name, _)| *name).collect();
-        wal::needed(&mut names, from).map_err(|reason| Damage::file(format!("{}member/wal: {reason}", self.prefix)))?;
-        let mut reader = wal::SegmentReader::new(from, applied);
+    fn log(&self, from: Option<u64>, applied: u64) -> Result<ReplayedLog, Damage> {
+        let segments = self.list_segments();
+        let names = self.select_segments(from)?;
+        let mut reader = wal::SegmentReader::new(from.unwrap_or(0), applied);
         for (place, name) in names.iter().enumerate() {
             let Some((_, entry)) = segments.iter().find(|(other, _)| other == name) else {
                 continue;

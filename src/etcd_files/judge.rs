@@ -16,7 +16,8 @@ use super::leased::{KeyList, Leased, Lock, Patroni};
 use super::source::FileSource;
 use super::summary::{self, ReadingDepth, Summary};
 use super::wal::{
-    Demand, EntryId, MemberChange, Position, ReplayedLog, SegmentName, SegmentReader, V2Change, WalSample, WalSpan,
+    Demand, EntryId, MemberChange, Position, ReplayedLog, SegmentName, SegmentReader, SnapshotRecord, V2Change,
+    WalSample, WalSpan,
 };
 
 /// The number of bytes of a file that are read at a time.
@@ -319,6 +320,8 @@ fn log_json(log: &ReplayedLog) -> String {
         ("term_starts", &list(&log.term_starts, |start| position(*start))),
         ("first", &optional(log.first, |first| first.to_string())),
         ("snapshot", &optional(log.snapshot, position)),
+        ("committed_snapshot", &optional(log.committed_snapshot.as_ref(), snapshot_json)),
+        ("is_restored", &log.is_restored),
         ("v2_changes", &list(&log.v2_changes, v2_change_json)),
         ("read", &log.read),
         ("leased", &list(&log.leased, pair_json)),
@@ -331,6 +334,14 @@ fn log_json(log: &ReplayedLog) -> String {
         ("changes", &list(&log.changes, member_change_json)),
         ("unapplied", &object(&[("committed", &unapplied.committed), ("uncertain", &unapplied.uncertain)])),
         ("torn", &optional(log.torn.as_ref(), pair_json)),
+    ])
+}
+
+fn snapshot_json(SnapshotRecord { at, voters, learners }: &SnapshotRecord) -> String {
+    object(&[
+        ("at", &format!("[{},{}]", at.term, at.index)),
+        ("voters", &list(voters, u64::to_string)),
+        ("learners", &list(learners, u64::to_string)),
     ])
 }
 

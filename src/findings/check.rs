@@ -107,6 +107,7 @@ impl Check {
             | Code::MembersLost => Self::DataLoss,
             Code::VersionsDiffer
             | Code::DowngradeInProgress
+            | Code::VersionLimited
             | Code::StaleMemberStore
             | Code::V2Data
             | Code::V2RequestsInWal => Self::Versions,

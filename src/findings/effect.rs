@@ -139,6 +139,7 @@ impl Code {
             | Self::DatabaseFull
             | Self::VersionsDiffer
             | Self::DowngradeInProgress
+            | Self::VersionLimited
             | Self::StaleMemberStore
             | Self::V2Data
             | Self::V2RequestsInWal

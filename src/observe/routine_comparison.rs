@@ -48,6 +48,11 @@ pub(super) async fn suggests_difference(
         return false;
     };
 
+    if observed.lowest_version().is_some_and(|version| !version.can_hash_keys()) {
+        evidence.routine_comparison = Some(Err("etcd has hashes only from 3.3 on"));
+        return false;
+    }
+
     let start = latest_start(evidence, &observed).filter(|_| !is_small(&observed));
     let is_restarted = start.is_some_and(|start| is_unchecked(start, record.as_deref(), transport.now()));
     if !is_small(&observed) && !is_restarted && large == LargeDatabasePolicy::AfterRestart {

@@ -66,6 +66,9 @@ async fn hash_member(
     if let (MemberHealth::Unreachable, Some(cause)) = (state.standing, &state.cause) {
         return (name, Err(cause.message.clone()));
     }
+    if let Some(version) = state.version.filter(|version| !version.can_hash_keys()) {
+        return (name, Err(format!("etcd {version} has no hashes")));
+    }
     (name, StoreReader::new(state, transport, timeout).read(revision).await.map_err(|error| error.to_string()))
 }
 

@@ -265,6 +265,13 @@ pub struct EndpointStatus {
     pub trusted_ca: Option<Arc<Certificate>>,
 }
 
+impl EndpointStatus {
+    /// etcd 2 has none. Its `revision` is the index of the v2 store, which is unrelated to revisions after an upgrade.
+    pub fn has_database(&self) -> bool {
+        self.version.is_none_or(Version::has_v3_api)
+    }
+}
+
 /// Shared between clones, because the list of every member is passed on several times.
 pub type MemberList = Arc<[Member]>;
 

@@ -9,10 +9,11 @@ use std::time::Duration;
 use super::{PlaygroundError, map_io_error};
 use crate::cluster::version::ALLOW_ARM64;
 use crate::cluster::version::Version;
+use crate::cluster::version::table::V3_3;
 use crate::transport::process;
 
-/// The oldest etcd that etcdops works with.
-pub const OLDEST: Version = Version::new(3, 3, 0);
+/// The oldest etcd that supports every command of the playground.
+pub const OLDEST: Version = V3_3;
 
 /// The time limit of a binary that is asked for its version.
 const TIMEOUT: Duration = Duration::from_secs(20);

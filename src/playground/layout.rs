@@ -107,7 +107,7 @@ fn environment(root: &Path, state: &PlaygroundState, host: &PlayHost) -> String 
 
 /// Before 3.5, etcd starts on 64-bit ARM only with a variable that accepts the missing support.
 fn needs_arch_waiver(arch: &str, version: Version) -> bool {
-    arch == "aarch64" && version < Version::new(3, 5, 0)
+    arch == "aarch64" && !version.supports_arm64()
 }
 
 /// Writes the inventory. An existing one is replaced: no other program writes it.

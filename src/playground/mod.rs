@@ -41,7 +41,7 @@ pub enum PlaygroundError {
     NotExecutable { path: PathBuf },
     #[error("{} is not etcd: --version printed `{printed}`", path.display())]
     NotEtcd { path: PathBuf, printed: String },
-    #[error("{} is etcd {version}; etcdops works with {} and newer", path.display(), binary::OLDEST)]
+    #[error("{} is etcd {version}; the playground needs {} or newer", path.display(), binary::OLDEST)]
     TooOld { path: PathBuf, version: Version },
     #[error(transparent)]
     File(#[from] FileError),

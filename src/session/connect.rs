@@ -53,7 +53,8 @@ impl Context {
             let Secrets { credentials, logins } = self.secrets(settings).await?;
             RealTransport::of_cluster(&settings.cluster, credentials, &logins)
         };
-        let transport = with_records(transport)?.or_simulated(self.simulation.clone());
+        let transport =
+            with_records(transport)?.or_simulated(self.simulation.clone()).with_etcd2_gate(self.etcd2_gate.clone());
         super::statefulset::check_forwards(settings, &transport).await?;
         Ok(transport)
     }

@@ -8,6 +8,7 @@ use super::settings::{GlobalOptions, LoadedInventory};
 use crate::base::clock;
 use crate::engine::run::store::Store;
 use crate::transport::Transport;
+use crate::transport::etcd2::Etcd2Gate;
 use crate::transport::host::login::Logins;
 use crate::ui::Ui;
 
@@ -25,6 +26,8 @@ pub struct Context {
     pub fleet: Option<Arc<LoadedInventory>>,
     /// Checks a command before it is suggested. `None`: this command is itself being checked.
     pub try_command: Option<TryCommand>,
+    /// Set while a command runs that does not work with etcd 2.
+    pub etcd2_gate: Option<Etcd2Gate>,
 }
 
 impl Context {
@@ -37,6 +40,7 @@ impl Context {
             skips_password: false,
             fleet: None,
             try_command: Some(try_command),
+            etcd2_gate: None,
         }
     }
 

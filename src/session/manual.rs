@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use crate::cluster::host::Host;
 use crate::cluster::url_policy::UrlPolicy;
+use crate::cluster::version::Version;
 use crate::engine::plan::types::{CALL_TIMEOUT, Plan, PlannedCall, PlannedStep};
 use crate::engine::registry;
 use crate::host::service::ServiceState;
@@ -60,7 +61,8 @@ pub(crate) fn manual_commands(
 fn move_leader_command(plan: &Plan, call: &PlannedCall) -> Option<String> {
     let away = call.effects().former_leader()?;
     let model = &plan.baseline.model;
-    let leaving = model.find(away).ok()??;
+    let leaving =
+        model.find(away).ok()?.filter(|member| member.version.is_none_or(Version::can_transfer_leadership))?;
     let stays = |host: &Option<String>| !host.as_deref().is_some_and(|host| plan.hosts().contains(&host));
     let candidates = model.voters().filter(|member| member.up && member.id != leaving.id);
     let successor = candidates.min_by_key(|member| !stays(&member.host))?;

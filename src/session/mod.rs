@@ -17,6 +17,7 @@ pub(crate) mod confirm;
 pub(crate) mod connect;
 pub mod context;
 pub mod dirs;
+pub(crate) mod etcd2;
 pub(crate) mod failed_starts;
 pub mod failure;
 pub(crate) mod fleet;

@@ -11,6 +11,7 @@ use std::collections::BTreeMap;
 pub use self::rules::{ChangeLevel, Replacement};
 use super::Deferred;
 use crate::base::duration::Span;
+use crate::cluster::version::Version;
 
 /// The effects of one call, by subject. `None` means that the call leaves that subject alone.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -82,7 +83,8 @@ pub enum SettingsEffect {
     SetsLogLevel,
     /// Changes settings in a way that the host can roll back.
     Applies,
-    InstallsVersion,
+    /// `None`: the version is invalid, so the step fails.
+    InstallsVersion(Option<Version>),
     /// Writes a new key pair or the trusted CAs, which etcd reads at its next start.
     WritesTlsFiles {
         has_key: bool,

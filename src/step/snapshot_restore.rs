@@ -38,7 +38,7 @@ pub fn find_restore_tool(service: &ServiceState, host: &str) -> Result<(&'static
         return Ok(("etcdutl", *version));
     }
     match service.software.tools.get("etcdctl") {
-        Some(version) if *version < Version::new(3, 6, 0) => Ok(("etcdctl", *version)),
+        Some(version) if version.etcdctl_can_restore() => Ok(("etcdctl", *version)),
         Some(version) => Err(format!(
             "{host} has no etcdutl, and its etcdctl {version} cannot restore (from 3.6 on only etcdutl can): install etcdutl there"
         )),
@@ -49,9 +49,9 @@ pub fn find_restore_tool(service: &ServiceState, host: &str) -> Result<(&'static
     }
 }
 
-/// The name of the tool that restores for this version of etcd. etcdutl exists since 3.5.
+/// The name of the tool that restores for this version of etcd.
 pub(crate) fn restore_tool_name(version: Option<Version>) -> &'static str {
-    if version.is_some_and(|version| version.series() < (3, 5)) { "etcdctl" } else { "etcdutl" }
+    if version.is_some_and(|version| !version.has_etcdutl()) { "etcdctl" } else { "etcdutl" }
 }
 
 /// The path of the marker file that records a complete restore to `into`.

@@ -22,10 +22,13 @@ use self::link::Link;
 use self::rpc::carry_out;
 use self::stream_timeout::StallDetector;
 use super::dial::{Dialer, timeout_error, with_notes};
+use super::etcd2::{Etcd2, may_be_etcd2};
+use super::http::Http;
 use super::lock;
 use crate::base::timeouts;
 pub use crate::cluster::host::Credentials;
 use crate::cluster::url_policy::Guarded;
+use crate::cluster::version::Version;
 use crate::op::{CallError, EtcdOp, EtcdResponse, Fault, ProgressSink};
 
 type Links = Mutex<HashMap<String, Arc<Link>>>;
@@ -38,11 +41,18 @@ pub struct Etcd {
     links: Links,
     /// A stream has stalled if nothing comes for this long.
     stall: Duration,
+    /// For endpoints that turn out to be etcd 2.
+    http: Option<Arc<Http>>,
 }
 
 impl Etcd {
     pub fn new(dialer: Arc<Dialer>, credentials: Option<Guarded<Credentials>>) -> Self {
-        Self { dialer, credentials, links: Mutex::default(), stall: Duration::from_secs(30) }
+        Self { dialer, credentials, links: Mutex::default(), stall: Duration::from_secs(30), http: None }
+    }
+
+    #[must_use]
+    pub fn with_etcd2_fallback(self, http: Arc<Http>) -> Self {
+        Self { http: Some(http), ..self }
     }
 
     /// Performs one RPC on one endpoint within `timeout`, including a login if one is needed.
@@ -59,12 +69,22 @@ impl Etcd {
 
         let detector = StallDetector::new(watch);
         let call = Box::pin(async {
+            let was_etcd2 = lock(&link.etcd2_version).is_some();
+            if was_etcd2 && let Some(ended) = Box::pin(self.perform_on_etcd2(&link, op, timeout)).await {
+                return ended;
+            }
+
             let ended = match &self.credentials {
                 Some(credentials) => Box::pin(self.as_user(&link, credentials, op, &detector)).await,
                 None => carry_out(&link, op, &detector).await,
             };
             let Err(error) = &ended else { return ended };
             let closed = with_notes(&link.notes, |notes| notes.settled.clone());
+            if may_be_etcd2(endpoint, op, error)
+                && let Some(ended) = Box::pin(self.perform_on_etcd2(&link, op, timeout)).await
+            {
+                return ended;
+            }
             if error.fault == Fault::ConnectionLost
                 && let Some(reason) = Box::pin(self.dialer.refusal(&link.target, closed)).await
             {
@@ -83,6 +103,24 @@ impl Etcd {
         let ended = in_time.map_err(|late| late.in_call(what, endpoint))?;
         unanswered.armed = false;
         ended
+    }
+
+    /// The version of an endpoint that was last found to be etcd 2.
+    pub fn etcd2_version(&self, endpoint: &str) -> Option<Version> {
+        let link = lock(&self.links).get(endpoint).cloned()?;
+        *lock(&link.etcd2_version)
+    }
+
+    /// Performs the call through the HTTP API. `None`: the endpoint is not etcd 2, or no longer is.
+    async fn perform_on_etcd2(
+        &self,
+        link: &Link,
+        op: &EtcdOp,
+        timeout: Duration,
+    ) -> Option<Result<EtcdResponse, CallError>> {
+        let member = Etcd2::detect(self.http.as_ref()?, &link.endpoint, timeout).await;
+        *lock(&link.etcd2_version) = member.as_ref().map(|member| member.version);
+        Some(member?.perform(op, &link.notes).await)
     }
 
     async fn link(&self, endpoint: &str) -> Result<Arc<Link>, super::target::DialError> {

@@ -5,7 +5,7 @@ use std::future::pending;
 use std::sync::Arc;
 use std::time::Duration;
 
-use reqwest::header::{ACCEPT_ENCODING, CONTENT_ENCODING, CONTENT_TYPE};
+use reqwest::header::{ACCEPT_ENCODING, CONTENT_ENCODING, CONTENT_TYPE, HeaderMap};
 use reqwest::{Method, StatusCode};
 use tokio::io::AsyncReadExt;
 
@@ -39,6 +39,12 @@ pub struct Http {
     credentials: Option<Guarded<Credentials>>,
 }
 
+/// A response with its headers.
+pub(super) struct FullResponse {
+    pub(super) response: HttpResponse,
+    pub(super) headers: HeaderMap,
+}
+
 /// A request, and what is known of its connection.
 struct SentRequest<'a> {
     request: &'a HttpRequest,
@@ -57,6 +63,14 @@ impl Http {
 
     /// Sends the request. A response with any status is a success.
     pub async fn perform(&self, request: &HttpRequest, timeout: Duration) -> Result<HttpResponse, CallError> {
+        self.perform_with_headers(request, timeout).await.map(|full| full.response)
+    }
+
+    pub(super) async fn perform_with_headers(
+        &self,
+        request: &HttpRequest,
+        timeout: Duration,
+    ) -> Result<FullResponse, CallError> {
         let what = format!("{} request", request.method);
         let error = |found: DialError| found.in_call(&what, &request.url);
         let credentials =
@@ -73,31 +87,31 @@ impl Http {
             late = sent.too_late(timeout) => Err(late),
         };
 
-        let response = ended.map_err(error)?;
-        if response.body.len() > LONGEST_V2_LISTING {
+        let full = ended.map_err(error)?;
+        if full.response.body.len() > LONGEST_V2_LISTING {
             let reason = format!("the v2 listing is larger than {} MiB", LONGEST_V2_LISTING >> 20);
             return Err(error(DialError::new(Fault::Unsupported, reason)));
         }
-        Ok(response)
+        Ok(full)
     }
 }
 
 impl SentRequest<'_> {
     /// Each request has its own connection, so repeating it reaches the other members behind a load balancer.
-    async fn fetch_from_member(&self) -> Result<HttpResponse, DialError> {
+    async fn fetch_from_member(&self) -> Result<FullResponse, DialError> {
         let mut attempts = 1;
         loop {
-            let response = self.fetch_response().await?;
-            let RequestKind::MetricsOf(expected) = self.request.kind else { return Ok(response) };
-            match parse_member_id(&response.body).filter(|found| *found != expected) {
-                None => return Ok(response),
+            let full = self.fetch_response().await?;
+            let RequestKind::MetricsOf(expected) = self.request.kind else { return Ok(full) };
+            match parse_member_id(&full.response.body).filter(|found| *found != expected) {
+                None => return Ok(full),
                 Some(_) if attempts < MAX_ATTEMPTS_FOR_MEMBER => attempts += 1,
                 Some(found) => return Err(DialError::wrong_member(expected, found)),
             }
         }
     }
 
-    async fn fetch_response(&self) -> Result<HttpResponse, DialError> {
+    async fn fetch_response(&self) -> Result<FullResponse, DialError> {
         if !self.dialer.silent_for(&self.request.url).is_zero() {
             // The port did not respond before. The dialer knows how long to wait for such a port.
             self.dialer.dial(&self.target, Protocol::Http1, &self.notes).await?;
@@ -118,7 +132,7 @@ impl SentRequest<'_> {
         }
     }
 
-    async fn exchange(&self, client: &reqwest::Client) -> reqwest::Result<HttpResponse> {
+    async fn exchange(&self, client: &reqwest::Client) -> reqwest::Result<FullResponse> {
         // The type of the request allows only letters here.
         let method = Method::from_bytes(self.request.method.as_bytes()).unwrap_or_default();
         let mut message = client.request(method, self.dialer.request_url(&self.request.url, &self.target));
@@ -157,7 +171,8 @@ impl SentRequest<'_> {
         body.truncate(longest);
         let body =
             String::from_utf8(body).unwrap_or_else(|error| String::from_utf8_lossy(error.as_bytes()).into_owned());
-        Ok(HttpResponse { status: response.status().as_u16(), body })
+        let status = response.status().as_u16();
+        Ok(FullResponse { response: HttpResponse { status, body }, headers: std::mem::take(response.headers_mut()) })
     }
 
     /// Why there is no response. The dialer finds the cause with a connection of its own, and has a description for each.

@@ -3,6 +3,7 @@
 mod compression;
 pub mod dial;
 pub mod etcd;
+pub mod etcd2;
 pub mod host;
 pub mod host_access;
 pub mod http;

@@ -47,4 +47,5 @@ mod secrets;
 mod snapshots;
 mod survivors;
 mod tls_forms;
+mod versions;
 mod wal_replay;

@@ -1,6 +1,7 @@
 //! The conclusions from a data directory, compared with real members that were killed in the middle.
 
 use std::os::unix::fs::FileExt;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -11,7 +12,9 @@ use etcdops::op::host::HostResponse;
 use etcdops::op::{self, NoProgress};
 use etcdops::transport::host::Hosts;
 
+use crate::support::cli::Cli;
 use crate::support::etcd::{DEFAULT_VERSION, Etcds};
+use crate::support::wait_until;
 
 const VERSIONS: [&str; 5] = ["3.3.25", "3.4.23", "3.5.35", "3.6.16", "3.7.3"];
 
@@ -170,4 +173,58 @@ async fn a_damaged_page_and_a_cut_log_are_found_before_etcd_finds_them() {
     assert!(!damaged.is_intact() && !damaged.database_intact, "{damaged:?}");
     assert!(damaged.damage[0].starts_with("database: page "), "{damaged:?}");
     assert_eq!(damaged.voters, whole.voters, "the log still says who votes");
+}
+
+/// The files of a member's directory with this extension, oldest first.
+fn list_files(cluster: &Etcds, directory: &str, extension: &str) -> Vec<PathBuf> {
+    let entries = std::fs::read_dir(cluster.nodes[0].dir.join("data/member").join(directory)).unwrap();
+    let paths = entries.map(|entry| entry.unwrap().path());
+    let mut paths: Vec<PathBuf> = paths.filter(|path| path.extension().is_some_and(|end| end == extension)).collect();
+    paths.sort();
+    paths
+}
+
+/// etcd 3.8 writes no `*.snap` files. 3.7 already starts without them, and 3.6 does not.
+#[tokio::test]
+#[expect(clippy::disallowed_methods, reason = "the test deletes etcd's files")]
+async fn snap_files_are_required_exactly_if_etcd_requires_them() {
+    for (version, starts) in [("3.7.5", true), ("3.6.18", false)] {
+        let mut cluster = Etcds::start(version, 1, false, &["--snapshot-count=10"]);
+        wait_for_quorum(&cluster);
+        let learner = cluster.prepare("learner");
+        cluster.control(0, &["member", "add", "learner", "--learner", "--peer-urls", &cluster.peer_url(learner)]);
+
+        let mut client = etcd_client::Client::connect([cluster.url(0)], None).await.unwrap();
+        while list_files(&cluster, "wal", "wal").len() < 2 {
+            client.put("large", vec![b'v'; 1 << 20], None).await.unwrap();
+        }
+        for number in 0..35 {
+            client.put(format!("k{number}"), "v", None).await.unwrap();
+        }
+        cluster.kill(0);
+
+        // As etcd does once a Raft snapshot covers the segment.
+        std::fs::remove_file(&list_files(&cluster, "wal", "wal")[0]).unwrap();
+        let complete = read(&hosts_of(&cluster), "e1").await;
+        assert!(complete.is_intact(), "{version}: {complete:?}");
+
+        for path in list_files(&cluster, "snap", "snap") {
+            std::fs::remove_file(path).unwrap();
+        }
+        let found = read(&hosts_of(&cluster), "e1").await;
+        assert_eq!(found.is_intact(), starts, "{version}: {:?}", found.damage);
+
+        let data = cluster.nodes[0].dir.join("data");
+        let verified = Cli::new().run(["backups", "verify", &data.to_string_lossy()]);
+        assert_eq!(verified.code == 0, starts, "{version}: {verified:?}");
+
+        cluster.start_again(0);
+        if starts {
+            assert_eq!(found, complete);
+            wait_for_quorum(&cluster);
+            assert_eq!(cluster.control(0, &["get", "k34"]), "k34\nv\n");
+        } else {
+            wait_until("etcd rejects the data", || cluster.log(0).contains("failed to open WAL"));
+        }
+    }
 }

@@ -29,7 +29,7 @@ def main(argv):
     arguments = options.parse(argv)
     try:
         if arguments.command == "versions":
-            print("\n".join(spec.versions()))
+            print("\n".join(sorted(spec.versions() + spec.versions(spec.RELEASES), key=spec.numbers)))
             return 0
         if arguments.command == "layouts":
             print(layouts.listing())
@@ -172,7 +172,7 @@ def use(arguments):
     version = spec.choose_version(arguments.version)
     script = ('for p in etcd etcdctl etcdutl; do rm -f /usr/bin/$p; '
               'if [ -e /opt/etcd/$1/$p ]; then ln -s /opt/etcd/$1/$p /usr/bin/$p; fi; done')
-    run(into_host(lab, host) + ["sh", "-c", script, "sh", version])
+    run(into_host(lab, host) + ["sh", "-c", script, "sh", spec.version_directory(version)])
 
 
 def join(arguments):
@@ -233,7 +233,7 @@ def describe(lab, host):
                            capture_output=True, text=True, stdin=subprocess.DEVNULL).stdout.split()
     program = subprocess.run(enter + ["readlink", "/usr/bin/etcd"], capture_output=True, text=True,
                              stdin=subprocess.DEVNULL).stdout.strip()
-    version = program.split("/")[3] if program.count("/") > 3 else host.etcd
+    version = program.split("/")[-2] if program.count("/") > 3 else host.etcd
     states = run(enter + ["ps", "-C", "etcd", "-o", "stat="]).split() if shown[:1] == ["active"] else []
     frozen = ", frozen" if any(state.startswith("T") for state in states) else ""
     return f"etcd {version}, unit {'/'.join(shown)}{frozen}{', cut' if network.is_cut(enter) else ''}"

@@ -84,7 +84,7 @@ def etcdctl_script(lab, members, through):
                       ETCDCTL_KEY=lab.path("pki", "client.key"))
     if lab.auth:
         values["ETCDCTL_USER"] = f"root:{spec.ROOT_PASSWORD}"
-    program = os.path.join(rootfs.etcd_folder(), version, "etcdctl")
+    program = os.path.join(rootfs.etcd_folder(), spec.version_directory(version), "etcdctl")
     return ETCDCTL.format(exports=exports(values), bastion=door(lab, through), program=program)
 
 

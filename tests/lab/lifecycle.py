@@ -146,7 +146,7 @@ def enable_auth(lab):
     if lab.tls:
         flags += [f"--cacert={lab.path('pki', 'ca.crt')}", f"--cert={lab.path('pki', 'client.crt')}",
                   f"--key={lab.path('pki', 'client.key')}"]
-    program = os.path.join(rootfs.etcd_folder(), member.etcd, "etcdctl")
+    program = os.path.join(rootfs.etcd_folder(), spec.version_directory(member.etcd), "etcdctl")
     for words in (["user", "add", "root", "--interactive=false"], ["user", "grant-role", "root", "root"], ["auth", "enable"]):
         done = subprocess.run([program] + flags + words, input=spec.ROOT_PASSWORD + "\n", text=True,
                               capture_output=True, env=environment)

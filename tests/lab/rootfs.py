@@ -12,6 +12,7 @@ import containers
 import etcdconf
 import kubeadm
 import pods
+import spec
 from system import run, write
 
 
@@ -105,8 +106,8 @@ def use_version(lab, host, version):
         link = f"{lab.root(host)}/usr/bin/{name}"
         if os.path.lexists(link):
             os.remove(link)
-        if os.path.exists(os.path.join(etcd_folder(), version, name)):
-            os.symlink(f"/opt/etcd/{version}/{name}", link)
+        if os.path.exists(os.path.join(etcd_folder(), spec.version_directory(version), name)):
+            os.symlink(f"/opt/etcd/{spec.version_directory(version)}/{name}", link)
 
 
 def etcd_folder():

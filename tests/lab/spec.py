@@ -12,6 +12,7 @@ NETWORK = "10.77.0"
 BASTION = "bastion"
 BASTION_IP = f"{NETWORK}.1"
 JUMP = "jump"  # the host of the condition jump-host, which has no etcd
+RELEASES = "releases"  # the subdirectory of CACHE/etcd with the versions that only slow tests need
 ROOT_PASSWORD = "lab-root-password"  # etcd's user root, with --auth
 
 
@@ -118,9 +119,9 @@ def load(name):
     return Lab(**values)
 
 
-def versions():
+def versions(subdirectory=""):
     """The etcd versions at hand, oldest first."""
-    folder = os.path.join(CACHE, "etcd")
+    folder = os.path.join(CACHE, "etcd", subdirectory)
     found = os.listdir(folder) if os.path.isdir(folder) else []
     return sorted((v for v in found if re.fullmatch(r"\d+\.\d+\.\d+", v)), key=numbers)
 
@@ -129,12 +130,19 @@ def numbers(version):
     return tuple(int(part) for part in version.split("."))
 
 
+def version_directory(version):
+    """Where a version's binaries are, relative to CACHE/etcd."""
+    return f"{RELEASES}/{version}" if version in versions(RELEASES) else version
+
+
 def choose_version(wanted):
-    """An exact version, or the newest that begins so (`3.5`)."""
+    """An exact version, or the newest that begins so (`3.5`). Those of `tests/setup releases` must be exact."""
+    if wanted in versions(RELEASES):
+        return wanted
     fitting = [v for v in versions() if v == wanted or v.startswith(wanted + ".")]
     if not fitting:
         raise LabError(f"etcd {wanted} is not in {CACHE}/etcd (there: {', '.join(versions()) or 'none'}); "
-                       "`tests/setup test` gets what can be had on this machine")
+                       "`tests/setup test` and `tests/setup releases` get what can be had on this machine")
     return fitting[-1]
 
 

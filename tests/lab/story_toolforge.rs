@@ -9,6 +9,7 @@ use std::time::Duration;
 use super::chain::run_steps;
 use super::chain::site::StepContext;
 use super::slow_members::while_cut_off;
+use crate::support::lab::Lab;
 use crate::support::wait_until;
 use crate::support::writer::Writer;
 
@@ -45,6 +46,51 @@ fn on_3_3() {
     run_steps(&mut context, &["init", "replace", "restore", "survivor", "restart"]);
     fs::remove_dir_all(context.lab.bastion().home().join(".config/etcdops")).unwrap();
     follow_the_procedures(&mut context, "3.3.25");
+}
+
+/// The procedures were written for etcd 2.2.1. Only the queries and the debug log work there.
+#[test]
+fn on_2_3() {
+    let lab = Lab::up(&["--etcd", "2.3.8", "--tls", "--spare", "1"]);
+    lab.etcdops(&["health", "--timeout", "30s"]).assert_output(0, &["3 of 3", "etcd 2.3.8 has no v3 API"]);
+    lab.etcdops(&["members"]).assert_output(0, &["leader", "https://etcd-3:2380"]);
+
+    let count_debug_lines = || lab.exec("etcd-2", "journalctl --sync; journalctl -u etcd | grep -c /v2/members; true");
+    let logs_requests = || {
+        let before = count_debug_lines();
+        lab.etcdops(&["members"]).expect_success();
+        count_debug_lines() != before
+    };
+    lab.etcdops(&["debug-log", "on", "etcd-2", "--yes"]).expect_success();
+    wait_until("etcd-2 logs requests", logs_requests);
+    lab.etcdops(&["logs", "etcd-2"]).assert_output(0, &["/v2/members"]);
+    lab.etcdops(&["debug-log", "off", "--yes"]).expect_success();
+    wait_until("etcd-2 no longer logs requests", || !logs_requests());
+
+    let changes =
+        ["stop etcd-3", "remove-member etcd-3", "add-member etcd-4", "backup --offline etcd-3", "recover --full"];
+    for line in changes {
+        expect_refusal_of_etcd_2(&lab, line);
+    }
+
+    for host in HOSTS {
+        lab.exec(host, "systemctl stop etcd");
+    }
+    let report = lab.etcdops(&["health", "--timeout", "30s"]).assert_output(11, &["by hand"]);
+    assert!(!report.contains("database") && !report.contains("etcdops recover"), "{report}");
+    for line in ["recover --full", "start etcd-1"] {
+        expect_refusal_of_etcd_2(&lab, line);
+    }
+}
+
+fn expect_refusal_of_etcd_2(lab: &Lab, line: &str) {
+    let script = "systemctl show -p InvocationID -p ActiveState etcd; ls -A /var/lib/etcd /etc/systemd/system";
+    let read_hosts = || HOSTS.map(|host| lab.exec(host, script));
+    let before = read_hosts();
+
+    let arguments: Vec<&str> = line.split(' ').chain(["--yes"]).collect();
+    lab.etcdops(&arguments).assert_output(3, &["has etcd 2", "by hand to 3.0 and 3.1"]);
+    assert_eq!(read_hosts(), before, "{line}");
 }
 
 fn follow_the_procedures(context: &mut StepContext, version: &str) {

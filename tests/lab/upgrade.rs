@@ -2,6 +2,7 @@
 
 use std::time::Instant;
 
+use crate::support::etcd::binary_dir;
 use crate::support::lab::{Finished, Lab};
 use crate::support::runs::{kill_run, run_id, run_with_answers, spawn_until_step};
 use crate::support::wait_until;
@@ -51,6 +52,83 @@ fn from_3_5_to_3_6_no_acknowledged_write_is_lost() {
     assert_eq!(versions(&lab), ["3.6.16"; 3]);
     is_healthy(&lab);
     writer.end(&lab);
+}
+
+/// Neither 3.1 nor 3.2 can move leadership on request, or hash its keys.
+#[test]
+fn from_3_1_to_3_3_no_acknowledged_write_is_lost() {
+    let lab = Lab::up(&["--members", "3", "--etcd", "3.1.16", "--tls", "--settled"]);
+    let binaries = tempfile::tempdir().unwrap();
+    for version in ["3.2.21", "3.3.25"] {
+        std::os::unix::fs::symlink(binary_dir(version), binaries.path().join(version)).unwrap();
+    }
+    let upgrade = |to| {
+        let source = binaries.path().to_str().unwrap();
+        lab.etcdops(&["upgrade", "--to", to, "--binaries", source, "--yes", "--timeout", "30s"])
+    };
+    let writer = Writer::start(&lab, "3.3.25", &HOSTS);
+
+    upgrade("3.2").assert_output(0, &["Leadership is not moved first on etcd 3.1.16"]);
+    assert_eq!(versions(&lab), ["3.2.21"; 3]);
+
+    // One of these hosts leads.
+    lab.etcdops(&[&["restart", "--yes", "--timeout", "30s"], &HOSTS[..]].concat()).expect_success();
+    let backup = lab.etcdops(&["backup", "--offline", "etcd-1", "--yes", "--timeout", "30s"]);
+    assert!(backup.code == Some(0) && !said(&backup).contains("fail"), "{backup:#?}");
+    let refusal = lab.etcdops(&["recover", "--from-backup", "--yes"]);
+    assert!(refusal.code == Some(3) && said(&refusal).contains("install etcd 3.3 on the hosts"), "{refusal:#?}");
+
+    upgrade("3.3").expect_success();
+    assert_eq!(versions(&lab), ["3.3.25"; 3]);
+    is_healthy(&lab);
+    writer.end(&lab);
+}
+
+#[test]
+fn the_newest_patch_releases_are_upgraded_and_recovered() {
+    let lab = Lab::up(&["--members", "3", "--etcd", "3.5.37", "--tls", "--set", "ETCD_SNAPSHOT_COUNT=10"]);
+    let releases = format!("{}/releases", programs());
+    let writer = Writer::start(&lab, "3.5.35", &HOSTS);
+    for (to, release) in [("3.6", "3.6.18"), ("3.7", "3.7.5")] {
+        lab.etcdops(&["upgrade", "--to", to, "--binaries", &releases, "--yes", "--timeout", "30s"]).expect_success();
+        assert_eq!(versions(&lab), [release; 3]);
+    }
+    writer.end(&lab);
+
+    a_start_is_enough_without_snap_files(&lab);
+
+    lab.etcdops(&["backup", "--offline", "etcd-1", "--yes", "--timeout", "30s"]).expect_success();
+    lab.etcdctl(&["put", "after-the-backup", "lost"]);
+    lab.etcdops(&["recover", "--from-backup", "--yes", "--timeout", "30s"]).expect_success();
+    assert_eq!(lab.etcdctl(&["get", "--print-value-only", "small/30"]), "v\n");
+    assert_eq!(lab.etcdctl(&["get", "after-the-backup"]), "");
+}
+
+/// Stops all members, and leaves their data as 3.8 does: without the first WAL segment, and without `*.snap` files.
+fn a_start_is_enough_without_snap_files(lab: &Lab) {
+    const FILL_A_SEGMENT: &str = r#"
+        cd /etc/etcd/pki
+        export ETCDCTL_CACERT=ca.crt ETCDCTL_CERT=server.crt ETCDCTL_KEY=server.key
+        put() { etcdctl --endpoints https://etcd-1:2379 --command-timeout 30s put "$@" >/dev/null; }
+        for n in $(seq 70); do head -c 1000000 /dev/zero | tr '\0' v | put large || exit 1; done
+        for n in $(seq 30); do put "small/$n" v || exit 1; done"#;
+    let read_cluster_id = || {
+        let status: serde_json::Value = serde_json::from_str(&lab.etcdctl(&["get", "key", "-w", "json"])).unwrap();
+        status["header"]["cluster_id"].as_u64().unwrap()
+    };
+    let cluster_id = read_cluster_id();
+    lab.exec("etcd-1", FILL_A_SEGMENT);
+
+    for host in HOSTS {
+        lab.exec(
+            host,
+            "systemctl stop etcd && cd /var/lib/etcd/*/member && rm snap/*.snap && rm -f wal/0000000000000000-*.wal",
+        );
+    }
+    lab.etcdops(&["recover", "--full", "--yes", "--timeout", "30s"]).expect_success();
+    is_healthy(lab);
+    assert_eq!(read_cluster_id(), cluster_id);
+    assert_eq!(lab.etcdctl(&["get", "--print-value-only", "small/30"]), "v\n");
 }
 
 #[test]

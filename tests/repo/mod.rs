@@ -9,3 +9,4 @@ pub mod reference;
 mod setup;
 pub mod sources;
 mod tiers;
+mod versions;

@@ -10,6 +10,7 @@ mod faults;
 mod next_step;
 mod operator;
 mod screen;
+mod versions;
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;

@@ -17,9 +17,11 @@ pub const DEFAULT_VERSION: &str = "3.5.35";
 /// The directory in which `tests/setup` installs the binaries of this version.
 pub fn binary_dir(version: &str) -> PathBuf {
     let cache = super::cache();
-    let dir = cache.join("etcd").join(version);
-    assert!(dir.join("etcd").exists(), "etcd {version} not found in {}: run `tests/setup test`", dir.display());
-    dir
+    let places = [cache.join("etcd").join(version), cache.join("etcd/releases").join(version)];
+    let found = places.into_iter().find(|dir| dir.join("etcd").exists());
+    found.unwrap_or_else(|| {
+        panic!("etcd {version} not found in {}: run `tests/setup test` and `tests/setup releases`", cache.display())
+    })
 }
 
 /// Runs the etcdctl in `dir` against one endpoint, and returns its stdout. It must succeed.

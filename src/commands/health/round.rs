@@ -22,7 +22,7 @@ use crate::procedures::health::acceptance;
 use crate::procedures::health::examine::{self, Examined, HostResponse, Request, host_gap};
 use crate::procedures::health::notes::{self, Note};
 use crate::procedures::health::verdict::{ClusterVerdict, Health};
-use crate::procedures::health::{leftovers, unfenced};
+use crate::procedures::health::{etcd2, leftovers, unfenced};
 use crate::procedures::maintenance::old_data_dirs;
 use crate::procedures::recovery::rehearsal::Rehearsal;
 use crate::procedures::repair::examination::list_serving_hosts;
@@ -171,6 +171,7 @@ pub(super) async fn examine(
         health.report.add([CheckResult::of_cluster(Check::Runs, Outcome::NotChecked(gap))]);
     }
 
+    etcd2::replace_refused_hints(&mut health, &evidence);
     apply_settings(&mut health, settings, &rounds.ignored);
     rounds.runs = runs;
     preview.end();

@@ -37,7 +37,7 @@ impl Capture {
         }
 
         // Up to 3.4 an archive is a v2 backup, which is restored in another way.
-        let has_v2_archive = restorable.data.version.is_some_and(|version| version.series() < (3, 5));
+        let has_v2_archive = restorable.data.version.is_some_and(|version| !version.v2_backup_keeps_ids());
         let can_etcd_apply_wal = restorable.base == ReplayBase::Own && restorable.data.wal_span.is_none();
         if is_manual && can_etcd_apply_wal && !has_v2_archive {
             return Self::Archive;

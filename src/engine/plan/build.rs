@@ -24,6 +24,7 @@ mod steps;
 mod sudo_log;
 mod summary;
 mod targets;
+mod versions;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
@@ -108,6 +109,7 @@ pub fn build_plan(request: &Request<'_>, observations: &Observations) -> BuildRe
         builder.check_root_role();
         builder.check_findings();
         builder.check_api_servers();
+        builder.check_versions();
         builder.check_facts_have_sources();
         builder.warn_of_sudo_log();
     }

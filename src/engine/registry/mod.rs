@@ -12,6 +12,7 @@ use serde_json::{Value, json};
 
 use crate::base::size;
 use crate::cluster::statefulset::{POD_IS_DOWN, RUNNING_POD};
+use crate::cluster::version::table::{IS_TESTED, UNTESTED_VERSION};
 use crate::findings::Override;
 use crate::findings::login::{HAS_ROOT_ROLE, ROOT_ROLE};
 use crate::host::misplaced::{IDENTITY, SAME_CLUSTER, SAME_SERVICE, SERVICE_MOVED};
@@ -103,6 +104,7 @@ pub fn list_acceptable_checks() -> impl Iterator<Item = (&'static str, String)> 
         (HOST_TOOLS, HAS_TOOLS),
         (RUNNING_POD, POD_IS_DOWN),
         (API_SERVERS, KEEPS_A_MEMBER),
+        (UNTESTED_VERSION, IS_TESTED),
     ];
     conditions.chain(findings).chain(of_planner.map(|(name, text)| (name, text.to_owned())))
 }
@@ -204,9 +206,9 @@ mod tests {
         names.sort_unstable();
         assert_eq!(
             names.join(" "),
-            "backup bootstrap certificates clock data_files data_loss defrag_room disk encryption_key host_tools identity listens \
-             members_listen next_boot next_start peers quorum quota room root_role running_pod service_address service_moved \
-             strangers terminating v2_data version"
+            "api_servers backup bootstrap certificates clock data_files data_loss defrag_room disk encryption_key host_tools identity \
+             listens members_listen next_boot next_start peers quorum quota room root_role running_pod service_address service_moved \
+             strangers terminating untested_version v2_data version"
         );
     }
 

@@ -19,6 +19,7 @@ mod reader;
 mod replay;
 #[cfg(not(etcdops_reader))]
 mod snap;
+mod snapshot_record;
 mod span;
 mod v2_keys;
 #[cfg(not(etcdops_reader))]
@@ -37,13 +38,14 @@ pub use bootstrap::{Bootstrap, FIRST_TERM};
 pub use entries::{Entries, check_segment_size};
 pub use entry_ids::{EntryId, WalSample};
 pub use message::{HardState, MemberChange};
-pub use name::{SegmentName, SnapName, needed};
+pub use name::{SegmentName, SnapName, needed, needed_without_snap};
 pub use reader::{Broken, Demand, SegmentReader};
 #[cfg(not(etcdops_reader))]
 pub use replay::{AUTH_READS, is_store_request};
 pub use replay::{Position, ReplayedLog, Unapplied};
 #[cfg(not(etcdops_reader))]
 pub use snap::{Snap, read_snap};
+pub use snapshot_record::SnapshotRecord;
 pub use span::WalSpan;
 pub use v2_keys::V2Change;
 #[cfg(not(etcdops_reader))]

@@ -76,6 +76,12 @@ pub fn needed(names: &mut Vec<SegmentName>, index: u64) -> Result<(), String> {
     }
 }
 
+/// Like [`needed`], if the position of the raft snapshot is in the log itself. etcd then reads every segment.
+pub fn needed_without_snap(names: &mut Vec<SegmentName>) -> Result<(), String> {
+    let first = names.iter().min().map_or(0, |name| name.index);
+    needed(names, first)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -7,6 +7,7 @@ use super::alarms::{ALARM_FIELD, AlarmRequests, LIST_ALARMS};
 use super::entry_ids::{EntryId, WalSample, WalSampler};
 use super::leases;
 use super::message::{ENTRY_CONF_CHANGE, HardState, LogEntry, MemberChange, OldRequest, kind};
+use super::snapshot_record::SnapshotRecord;
 use super::span::WalSpan;
 use super::v2_keys::{V2Change, V2Requests};
 
@@ -43,6 +44,13 @@ pub struct ReplayedLog {
     pub term_starts: Vec<Position>,
     /// The last raft snapshot that the log mentions.
     pub snapshot: Option<Position>,
+    /// The last raft snapshot up to the commit index. etcd ignores later ones, whose data may not have been saved.
+    pub committed_snapshot: Option<SnapshotRecord>,
+    /// The later ones.
+    #[cfg_attr(not(etcdops_reader), serde(skip))]
+    pub pending_snapshots: Vec<SnapshotRecord>,
+    /// The log has a raft snapshot of term 1, which only a restore writes.
+    pub is_restored: bool,
     /// The effect of the v2 requests after the raft snapshot.
     pub v2_changes: Vec<V2Change>,
     /// The state from which `v2_changes` is derived.
@@ -127,13 +135,17 @@ impl ReplayedLog {
                 }
                 self.state = state;
                 self.sampler.commit(state.commit);
+                self.commit_snapshots();
             }
             kind::ENTRY => self.entry(&LogEntry::read(data).ok_or_else(|| unreadable("an entry"))?)?,
             kind::SNAPSHOT => {
-                let [index, term] = numbers(data).ok_or_else(|| unreadable("a snapshot's record"))?;
-                let found = Position { term, index };
+                let record = SnapshotRecord::read(data).ok_or_else(|| unreadable("a snapshot's record"))?;
+                let found @ Position { term, index } = record.at;
                 if found.index > 0 {
                     self.snapshot = Some(found);
+                    self.is_restored |= term == 1;
+                    self.pending_snapshots.push(record);
+                    self.commit_snapshots();
                 }
                 let is_ahead = self.last.is_none_or(|last| last.index < found.index) && found.index > 0;
                 // The data came from a leader or, in term 1, from a restore.
@@ -151,6 +163,13 @@ impl ReplayedLog {
             other => return Err(format!("a record of unknown kind {other}")),
         }
         Ok(())
+    }
+
+    fn commit_snapshots(&mut self) {
+        let commit = self.state.commit;
+        if let Some(last) = self.pending_snapshots.iter().rposition(|record| record.at.index <= commit) {
+            self.committed_snapshot = self.pending_snapshots.drain(..=last).next_back();
+        }
     }
 
     /// A member snapshots its own entries, so a snapshot with another term came from a leader.

@@ -4,7 +4,7 @@ use prost::Message;
 
 use super::super::proto::{first_bytes, number};
 use super::super::voters::Voters;
-use super::replay::Position;
+use super::replay::{Position, ReplayedLog};
 use super::v2_names::{V2Paths, scan_snapshot};
 
 #[derive(Clone, PartialEq, prost::Message)]
@@ -37,6 +37,19 @@ pub struct Snap {
     pub at: Position,
     pub members: Voters,
     pub v2: V2Paths,
+}
+
+impl Snap {
+    /// The raft snapshot that etcd 3.7 and later start from. These versions have no v2 store, so the v2 requests of earlier
+    /// versions are dropped from `log`.
+    pub fn take_from_log(log: &mut ReplayedLog) -> Option<Self> {
+        let record = log.committed_snapshot.take()?;
+        log.v2_changes.clear();
+
+        let members =
+            Voters { voters: record.voters.into_iter().collect(), learners: record.learners.into_iter().collect() };
+        Some(Self { at: record.at, members, v2: V2Paths::default() })
+    }
 }
 
 /// Reads a whole `.snap` file.

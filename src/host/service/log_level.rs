@@ -8,6 +8,9 @@ pub(crate) fn impossible(service: &ServiceState) -> Option<String> {
     if service.software.version.is_some_and(Version::log_level_needs_restart) {
         return Some("since etcd 3.5 the level is read at start only: use service.override".to_owned());
     }
+    if let Some(version) = service.software.version.filter(|version| !version.has_log_level_api()) {
+        return Some(format!("etcdops cannot set the log level of etcd {version}: it needs 2.2 or newer"));
+    }
     (service.setting("logger") == Some("zap")).then(|| {
         "etcd runs with `logger=zap`: it would return 204 and do nothing; restart it with the level set".to_owned()
     })

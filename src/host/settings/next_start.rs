@@ -170,9 +170,6 @@ const FORCE: &str = "force-new-cluster";
 const DATA: &str = "data-dir";
 const LOG: &str = "wal-dir";
 
-/// The first version that does not start with a flag and a variable for one setting.
-const ONE_PLACE_ONLY: Version = Version::new(3, 4, 0);
-
 /// Judges the next start without comparing it with the settings of a running etcd.
 pub fn judge(config: &ConfigState, ground: &Ground, around: &KnownCluster) -> NextStart {
     judge_start(&Start { config, ground, around, running: None, overridden: false })
@@ -409,8 +406,8 @@ fn unusable_flags(config: &ConfigState, ground: &Ground) -> Vec<StartFault> {
     let flags = reader::flags(&config.arguments, String::as_str);
     let given = config.settings.iter().filter(|(key, _)| flags.iter().any(|flag| flag.key == key.as_str()));
     let fault = |(key, setting): (&String, &Setting)| {
-        let twice =
-            version >= ONE_PLACE_ONLY && config.variables.get(&env_var_name(key)).is_some_and(|v| !v.is_empty());
+        let twice = version.rejects_duplicate_settings()
+            && config.variables.get(&env_var_name(key)).is_some_and(|v| !v.is_empty());
         let (message, remedy) = if renamed::is_unsupported(key, setting, version) {
             let message = format!("--{key}, which etcd {version} does not know: it does not start");
             (message, "remove the flag")

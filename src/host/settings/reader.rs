@@ -18,9 +18,6 @@ use crate::host::systemd::{self, Argument, unit_file};
 /// Variables with their values and sources.
 pub type Variables = BTreeMap<String, (String, SettingFrom)>;
 
-/// The first version that reads `ETCD_CONFIG_FILE`.
-const READS_CONFIG_VARIABLE: Version = Version::new(3, 4, 0);
-
 /// The files found on a host.
 pub struct Sources<'a> {
     /// The unit's name without `.service`.
@@ -264,7 +261,7 @@ pub(super) fn settings(
             found.insert(key.to_ascii_lowercase().replace('_', "-"), setting);
         }
     }
-    if version.is_some_and(|version| version < READS_CONFIG_VARIABLE) {
+    if version.is_some_and(|version| !version.reads_config_variable()) {
         found.remove("config-file");
     }
 

@@ -7,11 +7,7 @@ use std::collections::BTreeMap;
 use super::writer::{Edit, WantedSettings};
 use super::{ConfigState, Setting, SettingFrom, env_var_name, is_true};
 use crate::cluster::version::Version;
-
-const V3_4: Version = Version::new(3, 4, 0);
-const V3_5: Version = Version::new(3, 5, 0);
-const V3_6: Version = Version::new(3, 6, 0);
-const V3_7: Version = Version::new(3, 7, 0);
+use crate::cluster::version::table::{V3_4, V3_5, V3_6, V3_7};
 
 /// Experimental settings of 3.5 that became feature gates in 3.6.
 const GATES: [(&str, &str); 6] = [

@@ -69,12 +69,14 @@ fn fill_status(row: &mut MemberState, status: &EndpointStatus, took_ms: f64) {
     row.standing = MemberHealth::Healthy;
     row.version = status.version;
     row.latency_ms = Some(took_ms);
-    row.db_size = Some(status.db_size);
     row.db_size_in_use = status.db_size_in_use;
     row.raft_term = Some(status.raft_term);
     row.raft_index = Some(status.raft_index);
     row.raft_applied_index = status.raft_applied_index;
-    row.revision = Some(status.revision);
+    if status.has_database() {
+        row.db_size = Some(status.db_size);
+        row.revision = Some(status.revision);
+    }
     row.leader = status.leader;
     row.cluster_id = Some(Id(status.cluster_id));
     row.certificate_not_after = status.certificate_not_after;
@@ -104,6 +106,12 @@ fn check_read(row: &mut MemberState, endpoint: &EndpointResponses) {
         row.standing = MemberHealth::Unhealthy;
         row.cause =
             Some(etcd_cause(&format!("etcd reports its status, but linearizable reads fail ({})", error.message)));
+
+        // A leader of etcd 2 does not step down when it loses its majority.
+        if row.version.is_some_and(|version| !version.has_v3_api()) {
+            row.leader = None;
+            row.cause = Some(etcd_cause("no leader with a majority"));
+        }
     }
 }
 

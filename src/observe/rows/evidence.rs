@@ -9,6 +9,7 @@ use crate::etcd_files::wal::V2Kind;
 use crate::observe::member_lists::{MemberListVersion, member_label, rank_member_lists};
 use crate::observe::responses::{EndpointResponses, Responses};
 use crate::observe::{Evidence, separate_clusters, sides};
+use crate::op::etcd::EndpointStatus;
 use crate::op::v2::V2Content;
 use crate::op::{EtcdResponse, Fault};
 
@@ -194,7 +195,9 @@ impl RowBuilder<'_> {
     /// The highest revision returned by a linearizable read.
     fn read_revision(&self) -> Option<u64> {
         let of_ours = self.endpoints.iter().enumerate().filter(|(index, _)| !self.separate.contains_key(index));
-        let read = of_ours.filter_map(|(_, endpoint)| match &endpoint.read {
+        let with_revisions =
+            of_ours.filter(|(_, endpoint)| endpoint.status_ok().is_none_or(EndpointStatus::has_database));
+        let read = with_revisions.filter_map(|(_, endpoint)| match &endpoint.read {
             Some(Ok(EtcdResponse::Read { cluster_id: of, revision, .. }))
                 if self.cluster_id.is_none_or(|id| id == *of) =>
             {

@@ -2,7 +2,6 @@
 
 use super::Survey;
 use crate::cluster::member::Id;
-use crate::cluster::version::Version;
 use crate::observe::responses::{EndpointQuery, EndpointResponses};
 use crate::observe::{Depth, rows};
 use crate::op::Fault;
@@ -121,8 +120,9 @@ impl Survey<'_> {
             }
             EndpointQuery::Live | EndpointQuery::Ready => rows::is_stalled(entry),
             EndpointQuery::Quota => entry.status_ok().is_none(),
-            // etcd 3.6 has removed the v2 API.
-            EndpointQuery::V2Keys => entry.status_ok().and_then(|status| status.version) >= Some(Version::new(3, 6, 0)),
+            EndpointQuery::V2Keys => {
+                entry.status_ok().and_then(|status| status.version).is_some_and(|version| !version.has_v2_api())
+            }
             _ => false,
         }
     }

@@ -71,7 +71,7 @@ impl Survey<'_> {
         let Some(status) = self.responses.endpoints[endpoint].status_ok() else {
             return;
         };
-        let has_v2_api = status.version.is_some_and(|version| version < Version::new(3, 6, 0));
+        let has_v2_api = status.version.is_some_and(Version::has_v2_api);
         let has_leader = status.leader.is_some();
         let unhealthy = !has_leader || status.errors.as_ref().is_some_and(|errors| !errors.is_empty());
 

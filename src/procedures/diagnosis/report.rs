@@ -182,7 +182,7 @@ fn prevention(samples: &Samples, incident: &Incident) -> Option<Hint> {
             "Read why etcd crashed",
             etcdops("logs").args(&member.host).arg("--since").arg(format!("{}s", samples.log_seconds)),
         ),
-        Reason::Disrupted if member.version.is_some_and(|version| version < Version::new(3, 4, 0)) => {
+        Reason::Disrupted if member.version.is_some_and(|version| !version.has_pre_vote()) => {
             Hint::text(format!("Check the network of {name}. From 3.5 on, a member that returns forces no election."))
         }
         Reason::Disrupted => Hint::text(format!("Check the network of {name}, and enable pre-vote on all members.")),

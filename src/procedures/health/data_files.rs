@@ -33,6 +33,7 @@ fn gap(service: &ServiceState, is_healthy: bool) -> Option<Gap> {
     let files = service.start_environment.needs.stored.as_ref().filter(|_| is_healthy && service.is_active())?;
     match &files.open {
         None => Some(Gap::Unavailable("the process that has the WAL open was not found".to_owned())),
+        Some(_) if service.software.version.is_some_and(|version| !version.has_v3_api()) => None,
         Some(open) => (!open.db).then(|| Gap::Failed("etcd is replacing its database".to_owned())),
     }
 }

@@ -14,6 +14,7 @@ mod compaction;
 pub mod data_disks;
 mod data_files;
 pub mod duplicates;
+pub mod etcd2;
 pub mod events;
 pub mod examine;
 pub mod leftovers;

@@ -44,7 +44,7 @@ use self::member::{behind, member, stray};
 use self::membership::{even, learners, unknown_to_inventory, views};
 use self::names::host_or_name;
 pub use self::names::{name, subject};
-use self::versions::{stale_store, versions};
+use self::versions::{limited_support, stale_store, versions};
 
 /// A member this many raft entries behind the leader is behind: etcd itself refuses writes at 5000 unapplied ones.
 const BEHIND: u64 = 5000;
@@ -122,6 +122,7 @@ pub(super) fn all(
         last.extend(alarms::unreported(evidence));
     }
     last.extend(versions(evidence));
+    last.extend(limited_support(evidence));
     last.extend(stale_store(evidence));
 
     let has_quorum = verdict != ClusterVerdict::NoQuorum;
@@ -134,7 +135,9 @@ pub(super) fn all(
     if has_quorum {
         last.extend(learners(members));
     }
-    last.extend(old_data(evidence));
+    if evidence.observed.etcd_2_version().is_none() {
+        last.extend(old_data(evidence));
+    }
     last.extend(views(evidence));
     last.extend(proxy::ignored(evidence));
 

@@ -244,9 +244,12 @@ fn changes(reading: &Reading<'_>, before: &Checkpoint, now: &Checkpoint) -> (Vec
     let elections = now.term.zip(before.term).map_or(0, |(now, before)| now.saturating_sub(before));
     let held = format!("The cluster held {} {since}.", format_count(elections, "election", "elections"));
     if elections >= MANY_ELECTIONS.max(hours) {
-        let is_34 = |state: &MemberState| state.version.is_some_and(|version| (version.major, version.minor) == (3, 4));
+        let is_off_by_default = |state: &MemberState| {
+            state.version.is_some_and(|version| version.has_pre_vote() && !version.enables_pre_vote())
+        };
         let lacks_pre_vote = |state: &MemberState| {
-            is_34(state) && reading.service(state).is_none_or(|service| service.setting("pre-vote").is_none())
+            is_off_by_default(state)
+                && reading.service(state).is_none_or(|service| service.setting("pre-vote").is_none())
         };
         let advice = if reading.members().any(|(_, state)| lacks_pre_vote(state)) {
             Hint::text("On etcd 3.4, enable pre-vote, so that a member with a bad link forces no elections.")

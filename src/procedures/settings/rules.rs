@@ -7,6 +7,7 @@ use crate::base::suggest::closest_match;
 use crate::cluster::host::ServiceKind;
 use crate::cluster::inventory::address::parse_url;
 use crate::cluster::version::Version;
+use crate::cluster::version::table::V3_7;
 use crate::host::settings::flag_check::FlagReport;
 use crate::host::settings::next_start::SharedPort;
 use crate::host::settings::value::Kind;
@@ -16,9 +17,6 @@ const HEARTBEAT: &str = "heartbeat-interval";
 const ELECTION: &str = "election-timeout";
 const METRICS_URLS: &str = "listen-metrics-urls";
 const GATES: &str = "feature-gates";
-
-/// The version that no longer has any `experimental-` flag.
-const WITHOUT_EXPERIMENTAL: Version = Version::new(3, 7, 0);
 
 type Checked = Result<(), Rejection>;
 
@@ -88,7 +86,7 @@ fn translated(name: &str, value: &str, version: Version) -> Option<(String, Stri
 /// etcd 3.6 does not start with both an experimental flag and its replacement.
 fn has_one_spelling(member: &MemberChange<'_>, name: &str) -> Checked {
     for old in catalog::ALL.iter().map(|known| known.name).filter(|old| old.starts_with("experimental-")) {
-        let replaced = member.next(old).and_then(|value| translated(old, &value, WITHOUT_EXPERIMENTAL));
+        let replaced = member.next(old).and_then(|value| translated(old, &value, V3_7));
         let Some((new, gate)) = replaced.filter(|(new, _)| name == old || name == new) else { continue };
         let gate = gate.split('=').next().unwrap_or_default();
         let has_gate = |gates: &str| gates.split(',').any(|one| one.split('=').next().map(str::trim) == Some(gate));
@@ -244,7 +242,7 @@ fn dependencies(member: &MemberChange<'_>, version: Version) -> Checked {
             is("tls-min-version", "TLS1.3") && has("cipher-suites"),
             "cipher-suites cannot be combined with tls-min-version=TLS1.3",
         ),
-        (&["logger"], is("logger", "capnslog") && version.minor >= 5, "logger=capnslog was removed in etcd 3.5"),
+        (&["logger"], is("logger", "capnslog") && !version.has_capnslog(), "logger=capnslog was removed in etcd 3.5"),
     ];
 
     for (names, is_broken, reason) in rules {

@@ -324,6 +324,11 @@ impl Effects {
         matches!(self.backups, Some(BackupEffect::TakesSnapshot | BackupEffect::Verifies(_) | BackupEffect::Prunes(_)))
     }
 
+    /// Whether the call reads the cluster's current data into a backup.
+    pub fn takes_backup(&self) -> bool {
+        matches!(self.backups, Some(BackupEffect::TakesSnapshot | BackupEffect::CopiesDataDir))
+    }
+
     pub fn takes_snapshot(&self) -> bool {
         self.backups == Some(BackupEffect::TakesSnapshot)
     }

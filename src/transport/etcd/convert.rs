@@ -22,24 +22,24 @@ pub(super) fn header(header: Option<&ResponseHeader>) -> (u64, u64, u64) {
     header.map_or((0, 0, 0), |header| (header.cluster_id(), header.member_id(), unsigned(header.revision())))
 }
 
-/// 3.4 added size in use, applied index, errors and learners; 3.6 the quota.
 pub(super) fn status(response: &StatusResponse, notes: &SharedNotes) -> EtcdResponse {
     let (cluster_id, member_id, revision) = header(response.header());
     let version: Option<Version> = response.version().parse().ok();
-    let since = |minor| version.is_some_and(|version| version >= Version::new(3, minor, 0));
+    let is_detailed = version.is_some_and(Version::has_detailed_status);
     EtcdResponse::Status(EndpointStatus {
         cluster_id,
         member_id,
         version,
         db_size: unsigned(response.db_size()),
-        db_size_in_use: since(4).then(|| unsigned(response.raft_used_db_size())),
-        db_quota: Some(unsigned(response.db_size_quota())).filter(|quota| since(6) && *quota > 0),
+        db_size_in_use: is_detailed.then(|| unsigned(response.raft_used_db_size())),
+        db_quota: Some(unsigned(response.db_size_quota()))
+            .filter(|quota| version.is_some_and(Version::reports_quota) && *quota > 0),
         leader: Some(response.leader()).filter(|leader| *leader != 0).map(Id),
         raft_term: response.raft_term(),
         raft_index: response.raft_index(),
-        raft_applied_index: since(4).then(|| response.raft_applied_index()),
+        raft_applied_index: is_detailed.then(|| response.raft_applied_index()),
         learner: response.is_learner(),
-        errors: since(4).then(|| response.errors().to_vec()),
+        errors: is_detailed.then(|| response.errors().to_vec()),
         downgrade_to: response
             .downgrade_info()
             .filter(|downgrade| downgrade.enabled())

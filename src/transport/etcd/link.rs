@@ -19,6 +19,7 @@ use super::Credentials;
 use super::{errors, gzip};
 use crate::cluster::inventory::address::Address;
 use crate::cluster::url_policy::Guarded;
+use crate::cluster::version::Version;
 use crate::op::{CallError, Fault};
 use crate::transport::dial::{Dialer, SharedNotes};
 use crate::transport::lock;
@@ -42,6 +43,8 @@ pub(super) struct Link {
     pub(super) target: Address,
     /// Whether the next snapshot is requested with compression.
     pub(super) compresses_snapshot: Arc<AtomicBool>,
+    /// Set while the endpoint is known to be etcd 2, which rejects every gRPC call.
+    pub(super) etcd2_version: std::sync::Mutex<Option<Version>>,
     channel: tonic::transport::Channel,
     /// Another member that gets the logins: a learner accepts none, but knows the tokens of voters.
     elsewhere: Elsewhere,
@@ -98,6 +101,7 @@ impl Link {
             notes,
             target,
             compresses_snapshot,
+            etcd2_version: std::sync::Mutex::default(),
             channel,
             elsewhere,
             login: Mutex::default(),

@@ -11,6 +11,7 @@ use super::convert::{self, signed, unsigned};
 use super::link::Link;
 use super::{errors, keys, snapshot};
 use crate::cluster::member::Id;
+use crate::cluster::version::Version;
 use crate::op::etcd::TEST_WRITE_BYTES;
 use crate::op::{CallError, EtcdOp, EtcdResponse, Fault, ProgressSink};
 use crate::transport::target::DialError;
@@ -49,7 +50,7 @@ async fn send(link: &Link, op: &EtcdOp, watch: &dyn ProgressSink) -> Result<Etcd
             convert::read(&client.get(PROBE_KEY, Some(options)).await?, link.is_auth_disabled().await)
         }
         EtcdOp::HashKv { revision } => convert::hash(&client.hash_kv(signed(*revision)).await?),
-        EtcdOp::CheckRootRole => done(client.hash_kv(i64::MAX).await?),
+        EtcdOp::CheckRootRole => Box::pin(check_root_role(client)).await?,
         EtcdOp::CountKeys { revision } => {
             let options = GetOptions::new().with_all_keys().with_count_only().with_serializable();
             convert::count(&client.get(vec![], Some(options.with_revision(signed(*revision)))).await?)
@@ -109,6 +110,16 @@ fn done<T>(_response: T) -> EtcdResponse {
     EtcdResponse::Done
 }
 
+/// Before 3.3 there is no hash to request, so this lists the roles, which needs quorum.
+async fn check_root_role(client: &mut Client) -> Result<EtcdResponse, Error> {
+    match client.hash_kv(i64::MAX).await {
+        Err(Error::GRpcStatus(status)) if status.code() == tonic::Code::Unimplemented => {
+            client.role_list().await.map(done)
+        }
+        result => result.map(done),
+    }
+}
+
 async fn alarms(client: &mut Client) -> Result<EtcdResponse, Error> {
     let raised = client.alarm(AlarmAction::Get, AlarmType::None, None).await?;
     let alarms = raised.alarms().iter().map(|one| (Id(one.member_id()), one.alarm().as_str_name().to_owned()));
@@ -160,8 +171,25 @@ async fn log_entry(client: &mut Client) -> Result<(), Error> {
 /// etcd proposes every transaction that contains another one, even in a branch that never runs. Without a put, it needs
 /// neither quota nor write permission.
 async fn send_test_write(client: &mut Client) -> Result<EtcdResponse, Error> {
-    let padding = Txn::new().when([Compare::value(PROBE_KEY, CompareOp::Equal, vec![b'.'; TEST_WRITE_BYTES])]);
-    client.txn(Txn::new().or_else([TxnOp::txn(padding)])).await.map(done)
+    let padding = Compare::value(PROBE_KEY, CompareOp::Equal, vec![b'.'; TEST_WRITE_BYTES]);
+    let nested = Txn::new().or_else([TxnOp::txn(Txn::new().when([padding.clone()]))]);
+    match client.txn(nested).await {
+        Err(error) if is_unknown_operation(&error) && lacks_nested_transactions(client).await? => {
+            // A deletion needs no quota either. It never runs, because no key has a negative version.
+            let never = Compare::version(PROBE_KEY, CompareOp::Less, 0);
+            client.txn(Txn::new().when([never, padding]).and_then([TxnOp::delete(PROBE_KEY, None)])).await.map(done)
+        }
+        result => result.map(done),
+    }
+}
+
+/// etcd reports an operation of a transaction that it does not know as a missing key.
+fn is_unknown_operation(error: &Error) -> bool {
+    matches!(error, Error::GRpcStatus(status) if status.message().contains("key not found"))
+}
+
+async fn lacks_nested_transactions(client: &mut Client) -> Result<bool, Error> {
+    Ok(client.status().await?.version().parse().is_ok_and(|version: Version| !version.has_nested_transactions()))
 }
 
 fn alarm_type(alarm: &str) -> Option<AlarmType> {

@@ -177,10 +177,13 @@ fn read_versions(service: &mut ServiceState, frame: &Frame) {
     service.software.cannot_run_uploads = is_noexec || is_foreign;
     service.software.installed = installed(&frame.text("programs_now").unwrap_or_default());
     for line in frame.text("versions").unwrap_or_default().lines() {
-        let Some((program, version)) = line.split_once(':').and_then(|(title, version)| {
-            let program = title.split_ascii_whitespace().next()?.to_ascii_lowercase();
-            Some((program, version.trim().parse::<Version>().ok()?))
-        }) else {
+        // etcd 2.0 and etcdctl before 3.1 print no colon.
+        let Some((program, version)) =
+            line.split_once(':').or_else(|| line.split_once(" version ")).and_then(|(title, version)| {
+                let program = title.split_ascii_whitespace().next()?.to_ascii_lowercase();
+                Some((program, version.trim().parse::<Version>().ok()?))
+            })
+        else {
             continue;
         };
         if program == "etcd" {

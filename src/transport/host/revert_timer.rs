@@ -9,7 +9,6 @@ use super::shell::{Feed, Scripts};
 use crate::base::duration::Span;
 use crate::base::quote::quote;
 use crate::cluster::inventory::address::on_its_host;
-use crate::cluster::version::Version;
 use crate::host::service::log_level::to_set;
 use crate::host::service::{ServiceState, manager};
 use crate::host::settings::Setting;
@@ -34,7 +33,7 @@ pub(super) fn values(
     (turn, round): (Span, Span),
 ) -> Result<ScriptVariables, String> {
     let version = service.software.version.ok_or("the version of etcd on this host is not known")?;
-    let by_restart = version >= Version::new(3, 5, 0);
+    let by_restart = version.log_level_needs_restart();
 
     let settings = &service.settings;
     let host = scripts.host;
@@ -106,6 +105,7 @@ mod tests {
     use super::super::frame::decode_base64;
     use super::*;
     use crate::cluster::host::Host;
+    use crate::cluster::version::Version;
     use crate::host::service::SoftwareState;
     use crate::host::settings::SettingFrom;
 

@@ -6,7 +6,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 
 import etcdconf
-from spec import Host, Lab
+from spec import Host, Lab, version_directory
 from system import CACHE, read, write
 
 import base
@@ -123,7 +123,7 @@ class Disk:
     def binaries(self, directory: str, names: tuple[str, ...] = ALL_BINARIES) -> None:
         """Copies those that this version has. A symlink would lead to a directory with all of etcd's tools."""
         for name in names:
-            source = os.path.join(CACHE, "etcd", self.host.etcd, name)
+            source = os.path.join(CACHE, "etcd", version_directory(self.host.etcd), name)
             if os.path.exists(source):
                 self.copy(source, f"{directory}/{name}")
 

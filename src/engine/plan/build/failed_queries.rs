@@ -5,6 +5,7 @@
 
 use super::Builder;
 use crate::cluster::observed::FailedQuery;
+use crate::cluster::version::table::V3_3;
 use crate::engine::plan::request::Refusal;
 use crate::engine::plan::scope::SourcedFact;
 use crate::op::host::HostOp;
@@ -67,7 +68,8 @@ impl Builder<'_> {
 
         let are_alarms_unknown = self.observed.members.iter().all(|state| state.alarms.is_none());
         if self.has_read(SourcedFact::Alarms) && self.has_member_status() && are_alarms_unknown {
-            self.warn_once("Not checked: the active alarms, which etcd 3.3 does not report.".to_owned());
+            let (major, minor) = self.observed.lowest_version().unwrap_or(V3_3).series();
+            self.warn_once(format!("Not checked: the active alarms, which etcd {major}.{minor} does not report."));
         }
     }
 

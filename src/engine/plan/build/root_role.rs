@@ -154,7 +154,7 @@ fn flatten_calls(steps: &[PlannedStep]) -> impl Iterator<Item = &PlannedCall> {
 }
 
 /// The conditions of a call that query the members' hashes.
-fn hash_checks(call: &PlannedCall) -> impl Iterator<Item = &Invocation> {
+pub(super) fn hash_checks(call: &PlannedCall) -> impl Iterator<Item = &Invocation> {
     let conditions = call.guard.iter().chain(&call.done_when).chain(&call.expect);
     conditions.filter(|check| check.name == content::KIND.name && check.with["equal_on"] != json!([]))
 }

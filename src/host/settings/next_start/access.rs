@@ -6,6 +6,7 @@ use serde::de::IgnoredAny;
 use super::needs::{PathFault, Purpose, UnitFault, Unusable};
 use super::{Start, StartFault};
 use crate::base::quote::quote;
+use crate::cluster::version::Version;
 use crate::findings::Check;
 use crate::host::settings::{ConfigKind, is_true};
 
@@ -178,7 +179,7 @@ fn logs_to(start: &Start<'_>, path: &str) -> bool {
         Some(file.get("log-outputs")?.as_sequence()?.iter().any(|output| output.as_str() == Some(path)))
     };
     let is_named = config.value("log-outputs").is_some_and(|set| set.split(',').any(|output| output == path));
-    let has_option = start.ground.version.is_some_and(|version| version.series() >= (3, 4));
+    let has_option = start.ground.version.is_some_and(Version::has_log_outputs);
     let is_on_host = config.container.is_none() && config.manifest().is_none();
     has_option && is_on_host && !rotates && (is_named || in_file() == Some(true))
 }

@@ -6,9 +6,6 @@ use crate::cluster::version::Version;
 use crate::findings::Check;
 use crate::findings::problem::Code;
 
-/// The first version that may start without a raft snapshot file.
-const NEEDS_NO_SNAPSHOT: Version = Version::new(3, 7, 0);
-
 pub(super) fn find_fault(start: &Start<'_>) -> Option<StartFault> {
     let files = start.ground.needs.stored.as_ref()?;
     let directory = start.ground.runs_on.as_deref()?;
@@ -39,7 +36,7 @@ fn incomplete(files: &DataFiles, version: Option<Version>) -> Option<String> {
     }
     // The WAL is replayed from the newest raft snapshot, or from its very beginning.
     let (_, first_index) = segments.first()?;
-    let needs_snapshot = version.is_some_and(|version| version < NEEDS_NO_SNAPSHOT);
+    let needs_snapshot = version.is_some_and(Version::needs_snap_files);
     (needs_snapshot && files.snapshot.unwrap_or(0) < *first_index).then(|| "the newest raft snapshot".to_owned())
 }
 

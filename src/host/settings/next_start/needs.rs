@@ -81,6 +81,7 @@ pub struct PemFile {
 /// The files that hold a member's data. An empty file counts as missing.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct DataFiles {
+    /// Also true for the data of etcd 2, which is complete without a database.
     pub has_db: bool,
     /// The names of the WAL files, in order.
     pub wal: Vec<String>,

@@ -1,6 +1,7 @@
 //! Says for every check where it passed and where it could not run. The failures are in the report already.
 
 use crate::cluster::observed::{CauseKind, MemberHealth, MemberState};
+use crate::cluster::version::table::V3_3;
 use crate::findings::{Check, CheckResult, Gap, Outcome};
 use crate::host::service::ServiceState;
 use crate::observe::Evidence;
@@ -22,6 +23,7 @@ pub(super) fn complete(
         let cluster_result = |outcome| vec![CheckResult::of_cluster(check, outcome)];
         let members = |outcome: &dyn Fn(&MemberState) -> Outcome| on_members(check, evidence, outcome);
         let results = match check {
+            _ if let Some(gap) = find_version_gap(check, evidence) => cluster_result(Outcome::NotChecked(gap)),
             Check::Quorum if health.verdict == ClusterVerdict::NoQuorum => Vec::new(),
             Check::Quorum => cluster_result(passed_if(evidence.observed.quorum_verified, || no_read(evidence))),
             Check::Members | Check::Consistency | Check::Versions => members(&|_| Outcome::Passed),
@@ -46,6 +48,19 @@ pub(super) fn complete(
         if health.report.of(check).next().is_none() {
             health.report.add(cluster_result(Outcome::NotChecked(Gap::NotRequested("nothing to check".to_owned()))));
         }
+    }
+}
+
+/// Why the members' version rules the check out.
+fn find_version_gap(check: Check, evidence: &Evidence) -> Option<Gap> {
+    let version = evidence.observed.lowest_version()?;
+    let unsupported = || Gap::Unavailable(format!("not possible with etcd {version}"));
+    match check {
+        Check::Hashes if !version.can_hash_keys() => Some(unsupported()),
+        _ if version.has_v3_api() => None,
+        Check::Consistency | Check::DataLoss => Some(unsupported()),
+        Check::Alarms | Check::DatabaseSize => Some(Gap::NotRequested("etcd 2 has no database".to_owned())),
+        _ => None,
     }
 }
 
@@ -123,7 +138,8 @@ fn alarms(evidence: &Evidence) -> Outcome {
         return Outcome::NotChecked(no_status(evidence));
     }
     let reported = members(evidence).any(|state| state.alarms.is_some());
-    passed_if(reported, || Gap::Unavailable("etcd 3.3 needs --try-write".to_owned()))
+    let (major, minor) = evidence.observed.lowest_version().unwrap_or(V3_3).series();
+    passed_if(reported, || Gap::Unavailable(format!("etcd {major}.{minor} needs --try-write")))
 }
 
 fn hashes(evidence: &Evidence) -> Vec<CheckResult> {

@@ -17,6 +17,11 @@ pub(super) async fn complete_content(
     transport: &dyn Transport,
     left: Span,
 ) {
+    // etcd 2 has no other data.
+    if evidence.observed.etcd_2_version().is_some() {
+        return;
+    }
+
     // `None` for a host that was not inspected.
     let has_traces = |state: &MemberState| {
         let (_, service) = hosts.iter().find(|(host, _)| state.host.as_ref() == Some(host))?;

@@ -43,8 +43,7 @@ pub(super) fn command(evidence: &Evidence, cluster: &ClusterConfig, arguments: &
         ("command-timeout", Some(format!("{minutes}m"))),
     ];
     let flags = flags.into_iter().filter_map(|(name, value)| Some(format!("--{name}={} ", quote(&value?))));
-    // Up to 3.3 etcdctl uses the old API by default.
     let mut versions = rows.iter().filter_map(|state| state.version);
-    let api = if versions.any(|version| version < Version::new(3, 4, 0)) { "ETCDCTL_API=3 " } else { "" };
+    let api = if versions.any(Version::etcdctl_defaults_to_v2) { "ETCDCTL_API=3 " } else { "" };
     format!("{api}etcdctl {}{arguments}", flags.collect::<String>())
 }

@@ -5,6 +5,7 @@ use crate::base::hint::{Hint, etcdops};
 use crate::base::humanize::and_list;
 use crate::cluster::observed::MemberState;
 use crate::cluster::version::Version;
+use crate::cluster::version::table::{Support, UNTESTED_VERSION, describe_etcd_2_limit, describe_etcd_2_upgrade};
 use crate::findings::problem::{Code, Problem, notice, warning};
 use crate::observe::Evidence;
 
@@ -35,6 +36,27 @@ pub(super) fn versions(evidence: &Evidence) -> Option<Problem> {
         format!("The members run different versions: {}.", all.join(", ")),
         Hint::when("To finish the upgrade", upgrade),
     ))
+}
+
+/// The oldest version among the members that etcdops does not fully support.
+pub(super) fn limited_support(evidence: &Evidence) -> Option<Problem> {
+    let members = evidence.observed.members.iter().filter(|state| state.member.is_some());
+    let version =
+        members.filter_map(|state| state.version).filter(|version| version.support() != Support::Full).min()?;
+
+    let (text, hint) = match version.support() {
+        Support::Full => return None,
+        Support::HttpOnly => (describe_etcd_2_limit(version), describe_etcd_2_upgrade(version)),
+        Support::Limited => (
+            format!("etcd {version} cannot move leadership or hash its data, so some commands refuse it."),
+            etcdops("upgrade").args(["--to", "3.5"]).into(),
+        ),
+        Support::Untested => (
+            format!("This release of etcdops was not tested with etcd {version}."),
+            Hint::text(format!("Changes other than backups need --accept {UNTESTED_VERSION}.")),
+        ),
+    };
+    Some(notice(Code::VersionLimited, text, hint))
 }
 
 /// Versions that leave removed members in the v3 store, which 3.6 reads.

@@ -65,6 +65,14 @@ impl Condition for LogLevelRevertible {
                 continue;
             }
 
+            let lacks_level = |version: &Version| !version.has_log_level_api() && !version.log_level_needs_restart();
+            if let Some(version) = service.software.version.filter(lacks_level) {
+                return refuse(
+                    format!("{host} has etcd {version}, and setting the log level needs 2.2 or newer"),
+                    format!("read the log at its present level: etcdops logs {host}"),
+                );
+            }
+
             // From 3.5 on, only the running process shows its log level.
             let by_process = service.software.version.is_none_or(Version::log_level_needs_restart);
             if let Some(reason) = &service.process.read_error

@@ -13,7 +13,7 @@ use crate::step::majority::Majority;
 use crate::step::membership::is_healthy_voter;
 use crate::step::{Action, ActionKind, Brief, Effects, Output, Probe, StepContext, conflict, not_yet, observation};
 
-/// Transfers leadership away from a member if it is the leader.
+/// Transfers leadership away from a member if it is the leader. Before etcd 3.3 it does nothing, and the plan warns.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct LeaderMove {
@@ -86,6 +86,10 @@ impl Action for LeaderMove {
                 None => Ok(json!({ "leader": null })),
             };
         };
+
+        if observed.leader_without_transfer().is_some() {
+            return Ok(json!({ "leader": leader }));
+        }
 
         if let Some(to) = &self.to {
             return match new_leader(observed, to) {

@@ -47,11 +47,11 @@ impl Dns {
     /// Why one of the versions of etcd cannot find the members through DNS.
     fn unsupported(&self) -> Option<&'static str> {
         let versions = self.versions.iter().flatten().filter_map(|text| text.parse::<Version>().ok());
-        let minors: Vec<u16> = versions.map(|version| version.minor).collect();
-        if self.name.is_some() && minors.contains(&3) {
+        let versions: Vec<Version> = versions.collect();
+        if self.name.is_some() && versions.iter().any(|version| !version.has_discovery_srv_name()) {
             return Some("etcd 3.3 does not know names of clusters within a domain");
         }
-        (!self.is_secure() && minors.contains(&4))
+        (!self.is_secure() && versions.iter().any(|version| version.discovers_only_tls_peers()))
             .then_some("etcd 3.4 finds members through DNS only if their URLs begin with https:")
     }
 }

@@ -34,17 +34,8 @@ impl MemberUpdate {
     }
 }
 
-/// Before 3.5.31 and 3.6.12, an update of a learner's URLs also makes it a voter, without a message.
-fn promotes_learners(version: Version) -> bool {
-    match version.series() {
-        (3, 5) => version.patch < 31,
-        (3, 6) => version.patch < 12,
-        _ => version < Version::new(3, 5, 0),
-    }
-}
-
 fn refusal(learner: bool, version: Option<Version>) -> Option<String> {
-    (learner && version.is_none_or(promotes_learners)).then(|| {
+    (learner && version.is_none_or(Version::promotes_updated_learners)).then(|| {
         "it is a learner, and etcd before 3.5.31 and 3.6.12 would silently make it a voter. Promote it first, or remove and add it".to_owned()
     })
 }

@@ -37,9 +37,6 @@ pub struct Restorable {
 pub const KIND: ConditionKind =
     ConditionKind::new::<Restorable>("restorable").defaults_to_step_host(HostParameter::List("on"));
 
-/// From this storage version on, an older etcd refuses the data.
-const FIRST_STRICT_STORAGE_VERSION: (u16, u16) = (3, 7);
-
 const TOOL_HINT: &str = "install the tool, or restore with `etcdops recover --from-backup`, which needs no tool";
 
 /// The alternatives for a host that lacks the restore tool.
@@ -108,7 +105,7 @@ impl Restorable {
         let needed = self.version.as_ref().and_then(|version| version.parse::<Version>().ok());
         let (Some(needed), Some(installed)) = (needed, service.software.version) else { return Ok(()) };
 
-        if needed.series() >= FIRST_STRICT_STORAGE_VERSION && installed.series() < needed.series() {
+        if needed.has_strict_storage_version() && installed.series() < needed.series() {
             return Err(format!(
                 "the backup holds data in the form of etcd {}.{}, and {host} has {installed}, which cannot run on it: install {}.{} there, or restore its keys alone: --logical",
                 needed.major, needed.minor, needed.major, needed.minor

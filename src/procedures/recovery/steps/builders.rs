@@ -12,7 +12,7 @@ pub(super) fn has_tool(service: &ServiceState, bump: u64) -> bool {
     let Ok((_, tool_version)) = find_fitting_tool(service, "", bump) else { return false };
     match service.software.version {
         Some(installed) => installed.series() == tool_version.series(),
-        None => tool_version.series() >= (3, 5),
+        None => tool_version.has_etcdutl(),
     }
 }
 

@@ -231,7 +231,7 @@ fn summarize(restore: &Restore, service: &ServiceState) -> String {
 
     let used_tool = service.software.tools.iter().find(|(name, _)| service.tool_command(name) == restore.tool);
     if let Some((_, version)) = used_tool
-        && *version < Version::new(3, 5, 0)
+        && !version.has_etcdutl()
     {
         return format!(
             "restored with {} {version}, which leaves the old members in the database: harmless up to 3.5, to be restored again with a newer tool before 3.6",

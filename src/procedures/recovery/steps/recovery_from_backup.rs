@@ -12,6 +12,7 @@ use super::revisions::Revisions;
 use super::{enable_auth, recovery_dead};
 use crate::base::humanize::{format_count, format_thousands};
 use crate::cluster::observed::LastKnownState;
+use crate::cluster::version::Version;
 use crate::etcd_files::{ClientData, StoredBackup};
 use crate::host::service::ServiceState;
 use crate::host::settings::renamed::has_gate;
@@ -444,7 +445,7 @@ impl Restoration<'_> {
 
         if self.backup.manifest.has_auth_disabled() {
             let mut versions = self.units().filter_map(|unit| unit.service.software.version);
-            let v2_default = versions.any(|version| version.series() < (3, 4));
+            let v2_default = versions.any(Version::etcdctl_defaults_to_v2);
             enable_auth::add_next_steps(briefing, self.context.cluster, members.first().copied(), v2_default);
         }
 

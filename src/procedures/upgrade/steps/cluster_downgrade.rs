@@ -86,9 +86,8 @@ pub const CANCEL_DOWNGRADE: ActionKind = ActionKind::new::<CancelDowngrade>("clu
 
 /// A member whose version reports downgrades.
 fn reporting(observed: &Observed) -> Option<&MemberState> {
-    let reports = |version: Version| version >= Version::new(3, 6, 0);
     let mut members = observed.members.iter().filter(|member| member.standing == MemberHealth::Healthy);
-    members.find(|member| member.version.is_some_and(reports))
+    members.find(|member| member.version.is_some_and(Version::reports_downgrade))
 }
 
 impl Action for CancelDowngrade {

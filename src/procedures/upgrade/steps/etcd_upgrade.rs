@@ -93,7 +93,7 @@ impl Action for EtcdUpgrade {
     fn effects(&self) -> Effects {
         Effects {
             service: Some(ServiceEffect::RestartsForChange),
-            settings: Some(SettingsEffect::InstallsVersion),
+            settings: Some(SettingsEffect::InstallsVersion(self.wanted().ok().map(|wanted| wanted.version()))),
             ..Effects::NONE
         }
     }

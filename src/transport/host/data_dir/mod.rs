@@ -15,6 +15,7 @@ mod verdict;
 mod tests;
 
 use super::HostCall;
+use crate::cluster::version::Version;
 use crate::etcd_files::judge::Judged;
 use crate::etcd_files::summary;
 use crate::etcd_files::voters::Voters;
@@ -46,6 +47,15 @@ impl MemberDir<'_> {
     /// The index of the last entry in the raft snapshot. The WAL may no longer contain that entry.
     fn snapshot_index(&self) -> u64 {
         self.snap.as_ref().map_or(0, |snap| snap.at.index)
+    }
+
+    fn list_segments(&self) -> Vec<SegmentName> {
+        self.listing.segments.keys().copied().collect()
+    }
+
+    /// Whether a `*.snap` file covers the entries before the WAL.
+    fn has_usable_snap_file(&self) -> bool {
+        self.snap.is_some() && wal::needed(&mut self.list_segments(), self.snapshot_index()).is_ok()
     }
 
     fn list_v2_names(&self, log: &ReplayedLog) -> V2OnDisk {
@@ -139,18 +149,38 @@ impl HostCall<'_> {
     ) -> Result<MemberDir<'a>, CallError> {
         let (snap, notes) = self.newest_snap(&format!("{member}/snap"), &listing, MAX_SNAP_BYTES).await?;
         data_dir.notes.extend(notes);
-        let dir = MemberDir { member, log, live: data_dir.running, listing, snap };
+        let mut dir = MemberDir { member, log, live: data_dir.running, listing, snap };
+        let searches_wal = !dir.has_usable_snap_file() && !data_dir.version.is_some_and(Version::needs_snap_files);
 
-        let mut names: Vec<_> = dir.listing.segments.keys().copied().collect();
-        if let Err(reason) = wal::needed(&mut names, dir.snapshot_index()) {
+        let mut names = dir.list_segments();
+        let selected = if searches_wal {
+            wal::needed_without_snap(&mut names)
+        } else {
+            wal::needed(&mut names, dir.snapshot_index())
+        };
+        let has_all_segments = selected.is_ok();
+        if let Err(reason) = selected {
             data_dir.damage.push(reason);
             names.sort_unstable();
             names.drain(..names.len().saturating_sub(1));
         }
 
         let (mut judged, note) = self.check_files(&dir, &names).await?;
+        let is_wal_read = has_all_segments && note.is_none() && judged.log_damage.is_none();
         data_dir.notes.extend(note);
         self.apply_download(&dir, &mut judged);
+
+        if searches_wal {
+            let written_by = judged.database.as_ref().and_then(|summary| summary.cluster_version.parse().ok());
+            if data_dir.version.or(written_by).is_some_and(|version| !version.needs_snap_files()) {
+                dir.snap = Snap::take_from_log(&mut judged.log);
+                data_dir.restored = judged.log.is_restored;
+            }
+            if is_wal_read && let Err(reason) = wal::needed(&mut names, dir.snapshot_index()) {
+                data_dir.damage.push(reason);
+            }
+        }
+
         verdict::fill(data_dir, &dir, &judged);
         Ok(dir)
     }
@@ -172,7 +202,7 @@ impl HostCall<'_> {
         dir.listing.database = None;
         // The cached result is that of the database.
         dir.listing.database_state.clear();
-        let mut names: Vec<SegmentName> = dir.listing.segments.keys().copied().collect();
+        let mut names = dir.list_segments();
         while !names.is_empty() {
             let judged = match self.check_files(&dir, &names).await {
                 Ok((judged, note)) => {

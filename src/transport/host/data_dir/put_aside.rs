@@ -106,7 +106,7 @@ impl HostCall<'_> {
 
             for log in logs {
                 let listing = self.list_files(&member, &log).await?;
-                let mut other = DataDirState { has_data: true, ..DataDirState::default() };
+                let mut other = DataDirState { has_data: true, version: data_dir.version, ..DataDirState::default() };
                 self.read_member_dir(&mut other, &member, &log, listing).await?;
                 if !can_replace(&other, data_dir) || !(old.path.starts_with(data) || is_of_this_host(&other, service)) {
                     continue;

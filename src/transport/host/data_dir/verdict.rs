@@ -26,7 +26,7 @@ pub(super) fn fill(data_dir: &mut DataDirState, dir: &MemberDir<'_>, judged: &Ju
     }
 
     // A leader is first elected in a later term, so only a restore writes such a snapshot.
-    data_dir.restored = dir.listing.snaps.keys().any(|name| name.term == FIRST_TERM);
+    data_dir.restored |= dir.listing.snaps.keys().any(|name| name.term == FIRST_TERM);
     data_dir.term = log.state.term;
     data_dir.term_starts.clone_from(&log.term_starts);
     data_dir.wal_sample.clone_from(&log.sample);

@@ -47,7 +47,8 @@ pub(super) fn read(unit: &str, service: &ServiceState, frame: &Frame) -> Needs {
     }
 
     if frame.bytes("needs_tested").is_some() {
-        let has_version = frame.text("versions").is_some_and(|text| text.contains("etcd Version"));
+        let has_version =
+            frame.text("versions").is_some_and(|text| text.contains("etcd Version") || text.contains("etcd version"));
         needs.broken_binary = frame.text("binary").filter(|path| path.starts_with('/') && !has_version);
     } else if needs.unit.is_none() {
         let gap = Gap::Unavailable("testing file permissions needs root and setpriv".to_owned());
@@ -208,7 +209,8 @@ fn data_files(service: &ServiceState, frame: &Frame) -> Result<DataFiles, &'stat
         stray_db: stray.lines().find(is_db).or_else(|| mapped.lines().next()).map(stray_file),
         stray_wal: stray.lines().find(|path| !is_db(path)).map(stray_file),
     });
-    let has_db = on_disk.lines().any(|path| path == db);
+    let needs_no_db = !wal.is_empty() && service.software.version.is_some_and(|version| !version.has_v3_api());
+    let has_db = needs_no_db || on_disk.lines().any(|path| path == db);
     Ok(DataFiles { has_db, wal, snapshot: service.storage.raft_snapshot, open })
 }
 

@@ -25,6 +25,11 @@ pub(super) fn read(service: &mut ServiceState, frame: &Frame) {
     let ground = &mut service.start_environment;
     let Some(data) = &ground.data else { return };
     ground.data_version = find_record("db_version", &data.path, frame).and_then(|text| parse_data_version(&text));
+    // The data has run on a version that rejects all v2 requests, so they are before the last Raft snapshot. Without a
+    // `*.snap` file, the search for them cannot know that.
+    if ground.data_version.is_some_and(|version| !version.replays_own_v2_requests()) {
+        ground.v2_request = None;
+    }
     ground.database_size = match parse_numbers(find_record("db_pages", &data.path, frame)).as_deref() {
         Some([page_size, pages]) => page_size.checked_mul(*pages),
         _ => None,

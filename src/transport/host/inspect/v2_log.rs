@@ -2,6 +2,7 @@
 
 use super::super::frame::Frame;
 use crate::cluster::version::Version;
+use crate::cluster::version::table::{V3_6, V3_7};
 use crate::host::service::ServiceState;
 
 /// A request in the log.
@@ -12,21 +13,17 @@ struct LoggedRequest {
     path: String,
 }
 
-/// The first version that accepts only requests that etcd itself makes, and the first that accepts none.
-const TAKES_ITS_OWN: Version = Version::new(3, 6, 0);
-const TAKES_NONE: Version = Version::new(3, 7, 0);
-
 /// A request that keeps the installed version from starting.
 pub(super) fn refused(service: &ServiceState, frame: &Frame) -> Option<String> {
-    let version = service.software.version.filter(|version| *version >= TAKES_ITS_OWN)?;
+    let version = service.software.version.filter(|version| !version.has_v2_api())?;
     refused_by(version, service, frame)
 }
 
 /// A request with which the installed version starts, but the next stricter version would not.
 pub(super) fn before_upgrade(service: &ServiceState, frame: &Frame) -> Option<String> {
     let next = match service.software.version? {
-        version if version < TAKES_ITS_OWN => TAKES_ITS_OWN,
-        version if version < TAKES_NONE => TAKES_NONE,
+        version if version.has_v2_api() => V3_6,
+        version if version.replays_own_v2_requests() => V3_7,
         _ => return None,
     };
     refused_by(next, service, frame)
@@ -46,7 +43,7 @@ fn refused_by(version: Version, service: &ServiceState, frame: &Frame) -> Option
     let index = name.trim_end_matches(".snap").rsplit('-').next();
     let index = index.and_then(|index| u64::from_str_radix(index, 16).ok()).unwrap_or(0);
     let mut requests = entries.split(|byte| *byte == 0).filter_map(parse_request);
-    let bad = requests.find(|one| one.index > index && (version >= TAKES_NONE || !one.is_etcds_own()))?;
+    let bad = requests.find(|one| one.index > index && (!version.replays_own_v2_requests() || !one.is_etcds_own()))?;
     Some(format!("{} {}", bad.method, bad.path).trim_end().to_owned())
 }
 

@@ -6,15 +6,14 @@ use std::time::Duration;
 
 use crate::cluster::version::ALLOW_ARM64;
 use crate::cluster::version::Version;
+use crate::cluster::version::table::V3_3;
 use crate::etcd_files::data_dir::V2_DIR;
 use crate::etcd_files::{Form, StoredBackup};
 use crate::procedures::backup::store::check_executable;
 use crate::transport::process;
 
 /// Older versions are not known to run with sockets alone.
-const OLDEST: Version = Version::new(3, 3, 0);
-/// From this version on etcdctl does not restore, and etcd does not read v2 data.
-const NEXT: Version = Version::new(3, 6, 0);
+const OLDEST: Version = V3_3;
 /// The data directory is at the top of the archive.
 const OWN: &str = "";
 
@@ -68,7 +67,7 @@ pub(super) async fn find(backup: &StoredBackup, dir: Option<&Path>) -> Result<To
         return Ok(Tools { etcd, version, restore, of_data: Some(version.series()), v2_data: false });
     }
 
-    if manifest.v2_data && version >= NEXT {
+    if manifest.v2_data && !version.has_v2_api() {
         return Err(format!("etcd {version} here reads no v2 data"));
     }
     // A recovery starts from the same directory.
@@ -90,7 +89,7 @@ async fn restorer(dir: Option<&Path>) -> Result<String, String> {
     }
     let etcdctl = find_binary("etcdctl", dir).ok_or("no etcdutl here")?;
     match version_of(&[&etcdctl, "version"]).await {
-        Some(tool) if tool < NEXT => Ok(etcdctl),
+        Some(tool) if tool.etcdctl_can_restore() => Ok(etcdctl),
         _ => Err("no etcdutl here".to_owned()),
     }
 }

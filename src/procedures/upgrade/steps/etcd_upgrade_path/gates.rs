@@ -8,17 +8,13 @@ use serde::Serialize;
 use crate::cluster::member::Id;
 use crate::cluster::upgrade::WantedVersion;
 use crate::cluster::version::Version;
+use crate::cluster::version::table::{V3_4, V3_5, V3_6, V3_7};
 use crate::host::service::ServiceState;
 use crate::host::settings::next_start::{self, Ground, KnownCluster, StartFault, StartOutcome};
 use crate::host::settings::writer::{self, Edit, WantedSettings};
 use crate::host::settings::{self, ConfigState, renamed};
 use crate::op::DataDirState;
 use crate::op::v2::V2Content;
-
-const V3_4: Version = Version::new(3, 4, 0);
-const V3_5: Version = Version::new(3, 5, 0);
-const V3_6: Version = Version::new(3, 6, 0);
-const V3_7: Version = Version::new(3, 7, 0);
 
 const ENABLE_V2: &str = "enable-v2";
 
