@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use crate::support::lab::Lab;
 use crate::support::membership::{assert_healthy_with, members, print_workload_summary};
-use crate::support::runs::{journal, kill_run, run_id, spawn_until_step};
+use crate::support::runs::{journal, kill_run, run_id, run_with_answers, spawn_until_step};
 use crate::support::writer::Writer;
 
 const HOSTS: [&str; 3] = ["etcd-1", "etcd-2", "etcd-3"];
@@ -125,6 +125,18 @@ fn hints_lead_to_the_command_and_refusals_create_no_ca() {
     lab.etcdops(&["certs", "enable", "--yes"]).assert_output(3, &["listen-client-http-urls"]);
     assert!(!find_pki(&lab).exists());
     lab.exec("etcd-1", "test ! -e /etc/etcd/pki");
+}
+
+#[test]
+fn the_ca_is_created_after_the_confirmation_and_the_inventory_update_is_offered() {
+    let lab = Lab::up(&["--condition", "umask"]);
+    run_with_answers(lab.bastion(), "certs enable", &[("Proceed?", "n")], 4);
+    assert!(!find_pki(&lab).exists());
+
+    run_with_answers(lab.bastion(), "certs enable", &[("Proceed?", "y"), ("to match?", "y")], 0);
+    let inventory = read_inventory(&lab);
+    assert!(inventory.contains("pki/lab/ca.crt") && !inventory.contains("http://"), "{inventory}");
+    assert_healthy_with(&lab, &HOSTS);
 }
 
 fn read_inventory(lab: &Lab) -> String {

@@ -73,11 +73,22 @@ impl Action for FileWrite {
 
     fn next_call(&self, context: &StepContext<'_>, observations: &Observations) -> Option<Call> {
         let stat = observations.stat(context.host_name(), self.path.known()?).ok()?;
+        let expected = match (&stat.kind, &stat.sha256) {
+            (None, _) => Some(FileState::Absent),
+            (_, sha256) => sha256.clone().map(FileState::File),
+        };
+        self.build_call(context, expected)
+    }
+
+    fn manual_calls(&self, context: &StepContext<'_>) -> Vec<Call> {
+        self.build_call(context, None).into_iter().collect()
+    }
+}
+
+impl FileWrite {
+    fn build_call(&self, context: &StepContext<'_>, expected: Option<FileState>) -> Option<Call> {
         let op = op::WriteFile {
-            expected: match (&stat.kind, &stat.sha256) {
-                (None, _) => Some(FileState::Absent),
-                (_, sha256) => sha256.clone().map(FileState::File),
-            },
+            expected,
             path: self.path.known()?.clone(),
             content: self.content.known()?.clone(),
             mode: self.mode.clone(),
