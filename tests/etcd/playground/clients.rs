@@ -107,10 +107,11 @@ fn an_api_server_keeps_writing_while_tls_is_enabled_and_required() {
 
     let directory = tempfile::tempdir().unwrap();
     let pki = directory.path().display();
-    let issued = cluster.run(&format!("certs issue kube-apiserver --dir {pki}"));
+    let ca = cluster.play.cli.dir("config").join("etcdops/pki/playground/ca.crt");
+    cluster.run(&format!("certs issue kube-apiserver --dir {pki}"));
     kubernetes.set_etcd_flags(vec![
         format!("--etcd-servers={}", cluster.urls.join(",").replace("http:", "https:")),
-        format!("--etcd-cafile={}", issued.split(' ').find(|word| word.ends_with("/ca.crt")).unwrap()),
+        format!("--etcd-cafile={}", ca.display()),
         format!("--etcd-certfile={pki}/kube-apiserver.crt"),
         format!("--etcd-keyfile={pki}/kube-apiserver.key"),
     ]);
