@@ -154,6 +154,14 @@ table! {
     /// It starts on 64-bit ARM without [`super::ALLOW_ARM64`].
     supports_arm64: V3_5..;
 
+    // TLS
+
+    /// `certs enable` was tested with it.
+    can_enable_tls: V3_3..;
+    /// One port serves plain and TLS clients. Earlier releases have a race at each start, after which the TLS server may
+    /// get the plain gRPC connections (etcd pull request 15509). 3.4.23 lost it in 11 of 20 starts.
+    can_share_client_port: v3(4, 25)..V3_5, v3(5, 8)..;
+
     // Data and tools
 
     /// It starts from a `*.snap` file. Later versions take the last Raft snapshot from the WAL, and 3.8 writes no such file.

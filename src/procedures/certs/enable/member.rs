@@ -17,9 +17,6 @@ use crate::procedures::settings::change::Change;
 use crate::procedures::settings::member::MemberChange;
 use crate::step::{NotDone, StepContext};
 
-/// Older versions are not tested.
-const OLDEST_VERSION: Version = Version::new(3, 3, 0);
-
 /// 2381 is the usual port for metrics.
 const SUGGESTED_PORT: u16 = 2382;
 
@@ -205,7 +202,7 @@ impl<'a> TlsMember<'a> {
         let client_ports = list_ports(&self.client_listeners());
 
         let Some(port) = port.filter(|port| !client_ports.contains(port)) else {
-            if can_share_port(version) {
+            if version.can_share_client_port() {
                 return Ok(());
             }
             return Err(refusal(
@@ -313,7 +310,7 @@ impl<'a> TlsMember<'a> {
         let host = &self.host.name;
         match self.present.version() {
             None => Err(refusal(format!("the etcd version of {host} is unknown"), "etcdops health")),
-            Some(version) if version < OLDEST_VERSION => Err(refusal(
+            Some(version) if !version.can_enable_tls() => Err(refusal(
                 format!("{host} has etcd {version}, and enabling TLS needs 3.3 or later"),
                 "etcdops upgrade --to 3.3",
             )),
@@ -358,15 +355,6 @@ impl<'a> TlsMember<'a> {
             format!("etcd on {} runs in a container that does not mount {}", self.host.name, self.directory),
             "mount that directory, or name a mounted one with --host-dir DIR",
         ))
-    }
-}
-
-/// Earlier releases have a race at each start, after which the TLS server may get the plain gRPC connections
-/// (etcd pull request 15509). 3.4.23 lost it in 11 of 20 starts.
-fn can_share_port(version: Version) -> bool {
-    match version.series() {
-        (3, 4) => version.patch >= 25,
-        _ => version >= Version::new(3, 5, 8),
     }
 }
 
@@ -432,7 +420,7 @@ mod tests {
 
     #[test]
     fn only_releases_without_the_race_share_a_port() {
-        let shares = |version: &str| can_share_port(version.parse().unwrap());
+        let shares = |version: &str| version.parse::<Version>().unwrap().can_share_client_port();
         assert!(["3.4.25", "3.5.8", "3.6.0"].into_iter().all(shares));
         assert!(!["3.3.27", "3.4.24", "3.5.7"].into_iter().any(shares));
     }
