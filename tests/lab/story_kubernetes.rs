@@ -1,6 +1,8 @@
 //! A cluster with client certificates, as Kubernetes needs it: a failed member is replaced on a new machine, and the
 //! backups that were made without etcdops are restored. A cluster without TLS is secured first.
 
+mod api_servers;
+
 use super::enable_tls::{assert_tls_peers, issue_client, read_with};
 use crate::support::lab::Lab;
 use crate::support::membership::{assert_healthy_with, endpoint};
