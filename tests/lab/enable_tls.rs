@@ -129,7 +129,7 @@ fn hints_lead_to_the_command_and_refusals_create_no_ca() {
 
 #[test]
 fn the_ca_is_created_after_the_confirmation_and_the_inventory_update_is_offered() {
-    let lab = Lab::up(&["--condition", "umask"]);
+    let lab = Lab::up(&[]);
     run_with_answers(lab.bastion(), "certs enable", &[("Proceed?", "n")], 4);
     assert!(!find_pki(&lab).exists());
 

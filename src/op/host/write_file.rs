@@ -43,7 +43,13 @@ impl Op for WriteFile {
     }
 
     fn manual_commands(&self, _prompt: &ManualContext<'_>) -> Option<Vec<String>> {
-        let mut lines = vec![format!("printf %s {} >{}", quote(&self.content), quote(&self.path))];
+        // Each command stays on one line, so that it can be pasted.
+        let print = match self.content.strip_suffix('\n').filter(|text| text.contains('\n')) {
+            Some(text) => format!("printf '%s\\n' {}", join(text.split('\n'))),
+            None => format!("printf %s {}", quote(&self.content)),
+        };
+
+        let mut lines = vec![format!("{print} >{}", quote(&self.path))];
         lines.extend(self.mode.iter().map(|mode| join(["chmod", mode, &self.path])));
         lines.extend(self.owner.iter().map(|owner| join(["chown", owner, &self.path])));
         Some(lines)
