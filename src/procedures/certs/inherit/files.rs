@@ -261,7 +261,7 @@ impl Planner<'_> {
         let Some(certificate) = Certificate::first_from_pem(pem) else { return };
         let is_local = |name: &str| name == "localhost" || name.parse().is_ok_and(|ip: IpAddr| ip.is_loopback());
         let mut missing: Vec<String> = needed.inherited.names.iter().cloned().collect();
-        missing.retain(|name| !is_local(name) && !has_name(&certificate, name));
+        missing.retain(|name| !is_local(name) && !certificate.has_name(name));
         if missing.is_empty() {
             return;
         }
@@ -291,7 +291,7 @@ impl Planner<'_> {
         if let Some(error) = certificate.validity_error(self.own.now) {
             return Some(error);
         }
-        if let Some(name) = needed.files.names.iter().find(|name| !has_name(&certificate, name)) {
+        if let Some(name) = needed.files.names.iter().find(|name| !certificate.has_name(name)) {
             return Some(format!("is not valid for {name}"));
         }
 
@@ -385,9 +385,4 @@ impl Planner<'_> {
             None => refusal(format!("{host} lacks files that etcdops cannot create"), provide),
         })
     }
-}
-
-fn has_name(certificate: &Certificate, name: &str) -> bool {
-    let wildcard = name.split_once('.').map(|(_, domain)| format!("*.{domain}"));
-    certificate.names.iter().any(|own| own.eq_ignore_ascii_case(name) || Some(own) == wildcard.as_ref())
 }
