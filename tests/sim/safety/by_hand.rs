@@ -140,6 +140,7 @@ fn manual_output_is_valid_shell_on_the_bastion_and_on_the_hosts() {
         "etcd.compact",
         "config.thaw",
         "etcd.log_level",
+        "etcd.move_old_data",
         "etcd.revoke_leases",
         "file.move_aside",
         "keys.restore",
