@@ -150,10 +150,17 @@ fn check_closable(
         ));
     }
 
-    for member in members {
-        let host = &member.host.name;
-        let uses_cluster = ApiServer::find_on_host(cluster, host, observations).is_some();
-        if let Some(url) = member.find_plain_api_server_url().filter(|_| uses_cluster) {
+    check_api_servers(context, observations)
+}
+
+/// A control-plane node need not have a member. If one cannot be inspected, the plan still lists it as a client.
+fn check_api_servers(context: &StepContext<'_>, observations: &Observations) -> Result<(), NotDone> {
+    let hosts = context.cluster.hosts.iter().map(|host| &host.name).filter(|host| !context.dead_hosts.contains(host));
+    for (host, service) in observations.query_hosts(hosts, &op::InspectService) {
+        let Ok(service) = service else { continue };
+        let Some(url) = service.kubernetes.api_server_endpoints.iter().find(|url| is_plain(url)) else { continue };
+
+        if ApiServer::find_on_host(context.cluster, host, observations).is_some() {
             return Err(refusal(
                 format!("the API server on {host} would lose access, because it connects to {url}"),
                 "give it https:// URLs in --etcd-servers, and the CA in --etcd-cafile",

@@ -113,10 +113,6 @@ impl<'a> TlsMember<'a> {
         self.member.peer_urls.iter().chain(&self.list_urls(LISTEN_PEERS)).any(|url| is_plain(url))
     }
 
-    pub(super) fn find_plain_api_server_url(&self) -> Option<&'a String> {
-        self.service().kubernetes.api_server_endpoints.iter().find(|url| is_plain(url))
-    }
-
     /// Whether etcd generates the certificate for clients (`side` is empty) or for peers (`peer-`).
     pub(super) fn uses_auto_tls(&self, side: &str) -> bool {
         let is_on = self.configured(&format!("{side}auto-tls")).is_some_and(|value| value == "true");

@@ -143,11 +143,12 @@ fn list_refusals() -> Vec<Variant> {
             label: "and close the URL of an API server",
             prepare: |world, size| {
                 convert(world, size);
-                world.add_control_planes();
+                world.add_api_server(&host(size + 1), &["etcd-1"]);
             },
+            spares: 1,
             inventory: use_tls,
             parameters: |_| with_ca(json!({ "require": true })),
-            refusal: "the API server on etcd-1 would lose access",
+            refusal: "the API server on etcd-4 would lose access",
             ..REFUSED
         },
         Variant {
