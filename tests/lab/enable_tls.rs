@@ -4,6 +4,7 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
+use super::fresh_host::{PackageState, reinstall};
 use crate::support::lab::Lab;
 use crate::support::membership::{assert_healthy_with, members, print_workload_summary};
 use crate::support::runs::{journal, kill_run, run_id, run_with_answers, spawn_until_step};
@@ -107,6 +108,27 @@ fn on_3_3_an_abandoned_run_is_continued_with_a_given_ca() {
     lab.etcdops(&["certs", "enable", "--require", "--yes"]).assert_output(0, &["10.77.0.1, etcd-3"]);
     assert_eq!(read_with(&lab, PLAIN, &pki, &[], "key"), None);
     assert_eq!(read_with(&lab, "https://etcd-1:2382", &pki, &["ca.crt"], "key").as_deref(), Some("value"));
+}
+
+#[test]
+fn plain_clients_keep_their_access_through_a_replacement_and_a_restore() {
+    let lab = Lab::up(&["--spare", "1"]);
+    lab.etcdctl(&["put", "key", "value"]);
+    lab.etcdops(&["certs", "enable", "--write-inventory", "--yes"]).expect_success();
+
+    for command in [&["replace-member", "etcd-3", "--yes"], &["recover", "--from-backup", "--yes"]] {
+        lab.etcdops(command).expect_success();
+        for host in HOSTS {
+            let value = read_with(&lab, &format!("http://{host}:2379"), &find_pki(&lab), &[], "key");
+            assert_eq!(value.as_deref(), Some("value"), "{host} after {command:?}");
+            lab.exec(host, "grep -E '^ETCD_ADVERTISE_CLIENT_URLS=.?http://[^,]*$' /etc/default/etcd");
+        }
+    }
+
+    reinstall(&lab, "etcd-4", PackageState::Stopped);
+    lab.etcdops(&["add-member", "etcd-4", "--yes"]).assert_output(0, &["etcd-4 serves only HTTPS"]);
+    let value = read_with(&lab, "https://etcd-4:2379", &find_pki(&lab), &["ca.crt"], "key");
+    assert_eq!(value.as_deref(), Some("value"));
 }
 
 #[test]

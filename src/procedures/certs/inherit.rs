@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 
 use self::files::Files;
 use self::source::Source;
+use crate::cluster::inventory::address::parse_url;
 use crate::host::settings::ConfigState;
 use crate::op::{self, Observations};
 use crate::step::StepContext;
@@ -76,7 +77,25 @@ pub(super) fn plan_tls_setup(
 
     let files = Files::plan(context, &source, &settings, observations)?;
     warnings.extend(files.warnings.iter().cloned());
+    if sides.contains(&Side::Client) && source.config.is_some_and(advertises_plain_http) && !serves_plain_http(config) {
+        warnings.push(format!("{host} serves only HTTPS. The clients that still use plain HTTP cannot connect to it."));
+    }
+
     Ok(Some(TlsSetup { source: source.hosts.first().map(|host| (*host).to_owned()), settings, files, warnings }))
+}
+
+/// As between `certs enable` and `certs enable --require`.
+fn advertises_plain_http(config: &ConfigState) -> bool {
+    has_public_plain_url(config, "advertise-client-urls")
+}
+
+fn serves_plain_http(config: &ConfigState) -> bool {
+    has_public_plain_url(config, "listen-client-urls")
+}
+
+fn has_public_plain_url(config: &ConfigState, flag: &str) -> bool {
+    let urls = source::read_value(config, flag).unwrap_or_default().split(',');
+    urls.filter_map(parse_url).any(|address| !address.is_https && !address.is_loopback())
 }
 
 fn refusal(detail: String, hint: String) -> Unmet {
