@@ -145,6 +145,8 @@ fn hints_lead_to_the_command_and_refusals_create_no_ca() {
     lab.etcdops(&["certs", "enable", "--port=22", "--yes"]).assert_output(3, &["port 22 is in use"]);
     lab.exec("etcd-1", "echo ETCD_LISTEN_CLIENT_HTTP_URLS=http://127.0.0.1:2382 >>/etc/default/etcd");
     lab.etcdops(&["certs", "enable", "--yes"]).assert_output(3, &["listen-client-http-urls"]);
+    lab.exec("etcd-1", "sed -i 's/^ETCD_LISTEN_CLIENT_HTTP_URLS=.*/ETCD_PEER_AUTO_TLS=true/' /etc/default/etcd");
+    lab.etcdops(&["certs", "enable", "--yes"]).assert_output(3, &["peer-auto-tls"]);
     assert!(!find_pki(&lab).exists());
     lab.exec("etcd-1", "test ! -e /etc/etcd/pki");
 }
