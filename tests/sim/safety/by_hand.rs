@@ -132,7 +132,7 @@ fn manual_output_is_valid_shell_on_the_bastion_and_on_the_hosts() {
     }
 
     // These actions depend on an earlier step or a query, so `--manual` prints a comment instead. These scenarios have
-    // no configuration management to thaw. `members.expect` changes only the plan's member list, and makes no call.
+    // no configuration management to thaw. `members.expect` and `repair.rearm` make no call.
     let exempt = [
         "authorities.trust",
         "backup.fetch",
@@ -147,6 +147,7 @@ fn manual_output_is_valid_shell_on_the_bastion_and_on_the_hosts() {
         "leader.move",
         "member.promote",
         "members.expect",
+        "repair.rearm",
         "v2.copy",
         "v2.drop",
     ];
