@@ -112,6 +112,10 @@ fn the_primary_stays_while_tls_is_enabled_and_required() {
     let mut patroni = Patroni::start(&urls(3), Some(lab.bastion()));
     patroni.sql("pg1", "create table orders as select generate_series(1, 10)").unwrap();
 
+    // These are Patroni's defaults. A member that stops rejects its open connections for 7 s, and Patroni retries there.
+    patroni.control(&["edit-config", "--set", "ttl=30", "--set", "retry_timeout=10", "--force"]);
+    wait_until("pg1 has the new timeouts", || patroni.log("pg1").matches("nothing to reload").count() > 1);
+
     lab.etcdops(&["certs", "enable", "--write-inventory", "--yes"]).expect_success();
     patroni.await_primary("pg1");
     for name in ["pg1", "pg2", "pg3"] {
