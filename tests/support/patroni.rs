@@ -126,6 +126,15 @@ impl<'a> Patroni<'a> {
         wait_until(&format!("{name} accepts writes"), || self.in_recovery(name) == Some(false));
     }
 
+    /// Needed for a rolling restart. A member that stops rejects requests on open connections for 7 s, which is longer
+    /// than the `retry_timeout` of the tests.
+    pub fn use_default_timeouts(&self) {
+        let count_reloads = || self.log("pg1").matches("nothing to reload").count();
+        let before = count_reloads();
+        self.control(&["edit-config", "--set", "ttl=30", "--set", "retry_timeout=10", "--force"]);
+        wait_until("pg1 has the new timeouts", || count_reloads() > before);
+    }
+
     pub fn in_recovery(&self, name: &str) -> Option<bool> {
         self.sql(name, "select pg_is_in_recovery()").map(|result| result == "t")
     }

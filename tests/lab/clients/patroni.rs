@@ -98,6 +98,7 @@ fn patroni_moves_from_v2_to_v3_without_a_failover() {
     patroni.control(&["resume", "--wait"]);
     assert!(!patroni.is_paused());
 
+    patroni.use_default_timeouts();
     lab.etcdops(&["migrate-v2", "--drop", "--yes"]).expect_success();
     lab.etcdops(&["upgrade", "--to", "3.6", "--binaries", &crate::lab::upgrade::programs(), "--yes"]).expect_success();
     patroni.await_primary("pg1");
@@ -111,10 +112,7 @@ fn the_primary_stays_while_tls_is_enabled_and_required() {
     let lab = Lab::up(&["--members", "3"]);
     let mut patroni = Patroni::start(&urls(3), Some(lab.bastion()));
     patroni.sql("pg1", "create table orders as select generate_series(1, 10)").unwrap();
-
-    // These are Patroni's defaults. A member that stops rejects its open connections for 7 s, and Patroni retries there.
-    patroni.control(&["edit-config", "--set", "ttl=30", "--set", "retry_timeout=10", "--force"]);
-    wait_until("pg1 has the new timeouts", || patroni.log("pg1").matches("nothing to reload").count() > 1);
+    patroni.use_default_timeouts();
 
     lab.etcdops(&["certs", "enable", "--write-inventory", "--yes"]).expect_success();
     patroni.await_primary("pg1");
