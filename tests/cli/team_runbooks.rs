@@ -37,6 +37,11 @@ fn list_findings(cli: &Cli, verdict: &str) -> Vec<String> {
     selected.map(|one| one["text"].as_str().unwrap().to_owned()).collect()
 }
 
+/// The path of a team runbook, as the output shows it.
+fn format_team_path(cli: &Cli, file: &str) -> String {
+    format!("$ROOT/{}/ops/team/{file}", cli.work().file_name().unwrap().display())
+}
+
 fn set_mode(cli: &Cli, path: &str, mode: u32) {
     fs::set_permissions(cli.work().join(path), Permissions::from_mode(mode)).unwrap();
 }
@@ -46,15 +51,15 @@ fn a_personal_file_wins_over_the_team_and_the_team_over_a_built_in_runbook() {
     let cli = with_team();
     cli.write("ops/team/backup.yaml", include_str!("../../runbooks/backup.yaml"));
     let backup = find_listed(&cli, "backup").unwrap();
-    assert_eq!(backup["from"], "$ROOT/work/ops/team/backup.yaml");
+    assert_eq!(backup["from"], format_team_path(&cli, "backup.yaml"));
     assert_eq!((&backup["team"], &backup["shadows"]), (&json!(true), &json!(true)));
     let _ = cli.run(["runbooks", "check", "hello", "backup"]).code(0);
 
     cli.write("../config/etcdops/runbooks/hello.yaml", NOTE);
     assert_eq!(find_listed(&cli, "hello").unwrap()["from"], "$ROOT/config/etcdops/runbooks/hello.yaml");
-    let note = "overrides the team's runbook $ROOT/work/ops/team/hello.yaml";
-    let _ = cli.run(["runbooks", "show", "hello"]).code(0).stderr_contains(&[note]);
-    assert!(list_findings(&cli, "ok").iter().any(|text| text.contains(note)));
+    let note = format!("overrides the team's runbook {}", format_team_path(&cli, "hello.yaml"));
+    let _ = cli.run(["runbooks", "show", "hello"]).code(0).stderr_contains(&[&note]);
+    assert!(list_findings(&cli, "ok").iter().any(|text| text.contains(&note)));
 }
 
 #[test]
