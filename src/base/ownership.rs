@@ -11,6 +11,7 @@ use std::path::Path;
 use rustix::fs::{AtFlags, FileType, OFlags, Stat, fstat};
 
 use super::directory::{Directory, Entry};
+use crate::base::sort::StableSort;
 
 /// The marker file of a draft, of a key list, and of an upload to a bucket.
 pub const MARKER_FILE: &str = ".made-by-etcdops";
@@ -266,7 +267,7 @@ impl Owned {
         let directory = self.open_directory()?;
         let mut names = directory.names()?;
         // Markers are deleted last, so that the remains of an interrupted deletion can be claimed again.
-        names.sort_by_key(|name| *name == self.marker || name == MARKER_FILE);
+        names.stable_sort_by_key(|name| *name == self.marker || name == MARKER_FILE);
         names.iter().try_for_each(|name| delete_tree(&directory.entry(name), 0))?;
         unlink(&self.entry, AtFlags::REMOVEDIR)
     }

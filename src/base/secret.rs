@@ -8,6 +8,8 @@ use std::sync::{PoisonError, RwLock};
 use serde::de::{Deserialize, Deserializer};
 use serde::ser::{Serialize, Serializer};
 
+use crate::base::sort::StableSort;
+
 /// The text shown instead of a secret.
 pub const REDACTED: &str = "****";
 
@@ -104,7 +106,7 @@ pub fn register(source: Option<SecretSource>, secret: &Secret<String>) {
         known.retain(|(from, _)| from.is_none() || *from != source);
         known.push((source, secret.clone()));
         // Redact longer secrets first, because one may contain another.
-        known.sort_by_key(|(_, secret)| std::cmp::Reverse(secret.expose().len()));
+        known.stable_sort_by_key(|(_, secret)| std::cmp::Reverse(secret.expose().len()));
     }
 }
 

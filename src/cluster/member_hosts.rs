@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use super::host::{ClusterConfig, Host, Shell};
 use super::inventory::address::{Address, parse_url};
 use super::member::{Id, Member};
+use crate::base::sort::CollectMap;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum IdSource {
@@ -39,7 +40,7 @@ impl<'a> MemberHosts<'a> {
             .listed
             .iter()
             .filter_map(|&(member, listed)| Some((member, cluster.host(matching.find_host(member, listed)?)?)));
-        Self { cluster, by_id: by_id.collect() }
+        Self { cluster, by_id: by_id.collect_map() }
     }
 
     pub fn host_of(&self, member: &Member) -> Option<&'a Host> {

@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::member::Id;
 use super::version::Version;
+use crate::base::sort::CollectMap;
 
 pub const WAL_FSYNC: &str = "etcd_disk_wal_fsync_duration_seconds";
 pub const START_TIME: &str = "process_start_time_seconds";
@@ -41,7 +42,7 @@ impl Metrics {
             let value = value.parse().ok().filter(|value: &f64| value.is_finite())?;
             Some((series.to_owned(), value))
         });
-        Self(series.collect())
+        Self(series.collect_map())
     }
 
     /// The value of one series.

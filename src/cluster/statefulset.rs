@@ -11,6 +11,7 @@ use serde_json::Value;
 
 use crate::base::hint::{Command, Hint};
 use crate::base::quote::{join, quote};
+use crate::base::sort::CollectMap;
 
 /// The manual page, relative to the repository or to /usr/share/doc/etcdops.
 pub const MANUAL: &str = "docs/platforms/statefulsets.md";
@@ -155,7 +156,7 @@ impl ObjectKind {
             Self::ConfigMap => Some(text.as_bytes().to_vec()),
         };
         let entries = object["data"].as_object().into_iter().flatten();
-        entries.filter_map(|(key, value)| Some((key.clone(), decode(value.as_str()?)?))).collect()
+        entries.filter_map(|(key, value)| Some((key.clone(), decode(value.as_str()?)?))).collect_map()
     }
 }
 

@@ -5,6 +5,7 @@ use serde_json::json;
 use crate::base::duration::Span;
 use crate::base::hint::etcdops;
 use crate::base::quote::quote;
+use crate::base::sort::StableSort;
 use crate::cluster::observed::MemberHealth;
 use crate::connect::RealTransport;
 use crate::etcd_files::StoredBackup;
@@ -175,7 +176,7 @@ async fn choose_host(
 
     let mut rows: Vec<(String, String)> =
         names.iter().map(|name| ((*name).to_owned(), state(name).1.to_owned())).collect();
-    rows.sort_by_key(|(name, _)| state(name).0);
+    rows.stable_sort_by_key(|(name, _)| state(name).0);
     let chosen = choose::select_one(context, options, "Host to stop and back up", &rows, missing).await?;
     Ok(rows.swap_remove(chosen).0)
 }

@@ -6,12 +6,12 @@ mod issue;
 
 use std::path::Path;
 
-use futures_util::future::join_all;
 use jiff::SignedDuration;
 use serde_json::json;
 
 use crate::base::duration::Span;
 use crate::base::files::{MAX_TEXT_FILE_SIZE, read_limited};
+use crate::base::join::join_all;
 use crate::base::quote::quote;
 use crate::cluster::certificate::{Certificate, CertificateAuthority, decode_pem};
 use crate::cluster::host::{ClusterConfig, TlsFiles};

@@ -4,12 +4,13 @@ use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::time::Duration;
 
-use futures_util::future::join_all;
 use jiff::Timestamp;
 use serde_json::json;
 
 use crate::base::clock::rfc3339;
 use crate::base::duration::Span;
+use crate::base::join::join_all;
+use crate::base::sort::StableSort;
 use crate::cluster::host::{ClusterConfig, Host, Shell};
 use crate::host::service;
 use crate::observe::{self, Depth};
@@ -141,7 +142,7 @@ fn show_responses<'h>(context: &Context, responses: impl IntoIterator<Item = Res
             Err(error) => stream.report(context, &host.name, &error),
         }
     }
-    records.sort_by_key(|record| record.at);
+    records.stable_sort_by_key(|record| record.at);
     for record in &records {
         show(context, record);
     }

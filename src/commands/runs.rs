@@ -7,10 +7,10 @@ mod unrecorded;
 
 use std::path::{Path, PathBuf};
 
-use futures_util::future::join_all;
 use serde_json::json;
 
 use crate::base::files::write_private;
+use crate::base::join::join_all;
 use crate::engine::event::Renderer;
 use crate::engine::run::left_behind;
 use crate::engine::run::store::{Store, StoreError, StoredRun};

@@ -1,9 +1,9 @@
 //! `etcdops settings`: the effective settings of all members. `set` and `unset` run the runbook `change-settings`.
 
-use futures_util::future::join_all;
 use serde_json::json;
 
 use crate::base::duration::Span;
+use crate::base::join::join_all;
 use crate::base::suggest::closest_match;
 use crate::cluster::observed::Observed;
 use crate::host::service::ServiceState;

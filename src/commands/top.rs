@@ -6,6 +6,7 @@ use crate::base::draft::{self, DirDraft};
 use crate::base::duration::Span;
 use crate::base::id::RunId;
 use crate::base::printable::escape_key;
+use crate::base::sort::StableSort;
 use crate::etcd_files::keys::{DatabasePart, Selection, SpaceUsage, Weight, Weights, weigh};
 use crate::op::{Call, CallTarget, EtcdOp, NoProgress};
 use crate::procedures::keys::lookup::Among;
@@ -125,7 +126,7 @@ async fn snapshot(context: &Context, settings: &Settings) -> Result<DirDraft, Fa
 fn show(context: &Context, args: &TopArgs, usage: &SpaceUsage, before: Option<&Weights>) {
     let ui = &context.ui;
     let mut rows: Vec<(&Vec<u8>, Weight)> = usage.prefixes.iter().map(|(prefix, weight)| (prefix, *weight)).collect();
-    rows.sort_by_key(|(_, weight)| std::cmp::Reverse(weight.total()));
+    rows.stable_sort_by_key(|(_, weight)| std::cmp::Reverse(weight.total()));
     let growth = |prefix: &Vec<u8>, weight: Weight| {
         let earlier = before?.get(prefix).copied().unwrap_or_default();
         Some(i128::from(weight.total()) - i128::from(earlier.total()))

@@ -11,6 +11,7 @@ use super::manifest::BackupContent;
 use super::proto;
 use super::source::ReadAt;
 use super::summary::{alarm, big_endian};
+use crate::base::sort::StableSort;
 use crate::cluster::member::Member;
 
 /// The buckets that every database of etcd has.
@@ -103,7 +104,7 @@ impl ContentReading {
 
     fn finish(mut self, database_size: u64) -> Result<BackupContent, Damage> {
         self.content.members.retain(|member| member.name != PLACEHOLDER_MEMBER);
-        self.content.members.sort_by_key(|member| member.id);
+        self.content.members.stable_sort_by_key(|member| member.id);
         self.content.alarms.sort();
         self.content.alarms.dedup();
         self.content.clients = Some(self.clients.finish());

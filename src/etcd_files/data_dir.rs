@@ -9,6 +9,7 @@ use super::damage::Damage;
 use super::manifest::BackupContent;
 use super::source::{ReadAt, SourcePart};
 use super::wal::{self, Demand, Position, ReplayedLog, SegmentName, Snap, SnapName, Unapplied, V2OnDisk};
+use crate::base::sort::StableSort;
 use crate::cluster::member::Id;
 use crate::cluster::version::Version;
 
@@ -107,7 +108,7 @@ impl<'a, S: ReadAt + ?Sized> DirReading<'a, S> {
     fn snap(&self) -> Result<Option<Snap>, Damage> {
         let named = self.dir("member/snap").filter_map(|(name, entry)| Some((name.parse::<SnapName>().ok()?, entry)));
         let mut named: Vec<_> = named.collect();
-        named.sort_by_key(|(name, _)| Reverse(*name));
+        named.stable_sort_by_key(|(name, _)| Reverse(*name));
         for (_, entry) in named {
             let size = usize::try_from(entry.size).ok().filter(|_| entry.size <= MAX_SNAP);
             let too_long = || Damage::file(format!("{}: longer than any raft snapshot", entry.path));

@@ -6,6 +6,7 @@ use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use super::backup_list::{BackupList, StoredBackup};
+use crate::base::sort::StableSort;
 
 /// Format of the record of copies.
 pub const SENT_SCHEMA: &str = "etcdops/copies/v1";
@@ -88,7 +89,7 @@ impl Due {
 
 /// Sorts backups as a backup store lists them.
 pub fn newest_first(backups: &mut [StoredBackup]) {
-    backups.sort_by(|one, other| {
+    backups.stable_sort_by(|one, other| {
         (other.manifest.taken, &other.manifest.name).cmp(&(one.manifest.taken, &one.manifest.name))
     });
 }

@@ -9,6 +9,7 @@ use jiff::Timestamp;
 use super::backup_list::{BackupList, StoredBackup};
 use super::lineage::ClusterFilter;
 use super::manifest::{How, Manifest};
+use crate::base::sort::StableSort;
 
 impl Manifest {
     /// Whether it has writes that `chosen` lacks.
@@ -64,7 +65,7 @@ impl BackupList {
             }
         }
 
-        further.sort_by_key(|StoredBackup { manifest, .. }| {
+        further.stable_sort_by_key(|StoredBackup { manifest, .. }| {
             (std::cmp::Reverse(manifest.content.store_revision()), manifest.is_incomplete())
         });
         further

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::Deserialize;
 
 use super::wal::{MemberChange, ReplayedLog};
+use crate::base::sort::CollectMap;
 use crate::cluster::member::Member;
 
 /// The members, as IDs.
@@ -83,7 +84,7 @@ impl Voters {
         }
 
         let mut urls: BTreeMap<u64, Vec<String>> =
-            applied.members.iter().map(|member| (member.id.0, member.peer_urls.clone())).collect();
+            applied.members.iter().map(|member| (member.id.0, member.peer_urls.clone())).collect_map();
         let mut removed: BTreeSet<u64> = applied.removed.iter().copied().collect();
         for change in within(observed, commit) {
             let context: ChangeContext = serde_json::from_str(&change.context).unwrap_or_default();

@@ -2,6 +2,7 @@
 
 use super::problem::Problem;
 use super::{Check, Links, Outcome};
+use crate::base::sort::StableSort;
 
 /// One result of a check. A check has one result for each problem, and for each group of hosts with the same outcome.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -60,7 +61,7 @@ impl Report {
             }
         }
         self.drop_contradicted_passes();
-        self.results.sort_by_key(|result| match &result.outcome {
+        self.results.stable_sort_by_key(|result| match &result.outcome {
             Outcome::Failed(problem) => (None, Some(problem.severity)),
             Outcome::Passed | Outcome::NotChecked(_) => (Some(result.check), None),
         });

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::base::duration::Span;
+use crate::base::sort::StableSort;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::observed::{MemberHealth, MemberState, Observed};
 use crate::observe::hashes::AgreedHash;
@@ -216,7 +217,7 @@ async fn recompare_majority(
     };
     let mut later = Comparison::from_stores(latest, stores::hash_members(&agreeing, latest, transport, timeout).await);
     later.groups.extend_from_slice(others);
-    later.groups.sort_by_key(|group| std::cmp::Reverse(group.names.len()));
+    later.groups.stable_sort_by_key(|group| std::cmp::Reverse(group.names.len()));
     later.unknown.extend_from_slice(&comparison.unknown);
     later
 }
@@ -242,7 +243,7 @@ fn group_by_revision(mut comparison: Comparison, evidence: &Evidence) -> Compari
     }
     comparison.grouped_by_revision = true;
     comparison.groups = groups.into_values().collect();
-    comparison.groups.sort_by_key(|group| std::cmp::Reverse(group.names.len()));
+    comparison.groups.stable_sort_by_key(|group| std::cmp::Reverse(group.names.len()));
     comparison
 }
 

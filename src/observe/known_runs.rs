@@ -4,6 +4,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use crate::base::id::RunId;
+use crate::base::sort::{CollectMap, StableSort};
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::observed::Observed;
 use crate::cluster::runs::placement::Placement;
@@ -41,7 +42,7 @@ impl KnownRuns {
         hosts: impl IntoIterator<Item = (&'a str, &'a [RunSummary])>,
     ) -> Self {
         let mut all: BTreeMap<RunId, KnownRun> =
-            self.0.iter().map(|run| (run.summary.run.clone(), run.clone())).collect();
+            self.0.iter().map(|run| (run.summary.run.clone(), run.clone())).collect_map();
         for (host, summaries) in hosts {
             for summary in summaries.iter().filter(|summary| summary.belongs_to(cluster)) {
                 if all.get(&summary.run).is_none_or(|known| summary.is_later_than(&known.summary)) {
@@ -71,7 +72,7 @@ impl KnownRuns {
 
     fn newest_first(runs: impl Iterator<Item = KnownRun>) -> Self {
         let mut runs: Vec<KnownRun> = runs.collect();
-        runs.sort_by_cached_key(|run| Reverse((run.summary.began, run.summary.run.clone())));
+        runs.stable_sort_by_key(|run| Reverse((run.summary.began, run.summary.run.clone())));
         Self(runs)
     }
 

@@ -4,6 +4,7 @@ use std::borrow::Cow;
 
 use super::responses::EndpointResponses;
 use crate::base::printable::escape_line;
+use crate::base::sort::StableSort;
 use crate::cluster::member::{EtcdMember, Id, Member};
 use crate::cluster::observed::MemberListView;
 use crate::op::HttpResponse;
@@ -62,7 +63,7 @@ pub(super) fn rank_member_lists(endpoints: &[EndpointResponses]) -> Vec<MemberLi
     }
 
     // The term comes last, because an isolated member raises its own: a known leader and the number of endpoints count more.
-    views.sort_by_key(|view| {
+    views.stable_sort_by_key(|view| {
         let is_configured = view.sources.iter().any(|index| endpoints[*index].configured);
         (!view.knows_leader, std::cmp::Reverse((view.sources.len(), is_configured, view.term)))
     });
@@ -77,7 +78,7 @@ fn comparable_fields(members: &[Member]) -> Vec<(Id, Vec<&str>, bool)> {
         urls.sort_unstable();
         rows.push((member.id, urls, member.learner));
     }
-    rows.sort_unstable_by_key(|(id, ..)| *id);
+    rows.stable_sort_by_key(|(id, ..)| *id);
     rows
 }
 
@@ -144,7 +145,7 @@ pub(super) fn compare_lists(own: &[Member], common: &[Member]) -> MemberListView
 
 fn sort_by_id(members: Cow<'_, [Member]>) -> Vec<Member> {
     let mut members = members.into_owned();
-    members.sort_by_key(|member| member.id);
+    members.stable_sort_by_key(|member| member.id);
     members
 }
 

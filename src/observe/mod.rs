@@ -34,9 +34,10 @@ pub mod v2;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use futures_util::future::{LocalBoxFuture, join_all};
+use futures_util::future::LocalBoxFuture;
 
 use crate::base::duration::Span;
+use crate::base::join::join_all;
 use crate::cluster::host::{ClusterConfig, Host};
 use crate::cluster::member::Member;
 use crate::cluster::member_hosts::MemberHosts;

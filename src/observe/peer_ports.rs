@@ -8,9 +8,10 @@
 use std::cell::Cell;
 use std::future::Future;
 
-use futures_util::future::{Either, join_all, select};
+use futures_util::future::{Either, select};
 use jiff::{SignedDuration, Timestamp};
 
+use crate::base::join::join_all;
 use crate::op::host::{HostOp, HostResponse, PeerState, PeerVerification};
 use crate::op::{self, Observation, Query};
 

@@ -8,12 +8,12 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use futures_util::future::join_all;
-
 use super::Evidence;
 use super::member_lists::member_label;
 use super::peer_watch::{POLL_INTERVAL, PeerReport, PeerWatch, SILENT_POLLS};
 use crate::base::duration::Span;
+use crate::base::join::join_all;
+use crate::base::sort::CollectMap;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::{Id, Member};
 use crate::cluster::metrics::Metrics;
@@ -113,7 +113,7 @@ pub(super) async fn fetch_metrics(members: &[&MemberState], transport: &dyn Tran
         let response: HttpResponse = extract_response(reply).ok()?;
         Some((state.endpoint.clone(), Metrics::parse(&response.body)))
     });
-    join_all(requests).await.into_iter().flatten().collect()
+    join_all(requests).await.into_iter().flatten().collect_map()
 }
 
 /// The names of the peers that are connected to the member `id`, or `None` if no peer reports its connections.

@@ -10,6 +10,7 @@ use super::alarms::Alarm;
 use super::member_lists::{compare_lists, most_reported_list};
 use super::responses::EndpointResponses;
 use super::separate_clusters::SeparateCluster;
+use crate::base::sort::StableSort;
 use crate::cluster::host::{ClusterConfig, Host};
 use crate::cluster::member::{Id, Member};
 use crate::cluster::member_hosts::MemberHosts;
@@ -72,7 +73,7 @@ impl RowBuilder<'_> {
             rows.push(row);
         }
         if rows.iter().any(|row| row.listed_as.is_some()) {
-            rows.sort_by_key(|row| row.member.as_ref().map(|member| (!member.started(), member.name.clone())));
+            rows.stable_sort_by_key(|row| row.member.as_ref().map(|member| (!member.started(), member.name.clone())));
         }
 
         for (index, endpoint) in self.endpoints.iter().enumerate().filter(|(index, _)| !used[*index]) {

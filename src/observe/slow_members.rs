@@ -7,7 +7,6 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use futures_util::future::join_all;
 use jiff::Timestamp;
 
 use super::Evidence;
@@ -15,6 +14,7 @@ use super::peer_watch::{POLL_INTERVAL, PeerReport, PeerWatch, SILENT_POLLS, is_d
 use super::reach::{fetch_metrics, has_no_connection};
 use crate::base::duration::Span;
 use crate::base::humanize::and_list;
+use crate::base::join::join_all;
 use crate::cluster::metrics::Metrics;
 use crate::cluster::observed::{CauseKind, MemberHealth, MemberState, Role, Symptom};
 use crate::op::comparison::host_or_endpoint;

@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
-use futures_util::future::{join, join_all};
+use futures_util::future::join;
 
 use crate::base::duration::Span;
+use crate::base::join::join_all;
 use crate::cluster::member::Id;
 use crate::cluster::observed::{MemberHealth, MemberState, Observed};
 use crate::op::comparison::host_or_endpoint;

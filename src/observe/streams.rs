@@ -3,9 +3,8 @@
 //! Each member opens a Raft stream to every peer. A probe from a shell can succeed where that fails, for example if
 //! a firewall rule matches etcd's user or the process has an outdated CA.
 
-use futures_util::future::join_all;
-
 use crate::base::duration::Span;
+use crate::base::join::join_all;
 use crate::cluster::member::Id;
 use crate::cluster::observed::{MemberHealth, MemberState};
 use crate::observe::Evidence;

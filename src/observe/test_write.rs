@@ -1,8 +1,7 @@
 //! Finds the faults that let reads and small requests pass, such as a low request limit or a wrong MTU.
 
-use futures_util::future::join_all;
-
 use crate::base::duration::Span;
+use crate::base::join::join_all;
 use crate::cluster::observed::{MemberHealth, Observed};
 use crate::op::comparison::{host_or_endpoint, is_started_voter};
 use crate::op::{Call, CallError, CallTarget, EtcdOp, Fault, NoProgress, Rejection};

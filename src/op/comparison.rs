@@ -3,6 +3,7 @@
 use std::cmp::Reverse;
 
 use super::{StoreState, StoreStates};
+use crate::base::sort::StableSort;
 use crate::cluster::observed::MemberState;
 
 /// The alarm that etcd raises when the hashes of two members differ.
@@ -54,7 +55,7 @@ impl Comparison {
 
         // A hash covers only what compaction has left. The members at the most common compact revision form the groups.
         let compactions: Vec<u64> = known.iter().map(|(_, store)| store.compacted).collect();
-        known.sort_by_key(|(_, store)| Reverse(compactions.iter().filter(|at| **at == store.compacted).count()));
+        known.stable_sort_by_key(|(_, store)| Reverse(compactions.iter().filter(|at| **at == store.compacted).count()));
         for (name, store) in known {
             let fits = |other: &StoreState| {
                 other.keys == store.keys && (other.hash == store.hash || other.compacted != store.compacted)
@@ -69,7 +70,7 @@ impl Comparison {
             group.names.push(name);
         }
 
-        found.groups.sort_by_key(|group| Reverse(group.names.len()));
+        found.groups.stable_sort_by_key(|group| Reverse(group.names.len()));
         found
     }
 
@@ -81,7 +82,7 @@ impl Comparison {
             group.names.retain(|name| names.contains(name) && !self.matched_by_count.contains(name));
         }
         groups.retain(|group| !group.names.is_empty());
-        groups.sort_by_key(|group| Reverse(group.names.len()));
+        groups.stable_sort_by_key(|group| Reverse(group.names.len()));
         let missing = names.iter().filter(|name| !groups.iter().any(|group| group.names.contains(name)));
         let unknown = missing.map(|name| (name.clone(), self.unknown_reason(name).to_owned())).collect();
         Self { groups, unknown, matched_by_count: Vec::new(), ..*self }

@@ -14,6 +14,7 @@ use serde::Serialize;
 pub use self::key_evidence::MIN_BUMP;
 pub use self::raft_evidence::MIN_COMMON_VOTERS;
 pub use self::relation::{Proof, Relation};
+use crate::base::sort::StableSort;
 use crate::cluster::member::{Id, Member};
 use crate::cluster::version::Version;
 use crate::etcd_files::Manifest;
@@ -185,7 +186,7 @@ impl SetAsideData {
             *latest = data.modified.max(*latest);
         }
 
-        found.sort_by_key(|data| Reverse((last_written[&data.cluster], data.cluster, data.rank())));
+        found.stable_sort_by_key(|data| Reverse((last_written[&data.cluster], data.cluster, data.rank())));
     }
 
     /// `cluster 9 (revision 36, last written 2026-11-20 03:00 UTC)`

@@ -2,13 +2,12 @@
 
 mod hooks;
 
-use futures_util::future::join_all;
-
 pub(crate) use self::hooks::describe_due_hooks;
 use self::hooks::{AfterHooks, run_due_hooks};
 use super::settings::Settings;
 use super::{Context, Exit, Failure, runs};
 use crate::base::id::RunId;
+use crate::base::join::join_all;
 use crate::cluster::host::ClusterConfig;
 use crate::engine::event::{Event, EventKind};
 use crate::engine::run::journal::{FileJournal, Journal, Record};

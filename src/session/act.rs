@@ -22,6 +22,7 @@ use super::{Context, Exit, Failure, catch_up, local_commands, resume, run_retent
 use crate::base::files::write_private;
 use crate::base::id::RunId;
 use crate::base::quote::quote;
+use crate::base::sort::CollectMap;
 use crate::base::yaml;
 use crate::cluster::model::Model;
 use crate::cluster::observed::{LastKnownState, Observed};
@@ -52,7 +53,7 @@ const MAX_PLAN_WIDTH: usize = 120;
 /// Drops nulls and empty lists, so that the runbook's defaults apply.
 pub(crate) fn non_empty_parameters<'n>(all: impl IntoIterator<Item = (&'n str, Value)>) -> Parameters {
     let is_given = |value: &Value| !value.is_null() && value.as_array().is_none_or(|list| !list.is_empty());
-    all.into_iter().filter(|(_, value)| is_given(value)).map(|(name, value)| (name.to_owned(), value)).collect()
+    all.into_iter().filter(|(_, value)| is_given(value)).map(|(name, value)| (name.to_owned(), value)).collect_map()
 }
 
 /// Plans a runbook, asks for confirmation, and runs it.

@@ -2,6 +2,7 @@
 
 use super::{Context, Exit, Failure, adopt, dirs};
 use crate::base::id::RunId;
+use crate::base::join::join_all;
 use crate::cluster::host::ClusterConfig;
 use crate::engine::event::RunOutcome;
 use crate::engine::run::journal::FileJournal;
@@ -212,7 +213,7 @@ pub(super) async fn read_host_journals(
     let hosts = cluster.hosts.iter().filter(|host| Some(host.name.as_str()) != except);
     let asked =
         hosts.map(|host| async move { (host.name.clone(), read_host_journal(&host.name, run, transport).await) });
-    let responses = futures_util::future::join_all(asked).await;
+    let responses = join_all(asked).await;
     let found = responses.into_iter().filter_map(|(host, copy)| Some((host, copy.ok()??)));
     found.collect()
 }

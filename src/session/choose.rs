@@ -4,6 +4,7 @@ use super::act_options::ActOptions;
 use super::catalogue::open_catalogue_for_browsing;
 use super::settings::Settings;
 use super::{Context, Exit, Failure};
+use crate::base::sort::StableSort;
 use crate::cluster::member::Id;
 use crate::cluster::member_lookup;
 use crate::cluster::observed::{MemberHealth, MemberState, Observed, Role};
@@ -91,7 +92,7 @@ pub(crate) async fn select_hosts(context: &Context, options: &ActOptions, verb: 
     let is_healthy = |row: &(String, String)| {
         observed.on_host(&row.0).is_some_and(|row_state| row_state.standing == MemberHealth::Healthy)
     };
-    choices.sort_by_key(|row| is_healthy(row) == (verb == "start"));
+    choices.stable_sort_by_key(|row| is_healthy(row) == (verb == "start"));
     if choices.len() > 1 {
         choices.push(("all".to_owned(), "one at a time".to_owned()));
     }
@@ -134,7 +135,7 @@ pub(super) fn member_choices(
 ) -> Vec<(Id, (String, String))> {
     let mut members: Vec<&MemberState> =
         observed.members.iter().filter(|row_state| row_state.member.is_some() && wanted(row_state)).collect();
-    members.sort_by_key(|row_state| row_state.standing == MemberHealth::Healthy);
+    members.stable_sort_by_key(|row_state| row_state.standing == MemberHealth::Healthy);
     members
         .iter()
         .filter_map(|row_state| {

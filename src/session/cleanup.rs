@@ -5,6 +5,7 @@ use crate::base::files::sanitize_file_name;
 use crate::base::hint::{Hint, etcdops};
 use crate::base::humanize::format_count;
 use crate::base::id::RunId;
+use crate::base::join::join_all;
 use crate::base::size::format_bytes;
 use crate::cluster::host::Host;
 use crate::connect::RealTransport;
@@ -22,7 +23,6 @@ use crate::session::{Context, Exit, Failure, misplaced};
 use crate::transport::Transport;
 use crate::ui::can_prompt;
 use crate::ui::transfer_progress::TransferProgress;
-use futures_util::future::join_all;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 

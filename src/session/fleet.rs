@@ -11,6 +11,7 @@ use tokio::sync::{Semaphore, oneshot};
 
 use super::settings::{GlobalOptions, LoadedInventory, control_plane, load};
 use super::{Context, Exit, Failure};
+use crate::base::sort::StableSort;
 use crate::cluster::inventory::Inventory;
 use crate::playground::layout::CLUSTER as PLAYGROUND;
 use crate::transport::process;
@@ -145,7 +146,7 @@ impl<'a> Fleet<'a> {
         }
         ui.status(None);
 
-        outcomes.sort_by(|one, other| one.cluster.cmp(&other.cluster));
+        outcomes.stable_sort_by(|one, other| one.cluster.cmp(&other.cluster));
         if ui.is_json() {
             let clusters: Vec<Value> = outcomes.iter().map(Outcome::to_json).collect();
             ui.json(&json!({ "schema": "etcdops/fleet-results/v1", "clusters": clusters }));

@@ -4,14 +4,13 @@ mod tls;
 
 use std::path::Path;
 
-use futures_util::future::join_all;
-
 use super::settings::Settings;
 use super::{Context, Exit, Failure, runs};
 use crate::base::diff::diff_lines;
 use crate::base::duration::Span;
 use crate::base::files::{can_replace, replace};
 use crate::base::hint::etcdops;
+use crate::base::join::join_all;
 use crate::base::quote::quote;
 use crate::cluster::host::{ClusterConfig, Host};
 use crate::cluster::inventory::edit;

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use crate::base::sort::CollectMap;
 use crate::cluster::host::Host;
 use crate::cluster::url_policy::UrlPolicy;
 use crate::cluster::version::Version;
@@ -24,7 +25,7 @@ pub(super) async fn inspect_overridden_services(plan: &Plan, transport: &dyn Tra
     let calls = plan.steps.iter().flat_map(|step| &step.calls);
     let calls = calls.filter(|call| matches!(call.effects().settings, Some(SettingsEffect::Overrides(_))));
     let hosts: Vec<&Host> = calls.filter_map(|call| plan.cluster.host(call.host.as_deref()?)).collect();
-    ask_for_units(&hosts, transport, CALL_TIMEOUT.0).await.into_iter().collect()
+    ask_for_units(&hosts, transport, CALL_TIMEOUT.0).await.into_iter().collect_map()
 }
 
 /// The commands to type for a call.

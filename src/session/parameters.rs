@@ -8,6 +8,7 @@ use super::choose::{self, declined_error};
 use super::settings::Settings;
 use super::{Context, Failure};
 use crate::base::id::RunId;
+use crate::base::sort::StableSort;
 use crate::cluster::observed::Observed;
 use crate::engine::plan::parameters::suggest_value;
 use crate::engine::runbook::types::{Parameter, ParameterType};
@@ -79,7 +80,7 @@ async fn ask(
 ) -> Result<Option<String>, Failure> {
     let prompt = Prompt::new(&context.ui);
     if !choices.is_empty() {
-        choices.sort_by_key(|(value, _)| Some(value) != suggested.as_ref());
+        choices.stable_sort_by_key(|(value, _)| Some(value) != suggested.as_ref());
         let Ok(chosen) = prompt.choose(question, &choices).await else { return Ok(None) };
         return Ok(Some(choices.swap_remove(chosen.ok_or_else(declined_error)?).0));
     }

@@ -20,6 +20,7 @@ use futures_util::stream::FuturesUnordered;
 use super::{Context, Failure};
 use crate::base::duration::Span;
 use crate::base::id::{self, RunId};
+use crate::base::sort::StableSort;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::observed::Observed;
 use crate::cluster::runs::summary::RunSummary;
@@ -104,7 +105,7 @@ pub(crate) async fn query_leftovers(
         }
     }
 
-    responses.sort_by(|one, other| one.0.cmp(&other.0));
+    responses.stable_sort_by(|one, other| one.0.cmp(&other.0));
     responses
 }
 

@@ -4,14 +4,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::time::Duration;
 
-use futures_util::future::{join_all, try_join_all};
+use futures_util::future::try_join_all;
 use serde_json::Value;
 
 use super::act_options::ActOptions;
 use super::settings::{PasswordSource, ProcessEnv, Settings};
 use super::{Context, Exit, Failure};
 use crate::base::hint::{Command, Hint};
+use crate::base::join::join_all;
 use crate::base::memory_file;
+use crate::base::sort::CollectMap;
 use crate::cluster::host::{ClusterConfig, Route};
 use crate::cluster::statefulset::{MANUAL, ObjectKey, ObjectName, StatefulSet, needs_hosts};
 use crate::connect::RealTransport;
@@ -118,7 +120,7 @@ pub(crate) async fn read_template(set: &StatefulSet, timeout: Duration) -> Resul
     // Access to ConfigMaps is optional. Most have no setting that a connection depends on.
     let objects = join_all(names.iter().map(|name| read_object(set, "ConfigMap", name, timeout))).await;
     let readable = names.into_iter().zip(objects).filter_map(|(name, object)| Some((name, object.ok()?)));
-    parse(&readable.collect())
+    parse(&readable.collect_map())
 }
 
 async fn read_object(set: &StatefulSet, kind: &str, name: &str, timeout: Duration) -> Result<Value, Failure> {
@@ -152,7 +154,7 @@ async fn load_secrets(set: &StatefulSet, cluster: &mut ClusterConfig, timeout: D
     let names: BTreeSet<ObjectName> = references.iter().map(|(reference, _)| reference.object.clone()).collect();
     let requests = names.iter().map(|object| read_object(set, object.kind.name(), &object.name, timeout));
     let objects = try_join_all(requests).await?;
-    let objects: BTreeMap<ObjectName, Value> = names.into_iter().zip(objects).collect();
+    let objects: BTreeMap<ObjectName, Value> = names.into_iter().zip(objects).collect_map();
 
     for (reference, path) in references {
         let ObjectKey { object, key } = &reference;

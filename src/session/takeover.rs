@@ -11,6 +11,7 @@ use super::runs::{self, LocalRuns};
 use super::settings::Settings;
 use super::{Context, Exit, Failure, abandon, pins};
 use crate::base::humanize::and_list;
+use crate::base::sort::CollectMap;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::observed::Observed;
 use crate::cluster::runs::summary::RunSummary;
@@ -92,7 +93,7 @@ impl Takeover {
         let marked = leftovers::markers(&left).into_iter().filter_map(|(marker, _)| runs.find(&marker.run));
         let all = marked.filter(|run| can_take_over(run)).chain(list_unfinished(&runs));
         let mut found = Vec::new();
-        for run in all.map(|run| (&run.summary.run, run)).collect::<BTreeMap<_, _>>().into_values() {
+        for run in all.map(|run| (&run.summary.run, run)).collect_map().into_values() {
             found.extend(load_run(context, run, &plan.cluster, transport).await?);
         }
         Ok(Self(found))

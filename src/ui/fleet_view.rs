@@ -12,6 +12,7 @@ use super::paint::Tone;
 use super::table::{Cell, Column, Table};
 use super::text::{self, escape_line};
 use crate::base::hint::etcdops;
+use crate::base::sort::StableSort;
 use crate::cluster::observed::Observed;
 use crate::findings::problem::Severity;
 use crate::procedures::health::unchecked;
@@ -43,7 +44,7 @@ impl ClusterRow {
 
 /// The worst first; equal ones by name.
 pub fn sort(rows: &mut [ClusterRow]) {
-    rows.sort_by(|one, other| (one.rank(), &one.cluster).cmp(&(other.rank(), &other.cluster)));
+    rows.stable_sort_by(|one, other| (one.rank(), &one.cluster).cmp(&(other.rank(), &other.cluster)));
 }
 
 /// For people: never more than one line for a cluster.

@@ -6,6 +6,7 @@ use serde::de::DeserializeOwned;
 
 use super::diagnostic::{Diagnostic, MAX_DIAGNOSTICS, SourceFile};
 use super::positions::{Positions, syntax_error};
+use crate::base::sort::StableSort;
 use crate::base::suggest::closest_match;
 
 /// Deserializes a single YAML document. `T` is expected to deny unknown fields.
@@ -38,7 +39,7 @@ pub fn parse<T: DeserializeOwned>(source: &SourceFile) -> Result<T, Vec<Diagnost
         }
     }
 
-    found.sort_by_key(|diagnostic| diagnostic.span.start);
+    found.stable_sort_by_key(|diagnostic| diagnostic.span.start);
     Err(found)
 }
 

@@ -18,6 +18,7 @@ use x509_parser::extensions::GeneralName;
 
 use crate::base::clock::rfc3339;
 use crate::base::hash::sha256_hex;
+use crate::base::sort::StableSort;
 
 pub use issue::{Issued, draft_client, new_ca};
 pub use renew::{CertificateAuthority, Terms};
@@ -155,7 +156,7 @@ pub fn find_limiting_ca(
             Certificate::from_der(ca).is_some_and(|ca| ca.subject == top.subject)
         }
     };
-    cas.sort_by_cached_key(|ca| std::cmp::Reverse(Certificate::from_der(ca).map(|ca| ca.not_after)));
+    cas.stable_sort_by_key(|ca| std::cmp::Reverse(Certificate::from_der(ca).map(|ca| ca.not_after)));
     let needed = (1..cas.len()).find(|count| build_chain(leaf, &cas[..*count]).iter().skip(1).any(ends_path));
     Certificate::from_der(&cas[needed.unwrap_or(cas.len()) - 1])
 }

@@ -20,6 +20,7 @@ use x509_parser::x509::X509Version;
 
 use super::Certificate;
 use super::der::elements;
+use crate::base::sort::StableSort;
 
 /// The most signatures that are verified for one server. It limits the search among cross-signed CAs.
 const MAX_SIGNATURES: u32 = 100;
@@ -100,7 +101,7 @@ pub fn verify_server(
         return Ok(None);
     }
     let mut issuers: Vec<_> = roots.iter().filter_map(|der| Some((parse(der)?, true))).collect();
-    issuers.sort_by_key(|(root, _)| Reverse(root.validity().not_after.timestamp()));
+    issuers.stable_sort_by_key(|(root, _)| Reverse(root.validity().not_after.timestamp()));
     issuers.extend(intermediates.iter().filter_map(|der| Some((parse(der)?, false))));
     let search = |checks_root_dates| {
         Search { leaf: &parsed, issuers: &issuers, now, checks_root_dates, budget: Cell::new(MAX_SIGNATURES) }

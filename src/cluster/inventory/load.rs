@@ -8,6 +8,7 @@ use super::hooks::add_top_level_defaults;
 use super::reader::{InventoryReader, Node};
 use super::size::{MAX_INHERITED_SIZE, measure_inherited};
 use super::{Inventory, address, keys, resolve};
+use crate::base::sort::StableSort;
 use crate::base::yaml::{self, Diagnostic, MAX_DIAGNOSTICS, Positions, SourceFile};
 
 impl Inventory {
@@ -100,7 +101,7 @@ fn is_cluster_key(name: &str) -> bool {
 }
 
 fn in_file_order(mut problems: Vec<Diagnostic>) -> Vec<Diagnostic> {
-    problems.sort_by(|one, other| (one.span.start, &one.message).cmp(&(other.span.start, &other.message)));
+    problems.stable_sort_by(|one, other| (one.span.start, &one.message).cmp(&(other.span.start, &other.message)));
     problems
 }
 

@@ -3,12 +3,12 @@
 
 use std::path::{Path, PathBuf};
 
-use futures_util::future::join_all;
 use serde_json::json;
 
 use super::client::issue_new;
 use super::require_key;
 use crate::base::duration::Span;
+use crate::base::join::join_all;
 use crate::cluster::certificate::{Certificate, chains_to, decode_pem, encode_pem};
 use crate::cluster::host::TlsFiles;
 use crate::cluster::inventory::address::server_name;

@@ -1,10 +1,9 @@
 //! Whether backups can be encrypted and copied, and whether the configured private key decrypts them: better known on a quiet day than during
 //! a recovery.
 
-use futures_util::future::join_all;
-
 use super::findings::{CheckVerdict, Finding, finding};
 use crate::base::encryption::{KeyError, PrivateKeys, Recipients, check_round_trip};
+use crate::base::join::join_all;
 use crate::cluster::host::{ClusterConfig, Encrypt};
 use crate::procedures::backup::store::BackupStore;
 use crate::ui::text;

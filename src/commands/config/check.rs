@@ -4,7 +4,6 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
 
-use futures_util::future::join_all;
 use jiff::Timestamp;
 
 use super::findings::{CheckVerdict, Finding, finding, print};
@@ -13,6 +12,8 @@ use super::{backups, hidden, peers, runbooks};
 use crate::base::duration::Span;
 use crate::base::files::read_private_secret;
 use crate::base::humanize::format_count;
+use crate::base::join::join_all;
+use crate::base::sort::StableSort;
 use crate::cluster::host::{ClusterConfig, Host, Shell};
 use crate::cluster::observed::{CauseKind, LastKnownState, MemberHealth, Observed};
 use crate::cluster::tls;
@@ -198,7 +199,7 @@ async fn check_hosts(cluster: &ClusterConfig, transport: &dyn Transport, timeout
     }
 
     found.extend(hidden::findings(&examined));
-    found.sort_by_key(|one| {
+    found.stable_sort_by_key(|one| {
         let host = cluster.hosts.iter().position(|host| host.name == one.place);
         host.unwrap_or(usize::MAX)
     });

@@ -8,6 +8,7 @@ use serde_json::json;
 use super::chain::{Agreement, Restore, name_stopped_sources};
 use super::{RecoverArgs, Restorer, RunbookCall, survey};
 use crate::base::quote::quote;
+use crate::base::sort::StableSort;
 use crate::cluster::host::Host;
 use crate::procedures::recovery::assess::text::MENU_HINT;
 use crate::procedures::recovery::assess::{Assessment, LossLimit};
@@ -88,7 +89,7 @@ async fn choose_hosts(restorer: &Restorer<'_>, named: &[Host]) -> Result<ChosenH
     sources.retain(|(host, data_dir)| data_dir.has_data && is_selected(host));
 
     // The most recent data directory knows the members.
-    sources.sort_by_key(|(_, data_dir)| Reverse(data_dir.rank()));
+    sources.stable_sort_by_key(|(_, data_dir)| Reverse(data_dir.rank()));
     let Some(&(_, newest)) = sources.first() else {
         return Err(Failure::refused("no reachable host has data; nothing was changed").hint(MENU_HINT));
     };

@@ -1,8 +1,7 @@
 //! Abandons a run that has left markers or a pin, but no journal that this account can read.
 
-use futures_util::future::join_all;
-
 use crate::base::id::RunId;
+use crate::base::join::join_all;
 use crate::cluster::host::ClusterConfig;
 use crate::engine::run::confirmation::{Question, QuestionKind};
 use crate::engine::run::lock;

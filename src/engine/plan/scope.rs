@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 
 use crate::base::expr::{EngineValue, Expr};
 use crate::base::id::RunId;
+use crate::base::sort::StableSort;
 use crate::cluster::host::{ClusterConfig, Host, Keep};
 use crate::cluster::member::Member;
 use crate::cluster::member_lookup::{host_of, restored_hosts};
@@ -371,7 +372,7 @@ impl ExpressionCache<'_> {
 
     fn members(&self, wanted: impl Fn(&ModelMember) -> bool) -> Vec<Value> {
         let mut members: Vec<&ModelMember> = self.model.members.iter().filter(|member| wanted(member)).collect();
-        members.sort_by(|one, other| one.name.cmp(&other.name));
+        members.stable_sort_by(|one, other| one.name.cmp(&other.name));
         members.into_iter().map(|member| self.member_value(member)).collect()
     }
 

@@ -13,6 +13,7 @@ use std::sync::Arc;
 use futures_util::StreamExt;
 
 use crate::base::duration::Span;
+use crate::base::join::join_all;
 use crate::engine::event::{CallEnd, EventKind, Operator, Outcome, RunOutcome};
 use crate::engine::plan::promises::Promises;
 use crate::engine::plan::types::{Plan, PlannedCall, PlannedStep};
@@ -349,7 +350,7 @@ impl<'a, 'r> Driver<'a, 'r> {
             };
             lock::call_host(self.transport, host, op.into())
         });
-        let replies = futures_util::future::join_all(copies).await;
+        let replies = join_all(copies).await;
 
         // A host that has failed keeps its records for the next copy.
         for ((host, tail), reply) in std::mem::take(&mut *unsent).into_iter().zip(replies) {

@@ -6,11 +6,10 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use futures_util::future::join_all;
-
 use super::driver::RunResult;
 use crate::base::duration::Span;
 use crate::base::id::RunId;
+use crate::base::join::join_all;
 use crate::engine::event::{Operator, RunOutcome};
 use crate::engine::plan::types::Plan;
 use crate::op::host::{HostOp, Marker, RunAttempt};

@@ -1,7 +1,5 @@
 //! Describes another run that has locked a host, and suggests the commands that unlock it.
 
-use futures_util::future::join_all;
-
 use super::driver::RunResult;
 use super::lock::{self, LockError};
 use super::operator;
@@ -9,6 +7,7 @@ use super::recorder::Recorder;
 use super::store::{Store, StoredRun};
 use crate::base::hint::{Command, Hint, etcdops};
 use crate::base::id::RunId;
+use crate::base::join::join_all;
 use crate::base::quote::quote;
 use crate::cluster::runs::summary::{RestoreRevert, RunSummary};
 use crate::engine::event::{EventKind, RunOutcome};

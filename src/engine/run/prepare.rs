@@ -3,10 +3,11 @@
 use std::time::Duration;
 
 use futures_util::StreamExt;
-use futures_util::future::{Either, LocalBoxFuture, join_all, select};
+use futures_util::future::{Either, LocalBoxFuture, select};
 use futures_util::stream::FuturesUnordered;
 
 use crate::base::duration::Span;
+use crate::base::join::join_all;
 use crate::base::timeouts::observe_after_logins;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::observed::{MemberState, Observed, Symptom};

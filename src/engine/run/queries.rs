@@ -1,8 +1,9 @@
 //! Dispatches the queries of plans and runs. Queries about health go to the health checks, and all others to `observe`.
 
-use futures_util::future::{LocalBoxFuture, join_all};
+use futures_util::future::LocalBoxFuture;
 
 use crate::base::duration::Span;
+use crate::base::join::join_all;
 use crate::cluster::host::ClusterConfig;
 use crate::observe::losses::{CurrentState, LossKind};
 use crate::observe::record::LastKnown;

@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use crate::base::files::{self, FileError};
 use crate::base::id::{self, RunId, RunIdError};
 use crate::base::ownership::{self, Kind};
+use crate::base::sort::StableSort;
 use crate::cluster::runs::summary::RunSummary;
 use crate::engine::event::{Event, EventKind};
 use crate::engine::plan::types::Plan;
@@ -133,7 +134,7 @@ impl Store {
         }
 
         // Do not sort by ID. It contains the time of planning, and a plan may be run much later.
-        runs.sort_by(|one, other| other.cmp(one));
+        runs.stable_sort_by(|one, other| other.cmp(one));
         Ok(runs.into_iter().map(|(_, run)| run).collect())
     }
 

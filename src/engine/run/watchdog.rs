@@ -10,6 +10,7 @@ use super::driver::Driver;
 use super::executor::{ELECTION_WAIT, add_duration};
 use super::guard;
 use crate::base::hint::etcdops;
+use crate::base::sort::CollectMap;
 use crate::cluster::model::Model;
 use crate::cluster::observed::{MemberHealth, MemberState, Observed, Role};
 use crate::engine::plan::types::PlannedStep;
@@ -224,7 +225,7 @@ impl<'d, 'a, 'r> Watchdog<'d, 'a, 'r> {
         self.checked_at = self.driver.transport.timeout_clock();
 
         let since = |host: &String| self.failed_since.get(host).copied().unwrap_or(began);
-        self.failed_since = failures.iter().map(|failure| (failure.host.clone(), since(&failure.host))).collect();
+        self.failed_since = failures.iter().map(|failure| (failure.host.clone(), since(&failure.host))).collect_map();
 
         for host in &self.driver.plan.cluster.hosts {
             if let Some(unit) = observations.peek::<ServiceState>(&op::Query::service(&host.name)) {

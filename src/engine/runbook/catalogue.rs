@@ -13,6 +13,7 @@ use super::embedded::{EMBEDDED, PARTS};
 use super::lint::find_unevaluated_expressions;
 use super::parse::parse_runbook;
 use super::types::{Source, SourceKind};
+use crate::base::sort::CollectMap;
 use crate::base::suggest::{closest_match, describes_deletion};
 use crate::base::text::decode_with_bom;
 use crate::base::yaml::{Diagnostic, SourceFile, render};
@@ -113,8 +114,8 @@ impl Catalogue {
             )
         };
         Self {
-            entries: EMBEDDED.iter().map(entry).collect(),
-            parts: PARTS.iter().map(entry).collect(),
+            entries: EMBEDDED.iter().map(entry).collect_map(),
+            parts: PARTS.iter().map(entry).collect_map(),
             fallbacks: BTreeMap::new(),
             override_errors: BTreeMap::new(),
         }

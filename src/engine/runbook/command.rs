@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use super::embedded::EMBEDDED;
 use super::types::Parameter;
+use crate::base::sort::StableSort;
 
 /// The command that runs a built-in runbook. It has no effect in other runbooks.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -76,7 +77,7 @@ pub static COMMANDS: LazyLock<Vec<RunbookCommand>> = LazyLock::new(|| {
             ..serde_yaml::from_str(text).expect("a built-in runbook is valid")
         })
         .collect();
-    commands.sort_by_key(|command| command.header.position.unwrap_or(usize::MAX));
+    commands.stable_sort_by_key(|command| command.header.position.unwrap_or(usize::MAX));
     commands
 });
 

@@ -7,6 +7,7 @@ use serde_json::{Value, json};
 use super::document::{CheckedFile, Document, child_pointer};
 use super::scope::ROOTS;
 use super::types::{Allow, Runbook, Step};
+use crate::base::sort::StableSort;
 use crate::base::yaml::Diagnostic;
 use crate::engine::registry::build_unbound_action;
 use crate::step::Risk;
@@ -20,7 +21,7 @@ pub fn lint_runbook(document: &Document) -> Vec<Diagnostic> {
     let mut linter = Linter::new(document);
     linter.check_steps(&document.runbook.steps, "/steps");
     linter.warnings.extend(find_unevaluated_expressions(document));
-    linter.warnings.sort_by_key(|warning| warning.span.start);
+    linter.warnings.stable_sort_by_key(|warning| warning.span.start);
     linter.warnings
 }
 

@@ -8,6 +8,7 @@ use super::document::{CheckedFile, Document, child_pointer};
 use super::embedded::is_part;
 use super::shape::{TemplateType, validate_value};
 use super::types::Runbook;
+use crate::base::sort::StableSort;
 use crate::base::yaml::{self, Diagnostic, Positions, SourceFile};
 
 /// Validates only the structure. The `check` module resolves names and expressions.
@@ -29,7 +30,7 @@ pub fn parse_runbook(source: SourceFile) -> Result<Document, Vec<Diagnostic>> {
         Err(_) => found = yaml::parse::<Value>(&source).err().unwrap_or_default(),
     }
     if !found.is_empty() {
-        found.sort_by_key(|one| one.span.start);
+        found.stable_sort_by_key(|one| one.span.start);
         return Err(found);
     }
     let runbook: Runbook = yaml::parse(&source)?;

@@ -6,6 +6,7 @@ use serde_json::Value;
 
 use super::scope::Type;
 use super::shape::{describe_json_type, enum_values, is_duration, is_size};
+use crate::base::sort::StableSort;
 use crate::engine::registry::{ACTIONS, CONDITIONS};
 use crate::step::condition::kind::ConditionKind;
 use crate::step::kind::ActionKind;
@@ -69,7 +70,7 @@ impl ParameterPage {
 pub fn list_pages() -> Vec<ReferencePage> {
     let mut pages: Vec<_> =
         ACTIONS.iter().copied().map(document_action).chain(CONDITIONS.iter().map(document_condition)).collect();
-    pages.sort_by_cached_key(|page| {
+    pages.stable_sort_by_key(|page| {
         (list_examples().position(|(name, _)| name == page.name).unwrap_or(usize::MAX), page.sort, page.name)
     });
     pages

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::ops::AddAssign;
 
 use super::{Keys, Selection};
+use crate::base::sort::StableSort;
 use crate::etcd_files::damage::Damage;
 use crate::etcd_files::source::ReadAt;
 
@@ -74,7 +75,7 @@ pub fn weigh<S: ReadAt + ?Sized>(source: &S, selection: &Selection, depth: usize
 
         if largest_keys.get(LARGEST - 1).is_none_or(|(_, smallest)| smallest.total() < new.total()) {
             largest_keys.push((known.key, new));
-            largest_keys.sort_by_key(|(_, weight)| Reverse(weight.total()));
+            largest_keys.stable_sort_by_key(|(_, weight)| Reverse(weight.total()));
             largest_keys.truncate(LARGEST);
         }
     }

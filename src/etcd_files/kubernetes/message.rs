@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use jiff::Timestamp;
 use serde_json::Value as Json;
 
+use crate::base::sort::CollectMap;
 use crate::etcd_files::proto::{self, FieldValue};
 
 /// The number of a field in protobuf, and its name in JSON.
@@ -109,6 +110,9 @@ impl<'m> Message<'m> {
     }
 
     pub(super) fn map(self, field: Field) -> BTreeMap<String, String> {
-        self.entries(field).into_iter().map(|(key, value)| (key, String::from_utf8_lossy(value).into_owned())).collect()
+        self.entries(field)
+            .into_iter()
+            .map(|(key, value)| (key, String::from_utf8_lossy(value).into_owned()))
+            .collect_map()
     }
 }

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use serde_json::json;
 
 use super::members::NewMember;
+use crate::base::sort::CollectMap;
 use crate::etcd_files::bolt::{Database, Edit, Entries, Patch};
 use crate::etcd_files::damage::Damage;
 use crate::etcd_files::key_value::Revision;
@@ -40,7 +41,7 @@ pub(super) fn patch<S: ReadAt + ?Sized>(source: &S, members: &[NewMember], bump:
     }
 
     let stored = members.iter().map(|member| (format!("{:x}", member.id).into_bytes(), member.json().into_bytes()));
-    edits.insert(b"members", Edit::Replace(stored.collect()));
+    edits.insert(b"members", Edit::Replace(stored.collect_map()));
     edits.insert(b"members_removed", Edit::Replace(Entries::new()));
     edits.insert(b"meta", Edit::Replace(meta));
     database.edit(&edits)

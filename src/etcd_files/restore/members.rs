@@ -3,6 +3,8 @@
 use ring::digest::{SHA1_FOR_LEGACY_USE_ONLY, digest};
 use serde_json::{Map, Value, json};
 
+use crate::base::sort::StableSort;
+
 pub(super) struct NewMember {
     pub(super) id: u64,
     pub(super) name: String,
@@ -28,7 +30,7 @@ pub(super) fn members(listed: &[(String, Vec<String>)], token: &str) -> Result<V
         let id = id_of(format!("{}{token}", peer_urls.concat()).as_bytes());
         members.push(NewMember { id, name: name.clone(), peer_urls });
     }
-    members.sort_by_key(|member| member.id);
+    members.stable_sort_by_key(|member| member.id);
     Ok(members)
 }
 

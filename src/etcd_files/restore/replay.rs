@@ -10,6 +10,7 @@ use std::io::{self, BufWriter, Write};
 
 use super::members::{self, NewMember};
 use super::{database, file_header};
+use crate::base::sort::CollectMap;
 use crate::etcd_files::bolt::{Database, Edit, Entries as BucketEntries, Writer};
 use crate::etcd_files::damage::Damage;
 use crate::etcd_files::data_dir::DATABASE;
@@ -121,7 +122,7 @@ impl<'a> WalReplay<'a> {
 pub fn write_empty_database(wal: &Entries<'_, FileSource>, to: File) -> io::Result<FileSource> {
     let members = added_members(&wal.changes).into_iter();
     let members: BucketEntries =
-        members.map(|(id, json)| (format!("{id:x}").into_bytes(), json.into_bytes())).collect();
+        members.map(|(id, json)| (format!("{id:x}").into_bytes(), json.into_bytes())).collect_map();
 
     let mut writer = Writer::new(to)?;
     for name in BUCKETS {

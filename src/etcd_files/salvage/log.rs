@@ -12,6 +12,7 @@ use super::replica::{AllEntries, AppliedIndex, Latest, Replica, digest};
 use super::request::Delete;
 use super::spans::{RevisionRange, merge};
 use super::state::KeyState;
+use crate::base::sort::{CollectMap, StableSort};
 
 /// A key that the log adds.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -114,7 +115,7 @@ impl<'a> CertainStates<'a> {
         let keys = self.found.latest.iter().map(|(key, latest)| (&**key, latest.lease.cast_signed()));
         let mut current = self.replicas.iter().filter(|replica| Some(replica.applied) == applied);
         Stored {
-            keys: keys.collect(),
+            keys: keys.collect_map(),
             lists_all_keys: self.lost.is_empty(),
             admission: current.find_map(Admission::read),
         }
@@ -229,7 +230,7 @@ pub(super) fn from_log(
         result.covered_from = if replay.has_full_history { Some(0) } else { before_log };
     }
     result.members = (replay.has_full_history && replicas.is_empty()).then(|| added_members(&entries.changes));
-    result.added.sort_by_key(|(index, _)| *index);
+    result.added.stable_sort_by_key(|(index, _)| *index);
     result.granted = std::mem::take(&mut replay.granted);
     result.revoked = replay.list_ended_leases();
     result.user_changes = replay.user_changes;

@@ -36,6 +36,8 @@ use report::{MAX_LISTED, USER_CHANGES, list_names};
 use spans::{RevisionRange, intersect, merge, subtract};
 use unreferenced::add_unreferenced;
 
+use crate::base::sort::CollectMap;
+
 pub use history::{applied_index, continues};
 pub use report::Salvaged;
 pub(super) use write::{BUCKETS, with_digest};
@@ -64,7 +66,7 @@ impl DamagedReplica {
         let wal_dir = format!("{}member/wal/", find_root(&entries));
         let segments =
             entries.iter().filter_map(|entry| Some((entry.path.strip_prefix(&wal_dir)?.parse().ok()?, entry)));
-        let segments: BTreeMap<SegmentName, &ArchiveFile> = segments.collect();
+        let segments: BTreeMap<SegmentName, &ArchiveFile> = segments.collect_map();
         for (name, entry) in &segments {
             super::wal::check_segment_size(name, entry.size)?;
         }

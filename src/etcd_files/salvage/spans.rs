@@ -2,6 +2,7 @@
 
 use super::super::bolt::Gap;
 use super::super::key_value::Revision;
+use crate::base::sort::StableSort;
 
 /// A range of revisions. `below` is excluded; `None`: the end is unknown.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -82,7 +83,7 @@ fn bound(key: &[u8]) -> Revision {
 /// Sorts the ranges, and merges those that overlap or touch.
 pub(super) fn merge(mut spans: Vec<RevisionRange>) -> Vec<RevisionRange> {
     spans.retain(|span| !span.is_empty());
-    spans.sort_by_key(|span| span.from);
+    spans.stable_sort_by_key(|span| span.from);
     let mut found: Vec<RevisionRange> = Vec::new();
     for span in spans {
         match found.last_mut() {

@@ -13,6 +13,7 @@ use super::log::{Added, FromLog};
 use super::replica::{AllEntries, EntryPosition, KEYS, Replica, SmallBucket};
 use super::request::Lease;
 use crate::base::hash::Sha256;
+use crate::base::sort::StableSort;
 
 /// The number of bytes read at a time for the digest.
 const STRIDE: usize = 1 << 20;
@@ -154,7 +155,7 @@ fn write_keys(
 /// The small buckets, each from the most advanced replica that has it completely.
 fn choose_small_buckets(replicas: &[Replica<'_>], parts: &mut Vec<String>) -> BTreeMap<Vec<u8>, SmallBucket> {
     let mut replicas: Vec<&Replica<'_>> = replicas.iter().collect();
-    replicas.sort_by_key(|replica| std::cmp::Reverse(replica.applied));
+    replicas.stable_sort_by_key(|replica| std::cmp::Reverse(replica.applied));
     let known = replicas.iter().flat_map(|replica| replica.small.keys().cloned());
     let names: BTreeSet<Vec<u8>> = BUCKETS.iter().map(|name| name.to_vec()).chain(known).collect();
 

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use super::facts::{read_run, titled};
 use super::files::Files;
 use super::{Frame, Host, Intent, ServiceManager, ServiceState};
+use crate::base::sort::CollectMap;
 use crate::cluster::host::ServiceKind;
 use crate::cluster::version::Version;
 use crate::host::settings::reader::{self, Sources};
@@ -141,7 +142,7 @@ fn read_files(host: &Host, records: &Frame, properties: &Properties, service: &S
     let drop_ins =
         on_disk.as_ref().unwrap_or(&service.unit.drop_ins).iter().map(|path| files.get(path, ConfigKind::DropIn));
     let machine = records.text("hostname").unwrap_or_default();
-    let volumes: BTreeMap<String, String> = titled(records, "volume").into_iter().collect();
+    let volumes: BTreeMap<String, String> = titled(records, "volume").into_iter().collect_map();
     let mut config = reader::read(&Sources {
         unit: host.service.unit.trim_end_matches(".service"),
         machine: machine.trim(),

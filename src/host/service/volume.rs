@@ -7,6 +7,7 @@ use super::{DiskState, ServiceState};
 use crate::base::humanize::{and_list, format_thousands};
 use crate::base::quote::join;
 use crate::base::size::format_bytes;
+use crate::base::sort::StableSort;
 
 /// With less free space than this, etcd exits when it starts its next WAL file.
 const WAL_SEGMENT: u64 = 64_000_000;
@@ -161,7 +162,7 @@ impl Volume {
             (self.other, "other files"),
         ];
         parts.retain(|(bytes, _)| self.is_significant(*bytes));
-        parts.sort_by_key(|(bytes, _)| Reverse(*bytes));
+        parts.stable_sort_by_key(|(bytes, _)| Reverse(*bytes));
         let parts: Vec<String> =
             parts.iter().map(|(bytes, name)| format!("{name} ({})", format_bytes(*bytes))).collect();
 
@@ -173,7 +174,7 @@ impl Volume {
     /// that etcd needs.
     pub fn format_leftover_removal(&self) -> String {
         let mut files: Vec<(&String, &u64)> = self.leftovers.iter().collect();
-        files.sort_by_key(|(_, size)| Reverse(**size));
+        files.stable_sort_by_key(|(_, size)| Reverse(**size));
         files.truncate(MAX_LISTED_FILES);
         if let [(path, _)] = files.as_slice() {
             return join(["rm", path.as_str()]);

@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 
 use super::renamed::{FEATURE_GATES, gates_in};
 use super::{ConfigState, reader};
+use crate::base::sort::CollectMap;
 use crate::cluster::version::Version;
 
 /// The result of passing flags to one binary.
@@ -28,7 +29,7 @@ impl FlagReport {
         let first = lines.next().filter(|line| !line.trim().is_empty()).unwrap_or("no output");
         let version = first.strip_prefix("etcd Version:").and_then(|version| version.trim().parse().ok());
         let rejected = lines.filter_map(|line| line.split_once('\t'));
-        let rejected = rejected.map(|(flag, reason)| (flag.to_owned(), reason.to_owned())).collect();
+        let rejected = rejected.map(|(flag, reason)| (flag.to_owned(), reason.to_owned())).collect_map();
         Ok(Self { version: version.ok_or(first)?, rejected })
     }
 }

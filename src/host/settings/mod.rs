@@ -25,6 +25,7 @@ pub mod writer;
 use std::collections::BTreeMap;
 use std::fmt;
 
+use crate::base::sort::CollectMap;
 use crate::base::yaml;
 use crate::host::systemd::env_file::{self, About};
 use crate::host::systemd::{Argument, unit_file};
@@ -300,7 +301,7 @@ pub fn diff_settings(
     let keys = now.keys().chain(next.keys());
     let changed = keys.filter(|key| value_of(now, key) != value_of(next, key));
     let next = |key: &String| value_of(next, key).cloned();
-    changed.map(|key| (key.clone(), next(key))).collect()
+    changed.map(|key| (key.clone(), next(key))).collect_map()
 }
 
 fn value_of<'s>(settings: &'s BTreeMap<String, Setting>, key: &str) -> Option<&'s String> {

@@ -7,6 +7,7 @@ use std::ops::Range;
 use super::container::{Container, Wrapper};
 use super::value::Kind;
 use super::{ConfigState, SettingFrom, catalog, env_var_name, escape_for_command, file_keys, manifest, writer};
+use crate::base::sort::CollectMap;
 use crate::base::yaml;
 use crate::host::systemd::{command_of, env_file, flags};
 
@@ -119,7 +120,7 @@ pub fn attempt(
     if let Some(manifest) = config.manifest()
         && !config.settings.contains_key("config-file")
     {
-        let edit = manifest::edits(manifest, &settings.iter().collect(), &[], None)?.pop();
+        let edit = manifest::edits(manifest, &settings.iter().collect_map(), &[], None)?.pop();
         draft.config = edit.map(|edit| (manifest.path.clone(), edit.after));
         return Ok(draft);
     }

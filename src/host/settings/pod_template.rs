@@ -20,6 +20,7 @@ use self::variables::Variables;
 pub use self::volumes::Storage;
 use super::container::file_name;
 use super::{SettingFrom, env_var_name, is_true};
+use crate::base::sort::StableSort;
 use crate::cluster::host::{Host, Shell};
 use crate::cluster::inventory::address::{Address, parse_url};
 use crate::cluster::statefulset::StatefulSet;
@@ -186,7 +187,7 @@ impl PodTemplate {
 fn parse_urls(variables: &Variables, flag: &str) -> Vec<Address> {
     let urls = variables.get(&env_var_name(flag)).into_iter().flat_map(|urls| urls.split(','));
     let mut urls: Vec<Address> = urls.filter(|url| !url.contains('$')).filter_map(parse_url).collect();
-    urls.sort_by_key(|url| !url.is_https);
+    urls.stable_sort_by_key(|url| !url.is_https);
     urls
 }
 

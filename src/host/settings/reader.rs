@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 use self::in_container::{restarts_itself, unmapped_data};
 use super::container::Container;
 use super::{ConfigKind, ConfigState, ConfigText, Doubt, FileLocation, Setting, SettingFrom, literal_argument, shell};
+use crate::base::sort::CollectMap;
 use crate::cluster::version::Version;
 use crate::host::systemd::env_file::{self, About};
 use crate::host::systemd::flags::is_value;
@@ -187,7 +188,7 @@ fn unknown_specifier(variable: &str, unknown: &[String]) -> Doubt {
 
 fn values_of(environment: &Variables) -> BTreeMap<String, String> {
     let pairs = environment.iter();
-    pairs.map(|(name, (value, _))| (name.clone(), value.clone())).collect()
+    pairs.map(|(name, (value, _))| (name.clone(), value.clone())).collect_map()
 }
 
 /// Reads the files of a plain process, which have one argument or `NAME=value` on each line. `added` are the arguments of overrides.

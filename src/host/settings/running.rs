@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use super::reader::{Variables, settings, to_outside};
 use super::{ConfigKind, ConfigState, ConfigText, Setting, SettingFrom, literal_argument};
+use crate::base::sort::CollectMap;
 use crate::cluster::version::Version;
 use crate::host::systemd::Argument;
 
@@ -18,7 +19,7 @@ pub fn read(
 ) -> BTreeMap<String, Setting> {
     let pairs = environment.iter().filter_map(|pair| pair.split_once('='));
     let environment: Variables =
-        pairs.map(|(name, value)| (name.to_owned(), (value.to_owned(), SettingFrom::Process))).collect();
+        pairs.map(|(name, value)| (name.to_owned(), (value.to_owned(), SettingFrom::Process))).collect_map();
     let arguments: Vec<Argument> = command.iter().map(literal_argument).collect();
 
     // Doubts about the process also concern the next start, and are reported there.

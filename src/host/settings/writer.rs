@@ -9,6 +9,7 @@ use self::draft::SettingsDraft;
 use super::container::Container;
 use super::{ConfigState, SettingFrom, env_var_name, manifest};
 use crate::base::diff;
+use crate::base::sort::CollectMap;
 
 /// The settings that etcd shall have.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -48,9 +49,9 @@ pub struct Refused {
 /// The edits; none if everything is already as wanted.
 pub fn edits(unit: &str, config: &ConfigState, wanted: &WantedSettings) -> Result<Vec<Edit>, Refused> {
     let by_key: BTreeMap<String, String> =
-        wanted.set.iter().map(|(flag, value)| (config.key_for(flag), value.clone())).collect();
+        wanted.set.iter().map(|(flag, value)| (config.key_for(flag), value.clone())).collect_map();
     let differing: BTreeMap<&String, &String> =
-        by_key.iter().filter(|(key, value)| !has_value(config, wanted, key, value)).collect();
+        by_key.iter().filter(|(key, value)| !has_value(config, wanted, key, value)).collect_map();
     let unwanted: Vec<&String> = wanted.without.iter().filter(|key| config.settings.contains_key(*key)).collect();
     let text = config.manifest().and_then(|file| file.text.as_deref());
     let within =

@@ -1,6 +1,7 @@
 //! Builds `Evidence` from the responses of a survey.
 
 use super::{RowBuilder, belongs_to_cluster, identity, is_not_ready, is_stalled, most_reported_leader};
+use crate::base::sort::{CollectMap, StableSort};
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::Id;
 use crate::cluster::observed::{Authentication, FailedQuery, Observed, PermanentKeys, Symptom};
@@ -27,7 +28,7 @@ pub fn build_evidence(cluster: &ClusterConfig, responses: Responses) -> Evidence
     let statuses = || endpoints.iter().filter_map(EndpointResponses::status_ok);
     let cluster_id = cluster_id.or_else(|| statuses().next().map(|status| Id(status.cluster_id)));
     // Sorted by name; members without one come last.
-    members.sort_by(|left, right| {
+    members.stable_sort_by(|left, right| {
         (left.name.is_empty(), &left.name, left.id).cmp(&(right.name.is_empty(), &right.name, right.id))
     });
 
@@ -86,7 +87,7 @@ pub fn build_evidence(cluster: &ClusterConfig, responses: Responses) -> Evidence
             .any(|endpoint| matches!(&endpoint.read, Some(Err(error)) if error.fault == Fault::Auth)),
         v2: collect_v2_keys(&endpoints),
         alarms: builder.alarms(),
-        key_counts: counts.collect(),
+        key_counts: counts.collect_map(),
         metrics_read_at: endpoints.iter().filter_map(|endpoint| endpoint.metrics_read_at).max(),
         metrics: endpoints
             .iter()

@@ -8,6 +8,7 @@ use super::script::Script;
 use super::{HostQuery, ManualContext, Op};
 use crate::base::duration::Span;
 use crate::base::frame::Frame;
+use crate::base::sort::StableSort;
 use crate::cluster::host::{Host, ServiceKind};
 use crate::host::service::Intent;
 
@@ -76,7 +77,7 @@ pub(super) fn parse_log(frame: &Frame) -> LogState {
         }
     }
 
-    found.sort_by_key(|(at, _)| *at);
+    found.stable_sort_by_key(|(at, _)| *at);
     // If any sources were truncated, the log is complete only from the latest of their start times.
     let (truncated, from) = reach.into_iter().max().unwrap_or_default();
     LogState {

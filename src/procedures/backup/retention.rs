@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 
 use jiff::{SignedDuration, Timestamp};
 
+use crate::base::sort::StableSort;
 use crate::cluster::host::Keep;
 use crate::etcd_files::backup_list::{Protection, StoredBackup, Upcoming};
 use crate::etcd_files::manifest::{How, Manifest};
@@ -148,7 +149,7 @@ fn last_of_clusters(backups: &[StoredBackup]) -> Vec<(usize, String)> {
     };
     let mut places: Vec<usize> = (0..backups.len()).filter(|place| restorable(&backups[*place])).collect();
     let newest = first_of_clusters(backups, &places, "newest one");
-    places.sort_by_key(|place| Reverse(backups[*place].manifest.content.store_revision()));
+    places.stable_sort_by_key(|place| Reverse(backups[*place].manifest.content.store_revision()));
     let highest = first_of_clusters(backups, &places, "highest revision");
     [newest, highest].concat()
 }

@@ -6,6 +6,7 @@ use jiff::{SignedDuration, Timestamp};
 
 use crate::base::clock::{format_days_left, rfc3339};
 use crate::base::hint::{Command, etcdops};
+use crate::base::sort::StableSort;
 use crate::cluster::certificate::{Certificate, build_chain, decode_pem};
 use crate::findings::problem::{Code, Problem, warning};
 use crate::op::CallError;
@@ -97,7 +98,7 @@ impl Overview {
             }
         }
         let end = |found: &FoundCertificate| (found.certificate.not_after, found.certificate.subject.clone());
-        overview.found.sort_by_key(end);
+        overview.found.stable_sort_by_key(end);
         overview
     }
 

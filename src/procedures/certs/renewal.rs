@@ -11,6 +11,7 @@ use rustls::pki_types::CertificateDer;
 use self::signer::{Signer, issuers};
 use crate::base::files::{MAX_TEXT_FILE_SIZE, read_limited};
 use crate::base::hash::sha256_hex;
+use crate::base::join::join_all;
 use crate::base::timeouts::Instant;
 use crate::cluster::certificate::{Certificate, Terms, decode_pem, encode_pem};
 use crate::host::service::ServiceState;
@@ -83,7 +84,7 @@ impl HostAccess<'_> {
                 }
             }
         });
-        Ok(futures_util::future::join_all(each).await)
+        Ok(join_all(each).await)
     }
 
     /// The CA that a key belongs to. `client` is the certificate file of a client, which may contain an intermediate CA.

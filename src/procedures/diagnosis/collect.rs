@@ -3,13 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use futures_util::future::join_all;
 use jiff::Timestamp;
 
 use super::events::{self, Event};
 use super::figures::{CLIENT_IN, has_responded};
 use super::samples::{MemberSamples, Outcome, Probe, Samples, Scrape, Source};
 use crate::base::duration::Span;
+use crate::base::join::join_all;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::inventory::address::parse_url;
 use crate::cluster::member::Id;

@@ -1,6 +1,7 @@
 //! The figures that follow from the samples of one member. `None` means not measured.
 
 use super::samples::{MemberSamples, Outcome, Probe};
+use crate::base::sort::StableSort;
 use crate::cluster::member::Id;
 use crate::cluster::metrics::{Metrics, OpenFiles, START_TIME, Timings, WAL_FSYNC, is_same_start};
 
@@ -27,7 +28,7 @@ impl Latency {
     pub fn of(probes: &[Probe]) -> Option<Self> {
         let counted = probes.iter().filter(|probe| probe.outcome != Outcome::Failed);
         let mut all: Vec<f64> = counted.map(|probe| probe.ms).collect();
-        all.sort_by(f64::total_cmp);
+        all.stable_sort_by(f64::total_cmp);
         let first = *all.first()?;
         let slowest = *all.last()?;
         // The fastest response stands for the distance from this machine. A timeout does not.

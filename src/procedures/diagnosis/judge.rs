@@ -16,6 +16,7 @@ use serde::Serialize;
 
 use super::samples::{MemberSamples, Samples};
 use crate::base::hint::{Hint, etcdops};
+use crate::base::sort::StableSort;
 use crate::cluster::metrics::WAL_FSYNC;
 
 /// JSON output has these names in kebab case, so a released cause is never renamed.
@@ -78,7 +79,7 @@ pub fn judge(samples: &Samples) -> Vec<Finding> {
     let transfer = case.transfer();
     let leader = case.leader();
     let mut findings = case.findings;
-    findings.sort_by_key(|finding| !leader.is_some_and(|leader| finding.members.contains(&leader)));
+    findings.stable_sort_by_key(|finding| !leader.is_some_and(|leader| finding.members.contains(&leader)));
     if let (Some(first), Some(transfer)) = (findings.first_mut(), transfer) {
         first.advice = transfer.line(first.advice.clone());
     }

@@ -7,6 +7,7 @@ use serde::Serialize;
 
 use super::events::{Event, Kind};
 use super::samples::{MemberSamples, Samples};
+use crate::base::sort::StableSort;
 use crate::cluster::member::Id;
 use crate::cluster::metrics::to_integer;
 
@@ -66,7 +67,7 @@ pub fn incidents(samples: &Samples) -> Vec<Incident> {
             }
         }
     }
-    all.sort_by_key(|incident| incident.at);
+    all.stable_sort_by_key(|incident| incident.at);
     all
 }
 

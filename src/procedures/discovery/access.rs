@@ -1,10 +1,9 @@
 //! Finds a URL and a route that lead to a member whose advertised address does not work from this machine.
 
-use futures_util::future::join_all;
-
 use super::draft::{ClusterDraft, HostLine};
 use super::{Connect, DiscoveryError};
 use crate::base::duration::Span;
+use crate::base::join::join_all;
 use crate::cluster::inventory::address::{Address, HOST_LOOPBACK, parse_url};
 use crate::cluster::member::Id;
 use crate::cluster::observed::Symptom;

@@ -4,12 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::path::PathBuf;
 
-use futures_util::future::join_all;
 use jiff::Timestamp;
 
 use super::draft::{ClusterDraft, HostLine};
 use super::service::{self, Choice};
 use super::{Connect, DiscoveryError, Seed, routes};
+use crate::base::join::join_all;
+use crate::base::sort::CollectMap;
 use crate::cluster::host::{ClusterConfig, Service, Shell};
 use crate::cluster::inventory::address::{host_name, parse_url};
 use crate::cluster::member::Member;
@@ -209,7 +210,7 @@ async fn choose_services(
         return Ok(());
     }
 
-    let units = others.iter().filter_map(|host| Some((host.name.clone(), host.unit.clone()?))).collect();
+    let units = others.iter().filter_map(|host| Some((host.name.clone(), host.unit.clone()?))).collect_map();
     // Spare hosts alone do not decide for the cluster.
     let has_members = found.iter().any(|one| one.member.is_some());
     draft.take_units(units, if has_members { found.len() } else { usize::MAX });
@@ -290,7 +291,7 @@ pub(super) fn with_host(
     host: &str,
     unit: Option<&ServiceName>,
 ) -> Result<ClusterConfig, DiscoveryError> {
-    let units = unit.map(|unit| (host.to_owned(), unit.clone())).into_iter().collect();
+    let units = unit.map(|unit| (host.to_owned(), unit.clone())).into_iter().collect_map();
     with_hosts(&ClusterDraft { units, ..draft.clone() }, &[host.to_owned()])
 }
 

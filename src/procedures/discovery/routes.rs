@@ -2,8 +2,6 @@
 
 use std::collections::BTreeSet;
 
-use futures_util::future::join_all;
-
 use super::Seed;
 use super::access::{Access, Addresses, Prober, urls_in};
 use super::borrow::{Borrowed, HostFiles};
@@ -11,6 +9,7 @@ use super::draft::{ClusterDraft, HostLine};
 use super::hosts::{self, FoundHost};
 use super::tls_search::Search;
 use super::{Connect, DiscoveryError, is_down};
+use crate::base::join::join_all;
 use crate::cluster::inventory::address::{Address, parse_url};
 use crate::cluster::member::Member;
 use crate::cluster::observed::{Cause, CauseKind, MemberHealth, MemberState, Observed, Symptom};

@@ -1,12 +1,11 @@
 //! Finds the members of a cluster that is down, from the data directories and the settings on its hosts.
 
-use futures_util::future::join_all;
-
 use super::access::urls_in;
 use super::draft::ClusterDraft;
 use super::hosts::{self, FoundHost};
 use super::{Connect, DiscoveryError, Seed};
 use crate::base::humanize::and_list;
+use crate::base::join::join_all;
 use crate::cluster::host::Discovery;
 use crate::cluster::inventory::address::{Address, parse_url};
 use crate::cluster::member::{Id, Member};

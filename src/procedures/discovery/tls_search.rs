@@ -5,6 +5,7 @@ use std::path::Path;
 use jiff::Timestamp;
 use rustls::pki_types::CertificateDer;
 
+use crate::base::sort::StableSort;
 use crate::cluster::certificate::path::allows_clients;
 use crate::cluster::certificate::{Certificate, chains_to, decode_pem, encode_pem};
 use crate::host::service::ServiceState;
@@ -204,7 +205,7 @@ impl<R: AsyncFn(&str, u64) -> Option<Vec<u8>>> Search<'_, R> {
             }
         }
 
-        pairs.sort_by_key(|pair| pair.owner as u8);
+        pairs.stable_sort_by_key(|pair| pair.owner as u8);
         (pairs, trusted)
     }
 

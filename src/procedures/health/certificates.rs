@@ -8,6 +8,7 @@ use super::next_start::{UnitOnHost, own_units, results};
 use crate::base::clock::rfc3339;
 use crate::base::hint::{Hint, etcdops};
 use crate::base::humanize::and_list;
+use crate::base::sort::CollectMap;
 use crate::cluster::certificate::{Certificate, chains_to, decode_pem, find_limiting_ca};
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::inventory::address::parse_url;
@@ -55,7 +56,7 @@ pub(super) fn ends(observed: &Observed, hosts: &[UnitOnHost]) -> BTreeMap<String
         }
         Some((member.endpoint.clone(), ends.into_iter().min()?))
     };
-    observed.members.iter().filter_map(first).collect()
+    observed.members.iter().filter_map(first).collect_map()
 }
 
 struct Peer<'a> {

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use crate::base::sort::CollectMap;
 use crate::cluster::member::Id;
 use crate::cluster::metrics::START_TIME;
 use crate::findings::problem::{Code, Problem, warning};
@@ -28,7 +29,7 @@ impl Identity {
             entry: entry.to_owned(),
             cluster: observed.cluster_id?,
             leadership: (observed.leader, observed.members.iter().filter_map(|state| state.raft_term).max()),
-            starts: starts.collect(),
+            starts: starts.collect_map(),
         })
     }
 

@@ -1,9 +1,10 @@
 //! The log level of each host, and when debug logging ends there.
 
-use futures_util::future::join_all;
 use jiff::Timestamp;
 
 use crate::base::duration::Span;
+use crate::base::join::join_all;
+use crate::base::sort::StableSort;
 use crate::cluster::version::Version;
 use crate::host::service::ServiceState;
 use crate::op::{self, CallError};
@@ -42,7 +43,7 @@ pub type LoggingOnHost = (String, Result<Logging, CallError>);
 pub async fn ask(hosts: &[&str], transport: &dyn Transport, timeout: Span) -> Vec<LoggingOnHost> {
     let asked = hosts.iter().map(async |host| ((*host).to_owned(), on_host(host, transport, timeout).await));
     let mut found = join_all(asked).await;
-    found.sort_by(|one, other| one.0.cmp(&other.0));
+    found.stable_sort_by(|one, other| one.0.cmp(&other.0));
     found
 }
 

@@ -12,6 +12,7 @@ use super::notes::Note;
 use super::problems::name;
 use crate::base::hint::{Hint, etcdops};
 use crate::base::humanize::{and_list, format_count, format_seconds, format_thousands};
+use crate::base::sort::{CollectMap, StableSort};
 use crate::cluster::member::Id;
 use crate::cluster::metrics::{Metrics, START_TIME, Timings, WAL_FSYNC, is_same_start, milliseconds};
 use crate::cluster::observed::{MemberHealth, MemberState};
@@ -126,7 +127,7 @@ pub fn compare(reading: &Reading<'_>, before: Option<&Checkpoint>) -> Trends {
     }
     trends.next.at = reading.now;
     trends.next.term = reading.members().filter_map(|(_, state)| state.raft_term).max();
-    trends.next.processes = reading.members().map(|(id, state)| (id, process(reading, state))).collect();
+    trends.next.processes = reading.members().map(|(id, state)| (id, process(reading, state))).collect_map();
 
     if let Some(before) = before {
         let (problems, notes) = changes(reading, before, &trends.next);
@@ -199,7 +200,7 @@ fn few_files(reading: &Reading<'_>, state: &MemberState) -> Option<Problem> {
 fn slow_member(reading: &Reading<'_>) -> Option<Problem> {
     let mut latencies: Vec<(f64, &MemberState)> =
         reading.members().filter_map(|(_, state)| Some((state.latency_ms?, state))).collect();
-    latencies.sort_by(|one, other| one.0.total_cmp(&other.0));
+    latencies.stable_sort_by(|one, other| one.0.total_cmp(&other.0));
     let [.., (next, _), (slowest, state)] = latencies[..] else { return None };
     (slowest >= SLOW_RESPONSE_MS && slowest >= 10.0 * next).then(|| {
         let text = format!(

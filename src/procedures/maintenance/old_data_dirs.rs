@@ -8,13 +8,13 @@ mod tests;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-use futures_util::future::join_all;
-
 use self::covers::Coverage;
 pub use self::covers::Covers;
 use crate::base::duration::Span;
 use crate::base::hint::etcdops;
+use crate::base::join::join_all;
 use crate::base::size;
+use crate::base::sort::{CollectMap, StableSort};
 use crate::cluster::host::Host;
 use crate::cluster::observed::{MemberHealth, Observed};
 use crate::etcd_files::BackupList;
@@ -87,7 +87,7 @@ pub fn decide(
         states.flat_map(|(host, data_dirs)| data_dirs.iter().map(move |data_dir| (host, data_dir))).collect();
     // The newest first: it may cover the others.
     let last = |data_dir: &OldDataDir| data_dir.contents.as_ref().map(|held| (held.last_index, held.last_term));
-    data_dirs.sort_by_key(|(host, data_dir)| (Reverse(last(data_dir)), *host, &data_dir.path));
+    data_dirs.stable_sort_by_key(|(host, data_dir)| (Reverse(last(data_dir)), *host, &data_dir.path));
 
     let mut decisions: Vec<CleanupDecision> = Vec::new();
     for (host, data_dir) in data_dirs {
@@ -119,7 +119,7 @@ pub fn decide(
     }
 
     keep_logs_with_their_data(&mut decisions);
-    decisions.sort_by(|one, other| (&one.host, &one.data_dir.path).cmp(&(&other.host, &other.data_dir.path)));
+    decisions.stable_sort_by(|one, other| (&one.host, &one.data_dir.path).cmp(&(&other.host, &other.data_dir.path)));
     decisions
 }
 
@@ -164,7 +164,7 @@ pub async fn find_put_back(
         .map(|decision| decision.host.clone())
         .collect();
     let queries = hosts.iter().map(async |host| (host, query_host(host, op::ReadDataDir, transport, timeout).await));
-    let read: BTreeMap<&String, Result<DataDirState, CallError>> = join_all(queries).await.into_iter().collect();
+    let read: BTreeMap<&String, Result<DataDirState, CallError>> = join_all(queries).await.into_iter().collect_map();
     for decision in decisions {
         let startable = read.get(&decision.host).into_iter().flatten().flat_map(|data_dir| &data_dir.set_aside);
         decision.put_back = startable.into_iter().any(|copy| copy.path == decision.data_dir.path);

@@ -8,6 +8,7 @@ use jiff::SignedDuration;
 use super::members::Reason;
 use crate::base::hint::{Hint, etcdops};
 use crate::base::id::RunId;
+use crate::base::sort::StableSort;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::runs::summary::RunSummary;
 use crate::findings::problem::{Code, Problem, warning};
@@ -68,7 +69,7 @@ impl History {
 
         let mut runs: Vec<RunSummary> = latest.into_values().cloned().collect();
         runs.retain(|summary| Some(&summary.run) != own_run);
-        runs.sort_by_key(|summary| summary.began);
+        runs.stable_sort_by_key(|summary| summary.began);
         locking.retain(|run| Some(run) != own_run);
         Self { runs, locking }
     }

@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::Serialize;
 
 use super::member::{MODE, RETENTION};
+use crate::base::sort::StableSort;
 use crate::cluster::version::Version;
 use crate::host::service::ServiceState;
 use crate::host::settings::value::nanoseconds;
@@ -137,7 +138,7 @@ fn canonical(name: &str, value: &str, service: &ServiceState) -> String {
         // Each host may keep the keys in another place.
         ("auth-token", _) => {
             let mut options: Vec<&str> = value.split(',').filter(|option| !option.contains("-key=")).collect();
-            options.sort_by_key(|option| (option.contains('='), *option));
+            options.stable_sort_by_key(|option| (option.contains('='), *option));
             options.join(",")
         }
         _ => value.to_owned(),

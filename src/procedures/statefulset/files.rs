@@ -3,11 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use futures_util::future::join_all;
 use rustls::pki_types::PrivateKeyDer;
 use rustls::pki_types::pem::PemObject;
 use serde_json::Value;
 
+use crate::base::join::join_all;
+use crate::base::sort::StableSort;
 use crate::cluster::certificate::key::signing_key;
 use crate::cluster::certificate::path::allows_clients;
 use crate::cluster::certificate::{Certificate, decode_pem};
@@ -81,7 +82,7 @@ impl Files {
     /// The client certificates whose private key is in the same object, with that of the user root first.
     pub(super) fn list_key_pairs(&self) -> Vec<KeyPair> {
         let mut pairs: Vec<KeyPair> = self.content.keys().filter_map(|cert| self.find_key_pair(cert)).collect();
-        pairs.sort_by_key(|pair| pair.user != "root");
+        pairs.stable_sort_by_key(|pair| pair.user != "root");
         pairs
     }
 

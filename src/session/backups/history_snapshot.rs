@@ -2,6 +2,7 @@
 
 use crate::base::hint::etcdops;
 use crate::base::id::RunId;
+use crate::base::sort::StableSort;
 use crate::cluster::observed::{MemberHealth, MemberState, Observed, Role};
 use crate::connect::RealTransport;
 use crate::etcd_files::Agreement;
@@ -77,7 +78,7 @@ fn rank_sources(observed: &Observed) -> Vec<&MemberState> {
             && state.member.as_ref().is_none_or(|member| !member.learner)
     };
     let mut found: Vec<&MemberState> = observed.members.iter().filter(is_source).collect();
-    found.sort_by_key(|state| {
+    found.stable_sort_by_key(|state| {
         (state.standing != MemberHealth::Healthy, Reverse(state.revision), state.role == Some(Role::Leader))
     });
     found

@@ -1,11 +1,11 @@
 //! Copies journal records to the hosts outside a run, so that other accounts can read them.
 
+use crate::base::join::join_all;
 use crate::engine::plan::types::{CALL_TIMEOUT, Plan};
 use crate::op::{self, NoProgress};
 use crate::session::Context;
 use crate::session::calls::host_call;
 use crate::transport::Transport;
-use futures_util::future::join_all;
 
 /// Copies the end of a journal to the hosts. A host that cannot be reached keeps its old copy.
 pub(crate) async fn copy_to_hosts(plan: &Plan, op: op::AppendJournal, skipped: &[String], transport: &dyn Transport) {

@@ -2,9 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use futures_util::future::{join, join_all};
+use futures_util::future::join;
 
 use crate::base::duration::Span;
+use crate::base::join::join_all;
 use crate::base::timeouts;
 use crate::cluster::host::ClusterConfig;
 use crate::connect::RealTransport;

@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 
 use super::{ClusterEntry, Origin};
 use crate::base::clock;
+use crate::base::sort::StableSort;
 use crate::cluster::certificate::Certificate;
 use crate::cluster::host::{Become, Host, Shell, TlsFiles};
 use crate::cluster::inventory::address::{self, Address, parse_url};
@@ -101,7 +102,7 @@ fn etcd_manifest(root: &Path) -> Result<Option<(PathBuf, String)>, Failure> {
     }
 
     // A link may lead to a copy with temporary settings.
-    files.sort_by_cached_key(|(rank, path)| (path.is_symlink(), *rank, !path.ends_with("etcd.yaml"), path.clone()));
+    files.stable_sort_by_key(|(rank, path)| (path.is_symlink(), *rank, !path.ends_with("etcd.yaml"), path.clone()));
     for (_, path) in files {
         let is_hidden = path.file_name().is_some_and(|name| name.as_encoded_bytes().starts_with(b"."));
         if is_hidden || !path.metadata().is_ok_and(|file| file.is_file() && file.len() <= MAX_MANIFEST_BYTES) {
@@ -129,9 +130,9 @@ fn client_address(config: &ConfigState) -> Option<Address> {
             "127.0.0.1".clone_into(&mut listener.host);
         }
     }
-    listeners.sort_by_key(Address::is_loopback);
+    listeners.stable_sort_by_key(Address::is_loopback);
     let mut all = [addresses(config, "advertise-client-urls"), listeners].concat();
-    all.sort_by_key(|url| !url.is_https);
+    all.stable_sort_by_key(|url| !url.is_https);
     // Binding sends nothing, and fails only for an address of another machine.
     let is_here = |url: &&Address| url.host.parse::<IpAddr>().ok().is_none_or(|ip| UdpSocket::bind((ip, 0)).is_ok());
     all.iter().find(is_here).or(all.first()).cloned()
@@ -180,7 +181,7 @@ fn local_host(config: &ConfigState, client: &Address, template: &Host) -> Host {
 /// Adds a host for each started member that has none yet. SSH connects to the address of its peer URL.
 fn add_hosts(hosts: &mut Vec<Host>, members: &[Member], own: &Address, template: &Host) {
     let mut members: Vec<&Member> = members.iter().filter(|member| member.started()).collect();
-    members.sort_by(|one, other| one.name.cmp(&other.name));
+    members.stable_sort_by(|one, other| one.name.cmp(&other.name));
     for member in members {
         let peer = member.peer_urls.iter().find_map(|url| parse_url(url));
         let Some(peer) = peer.filter(|peer| address::host_name(&peer.host).is_ok()) else { continue };

@@ -7,6 +7,7 @@ use std::path::PathBuf;
 use etcetera::BaseStrategy;
 
 use super::{ClusterEntry, control_plane};
+use crate::base::sort::CollectMap;
 use crate::observe::record::LastKnown;
 use crate::playground::{layout, root_in};
 use crate::session::{Failure, dirs};
@@ -23,7 +24,7 @@ impl Environment {
     }
 
     pub fn from_pairs(pairs: impl IntoIterator<Item = (String, String)>) -> Self {
-        Self(pairs.into_iter().collect())
+        Self(pairs.into_iter().collect_map())
     }
 
     pub fn get(&self, name: &str) -> Option<&str> {

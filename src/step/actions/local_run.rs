@@ -14,6 +14,7 @@ use serde_json::Value;
 use self::stored::StepSource;
 use super::host_run::{OUTPUT, SecretValue, check_secrets, describe_secrets, output, script_text};
 use crate::base::quote::quote;
+use crate::base::sort::CollectMap;
 use crate::cluster::model::Model;
 use crate::op::local::LocalCommand;
 use crate::op::{Call, CallTarget, Observations, Reply};
@@ -65,7 +66,7 @@ impl LocalRun {
             Some(script) => vec!["sh".to_owned(), "-c".to_owned(), script.clone()],
             None => self.argv.clone(),
         };
-        let env = self.env.iter().map(|(name, value)| (name.clone(), value.to_string())).collect();
+        let env = self.env.iter().map(|(name, value)| (name.clone(), value.to_string())).collect_map();
         LocalCommand { argv, env, secrets: self.secrets.clone() }
     }
 

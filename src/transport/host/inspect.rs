@@ -18,6 +18,7 @@ use jiff::{SignedDuration, Timestamp};
 
 pub(super) use self::needs::new_flags;
 use super::frame::Frame;
+use crate::base::sort::CollectMap;
 use crate::cluster::host::{Host, ServiceKind};
 use crate::cluster::version::Version;
 use crate::host::service::{self, Agent, HostClock, ServiceState, Traces, UnitStatus, parse_revert_timers, titled};
@@ -47,7 +48,7 @@ pub(super) fn read(host: &Host, frame: &Frame) -> ServiceState {
     for (name, lines) in titled(frame, "override") {
         let pairs = lines.lines().filter_map(|line| line.split_once('='));
         let settings = pairs.map(|(key, value)| (key.to_owned(), value.to_owned()));
-        service.changes.overrides.insert(name, settings.collect());
+        service.changes.overrides.insert(name, settings.collect_map());
     }
     (service.changes.revert_timers, service.changes.abandoned_revert_timers) = parse_revert_timers(frame);
     service.changes.restart_timer_armed = frame.is_yes("starts_again");
@@ -164,7 +165,7 @@ fn installed(files: &str) -> BTreeMap<String, u64> {
         let size = words.next()?.parse().ok()?;
         Some((words.nth(1)?.to_owned(), size))
     };
-    files.lines().filter_map(file).collect()
+    files.lines().filter_map(file).collect_map()
 }
 
 fn read_versions(service: &mut ServiceState, frame: &Frame) {

@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-use futures_util::future::{join, join_all};
+use futures_util::future::join;
 use tokio::sync::mpsc;
 
 pub(super) use self::conversation::{Conversation, PERSON_TIMEOUT, Question, QuestionKind, Unanswered};
@@ -20,6 +20,7 @@ use self::operator::Operator;
 pub use self::operator::{Attendance, LoginQuestion, LoginRequest};
 use super::shells::Shells;
 use super::ssh::{ControlDir, Server, SshTarget};
+use crate::base::join::join_all;
 use crate::base::secret::Secret;
 use crate::transport::lock;
 

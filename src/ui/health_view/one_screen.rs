@@ -2,6 +2,7 @@
 
 use super::{entry, first_sentence, label};
 use crate::base::hint::{Hint, NextStep};
+use crate::base::sort::StableSort;
 use crate::findings::problem::{Code, Problem, Severity};
 use crate::procedures::health::notes::Note;
 use crate::procedures::health::verdict::Health;
@@ -22,7 +23,7 @@ pub(super) fn render(ui: &Ui, overview: &str, health: &Health, footers: &[String
     let mut problems = health.problems();
     problems.retain(|problem| !health.run_symptoms.contains(&problem.text));
     if !health.is_bad() {
-        problems.sort_by_key(|problem| problem.code != Code::RunUnfinished);
+        problems.stable_sort_by_key(|problem| problem.code != Code::RunUnfinished);
     }
 
     let mut parts = vec![overview.to_owned()];

@@ -4,6 +4,7 @@ use std::io;
 
 use console::{Key, Term};
 
+use crate::base::sort::StableSort;
 use crate::ui::text;
 
 /// The width of the marker before a row, and one free column.
@@ -77,7 +78,7 @@ impl Menu {
         let contains = |index: &usize| typed.split_whitespace().all(|word| self.names[*index].contains(word));
         let mut found: Vec<usize> = (0..self.names.len()).filter(contains).collect();
         if !typed.is_empty() {
-            found.sort_by_key(|index| Match::of(&self.names[*index], &typed));
+            found.stable_sort_by_key(|index| Match::of(&self.names[*index], &typed));
         }
         found
     }

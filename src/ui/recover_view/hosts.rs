@@ -1,5 +1,6 @@
 //! The table of hosts in `recover`, and the notes below it.
 
+use crate::base::sort::StableSort;
 use crate::op::CallError;
 use crate::op::data_dir::{DataDirState, MemberRole};
 use crate::procedures::recovery::planner::Findings;
@@ -18,7 +19,7 @@ pub(super) fn render(ui: &Ui, found: &Findings) -> Vec<String> {
     let mut table = Table::new(columns);
 
     let mut data_dirs: Vec<_> = found.data_dirs.iter().collect();
-    data_dirs.sort_by_key(|(host, _)| natural_order(host));
+    data_dirs.stable_sort_by_key(|(host, _)| natural_order(host));
     let mut lines = Vec::new();
     for (host, data_dir) in data_dirs {
         let host = text::escape_line(host);

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 
+use crate::base::sort::CollectMap;
 use crate::engine::event::{CallEnd, EventKind};
 use crate::engine::run::store::StoredRun;
 use crate::ui::step_description::{in_one_line, message};
@@ -68,7 +69,8 @@ pub(super) fn calls(stored: &StoredRun) -> Vec<CallRow> {
         return Vec::new();
     };
 
-    let places: BTreeMap<&str, usize> = plan.steps.iter().zip(1..).map(|(step, at)| (step.path.as_str(), at)).collect();
+    let places: BTreeMap<&str, usize> =
+        plan.steps.iter().zip(1..).map(|(step, at)| (step.path.as_str(), at)).collect_map();
     let mut found: Vec<CallRow> = Vec::new();
     let mut step_began = first.at;
     for event in &stored.events {

@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 use super::Pass;
 use crate::base::files::{FileError, create_private_dir, write_private};
 use crate::base::hint::etcdops;
+use crate::base::sort::CollectMap;
 use crate::observe::parallel::query_in_parallel;
 use crate::observe::record::file_name;
 use crate::op::query::HOST_QUERY_TIMEOUT;
@@ -51,7 +52,7 @@ impl Survey {
 
         // Only a second look at the traffic shows whether a connection is in use.
         if examination.down.iter().any(|member| matches!(member.state, Err(Exemption::SeenByPeers(_)))) {
-            earlier.traffic = examination.down.into_iter().map(|member| (member.id, member.traffic)).collect();
+            earlier.traffic = examination.down.into_iter().map(|member| (member.id, member.traffic)).collect_map();
             pass.transport.pause(LONGEST_HEARTBEAT).await;
             examination = evaluate(pass, |observations| examine(cluster, None, &earlier, observations)).await?;
         }

@@ -1,7 +1,6 @@
 //! Starts the Kubernetes control plane where an abandoned run had stopped it.
 
-use futures_util::future::join_all;
-
+use crate::base::join::join_all;
 use crate::engine::plan::types::PlannedCall;
 use crate::engine::run::left_behind;
 use crate::engine::run::store::StoredRun;

@@ -1,8 +1,8 @@
 //! Starts etcd where an abandoned run had stopped it only temporarily. A start that keeps failing must not keep the run from ending.
 
-use futures_util::future::join_all;
 use serde_json::json;
 
+use crate::base::join::join_all;
 use crate::base::quote::{join, quote};
 use crate::connect::RealTransport;
 use crate::engine::event::CallEnd;

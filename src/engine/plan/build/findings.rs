@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::Builder;
+use crate::base::sort::StableSort;
 use crate::cluster::model::Model;
 use crate::engine::plan::guarded::{Concern, GuardedCall};
 use crate::engine::plan::request::Refusal;
@@ -38,7 +39,7 @@ impl<'a> Builder<'a> {
 
         concerns.retain(|found| !self.is_reported_by_start_check(&found.concern));
         // A finding that forbids one change is not repeated as a warning for another, so refusals come first.
-        concerns.sort_by_key(|found| found.concern.required_override.is_none());
+        concerns.stable_sort_by_key(|found| found.concern.required_override.is_none());
         let mut shown = BTreeSet::new();
         for StepConcern { path, concern } in concerns {
             if shown.insert(concern.text.clone()) {

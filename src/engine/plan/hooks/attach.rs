@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
+use crate::base::sort::StableSort;
 use crate::cluster::hooks::HookPoint;
 use crate::cluster::model::{Model, ModelMember};
 use crate::engine::plan::types::PlannedStep;
@@ -51,7 +52,7 @@ pub(in crate::engine::plan) fn find_attachments(steps: &[PlannedStep]) -> Vec<At
     found.extend(attach_to_joins(steps));
     found.extend(attach_to_membership_changes(steps));
 
-    found.sort_by_key(|attachment| (attachment.position(), attachment.rank()));
+    found.stable_sort_by_key(|attachment| (attachment.position(), attachment.rank()));
     found
 }
 

@@ -4,11 +4,10 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use futures_util::future::join_all;
-
 use super::{Driver, Halt, RunResult};
 use crate::base::duration::Span;
 use crate::base::humanize::and_list;
+use crate::base::join::join_all;
 use crate::base::timeouts::Freshness;
 use crate::engine::event::{CallEnd, RunOutcome};
 use crate::engine::plan::targets::Target;

@@ -1,8 +1,7 @@
 //! Checks on resume that the finished calls on which the remaining steps depend are still in effect.
 
-use futures_util::future::join_all;
-
 use super::{Driver, Halt};
+use crate::base::join::join_all;
 use crate::engine::event::EventKind;
 use crate::engine::plan::types::{Plan, PlannedCall, PlannedStep, StepCall};
 use crate::engine::run::executor;

@@ -1,8 +1,7 @@
 //! Compares the members with a backup, or with their own data from before an outage.
 
-use futures_util::future::join_all;
-
 use super::judge::{self, ExpectedState, Issue, NO_GRACE, RETRY_GRACE};
+use crate::base::join::join_all;
 use crate::cluster::observed::{MemberState, Observed};
 use crate::engine::plan::promises::{ContentDigest, InitialState, Promise};
 use crate::engine::run::driver::Driver;

@@ -1,9 +1,8 @@
 //! The queries of the baseline and of a verification.
 
-use futures_util::future::join_all;
-
 use super::judge::{self, ExpectedState, Issue};
 use crate::base::duration::Span;
+use crate::base::join::join_all;
 use crate::cluster::host::ServiceKind;
 use crate::cluster::observed::MemberState;
 use crate::engine::plan::promises::{ExpectedData, InitialState, OnDiskState};

@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use serde_json::Value;
 
 use super::{Catalogue, CatalogueEntry};
+use crate::base::sort::CollectMap;
 use crate::engine::runbook::check::{check_includes, check_runbook};
 use crate::engine::runbook::types::{ParameterType, Runbook, Step};
 
@@ -93,7 +94,7 @@ impl Catalogue {
     pub(super) fn redirect_invalid(&mut self) {
         let overrides = self.entries.values().filter(|entry| entry.is_override);
         let invalid: BTreeMap<String, String> =
-            overrides.filter_map(|entry| Some((fallback_name(&entry.name), self.first_error(entry)?))).collect();
+            overrides.filter_map(|entry| Some((fallback_name(&entry.name), self.first_error(entry)?))).collect_map();
         let all = self.entries.values_mut().chain(self.parts.values_mut()).chain(self.fallbacks.values_mut());
         for document in all.filter_map(CatalogueEntry::document_mut) {
             redirect_includes(&mut document.runbook.steps, &mut |_, name| invalid.contains_key(&fallback_name(name)));

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use serde_json::json;
 
 use super::check_runbook;
+use crate::base::sort::StableSort;
 use crate::base::yaml::Diagnostic;
 use crate::cluster::hooks::HookPoint;
 use crate::engine::registry::{build_unbound_action, is_meant_for_hooks};
@@ -33,7 +34,7 @@ pub fn check_hook(document: &Document, points: &[HookPoint], catalogue: &Catalog
     }
     checker.check_steps(&document.runbook.steps, "/steps");
 
-    checker.errors.sort_by_key(|error| error.span.start);
+    checker.errors.stable_sort_by_key(|error| error.span.start);
     checker.errors.dedup();
     checker.errors
 }

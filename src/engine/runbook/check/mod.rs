@@ -21,6 +21,7 @@ use super::document::{CheckedFile, Document, child_pointer};
 use super::scope::{RESERVED, Type};
 use super::shape::TemplateType;
 use super::types::{Runbook, Step};
+use crate::base::sort::{CollectMap, StableSort};
 use crate::base::yaml::Diagnostic;
 use crate::engine::registry::{action_kind, is_literal};
 use crate::step::Risk;
@@ -39,7 +40,8 @@ fn run_checker(document: &Document, catalogue: &Catalogue) -> (Vec<Diagnostic>, 
     let runbook = &document.runbook;
     // Reversed, so that the first step wins if an ID is duplicated.
     let steps = runbook.all_steps().into_iter().rev();
-    let all_steps: BTreeMap<&str, StepOutput> = steps.map(|step| (step.id.as_str(), classify_output(step))).collect();
+    let all_steps: BTreeMap<&str, StepOutput> =
+        steps.map(|step| (step.id.as_str(), classify_output(step))).collect_map();
     let file = CheckedFile { source: &document.source, positions: &document.positions };
     let mut checker = Checker {
         runbook,
@@ -52,7 +54,7 @@ fn run_checker(document: &Document, catalogue: &Catalogue) -> (Vec<Diagnostic>, 
     checker.check_header();
     checker.check_steps();
     let mut found = checker.diagnostics;
-    found.sort_by_key(|one| (one.span.start, one.span.end));
+    found.stable_sort_by_key(|one| (one.span.start, one.span.end));
     found.dedup();
     (found, checker.included.errors)
 }

@@ -6,6 +6,7 @@ use serde_json::Value;
 
 use super::{Container, Launcher, Mount, without_end_slash};
 use crate::base::quote::{join, quote};
+use crate::base::sort::CollectMap;
 use crate::cluster::version::Version;
 use crate::host::settings::reader::{Variables, finish};
 use crate::host::settings::{Blocked, ConfigKind, ConfigState, ConfigText, Doubt, SettingFrom, literal_argument};
@@ -111,8 +112,9 @@ pub fn read(
     };
 
     let variables = items(found, "/Config/Env").filter_map(|pair| pair.as_str()?.split_once('='));
-    let environment: Variables =
-        variables.map(|(name, value)| (name.to_owned(), (value.to_owned(), SettingFrom::UnitEnvironment))).collect();
+    let environment: Variables = variables
+        .map(|(name, value)| (name.to_owned(), (value.to_owned(), SettingFrom::UnitEnvironment)))
+        .collect_map();
 
     let program = text(found, "/Path");
     let mut argv: Vec<&str> = items(found, "/Args").filter_map(Value::as_str).collect();
@@ -181,7 +183,7 @@ fn published(found: &Value) -> BTreeMap<u16, u16> {
     let pair = |(inside, outside): (&String, &Value)| {
         Some((inside.strip_suffix("/tcp")?.parse::<u16>().ok()?, text(outside, "/0/HostPort").parse::<u16>().ok()?))
     };
-    bindings.into_iter().flatten().filter_map(pair).collect()
+    bindings.into_iter().flatten().filter_map(pair).collect_map()
 }
 
 /// Why a stop would remove the container, or would not last.

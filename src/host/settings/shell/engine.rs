@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use super::text::{self, ShellCommand};
 use super::variables::{Origin, Scope, Variable, only_variable};
 use super::{SHELLS, assignment};
+use crate::base::sort::CollectMap;
 use crate::host::settings::container::{file_name, is_engine};
 use crate::host::settings::reader::Variables;
 use crate::host::settings::understood::COMPUTED;
@@ -99,7 +100,7 @@ pub(in crate::host::settings) fn read(script: &StartScript<'_>, context: &Script
         (name.clone(), Variable { value: value.clone(), origin: Origin::Unit(from.clone()), exported: true })
     });
     let scope = Scope {
-        variables: inherited.collect(),
+        variables: inherited.collect_map(),
         arguments: Some(script.arguments.iter().map(|argument| argument.text.clone()).collect()),
         machine: context.machine,
         exports_all: false,

@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::stopped_member::StartObstacles;
+use crate::base::sort::StableSort;
 use crate::cluster::member::Id;
 use crate::host::service::ServiceState;
 use crate::op::{self, DataDirState, Observations};
@@ -107,7 +108,7 @@ impl Action for BackupSalvageSources {
         let read: Vec<&DataDirState> = sources.iter().filter_map(|source| source.data_dir).collect();
 
         let mut from = select_hosts(&sources, |_| true);
-        from.sort_by_key(|host| *host != self.wal_of);
+        from.stable_sort_by_key(|host| *host != self.wal_of);
 
         Ok(json!(SalvageSources {
             from,

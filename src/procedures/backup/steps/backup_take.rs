@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 use crate::base::duration::Span;
 use crate::base::hint::etcdops;
 use crate::base::size::format_bytes;
+use crate::base::sort::StableSort;
 use crate::cluster::observed::{MemberHealth, MemberState, Observed, Role};
 use crate::cluster::version::Version;
 use crate::etcd_files::{Agreement, Manifest, StoredBackup};
@@ -284,7 +285,7 @@ pub fn rank_survivors(observed: &Observed) -> Vec<&MemberState> {
     let members = observed.members.iter().filter(|state| state.member.is_some() || !observed.member_list_known);
     let mut found: Vec<&MemberState> =
         members.filter(|state| state.revision.is_some() && state.leader.is_none()).collect();
-    found.sort_by_key(|state| (Reverse((state.revision, state.raft_applied_index)), &state.endpoint));
+    found.stable_sort_by_key(|state| (Reverse((state.revision, state.raft_applied_index)), &state.endpoint));
     found
 }
 
@@ -292,7 +293,7 @@ pub fn rank_survivors(observed: &Observed) -> Vec<&MemberState> {
 fn candidates(observed: &Observed) -> Vec<&MemberState> {
     let healthy = observed.members.iter().filter(|state| state.member.is_some() && is_healthy_voter(state));
     let mut found: Vec<&MemberState> = healthy.collect();
-    found.sort_by_key(|state| (state.role == Some(Role::Leader), &state.endpoint));
+    found.stable_sort_by_key(|state| (state.role == Some(Role::Leader), &state.endpoint));
     found
 }
 

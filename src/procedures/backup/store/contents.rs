@@ -4,6 +4,7 @@ use std::path::Path;
 
 use super::{BackupStore, backup_list, unreadable};
 use crate::base::clock;
+use crate::base::sort::StableSort;
 use crate::etcd_files::key_sample::KeySample;
 use crate::etcd_files::keys::DatabasePart;
 use crate::etcd_files::leased::Leased;
@@ -38,7 +39,7 @@ impl BackupStore {
 
         let default_file = self.plain(default).ok()?;
         let mut both = [(new, file), (&default.manifest, default_file.path())];
-        both.sort_by_key(|(manifest, _)| manifest.content.store_revision());
+        both.stable_sort_by_key(|(manifest, _)| manifest.content.store_revision());
         let mut revisions = both.map(|(manifest, _)| manifest.content.store_revision()).to_vec();
         revisions.dedup();
 

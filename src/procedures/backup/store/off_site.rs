@@ -4,7 +4,6 @@ use std::fs::File;
 use std::path::Path;
 use std::time::Duration;
 
-use futures_util::future::join_all;
 use rustix::fs::OFlags;
 
 use super::bucket::{Listing, ObjectBucket};
@@ -13,6 +12,7 @@ use super::{BackupStore, disk_error, file_error, publish_backup, stored_sha256, 
 use crate::base::directory::{self, Entry};
 use crate::base::draft::DirDraft;
 use crate::base::files::{MAX_TEXT_FILE_SIZE, read_limited, write_private};
+use crate::base::join::join_all;
 use crate::base::{clock, format};
 use crate::cluster::host::OffSite;
 use crate::etcd_files::off_site::{Deletions, Failed, OffSiteCopies, SENT_FORMAT, SENT_SCHEMA, Sent, SentTo};

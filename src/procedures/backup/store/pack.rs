@@ -9,6 +9,7 @@ use jiff::Timestamp;
 
 use super::CHUNK_SIZE;
 use crate::base::hash::Sha256Writer;
+use crate::base::sort::StableSort;
 use crate::etcd_files::archive::{ArchiveFile, BLOCK, head};
 use crate::etcd_files::data_dir::V2_DIR;
 use crate::etcd_files::wal::check_segment_size;
@@ -174,7 +175,7 @@ fn files_in(dir: &Path, dir_name: &str) -> io::Result<Vec<PackedFile>> {
             modified: modified.map_or(0, |since| since.as_secs()),
         });
     }
-    found.sort_by(|one, other| one.name.cmp(&other.name));
+    found.stable_sort_by(|one, other| one.name.cmp(&other.name));
     Ok(found)
 }
 

@@ -7,7 +7,6 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::time::Duration;
 
-use futures_util::future::join_all;
 use serde::{Deserialize, Serialize};
 
 use super::bucket::ObjectBucket;
@@ -15,6 +14,7 @@ use super::{BackupStore, backup_list, disk_error, file_error, in_use, is_path};
 use crate::base::directory;
 use crate::base::files::{read_limited, write_with_mode};
 use crate::base::id::RunId;
+use crate::base::join::join_all;
 use crate::base::ownership::{self, Kind};
 use crate::etcd_files::backup_list::Protection;
 use crate::etcd_files::{BackupList, Manifest, StoredBackup};

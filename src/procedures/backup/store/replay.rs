@@ -6,6 +6,7 @@ use std::path::Path;
 
 use super::apply_wal::EtcdSearch;
 use super::{BackupStore, backup_list, refused};
+use crate::base::sort::StableSort;
 use crate::cluster::member::Id;
 use crate::etcd_files::salvage::{DamagedReplica, Salvaged, SalvagedBackup, applied_index, continues};
 use crate::etcd_files::wal::Entries;
@@ -47,7 +48,7 @@ impl BackupStore {
         let intact =
             data_dirs.into_iter().filter_map(|data_dir| Some((applied_index(data_dir.database.as_ref()?)?, data_dir)));
         let mut intact: Vec<(u64, DamagedReplica)> = tokio::task::block_in_place(|| intact.collect());
-        intact.sort_by_key(|(index, _)| Reverse(*index));
+        intact.stable_sort_by_key(|(index, _)| Reverse(*index));
         let mut base = intact.iter().position(|(_, data_dir)| is_continued(data_dir)).map(|at| intact.remove(at).1);
 
         // If the WAL continues no database on these hosts, try the backups.

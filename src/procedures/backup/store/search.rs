@@ -9,6 +9,7 @@ use super::ARCHIVE;
 use super::container::{Container, ListedFile, Tree, is_ignored};
 use super::pack::find_member_dir;
 use super::unpack::DEEPEST;
+use crate::base::sort::StableSort;
 use crate::etcd_files::bolt::Database;
 use crate::etcd_files::origin::{
     KOPS_METADATA, RecordedDate, is_kops_snapshot, parse_delta_revision, parse_full_revision,
@@ -91,7 +92,7 @@ pub(super) fn list_candidates(container: &mut dyn Container) -> Vec<Candidate> {
         }
     }
 
-    found.sort_by_cached_key(|file| Reverse((RecordedDate::from_path(&file.path).map(|date| date.at), file.file)));
+    found.stable_sort_by_key(|file| Reverse((RecordedDate::from_path(&file.path).map(|date| date.at), file.file)));
     data_dirs.iter().map(|dir| Candidate::data_dir(dir)).chain(found).collect()
 }
 

@@ -6,6 +6,7 @@ use serde::Serialize;
 
 use super::{COMMAND, Goal, is_plain, refusal};
 use crate::base::quote::quote;
+use crate::base::sort::CollectMap;
 use crate::cluster::host::{Host, ServiceKind};
 use crate::cluster::inventory::address::{Address, parse_url, to_https, to_https_at};
 use crate::cluster::member::Member;
@@ -270,7 +271,7 @@ impl<'a> TlsMember<'a> {
     fn keep_if_needed(&self, set: BTreeMap<&str, String>) -> Result<Option<Vec<String>>, NotDone> {
         let assignments = format_assignments(&set);
         let is_configured = set.iter().all(|(flag, value)| self.has_value(flag, value));
-        let change = Change(set.into_iter().map(|(flag, value)| (flag.to_owned(), Some(value))).collect());
+        let change = Change(set.into_iter().map(|(flag, value)| (flag.to_owned(), Some(value))).collect_map());
         let changed = self.present.with_change(&change);
         if is_configured && !changed.is_outdated() {
             return Ok(None);

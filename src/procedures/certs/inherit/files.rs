@@ -9,6 +9,7 @@ use super::names::{InheritedNames, MemberCertificate, inherit_names};
 use super::source::{CA_FILES, KEY_PAIRS, Source, read_value};
 use super::{Side, refusal};
 use crate::base::humanize::and_list;
+use crate::base::sort::CollectMap;
 use crate::cluster::certificate::{Certificate, build_chain, chains_to, decode_pem, encode_pem, is_issued_by};
 use crate::cluster::inventory::address::parse_url;
 use crate::host::settings::ConfigState;
@@ -152,7 +153,7 @@ fn read_files<'a>(
     let found = observations.query_host(host, op::ReadCertificates { paths })?;
 
     let contents = named.into_iter().filter_map(|(flag, path)| Some((flag, found.get(path)?)));
-    Ok(contents.filter(|(_, pem)| !decode_pem(pem).is_empty()).collect())
+    Ok(contents.filter(|(_, pem)| !decode_pem(pem).is_empty()).collect_map())
 }
 
 /// The names for the certificate of `flag`. All `flags` are read, so that each host is queried once.

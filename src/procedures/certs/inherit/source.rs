@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use super::{Side, refusal};
 use crate::base::humanize::and_list;
+use crate::base::sort::StableSort;
 use crate::host::service::ServiceState;
 use crate::host::settings::{ConfigState, is_true};
 use crate::op::{self, Observations};
@@ -72,7 +73,7 @@ impl<'a> Source<'a> {
         let mut usable = services.to_vec();
         usable.retain(|(_, service)| count_sides(service) > 0 && service.config.doubt_about_start().is_none());
         // A fenced host may have left before the CA was replaced.
-        usable.sort_by_key(|(_, service)| (std::cmp::Reverse(count_sides(service)), service.changes.fenced));
+        usable.stable_sort_by_key(|(_, service)| (std::cmp::Reverse(count_sides(service)), service.changes.fenced));
 
         let &(_, first) = usable.first()?;
         Some(Self { hosts: usable.iter().map(|(host, _)| *host).collect(), config: Some(&first.config) })

@@ -5,6 +5,7 @@ use serde_json::{Value, json};
 
 use super::certificates_inspect::{CertificatesInspect, DueCertificates};
 use super::inspect_each::{inspect_each_host, list_distinct};
+use crate::base::sort::StableSort;
 use crate::op::Observations;
 use crate::procedures::certs::enable;
 use crate::step::briefing::{self, Briefing};
@@ -40,7 +41,7 @@ fn write_briefing(found: &[(&str, DueCertificates)]) -> Briefing {
 
     let renewed = found.iter().filter(|(_, certificates)| certificates.has_any());
     let mut renewed = list_distinct(renewed.map(|(host, _)| *host));
-    renewed.sort_by_key(|host| host.to_lowercase());
+    renewed.stable_sort_by_key(|host| host.to_lowercase());
     if !renewed.is_empty() {
         briefing.result = format!("Renewed the certificates on {}", renewed.join(", "));
     }

@@ -2,6 +2,7 @@
 
 use super::{Case, Cause, Finding, percent};
 use crate::base::hint::{Hint, etcdops};
+use crate::base::sort::StableSort;
 use crate::cluster::metrics::milliseconds;
 use crate::procedures::diagnosis::figures::{Latency, has_responded};
 use crate::procedures::diagnosis::samples::{MemberSamples, Outcome};
@@ -68,7 +69,7 @@ fn stalls(case: &Case<'_>, index: usize) -> Option<String> {
     let others = case.all().filter(|other| *other != index).map(|other| &case.member(other).pings);
     let others = others.filter(|pings| has_responded(pings)).filter_map(|pings| Latency::of(pings));
     let mut lost: Vec<f64> = others.map(|pings| pings.stalled_ms).collect();
-    lost.sort_by(f64::total_cmp);
+    lost.stable_sort_by(f64::total_cmp);
     // The median, because one member may escape the stalls of a busy machine by chance.
     let elsewhere = lost.get(lost.len() / 2).copied();
     let is_long = pings.stalled_ms >= (STALLED_SHARE * case.samples.seconds * 1000.0).max(750.0);

@@ -11,6 +11,7 @@ use jiff::Timestamp;
 
 use super::Request;
 use crate::base::duration::Span;
+use crate::base::sort::CollectMap;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::Member;
 use crate::cluster::observed::{MemberHealth, Symptom};
@@ -76,7 +77,7 @@ impl<'a> Inspection<'a> {
             None
         };
 
-        let mut responses: BTreeMap<_, _> = request.inspected.iter().cloned().collect();
+        let mut responses = request.inspected.iter().cloned().collect_map();
         for host in &cluster.hosts {
             let reason = match reason_to_skip_all {
                 Some(reason) => reason,

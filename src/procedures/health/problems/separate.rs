@@ -4,6 +4,7 @@ use super::Evidence;
 use crate::base::hint::{Command, Hint, etcdops};
 use crate::base::humanize::and_list;
 use crate::base::humanize::format_count;
+use crate::base::sort::StableSort;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::observed::MemberState;
 use crate::cluster::side::ServingSide;
@@ -54,7 +55,7 @@ pub(super) fn all(evidence: &Evidence, cluster: &ClusterConfig) -> Vec<Problem> 
 fn fork(sides: &[&ServingSide]) -> Option<Problem> {
     let is_forced = |side: &ServingSide| sides.iter().any(|other| side.has_dropped(other) && !other.has_dropped(side));
     let mut sides = sides.to_vec();
-    sides.sort_by_key(|side| !is_forced(side));
+    sides.stable_sort_by_key(|side| !is_forced(side));
     let first = sides.first()?;
     let each: Vec<String> =
         sides.iter().map(|side| format!("{} at revision {}", and_list(&side.places), side.revision)).collect();

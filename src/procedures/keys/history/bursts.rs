@@ -6,6 +6,7 @@ use std::collections::HashMap;
 use super::change::{Change, ChangeKind, Place};
 use super::rows::MAX_GAP;
 use super::scope::{Group, directory, keep_common};
+use crate::base::sort::StableSort;
 use crate::etcd_files::kubernetes::digest;
 
 /// The most bursts that can still grow, and the most patterns that are counted.
@@ -95,7 +96,7 @@ impl Bursts {
 
     fn close(&mut self, is_over: impl Fn(&Burst) -> bool) {
         let mut ended: Vec<Burst> = self.open.extract_if(|_, burst| is_over(burst)).map(|(_, burst)| burst).collect();
-        ended.sort_by_key(|burst| burst.row);
+        ended.stable_sort_by_key(|burst| burst.row);
         for burst in &ended {
             self.repetitions.add(burst);
         }

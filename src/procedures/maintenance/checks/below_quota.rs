@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use crate::base::size::format_bytes;
+use crate::base::sort::CollectMap;
 use crate::cluster::observed::MemberState;
 use crate::host::settings::quota::{self, DEFAULT};
 use crate::op::Observations;
@@ -44,7 +45,7 @@ impl<'a> Quotas<'a> {
             let service = observations.service(&host.name).ok().filter(|service| service.unit.exists)?;
             Some((host.name.as_str(), quota::in_force(service.setting(quota::SETTING))))
         });
-        Self(set.collect())
+        Self(set.collect_map())
     }
 
     /// The quota of a member. Up to 3.5 it does not report it, but its host has the setting.

@@ -5,6 +5,7 @@ use serde_json::{Value, json};
 
 use crate::base::duration::Span;
 use crate::base::hint::etcdops;
+use crate::base::sort::StableSort;
 use crate::op::{self, Observations};
 use crate::step::briefing::{self, Briefing};
 use crate::step::{Action, ActionKind, Effects, Output, Probe, Risk, StepContext};
@@ -64,7 +65,7 @@ impl DebugLogActivation {
         }
 
         let mut stopped: Vec<&String> = self.hosts.iter().filter(|host| !running.contains(host)).collect();
-        stopped.sort_by_key(|host| host.to_lowercase());
+        stopped.stable_sort_by_key(|host| host.to_lowercase());
         for host in stopped {
             briefing
                 .warn(format!("etcd is not running on {host}. It stays stopped, and its log level is not changed."));

@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use crate::base::hint::etcdops;
+use crate::base::sort::StableSort;
 use crate::cluster::member::Id;
 use crate::op::Observations;
 use crate::step::briefing::{self, Briefing};
@@ -209,9 +210,9 @@ impl DefragSelection {
         let mut ordered: Vec<&Candidate> = candidates.iter().collect();
         // Members that a recovery creates have no ID yet.
         if self.recovering {
-            ordered.sort_by_key(|candidate| candidate.member.name.to_lowercase());
+            ordered.stable_sort_by_key(|candidate| candidate.member.name.to_lowercase());
         } else {
-            ordered.sort_by_key(|candidate| candidate.member.id.map(|id| id.to_string()));
+            ordered.stable_sort_by_key(|candidate| candidate.member.id.map(|id| id.to_string()));
         }
         list_selectors(&ordered)
     }

@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::base::sort::StableSort;
 use crate::cluster::version::Version;
 use crate::op::Observations;
 use crate::step::StepContext;
@@ -66,7 +67,7 @@ impl VersionIs {
             }
         }
 
-        voters.sort_by_key(|voter| voter.version);
+        voters.stable_sort_by_key(|voter| voter.version);
         Ok(voters)
     }
 

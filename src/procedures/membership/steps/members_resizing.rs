@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use crate::base::humanize::format_count;
+use crate::base::sort::StableSort;
 use crate::cluster::observed::{LastKnownState, Observed};
 use crate::op::Observations;
 use crate::step::briefing::{Briefing, RESULT};
@@ -184,7 +185,7 @@ impl MembersResizing {
     /// The last names leave first. The leader stays as long as possible, which saves an election.
     fn choose_leaving_voters(&self, leader: Option<&str>) -> Vec<String> {
         let mut voters: Vec<String> = self.voters.iter().rev().cloned().collect();
-        voters.sort_by_key(|voter| Some(voter.as_str()) == leader);
+        voters.stable_sort_by_key(|voter| Some(voter.as_str()) == leader);
         voters.truncate(self.voters.len().saturating_sub(self.to));
         voters
     }

@@ -40,6 +40,7 @@ pub use crate::op::data_dir::MIN_BUMP;
 /// The runbook of a full recovery, whose source etcdops chooses.
 pub const FULL_RECOVERY: &str = "recover-full";
 
+use crate::base::sort::StableSort;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::{Id, Member};
 use crate::cluster::version::Version;
@@ -77,7 +78,7 @@ impl<'a> Assessment<'a> {
         }
 
         // Ties go to the first host, so the order in which a caller lists them must not matter.
-        hosts.sort_by_key(|(name, _)| cluster.hosts.iter().position(|host| host.name == *name));
+        hosts.stable_sort_by_key(|(name, _)| cluster.hosts.iter().position(|host| host.name == *name));
 
         let mut assessment = Self {
             cluster,

@@ -2,6 +2,7 @@
 
 use super::Assessment;
 use super::loss::{OtherLoss, ScratchShortage};
+use crate::base::sort::StableSort;
 use crate::cluster::version::Version;
 use crate::op::data_dir::{DataDirState, replay_space};
 
@@ -109,7 +110,7 @@ impl Assessment<'_> {
             other.has_etcd_binary && is_same_series
         });
 
-        hosts.sort_by_key(|(_, other)| other.member != data_dir.member);
+        hosts.stable_sort_by_key(|(_, other)| other.member != data_dir.member);
         hosts.into_iter().map(|(host, _)| host.to_owned()).collect()
     }
 

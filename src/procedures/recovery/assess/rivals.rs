@@ -6,6 +6,7 @@ use super::data_dirs::is_voter_of;
 use super::text::{Explanation, dead_flags, list};
 use super::{Assessment, OtherLoss};
 use crate::base::quote::quote;
+use crate::base::sort::StableSort;
 use crate::cluster::model::quorum_size;
 use crate::op::data_dir::{DataDirState, Proof, Relation};
 
@@ -134,7 +135,7 @@ impl<'a> Assessment<'a> {
     pub fn rivals_among(&self, kept: &DataDirState, counts: impl Fn(&str, &DataDirState) -> bool) -> Vec<Rival> {
         let mut data_dirs = self.data_dirs().read;
         data_dirs.retain(|(host, data_dir)| data_dir.revision > 1 && counts(host, data_dir));
-        data_dirs.sort_by_key(|(_, data_dir)| Reverse(data_dir.revision));
+        data_dirs.stable_sort_by_key(|(_, data_dir)| Reverse(data_dir.revision));
 
         // Each rival is paired with its newest data directory. Older ones join the rival that has all their writes.
         let mut rivals: Vec<(Rival, &DataDirState)> = Vec::new();

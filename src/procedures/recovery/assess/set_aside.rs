@@ -4,6 +4,7 @@ use std::cmp::Reverse;
 
 use super::loss::{Loss, OtherLoss};
 use super::{Assessment, DataDirs, to_strings};
+use crate::base::sort::StableSort;
 use crate::cluster::member::Id;
 use crate::cluster::model;
 use crate::op::data_dir::{DataDirState, SetAsideData};
@@ -162,7 +163,7 @@ impl<'a> DataDirs<'a> {
     /// The clusters of data that was moved aside. The most recently written comes first.
     fn list_set_aside_clusters(&self) -> Vec<Id> {
         let mut all: Vec<&SetAsideData> = self.old_data().collect();
-        all.sort_by_key(|old| Reverse(old.modified));
+        all.stable_sort_by_key(|old| Reverse(old.modified));
 
         let mut found = Vec::new();
         for id in all.into_iter().filter_map(|old| old.cluster) {

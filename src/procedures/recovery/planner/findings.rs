@@ -3,10 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use futures_util::future::{join, join_all};
+use futures_util::future::join;
 
 use super::{BackupFound, FailedAttempt, HostFault, Sequence, links};
 use crate::base::duration::Span;
+use crate::base::join::join_all;
 use crate::cluster::host::{ClusterConfig, ServiceKind};
 use crate::cluster::member::{Id, Member};
 use crate::cluster::observed::{LastKnownState, MemberHealth, Observed};

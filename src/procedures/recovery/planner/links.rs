@@ -2,9 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use futures_util::future::join_all;
-
 use crate::base::duration::Span;
+use crate::base::join::join_all;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::Member;
 use crate::cluster::observed::{MemberHealth, MemberState, Observed};

@@ -36,6 +36,7 @@ pub use self::upgrade_backups::HostUpgradeBackup;
 use super::assess::{Assessment, History, Loss};
 pub use super::assess::{Basis, HostFault};
 use super::method::Method;
+use crate::base::sort::StableSort;
 use crate::cluster::host::ClusterConfig;
 use crate::observe::record::LastKnown;
 
@@ -123,7 +124,7 @@ impl<'a> Planner<'a> {
         let better = self.advise(full.as_ref().err(), (!is_next_step).then_some(&requested));
 
         // The start comes first, and refused options come last.
-        options.sort_by_key(|choice| (choice.method != Method::Start, choice.refused.is_some()));
+        options.stable_sort_by_key(|choice| (choice.method != Method::Start, choice.refused.is_some()));
         let mut choices = Choices { all: options, recommended: None, full: offer, better };
         if !self.list_low_quotas().is_empty() {
             for choice in choices.all.iter_mut().chain(&mut choices.full) {

@@ -4,6 +4,7 @@ use super::states::{Data, MemberCondition, Process, Reach, Service, Situation};
 use super::{Basis, Choice, Impasse, Obstacle, Planner};
 use crate::base::humanize::format_count;
 use crate::base::quote::quote;
+use crate::base::sort::StableSort;
 use crate::op::data_dir::DataDirState;
 use crate::procedures::recovery::assess::text::{dead_flags, list, peer_urls_gone, without_flags};
 use crate::procedures::recovery::assess::{
@@ -42,7 +43,7 @@ impl Planner<'_> {
                 self.goal.dead.iter().filter(|host| !choice.dead.contains(host)).cloned().collect();
             choice.command.push_str(&dead_flags(&declared));
         }
-        all.sort_by_key(Choice::rank);
+        all.stable_sort_by_key(Choice::rank);
 
         let has_only_start = matches!(all.as_slice(), [Choice { method: Method::Start, .. }]);
         if has_only_start && !is_only_fenced && !assessment.quorum_runs() {

@@ -6,6 +6,7 @@ use serde_json::{Value, json};
 
 use super::states::{Data, MemberCondition, Process, Reach, Role, Service, Situation};
 use super::{Basis, Goal, HostFault};
+use crate::base::sort::StableSort;
 use crate::procedures::recovery::assess::Loss;
 use crate::procedures::recovery::assess::text::Explanation;
 use crate::procedures::recovery::method::Method;
@@ -370,7 +371,7 @@ fn plan_new_cluster(situation: &Situation, method: Option<&Method>) -> Result<Se
         sequence.voters.push(survivor.clone());
     } else {
         // Any group of hosts can be restored, so the largest is taken.
-        hosts.sort_by_key(|host| (situation.has_closed_port(host), Reverse(situation.count_links(host))));
+        hosts.stable_sort_by_key(|host| (situation.has_closed_port(host), Reverse(situation.count_links(host))));
     }
 
     let filled = situation.fill(&mut sequence.voters, situation.free_hosts(&hosts), sequence.size);

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 
 use super::states::{Data, MemberCondition, Process, Reach, Role, Service, Situation};
 use super::{BackupFound, Basis, Findings, Goal, HostFault, Impasse, Planner};
+use crate::base::sort::StableSort;
 use crate::cluster::host::{ClusterConfig, Host};
 use crate::cluster::member::{Id, Member};
 use crate::cluster::member_hosts::MemberHosts;
@@ -58,7 +59,7 @@ impl Situation {
         // The newest data comes first. Ties go to the first host in the inventory.
         let rank = |member: &MemberCondition| classifier.data_dirs.on(&member.name).map(DataDirState::rank);
         let position = |member: &MemberCondition| cluster.hosts.iter().position(|host| host.name == member.name);
-        members.sort_by_key(|member| (Reverse(rank(member)), position(member)));
+        members.stable_sort_by_key(|member| (Reverse(rank(member)), position(member)));
 
         if service != Service::Up {
             classifier.mark_stale(&mut members);
@@ -378,7 +379,9 @@ impl Classifier<'_> {
         // Hosts that are among the endpoints are preferred.
         let mut hosts: Vec<&Host> = self.cluster.hosts.iter().collect();
         hosts.retain(|host| members.iter().all(|member| member.name != host.name));
-        hosts.sort_by_key(|host| host.client_url.as_ref().is_none_or(|url| !self.cluster.endpoints.contains(url)));
+        hosts.stable_sort_by_key(|host| {
+            host.client_url.as_ref().is_none_or(|url| !self.cluster.endpoints.contains(url))
+        });
 
         let services = &self.findings.services;
         let versions: BTreeSet<Version> =

@@ -1,10 +1,10 @@
 //! The option that restores the backup of the last `kubeadm upgrade`.
 
-use futures_util::future::join_all;
 use jiff::Timestamp;
 
 use super::{BackupFound, Choices, Findings};
 use crate::base::humanize::format_seconds;
+use crate::base::join::join_all;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::observed::LastKnownState;
 use crate::etcd_files::lineage::ClusterFilter as _;

@@ -5,6 +5,7 @@ use serde_json::{Value, json};
 
 use super::settings_compare::diff;
 use crate::base::humanize::and_list;
+use crate::base::sort::CollectMap;
 use crate::cluster::version::Version;
 use crate::host::service::ServiceState;
 use crate::host::settings::understood::Known;
@@ -104,7 +105,7 @@ impl Action for SettingsInherit {
             let explicit = values
                 .iter()
                 .map(|(name, one)| ((*name).to_owned(), one.value.clone().filter(|_| one.source != Source::Default)));
-            let part = Change(explicit.collect());
+            let part = Change(explicit.collect_map());
             if MemberChange::of(context, host, &part, observations)?.edits().is_ok() {
                 change.0.extend(part.0);
             } else {

@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use crate::base::quote::quote;
+use crate::base::sort::CollectMap;
 use crate::cluster::host::Install;
 use crate::cluster::observed::{MemberState, Observed};
 use crate::cluster::upgrade::{WantedVersion, path_down, path_up};
@@ -196,7 +197,7 @@ impl UpgradePath {
         }
 
         let by_host = |state: &MemberState| Some((state.host.clone()?, state.version?));
-        let running: BTreeMap<String, Version> = observed.members.iter().filter_map(by_host).collect();
+        let running: BTreeMap<String, Version> = observed.members.iter().filter_map(by_host).collect_map();
         let path = gates::VersionPath {
             from: if self.down { highest } else { lowest },
             steps: &steps,

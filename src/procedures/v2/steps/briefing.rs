@@ -4,6 +4,7 @@ use std::cmp::Reverse;
 
 use crate::base::hint::etcdops;
 use crate::base::humanize::format_thousands;
+use crate::base::sort::StableSort;
 use crate::op::v2::{NameSample, V2Report};
 use crate::procedures::backup::naming::name_offline_backup;
 use crate::step::StepContext;
@@ -19,7 +20,7 @@ pub(super) fn format_keys(count: u64) -> String {
 pub(super) fn list_content(report: &V2Report, extra: Option<&str>) -> Vec<String> {
     let mut lines = Vec::new();
     let mut rows: Vec<_> = report.by_top_level.iter().collect();
-    rows.sort_by_key(|(_, counts)| Reverse(counts.keys));
+    rows.stable_sort_by_key(|(_, counts)| Reverse(counts.keys));
     for (name, counts) in rows.iter().take(MAX_ROWS) {
         let details =
             [(counts.hidden, "hidden"), (counts.expiring, "expiring")].into_iter().filter(|(count, _)| *count > 0);

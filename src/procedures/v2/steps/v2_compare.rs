@@ -5,6 +5,7 @@ use serde_json::{Value, json};
 
 use super::briefing;
 use super::other_members::OtherMembers;
+use crate::base::sort::StableSort;
 use crate::cluster::observed::{Observed, Role, Symptom};
 use crate::op::v2::{V2Api, V2Content, V2Mark, V2Op, V2Report, V2Task};
 use crate::op::{self, CHECK_CONNECTIONS_HINT, CallError, Fault, Observations, Query};
@@ -88,7 +89,7 @@ impl V2Compare {
     fn choose_source(&self, observed: &Observed, observations: &Observations) -> Result<Option<V2Op>, NotDone> {
         let mut members: Vec<_> = observed.members.iter().filter(|state| is_healthy_voter(state)).collect();
         members.retain(|state| state.host.is_some() && (self.host.is_none() || state.host == self.host));
-        members.sort_by_key(|state| (state.role == Some(Role::Leader), &state.host));
+        members.stable_sort_by_key(|state| (state.role == Some(Role::Leader), &state.host));
         if members.is_empty() {
             let place = self.host.as_deref().unwrap_or("any host of the inventory");
             return Err(refuse(format!("no healthy voter runs on {place}"), "check the cluster: etcdops health"));

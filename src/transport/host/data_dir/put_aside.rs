@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use super::HostCall;
 use crate::base::printable::escape_line;
+use crate::base::sort::StableSort;
 use crate::cluster::inventory::address::parse_url;
 use crate::host::service::{ServiceState, titled};
 use crate::op::CallError;
@@ -56,7 +57,7 @@ impl Old {
 /// The reported directories, the newest first.
 fn all(frame: &Frame) -> Vec<Old> {
     let mut found: Vec<Old> = frame.all_texts("old").iter().filter_map(|text| Old::read(text)).collect();
-    found.sort_by_key(|old| std::cmp::Reverse(old.changed));
+    found.stable_sort_by_key(|old| std::cmp::Reverse(old.changed));
     found
 }
 

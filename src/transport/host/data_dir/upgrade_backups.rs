@@ -5,6 +5,7 @@ use std::cmp::Reverse;
 use jiff::Timestamp;
 
 use super::HostCall;
+use crate::base::sort::StableSort;
 use crate::op::CallError;
 use crate::op::data_dir::DataDirState;
 use crate::op::host::read_data_dir;
@@ -29,7 +30,7 @@ impl HostCall<'_> {
         let functions = [OWNER, read_data_dir::FUNCTIONS, upgrade_backups::FUNCTIONS];
         let frame = self.run_query(&Script::new(&functions, "op_upgrade_backups").with("prefix", prefix)).await?;
         let mut listed: Vec<_> = frame.all_texts("backup").iter().filter_map(|record| parse(record)).collect();
-        listed.sort_by_cached_key(|(taken, path, _)| Reverse((*taken, path.clone())));
+        listed.stable_sort_by_key(|(taken, path, _)| Reverse((*taken, path.clone())));
         let mut found = Vec::new();
         for (taken, path, member) in listed.into_iter().take(MOST) {
             let log = format!("{member}/wal");

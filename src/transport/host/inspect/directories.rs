@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::super::frame::Frame;
+use crate::base::sort::CollectMap;
 use crate::cluster::host::{Host, ServiceKind};
 use crate::host::service::{Directories, DirectoryObstacle, NewDirectory, ServiceState, strip_dir_prefix, titled};
 use crate::host::settings::ConfigKind;
@@ -63,7 +64,7 @@ fn places(frame: &Frame) -> BTreeMap<String, Place> {
         let mount_point = lines.next().unwrap_or_default();
         Some((path, Place { real, existing, mount_point, dangling: lines.next().filter(|to| !to.is_empty()) }))
     };
-    titled(frame, "place").into_iter().filter_map(place).collect()
+    titled(frame, "place").into_iter().filter_map(place).collect_map()
 }
 
 fn is_within(path: &str, directory: &str) -> bool {

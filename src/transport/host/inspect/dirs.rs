@@ -5,6 +5,7 @@ use std::net::IpAddr;
 
 use super::super::frame::Frame;
 use super::{directories, v2_log};
+use crate::base::sort::CollectMap;
 use crate::cluster::host::Host;
 use crate::cluster::member::{Id, MemberIds};
 use crate::etcd_files::wal::{SegmentName, SegmentReader};
@@ -22,7 +23,7 @@ fn without_slashes(path: &str) -> &str {
 
 /// The path without links: it, or a directory above it, may be one.
 fn without_links(path: &str, frame: &Frame) -> String {
-    let links: BTreeMap<String, String> = titled(frame, "link").into_iter().collect();
+    let links: BTreeMap<String, String> = titled(frame, "link").into_iter().collect_map();
     let led = links.iter().rev().find_map(|(link, to)| match path.strip_prefix(link)? {
         "" => Some(to.clone()),
         rest => rest.starts_with('/').then(|| format!("{to}{rest}")),
@@ -162,7 +163,7 @@ fn addresses(frame: &Frame) -> Option<Vec<IpAddr>> {
 
 /// The size of etcd's files in the data directory and in a separate log directory.
 fn data_size(service: &ServiceState, frame: &Frame) -> Option<u64> {
-    let sizes: BTreeMap<String, String> = titled(frame, "dir_size").into_iter().collect();
+    let sizes: BTreeMap<String, String> = titled(frame, "dir_size").into_iter().collect_map();
     let kibibytes = |path: &String| sizes.get(path)?.trim().parse::<u64>().ok();
     let data = service.storage.data_dir.as_ref().and_then(kibibytes)?;
     Some((data + service.storage.wal_dir.as_ref().and_then(kibibytes).unwrap_or(0)) * 1024)

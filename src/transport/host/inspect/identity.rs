@@ -5,6 +5,7 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
 use super::super::frame::Frame;
 use super::listener;
+use crate::base::sort::CollectMap;
 use crate::cluster::inventory::address;
 use crate::host::service::identity::{Candidate, Identity, Server, ServiceName};
 
@@ -13,7 +14,7 @@ pub(super) fn read(frame: &Frame) -> Identity {
     let listening = text("listen");
     let sockets = listening.lines().filter_map(|line| line.strip_prefix("socket ")?.split_once('='));
     let sockets: BTreeMap<&str, SocketAddr> =
-        sockets.filter_map(|(at, inode)| Some((inode, SocketAddr::from(listener(at)?)))).collect();
+        sockets.filter_map(|(at, inode)| Some((inode, SocketAddr::from(listener(at)?)))).collect_map();
 
     let shown = text("show");
     let aliases = shown.lines().find_map(|line| line.strip_prefix("Names=")).unwrap_or_default();

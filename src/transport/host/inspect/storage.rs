@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::super::frame::Frame;
+use crate::base::sort::CollectMap;
 use crate::cluster::version::Version;
 use crate::host::service::{DiskState, DiskUsage, Inodes, ServiceState, StorageState, titled};
 
@@ -89,7 +90,7 @@ fn list_leftovers(key: &str, storage: &StorageState, frame: &Frame) -> BTreeMap<
     let is_plain = |name: &str| name.chars().all(|c| c.is_ascii_alphanumeric() || "._-".contains(c));
 
     let files = titled(frame, key).into_iter().filter(|(path, _)| path.strip_prefix(&directory).is_some_and(is_plain));
-    files.filter_map(|(path, size)| Some((path, size.trim().parse().ok()?))).collect()
+    files.filter_map(|(path, size)| Some((path, size.trim().parse().ok()?))).collect_map()
 }
 
 /// The cluster version, or the lower one that a downgrade allows.

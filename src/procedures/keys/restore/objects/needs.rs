@@ -10,6 +10,7 @@ use super::super::{MemberClient, refused};
 use super::owners::{Owners, State};
 use super::survey::Survey;
 use super::{MAX_EXAMPLES, OPERATION, abbreviate_list};
+use crate::base::sort::CollectMap;
 use crate::etcd_files::keys::{DatabasePart, for_each_entry};
 use crate::etcd_files::kubernetes::{Object, Value};
 use crate::op::CallError;
@@ -137,7 +138,7 @@ pub(super) async fn missing_owners(
         .await?;
 
     let mut warnings = Vec::new();
-    let absent: BTreeMap<Vec<u8>, usize> = absent.into_iter().collect();
+    let absent: BTreeMap<Vec<u8>, usize> = absent.into_iter().collect_map();
     let mut count = 0;
     for (key, index) in &absent {
         let owner = &mut owners.all[*index];

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Serialize;
 
+use crate::base::sort::CollectMap;
 use crate::cluster::member::Id;
 use crate::cluster::upgrade::WantedVersion;
 use crate::cluster::version::Version;
@@ -159,7 +160,7 @@ impl VersionPath<'_> {
             let stage = Stage {
                 snapshot_on: if flush { hosts.clone() } else { Vec::new() },
                 hosts,
-                settings: enable_v2.map(|on| (ENABLE_V2, on.to_string())).into_iter().collect(),
+                settings: enable_v2.map(|on| (ENABLE_V2, on.to_string())).into_iter().collect_map(),
                 warning: describe_edits(&changed, *step),
                 changed,
                 diff: edits.diff(),

@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::gates::PlannedSettings;
+use crate::base::sort::CollectMap;
 use crate::cluster::host::Install;
 use crate::host::service::ServiceState;
 use crate::host::settings::flag_check::{FlagReport, RequiredFlags};
@@ -48,7 +49,7 @@ impl Validator<'_> {
             .units
             .iter()
             .map(|(host, unit)| (*host, self.observations.query_host(host, op::CheckFlags::installed(&unit.config))))
-            .collect();
+            .collect_map();
 
         let target = match FlagReport::parse(&target?.stdout) {
             Ok(report) if version.is(report.version) => report,
