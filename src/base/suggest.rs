@@ -7,8 +7,13 @@ const ETCD_ALIASES: [(&str, &str); 5] =
 /// Returns the candidate most similar to `word`, ignoring case. Up to about a third of the characters may differ. The
 /// first candidate wins a tie.
 pub fn closest_match<'a>(word: &str, candidates: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
+    find_closest(word, &mut candidates.into_iter())
+}
+
+/// Not generic, so that it is compiled once for all callers.
+fn find_closest<'a>(word: &str, candidates: &mut dyn Iterator<Item = &'a str>) -> Option<&'a str> {
     let wanted = word.to_lowercase();
-    let near = candidates.into_iter().filter_map(|candidate| {
+    let near = candidates.filter_map(|candidate| {
         let letters = candidate.to_lowercase();
         let limit = wanted.chars().count().max(letters.chars().count()).div_ceil(3);
         let is_alias = ETCD_ALIASES.contains(&(wanted.as_str(), letters.as_str()));

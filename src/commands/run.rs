@@ -85,11 +85,12 @@ pub async fn apply(context: &Context, args: &ApplyArgs) -> Result<Exit, Failure>
     let text = read_limited(&args.file, LONGEST_PLAN)
         .map_err(|error| Failure::usage(format!("cannot read {}", args.file.display())).cause(error.to_string()))?;
 
-    let document: Value = serde_json::from_slice(&text).map_err(|error| not_a_plan(error.to_string()))?;
+    let text = String::from_utf8(text).map_err(|error| not_a_plan(error.to_string()))?;
+    let document: Value = serde_json::from_str(&text).map_err(|error| not_a_plan(error.to_string()))?;
     let field = |name: &str| document.get(name).and_then(Value::as_str);
     format::parse_format_version(Some(field("schema").unwrap_or_default()), FORMAT, field("made_by"))
         .map_err(&not_a_plan)?;
-    let plan: Plan = serde_json::from_value(document).map_err(|error| not_a_plan(error.to_string()))?;
+    let plan: Plan = serde_json::from_str(&text).map_err(|error| not_a_plan(error.to_string()))?;
     let mut plan = plan.regenerate_descriptions().map_err(&not_a_plan)?;
 
     let refused = |run: EarlierRun| Err(Failure::refused(run.text).cause("nothing was changed").hint(run.hint));

@@ -73,17 +73,21 @@ pub(crate) fn description(schema: &Schema) -> String {
 /// Deserializes the parameters of an action or condition.
 pub(crate) fn parse_parameters<T: DeserializeOwned + JsonSchema>(given: &Value) -> Result<T, String> {
     let with = if given.is_null() { Value::Object(serde_json::Map::new()) } else { given.clone() };
-    let built = serde_json::from_value(with).or_else(|error| {
-        let mut with = given.clone();
-        let schema = schema_for!(T).to_value();
-        coerce_to_strings(&mut with, &schema, &schema);
-        serde_json::from_value(with).map_err(|_| error)
-    });
-    built.map_err(|error| {
-        let reason = error.to_string();
-        let missing = reason.starts_with("invalid type: null").then(|| describe_null_parameters(given));
-        missing.flatten().unwrap_or(reason)
-    })
+    let error = match serde_json::from_value(with) {
+        Ok(parameters) => return Ok(parameters),
+        Err(error) => error,
+    };
+
+    let mut with = given.clone();
+    let schema = schema_for!(T).to_value();
+    coerce_to_strings(&mut with, &schema, &schema);
+    serde_json::from_value(with).map_err(|_| describe_parameter_error(&error, given))
+}
+
+fn describe_parameter_error(error: &serde_json::Error, given: &Value) -> String {
+    let reason = error.to_string();
+    let missing = reason.starts_with("invalid type: null").then(|| describe_null_parameters(given));
+    missing.flatten().unwrap_or(reason)
 }
 
 /// Converts numbers and booleans to strings where the schema requires a string. An expression may yield a number, such

@@ -16,8 +16,10 @@ pub fn find_expression(parameter: &Value) -> Option<&str> {
 
 /// The schema of an action or condition for authors of runbooks, to whom supplied parameters are optional.
 pub(super) fn build_schema<T: JsonSchema>() -> Schema {
-    let mut schema = schema_for!(T);
+    make_supplied_optional(schema_for!(T))
+}
 
+fn make_supplied_optional(mut schema: Schema) -> Schema {
     let mut supplied = Vec::new();
     for (name, parameter) in schema.get_mut("properties").and_then(Value::as_object_mut).into_iter().flatten() {
         let Some(expression) = find_expression(parameter) else { continue };

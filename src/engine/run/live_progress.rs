@@ -69,8 +69,8 @@ impl Drop for ProgressWriter<'_> {
 
 /// The current waits and transfers of a run.
 pub fn read(dir: &Path) -> Vec<Event> {
-    let text = std::fs::read(dir.join(FILE)).unwrap_or_default();
-    serde_json::from_slice(&text).unwrap_or_default()
+    let text = std::fs::read_to_string(dir.join(FILE)).unwrap_or_default();
+    serde_json::from_str(&text).unwrap_or_default()
 }
 
 #[cfg(test)]
