@@ -1,6 +1,8 @@
 //! HTTP requests from the bastion, with reqwest: directly, or through the ssh of the host that serves the URL. Redirects are not
 //! followed.
 
+mod kept;
+
 use std::future::pending;
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,6 +11,7 @@ use reqwest::header::{ACCEPT_ENCODING, CONTENT_ENCODING, CONTENT_TYPE, HeaderMap
 use reqwest::{Method, StatusCode};
 use tokio::io::AsyncReadExt;
 
+use self::kept::KeptClients;
 use super::compression::Codec;
 use super::dial::{Dialer, SharedNotes, timeout_error, with_notes};
 use super::error_chain;
@@ -37,6 +40,7 @@ pub struct Http {
     cluster: Arc<Dialer>,
     world: Arc<Dialer>,
     credentials: Option<Guarded<Credentials>>,
+    kept: KeptClients,
 }
 
 /// A response with its headers.
@@ -51,6 +55,7 @@ struct SentRequest<'a> {
     target: Address,
     dialer: &'a Dialer,
     credentials: Option<&'a Credentials>,
+    kept: &'a KeptClients,
     /// The notes of the dialer's connections: reqwest does not report how far its own came.
     notes: SharedNotes,
 }
@@ -58,7 +63,7 @@ struct SentRequest<'a> {
 impl Http {
     /// `world` is for requests that do not ask for the cluster's TLS files.
     pub fn new(cluster: Arc<Dialer>, world: Arc<Dialer>, credentials: Option<Guarded<Credentials>>) -> Self {
-        Self { cluster, world, credentials }
+        Self { cluster, world, credentials, kept: KeptClients::default() }
     }
 
     /// Sends the request. A response with any status is a success.
@@ -80,6 +85,7 @@ impl Http {
             request,
             target: target_of(&request.url).map_err(error)?,
             dialer: if request.cluster_tls { &self.cluster } else { &self.world },
+            kept: &self.kept,
             notes: SharedNotes::default(),
         };
         let ended = tokio::select! {
@@ -97,37 +103,54 @@ impl Http {
 }
 
 impl SentRequest<'_> {
-    /// Each request has its own connection, so repeating it reaches the other members behind a load balancer.
+    /// A connection to the wrong member is closed, so repeating the request reaches the others behind a load balancer.
     async fn fetch_from_member(&self) -> Result<FullResponse, DialError> {
         let mut attempts = 1;
         loop {
-            let full = self.fetch_response().await?;
-            let RequestKind::MetricsOf(expected) = self.request.kind else { return Ok(full) };
-            match parse_member_id(&full.response.body).filter(|found| *found != expected) {
-                None => return Ok(full),
-                Some(_) if attempts < MAX_ATTEMPTS_FOR_MEMBER => attempts += 1,
-                Some(found) => return Err(DialError::wrong_member(expected, found)),
+            let (full, client) = self.fetch_response().await?;
+            match self.check_member(&full.response) {
+                Ok(()) => {
+                    self.kept.keep(self.request, client);
+                    return Ok(full);
+                }
+                Err(_) if attempts < MAX_ATTEMPTS_FOR_MEMBER => attempts += 1,
+                Err(error) => return Err(error),
             }
         }
     }
 
-    async fn fetch_response(&self) -> Result<FullResponse, DialError> {
+    fn check_member(&self, response: &HttpResponse) -> Result<(), DialError> {
+        let RequestKind::MetricsOf(expected) = self.request.kind else { return Ok(()) };
+        match parse_member_id(&response.body) {
+            Some(found) if found != expected => Err(DialError::wrong_member(expected, found)),
+            _ => Ok(()),
+        }
+    }
+
+    /// Also returns the client that has the connection.
+    async fn fetch_response(&self) -> Result<(FullResponse, reqwest::Client), DialError> {
         if !self.dialer.silent_for(&self.request.url).is_zero() {
             // The port did not respond before. The dialer knows how long to wait for such a port.
             self.dialer.dial(&self.target, Protocol::Http1, &self.notes).await?;
+        }
+        // If the kept connection fails, a new one finds the cause.
+        if let Some(client) = self.kept.take(self.request)
+            && let Ok(response) = self.exchange(&client).await
+        {
+            return Ok((response, client));
         }
         if self.dialer.tries_both_routes(&self.target)
             && let Ok(direct) = self.dialer.client(&self.target, true, &self.notes).await
         {
             match self.exchange(&direct).await {
-                Ok(response) => return Ok(response),
+                Ok(response) => return Ok((response, direct)),
                 Err(error) if error.is_connect() => {}
                 Err(error) => return Err(self.cause(&error).await),
             }
         }
         let client = self.dialer.client(&self.target, false, &self.notes).await?;
         match self.exchange(&client).await {
-            Ok(response) => Ok(response),
+            Ok(response) => Ok((response, client)),
             Err(error) => Err(self.cause(&error).await),
         }
     }
@@ -224,12 +247,87 @@ fn to_dial_error(url: &str, error: &reqwest::Error) -> DialError {
 
 #[cfg(test)]
 mod tests {
+    use std::sync::atomic::{AtomicU64, Ordering};
+
     use tokio::io::AsyncWriteExt;
     use tokio::net::TcpListener;
 
     use super::*;
     use crate::cluster::host::{Route, TlsFiles};
+    use crate::cluster::member::Id;
     use crate::transport::tls::Tls;
+
+    /// A load balancer that gives its first connection to member 1, the second to member 2, and so on.
+    struct Balancer {
+        url: String,
+        connections: Arc<AtomicU64>,
+        http: Http,
+    }
+
+    impl Balancer {
+        /// A connection is closed without a response once it has served `requests`.
+        async fn start(requests: usize) -> Self {
+            let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+            let url = format!("http://{}", listener.local_addr().unwrap());
+            let connections = Arc::new(AtomicU64::new(0));
+
+            let accepted = connections.clone();
+            tokio::spawn(async move {
+                loop {
+                    let (mut socket, _) = listener.accept().await.unwrap();
+                    let member = accepted.fetch_add(1, Ordering::Relaxed) + 1;
+                    let body = format!("\netcd_server_id{{server_id=\"{member}\"}} 1\n");
+                    let response = format!("HTTP/1.1 200 OK\r\ncontent-length: {}\r\n\r\n{body}", body.len());
+                    tokio::spawn(async move {
+                        let mut served = 0;
+                        while socket.read(&mut [0; 1024]).await.is_ok_and(|count| count > 0) && served < requests {
+                            socket.write_all(response.as_bytes()).await.unwrap();
+                            served += 1;
+                        }
+                    });
+                }
+            });
+
+            let dialer = Arc::new(Dialer::new(Tls::load(&TlsFiles::default()).unwrap(), Route::Direct, None));
+            Self { url, connections, http: Http::new(dialer.clone(), dialer, None) }
+        }
+
+        /// Returns the member that has responded.
+        async fn send(&self, request: &HttpRequest) -> Option<Id> {
+            parse_member_id(&self.http.perform(request, Duration::from_secs(30)).await.unwrap().body)
+        }
+    }
+
+    #[tokio::test]
+    async fn only_requests_for_metrics_share_a_connection() {
+        let balancer = Balancer::start(usize::MAX).await;
+        for _ in 0..3 {
+            balancer.send(&HttpRequest::metrics(&balancer.url, None)).await;
+        }
+        assert_eq!(balancer.connections.load(Ordering::Relaxed), 1);
+
+        for _ in 0..2 {
+            balancer.send(&HttpRequest::get(&balancer.url, "/version")).await;
+        }
+        assert_eq!(balancer.connections.load(Ordering::Relaxed), 3);
+    }
+
+    #[tokio::test]
+    async fn a_kept_connection_to_another_member_is_replaced() {
+        let balancer = Balancer::start(usize::MAX).await;
+        for member in [1, 3, 3].map(|id| Some(Id(id))) {
+            assert_eq!(balancer.send(&HttpRequest::metrics(&balancer.url, member)).await, member);
+        }
+        assert_eq!(balancer.connections.load(Ordering::Relaxed), 3);
+    }
+
+    #[tokio::test]
+    async fn a_kept_connection_that_breaks_is_replaced() {
+        let balancer = Balancer::start(1).await;
+        let request = HttpRequest::metrics(&balancer.url, None);
+        assert_eq!(balancer.send(&request).await, Some(Id(1)));
+        assert_eq!(balancer.send(&request).await, Some(Id(2)));
+    }
 
     /// The result of a request to a port that sends this text and closes; `None`: it sends nothing.
     async fn asked(message: Option<&'static str>, scheme: &str) -> Result<HttpResponse, CallError> {

@@ -41,13 +41,13 @@ impl Dialer {
         rewrite().unwrap_or_else(|| url.to_owned())
     }
 
-    /// An HTTP client for this port only. `first`: for the direct connection, if ssh is tried after it.
+    /// An HTTP client for this port only. Its connection stays open until it is dropped. `first`: for the direct
+    /// connection, if ssh is tried after it.
     pub async fn client(&self, target: &Address, first: bool, notes: &SharedNotes) -> Result<Client, DialError> {
         let builder = Client::builder()
             .no_proxy()
             .http1_only()
             .redirect(Policy::none())
-            .pool_max_idle_per_host(0)
             .user_agent("etcdops")
             .connect_timeout(if first { DIRECT_TIMEOUT } else { self.dial_timeout });
         let builder = match &self.hosts {
