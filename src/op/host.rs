@@ -175,6 +175,8 @@ pub enum Inspection {
     Simultaneous,
     /// The inspection made by the preceding probe can be reused.
     Recent,
+    /// Only the paths in etcd's settings are needed, so an inspection of the last few seconds can be reused.
+    Earlier,
 }
 
 /// The host details needed to print manual commands.

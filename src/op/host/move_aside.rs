@@ -27,7 +27,7 @@ impl Op for MoveAside {
     }
 
     fn inspection(&self) -> Option<Inspection> {
-        Some(Inspection::Recent)
+        Some(Inspection::Earlier)
     }
 
     fn script_variables(&self, _host: &Host, service: &ServiceState) -> Result<ScriptVariables, String> {

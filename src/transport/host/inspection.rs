@@ -21,7 +21,7 @@ use crate::transport::lock;
 pub(super) const PARALLEL: Duration = Duration::from_millis(20);
 /// An inspection of this age need not be repeated before a change.
 pub(super) const RECENT: Duration = Duration::from_millis(300);
-/// The checks of a plan follow its first inspection within this time.
+/// The checks of a plan follow its first inspection within this time, and so does a change that needs only its paths.
 pub(super) const SAME_PLAN: Duration = Duration::from_secs(3);
 
 /// The last inspection of the service.

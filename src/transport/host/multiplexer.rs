@@ -86,7 +86,7 @@ impl Multiplexer {
 
         let exit_code = Box::pin(std::future::ready(None));
         let pipes = Pipes { stdin: Box::new(stdin), stdout: Box::new(stdout), stderr: Box::new(stderr), exit_code };
-        RunningShell { pipes, nonce, has_responded: false }
+        RunningShell { pipes, nonce, responded_at: None }
     }
 }
 
@@ -204,7 +204,7 @@ mod tests {
 
     fn start() -> Multiplexer {
         let pipes = local::open(&bootstrap_command("1")).unwrap();
-        Multiplexer::start(RunningShell { pipes, nonce: "1".to_owned(), has_responded: false })
+        Multiplexer::start(RunningShell { pipes, nonce: "1".to_owned(), responded_at: None })
     }
 
     async fn start_script(multiplexer: &Multiplexer, script: &str) -> Pipes {

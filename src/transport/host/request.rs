@@ -92,6 +92,7 @@ impl HostCall<'_> {
                 op.script_variables(&self.state.host, &self.inspected(PARALLEL).await?)
             }
             (_, Some(Inspection::Recent)) => op.script_variables(&self.state.host, &self.inspected(RECENT).await?),
+            (_, Some(Inspection::Earlier)) => op.script_variables(&self.state.host, &self.inspected(SAME_PLAN).await?),
             (_, None) => Ok(ScriptVariables::new()),
         };
         values.map_err(|reason| self.not_sent(Fault::Refused, reason))
@@ -260,7 +261,7 @@ impl HostCall<'_> {
         let mut has_retried_sudo = false;
         loop {
             let shell = Box::pin(self.acquire_shell()).await?;
-            let was_idle = shell.has_responded;
+            let was_idle = shell.responded_at.is_some();
             if self.checks.is_some_and(timeouts::Freshness::is_lost) {
                 state.shells.keep(shell);
                 return Err(CallError::checks_outdated(&self.description, &state.host.name));

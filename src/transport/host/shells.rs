@@ -218,7 +218,7 @@ impl HostCall<'_> {
         };
 
         let pipes = launcher.start(&command_line, Tty::No).await?;
-        Ok(Some(RunningShell { pipes, nonce, has_responded: false }))
+        Ok(Some(RunningShell { pipes, nonce, responded_at: None }))
     }
 
     fn add_capacity(&self, launcher: &Launcher) {

@@ -114,7 +114,8 @@ impl Dialog<'_, '_> {
                 Event::Started => {
                     self.conversation.accept_answers();
                     let mode = if self.mode == SudoMode::Unknown { SudoMode::Silent } else { self.mode };
-                    let shell = RunningShell { pipes: self.pipes, nonce: self.nonce, has_responded: true };
+                    let responded_at = Some(Instant::now());
+                    let shell = RunningShell { pipes: self.pipes, nonce: self.nonce, responded_at };
                     return Ok(Elevation::Started { shell, mode });
                 }
                 Event::Exited => return self.explain_exit().await,

@@ -4,7 +4,7 @@ pub(super) mod encoding;
 mod outflow;
 
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use futures_util::future::BoxFuture;
 use memchr::memmem;
@@ -26,6 +26,9 @@ const MAX_RESPONSE_BYTES: usize = 64 * 1024 * 1024;
 const LONGEST_ERROR: usize = 64 * 1024;
 /// How long the last error output and the exit code may follow the end of the output.
 const EXIT_TIMEOUT: Duration = Duration::from_millis(500);
+/// A response of this age shows that a shell runs about as well as a confirmation would. Most changes follow the copy
+/// of the journal within this time.
+const RECENT_RESPONSE: Duration = Duration::from_millis(200);
 
 /// Decodes its first argument, which `portable` has encoded, and runs it with the other arguments.
 const DECODE: &str = r#"b=$1; shift; eval "$(printf %b "$b")""#;
@@ -51,7 +54,8 @@ pub(super) struct RunningShell {
     pub(super) pipes: Pipes,
     /// Each request begins with it.
     pub(super) nonce: String,
-    pub(super) has_responded: bool,
+    /// `None` for a shell that has just been started.
+    pub(super) responded_at: Option<Instant>,
 }
 
 impl RunningShell {
@@ -158,13 +162,17 @@ impl Exchange<'_> {
 
     /// Sends the script and reads the reply. Also returns the shell if it waits for another script.
     pub(super) async fn run(&self, shell: RunningShell) -> (Result<Frame, ExchangeError>, Option<RunningShell>) {
-        let RunningShell { mut pipes, nonce, has_responded } = shell;
+        let RunningShell { mut pipes, nonce, responded_at } = shell;
+        let has_responded = responded_at.is_some();
+        let has_just_responded = responded_at.is_some_and(|at| at.elapsed() < RECENT_RESPONSE);
+        let must_run_once = has_responded && !self.script.is_repeatable;
+
         let (ready, is_ready) = watch::channel(false);
         let mut message = Vec::new();
         let mut stdin = Some(pipes.stdin);
 
         let result = {
-            let confirmation = (has_responded && !self.script.is_repeatable).then_some(is_ready);
+            let confirmation = (must_run_once && !has_just_responded).then_some(is_ready);
             let send = self.send(&mut stdin, &nonce, confirmation);
             let writing = async { tokio::join!(send, read_errors(&mut pipes.stderr, &mut message)) };
             tokio::pin!(writing);
@@ -187,9 +195,14 @@ impl Exchange<'_> {
 
         match (result, stdin) {
             (Ok((frame, true)), Some(stdin)) if !self.is_last() => {
-                (Ok(frame), Some(RunningShell { pipes: Pipes { stdin, ..pipes }, nonce, has_responded: true }))
+                let responded_at = Some(Instant::now());
+                (Ok(frame), Some(RunningShell { pipes: Pipes { stdin, ..pipes }, nonce, responded_at }))
             }
             (Ok((frame, _)), _) => (Ok(frame), None),
+            // The script was sent without a confirmation and may have run, so it must not be sent to another shell.
+            (Err(ExchangeError::NotStarted(_)), _) if must_run_once && has_just_responded => {
+                (Err(ExchangeError::Disconnected), None)
+            }
             (Err(error @ ExchangeError::NotStarted(_)), _) if has_responded => (Err(error), None),
             (Err(ExchangeError::NotStarted(printed)), _) if printed.is_empty() && message.is_empty() => {
                 (Err(ExchangeError::NotStarted(describe_exit(pipes.exit_code).await)), None)
@@ -336,6 +349,55 @@ fn add_error_output(error: ExchangeError, message: &str) -> ExchangeError {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    const CHANGE: &str = "make the change";
+
+    /// Sends a change to a shell that ends as soon as it receives anything. Returns whether the shell received the
+    /// script, and the error.
+    async fn send_to_dying_shell(responded_at: Option<Instant>) -> (bool, ExchangeError) {
+        let (stdin, mut received) = tokio::io::duplex(4096);
+        let (output, stdout) = tokio::io::duplex(4096);
+        let pipes = Pipes {
+            stdin: Box::new(stdin),
+            stdout: Box::new(stdout),
+            stderr: Box::new(tokio::io::empty()),
+            exit_code: Box::pin(async { None }),
+        };
+        let die = async move {
+            let mut request = vec![0; 4096];
+            let count = received.read(&mut request).await.unwrap();
+            drop(output);
+            request[..count].ends_with(CHANGE.as_bytes())
+        };
+
+        let exchange = Exchange {
+            script: &Payload { text: CHANGE.to_owned(), feed: Feed::Lifeline, is_repeatable: false },
+            encoded: EncodedScript::new(CHANGE, false),
+            flow: &Flow::Nothing,
+            nonce: "2".to_owned(),
+            limit: 9,
+            sent: &AtomicBool::new(false),
+        };
+        let shell = RunningShell { pipes, nonce: "1".to_owned(), responded_at };
+
+        let ((result, _), has_script) = tokio::join!(exchange.run(shell), die);
+        (has_script, result.unwrap_err())
+    }
+
+    #[tokio::test]
+    async fn a_shell_that_has_just_responded_gets_a_change_at_once_and_only_once() {
+        // A time in the future stays recent on a machine of any speed.
+        let (has_script, error) = send_to_dying_shell(Instant::now().checked_add(Duration::from_hours(1))).await;
+        assert!(has_script);
+        assert!(matches!(error, ExchangeError::Disconnected), "{error:?}");
+    }
+
+    #[tokio::test]
+    async fn an_idle_shell_gets_a_change_only_after_it_has_confirmed_that_it_runs() {
+        let (has_script, error) = send_to_dying_shell(Instant::now().checked_sub(RECENT_RESPONSE)).await;
+        assert!(!has_script);
+        assert!(matches!(error, ExchangeError::NotStarted(_)), "{error:?}");
+    }
 
     /// csh, tcsh and fish do not read quotes as `sh` does.
     #[test]
