@@ -21,6 +21,7 @@ use crate::op::host::RunAttempt;
 use crate::op::{self, Call, CallError, Fault, ProgressSink, Reply};
 use crate::transport::Transport;
 
+pub(super) use self::cache::Reuse;
 pub use self::halt::{Halt, RunResult};
 pub use self::hooks::run_hooks_before_abandonment;
 pub use self::recheck::{UndoneCall, find_undone_service_calls};

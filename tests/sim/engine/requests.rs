@@ -49,3 +49,15 @@ fn a_restart_is_followed_without_inspections() {
     let calls = Calls::of_run(&world, &cluster, "restart", &parameters);
     calls.assert_counts("etcd-2", &[("check the service", 8), ("check the unit", 2)]);
 }
+
+#[test]
+fn the_checks_of_a_join_share_their_queries() {
+    let (world, cluster) = World::of("3.5.35".parse().unwrap(), 1).spare(2).build();
+    let parameters = BTreeMap::from([("members".to_owned(), json!(3)), ("take_backup".to_owned(), json!(false))]);
+
+    let calls = Calls::of_run(&world, &cluster, "converge", &parameters);
+    assert_eq!(world.members().iter().filter(|member| !member.learner).count(), 3);
+    calls.assert_counts(&cluster.endpoints[0], &[("list the members", 72)]);
+    // etcd refuses the third member for 5 s. The copy of the journal verifies the lock for each retry.
+    calls.assert_counts("etcd-1", &[("read the run marker", 2)]);
+}

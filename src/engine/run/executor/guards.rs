@@ -14,7 +14,7 @@ use crate::cluster::observed::Observed;
 use crate::engine::event::{CallEnd, EventKind};
 use crate::engine::plan::types::HoldRole;
 use crate::engine::registry::{action_kind, is_acceptable};
-use crate::engine::run::driver::{Driver, Halt};
+use crate::engine::run::driver::{Driver, Halt, Reuse};
 use crate::engine::run::guard;
 use crate::engine::run::lock::LockLost;
 use crate::engine::run::state::{CallState, State};
@@ -67,11 +67,14 @@ struct GuardRound {
 }
 
 impl<'d> CallExecutor<'d, '_, '_> {
-    /// Runs the probe. The first probe is nearly always followed by a call, so it also prefetches the guards' queries.
+    /// Runs the probe. The first probe and the one before a retry are nearly always followed by a call, so they also
+    /// prefetch the guards' queries.
     pub(super) async fn probe_with_guards(&self, call_state: &CallState) -> Result<ProbeRound<'d>, Halt> {
         let run_probe = |observations: &Observations| self.probe_and_prefetch(call_state.before.as_ref(), observations);
 
-        let expects_change = self.is_before_first_call(call_state) && self.action.risk() > Risk::ReadOnly;
+        let is_before_retry = self.was_refused && self.last_call.is_none();
+        let is_before_call = self.is_before_first_call(call_state) || is_before_retry;
+        let expects_change = is_before_call && self.action.risk() > Risk::ReadOnly;
         if !expects_change {
             let (probe, observations) = self.driver.observe(run_probe).await;
             return Ok(ProbeRound { probe, observations, guards: None });
@@ -86,7 +89,7 @@ impl<'d> CallExecutor<'d, '_, '_> {
         // The lock check runs meanwhile, but the probe does not wait for it.
         let lock_check = self.start_lock_check();
         let (mut responses, lock_check) =
-            match select(Box::pin(self.driver.run_queries_cached(&queries)), lock_check).await {
+            match select(Box::pin(self.driver.run_queries_cached(&queries, Reuse::Services)), lock_check).await {
                 Either::Left((responses, pending_check)) => (responses, pending_check),
                 Either::Right((lost, pending_responses)) => (pending_responses.await, ready(lost).boxed_local()),
             };
@@ -210,7 +213,7 @@ impl<'d> CallExecutor<'d, '_, '_> {
 
         let until = self.driver.deadline(GUARD_TIMEOUT);
         loop {
-            let observations = self.driver.run_queries_cached(&[Query::Cluster]).await;
+            let observations = self.driver.run_queries_cached(&[Query::Cluster], Reuse::ServicesAndCluster).await;
             let Some(Observation::Cluster(observed)) = observations.first() else {
                 return Ok(end);
             };
