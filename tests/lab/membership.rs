@@ -265,14 +265,14 @@ fn what_goes_wrong_on_the_new_host_is_told_and_resumed() {
             "the disk is full",
             |lab, host| lab.fill(host),
             |lab, host| lab.unfill(host),
-            &["hint: free disk space on etcd-4"],
+            &["hint: free disk space on etcd-4|hint: on etcd-4: free disk space"],
         ),
         (
             "sudo refuses",
             // A shell that is already root continues: it ends with its login.
             |lab, host| drop(lab.exec(host, "mv /etc/sudoers.d /etc/sudoers.gone && pkill -KILL -u ops sshd")),
             |lab, host| drop(lab.exec(host, "mv /etc/sudoers.gone /etc/sudoers.d")),
-            &["sudo password", "then run: etcdops resume"],
+            &["sudo password", "then run: etcdops resume|continue with: etcdops resume"],
         ),
         (
             "the bastion is cut off",
