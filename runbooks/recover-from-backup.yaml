@@ -3,6 +3,7 @@ description: |
   Restores all members from one verified backup. Writes made after the backup are lost, and users and passwords revert to those in the backup.
   The new data directories are built next to the old ones before etcd is stopped. A new cluster token keeps old members from joining.
   The old data directories are kept. If a disk cannot hold both, the old data can be moved to the backup store or another host first.
+  Over a slow link, a cluster that is down is restored on one host, and the other members join it.
   If a member has no fitting etcdutl or etcdctl, etcdops builds the data directories itself.
 parameters:
   backup: {type: backup, default: backups.newest_verified, help: The backup to restore.}
@@ -33,6 +34,12 @@ parameters:
     type: text
     default: "'locks'"
     help: "The leases to revoke before clients connect: locks (recognized leader keys and locks, if writes may be lost), all or none."
+  upload:
+    type: choice
+    values: [auto, once, each]
+    default: auto
+    fallback: each
+    help: "Upload the backup to each member, or once and let the others join (default: once if the cluster is down and that is faster)."
 facts:
   etcd: {hosts: "${{ inventory.alive }}", do: {service.inspect: {}}}
   # Refuses a host whose etcd runs outside its unit, where it could not be fenced.
@@ -52,9 +59,14 @@ facts:
         without: ${{ without }}
         followed: ${{ followed }}
         leases: ${{ leases }}
+        upload: ${{ upload }}
 briefing: facts.restore
 let:
   stopped: ${{ facts.restore.stopped | sort | join(', ') }}
+  restored: ${{ facts.restore.restored }}
+  joiners: ${{ facts.restore.joiners }}
+  # For the titles of the phases.
+  where: ${{ ' on ' ~ restored[0] if joiners else '' }}
 requires:
   - backup: {is: "${{ backup }}", verified: true, restorable: true}
   - parts/replaceable: {backup: "${{ backup }}", without: "${{ without }}"}
@@ -70,14 +82,14 @@ requires:
 steps:
   - id: prepared
     phase: &build
-      title: Build new data directories from the backup
-      running: Building new data directories from the backup
-      done: Built new data directories from the backup
+      title: Build new data directories from the backup${{ where }}
+      running: Building new data directories from the backup${{ where }}
+      done: Built new data directories from the backup${{ where }}
     when: facts.restore.builds_first
     include: prepare-restore
     with: &prepare
       backup: ${{ backup }}
-      members: ${{ members }}
+      members: ${{ restored }}
       build: ${{ facts.restore.build }}
       bump: ${{ facts.restore.bump }}
       initial_cluster: ${{ facts.restore.initial_cluster }}
@@ -129,7 +141,7 @@ steps:
             with: {hosts: "${{ facts.restore.stored }}"}
           - {id: restored, phase: *build, when: not facts.restore.builds_first, include: prepare-restore, with: *prepare}
 
-          # Move the data directory aside on the hosts that are left out of the restored cluster.
+          # Move the data directory aside on the hosts that are left out, or that join later.
           - {id: aside, hosts: "${{ facts.restore.other_data }}", do: {file.move_aside: {path: "${{ facts.etcd.data_dir }}"}}}
           # Move their separate WAL aside too.
           - {id: wal_aside, hosts: "${{ facts.restore.other_logs }}", do: {file.move_aside: {path: "${{ facts.etcd.wal_dir }}"}}}
@@ -146,26 +158,26 @@ steps:
 
           - id: new
             phase:
-              title: Start etcd with the restored data
-              running: Starting etcd with the restored data
-              done: Started etcd with the restored data
+              title: Start etcd${{ where }} with the restored data
+              running: Starting etcd${{ where }} with the restored data
+              done: Started etcd${{ where }} with the restored data
             include: parts/use-restored-data
-            with: {hosts: "${{ members }}", initial_cluster: "${{ facts.restore.initial_cluster }}"}
+            with: {hosts: "${{ restored }}", initial_cluster: "${{ facts.restore.initial_cluster }}"}
           # Revoke stale locks and leader keys before any client can read them.
           - id: revoke
             when: facts.restore.revoke is not none
-            hosts: ${{ members }}
+            hosts: ${{ restored }}
             do: {etcd.revoke_leases: {revoke: "${{ steps.final.revoke }}", backup: "${{ backup }}"}}
           # Start all members at once.
           - id: start
             when: not facts.restore.in_turn
-            hosts: ${{ members }}
+            hosts: ${{ restored }}
             do: {service.start: {enable: true, unfence: true}}
             within: 2m
           # Or start them one at a time. Members that compare their data at the start, as kubeadm's do, would wait 7 s for each other.
           - id: start_in_turn
             when: facts.restore.in_turn
-            hosts: ${{ members }}
+            hosts: ${{ restored }}
             at_once: 1
             do: {service.start: {enable: true, unfence: true}}
             within: 2m
@@ -175,7 +187,7 @@ steps:
             expect:
               - cluster: {quorum: true}
               - content:
-                  equal_on: ${{ members }}
+                  equal_on: ${{ restored }}
                   quorum: true
                   backup: ${{ backup }}
                   revision: ${{ facts.restore.revision }}
@@ -188,6 +200,27 @@ steps:
           - {id: disarm, when: "'NOSPACE' in backup.alarms", do: {etcd.alarm_disarm: {alarm: nospace}}}
           # Disarm a restored CORRUPT alarm. It was about the old members, and all new ones start from the same database.
           - {id: disarm_corrupt, when: "'CORRUPT' in backup.alarms", do: {etcd.alarm_disarm: {alarm: corrupt}}}
+
+      - id: grow
+        phase:
+          title: Add ${{ joiners | join(', ') }} to the cluster
+          running: Adding ${{ joiners | join(', ') }} to the cluster
+          done: Added ${{ joiners | join(', ') }} to the cluster
+        for_each: joiners
+        as: joiner
+        if_stuck: "or plan again from the present state: etcdops recover"
+        steps:
+          # Add a new member on the host. etcd sends it the data.
+          - id: join
+            include: join-member
+            with:
+              host: ${{ joiner }}
+              like: ${{ restored[0] }}
+              recovering: true
+              dialled: true
+              size: ${{ backup.size }}
+              compacted: ${{ defragment }}
+              old_data_to: ${{ facts.restore.old_data_to }}
 
       - id: members
         phase: {title: Verify reads and writes, running: Verifying reads and writes, done: Verified reads and writes}

@@ -33,6 +33,7 @@ parameters:
   raise: {type: bool, default: none, help: "Raise the revision if writes may be lost (default: with keys under /registry/)."}
   leases: {type: text, default: "'locks'", help: "The leases to revoke if writes may be lost: locks, all or none."}
   old_data_to: {type: text, default: "''", help: "Where a host's old data goes before it joins: backups or HOST:PATH (default: it stays)."}
+  upload: {type: choice, values: [auto, once, each], default: auto, help: "In a restore, upload the backup once or to each member."}
 facts:
   newest: {hosts: "${{ [source] if quorum == 'start' else [] }}", do: {etcd.survey: {}}}
   dead: {do: {recovery.dead: {copies_on: "${{ [source] if source else [] }}", backup: "${{ backup }}"}}}
@@ -120,6 +121,7 @@ steps:
       bump: ${{ bump }}
       raise: ${{ raise }}
       leases: ${{ leases }}
+      upload: ${{ upload }}
       old_data_to_backups: ${{ old_data_to == 'backups' }}
       old_data_on: ${{ facts.full.old_data_on }}
       old_data_path: ${{ facts.full.old_data_path }}

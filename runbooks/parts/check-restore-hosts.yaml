@@ -14,11 +14,22 @@ facts:
 requires:
   # Space for the database, its initial growth, two WAL files of 64 MB, and the upload.
   - disk:
-      of: ${{ members }}
+      of: ${{ restore.restored }}
       found: ${{ facts.etcd.all }}
       free: ${{ backup.size * 2 }}
       log: 128MiB
       own: ${{ backup.size }}
+      leaving: ${{ restore.leaving }}
+      kept_on: ${{ old_data_on }}
+      kept_in: ${{ old_data_path }}
+      kept_in_backups: ${{ old_data_to_backups }}
+      hint: ${{ restore.space_hint }}
+  # The members that join need no space for the upload.
+  - disk:
+      of: ${{ restore.joiners }}
+      found: ${{ facts.etcd.all }}
+      free: ${{ backup.size * 2 }}
+      log: 128MiB
       leaving: ${{ restore.leaving }}
       kept_on: ${{ old_data_on }}
       kept_in: ${{ old_data_path }}
@@ -34,7 +45,7 @@ requires:
   - clock: {of: "${{ members }}", within: 60s}
   - certificates: {of: "${{ members }}"}
   - restorable:
-      on: ${{ members }}
+      on: ${{ restore.restored }}
       version: ${{ backup.storage_version }}
       bump: ${{ restore.bump }}
       build: ${{ restore.build }}

@@ -78,6 +78,11 @@ pub struct RecoverArgs {
     #[arg(long, value_name = "PLACE")]
     #[arg(help_heading = "Flags for restores")]
     pub old_data_to: Option<String>,
+    /// Upload the backup to each member, or once and let the others join it. `auto` uploads once if the cluster is down
+    /// and the link is slow. Also for --full
+    #[arg(long, value_name = "HOW", value_parser = ["auto", "once", "each"])]
+    #[arg(help_heading = "Flags for restores")]
+    pub upload: Option<String>,
     /// Raise the revision so that watchers such as Kubernetes resync (default: 1000000000, or twice the highest known
     /// revision if greater). Automatic with keys under /registry/, and with --then-restore
     #[arg(long, alias = "bump", value_name = "N", num_args = 0..=1, default_missing_value = "0")]

@@ -389,6 +389,7 @@ pub fn execute_query<'a>(
                     HostOp::ReadDataDir(_) | HostOp::ReadCurrentData(_) | HostOp::SampleKeys(_) | HostOp::LookUpEntries(_),
                 ..
             }
+            | Query::Host { op: HostOp::EstimateUpload(_), .. }
             | Query::LiveSize { .. } => READ_DATA_DIR_TIMEOUT,
             Query::Local { timeout, .. } => *timeout,
             Query::V2Report(_) => crate::op::v2::READ_TIMEOUT,

@@ -16,6 +16,7 @@ pub mod disarm_revert_timer;
 pub mod discard;
 pub mod disk;
 pub mod drop_override;
+pub mod estimate_upload;
 pub mod fence;
 pub mod find_ca;
 pub mod freeze;
@@ -99,6 +100,7 @@ pub use certificates::{CertificateState, CertificatesState};
 pub use clock::ClockState;
 pub use command::{Command, RunOutput};
 pub use detached::DetachedState;
+pub use estimate_upload::UploadEstimate;
 pub use find_ca::{CaKey, CaState};
 pub use inspect_pod::{PodExit, PodState};
 pub use inspect_sudo::SudoIoLog;
@@ -259,6 +261,7 @@ operations! {
         clock::Clock,
         detached::Detached,
         disk::Disk,
+        estimate_upload::EstimateUpload,
         find_ca::FindCa,
         find_ca::FindLocalCa,
         freeze_check::FreezeCheck,

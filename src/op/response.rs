@@ -161,6 +161,7 @@ host_responses! {
     Stat(PathState),
     Unit(UnitStatus, in Box<UnitStatus>),
     UpgradeBackups(Vec<super::host::upgrade_backups::UpgradeBackup>),
+    UploadEstimate(super::host::UploadEstimate),
     V2Names(V2OnDisk),
 }
 

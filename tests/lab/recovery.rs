@@ -3,6 +3,7 @@
 #![expect(clippy::disallowed_methods, reason = "a damaged file is what is tried")]
 
 mod old_data;
+mod single_upload;
 mod tools;
 
 use std::fs;

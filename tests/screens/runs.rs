@@ -29,12 +29,13 @@ const MAX_PHASES: usize = 7;
 const WITHOUT_SCREEN: [&str; 1] = ["debug-log-status"];
 
 /// The first scenario of each runbook has a golden file. These have one too.
-const MORE_SCREENS: [(&str, &str, &str); 7] = [
+const MORE_SCREENS: [(&str, &str, &str); 8] = [
     ("migrate-v2", "that drops the data", "migrate-v2-drop"),
     ("replace-member", "whose data is lost, on its own host", "replace-member-same-host"),
     ("replace-member", "that is alive, on another host", "replace-member-healthy"),
     ("remove-member", "that is dead", "remove-member-unreachable"),
     ("recover-from-backup", "when all data is gone", "recover-from-backup-total-loss"),
+    ("recover-from-backup", "over a slow link", "recover-from-backup-slow-link"),
     ("recover-from-survivor", "of three, the data of two lost", "recover-from-survivor-rejoin"),
     ("upgrade", "from 3.6 to 3.7", "upgrade-one-version"),
 ];

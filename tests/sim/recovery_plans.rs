@@ -2,6 +2,7 @@
 
 mod backups;
 mod old_data;
+mod upload;
 mod warnings;
 
 use std::collections::BTreeMap;

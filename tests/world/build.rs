@@ -165,6 +165,7 @@ impl Builder {
             failing_dials: BTreeSet::new(),
             step_changes: Vec::new(),
             bastion_cuts: BTreeSet::new(),
+            uplink: super::Uplink::LOCAL,
             schedule: Vec::new(),
             last_event_time: 0,
             acknowledged: Shared::default(),

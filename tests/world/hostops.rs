@@ -140,6 +140,7 @@ impl State {
             HostOp::ReadConfig(_) => HostResponse::Config(Box::new(self.read_config(host))),
             HostOp::Stat(op::Stat { path }) => HostResponse::Stat(target.stat(path)),
             HostOp::Disk(op::Disk { path }) => target.disk_response(path),
+            HostOp::EstimateUpload(upload) => self.uplink.estimate(upload).into(),
             HostOp::InspectSudo(_) => op::host::SudoIoLog::default().into(),
             HostOp::Clock(_) => HostResponse::Clock(ClockState {
                 round_trip_ms: 1.0,

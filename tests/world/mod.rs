@@ -50,6 +50,7 @@ mod test_queries;
 mod trace;
 mod traffic;
 mod upgrade;
+mod uplink;
 mod v2;
 mod wal;
 
@@ -71,6 +72,7 @@ pub use local::LocalBehavior;
 pub use next_start::DataFile;
 use state::State;
 pub use upgrade::BINARY_DIR;
+pub use uplink::Uplink;
 
 /// A handle to the simulated world. Clones share their state, and [`World::fork`] makes an independent copy.
 #[derive(Clone, Debug)]

@@ -40,6 +40,7 @@ pub(super) struct State {
     pub(super) failing_dials: BTreeSet<(usize, usize)>,
     /// Hosts that are unreachable from the bastion.
     pub(super) bastion_cuts: BTreeSet<usize>,
+    pub(super) uplink: super::Uplink,
     pub(super) schedule: Vec<(u64, ScheduledEvent)>,
     /// The time of the last event or change.
     pub(super) last_event_time: u64,

@@ -15,6 +15,7 @@ use crate::session::act::{confirm_plan, make_plan, plan_and_run_on, run_plan, sh
 use crate::session::act_options::{ActOptions, Parameters};
 use crate::session::backups::backup_list_of;
 use crate::session::{Exit, Failure};
+use crate::step::effects::ClusterEffect;
 use crate::ui::plan_view::chain::{Sequel, prepend_run};
 
 /// How far the operator has agreed to the restore.
@@ -91,6 +92,12 @@ impl<'a> Restore<'a> {
         let planned = make_plan(context, options, settings, &preview, self.runbook, &parameters).await;
         context.ui.status(None);
         planned
+    }
+
+    /// The plan of the restore is not shown again, so it must take the route of its preview.
+    pub(super) fn keep_upload_route(&mut self, preview: &Plan) {
+        let has_joins = preview.has_effect(|effects| matches!(effects.cluster, Some(ClusterEffect::AddsMember { .. })));
+        self.parameters.insert("upload".to_owned(), json!(if has_joins { "once" } else { "each" }));
     }
 
     /// Shows the first run with the work that follows it, asks, and runs it.

@@ -73,6 +73,7 @@ impl RecoverArgs {
             (Flag::Without, !self.without.is_empty()),
             (Flag::HostMap, !self.host_map.is_empty()),
             (Flag::OldDataTo, self.old_data_to.is_some()),
+            (Flag::Upload, self.upload.is_some()),
             (Flag::BumpRevision, self.bump_revision.is_some()),
             (Flag::NoBumpRevision, self.no_bump_revision),
             (Flag::DisableAuth, self.disable_auth),
@@ -100,6 +101,7 @@ impl RecoverArgs {
                 Flag::Revision | Flag::Members | Flag::HostMap | Flag::ThenRestore => {}
                 Flag::Without => add(flag.name(), Some(self.without.join(","))),
                 Flag::OldDataTo => add(flag.name(), self.old_data_to.clone()),
+                Flag::Upload => add(flag.name(), self.upload.clone()),
                 Flag::BumpRevision => {
                     add(flag.name(), self.bump_revision.filter(|by| *by > 0).map(|by| by.to_string()));
                 }
@@ -161,12 +163,12 @@ impl RecoverArgs {
 
         let is_unsupported =
             |flag| matches!(flag, Flag::BumpRevision | Flag::HostMap | Flag::OldDataTo | Flag::Without);
-        if self.flags().any(is_unsupported) || self.members.len() > 1 {
+        if self.flags().any(is_unsupported) || self.members.len() > 1 || self.upload.as_deref() == Some("each") {
             return Err(Failure::usage(
                 "unsupported flag: a backup with v2 data is restored on one host, and the others join it",
             )
             .hint(
-                "omit --host-map, --without, --bump-revision and --old-data-to, and name at most one host with --hosts",
+                "omit --host-map, --without, --upload, --bump-revision and --old-data-to, and name at most one host with --hosts",
             ));
         }
 
@@ -178,8 +180,11 @@ impl RecoverArgs {
     /// The parameters that the methods share. Without them the runbook decides.
     pub(super) fn shared_parameters(&self) -> Parameters {
         let mut parameters = self.lease_parameters();
-        parameters
-            .extend(non_empty_parameters([("without", json!(self.without)), ("old_data_to", json!(self.old_data_to))]));
+        parameters.extend(non_empty_parameters([
+            ("without", json!(self.without)),
+            ("old_data_to", json!(self.old_data_to)),
+            ("upload", json!(self.upload)),
+        ]));
 
         let bump = match self.bump_revision {
             None if self.no_bump_revision => Some(("raise", json!(false))),

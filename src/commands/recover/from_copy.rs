@@ -160,6 +160,7 @@ impl ChosenDataDir {
             return Ok(Exit::Done);
         }
 
+        restore.keep_upload_route(&preview);
         self.finish(&restore, &plan, Agreement::ToPreview, preview.loss).await
     }
 

@@ -10,6 +10,7 @@ mod conditions;
 mod deletions;
 mod facts;
 mod failed_queries;
+mod fallback;
 mod findings;
 mod hooks;
 mod lock_space;
@@ -33,6 +34,7 @@ use serde_json::Value;
 
 use self::calls::BoundCall;
 use self::checks::UnsupportedHosts;
+use self::fallback::Fallbacks;
 use self::hooks::DeferredRequirement;
 use super::hooks::PlannedHook;
 use super::hosts::ResolvedCluster;
@@ -47,6 +49,7 @@ use crate::cluster::member::Id;
 use crate::cluster::member_lookup;
 use crate::cluster::model::Model;
 use crate::cluster::observed::Observed;
+use crate::cluster::version::Version;
 use crate::engine::runbook::types::{Runbook, SourceKind};
 use crate::etcd_files::BackupList;
 use crate::op::{CallError, Query};
@@ -73,6 +76,16 @@ pub enum BuildResult {
 }
 
 pub fn build_plan(request: &Request<'_>, observations: &Observations) -> BuildResult {
+    let fallbacks = Fallbacks::unused();
+    match build_plan_with(request, observations, &fallbacks) {
+        BuildResult::Refused(refusals) if fallbacks.could_apply() => {
+            build_plan_with(request, observations, &Fallbacks::after(&refusals))
+        }
+        result => result,
+    }
+}
+
+fn build_plan_with(request: &Request<'_>, observations: &Observations, fallbacks: &Fallbacks) -> BuildResult {
     let observed = observations.cluster();
     let backups = observations.try_read(&Query::BackupStore(BackupStoreOp::List));
     let (Ok(observed), Some(backups)) = (observed, backups) else {
@@ -82,11 +95,17 @@ pub fn build_plan(request: &Request<'_>, observations: &Observations) -> BuildRe
     let ResolvedCluster { mut cluster, retired_hosts } = hosts::resolve_cluster(request, observed, observations);
     let foreign_hosts = hosts::find_foreign_hosts(request, observed, observations);
     cluster.hosts.retain(|host| !foreign_hosts.contains(&host.name));
-    let notes = describe_skipped_hosts(&retired_hosts, &foreign_hosts);
+    let mut notes = describe_skipped_hosts(&retired_hosts, &foreign_hosts);
+    notes.extend(fallbacks.note());
     let inventory = request.cluster;
     let request = &Request { cluster: &cluster, ..*request };
 
-    let new_builder = || Builder { backups, notes: notes.clone(), ..Builder::new(request, observations, observed) };
+    let new_builder = || Builder {
+        backups,
+        notes: notes.clone(),
+        fallbacks: Some(fallbacks),
+        ..Builder::new(request, observations, observed)
+    };
     let mut builder = new_builder();
     builder.build();
     // The requirements of a recovery differ, and only the steps show that a custom runbook is one.
@@ -159,6 +178,7 @@ struct Builder<'a> {
     observations: &'a Observations,
     observed: &'a Observed,
     backups: Result<&'a BackupList, &'a CallError>,
+    fallbacks: Option<&'a Fallbacks>,
     origin: Origin,
     is_recovery: bool,
     model: Model,
@@ -264,6 +284,7 @@ impl<'a> Builder<'a> {
             observations,
             observed,
             backups: Ok(&NO_BACKUPS),
+            fallbacks: None,
             model: observed.model(),
             expression_caches: Vec::new(),
             title: String::new(),
@@ -373,6 +394,8 @@ impl<'a> Builder<'a> {
     /// Binds a runbook's parameters and facts. Returns `None` if any of them is refused or still needs a query.
     fn create_scope(&mut self, runbook: &Runbook, given: &BTreeMap<String, Value>) -> Option<Scope<'a>> {
         let cache = self.expression_cache();
+        let replaced = self.fallbacks.and_then(|fallbacks| fallbacks.apply(&runbook.parameters, given));
+        let given = replaced.as_ref().unwrap_or(given);
         let bound = match parameters::bind_parameters(&runbook.parameters, given, &cache) {
             Ok(bound) => bound,
             Err(problems) => {
@@ -408,9 +431,17 @@ impl<'a> Builder<'a> {
             given: self.request.parameters,
             remembered: self.request.remembered,
         };
-        let cache = Rc::new(ExpressionCache::new(sources, self.model.clone()));
+        let mut cache = ExpressionCache::new(sources, self.model.clone());
+        cache.installed_version = self.find_installed_version();
+
+        let cache = Rc::new(cache);
         self.expression_caches.push(Rc::clone(&cache));
         cache
+    }
+
+    fn find_installed_version(&self) -> Option<Version> {
+        let running = self.model.members.iter().filter(|member| member.up);
+        running.filter_map(|member| self.peek_service(member.host.as_deref()?)?.software.version).min()
     }
 
     fn context<'s>(&'s self, host: Option<&str>, step: &'s str) -> StepContext<'s> {

@@ -85,6 +85,9 @@ impl SourcedFact {
 pub struct ExpressionCache<'a> {
     pub(super) sources: ValueSources<'a>,
     pub(super) model: Model,
+    /// The oldest etcd on the hosts of the members that are up in `model`. It stands in for the version of a cluster
+    /// that the plan starts.
+    pub(super) installed_version: Option<Version>,
     /// The current state of the cluster, falling back to the last recorded state.
     known: LastKnownState,
     roots: RefCell<BTreeMap<String, Option<EngineValue>>>,
@@ -98,6 +101,7 @@ impl<'a> ExpressionCache<'a> {
         Self {
             sources,
             model,
+            installed_version: None,
             known,
             roots: RefCell::default(),
             hosts: RefCell::default(),
@@ -191,7 +195,7 @@ impl ExpressionCache<'_> {
             "hosts": self.hosts(|host| self.model.on_host(&host.name).is_some()),
             "leader": leader.map(|member| self.member_value(member)),
             "version": version,
-            "has_learners": version.is_none_or(Version::has_learners),
+            "has_learners": version.or(self.installed_version).is_none_or(Version::has_learners),
             "has_quorum": self.model.has_quorum(),
             "size": self.model.voter_count(),
             "tolerates": tolerates,

@@ -114,6 +114,9 @@ pub struct Parameter {
     /// The allowed values of a `choice`.
     #[serde(default)]
     pub values: Vec<String>,
+    /// A slower value of a `choice`. If a plan with the default is refused, it is made again with this value.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub fallback: Option<String>,
     /// Accepts a `member` that was already removed. Its field `is_member` is then false.
     #[serde(default)]
     pub gone: bool,

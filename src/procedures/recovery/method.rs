@@ -34,6 +34,7 @@ pub enum Flag {
     Without,
     HostMap,
     OldDataTo,
+    Upload,
     BumpRevision,
     NoBumpRevision,
     DisableAuth,
@@ -51,6 +52,7 @@ impl Flag {
             Self::Without => "--without",
             Self::HostMap => "--host-map",
             Self::OldDataTo => "--old-data-to",
+            Self::Upload => "--upload",
             Self::BumpRevision => "--bump-revision",
             Self::NoBumpRevision => "--no-bump-revision",
             Self::DisableAuth => "--disable-auth",
@@ -117,7 +119,7 @@ impl Method {
             Flag::OldDataTo => restores || matches!(self, Self::Survivor(_) | Self::Full),
             Flag::Members => restores || matches!(self, Self::Survivor(_)),
             Flag::Without => !matches!(self, Self::Start | Self::PutBack { .. } | Self::SurvivorThenRestore(_)),
-            Flag::BumpRevision => restores || *self == Self::Full,
+            Flag::BumpRevision | Flag::Upload => restores || *self == Self::Full,
             Flag::NoBumpRevision | Flag::RevokeLeases | Flag::KeepLeases => !matches!(self, Self::Guided | Self::Start),
         }
     }

@@ -186,6 +186,7 @@ impl Hosts {
                 };
                 Box::pin(read).await
             }
+            HostOp::EstimateUpload(op) => Box::pin(request.estimate_upload(op)).await.map(Into::into),
             HostOp::PutFile(put) => {
                 Box::pin(request.upload(put, tag, &self.uploads)).await?;
                 request.perform(op, tag).await

@@ -10,6 +10,7 @@ mod pods;
 mod recovery;
 mod repair;
 mod settings;
+mod single_upload;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -180,6 +181,7 @@ fn variants(name: &str) -> Vec<Variant> {
     found.extend(pods::variants(name));
     found.extend(pods::with_control_planes(name));
     found.extend(containers::variants(name));
+    found.extend(single_upload::variants(name));
     found
 }
 

@@ -47,7 +47,7 @@ fn the_operator_chooses_between_unrecorded_histories() {
 fn a_recovery_stops_if_quorum_returns() {
     play(
         Setup::THREE,
-        &["recover --from-copy etcd-3", "recover --from-backup"],
+        &["recover --from-copy etcd-3", "recover --from-backup", "recover --from-backup --upload once"],
         Runner::a_recovery_stops_if_quorum_returns,
     );
 }
@@ -57,6 +57,17 @@ fn a_write_after_any_change_of_a_restore_is_served_afterwards() {
     play(Setup::THREE, &(1..=24).collect::<Vec<_>>(), |cluster, change| {
         cluster.given(&[On(vec![1, 2], Stop)]);
         let (line, meanwhile) = ("recover --from-backup".to_owned(), vec![On(vec![1, 2], Start), Write(2)]);
+        cluster.given(&[Run(Invocation { line, pause_at: Some(change), meanwhile, ..Invocation::default() })]);
+        cluster.assert_serves_all_but(2, &Writes::new());
+    });
+}
+
+#[test]
+fn a_write_after_any_change_of_a_restore_with_joins_is_served_afterwards() {
+    play(Setup::THREE, &(1..=32).collect::<Vec<_>>(), |cluster, change| {
+        cluster.given(&[On(vec![1, 2], Stop)]);
+        let line = "recover --from-backup --upload once".to_owned();
+        let meanwhile = vec![On(vec![1, 2, 3], Start), Write(2)];
         cluster.given(&[Run(Invocation { line, pause_at: Some(change), meanwhile, ..Invocation::default() })]);
         cluster.assert_serves_all_but(2, &Writes::new());
     });

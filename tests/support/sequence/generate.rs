@@ -92,6 +92,7 @@ impl Sequence {
             events.splice(position..position, generator.host_fault());
         }
         generator.add_repair_passes(&mut events);
+        generator.add_single_uploads(&mut events);
         setup.has_small_disks = events.iter().any(|event| matches!(event, On(_, FillDisk)));
         Self { setup, events }
     }
@@ -155,6 +156,18 @@ impl Generator {
             let advice = events.iter().position(|event| matches!(event, FollowAdvice(_))).unwrap();
             let position = if self.one_in(2) { 1 } else { 1 + self.below(advice) };
             events.splice(position..position, self.break_one_member());
+        }
+    }
+
+    /// Half of the restores upload the backup once, and let the other members join.
+    fn add_single_uploads(&mut self, events: &mut [Event]) {
+        for event in events {
+            if let Run(Invocation { line, .. }) = event
+                && (line == "recover --full" || RESTORES.iter().any(|restore| line.starts_with(restore)))
+                && self.one_in(2)
+            {
+                line.push_str(" --upload once");
+            }
         }
     }
 

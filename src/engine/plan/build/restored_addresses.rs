@@ -19,7 +19,12 @@ const COVERED: &str = "The certificates are valid for the addresses of the resto
 impl Builder<'_> {
     pub(super) fn check_restored_addresses(&mut self) {
         let restores = self.planned_calls().filter(|call| call.effects().staging_dir().is_some());
-        let names: BTreeSet<&str> = restores.filter_map(|call| call.host.as_deref()).collect();
+        let mut names: BTreeSet<&str> = restores.filter_map(|call| call.host.as_deref()).collect();
+        if !names.is_empty() {
+            // Other members may join the restored ones.
+            let starts = self.planned_calls().filter(|call| call.starts_member());
+            names.extend(starts.filter_map(|call| call.host.as_deref()));
+        }
         let has_peers = names.len() > 1;
         let hosts = names.iter().filter_map(|name| self.request.cluster.host(name));
         let faults: Vec<HostFault> = hosts.filter_map(|host| self.find_uncovered(host, has_peers)).collect();

@@ -30,6 +30,16 @@ impl Checker<'_> {
             );
         }
 
+        if let Some(fallback) = &parameter.fallback
+            && !parameter.values.contains(fallback)
+        {
+            self.report_key_error(
+                &child_pointer(&pointer, "fallback"),
+                format!("the fallback `{fallback}` is not a value of the choice"),
+                "write `type: choice`, and list it in `values`",
+            );
+        }
+
         if parameter.many && parameter.kind == ParameterType::Secret {
             self.report_key_error(
                 &child_pointer(&pointer, "many"),

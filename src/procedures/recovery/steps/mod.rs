@@ -34,6 +34,7 @@ mod remains;
 mod revisions;
 pub mod side_fence;
 mod survivor_copy;
+mod upload_route;
 
 use crate::step::ActionKind;
 

@@ -1,5 +1,7 @@
 //! The action `recovery.from_backup`.
 
+use std::time::Duration;
+
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
@@ -9,14 +11,16 @@ use super::leases::{self, LeasePlan, REVOKE, Revoke};
 use super::patroni::LastState;
 use super::remains::{HostRemains, Remains};
 use super::revisions::Revisions;
+use super::upload_route::{Comparison, Upload};
 use super::{enable_auth, recovery_dead};
-use crate::base::humanize::{format_count, format_thousands};
+use crate::base::humanize::{format_count, format_seconds, format_thousands};
 use crate::cluster::observed::LastKnownState;
 use crate::cluster::version::Version;
 use crate::etcd_files::{ClientData, StoredBackup};
 use crate::host::service::ServiceState;
 use crate::host::settings::renamed::has_gate;
 use crate::op::Observations;
+use crate::op::host::old_data_dirs::TO_BACKUPS;
 use crate::procedures::recovery::assess::text::list;
 use crate::procedures::recovery::assess::{Loss, OtherLoss};
 use crate::step::actions::service_inspect::member::{initial_cluster_entry, is_configured};
@@ -61,6 +65,11 @@ pub struct RecoveryFromBackup {
     #[serde(default)]
     #[schemars(with = "String")]
     pub leases: Revoke,
+    /// Upload the backup to `each` member (the default), or `once` so that the others join. `auto` chooses `once` if
+    /// the cluster is down and the measured link makes that faster.
+    #[serde(default)]
+    #[schemars(with = "String")]
+    pub upload: Upload,
     /// The last known state of the cluster.
     #[schemars(with = "Value", extend("x-supplied" = "cluster.known"))]
     pub known: LastKnownState,
@@ -72,18 +81,21 @@ const KUBEADM_CA: &str = "/etc/kubernetes/pki/ca.crt";
 
 const OUTPUT: &[Output] = &[
     Output::list("stopped", "The new members, and other hosts that could serve old data."),
-    Output::list("other_data", "The non-member hosts that have a data directory."),
-    Output::list("other_logs", "The non-member hosts that have a separate WAL."),
+    Output::list("restored", "The members that get the backup."),
+    Output::list("joiners", "The other members, which join afterwards."),
+    Output::list("other_data", "The hosts outside `restored` whose data directory is renamed."),
+    Output::list("other_logs", "Those of them that have a separate WAL."),
     Output::list("leaving", "The members whose old data moves to another host or to the backup store."),
     Output::bool("builds_first", "The new data directories are built before etcd is stopped, next to the old ones."),
-    Output::list("sent_away", "Those of `leaving` whose old data moves to another host."),
-    Output::list("stored", "Those of `leaving` whose old data moves to the backup store."),
+    Output::list("sent_away", "The hosts of `restored` whose old data moves to another host."),
+    Output::list("stored", "The hosts of `restored` whose old data moves to the backup store."),
+    Output::text("old_data_to", "Where the old data of `joiners` goes: `backups`, `HOST:PATH`, or empty."),
     Output::text("space_hint", "The advice if a disk is too small."),
     Output::list("able", "All members."),
     Output::text("helper", "Always none."),
     Output::bool("lent", "Always false."),
-    Output::bool("build", "A member has no fitting restore tool, so etcdops builds the data directories."),
-    Output::list("newcomers", "The members that must be configured."),
+    Output::bool("build", "A host of `restored` has no fitting restore tool, so etcdops builds the data."),
+    Output::list("newcomers", "The hosts of `restored` that must be configured."),
     Output::bool("in_turn", "The members must start one after another."),
     Output::text("initial_cluster", "The `initial-cluster` of the new cluster."),
     Output::number("bump", "The amount by which the restore raises the revision."),
@@ -120,7 +132,10 @@ impl Action for RecoveryFromBackup {
         let clients = read_client_data(backup, observations);
         let wanted = &Self { known: self.known.clone().with_chosen_host(self.copy_of.as_deref()), ..self.clone() };
         let revisions = Revisions::of(wanted, context, &remains, backup, clients.kubernetes);
-        Restoration { wanted, context, remains, backup, clients, revisions }.output(observations)
+
+        let mut restoration = Restoration { wanted, context, remains, backup, clients, revisions, single_upload: None };
+        restoration.single_upload = restoration.choose_single_upload(observations);
+        restoration.output(observations)
     }
 }
 
@@ -164,6 +179,13 @@ struct MemberUnit<'a> {
     context: StepContext<'a>,
 }
 
+/// The backup is restored on one host, and the other members join it.
+struct SingleUpload<'a> {
+    first: &'a str,
+    /// The time that this is expected to save. It is not measured if the operator has chosen the route.
+    saving: Option<Duration>,
+}
+
 /// A requested restore, together with the state from which its roles and its data loss follow.
 struct Restoration<'a> {
     wanted: &'a RecoveryFromBackup,
@@ -172,9 +194,64 @@ struct Restoration<'a> {
     backup: &'a StoredBackup,
     clients: ClientData,
     revisions: Revisions,
+    single_upload: Option<SingleUpload<'a>>,
 }
 
-impl Restoration<'_> {
+impl<'a> Restoration<'a> {
+    fn choose_single_upload(&self, observations: &Observations) -> Option<SingleUpload<'a>> {
+        let members = &self.wanted.members;
+        if members.len() < 2 {
+            return None;
+        }
+        let first = self.choose_first_member()?;
+
+        match self.wanted.upload {
+            Upload::Each => None,
+            Upload::Once => Some(SingleUpload { first, saving: None }),
+            // A serving cluster keeps serving during the upload, so a shorter one would not reduce its downtime.
+            Upload::Auto if self.remains.is_serving || !self.can_join_without_downtime() => None,
+            Upload::Auto => {
+                let saving = Comparison { backup: self.backup, members, first }.find_clear_saving(observations)?;
+                Some(SingleUpload { first, saving: Some(saving) })
+            }
+        }
+    }
+
+    /// No member can join a newer release than its own. The others copy the first one's settings, so it should have
+    /// some. Clients should be able to reach it.
+    fn choose_first_member(&self) -> Option<&'a str> {
+        let cluster = self.context.cluster;
+        let newcomers = self.newcomers();
+        let rank = |name: &&str| {
+            let host = self.remains.hosts.iter().find(|host| host.name == *name);
+            let series = host.and_then(|host| host.service?.software.version).map(Version::series);
+            let client_url = cluster.host(name).and_then(|host| host.client_url.as_ref());
+            let is_endpoint = client_url.is_some_and(|url| cluster.endpoints.contains(url));
+            (series.is_none(), series, newcomers.contains(name), !is_endpoint)
+        };
+        self.wanted.members.iter().map(String::as_str).min_by_key(rank)
+    }
+
+    /// Without learners, writes would stop again while the second member receives the data.
+    fn can_join_without_downtime(&self) -> bool {
+        let has_learners = |unit: &MemberUnit<'_>| unit.service.software.version.is_some_and(Version::has_learners);
+        self.units().filter(has_learners).count() == self.wanted.members.len()
+    }
+
+    fn is_joiner(&self, host: &str) -> bool {
+        let is_member = self.members().any(|member| member == host);
+        is_member && self.single_upload.as_ref().is_some_and(|single| single.first != host)
+    }
+
+    /// Removes the members that join from a list of hosts.
+    fn without_joiners<'h>(&self, hosts: impl IntoIterator<Item = &'h str>) -> Vec<&'h str> {
+        hosts.into_iter().filter(|host| !self.is_joiner(host)).collect()
+    }
+
+    fn joiners(&self) -> Vec<&str> {
+        self.members().filter(|host| self.is_joiner(host)).collect()
+    }
+
     fn plan_leases(&self, observations: &Observations, loss: &Loss) -> Result<LeasePlan, NotDone> {
         let assessment = self.remains.assess(self.context, &self.wanted.known);
         let last = LastState::of(&assessment, self.remains.is_serving, None);
@@ -193,6 +270,7 @@ impl Restoration<'_> {
         let loss = self.loss();
         let mut briefing = RecoveryBriefing::new(self.context, &self.remains, &loss);
         self.add_backup_warnings(&mut briefing, &loss);
+        self.warn_of_single_upload(&mut briefing);
         self.add_warnings(&mut briefing);
         self.compare_kubernetes_ca(observations, &mut briefing);
 
@@ -204,25 +282,33 @@ impl Restoration<'_> {
         let has_separate_wal =
             |host: &HostRemains<'_>| host.service.is_some_and(|service| service.storage.wal_dir.is_some());
         let other_logs = self.remains.names(|host| self.moves_data_aside(host) && has_separate_wal(host));
-        let all_have_tools = self.units().all(|unit| has_tool(unit.service, self.revisions.bump));
-        let entries: Vec<_> = self.units().map(|unit| initial_cluster_entry(unit.service, &unit.context)).collect();
+        let restored_units: Vec<_> = self.units().filter(|unit| !self.is_joiner(unit.context.host_name())).collect();
+        let all_have_tools = restored_units.iter().all(|unit| has_tool(unit.service, self.revisions.bump));
+        let entries: Vec<_> =
+            restored_units.iter().map(|unit| initial_cluster_entry(unit.service, &unit.context)).collect();
+
+        // A join moves the old data of its own host, when the cluster already serves.
         let leaving = self.leaving();
-        let OldDataMoves { sent_away, stored } = OldDataMoves::of(&leaving, self.wanted.old_data_on.as_deref());
+        let leaving_first = self.without_joiners(leaving.iter().copied());
+        let OldDataMoves { sent_away, stored } = OldDataMoves::of(&leaving_first, self.wanted.old_data_on.as_deref());
 
         Ok(briefing.add_to(json!({
             "stopped": self.members().chain(self.others()).collect::<Vec<_>>(),
+            "restored": self.without_joiners(self.members()),
+            "joiners": self.joiners(),
             "other_data": other_data,
             "other_logs": other_logs,
             "leaving": leaving,
-            "builds_first": leaving.is_empty(),
+            "builds_first": leaving_first.is_empty(),
             "sent_away": sent_away,
             "stored": stored,
+            "old_data_to": self.format_old_data_place(),
             "space_hint": suggest_more_space(&leaving),
             "able": self.wanted.members,
             "helper": null,
             "lent": false,
             "build": !all_have_tools,
-            "newcomers": self.newcomers(),
+            "newcomers": self.without_joiners(self.newcomers()),
             "in_turn": self.must_start_in_turn(),
             "initial_cluster": entries.join(","),
             "bump": self.revisions.bump,
@@ -253,9 +339,16 @@ impl Restoration<'_> {
         self.wanted.without.iter().any(|name| name == host)
     }
 
-    /// Whether the host is left out of the new cluster, and its data is moved aside. The location must be certain.
+    /// Whether the host gets no restored data, and its old data is moved aside. The location must be certain.
+    ///
+    /// The members that join later must not keep their data in place, where they could form the old cluster again.
     fn moves_data_aside(&self, host: &HostRemains<'_>) -> bool {
         let is_located = host.service.is_some_and(|service| service.data_dir_doubt().is_none());
+        if self.is_joiner(host.name) {
+            // Only a data directory that is in place can be sent.
+            let is_sent_away = self.wanted.old_data_on.is_some() && self.leaving().contains(&host.name);
+            return is_located && !is_sent_away;
+        }
         self.is_other(host) && !self.keeps_data_in_place(host.name) && is_located
     }
 
@@ -315,6 +408,15 @@ impl Restoration<'_> {
         self.wanted.old_data_path.as_deref().unwrap_or_default()
     }
 
+    /// The value of `--old-data-to`, or an empty text.
+    fn format_old_data_place(&self) -> String {
+        match &self.wanted.old_data_on {
+            Some(keeper) => format!("{keeper}:{}", self.old_data_dir()),
+            None if self.wanted.old_data_to_backups => TO_BACKUPS.to_owned(),
+            None => String::new(),
+        }
+    }
+
     /// A backup that was just made from a host loses what that host's data lacks, unless the cluster is still serving.
     fn loss(&self) -> Loss {
         let known = &self.wanted.known;
@@ -372,6 +474,19 @@ impl Restoration<'_> {
         }
     }
 
+    fn warn_of_single_upload(&self, briefing: &mut RecoveryBriefing<'_>) {
+        let Some(SingleUpload { first, saving }) = &self.single_upload else { return };
+
+        let joiners = self.joiners();
+        let joins = if joiners.len() == 1 { "joins" } else { "join" };
+        briefing.warn(format!("Only {first} has new writes until {} {joins}.", list(&joiners)));
+
+        if let Some(saving) = saving {
+            let saving = format_seconds(i64::try_from(saving.as_secs()).unwrap_or(i64::MAX));
+            briefing.warn(format!("One upload saves about {saving} on this link. To opt out: --upload each"));
+        }
+    }
+
     fn add_warnings(&self, briefing: &mut RecoveryBriefing<'_>) {
         briefing.warn_of_replaced_data(self.backup, &self.wanted.known, self.wanted.copy_of.as_deref());
 
@@ -387,7 +502,8 @@ impl Restoration<'_> {
         briefing.warn_of_encryption_keys(&self.clients);
         self.warn_of_watchers(briefing);
 
-        let leaving = self.leaving();
+        // Each join has its own warning.
+        let leaving = self.without_joiners(self.leaving());
         if !leaving.is_empty() {
             let place = match &self.wanted.old_data_on {
                 Some(keeper) => format!("{keeper}:{}", self.old_data_dir()),

@@ -50,7 +50,7 @@ impl Transfer {
     }
 
     /// Adds up the stages. They overlap only on idle cores, and a codec competes with ssh and etcd for those.
-    fn estimate_time(&self, codec: Codec, link_rates: &[u64]) -> Duration {
+    pub(super) fn estimate_time(&self, codec: Codec, link_rates: &[u64]) -> Duration {
         let Some(rates) = codec.rates() else {
             return link_rates.iter().map(|&link_rate| time_at_rate(self.size, link_rate)).sum();
         };

@@ -12,8 +12,10 @@ use futures_util::{FutureExt, StreamExt, stream};
 use tokio::sync::mpsc;
 use tokio::task::spawn_blocking;
 
-use super::{choose_codec, with_codec};
+use super::estimate::Transfer;
+use super::{TYPICAL_PERCENT, choose_codec, with_codec};
 use crate::base::directory;
+use crate::op::host::UploadEstimate;
 use crate::op::host::script::{FILE, Script};
 use crate::op::{self, CallError, Fault, ProgressSink, Tag};
 use crate::transport::compression::{Codec, CompressionEstimate};
@@ -133,6 +135,24 @@ fn estimate_compression(file: &File, size: u64) -> io::Result<CompressionEstimat
 }
 
 impl HostCall<'_> {
+    /// The upload reuses the probes of the link.
+    pub(in super::super) async fn estimate_upload(&self, op: &op::EstimateUpload) -> Result<UploadEstimate, CallError> {
+        let percent = match &op.sampled_file {
+            Some(path) => {
+                let sampled = directory::open(path).and_then(|file| estimate_compression(&file, op.size));
+                sampled
+                    .map_err(|error| self.not_sent(Fault::Missing, format!("cannot read {path}: {error}")))?
+                    .percent()
+            }
+            None => TYPICAL_PERCENT,
+        };
+        let transfer = Transfer { size: op.size, percent, codecs: self.list_codecs().await?.clone() };
+
+        let link_rates = [self.measure_link(op.probe_count).await?];
+        let codec = transfer.find_fastest_codec(&link_rates);
+        Ok(UploadEstimate { duration: transfer.estimate_time(codec, &link_rates) })
+    }
+
     /// Sends the file next to its destination, unless the change with this tag has already started. That change
     /// verifies the digest and renames the file.
     pub(in super::super) async fn upload(

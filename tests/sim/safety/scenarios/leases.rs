@@ -8,7 +8,7 @@ use super::{DEFAULT, Variant, destroy_hosts, host};
 const BACKUP: &str = "2026-11-20-1200-k3f9-take";
 
 /// Checks that no member still has the old leader key.
-fn check_leases_revoked(world: &World) -> Option<String> {
+pub(super) fn check_leases_revoked(world: &World) -> Option<String> {
     let mut members = (1..=world.members().len()).map(host);
     members.find(|host| !world.has_revoked_leases(host)).map(|host| format!("{host} has not revoked the leases"))
 }

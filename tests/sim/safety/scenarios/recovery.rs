@@ -36,7 +36,7 @@ fn host_list(size: usize) -> String {
 }
 
 /// Checks that the old data of all other members exists only as archives on `archive_host`.
-fn check_old_data_moved(world: &World, archive_host: &str) -> Option<String> {
+pub(super) fn check_old_data_moved(world: &World, archive_host: &str) -> Option<String> {
     let archives = world.archives(archive_host);
     let members: Vec<String> = (1..=world.members().len()).map(host).collect();
     let others = members.iter().filter(|member| *member != archive_host);
