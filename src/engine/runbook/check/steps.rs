@@ -190,8 +190,14 @@ impl<'a> Checker<'a> {
             scope.check_template(&below, text, Timing::PlanTime, &mut self.diagnostics);
         }
 
-        let mut marked = self.runbook.all_steps().into_iter().filter(|other| other.phase.is_some());
-        if marked.nth(MAX_PHASES).is_some_and(|extra| std::ptr::eq(extra, step)) {
+        // Alternative steps may repeat a marker.
+        let mut marked: Vec<&Step> = Vec::new();
+        for other in self.runbook.all_steps() {
+            if other.phase.is_some() && marked.iter().all(|earlier| earlier.phase != other.phase) {
+                marked.push(other);
+            }
+        }
+        if marked.get(MAX_PHASES).is_some_and(|extra| std::ptr::eq(*extra, step)) {
             let message = format!("a runbook can have at most {MAX_PHASES} `phase` markers");
             self.report_key_error(&at, message, "remove a marker: its steps then belong to the phase before it");
         }

@@ -8,6 +8,7 @@ use etcdops::engine::run::driver::RunResult;
 use super::super::harness::{Interruption, KillPoints, MemoryJournal, is_auto_abandoned, is_done, run_or_resume};
 use super::super::{SETTLE_TIME, Sweep};
 use super::host_faults::{HOST_FAULTS, HostFault};
+use super::leftover_lock::LeftoverLock;
 use super::{CHANGE_FAULTS, causes_reboot};
 
 /// The wait after healing a fault. It is short, or `debug-log on` would expire before the last attempt.
@@ -106,8 +107,13 @@ impl Sweep<'_> {
             let before = world.faulted_change_count();
             world.inject_at_next_new_change(when, fault);
             let result = run_or_resume(&world, self.confirmation, &journal, Interruption::None);
+            let leftover = LeftoverLock::on_unreachable_hosts(&world, &self.plan.run, result.as_ref());
 
             heal_and_wait(&world);
+            // The fault has hit the unlock of a run that abandoned itself. The operator follows its hint.
+            if is_auto_abandoned(result.as_ref()) && leftover.reason.is_ok() {
+                world.abandon(&self.plan.run);
+            }
             if self.is_stranded(&world) {
                 return;
             }
