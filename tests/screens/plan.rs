@@ -133,7 +133,7 @@ steps:
 fn a_runbook_has_at_most_seven_markers() {
     let cli = Cli::new();
     for (count, code) in [(7, 0), (8, 2)] {
-        let steps = (0..count).map(|number| format!("  - {{id: s{number}, phase: Wait, do: {{wait: {{}}}}}}"));
+        let steps = (0..count).map(|number| format!("  - {{id: s{number}, phase: Wait {number}, do: {{wait: {{}}}}}}"));
         cli.write("many.yaml", &format!("title: Many\nsteps:\n{}\n", steps.collect::<Vec<_>>().join("\n")));
         let ran = cli.run(["runbooks", "check", "./many.yaml"]).code(code);
         assert_eq!(format!("{}{}", ran.stdout, ran.stderr).contains("at most 7 `phase` markers"), code != 0);

@@ -21,10 +21,9 @@ impl Uplink {
     /// 50 Mbit/s for three hosts.
     pub const SLOW: Self = Self { shared: 2_000_000, alone: 6_000_000 };
 
-    /// Queries do not overlap in the simulation, so the number of the probe stands for that: only the third is made
-    /// alone. Nothing is compressed.
+    /// Nothing is compressed.
     pub(super) fn estimate(self, upload: &EstimateUpload) -> UploadEstimate {
-        let rate = if upload.probe_count > 2 { self.alone } else { self.shared };
+        let rate = if upload.max_speedup > 1 { self.alone } else { self.shared };
         UploadEstimate { duration: Duration::from_millis(upload.size * 1000 / rate) }
     }
 }

@@ -203,6 +203,8 @@ struct Builder<'a> {
     without_peer_url: Option<String>,
     /// Set once a step is refused. Later simulation errors would only be consequences, so they are not reported.
     is_model_invalid: bool,
+    /// An include still waits for a query, so the model lacks its steps.
+    is_model_incomplete: bool,
     /// The member that leadership was last moved away from.
     leader_moved_from: Option<String>,
     /// Runbooks being included, outermost first.
@@ -300,6 +302,7 @@ impl<'a> Builder<'a> {
             required_services: BTreeSet::new(),
             without_peer_url: None,
             is_model_invalid: false,
+            is_model_incomplete: false,
             leader_moved_from: None,
             include_stack: vec![request.name.to_owned()],
             expanded_steps: 0,

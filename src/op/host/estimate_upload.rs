@@ -11,6 +11,8 @@ pub struct EstimateUpload {
     pub size: u64,
     /// The least number of probes, including those of earlier queries. The fastest one counts.
     pub probe_count: u32,
+    /// How many times faster than in its earlier probes the link may be now. It scales the size of the next probe.
+    pub max_speedup: u32,
 }
 
 impl Op for EstimateUpload {

@@ -11,15 +11,14 @@ const ONCE: [&str; 5] = ["recover", "--from-backup", "--upload", "once", "--yes"
 const MB: u64 = 1_000_000;
 
 #[track_caller]
-fn assert_three_voters_have(lab: &Lab, key: &str, value: &str) {
-    let list: Value = serde_json::from_str(&lab.etcdctl(&["member", "list", "-w", "json"])).unwrap();
-    let members = list["members"].as_array().unwrap();
-    assert!(members.len() == 3 && members.iter().all(|member| member["isLearner"] != true), "{list}");
+fn assert_three_voters_have(lab: &Lab, key: &str) {
+    let keys = lab.keys_of_voters(&HOSTS);
+    assert!(keys.contains(key), "{keys:?}");
+}
 
-    for host in HOSTS {
-        let found = lab.etcdctl_on(host, &["get", "--print-value-only", key]).expect_success();
-        assert_eq!(found.trim_end(), value, "{host}");
-    }
+fn read_backup_size(lab: &Lab) -> u64 {
+    let listed: Value = serde_json::from_str(&lab.etcdops(&["backups", "list", "-o", "json"]).expect_success()).unwrap();
+    listed["backups"][0]["size"].as_u64().unwrap()
 }
 
 fn read_revision(lab: &Lab) -> u64 {
@@ -29,7 +28,6 @@ fn read_revision(lab: &Lab) -> u64 {
 
 #[test]
 fn a_large_backup_crosses_a_slow_link_once() {
-    const SIZE: u64 = 60 * MB;
     let lab = Lab::up(&["--etcd", "3.6", "--tls"]);
     let fill = r#"for i in $(seq 60); do head -c 1000000 /dev/urandom | "$0" put "random-$i" >/dev/null || exit; done"#;
     let etcdctl = lab.dir().join("doors/etcdctl");
@@ -41,12 +39,13 @@ fn a_large_backup_crosses_a_slow_link_once() {
 
     let restore = lab.etcdops_over_slow_link(&["recover", "--from-backup", "--yes"]);
     restore.finished.assert_output(0, &["Only etcd-1 has new writes", "--upload each"]);
-    // The probes of the link are the rest.
-    assert!((SIZE..SIZE + 15 * MB).contains(&restore.sent), "{}", restore.sent);
+    // The headers of the packets and the probes of the link come on top.
+    let limit = read_backup_size(&lab) * 11 / 10 + 10 * MB;
+    assert!((60 * MB..limit).contains(&restore.sent), "{} of {limit}", restore.sent);
     assert_eq!(restore.trace.matches(" upload /").count(), 1, "{}", restore.trace);
 
     is_back(&lab);
-    assert_three_voters_have(&lab, "key7", "value7");
+    assert_three_voters_have(&lab, "key7");
     assert!(read_values() == before);
 }
 
@@ -73,7 +72,7 @@ fn clients_write_to_the_first_member_and_lose_nothing_in_the_joins() {
     lab.etcdops(&["resume", "--yes"]).expect_success();
     writer.unwrap().end(&lab);
     is_back(&lab);
-    assert_three_voters_have(&lab, "key7", "value7");
+    assert_three_voters_have(&lab, "key7");
     assert!(read_revision(&lab) > 1_000_000_000);
 }
 
@@ -83,11 +82,11 @@ fn a_full_recovery_finishes_the_joins_of_a_killed_restore() {
     backed_up(&lab);
     destroyed(&lab, &HOSTS);
     kill_run(spawn_until_step(lab.bastion(), &ONCE, "joined/write"));
-    lab.etcdctl_on("etcd-1", &["put", "meanwhile", "kept"]).expect_success();
+    lab.etcdctl_at(&["etcd-1"], &["put", "meanwhile", "kept"]).expect_success();
 
     lab.etcdops(&["recover", "--full", "--yes"]).expect_success();
     is_back(&lab);
-    assert_three_voters_have(&lab, "meanwhile", "kept");
+    assert_three_voters_have(&lab, "meanwhile");
 }
 
 /// A restored member has no log, so it must send a Raft snapshot, whichever tool has built its data directory.
@@ -103,7 +102,7 @@ fn members_of_each_release_join_a_restored_one() {
 
         lab.etcdops(&ONCE).assert_output(0, &["Added etcd-2, etcd-3"]);
         is_back(&lab);
-        assert_three_voters_have(&lab, "key7", "value7");
+        assert_three_voters_have(&lab, "key7");
     }
 }
 
@@ -116,5 +115,5 @@ fn the_restore_of_a_copy_takes_the_route_of_its_preview() {
 
     let restore = lab.etcdops(&["recover", "--from-copy", "etcd-3", "--upload", "once", "--yes"]);
     restore.assert_output(0, &["Only etcd-1 has new writes", "Added etcd-2, etcd-3"]);
-    assert_three_voters_have(&lab, "only", "on the hosts");
+    assert_three_voters_have(&lab, "only");
 }

@@ -15,6 +15,7 @@ use crate::step::{Invocation, StepContext};
 
 use super::Builder;
 use crate::engine::plan::request::{FailedCheck, Refusal, RefusalDetail};
+use crate::procedures::membership::checks::peers;
 use crate::procedures::recovery::assess::{Basis, HostFault};
 
 /// The conditions that check whether a host can run etcd, each with the parameter that names the hosts.
@@ -201,6 +202,11 @@ impl Builder<'_> {
     fn check_required_condition(&mut self, at: &str, keyed: &SingleKeyMap, scope: &Scope) -> Result<(), String> {
         let mut named = self.eval_entry(keyed, scope)?;
         if has_empty_host_lists(&named) {
+            return Ok(());
+        }
+        // The members of earlier joins are not known yet. A second test of the same port would have to wait until the
+        // first one's listener has ended.
+        if named.name == peers::KIND.name && self.is_model_incomplete {
             return Ok(());
         }
         // The clock of this machine must not prolong an outage. This also applies to the runbooks that a recovery

@@ -368,8 +368,10 @@ impl<'a> Builder<'a> {
         }
 
         self.include_stack.push(name.to_owned());
-        if let Some(mut inner) = self.create_scope(&runbook, &given) {
-            work(self, &runbook, &mut inner);
+        let refusal_count = self.refusals.len();
+        match self.create_scope(&runbook, &given) {
+            Some(mut inner) => work(self, &runbook, &mut inner),
+            None => self.is_model_incomplete |= self.refusals.len() == refusal_count,
         }
         self.include_stack.pop();
         Ok(())

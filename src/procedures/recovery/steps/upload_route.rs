@@ -68,8 +68,12 @@ impl Comparison<'_> {
     fn estimate_upload(&self, observations: &Observations, hosts: &[&str], probe_count: u32) -> Option<Duration> {
         let StoredBackup { manifest, path, is_forecast, .. } = self.backup;
         let can_be_sampled = !is_forecast && manifest.encrypted.is_none();
-        let query =
-            op::EstimateUpload { sampled_file: can_be_sampled.then(|| path.clone()), size: manifest.size, probe_count };
+        let query = op::EstimateUpload {
+            sampled_file: can_be_sampled.then(|| path.clone()),
+            size: manifest.size,
+            probe_count,
+            max_speedup: u32::try_from(self.members.len() / hosts.len()).ok()?,
+        };
 
         let mut longest = Duration::ZERO;
         for (_, estimate) in observations.query_hosts(hosts.iter().copied(), &query) {

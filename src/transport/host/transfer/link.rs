@@ -25,11 +25,13 @@ pub(in super::super) struct LinkSpeed {
 
 impl LinkSpeed {
     /// Later probes last about half a second, which is long compared to a round trip and cheap on a slow link.
-    fn next_probe_bytes(&self) -> usize {
+    fn next_probe_bytes(&self, max_speedup: u32) -> usize {
         if self.probe_count == 0 {
             return FIRST_PROBE_BYTES;
         }
-        usize::try_from(self.rate / 2).unwrap_or(usize::MAX).clamp(MIN_PROBE_BYTES, MAX_PROBE_BYTES)
+
+        let expected_rate = self.rate.saturating_mul(max_speedup.into());
+        usize::try_from(expected_rate / 2).unwrap_or(usize::MAX).clamp(MIN_PROBE_BYTES, MAX_PROBE_BYTES)
     }
 
     pub(super) fn record(&mut self, bytes: usize, elapsed: Duration) {
@@ -41,13 +43,14 @@ impl LinkSpeed {
 
 impl HostCall<'_> {
     /// Returns the bytes per second after at least `probe_count` probes, including those of earlier transfers.
-    pub(super) async fn measure_link(&self, probe_count: u32) -> Result<u64, CallError> {
+    /// `max_speedup` is above 1 if the earlier probes have shared the link with other hosts, and these do not.
+    pub(super) async fn measure_link(&self, probe_count: u32, max_speedup: u32) -> Result<u64, CallError> {
         let call = self.subquery(self.state, "measure the link");
         let discard = Script::new(&[], "cat >/dev/null");
 
         let mut link = self.state.transfer.link.lock().await;
         while link.probe_count < probe_count {
-            let bytes = link.next_probe_bytes();
+            let bytes = link.next_probe_bytes(max_speedup);
             let probe = call.scripts().step(&discard, Feed::Bytes(vec![0; bytes]));
             // A repeatable script needs one round trip instead of two.
             let probe = probe.map(|probe| Payload { is_repeatable: true, ..probe });
@@ -68,7 +71,7 @@ mod tests {
     fn measure(rate: u64, delays_ms: [u64; MAX_PROBES as usize]) -> u64 {
         let mut link = LinkSpeed::default();
         for delay_ms in delays_ms {
-            let bytes = link.next_probe_bytes();
+            let bytes = link.next_probe_bytes(1);
             link.record(bytes, Duration::from_micros(bytes as u64 * 1_000_000 / rate + delay_ms * 1000));
         }
         link.rate
@@ -80,6 +83,13 @@ mod tests {
             let rate = measure(100_000_000, delays_ms);
             assert!(rate > 30_000_000, "{delays_ms:?}: {rate}");
         }
+    }
+
+    #[test]
+    fn a_host_that_has_shared_the_link_gets_a_probe_for_the_whole_link() {
+        let mut link = LinkSpeed::default();
+        link.record(1_000_000, Duration::from_millis(500));
+        assert_eq!([1, 3].map(|max_speedup| link.next_probe_bytes(max_speedup)), [1_000_000, 3_000_000]);
     }
 
     #[test]

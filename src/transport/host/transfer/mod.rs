@@ -71,7 +71,7 @@ async fn choose_codec(hosts: &[&HostCall<'_>], size: u64, percent: u64) -> Resul
     for probe_count in 1..=MAX_PROBES {
         let mut link_rates = Vec::new();
         for host in hosts {
-            link_rates.push(Box::pin(host.measure_link(probe_count)).await?);
+            link_rates.push(Box::pin(host.measure_link(probe_count, 1)).await?);
         }
         codec = transfer.find_fastest_codec(&link_rates);
         if codec == Codec::Identity {

@@ -148,7 +148,7 @@ impl HostCall<'_> {
         };
         let transfer = Transfer { size: op.size, percent, codecs: self.list_codecs().await?.clone() };
 
-        let link_rates = [self.measure_link(op.probe_count).await?];
+        let link_rates = [self.measure_link(op.probe_count, op.max_speedup).await?];
         let codec = transfer.find_fastest_codec(&link_rates);
         Ok(UploadEstimate { duration: transfer.estimate_time(codec, &link_rates) })
     }
