@@ -3,6 +3,9 @@
 //! This library exists for the `etcdops` binary and its tests. It is not a public API, and anything in it may change in
 //! any release. `docs/architecture.md` describes the modules.
 
+// The proof that a call is `Send` descends through all futures of the transport, from a request down to ssh.
+#![recursion_limit = "256"]
+
 #![doc(hidden)]
 #![cfg_attr(test, expect(clippy::disallowed_methods, reason = "unit tests write and delete their own files"))]
 

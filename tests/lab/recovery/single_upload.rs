@@ -17,7 +17,8 @@ fn assert_three_voters_have(lab: &Lab, key: &str) {
 }
 
 fn read_backup_size(lab: &Lab) -> u64 {
-    let listed: Value = serde_json::from_str(&lab.etcdops(&["backups", "list", "-o", "json"]).expect_success()).unwrap();
+    let listed: Value =
+        serde_json::from_str(&lab.etcdops(&["backups", "list", "-o", "json"]).expect_success()).unwrap();
     listed["backups"][0]["size"].as_u64().unwrap()
 }
 
