@@ -5,7 +5,6 @@
 
 // The proof that a call is `Send` descends through all futures of the transport, from a request down to ssh.
 #![recursion_limit = "256"]
-
 #![doc(hidden)]
 #![cfg_attr(test, expect(clippy::disallowed_methods, reason = "unit tests write and delete their own files"))]
 

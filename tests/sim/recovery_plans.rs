@@ -49,6 +49,11 @@ impl Default for Asked<'_> {
 
 impl Asked<'_> {
     fn plan(&self, world: &World, cluster: &ClusterConfig) -> Result<Plan, Vec<Refusal>> {
+        let prepared = self.with_request(cluster, |request| world.drive(prepare_plan(request, world)));
+        prepared.expect("planning ends").map(|plan| *plan)
+    }
+
+    fn with_request<T>(&self, cluster: &ClusterConfig, work: impl FnOnce(&Request<'_>) -> T) -> T {
         let nowhere = std::path::Path::new("/nonexistent/etcdops/runbooks");
         let catalogue = Catalogue::open(nowhere).unwrap();
         let document = catalogue.load(self.runbook).unwrap();
@@ -71,8 +76,7 @@ impl Asked<'_> {
             is_urgent: false,
             accept: &owned(self.accept),
         };
-        let prepared = world.drive(prepare_plan(&request, world)).expect("planning ends");
-        prepared.map(|plan| *plan)
+        work(&request)
     }
 
     #[track_caller]

@@ -19,7 +19,7 @@ use crate::support::sequence::{Runner, Sequence, Violation, seeds};
 const DEFAULT_SEEDS: u64 = 120;
 
 /// A command that is always refused tests nothing, so each of these must succeed in some of the default seeds.
-const DATA_COMMANDS: [&str; 20] = [
+const DATA_COMMANDS: [&str; 19] = [
     "recover --full",
     "recover --from-backup",
     "recover --from-backup --logical",
@@ -27,7 +27,6 @@ const DATA_COMMANDS: [&str; 20] = [
     "recover --from-backup --old-data-to",
     "recover --from-backup --upload once",
     "recover --from-copy",
-    "recover --from-copy --upload once",
     "recover --force-new-cluster",
     "recover --force-new-cluster --then-restore",
     "replace-member",

@@ -43,7 +43,8 @@ fn a_large_backup_crosses_a_slow_link_once() {
     // The headers of the packets and the probes of the link come on top.
     let limit = read_backup_size(&lab) * 11 / 10 + 10 * MB;
     assert!((60 * MB..limit).contains(&restore.sent), "{} of {limit}", restore.sent);
-    assert_eq!(restore.trace.matches(" upload /").count(), 1, "{}", restore.trace);
+    let uploads = HOSTS.map(|host| restore.trace.contains(&format!("host {host} upload /")));
+    assert_eq!(uploads, [true, false, false], "{}", restore.trace);
 
     is_back(&lab);
     assert_three_voters_have(&lab, "key7");

@@ -1,8 +1,13 @@
 //! The choice between one upload and an upload to each member.
 
+use etcdops::base::duration::Span;
 use etcdops::cluster::host::ClusterConfig;
 use etcdops::cluster::version::Version;
+use etcdops::engine::plan::build::{BuildResult, build_plan};
 use etcdops::engine::plan::types::Plan;
+use etcdops::observe::parallel::query_in_parallel;
+use etcdops::op::host::HostOp;
+use etcdops::op::{Observations, Query};
 use serde_json::json;
 
 use super::{Asked, V34, V35, backed_up, loss};
@@ -133,4 +138,31 @@ fn members_join_as_learners_only_if_the_installed_etcd_has_them() {
         let plan = with_upload("once").planned(&world, &cluster);
         assert_eq!(plan.calls().filter(|(_, call)| call.action.name == "member.promote").count(), promotions);
     }
+}
+
+/// A listener that is started again must wait 6 s for its port.
+#[test]
+fn the_peer_port_of_a_later_join_is_tested_once_if_an_earlier_host_responds_late() {
+    let (world, cluster) = stopped_cluster(V35, Uplink::LOCAL, MB);
+    let is_late = |query: &Query| matches!(query, Query::Host { host, op: HostOp::ReadConfig(_) } if host == "etcd-2");
+    let mut known = Observations::default();
+    let (mut was_delayed, mut rounds_with_test) = (false, 0);
+
+    with_upload("once").with_request(&cluster, |request| {
+        while let BuildResult::Missing(mut missing) = build_plan(request, &known) {
+            if !missing.iter().all(is_late) {
+                was_delayed |= missing.iter().any(is_late);
+                missing.retain(|query| !is_late(query));
+            }
+            let reaches_last_host = |query: &Query| {
+                matches!(query, Query::Host { op: HostOp::PeerReach(reach), .. } if reach.address == "etcd-3")
+            };
+            rounds_with_test += usize::from(missing.iter().any(reaches_last_host));
+
+            let results = world.drive(query_in_parallel(&missing, &cluster, &world, Span::seconds(5))).unwrap();
+            missing.into_iter().zip(results).for_each(|(query, result)| known.add(query, result));
+        }
+    });
+    assert!(was_delayed);
+    assert_eq!(rounds_with_test, 1);
 }

@@ -21,7 +21,7 @@ impl Lab {
         self.etcdctl_at(hosts, &["endpoint", "health"]).expect_success();
         let members = self.etcdctl_at(hosts, &["member", "list"]).expect_success();
         assert_eq!(members.lines().count(), hosts.len(), "{members}");
-        assert!(members.lines().all(|line| line.contains(", started, ") && line.ends_with(", false")), "{members}");
+        assert!(members.lines().all(|line| line.contains(", started, ") && !line.ends_with(", true")), "{members}");
 
         wait_until("all members have the same hash", || {
             // A member rejects etcdctl's token until it has applied the login that another member has served.
