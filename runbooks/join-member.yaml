@@ -17,6 +17,7 @@ parameters:
   like: {type: host, default: none, help: "The host whose settings to copy, for when no member responds."}
   voters: {type: text, many: true, default: "${{ [like.name] if like else [] }}", help: "The hosts of the voters, for when no member responds."}
   old_data_to: {type: text, default: "''", help: "Where a host's old data goes before it joins: backups or HOST:PATH (default: it stays)."}
+  announced: {type: bool, default: false, help: "The plan already says what happens to the host's old data."}
   command: {type: text, default: none, help: "The command of this plan, if it has the flag --old-data-to."}
 facts:
   etcd: {hosts: "${{ host }}", do: {service.inspect: {}}}
@@ -86,6 +87,7 @@ requires:
 steps:
   # Say what happens to the host's old data.
   - id: old_data
+    when: not announced
     do: {plan.warn: {text: "${{ facts.joining.old_data_warnings }}"}}
 
   # Move leadership away from diverged members, because the new member receives the leader's data.

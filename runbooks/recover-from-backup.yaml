@@ -221,6 +221,7 @@ steps:
               size: ${{ backup.size }}
               compacted: ${{ defragment }}
               old_data_to: ${{ facts.restore.old_data_to }}
+              announced: true
 
       - id: members
         phase: {title: Verify reads and writes, running: Verifying reads and writes, done: Verified reads and writes}

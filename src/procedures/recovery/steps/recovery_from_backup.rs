@@ -502,17 +502,19 @@ impl<'a> Restoration<'a> {
         briefing.warn_of_encryption_keys(&self.clients);
         self.warn_of_watchers(briefing);
 
-        // Each join has its own warning.
-        let leaving = self.without_joiners(self.leaving());
+        let leaving = self.leaving();
         if !leaving.is_empty() {
             let place = match &self.wanted.old_data_on {
                 Some(keeper) => format!("{keeper}:{}", self.old_data_dir()),
                 None => "the backup store".to_owned(),
             };
-            briefing.warn(format!(
-                "etcd is stopped before the restore begins. The old data of {} is copied to {place} and then deleted from its host.",
-                list(&leaving)
-            ));
+            let text =
+                format!("The old data of {} is copied to {place} and then deleted from its host.", list(&leaving));
+            if self.single_upload.is_some() && !self.remains.is_serving {
+                briefing.warn(text);
+            } else {
+                briefing.warn(format!("etcd is stopped before the restore begins. {text}"));
+            }
         }
     }
 
