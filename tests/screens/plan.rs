@@ -130,6 +130,21 @@ steps:
 }
 
 #[test]
+fn a_fallback_must_be_a_value_of_its_choice() {
+    let cli = Cli::new();
+    for (parameter, code) in [
+        ("{type: choice, values: [fast, slow], default: fast, fallback: slow}", 0),
+        ("{type: choice, values: [fast, slow], default: fast, fallback: slower}", 2),
+        ("{type: text, default: fast, fallback: slow}", 2),
+    ] {
+        let steps = "steps: [{id: tell, do: {plan.warn: {text: '${{ speed }}'}}}]";
+        cli.write("speed.yaml", &format!("title: Speed\nparameters:\n  speed: {parameter}\n{steps}\n"));
+        let ran = cli.run(["runbooks", "check", "./speed.yaml"]).code(code);
+        assert_eq!(format!("{}{}", ran.stdout, ran.stderr).contains("is not a value of the choice"), code != 0);
+    }
+}
+
+#[test]
 fn a_runbook_has_at_most_seven_markers() {
     let cli = Cli::new();
     for (count, code) in [(7, 0), (8, 2)] {
@@ -138,6 +153,10 @@ fn a_runbook_has_at_most_seven_markers() {
         let ran = cli.run(["runbooks", "check", "./many.yaml"]).code(code);
         assert_eq!(format!("{}{}", ran.stdout, ran.stderr).contains("at most 7 `phase` markers"), code != 0);
     }
+
+    let repeated = (0..8).map(|number| format!("  - {{id: s{number}, phase: Wait, do: {{wait: {{}}}}}}\n"));
+    cli.write("same.yaml", &format!("title: Same\nsteps:\n{}", repeated.collect::<String>()));
+    cli.run(["runbooks", "check", "./same.yaml"]).code(0);
 }
 
 #[test]

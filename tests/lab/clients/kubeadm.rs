@@ -59,6 +59,17 @@ fn one_node_recovers_from_expired_certificates_a_crash_loop_and_an_interrupted_r
 }
 
 #[test]
+fn three_nodes_are_restored_from_one_upload() {
+    let lab = Lab::up(&["--kubeadm", "--members", "3"]);
+    let backup = Backup::take(&lab, "once", || lab.etcdops(&["backup", "--yes"]));
+
+    let output = ends(&lab, &["recover", "--from-backup", "--upload", "once", "--yes"], 0);
+    assert!(output.contains("Added etcd-2, etcd-3"), "{output}");
+    backup.assert_restored(&lab, &NODES);
+    assert_healthy_with(&lab, &NODES);
+}
+
+#[test]
 fn three_nodes_recover_from_a_replacement_a_restore_a_reset_and_the_loss_of_quorum() {
     let lab = Lab::up(&["--kubeadm", "--members", "3"]);
     let plan = ends(&lab, &["replace-member", "etcd-2", "--no-backup", "--plan"], 0);
