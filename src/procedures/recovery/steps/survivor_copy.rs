@@ -1,7 +1,8 @@
 //! How the survivor's data is saved before force-new-cluster rewrites it, and when that copy is downloaded.
 
-/// A larger database is not downloaded between two joins, because that would delay the third member.
-const MAX_EARLY_DOWNLOAD: u64 = 128 << 20;
+/// A larger database is not downloaded between two joins, because that would delay the third member. Over a
+/// slow link, this much and its WAL take about the 5 s that etcd waits between them.
+const MAX_EARLY_DOWNLOAD: u64 = 16 << 20;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum SurvivorCopy {
