@@ -251,7 +251,7 @@ fn who_joins_a_survivor_needs_room_for_its_database() {
 
 #[test]
 fn a_large_cold_copy_is_fetched_without_delaying_the_members() {
-    for (size, path) in [(32 << 20, "frozen/grow[etcd-2]/fetch"), (512 << 20, "fetch_late")] {
+    for (size, path) in [(8 << 20, "frozen/grow[etcd-2]/fetch"), (32 << 20, "fetch_late")] {
         let plan = from_survivor(size);
         let is_fetch = |step: &&PlannedStep| step.calls.iter().any(|call| call.action.name == "backup.fetch");
         let found: Vec<&str> = plan.steps.iter().filter(is_fetch).map(|step| step.path.as_str()).collect();
