@@ -203,18 +203,17 @@ steps:
 
       - id: grow
         phase:
-          title: Add ${{ joiners | join(', ') }} to the cluster
-          running: Adding ${{ joiners | join(', ') }} to the cluster
-          done: Added ${{ joiners | join(', ') }} to the cluster
+          title: Add ${{ joiners | join(', ') }} with the data of ${{ restored[0] }}
+          running: Adding ${{ joiners | join(', ') }} with the data of ${{ restored[0] }}
+          done: Added ${{ joiners | join(', ') }} with the data of ${{ restored[0] }}
         for_each: joiners
-        as: joiner
         if_stuck: "or plan again from the present state: etcdops recover"
         steps:
           # Add a new member on the host. etcd sends it the data.
           - id: join
             include: join-member
             with:
-              host: ${{ joiner }}
+              host: ${{ item }}
               like: ${{ restored[0] }}
               recovering: true
               dialled: true
