@@ -56,7 +56,7 @@ async fn leased_keys_hide_no_loss_and_accepting_it_clears_the_backups_since() {
     register(&mut client, 2, 100).await;
     assert!(!has_lost_keys(&cli));
     let backup = || cli.run(["backup", "--yes", "-q"]).code(0).stdout.trim().to_owned();
-    let is_suspect = |name: &str| cli.run(["backups", "show", name]).code(0).stdout.to_lowercase().contains("suspect");
+    let is_suspect = |name: &str| cli.run(["backups", "show", name]).code(0).stdout.contains("is disputed");
     let before = backup();
     client.delete("config/", Some(DeleteOptions::new().with_prefix())).await.unwrap();
     assert!(has_lost_keys(&cli));
