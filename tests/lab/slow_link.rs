@@ -6,6 +6,7 @@ const HOSTS: [&str; 3] = ["etcd-1", "etcd-2", "etcd-3"];
 const MB: u64 = 1_000_000;
 /// The size of the values that `create_lab` writes. They compress to less than a fifth.
 const DATA: u64 = 40 * MB;
+const FIRST_PROBE: u64 = 1 << 20;
 
 fn create_lab(options: &[&str]) -> Lab {
     let lab = Lab::up(options);
@@ -45,7 +46,8 @@ fn health_backup_and_restore_stay_within_their_budgets() {
     wipe(&lab);
     let restore = lab.etcdops_over_slow_link(&["recover", "--from-backup", "--yes"]);
     restore.finished.expect_success();
-    assert!(restore.sent < 3 * DATA / 5, "{}", restore.sent);
+    // The plan probes each link once, to choose the route.
+    assert!(restore.sent < 3 * (DATA / 5 + FIRST_PROBE), "{}\n{}", restore.sent, restore.trace);
     // Other requests poll, so their number depends on the machine.
     assert!(restore.trace.matches("host etcd-1 read the data directory").count() <= 7, "{}", restore.trace);
     assert!(restore.trace.matches("host etcd-1 check the service").count() <= 8, "{}", restore.trace);
@@ -66,7 +68,7 @@ fn each_host_uses_the_tool_that_it_has_and_resume_sends_only_what_is_missing() {
     lab.exec("etcd-2", "rm /usr/bin/zstd");
     lab.exec("etcd-3", "rm /usr/bin/zstd /usr/bin/gzip");
 
-    let broken = lab.etcdops_over_slow_link(&["recover", "--from-backup", "--yes"]);
+    let broken = lab.etcdops_over_slow_link(&["recover", "--from-backup", "--upload", "each", "--yes"]);
     assert!(
         broken.finished.code != Some(0) && broken.finished.stderr.contains("premature end"),
         "{:#?}",
