@@ -1,7 +1,7 @@
 //! Runs etcd maintenance and recovery procedures over SSH.
 //!
 //! This library exists for the `etcdops` binary and its tests. It is not a public API, and anything in it may change in
-//! any release. `docs/architecture.md` describes the modules.
+//! any release. `docs/development/architecture.md` describes the modules.
 
 // The proof that a call is `Send` descends through all futures of the transport, from a request down to ssh.
 #![recursion_limit = "256"]

@@ -160,12 +160,16 @@ fn paths_are_found_however_they_are_written() {
 
 #[test]
 fn the_architecture_page_lists_every_layer() {
-    let page = std::fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/architecture.md")).unwrap();
+    let page = std::fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/development/architecture.md"))
+        .unwrap();
     let tree: Vec<&str> =
         page.split("```").nth(1).unwrap().lines().filter_map(|line| line.split_whitespace().next()).collect();
     let mut listed = tree.iter().map(|name| name.trim_end_matches('/').trim_end_matches(".rs"));
     for layer in LAYERS.iter().rev() {
         let name = layer.rsplit('/').next().unwrap();
-        assert!(listed.any(|found| found == name), "{layer} is missing from docs/architecture.md, or out of order");
+        assert!(
+            listed.any(|found| found == name),
+            "{layer} is missing from docs/development/architecture.md, or out of order"
+        );
     }
 }
