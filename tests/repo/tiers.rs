@@ -127,11 +127,11 @@ fn every_selected_test_is_in_exactly_one_part() {
 #[test]
 fn parts_are_balanced_by_duration_and_share_of_the_machine() {
     let directory = tempfile::tempdir().unwrap();
-    let recorded = "etcd::long 200\netcd::short 140\netcd::renamed 900\nlab::diagnose::alone 100\n";
+    let recorded = "etcd::long 200\netcd::short 140\netcd::renamed 900\nlab::diagnosis::diagnose::alone 100\n";
     let durations = write_file(&directory, "durations", recorded);
 
     // The first test occupies four times the slots of the others, and `etcd::new` counts as a minute.
-    let mut tests = ["lab::diagnose::alone", "etcd::long", "etcd::new", "etcd::short"];
+    let mut tests = ["lab::diagnosis::diagnose::alone", "etcd::long", "etcd::new", "etcd::short"];
     let expected = [tests[..1].to_vec(), tests[1..].to_vec()];
     assert_eq!(divide_tests(&tests, 2, &durations), expected);
 

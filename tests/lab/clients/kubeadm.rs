@@ -4,7 +4,8 @@ use std::time::Instant;
 
 use serde_json::Value;
 
-use crate::lab::kubelet::{ends, nothing_is_left, said};
+use crate::lab::harness::output::{ends, said};
+use crate::lab::platforms::static_pods::nothing_is_left;
 use crate::support::lab::{Finished, Lab};
 use crate::support::membership::{assert_healthy_with, change, names};
 use crate::support::runs::{kill_run, run_id, spawn_until_step};
@@ -35,7 +36,7 @@ fn one_node_is_restored_from_a_backup() {
 }
 
 #[test]
-fn a_restart_ends_only_when_the_api_server_is_ready() {
+fn restart_waits_until_the_api_server_is_ready() {
     let lab = Lab::up(&["--kubeadm", "--members", "1"]);
     lab.wait_for_api_server(NODE);
     for command in [&["settings", "set", "quota-backend-bytes=4GiB"][..], &["restart", NODE, "--accept", "quorum"]] {

@@ -1,6 +1,6 @@
 //! Recoveries and migrations of etcd on real hosts, under a real Patroni with synchronous replication.
 
-use crate::lab::enable_tls::issue_client;
+use crate::lab::certs::enable_tls::issue_client;
 use crate::support::lab::Lab;
 use crate::support::patroni::Patroni;
 use crate::support::runs::{spawn_until_step, while_paused};
@@ -49,7 +49,7 @@ fn a_survivor_recovery_promotes_only_a_synchronous_node() {
 }
 
 #[test]
-fn a_restore_keeps_a_pause_that_follows_its_plan() {
+fn restore_keeps_a_pause_that_was_set_after_planning() {
     let lab = Lab::up(&["--members", "1"]);
     let patroni = Patroni::start(&urls(1), Some(lab.bastion()));
     lab.etcdops(&["backup", "--yes"]).expect_success();
@@ -100,7 +100,8 @@ fn patroni_moves_from_v2_to_v3_without_a_failover() {
 
     patroni.use_default_timeouts();
     lab.etcdops(&["migrate-v2", "--drop", "--yes"]).expect_success();
-    lab.etcdops(&["upgrade", "--to", "3.6", "--binaries", &crate::lab::upgrade::programs(), "--yes"]).expect_success();
+    lab.etcdops(&["upgrade", "--to", "3.6", "--binaries", &crate::lab::upgrade::rolling::programs(), "--yes"])
+        .expect_success();
     patroni.await_primary("pg1");
     patroni.sql("pg1", "insert into orders select generate_series(21, 30)").unwrap();
     wait_until("pg3 has all rows", || patroni.sql("pg3", ROWS).as_deref() == Some("30"));

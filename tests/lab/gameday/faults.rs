@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use super::catalog::{self, Fault, MEMBER, host};
 use super::for_each_seed;
-use crate::lab::image::persist_writes;
+use crate::lab::harness::image::persist_writes;
 use crate::support::lab::{Finished, Lab};
 use crate::support::past::Past;
 use crate::support::repair::read_repairs;

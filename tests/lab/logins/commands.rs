@@ -41,7 +41,7 @@ fn disconnect_during_run(lab: &Lab) {
 }
 
 #[test]
-fn a_replacement_and_a_guided_recovery_ask_each_host_once() {
+fn a_replacement_and_a_guided_recovery_prompt_once_per_host() {
     // One code for the jump host, one for each member, and one sudo password.
     const QUESTIONS: usize = 5;
     let lab = start_lab("jump-code ssh-code sudo-faillock");

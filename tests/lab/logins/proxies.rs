@@ -17,7 +17,7 @@ fn assert_all_commands_name(lab: &Lab, cause: &str) {
 }
 
 #[test]
-fn an_unknown_key_of_the_jump_host_is_one_question() {
+fn unknown_key_of_the_jump_host_prompts_once() {
     let lab = start_lab("jump-unknown-key");
     assert_no_host_is_blamed(
         &lab.etcdops(&["restart", "etcd-1", "--plan"]).assert_output(3, &["jump host jump", "SHA256:"]),
@@ -45,7 +45,7 @@ fn a_failed_jump_host_is_not_a_failure_of_the_members() {
 }
 
 #[test]
-fn an_expired_session_of_a_proxy_is_quoted() {
+fn error_of_an_expired_proxy_session_is_shown() {
     let lab = start_lab("proxy-session");
     lab.etcdops(&["backup", "--yes"]).expect_success();
     tunnel_etcd_through_ssh(&lab);

@@ -32,7 +32,7 @@ fn a_passphrase_is_asked_once() {
 }
 
 #[test]
-fn a_script_is_never_asked_and_causes_no_failed_attempt() {
+fn script_gets_no_prompt_and_causes_no_failed_login() {
     let lab = start_lab("ssh-code");
     let before = read_invocation(&lab, "etcd-1");
 
@@ -51,7 +51,7 @@ fn a_script_is_never_asked_and_causes_no_failed_attempt() {
 }
 
 #[test]
-fn the_timeout_stops_during_a_question_and_a_host_can_be_skipped() {
+fn timeout_pauses_during_a_prompt_and_a_host_can_be_skipped() {
     let lab = start_lab("ssh-code");
     let mut operator = lab.attend("health");
     let skipped = operator.wait_for_question();
@@ -68,7 +68,7 @@ fn the_timeout_stops_during_a_question_and_a_host_can_be_skipped() {
 #[test]
 fn a_login_starts_again_after_the_grace_time_of_sshd() {
     let lab = start_lab("ssh-code");
-    super::super::ssh_limits::configure_sshd(&lab, "etcd-1", "LoginGraceTime 8");
+    crate::lab::connections::ssh_limits::configure_sshd(&lab, "etcd-1", "LoginGraceTime 8");
 
     let mut operator = lab.attend("logs etcd-1");
     operator.wait_for_question();
@@ -80,14 +80,14 @@ fn a_login_starts_again_after_the_grace_time_of_sshd() {
 }
 
 #[test]
-fn one_session_for_each_connection_costs_no_further_code() {
+fn max_sessions_of_one_needs_no_extra_one_time_code() {
     let lab = start_lab("ssh-code max-sessions-1");
     lab.attend("replace-member etcd-3 --yes").finish(0, 3);
     lab.keys_of_voters(&HOSTS);
 }
 
 #[test]
-fn the_master_of_the_operator_is_used_and_stays_open() {
+fn existing_control_master_is_reused_and_stays_open() {
     let lab = start_lab("ssh-code control-master");
     tunnel_etcd_through_ssh(&lab);
     let config = lab.dir().join("ssh/config").display().to_string();

@@ -52,7 +52,7 @@ fn leave_questions_unanswered(lab: &Lab) {
 }
 
 #[test]
-fn an_unanswered_question_is_no_failed_attempt() {
+fn unanswered_prompt_is_not_a_failed_login() {
     let lab = start_lab("sudo-faillock");
     leave_questions_unanswered(&lab);
     assert_eq!(count_failures(&lab), 0);
@@ -73,7 +73,7 @@ fn sudo_rs_asks_the_same_questions() {
 }
 
 #[test]
-fn one_code_for_each_host_lasts_for_a_restore_and_the_log_sees_its_data() {
+fn restore_needs_one_code_per_host_and_warns_of_the_io_log() {
     let lab = start_lab("sudo-code use-pty");
     add_sudo_default(&lab, "etcd-2", "passprompt_override");
     for host in HOSTS {
@@ -95,7 +95,7 @@ fn one_code_for_each_host_lasts_for_a_restore_and_the_log_sees_its_data() {
 }
 
 #[test]
-fn a_plan_warns_only_of_what_the_log_will_store() {
+fn plan_warns_only_of_data_that_the_io_log_stores() {
     let lab = Lab::up(&[]);
     add_sudo_default(&lab, "etcd-1", "log_input");
     add_sudo_default(&lab, "etcd-2", "log_output");

@@ -239,7 +239,7 @@ fn a_lost_quorum_is_recovered_from_the_survivor() {
 }
 
 #[test]
-fn behind_a_password_the_database_is_copied_from_the_claim() {
+fn recovery_with_authentication_copies_the_database_from_the_claim() {
     let set = StatefulSet::up_with_claims("http");
     for command in ["put late yes", "user add root:pod-root-password", "user grant-role root root", "auth enable"] {
         set.etcdctl(command).expect_success();
@@ -268,7 +268,7 @@ fn behind_a_password_the_database_is_copied_from_the_claim() {
 }
 
 #[test]
-fn a_lost_and_a_pending_claim_are_replaced_from_reprints() {
+fn reprinted_procedure_replaces_a_lost_and_a_pending_claim() {
     let set = StatefulSet::up_with_claims("http");
     set.etcdctl("put kept yes").expect_success();
     set.etcdops(INIT).expect_success();
@@ -311,7 +311,7 @@ fn a_lost_and_a_pending_claim_are_replaced_from_reprints() {
 }
 
 #[test]
-fn a_recovery_with_a_lost_claim_is_finished_from_reprints() {
+fn reprinted_procedure_finishes_a_recovery_with_a_lost_claim() {
     let set = StatefulSet::up_with_claims("http");
     set.etcdctl("put kept yes").expect_success();
     set.etcdops(INIT).expect_success();
@@ -374,7 +374,7 @@ fn pods_with_an_empty_dir_are_replaced_and_recovered() {
 }
 
 #[test]
-fn owners_and_scripts_are_named() {
+fn procedure_warns_of_owners_and_start_scripts() {
     let set = StatefulSet::up_with_claims("http");
     set.etcdops(INIT).expect_success();
     set.kubectl(r#"patch statefulset db -p '{"spec":{"updateStrategy":{"type":"OnDelete","rollingUpdate":null}}}'"#);

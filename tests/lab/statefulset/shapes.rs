@@ -105,7 +105,7 @@ fn prepare() -> StatefulSet {
 }
 
 #[test]
-fn twelve_shapes_need_no_flags() {
+fn init_needs_no_flags_for_published_charts_and_operators() {
     let set = prepare();
     for (name, login, parts) in [
         ("apisix", Login::None, &[][..]),

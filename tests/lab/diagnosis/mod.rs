@@ -1,0 +1,4 @@
+//! `diagnose` and `logs`.
+
+mod diagnose;
+mod logs;

@@ -1,0 +1,10 @@
+//! The problems that `health` reports, and whether its hints repair them.
+
+mod accidents;
+mod hidden_faults;
+mod hints;
+mod host_faults;
+mod log_causes;
+mod lost_data;
+mod manual_repairs;
+mod slow_ssh;

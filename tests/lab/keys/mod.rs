@@ -1,0 +1,3 @@
+//! Restores of single keys, and logical restores.
+
+mod restore;

@@ -1,0 +1,3 @@
+//! Unattended repairs with `converge --repair`.
+
+pub mod timer;

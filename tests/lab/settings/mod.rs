@@ -1,0 +1,3 @@
+//! Changes of etcd's settings.
+
+pub mod changes;

@@ -1,0 +1,4 @@
+//! Several operators and a monitor, each with a Unix account.
+
+mod accounts;
+mod guides;

@@ -1,0 +1,4 @@
+//! Upgrades and downgrades of etcd.
+
+mod next_start;
+pub mod rolling;

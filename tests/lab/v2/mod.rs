@@ -1,0 +1,4 @@
+//! Migration and recovery of v2 data.
+
+mod migrate;
+mod restore;
