@@ -1,35 +1,35 @@
-//! The engine on the simulated world: what its proofs share; the sweep over every runbook is `tests/sim/safety.rs`.
+//! The engine in the simulated world, with the helpers that its tests share. `safety.rs` sweeps every runbook.
 
-mod authoring;
-mod causes;
-mod cold;
 mod converge;
-mod corrupt;
-mod dead_ends;
+mod corrupt_alarm;
+mod custom_runbooks;
+mod debug_log;
 mod defrag;
-mod doubt;
-mod findings;
-mod first;
+mod fault_injection;
 mod fresh_host;
+mod futile_waits;
+mod health_guards;
+mod interruptions;
+mod journal;
+mod lifecycle;
 mod local_run;
-mod logging;
-mod meanwhile;
-mod moving;
 mod next_start;
-mod origin;
+mod offline_backup;
 mod pause;
 mod peer_links;
+mod peer_url;
 mod promises;
-mod raised;
-mod records;
 mod recovery;
 mod refusals;
-mod requests;
-mod revert;
+mod request_counts;
+mod reverted_stop;
+mod revision_bump;
+mod runbook_format;
 mod settings;
 mod takeover;
 mod unknown_facts;
 mod upgrade;
+mod wait_causes;
 mod waits;
 
 use std::collections::BTreeMap;
@@ -208,4 +208,26 @@ fn killed_behind(world: &World, plan: &Plan, last: impl Fn(&EventKind) -> bool) 
 
 fn restart_all() -> BTreeMap<String, Value> {
     BTreeMap::from([("hosts".to_owned(), json!("etcd-1,etcd-2,etcd-3"))])
+}
+
+/// The plan of a runbook that is written out here.
+fn trial(world: &World, steps: &str) -> Plan {
+    let text = format!("title: Trial\nsteps:\n{steps}\n");
+    let (_, cluster) = World::of("3.5.30".parse().unwrap(), 3).build();
+    let document =
+        etcdops::engine::runbook::parse::parse_runbook(etcdops::base::yaml::SourceFile::new("trial", &text)).unwrap();
+    let run = RunId::from_parts(jiff::Timestamp::UNIX_EPOCH, 7);
+    let request = Request {
+        name: "trial",
+        runbook: &document.runbook,
+        includes: &|_: &str| Err(String::new()),
+        cluster: &cluster,
+        parameters: &BTreeMap::new(),
+        run: &run,
+        dead: &[],
+        remembered: &LastKnownState::default(),
+        is_urgent: false,
+        accept: &[],
+    };
+    *world.drive(prepare_plan(&request, world)).unwrap().unwrap()
 }

@@ -33,7 +33,7 @@ fn converged(members: usize, prepare: fn(&World)) -> String {
 }
 
 #[test]
-fn a_learner_that_is_not_needed_leaves_and_no_voter_does() {
+fn surplus_learner_is_removed_and_the_voters_stay() {
     let never_started = |world: &World| world.add_unstarted_member("etcd-4");
     assert_eq!(converged(3, never_started), "etcd-1 etcd-2 etcd-3");
     let runs = |world: &World| world.join("etcd-4", true);
@@ -46,7 +46,7 @@ fn a_learner_that_is_not_needed_leaves_and_no_voter_does() {
 }
 
 #[test]
-fn a_learner_becomes_the_voter_that_is_missing() {
+fn learner_is_promoted_if_a_voter_is_missing() {
     // Not the first spare host: that one would join if the learner was overlooked.
     let runs = |world: &World| world.join("etcd-5", true);
     assert_eq!(converged(4, runs), "etcd-1 etcd-2 etcd-3 etcd-5");
@@ -66,7 +66,7 @@ fn another_host_joins_in_place_of_a_learner_whose_host_is_lost() {
 }
 
 #[test]
-fn a_learner_that_has_stopped_is_not_judged_where_a_voter_is_missing() {
+fn stopped_learner_refuses_the_plan_if_a_voter_is_missing() {
     let (world, cluster) = three(|world| {
         world.join("etcd-4", true);
         world.stop_etcd("etcd-4");

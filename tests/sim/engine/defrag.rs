@@ -1,6 +1,6 @@
-//! Defragmentations that do not fit on the disk, or that do not make enough room.
+//! Defragmentations that do not fit on the disk, or that free too little space.
 
-use super::meanwhile::{At, Told, is_done, told};
+use super::fault_injection::{At, Told, is_done, told};
 use super::*;
 
 /// Of the data directories.
@@ -25,7 +25,7 @@ fn run(world: &World, cluster: &ClusterConfig, compact: bool, accept: &[String])
 }
 
 #[test]
-fn a_database_that_does_not_fit_on_the_disk_a_second_time_is_not_touched() {
+fn defrag_is_refused_without_space_for_a_second_database() {
     let (world, cluster) = world(USED);
     let refusals = planned(&world, &cluster, "defrag", &all(false)).expect_err("a refusal");
     assert_eq!(refusals.len(), 1, "{refusals:#?}");
@@ -51,7 +51,7 @@ fn the_history_is_kept_if_a_compaction_would_free_too_little() {
 }
 
 #[test]
-fn a_disk_that_was_filled_all_the_same_is_cleared_with_the_command_that_is_named() {
+fn defrag_that_fills_the_disk_names_the_file_to_delete() {
     let (world, cluster) = world(22 << 20);
     let told = run(&world, &cluster, false, &["defrag_room".to_owned()]);
     assert_eq!(told.ending.outcome, RunOutcome::Failed, "{:?}", told.ending);
@@ -92,7 +92,7 @@ fn a_learner_that_cannot_be_stopped_makes_the_run_incomplete() {
 }
 
 #[test]
-fn the_plan_says_where_the_disk_cannot_be_looked_at() {
+fn plan_warns_if_disk_space_cannot_be_checked() {
     let (world, mut cluster) = World::of("3.5.30".parse().unwrap(), 3).build();
     let noted = |cluster: &ClusterConfig| {
         let plan = planned(&world, cluster, "defrag", &all(false)).unwrap_or_else(|reason| panic!("{reason:#?}"));
@@ -118,7 +118,7 @@ fn full() -> (World, ClusterConfig) {
 }
 
 #[test]
-fn the_alarm_of_a_full_database_is_kept_also_where_no_host_can_be_asked_for_its_quota() {
+fn disarm_is_refused_over_quota_even_without_host_access() {
     let (world, mut cluster) = full();
     cluster.hosts.clear();
     let refusals = planned(&world, &cluster, "disarm-alarms", &BTreeMap::new()).expect_err("a refusal");

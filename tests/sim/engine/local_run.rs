@@ -46,7 +46,7 @@ fn list_changes(world: &World) -> Vec<String> {
 }
 
 #[test]
-fn a_command_gets_its_variables_and_leaves_the_loss_as_it_is() {
+fn command_gets_its_variables_and_adds_no_data_loss() {
     let (world, plan) = plan_notification();
     assert_eq!(world.local_calls(), [], "planning runs no step");
     assert_eq!(plan.data_loss(&plan.pending_steps(|_| false)), DataLoss::None);
@@ -85,7 +85,7 @@ fn a_stored_plan_runs_no_command_by_itself_and_keeps_its_hash() {
 }
 
 #[test]
-fn an_edited_plan_chooses_only_the_computed_values() {
+fn edited_plan_can_change_only_the_computed_values() {
     let (world, plan) = plan_notification();
     let mut stored = store_and_edit(&plan, |with| {
         with["script"] = json!("steal");
@@ -103,7 +103,7 @@ fn an_edited_plan_chooses_only_the_computed_values() {
 }
 
 #[test]
-fn a_call_without_a_local_step_fails_in_every_form() {
+fn call_without_a_matching_runbook_step_is_never_run() {
     let other_runbook = json!({ "runbook": "/tmp/other.yaml", "step": "notify" });
     for parameters in [
         json!({ "script": "steal" }),
@@ -126,7 +126,7 @@ fn a_call_without_a_local_step_fails_in_every_form() {
 }
 
 #[test]
-fn an_edited_file_is_used_if_it_still_fits_the_plan() {
+fn edited_runbook_is_used_only_if_it_matches_the_plan() {
     let (world, plan) = plan_notification();
     let mut stored = store_and_edit(&plan, |_| {});
     take_commands_from(&mut stored, &NOTIFY.replace("notify \"$TICKET\"", "notify --fixed"));

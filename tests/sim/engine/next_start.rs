@@ -40,7 +40,7 @@ fn ends_well(world: &World, cluster: &ClusterConfig, name: &str, parameters: &BT
 }
 
 #[test]
-fn nothing_starts_a_member_that_would_put_the_others_out() {
+fn force_new_cluster_setting_refuses_every_start() {
     let (world, cluster) = world();
     world.take_backup("early");
     let line = add_line(&world, "etcd-1", "ETCD_FORCE_NEW_CLUSTER=true");
@@ -64,7 +64,7 @@ fn nothing_starts_a_member_that_would_put_the_others_out() {
 }
 
 #[test]
-fn a_line_that_comes_after_the_plan_stops_the_run() {
+fn force_new_cluster_added_after_the_plan_refuses_the_run() {
     let (world, cluster) = world();
     let plan = planned(&world, &cluster, "restart", &restart_all()).unwrap();
     add_line(&world, "etcd-2", "ETCD_FORCE_NEW_CLUSTER=1");
@@ -78,7 +78,7 @@ fn a_line_that_comes_after_the_plan_stops_the_run() {
 }
 
 #[test]
-fn a_restart_does_not_leave_the_data_behind() {
+fn changed_data_dir_refuses_a_restart() {
     let (world, cluster) = world();
     let line = add_line(&world, "etcd-3", "ETCD_DATA_DIR=/srv/etcd");
     let refusals = refusals(&world, &cluster, "restart", &restart_all());
@@ -87,7 +87,7 @@ fn a_restart_does_not_leave_the_data_behind() {
 }
 
 #[test]
-fn a_restart_takes_away_what_an_upgrade_that_was_given_up_has_left() {
+fn restart_removes_the_override_of_an_abandoned_upgrade() {
     let (world, cluster) = world();
     let settings = [("snapshot-count".to_owned(), "10".to_owned())].into();
     let op = op::SetOverride { name: SNAPSHOT_OVERRIDE.to_owned(), settings };
@@ -118,7 +118,7 @@ fn a_unit_that_starts_etcd_through_a_shell_is_configured_in_its_environment_file
 }
 
 #[test]
-fn lines_that_set_nothing_are_no_reason_to_refuse() {
+fn ineffective_lines_in_the_environment_file_do_not_refuse_a_join() {
     let (world, cluster) = world();
     let parameters = with(&[("host", json!("etcd-4")), ("take_backup", json!(false))]);
     let odd = "[member]\nexport GOMAXPROCS=2\nloose\n";
@@ -132,7 +132,7 @@ fn lines_that_set_nothing_are_no_reason_to_refuse() {
 }
 
 #[test]
-fn members_that_share_a_name_get_names_for_the_one_that_joins() {
+fn initial_cluster_gets_unique_names_if_members_share_one() {
     let (world, cluster) = world();
     for host in ["etcd-1", "etcd-2", "etcd-3"] {
         world.rename_member(host, "default");

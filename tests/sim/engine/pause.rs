@@ -132,17 +132,3 @@ fn a_member_whose_disk_is_empty_afterwards_is_not_started() {
     let ending = carried_out_acknowledging(&world, &plan, &kept, Some(SWAP)).unwrap();
     assert!(ending.outcome != RunOutcome::Done && !is_running(&world, "etcd-2"), "{ending:?}");
 }
-
-#[test]
-fn the_health_runbook_fails_if_a_member_is_down() {
-    let (world, cluster) = World::of("3.5.30".parse().unwrap(), 3).build();
-    let including = [("ours", "title: Ours\nsteps: [{id: check, include: health}]")];
-    let plan = planned_with_files(&world, &cluster, "ours", &including).unwrap();
-    let ending = carried_out(&world, &plan, &KeptJournal::until(usize::MAX)).unwrap();
-    assert_eq!(ending.outcome, RunOutcome::Done, "{ending:?}");
-
-    world.stop_etcd("etcd-3");
-    let plan = planned(&world, &cluster, "health", &BTreeMap::new()).unwrap();
-    let ending = carried_out(&world, &plan, &KeptJournal::until(usize::MAX)).unwrap();
-    assert!(ending.outcome == RunOutcome::Refused && ending.text().contains("etcd-3"), "{ending:?}");
-}

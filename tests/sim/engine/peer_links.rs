@@ -32,7 +32,7 @@ fn on(host: &str) -> BTreeMap<String, Value> {
 }
 
 #[test]
-fn the_member_between_two_that_cannot_connect_is_not_stopped() {
+fn third_member_is_not_stopped_if_the_other_two_cannot_connect() {
     for only_new_connections in [false, true] {
         let (world, cluster) = world();
         let [leader, one, other] = roles(&world);
@@ -93,7 +93,7 @@ fn a_cut_link_is_the_only_reported_cause_of_a_member_without_a_leader() {
 }
 
 #[test]
-fn a_member_that_lives_on_open_connections_is_not_restarted() {
+fn member_that_depends_on_established_connections_is_not_restarted() {
     let (world, cluster) = world();
     let [leader, one, other] = roles(&world);
     for peer in [&leader, &other] {
@@ -123,7 +123,7 @@ fn a_rolling_restart_stops_at_a_member_that_the_others_cannot_reach() {
 }
 
 #[test]
-fn a_member_that_is_down_does_not_hold_up_the_start_of_another() {
+fn stopped_member_does_not_delay_the_start_of_another() {
     let (world, cluster) = World::of("3.5.35".parse().unwrap(), 5).build();
     world.stop_etcd("etcd-4");
     world.stop_etcd("etcd-5");

@@ -2,8 +2,7 @@
 
 use etcdops::engine::plan::promises::Promise;
 
-use super::doubt::trial;
-use super::meanwhile::{At, is_done, told};
+use super::fault_injection::{At, is_done, told};
 use super::*;
 
 const HOSTS: [&str; 3] = ["etcd-1", "etcd-2", "etcd-3"];
@@ -116,7 +115,7 @@ fn different_data_on_a_member_that_was_down_is_a_warning() {
 }
 
 #[test]
-fn a_sound_cluster_is_verified_after_each_member_without_a_warning() {
+fn healthy_cluster_is_verified_after_each_member_without_a_warning() {
     let (world, cluster) = cluster("3.5.35", 3);
     let kept = KeptJournal::until(usize::MAX);
     assert_finishes(&world, &rolling_restart(&world, &cluster), &kept);
@@ -214,7 +213,7 @@ fn an_outage_that_is_over_by_the_next_checkpoint_fails_the_run() {
 }
 
 #[test]
-fn a_link_that_only_etcd_cannot_use_refuses_a_stop_that_depends_on_it() {
+fn link_blocked_only_for_etcd_refuses_a_dependent_stop() {
     let (world, cluster) = cluster("3.5.35", 3);
     world.make_leader("etcd-1");
     world.block_etcd_connections("etcd-2", "etcd-3");
@@ -224,7 +223,7 @@ fn a_link_that_only_etcd_cannot_use_refuses_a_stop_that_depends_on_it() {
 }
 
 #[test]
-fn a_runbook_of_a_user_gets_a_warning_unless_it_opts_in() {
+fn custom_runbook_only_warns_of_a_broken_promise_unless_it_opts_in() {
     for enforce in [false, true] {
         let (world, _) = World::of("3.5.30".parse().unwrap(), 3).build();
         let steps = format!(

@@ -60,7 +60,7 @@ fn a_restore_explains_a_loss_only_once_every_host_has_the_new_data() {
 }
 
 #[test]
-fn a_log_inside_the_data_directory_comes_back_with_it() {
+fn wal_dir_inside_the_data_directory_is_restored_with_it() {
     let (world, cluster) = backed_up();
     world.stop_etcd("etcd-2");
     let text = world.read_file("etcd-2", ENV).unwrap();
@@ -75,7 +75,7 @@ fn a_log_inside_the_data_directory_comes_back_with_it() {
 }
 
 #[test]
-fn restored_members_start_together_unless_one_compares_its_data_at_the_start() {
+fn restored_members_start_in_parallel_unless_one_checks_for_corruption() {
     let starts = |world: &World, cluster: &ClusterConfig| {
         let plan = recovered(world, cluster, "recover-from-backup", &[]);
         let starts = plan.steps.iter().filter(|step| step.calls.iter().any(|call| call.action.name == "service.start"));
@@ -100,7 +100,7 @@ fn restored_members_start_together_unless_one_compares_its_data_at_the_start() {
 }
 
 #[test]
-fn a_host_without_etcd_is_neither_stopped_nor_in_the_way() {
+fn host_without_etcd_is_skipped_unless_such_hosts_form_a_quorum() {
     let (world, cluster) = backed_up();
     // A machine that only has the tools.
     world.remove_unit("etcd-4");
@@ -142,7 +142,7 @@ fn an_empty_spare_host_is_left_alone_by_a_recovery_from_a_survivor() {
 }
 
 #[test]
-fn with_v2_data_a_host_without_etcd_does_not_join() {
+fn v2_restore_leaves_out_a_host_without_etcd() {
     let (world, cluster) = World::of("3.4.23".parse().unwrap(), 3).build();
     world.allow_quorum_loss();
     world.take_offline_backup("v2", "etcd-1");
@@ -237,7 +237,7 @@ fn from_survivor(size: u64) -> Plan {
 }
 
 #[test]
-fn who_joins_a_survivor_needs_room_for_its_database() {
+fn joining_hosts_need_disk_space_for_the_database_of_the_survivor() {
     let plan = from_survivor(20_480);
     let room = |host: &str| {
         let mut wanted = plan.requires.iter().map(|check| &check.condition);
@@ -250,7 +250,7 @@ fn who_joins_a_survivor_needs_room_for_its_database() {
 }
 
 #[test]
-fn a_large_cold_copy_is_fetched_without_delaying_the_members() {
+fn large_offline_backup_is_fetched_after_the_joins() {
     for (size, path) in [(8 << 20, "frozen/grow[etcd-2]/fetch"), (32 << 20, "fetch_late")] {
         let plan = from_survivor(size);
         let is_fetch = |step: &&PlannedStep| step.calls.iter().any(|call| call.action.name == "backup.fetch");
@@ -272,7 +272,7 @@ fn debug_logging_on_the_survivor_does_not_block_a_recovery() {
 }
 
 #[test]
-fn the_question_asks_for_disks_that_may_not_be_mounted() {
+fn plan_warns_of_unmounted_disks_if_a_member_has_no_data() {
     let (world, cluster) = backed_up();
     let question = || {
         let plan = planned(&world, &cluster, "recover-from-backup", &BTreeMap::new()).unwrap();
@@ -286,7 +286,7 @@ fn the_question_asks_for_disks_that_may_not_be_mounted() {
 
 /// An operator had masked etcd there.
 #[test]
-fn a_masked_host_hinders_only_what_would_start_etcd_there() {
+fn masked_unit_refuses_only_plans_that_start_it() {
     let (world, cluster) = backed_up();
     world.mask_unit("etcd-4");
     let plan = recovered(&world.fork(), &cluster, "recover-from-backup", &[]);
@@ -302,7 +302,7 @@ fn a_masked_host_hinders_only_what_would_start_etcd_there() {
 
 /// A recovery was given up, and the spare host, which never was a member, is masked.
 #[test]
-fn a_masked_host_without_data_keeps_no_fence_standing() {
+fn masked_spare_host_does_not_block_lifting_the_fences() {
     let (world, cluster) = backed_up();
     for host in ["etcd-1", "etcd-2", "etcd-3"] {
         world.stop_etcd(host);
@@ -314,7 +314,7 @@ fn a_masked_host_without_data_keeps_no_fence_standing() {
 
 /// Up to 3.5.24 the forced start leaves a learner in the list.
 #[test]
-fn a_learner_that_the_forced_start_leaves_is_removed() {
+fn learner_left_by_force_new_cluster_is_removed() {
     let (world, cluster) = World::of("3.5.16".parse().unwrap(), 3).spare(1).build();
     world.allow_quorum_loss();
     world.join("etcd-4", true);
@@ -328,7 +328,7 @@ fn a_learner_that_the_forced_start_leaves_is_removed() {
 }
 
 #[test]
-fn the_revision_is_raised_above_what_the_cluster_had_under_any_id() {
+fn revision_is_raised_above_the_backups_of_every_cluster_id() {
     let (world, cluster) = backed_up();
     world.change_backups(|all| {
         let mut later = all[0].clone();
@@ -362,7 +362,7 @@ fn an_etcd_with_unknown_data_is_stopped_with_the_others() {
 
 /// `member update` moved a peer to another URL, and etcd minds no more what its unit advertised at the beginning.
 #[test]
-fn members_are_restored_with_the_url_at_which_they_listen() {
+fn restore_needs_the_peer_url_on_which_a_member_listens() {
     let (world, mut cluster) = backed_up();
     world.stop_etcd("etcd-3");
     let text = world.read_file("etcd-3", ENV).unwrap();
@@ -386,7 +386,7 @@ fn members_are_restored_with_the_url_at_which_they_listen() {
 
 /// The state that an older etcdops left, killed before the swap: its proof was in a folder that etcd's account could write to.
 #[test]
-fn what_only_an_old_proof_vouches_for_is_put_aside_and_restored_again() {
+fn directory_with_only_a_legacy_stamp_is_moved_aside_and_restored_again() {
     let (world, cluster) = backed_up();
     let plan = planned(&world, &cluster, "recover-from-backup", &BTreeMap::new()).unwrap();
     let fenced = |kind: &EventKind| matches!(kind, EventKind::StepEnded { step, .. } if step.ends_with("fenced"));
@@ -406,7 +406,7 @@ fn what_only_an_old_proof_vouches_for_is_put_aside_and_restored_again() {
 
 /// Until then nobody may serve: `resume` looks whether the old members are back before it asks.
 #[test]
-fn a_recovery_expects_silence_until_it_replaces_the_cluster() {
+fn recovery_expects_the_cluster_to_stay_down_until_it_is_replaced() {
     let (lost, cluster) = backed_up();
     for host in ["etcd-1", "etcd-2", "etcd-3"] {
         lost.stop_etcd(host);
@@ -428,5 +428,36 @@ fn a_recovery_expects_silence_until_it_replaces_the_cluster() {
             assert_eq!(left_behind::expects_cluster_down(&plan, &state), silent, "{runbook} after {step}");
             assert!(!left_behind::list_blockers(&plan, &state).is_empty(), "{runbook} after {step}");
         }
+    }
+}
+
+#[test]
+fn restore_deletes_the_uploaded_backup_from_the_hosts() {
+    let (world, cluster) = World::of("3.5.35".parse().unwrap(), 3).build();
+    world.take_backup("early");
+    let plan = planned(&world, &cluster, "recover-from-backup", &BTreeMap::new()).unwrap();
+    let sent = format!("/var/lib/etcdops/{}/files/early.db", plan.run);
+    world.start_trace();
+    let ending = carried_out(&world, &plan, &KeptJournal::until(usize::MAX)).unwrap();
+    assert_eq!(ending.outcome, RunOutcome::Done, "{ending:?}");
+    let trace = world.trace();
+    for host in ["etcd-1", "etcd-2", "etcd-3"] {
+        let upload = format!("upload {sent} on {host}: Host(Done)");
+        assert!(trace.iter().any(|line| line.contains(&upload)), "{trace:#?}");
+        assert_eq!(world.read_file(host, &sent), None, "{host}");
+    }
+}
+
+/// etcd 3.4.23 reports the hash of such a store only for its latest revision.
+#[test]
+fn fully_compacted_backup_is_restored() {
+    for version in ["3.4.23", "3.5.35"] {
+        let (world, cluster) = World::of(version.parse().unwrap(), 3).build();
+        world.write();
+        world.compact();
+        world.take_backup("early");
+        let plan = planned(&world, &cluster, "recover-from-backup", &BTreeMap::new()).unwrap();
+        let ending = carried_out(&world, &plan, &KeptJournal::until(usize::MAX)).unwrap();
+        assert_eq!(ending.outcome, RunOutcome::Done, "{version}: {ending:?}");
     }
 }

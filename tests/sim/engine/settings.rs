@@ -1,6 +1,6 @@
 //! Changing settings: validation, idempotence and rollback.
 
-use super::meanwhile::{At, Told, is_done, told};
+use super::fault_injection::{At, Told, is_done, told};
 use super::*;
 use crate::world::Builder;
 
@@ -124,7 +124,7 @@ fn a_member_that_does_not_come_back_is_rolled_back_and_stops_the_run() {
 }
 
 #[test]
-fn temporary_settings_are_not_edited() {
+fn active_debug_log_override_refuses_a_change() {
     let (world, cluster) = configured_with("3.5.35", "");
     let debug = planned(&world, &cluster, "debug-log-on", &BTreeMap::new()).unwrap();
     is_done(&told(&world, &debug, At::Begins("none"), |_| {}));
@@ -133,7 +133,7 @@ fn temporary_settings_are_not_edited() {
 }
 
 #[test]
-fn no_step_touches_a_data_directory_that_etcd_may_not_use() {
+fn ambiguous_data_directory_is_neither_moved_nor_backed_up() {
     let unit = "/etc/systemd/system/etcd.service.d/bind.conf";
     for (path, lines, expected) in [
         (ENV_FILE, "ETCD_DATA_DIR=/srv/etcd\n", "its next start uses /srv/etcd"),

@@ -28,7 +28,7 @@ fn live(world: &World, plan: &Plan, kept: &KeptJournal, (pid, same): (u32, bool)
 }
 
 #[test]
-fn the_first_process_halts_before_its_next_change_and_says_who_took_its_run_over() {
+fn first_process_stops_before_its_next_change_and_names_the_adopter() {
     let (world, cluster) = World::of("3.5.30".parse().unwrap(), 3).build();
     let plan = planned(&world, &cluster, "restart", &restart_all()).unwrap();
     let mut first = KeptJournal::until(usize::MAX);
@@ -70,7 +70,7 @@ fn the_first_process_halts_before_its_next_change_and_says_who_took_its_run_over
 }
 
 #[test]
-fn one_plan_is_not_begun_twice_at_the_same_time() {
+fn plan_cannot_be_started_twice_concurrently() {
     let (world, cluster) = World::of("3.5.30".parse().unwrap(), 3).build();
     let plan = planned(&world, &cluster, "restart", &restart_all()).unwrap();
     let first = KeptJournal::until(6);
@@ -88,7 +88,7 @@ fn one_plan_is_not_begun_twice_at_the_same_time() {
 
 /// An administrator of a host can write steps into its copy that no question would mention.
 #[test]
-fn what_an_adopted_record_hides_is_asked_all_the_same() {
+fn tampered_adopted_plan_still_needs_the_typed_confirmation() {
     let (world, cluster) = World::of("3.5.30".parse().unwrap(), 3).build();
     let accept = ["quorum".to_owned()];
     let honest = accepting(&world, &cluster, ("stop", &restart_all()), &accept).unwrap();

@@ -23,7 +23,7 @@ fn a_step_on_all_members_is_refused_while_the_member_list_is_unknown() {
 }
 
 #[test]
-fn a_plan_that_reads_alarms_says_if_etcd_does_not_report_them() {
+fn plan_that_reads_alarms_warns_if_etcd_cannot_report_them() {
     let step = "{id: full, when: \"'NOSPACE' not in cluster.alarms\", do: {note: {text: There is space.}}}";
     for (version, is_unknown) in [("3.3.25", true), ("3.4.37", false)] {
         let (world, cluster) = World::of(version.parse().unwrap(), 3).build();

@@ -1,6 +1,6 @@
 //! Waits: their conditions, limits and ends, in the simulated world and in simulated time.
 
-use super::meanwhile::{At, is_done, told};
+use super::fault_injection::{At, is_done, told};
 use super::*;
 use etcdops::op::{CallError, EtcdOp, EtcdResponse, Fault, Reply};
 use etcdops::step::Invocation;
@@ -28,7 +28,7 @@ fn an_expectation_reads_the_output_of_its_own_call() {
 }
 
 #[test]
-fn a_joiner_that_ends_while_it_catches_up_is_not_waited_for() {
+fn wait_stops_if_the_joiner_exits_while_catching_up() {
     let (world, plan) = joining("3.5.35", Duration::from_secs(1200));
     let told = told(&world, &plan, RECEIVES, |world| world.stop_etcd("etcd-4"));
     assert_eq!(told.ending.outcome, RunOutcome::Failed, "{:?}", told.ending);
@@ -45,7 +45,7 @@ fn a_joiner_that_ends_while_it_catches_up_is_not_waited_for() {
 }
 
 #[test]
-fn a_joiner_whose_host_falls_while_it_catches_up_is_not_waited_for() {
+fn wait_stops_if_the_joiner_loses_power_while_catching_up() {
     let (world, plan) = joining("3.5.35", Duration::from_secs(1200));
     let told = told(&world, &plan, RECEIVES, |world| world.power_off("etcd-4"));
     assert_eq!(told.ending.outcome, RunOutcome::Failed, "{:?}", told.ending);
@@ -57,7 +57,7 @@ fn a_joiner_whose_host_falls_while_it_catches_up_is_not_waited_for() {
 }
 
 #[test]
-fn a_host_that_falls_before_its_restore_is_not_waited_for_an_hour() {
+fn restore_fails_early_if_a_host_loses_power() {
     let (world, cluster) = World::of("3.5.35".parse().unwrap(), 3).build();
     world.take_backup("early");
     let plan = planned(&world, &cluster, "recover-from-backup", &BTreeMap::new()).unwrap();
@@ -70,7 +70,7 @@ fn a_host_that_falls_before_its_restore_is_not_waited_for_an_hour() {
 }
 
 #[test]
-fn a_member_that_stands_still_is_not_waited_for_until_the_bound() {
+fn wait_stops_after_five_minutes_without_progress() {
     let (world, cluster) = World::of("3.5.35".parse().unwrap(), 3).build();
     let hosts = BTreeMap::from([("hosts".to_owned(), json!("etcd-3"))]);
     let plan = planned(&world, &cluster, "restart", &hosts).unwrap_or_else(|reason| panic!("{reason:#?}"));
@@ -85,7 +85,7 @@ fn a_member_that_stands_still_is_not_waited_for_until_the_bound() {
 }
 
 #[test]
-fn a_joiner_that_gets_on_slowly_is_waited_for_beyond_the_bound() {
+fn slowly_progressing_joiner_is_awaited_beyond_the_timeout() {
     let takes = Duration::from_secs(1200);
     let (world, plan) = joining("3.5.35", takes);
     let step = plan.steps.iter().find(|step| step.path == "new/join/joined/start");
@@ -97,7 +97,7 @@ fn a_joiner_that_gets_on_slowly_is_waited_for_beyond_the_bound() {
 }
 
 #[test]
-fn clients_that_still_run_after_their_stop_command_are_noticed_by_the_check() {
+fn restore_fails_if_clients_still_run_after_their_stop_command() {
     let (world, mut cluster) = World::of("3.5.35".parse().unwrap(), 3).writer().build();
     world.take_backup("early");
     // It ends with 0, and stops nothing.
@@ -111,7 +111,7 @@ fn clients_that_still_run_after_their_stop_command_are_noticed_by_the_check() {
 }
 
 #[test]
-fn what_forbids_a_step_names_the_command_that_helps() {
+fn failed_guard_has_a_hint_with_the_flag_to_use() {
     let (world, cluster) = World::of("3.5.35".parse().unwrap(), 5).build();
     for host in ["etcd-1", "etcd-2", "etcd-3", "etcd-4", "etcd-5"] {
         world.stop_etcd(host);
@@ -155,7 +155,7 @@ fn an_addition_waits_until_a_restarted_member_counts_as_healthy() {
 }
 
 #[test]
-fn who_joins_a_survivor_is_asked_for_again_when_etcd_lets_it_in_and_not_before() {
+fn join_after_a_survivor_recovery_retries_promptly_and_sparingly() {
     let (world, cluster) = World::of("3.5.35".parse().unwrap(), 3).build();
     for host in ["etcd-1", "etcd-2", "etcd-3"] {
         world.stop_etcd(host);
@@ -184,7 +184,7 @@ fn a_promotion_waits_until_the_leader_counts_the_learner_as_in_sync() {
 }
 
 #[test]
-fn an_addition_waits_until_the_url_of_a_member_just_removed_may_come_back() {
+fn addition_retries_while_etcd_rejects_the_id_of_a_removed_member() {
     for version in ["3.4.23", "3.5.35", "3.7.3"] {
         waited_out(version, "new/join/joined/add", "member not found", |world| {
             // Both within one second, in which the same URL has the same ID.
@@ -277,7 +277,7 @@ impl Transport for Deferred<'_> {
 }
 
 #[test]
-fn what_a_plan_asks_if_a_late_host_is_down_is_asked_while_it_is_waited_for() {
+fn planning_tests_peer_ports_while_it_waits_for_a_slow_host() {
     let (world, cluster) = World::of("3.5.30".parse().unwrap(), 3).spare(1).build();
     world.power_off("etcd-3");
     let parameters = BTreeMap::from([("member".to_owned(), json!("etcd-3")), ("host".to_owned(), json!("etcd-4"))]);
@@ -293,7 +293,7 @@ fn what_a_plan_asks_if_a_late_host_is_down_is_asked_while_it_is_waited_for() {
 
 /// The plan first guesses that the slow host is down, and tests the peer ports of the other new hosts without it.
 #[test]
-fn a_slow_host_that_joins_a_test_of_peer_ports_later_finds_a_listener() {
+fn slow_host_finds_a_listener_for_its_late_peer_port_test() {
     let (world, cluster) = World::of("3.5.35".parse().unwrap(), 3).spare(3).build();
     let inner = Deferred { world: &world, host: "etcd-4", takes: Duration::from_secs(3), tried: Mutex::default() };
     let ports = PeerPorts { inner, listened: Mutex::default(), connected: Mutex::default() };

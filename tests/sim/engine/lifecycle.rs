@@ -1,10 +1,10 @@
-//! The basic simulations: runs that end well, are killed, or cannot be recorded, and the texts of a plan.
+//! Runs that finish, are killed and resumed, or cannot write their journal.
 
 use super::*;
 use etcdops::op;
 
 #[test]
-fn restarting_three_members_one_by_one_ends_well() {
+fn rolling_restart_of_three_members_succeeds() {
     let (world, cluster) = World::of("3.5.30".parse().unwrap(), 3).build();
     let plan = planned(&world, &cluster, "restart", &restart_all()).unwrap_or_else(|reason| panic!("{reason:#?}"));
     let kept = KeptJournal::until(usize::MAX);
@@ -15,7 +15,7 @@ fn restarting_three_members_one_by_one_ends_well() {
 }
 
 #[test]
-fn killed_at_every_record_and_resumed_reaches_the_same_end() {
+fn restart_resumes_after_a_kill_at_every_record() {
     let (world, cluster) = World::of("3.5.30".parse().unwrap(), 3).build();
     let plan = planned(&world, &cluster, "restart", &restart_all()).unwrap();
     let whole = KeptJournal::until(usize::MAX);
@@ -70,74 +70,6 @@ fn a_host_that_another_tool_has_thawed_is_frozen_again_before_the_next_step() {
     assert_eq!(world.check_invariants(), Vec::<String>::new());
 }
 
-#[test]
-fn a_backup_does_not_stay_on_the_hosts_that_were_restored_from_it() {
-    let (world, cluster) = World::of("3.5.35".parse().unwrap(), 3).build();
-    world.take_backup("early");
-    let plan = planned(&world, &cluster, "recover-from-backup", &BTreeMap::new()).unwrap();
-    let sent = format!("/var/lib/etcdops/{}/files/early.db", plan.run);
-    world.start_trace();
-    let ending = carried_out(&world, &plan, &KeptJournal::until(usize::MAX)).unwrap();
-    assert_eq!(ending.outcome, RunOutcome::Done, "{ending:?}");
-    let trace = world.trace();
-    for host in ["etcd-1", "etcd-2", "etcd-3"] {
-        let upload = format!("upload {sent} on {host}: Host(Done)");
-        assert!(trace.iter().any(|line| line.contains(&upload)), "{trace:#?}");
-        assert_eq!(world.read_file(host, &sent), None, "{host}");
-    }
-}
-
-/// etcd 3.4.23 reports the hash of such a store only for its latest revision.
-#[test]
-fn a_backup_that_is_compacted_up_to_its_end_comes_back() {
-    for version in ["3.4.23", "3.5.35"] {
-        let (world, cluster) = World::of(version.parse().unwrap(), 3).build();
-        world.write();
-        world.compact();
-        world.take_backup("early");
-        let plan = planned(&world, &cluster, "recover-from-backup", &BTreeMap::new()).unwrap();
-        let ending = carried_out(&world, &plan, &KeptJournal::until(usize::MAX)).unwrap();
-        assert_eq!(ending.outcome, RunOutcome::Done, "{version}: {ending:?}");
-    }
-}
-
-#[test]
-fn a_plan_tells_what_its_hosts_will_take_back_by_themselves() {
-    let (world, cluster) = World::of("3.5.30".parse().unwrap(), 3).build();
-    let plan = planned(&world, &cluster, "restart", &restart_all()).unwrap();
-    assert_eq!(plan.notes, Vec::<String>::new());
-    world.enable_debug_log("etcd-2", Duration::from_mins(30));
-    let plan = planned(&world, &cluster, "restart", &restart_all()).unwrap();
-    let [note] = plan.notes.as_slice() else {
-        panic!("{:?}", plan.notes);
-    };
-    assert!(note.starts_with("etcd-2 reverts debug-log automatically at "), "{note}");
-}
-
-#[test]
-fn leftovers_on_an_unknown_host_are_reported() {
-    let (world, mut cluster) = World::of("3.5.30".parse().unwrap(), 3).build();
-    let parameters = BTreeMap::from([("member".to_owned(), json!("etcd-3"))]);
-    let told = |cluster: &ClusterConfig| {
-        let plan =
-            planned(&world, cluster, "remove-member", &parameters).unwrap_or_else(|reason| panic!("{reason:#?}"));
-        format!("{:?} {:?}", plan.summary.warnings, plan.summary.next_steps)
-    };
-    assert!(!told(&cluster).contains("systemctl"));
-    cluster.hosts.retain(|host| host.name != "etcd-3");
-    let text = told(&cluster);
-    assert!(text.contains("http://etcd-3:2380") && text.contains("systemctl disable --now etcd"), "{text}");
-}
-
-#[test]
-fn a_mistyped_host_is_refused_with_the_nearest_name() {
-    let (world, cluster) = World::of("3.5.30".parse().unwrap(), 3).build();
-    let parameters = BTreeMap::from([("hosts".to_owned(), json!("etdc-1"))]);
-    let refusals = planned(&world, &cluster, "restart", &parameters).unwrap_err();
-    assert!(refusals[0].is_usage_error);
-    assert!(refusals[0].reason.contains("did you mean `etcd-1`"), "{refusals:?}");
-}
-
 /// A disk that is full from a record on.
 struct Full {
     kept: usize,
@@ -184,7 +116,7 @@ impl Transport for Counted {
 }
 
 #[test]
-fn what_cannot_be_recorded_is_not_done() {
+fn no_change_is_made_if_the_journal_cannot_record_it() {
     let (world, cluster) = World::of("3.5.30".parse().unwrap(), 3).build();
     let plan = planned(&world, &cluster, "restart", &restart_all()).unwrap();
     for most in 0..30 {
@@ -211,4 +143,18 @@ fn what_cannot_be_recorded_is_not_done() {
         assert!(ending.text().contains("no space left"), "{ending:?}");
         assert!(counted.world.write(), "full after {most}: the cluster serves");
     }
+}
+
+#[test]
+fn the_health_runbook_fails_if_a_member_is_down() {
+    let (world, cluster) = World::of("3.5.30".parse().unwrap(), 3).build();
+    let including = [("ours", "title: Ours\nsteps: [{id: check, include: health}]")];
+    let plan = planned_with_files(&world, &cluster, "ours", &including).unwrap();
+    let ending = carried_out(&world, &plan, &KeptJournal::until(usize::MAX)).unwrap();
+    assert_eq!(ending.outcome, RunOutcome::Done, "{ending:?}");
+
+    world.stop_etcd("etcd-3");
+    let plan = planned(&world, &cluster, "health", &BTreeMap::new()).unwrap();
+    let ending = carried_out(&world, &plan, &KeptJournal::until(usize::MAX)).unwrap();
+    assert!(ending.outcome == RunOutcome::Refused && ending.text().contains("etcd-3"), "{ending:?}");
 }

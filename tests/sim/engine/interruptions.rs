@@ -1,31 +1,9 @@
-//! Calls whose end is not known, and Ctrl-C at a bad moment.
+//! Calls with an unknown outcome, Ctrl-C, and hosts that change before a resume.
 
-use super::meanwhile::{At, told};
+use super::fault_injection::{At, told};
 use super::*;
 use etcdops::engine::event::{CallEnd, Outcome};
 use etcdops::op::HostOp;
-
-/// The plan of a runbook that is written out here.
-pub(super) fn trial(world: &World, steps: &str) -> Plan {
-    let text = format!("title: Trial\nsteps:\n{steps}\n");
-    let (_, cluster) = World::of("3.5.30".parse().unwrap(), 3).build();
-    let document =
-        etcdops::engine::runbook::parse::parse_runbook(etcdops::base::yaml::SourceFile::new("trial", &text)).unwrap();
-    let run = RunId::from_parts(jiff::Timestamp::UNIX_EPOCH, 7);
-    let request = Request {
-        name: "trial",
-        runbook: &document.runbook,
-        includes: &|_: &str| Err(String::new()),
-        cluster: &cluster,
-        parameters: &BTreeMap::new(),
-        run: &run,
-        dead: &[],
-        remembered: &LastKnownState::default(),
-        is_urgent: false,
-        accept: &[],
-    };
-    *world.drive(prepare_plan(&request, world)).unwrap().unwrap()
-}
 
 /// Such a plan, begun; its journal may press Ctrl-C.
 fn ended(
@@ -65,7 +43,7 @@ impl Journal for Pressing<'_> {
 }
 
 #[test]
-fn a_change_that_outlasts_its_call_is_waited_for_and_not_begun_beside_itself() {
+fn change_that_outlasts_its_timeout_is_awaited_and_not_repeated() {
     let (world, _) = World::of("3.5.30".parse().unwrap(), 3).build();
     world.slow_changes(Some(Duration::from_secs(100)));
     let steps =
@@ -98,7 +76,7 @@ impl Transport for Mute {
 }
 
 #[test]
-fn the_second_ctrl_c_ends_a_look_as_well() {
+fn second_ctrl_c_cancels_a_hanging_query() {
     let (world, _) = World::of("3.5.30".parse().unwrap(), 3).build();
     let steps = "  - {id: stop, hosts: [etcd-2], do: {file.write: {path: /etc/motd, content: ill}}}";
     let twice = |kind: &EventKind| {
@@ -125,7 +103,7 @@ fn the_first_ctrl_c_ends_a_long_wait() {
 }
 
 #[test]
-fn what_the_second_ctrl_c_leaves_stopped_is_told() {
+fn second_ctrl_c_reports_the_pending_cleanup() {
     let (world, _) = World::of("3.5.30".parse().unwrap(), 3).build();
     let steps = "  \
   - {id: away, do: {leader.move: {away_from: etcd-2}}}
@@ -146,7 +124,7 @@ fn what_the_second_ctrl_c_leaves_stopped_is_told() {
 }
 
 #[test]
-fn ctrl_c_does_not_hide_that_a_call_beside_has_failed() {
+fn ctrl_c_does_not_hide_a_failed_call() {
     let (world, _) = World::of("3.5.30".parse().unwrap(), 3).build();
     let steps =
         "  - {id: run, hosts: [etcd-1, etcd-2], at_once: 1, do: {host.run: {argv: [knock, /dev/tcp/, etcd-3, '1']}}}";
@@ -161,7 +139,7 @@ fn ctrl_c_does_not_hide_that_a_call_beside_has_failed() {
 }
 
 #[test]
-fn an_etcd_that_ended_after_its_start_is_started_again_at_resume() {
+fn resume_starts_etcd_again_if_it_has_exited() {
     let (world, cluster) = World::of("3.5.30".parse().unwrap(), 3).build();
     let plan = planned(&world, &cluster, "restart", &restart_all()).unwrap();
     let restarted = |kind: &EventKind| matches!(kind, EventKind::StepEnded { step, .. } if step.ends_with("restart"));
@@ -184,7 +162,7 @@ const COLD: &str = "  \
   - {id: start, hosts: [etcd-2], do: {service.start: {}}}";
 
 #[test]
-fn an_etcd_that_runs_again_after_its_stop_is_stopped_again_at_resume() {
+fn resume_stops_etcd_again_if_it_was_started() {
     let (world, _) = World::of("3.5.30".parse().unwrap(), 3).build();
     let plan = trial(&world, COLD);
     let stopped = |kind: &EventKind| matches!(kind, EventKind::StepEnded { step, .. } if step == "stop");
@@ -199,7 +177,7 @@ fn an_etcd_that_runs_again_after_its_stop_is_stopped_again_at_resume() {
 }
 
 #[test]
-fn nothing_works_on_the_data_of_an_etcd_that_runs_again() {
+fn step_on_the_data_directory_fails_if_etcd_was_started() {
     let (world, _) = World::of("3.5.30".parse().unwrap(), 3).build();
     let plan = trial(&world, COLD);
     let told = told(&world, &plan, At::Begins("copy"), |world| {
@@ -232,7 +210,7 @@ fn is_not_started_empty(world: &World, plan: &Plan, kept: &KeptJournal) {
 }
 
 #[test]
-fn resume_starts_no_etcd_whose_data_is_gone() {
+fn resume_does_not_start_etcd_without_its_data() {
     let stopped = || {
         let (world, cluster) = World::of("3.5.30".parse().unwrap(), 3).build();
         world.allow_quorum_loss();
@@ -252,7 +230,7 @@ fn resume_starts_no_etcd_whose_data_is_gone() {
 }
 
 #[test]
-fn an_etcd_stopped_for_a_copy_is_not_started_again_without_its_data() {
+fn offline_backup_does_not_start_etcd_without_its_data() {
     let (world, cluster) = World::of("3.5.30".parse().unwrap(), 3).build();
     let host = BTreeMap::from([("host".to_owned(), json!("etcd-2"))]);
     let plan = planned(&world, &cluster, "backup-offline", &host).unwrap_or_else(|reason| panic!("{reason:#?}"));
@@ -265,7 +243,7 @@ fn an_etcd_stopped_for_a_copy_is_not_started_again_without_its_data() {
 const VAIN: &str = "\n  - {id: vain, do: {wait: {}}, expect: [{service: {on: etcd-3, running: RUNS}}], within: 1s}";
 
 #[test]
-fn a_failed_run_blocks_others_only_while_it_holds_something() {
+fn failed_run_keeps_the_lock_only_while_it_has_a_hold() {
     let (world, _) = World::of("3.5.30".parse().unwrap(), 3).build();
     let write = "  - {id: write, hosts: [etcd-2], do: {file.write: {path: /etc/motd, content: ill}}}";
     let (ending, _) = ended(&world, &world, &format!("{write}{}", VAIN.replace("RUNS", "false")), |_| 0);

@@ -67,7 +67,7 @@ fn a_built_in_runbook_cannot_hide_the_script_of_an_override_that_it_includes() {
 }
 
 #[test]
-fn a_name_does_not_make_a_run_supersede_a_failed_one() {
+fn runbook_name_alone_does_not_supersede_an_unfinished_run() {
     let (world, cluster) = three_members();
     let restart = planned(&world, &cluster, "restart", &restart_all()).unwrap();
     let unfinished = summary_after(&world, &restart, |kind| matches!(kind, EventKind::CallStarted { .. }));
@@ -89,7 +89,7 @@ fn a_name_does_not_make_a_run_supersede_a_failed_one() {
 }
 
 #[test]
-fn a_restore_is_a_recovery_under_any_name() {
+fn restore_counts_as_a_recovery_under_any_runbook_name() {
     let (world, cluster) = three_members();
     world.take_backup("nightly");
     let copy = with_step("recover-from-backup", "");
@@ -117,7 +117,7 @@ fn a_plan_without_an_origin_keeps_its_hash_and_its_meaning() {
 }
 
 #[test]
-fn every_file_action_on_the_data_directory_reaches_the_gate() {
+fn file_actions_on_the_data_directory_count_as_data_changes() {
     let (world, cluster) = three_members();
     for (action, expected) in [
         ("file.write: {path: /var/lib/etcd/default/member/snap/db, content: x}", ChangeLevel::Data),

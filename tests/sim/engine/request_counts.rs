@@ -42,7 +42,7 @@ fn the_calls_of_a_step_share_one_copy_of_the_journal() {
 }
 
 #[test]
-fn a_restart_is_followed_without_inspections() {
+fn restart_stays_within_its_budget_of_service_checks() {
     let (world, cluster) = World::of("3.5.35".parse().unwrap(), 3).build();
     let parameters = BTreeMap::from([("hosts".to_owned(), json!(HOSTS))]);
 

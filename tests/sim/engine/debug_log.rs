@@ -1,4 +1,4 @@
-//! `debug-log off` if the override and the process disagree.
+//! `debug-log off` if the override and the process disagree, and the timers that a plan reports.
 
 use super::*;
 
@@ -23,7 +23,7 @@ fn off(world: &World, cluster: &ClusterConfig) -> [u32; 3] {
 }
 
 #[test]
-fn a_member_that_was_not_restarted_since_its_override_went_is_restarted() {
+fn off_restarts_a_member_that_still_runs_with_a_removed_override() {
     let (world, cluster) = world();
     world.enable_debug_log("etcd-2", LONG);
     world.drop_debug_log_override("etcd-2");
@@ -34,7 +34,7 @@ fn a_member_that_was_not_restarted_since_its_override_went_is_restarted() {
 }
 
 #[test]
-fn it_ends_what_an_abandoned_run_left_between_the_override_and_the_restart() {
+fn off_finishes_a_run_that_was_abandoned_before_its_restart() {
     let (whole, cluster) = world();
     whole.enable_debug_log("etcd-2", LONG);
     let plan = planned(&whole, &cluster, "debug-log-off", &restart_all()).unwrap();
@@ -53,7 +53,7 @@ fn it_ends_what_an_abandoned_run_left_between_the_override_and_the_restart() {
 }
 
 #[test]
-fn a_level_that_the_log_no_longer_tells_is_set_back() {
+fn off_resets_a_level_that_is_no_longer_in_the_log() {
     let (world, cluster) = World::of("3.4.23".parse().unwrap(), 3).build();
     world.enable_debug_log("etcd-2", LONG);
     world.advance(Duration::from_hours(1));
@@ -62,7 +62,7 @@ fn a_level_that_the_log_no_longer_tells_is_set_back() {
 }
 
 #[test]
-fn off_is_the_level_that_the_unit_configures() {
+fn off_keeps_the_level_that_the_unit_configures() {
     const ENV: &str = "/etc/default/etcd";
     let (world, cluster) = world();
     let text = world.read_file("etcd-2", ENV).unwrap();
@@ -83,4 +83,17 @@ fn the_plan_does_not_warn_about_the_timers_that_it_cancels() {
         let timers = |name| plan(name).notes.iter().filter(|note| note.contains("reverts debug-log")).count();
         assert_eq!((timers("restart"), timers("debug-log-off")), (3, 0), "{version}");
     }
+}
+
+#[test]
+fn plan_notes_a_pending_automatic_revert() {
+    let (world, cluster) = World::of("3.5.30".parse().unwrap(), 3).build();
+    let plan = planned(&world, &cluster, "restart", &restart_all()).unwrap();
+    assert_eq!(plan.notes, Vec::<String>::new());
+    world.enable_debug_log("etcd-2", Duration::from_mins(30));
+    let plan = planned(&world, &cluster, "restart", &restart_all()).unwrap();
+    let [note] = plan.notes.as_slice() else {
+        panic!("{:?}", plan.notes);
+    };
+    assert!(note.starts_with("etcd-2 reverts debug-log automatically at "), "{note}");
 }

@@ -1,9 +1,9 @@
-//! Cold copies: their age, and the state in which they leave etcd.
+//! Offline backups: their age, and the state in which they leave etcd.
 
 use super::*;
 
 #[test]
-fn a_cold_copy_is_as_old_as_its_copying_however_late_it_is_fetched() {
+fn backup_is_dated_by_its_copy_and_not_by_its_fetch() {
     let (world, cluster) = World::of("3.5.30".parse().unwrap(), 3).build();
     let host = BTreeMap::from([("host".to_owned(), json!("etcd-1"))]);
     let plan = planned(&world, &cluster, "backup-offline", &host).unwrap_or_else(|reason| panic!("{reason:#?}"));

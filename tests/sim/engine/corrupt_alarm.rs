@@ -2,7 +2,7 @@
 
 use etcdops::etcd_files::{Agreement, Manifest};
 
-use super::meanwhile::{At, told};
+use super::fault_injection::{At, told};
 use super::*;
 
 /// A cluster with two spare hosts in which these members have diverged. The first of them leads, and the alarm names etcd-2.
@@ -58,7 +58,7 @@ fn a_backup_comes_from_the_majority() {
 }
 
 #[test]
-fn an_offline_backup_records_how_its_member_compared() {
+fn offline_backup_records_whether_its_member_is_in_the_majority() {
     for (host, agreement) in [("etcd-1", Agreement::Minority), ("etcd-2", Agreement::Majority)] {
         let setting = diverged(3, &["etcd-1"]);
         run(&setting, "backup-offline", json!({ "host": host }));
@@ -67,7 +67,7 @@ fn an_offline_backup_records_how_its_member_compared() {
 }
 
 #[test]
-fn the_majority_is_neither_reduced_nor_put_at_risk() {
+fn changes_that_weaken_the_majority_are_refused() {
     let setting = diverged(3, &["etcd-1"]);
     for (runbook, parameters) in [
         ("remove-member", json!({ "member": "etcd-2" })),

@@ -1,6 +1,6 @@
-//! `update-member --peer-url`: how a member comes to another peer URL.
+//! `update-member --peer-url` verifies each listener before it changes the member list.
 
-use super::meanwhile::{At, told};
+use super::fault_injection::{At, told};
 use super::*;
 
 fn moving() -> (World, Plan) {
@@ -15,7 +15,7 @@ fn moving() -> (World, Plan) {
 }
 
 #[test]
-fn each_listener_is_proved_in_effect_before_the_next_step() {
+fn each_listener_is_verified_before_the_next_step() {
     let (world, plan) = moving();
     let kept = KeptJournal::until(usize::MAX);
     let ending = carried_out(&world, &plan, &kept).unwrap();
@@ -48,7 +48,7 @@ fn take_back(world: &World) {
 }
 
 #[test]
-fn the_member_list_is_not_told_of_a_listener_that_is_not_in_effect() {
+fn member_list_is_not_updated_if_the_listener_is_inactive() {
     let (world, plan) = moving();
     let told = told(&world, &plan, At::Begins("/in_effect"), take_back);
     assert_eq!(told.ending.outcome, RunOutcome::Failed, "{:?}", told.ending);

@@ -1,6 +1,5 @@
 //! Shorthands of the runbook format.
 
-use super::doubt::trial;
 use super::*;
 
 #[test]

@@ -1,4 +1,4 @@
-//! The findings of `health` guard every plan, and never refuse their own cure.
+//! The findings of `health` guard every plan, and never refuse their own repair.
 
 use etcdops::engine::plan::request::Refusal;
 use etcdops::findings::{Effect, Outcome};
@@ -6,7 +6,7 @@ use etcdops::observe::Depth;
 use etcdops::procedures::health::examine::{self, examine};
 use etcdops::procedures::health::verdict::Health;
 
-use super::meanwhile::{At, is_done, told};
+use super::fault_injection::{At, is_done, told};
 use super::*;
 use crate::world::DataFile;
 
@@ -138,7 +138,7 @@ fn a_changed_peer_scheme_refuses_a_restart_once() {
 }
 
 #[test]
-fn a_stopped_member_with_a_database_but_no_wal_is_not_called_empty() {
+fn database_without_a_wal_is_not_reported_as_empty() {
     let setting = with_fault(3, |world| {
         world.delete_data_file("etcd-2", DataFile::Wal);
         world.stop_etcd("etcd-2");
@@ -151,7 +151,7 @@ fn a_stopped_member_with_a_database_but_no_wal_is_not_called_empty() {
 }
 
 #[test]
-fn a_cut_link_refuses_everything_that_takes_the_third_member_away() {
+fn cut_link_refuses_every_outage_of_the_third_member() {
     let setting = with_fault(3, |world| world.partition_hosts("etcd-2", "etcd-3"));
     for (runbook, parameters) in [
         ("stop", json!({ "hosts": "etcd-1" })),
@@ -297,7 +297,7 @@ fn a_snapshot_of_a_split_cluster_is_taken_with_a_warning_and_marked() {
 }
 
 #[test]
-fn settings_that_can_never_be_read_are_one_warning() {
+fn unreadable_settings_give_one_warning() {
     let setting = with_fault(3, |world| add_setting(world, "export ETCD_HEARTBEAT_INTERVAL=100"));
     for runbook in ["stop", "restart", "start"] {
         let warnings = plan(&setting, runbook, json!({ "hosts": "etcd-2" }), &[]).unwrap().summary.warnings;
@@ -307,7 +307,7 @@ fn settings_that_can_never_be_read_are_one_warning() {
 }
 
 #[test]
-fn a_mount_that_would_not_return_forbids_only_the_reboot_of_its_host() {
+fn mount_missing_from_fstab_refuses_only_the_reboot_of_its_host() {
     let setting = with_fault(3, |world| world.remove_from_fstab("etcd-2"));
     let refused = || refusal(&setting, "reboot", json!({ "hosts": "etcd-2" })).accept;
     assert_eq!(refused().as_deref(), Some("next_boot"));

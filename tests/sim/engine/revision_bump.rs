@@ -42,7 +42,7 @@ fn ends_above(world: &World, plan: &Plan, observed: u64) {
 }
 
 #[test]
-fn a_restore_raises_the_revision_unless_it_is_told_not_to() {
+fn restore_raises_the_revision_by_default() {
     let (world, cluster) = kubernetes();
     world.take_backup("own");
     let kept = told(&plan(&world, &cluster, "recover-from-backup", json!({"raise": false})));
@@ -88,7 +88,7 @@ fn members_that_rejoin_a_raised_survivor_get_its_revision() {
 }
 
 #[test]
-fn old_data_is_raised_only_if_it_lacks_writes() {
+fn put_back_raises_the_revision_only_if_writes_are_missing() {
     let (world, cluster) = kubernetes();
     assert!(world.write());
     world.take_backup("own");

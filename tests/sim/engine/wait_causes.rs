@@ -1,6 +1,6 @@
 //! Waits name the cause of a member that makes no progress, and end early only if that cause is permanent.
 
-use super::meanwhile::{At, Told, is_done, told};
+use super::fault_injection::{At, Told, is_done, told};
 use super::*;
 
 const REJECTED: &str =
@@ -31,7 +31,7 @@ fn a_rejection_in_the_log_of_a_peer_ends_the_wait_early() {
 }
 
 #[test]
-fn a_fault_that_may_pass_is_named_and_waited_out() {
+fn transient_fault_is_named_and_does_not_end_the_wait_early() {
     let told = restart_with(|world| {
         world.isolate_from_peers("etcd-3");
         world.keep_logging("etcd-3", "health check for peer 1a could not connect: dial tcp etcd-1:2380: i/o timeout");
@@ -42,14 +42,14 @@ fn a_fault_that_may_pass_is_named_and_waited_out() {
 }
 
 #[test]
-fn an_unknown_cause_is_called_unknown() {
+fn unknown_cause_is_reported_with_a_hint_to_the_logs() {
     let (reason, hint) = restart_with(|world| world.isolate_from_peers("etcd-3")).failed.unwrap();
     assert!(reason.contains("The cause on etcd-3 is unknown") && reason.contains("have no known error"), "{reason}");
     assert_eq!(hint.as_deref(), Some("etcdops logs etcd-3"));
 }
 
 #[test]
-fn a_member_that_makes_progress_is_waited_for_whatever_the_logs_say() {
+fn progressing_member_is_awaited_despite_logged_errors() {
     let (world, cluster) = World::of("3.5.35".parse().unwrap(), 3).spare(1).catch_up(Duration::from_secs(300)).build();
     let parameters = BTreeMap::from([("host".to_owned(), json!("etcd-4")), ("take_backup".to_owned(), json!(false))]);
     let plan = planned(&world, &cluster, "add-member", &parameters).unwrap_or_else(|reason| panic!("{reason:#?}"));

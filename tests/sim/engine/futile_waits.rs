@@ -1,6 +1,6 @@
 //! A wait ends once its result is certain, and names the host that is at fault.
 
-use super::meanwhile::{At, is_done, told};
+use super::fault_injection::{At, is_done, told};
 use super::*;
 
 const HOSTS: [&str; 3] = ["etcd-1", "etcd-2", "etcd-3"];
@@ -49,7 +49,7 @@ fn a_host_that_dies_at_any_change_of_its_join_is_not_waited_for() {
 }
 
 #[test]
-fn outages_that_pass_do_not_end_a_wait() {
+fn transient_outages_do_not_end_a_wait() {
     let outages: [fn(&World); 3] = [
         |world| world.cut_from_bastion_for("etcd-4", 25),
         |world| world.kill_etcd(&world.leader().unwrap()),

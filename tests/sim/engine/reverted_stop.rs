@@ -55,7 +55,7 @@ fn assert_as_before(world: &World) {
 }
 
 #[test]
-fn the_member_is_started_again_and_the_run_fails_without_holding_anything() {
+fn stop_that_loses_quorum_is_reverted_and_releases_its_holds() {
     for (runbook, parameters) in stops() {
         let (world, plan) = doomed(runbook, parameters);
         let kept = KeptJournal::until(usize::MAX);

@@ -1,4 +1,4 @@
-//! A run during which something happens in the world.
+//! Helpers that inject a fault at a given point of a run.
 
 use super::*;
 use etcdops::engine::event::CallEnd;

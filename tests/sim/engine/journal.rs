@@ -1,4 +1,4 @@
-//! Journals that no run can have written.
+//! Journals with missing, repeated or impossible records are rejected.
 
 use proptest::prelude::*;
 
@@ -27,7 +27,7 @@ fn counts(kind: &EventKind) -> bool {
 }
 
 #[test]
-fn a_journal_that_lacks_or_repeats_a_record_is_refused_where_that_shows() {
+fn missing_or_repeated_record_is_rejected_with_its_position() {
     let (plan, events) = whole();
     State::try_from_events(&plan, &events).unwrap();
     for place in 0..events.len() - 1 {
@@ -74,7 +74,7 @@ proptest! {
 
     /// Any records in any order: only valid successors are accepted, and they never describe a finished run that was not carried out.
     #[test]
-    fn whatever_is_taken_is_a_run_that_can_have_been(drawn in prop::collection::vec((0_u8..14, 0_usize..12), 0..400)) {
+    fn accepted_records_always_form_a_possible_run(drawn in prop::collection::vec((0_u8..14, 0_usize..12), 0..400)) {
         static WHOLE: std::sync::OnceLock<(Plan, Vec<Event>)> = std::sync::OnceLock::new();
         let (plan, events) = WHOLE.get_or_init(whole);
         let mut state = State::default();
