@@ -21,21 +21,28 @@ use crate::base::text::decode_with_bom;
 #[error("{0}")]
 pub struct PemError(String);
 
-fn no_content(file: &str, path: &Path, wanted: &str, text: &[u8]) -> PemError {
-    let instead = content_type(text).map_or_else(String::new, |found| format!(" (found {found})"));
-    PemError(format!("the {file} {} contains no {wanted}{instead}", path.display()))
-}
+impl PemError {
+    fn missing_content(file_kind: &str, path: &Path, expected: &str, text: &[u8]) -> Self {
+        let instead = describe_content(text).map_or_else(String::new, |found| format!(" (found {found})"));
+        Self(format!("the {file_kind} {} contains no {expected}{instead}", path.display()))
+    }
 
-fn damaged(file: &str, path: &Path, reason: &str) -> PemError {
-    PemError(format!("the {file} {} is damaged: {reason}", path.display()))
+    fn corrupt(file_kind: &str, path: &Path, reason: &str) -> Self {
+        Self(format!("the {file_kind} {} is damaged: {reason}", path.display()))
+    }
+
+    fn incomplete_pair(given: &Path, missing: &str) -> Self {
+        let given = given.display();
+        Self(format!("a certificate and its key belong together: {given} is given, the {missing} is not"))
+    }
 }
 
 /// The content of the files.
 #[derive(Debug)]
 pub struct TlsMaterial {
-    /// The CAs that are trusted; none: those of this machine.
+    /// The trusted CAs. If there are none, the system's CAs are trusted.
     pub cas: Vec<CertificateDer<'static>>,
-    /// Our own certificate with its chain, and the key.
+    /// The client certificate and its key.
     pub identity: Option<Identity>,
     /// Notes for the operator.
     pub warnings: Vec<String>,
@@ -47,7 +54,7 @@ impl TlsMaterial {
         super::certificate::find_limiting_ca(&self.identity.as_ref()?.chain, &self.cas)
     }
 
-    /// The certificate with which we identify ourselves.
+    /// The client certificate.
     pub fn own_certificate(&self) -> Option<Certificate> {
         Certificate::from_der(self.identity.as_ref()?.chain.first()?)
     }
@@ -68,33 +75,30 @@ impl std::fmt::Debug for Identity {
 /// Reads the files and checks that the key belongs to the certificate.
 pub fn read(files: &TlsFiles) -> Result<TlsMaterial, PemError> {
     let cas = match &files.ca {
-        Some(path) => certificates("CA bundle", path)?,
+        Some(path) => read_certificates("CA bundle", path)?,
         None => Vec::new(),
     };
     let identity = match (&files.cert, &files.key) {
-        (Some(cert), Some(key)) => Some(identity(cert, key)?),
+        (Some(cert), Some(key)) => Some(read_identity(cert, key)?),
         (None, None) => None,
-        (Some(given), None) => return Err(half(given, "key")),
-        (None, Some(given)) => return Err(half(given, "certificate")),
+        (Some(given), None) => return Err(PemError::incomplete_pair(given, "key")),
+        (None, Some(given)) => return Err(PemError::incomplete_pair(given, "certificate")),
     };
+
     let warnings = files.key.as_deref().and_then(warn_if_world_readable).into_iter().collect();
     Ok(TlsMaterial { cas, identity, warnings })
 }
 
 /// Checks that the file contains a certificate, before its key is known.
 pub fn check_certificate(path: &Path) -> Result<(), PemError> {
-    certificates("certificate", path).map(|_| ())
+    read_certificates("certificate", path).map(|_| ())
 }
 
-fn half(given: &Path, missing: &str) -> PemError {
-    let given = given.display();
-    PemError(format!("a certificate and its key belong together: {given} is given, the {missing} is not"))
-}
+fn read_identity(cert: &Path, key_file: &Path) -> Result<Identity, PemError> {
+    let chain = read_certificates("certificate", cert)?;
+    let text = read_pem_file("key", key_file)?;
+    let key = parse_private_key(key_file, &text)?;
 
-fn identity(cert: &Path, key_file: &Path) -> Result<Identity, PemError> {
-    let chain = certificates("certificate", cert)?;
-    let text = contents("key", key_file)?;
-    let key = private_key(key_file, &text)?;
     let leaf = chain.first().map(|leaf| &leaf[..]).unwrap_or_default();
     let key = signing_key(leaf, key.secret_der()).map_err(|error| {
         let key = key_file.display();
@@ -113,19 +117,22 @@ fn identity(cert: &Path, key_file: &Path) -> Result<Identity, PemError> {
 /// A warning if users other than the owner and the group can read the key.
 fn warn_if_world_readable(path: &Path) -> Option<String> {
     let mode = fs::metadata(path).ok()?.permissions().mode() & 0o777;
-    (mode & 0o007 != 0).then(|| {
-        let command = format!("chmod o= {}", quote(&path.to_string_lossy()));
-        format!(
-            "the key {} can be read by every user of this machine (mode {mode:03o}); type `{command}`",
-            path.display()
-        )
-    })
+    let is_open_to_others = mode & 0o007 != 0;
+    if !is_open_to_others {
+        return None;
+    }
+
+    let command = format!("chmod o= {}", quote(&path.to_string_lossy()));
+    Some(format!(
+        "the key {} can be read by every user of this machine (mode {mode:03o}); type `{command}`",
+        path.display()
+    ))
 }
 
-/// The file's content. Lines of text lose surrounding spaces, which copying and pasting adds.
-fn contents(what: &str, path: &Path) -> Result<Vec<u8>, PemError> {
+/// Trims each line, because copying and pasting adds spaces.
+fn read_pem_file(file_kind: &str, path: &Path) -> Result<Vec<u8>, PemError> {
     let bytes = read_limited(path, MAX_TEXT_FILE_SIZE)
-        .map_err(|error| PemError(format!("cannot read the {what} {}: {error}", path.display())))?;
+        .map_err(|error| PemError(format!("cannot read the {file_kind} {}: {error}", path.display())))?;
     let bytes = decode_with_bom(&bytes);
     let Ok(text) = std::str::from_utf8(&bytes) else {
         return Ok(bytes.into_owned());
@@ -146,21 +153,22 @@ fn describe_pem_error(error: &pem::Error) -> &'static str {
     }
 }
 
-fn certificates(what: &str, path: &Path) -> Result<Vec<CertificateDer<'static>>, PemError> {
-    let text = contents(what, path)?;
+fn read_certificates(file_kind: &str, path: &Path) -> Result<Vec<CertificateDer<'static>>, PemError> {
+    let text = read_pem_file(file_kind, path)?;
     let mut found = Vec::new();
-    for one in CertificateDer::pem_slice_iter(&text) {
-        let one = one.map_err(|error| damaged(what, path, describe_pem_error(&error)))?;
-        if let Err(error) = x509_parser::parse_x509_certificate(&one) {
+    for certificate in CertificateDer::pem_slice_iter(&text) {
+        let certificate =
+            certificate.map_err(|error| PemError::corrupt(file_kind, path, describe_pem_error(&error)))?;
+        if let Err(error) = x509_parser::parse_x509_certificate(&certificate) {
             let reason = format!("certificate {} cannot be read: {error}", found.len() + 1);
-            return Err(damaged(what, path, &reason));
+            return Err(PemError::corrupt(file_kind, path, &reason));
         }
-        found.push(one);
+        found.push(certificate);
     }
-    if found.is_empty() { Err(no_content(what, path, "certificate", &text)) } else { Ok(found) }
+    if found.is_empty() { Err(PemError::missing_content(file_kind, path, "certificate", &text)) } else { Ok(found) }
 }
 
-fn private_key(path: &Path, text: &[u8]) -> Result<PrivateKeyDer<'static>, PemError> {
+fn parse_private_key(path: &Path, text: &[u8]) -> Result<PrivateKeyDer<'static>, PemError> {
     if String::from_utf8_lossy(text).contains("ENCRYPTED") {
         let name = quote(&path.to_string_lossy());
         return Err(PemError(format!(
@@ -170,13 +178,13 @@ fn private_key(path: &Path, text: &[u8]) -> Result<PrivateKeyDer<'static>, PemEr
     }
     match PrivateKeyDer::pem_slice_iter(text).next() {
         Some(Ok(key)) => Ok(key),
-        Some(Err(error)) => Err(damaged("key", path, describe_pem_error(&error))),
-        None => Err(no_content("key", path, "private key", text)),
+        Some(Err(error)) => Err(PemError::corrupt("key", path, describe_pem_error(&error))),
+        None => Err(PemError::missing_content("key", path, "private key", text)),
     }
 }
 
 /// What the file contains instead: the first `-----BEGIN LABEL-----`, or DER.
-fn content_type(text: &[u8]) -> Option<String> {
+fn describe_content(text: &[u8]) -> Option<String> {
     // An ASN.1 sequence whose length takes more than one byte.
     if text.starts_with(&[0x30, 0x81]) || text.starts_with(&[0x30, 0x82]) {
         return Some("the binary form, DER; `openssl` writes it as PEM".to_owned());

@@ -15,22 +15,25 @@ use rustls::{SignatureAlgorithm, SignatureScheme};
 type Algorithm = &'static dyn SignatureVerificationAlgorithm;
 
 /// TLS 1.3 uses only the first algorithm of a scheme. In TLS 1.2 the scheme does not fix the curve.
-const WITH_SHA512: [Algorithm; 3] =
-    [&Ecdsa(Curve::P521, Hash::Sha512), &Ecdsa(Curve::P384, Hash::Sha512), &Ecdsa(Curve::P256, Hash::Sha512)];
+const WITH_SHA512: [Algorithm; 3] = [
+    &Ecdsa { curve: Curve::P521, hash: Hash::Sha512 },
+    &Ecdsa { curve: Curve::P384, hash: Hash::Sha512 },
+    &Ecdsa { curve: Curve::P256, hash: Hash::Sha512 },
+];
 
 /// A P-521 key may sign certificates and TLS 1.2 handshakes with any hash.
-const P521_SHA256: Algorithm = &Ecdsa(Curve::P521, Hash::Sha256);
-const P521_SHA384: Algorithm = &Ecdsa(Curve::P521, Hash::Sha384);
+const P521_SHA256: Algorithm = &Ecdsa { curve: Curve::P521, hash: Hash::Sha256 };
+const P521_SHA384: Algorithm = &Ecdsa { curve: Curve::P521, hash: Hash::Sha384 };
 
 /// Every algorithm whose signatures can be verified.
 pub fn supported() -> WebPkiSupportedAlgorithms {
-    fn of_ring() -> WebPkiSupportedAlgorithms {
+    fn ring_algorithms() -> WebPkiSupportedAlgorithms {
         rustls::crypto::ring::default_provider().signature_verification_algorithms
     }
     static ALL: LazyLock<Vec<Algorithm>> =
-        LazyLock::new(|| [of_ring().all, &WITH_SHA512, &[P521_SHA256, P521_SHA384]].concat());
+        LazyLock::new(|| [ring_algorithms().all, &WITH_SHA512, &[P521_SHA256, P521_SHA384]].concat());
     static MAPPING: LazyLock<Vec<(SignatureScheme, &[Algorithm])>> = LazyLock::new(|| {
-        let mut mapping = of_ring().mapping.to_vec();
+        let mut mapping = ring_algorithms().mapping.to_vec();
         for (scheme, algorithms) in &mut mapping {
             let added = match scheme {
                 SignatureScheme::ECDSA_NISTP256_SHA256 => P521_SHA256,
@@ -65,17 +68,20 @@ enum Hash {
 }
 
 #[derive(Debug)]
-struct Ecdsa(Curve, Hash);
+struct Ecdsa {
+    curve: Curve,
+    hash: Hash,
+}
 
 impl Ecdsa {
     fn verify(&self, key: &[u8], message: &[u8], signature: &[u8]) -> Result<(), SignatureError> {
-        let hash = match self.1 {
+        let hash = match self.hash {
             Hash::Sha256 => &digest::SHA256,
             Hash::Sha384 => &digest::SHA384,
             Hash::Sha512 => &digest::SHA512,
         };
         let digest = digest::digest(hash, message);
-        match self.0 {
+        match self.curve {
             Curve::P256 => p256::ecdsa::VerifyingKey::from_sec1_bytes(key)?
                 .verify_prehash(digest.as_ref(), &p256::ecdsa::Signature::from_der(signature)?),
             Curve::P384 => p384::ecdsa::VerifyingKey::from_sec1_bytes(key)?
@@ -92,7 +98,7 @@ impl SignatureVerificationAlgorithm for Ecdsa {
     }
 
     fn public_key_alg_id(&self) -> AlgorithmIdentifier {
-        match self.0 {
+        match self.curve {
             Curve::P256 => alg_id::ECDSA_P256,
             Curve::P384 => alg_id::ECDSA_P384,
             Curve::P521 => alg_id::ECDSA_P521,
@@ -100,7 +106,7 @@ impl SignatureVerificationAlgorithm for Ecdsa {
     }
 
     fn signature_alg_id(&self) -> AlgorithmIdentifier {
-        match self.1 {
+        match self.hash {
             Hash::Sha256 => alg_id::ECDSA_SHA256,
             Hash::Sha384 => alg_id::ECDSA_SHA384,
             Hash::Sha512 => alg_id::ECDSA_SHA512,
@@ -109,7 +115,7 @@ impl SignatureVerificationAlgorithm for Ecdsa {
 }
 
 /// Loads a P-521 key in PKCS #8 or SEC 1 form.
-pub(super) fn p521_key(der: &[u8]) -> Option<Arc<dyn SigningKey>> {
+pub(super) fn load_p521_key(der: &[u8]) -> Option<Arc<dyn SigningKey>> {
     Some(Arc::new(P521Key(p521::SecretKey::from_der(der).ok()?.into())))
 }
 

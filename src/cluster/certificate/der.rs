@@ -1,13 +1,13 @@
-//! The little of DER that replaces parts of a certificate and leaves all others as they are, byte for byte.
+//! Just enough DER to replace parts of a certificate, and keep all other parts byte for byte.
 
 use x509_parser::asn1_rs::{Any, FromDer};
 
 pub(super) const INTEGER: u8 = 0x02;
-pub(super) const BITS: u8 = 0x03;
-pub(super) const BYTES: u8 = 0x04;
+pub(super) const BIT_STRING: u8 = 0x03;
+pub(super) const OCTET_STRING: u8 = 0x04;
+pub(super) const OBJECT_IDENTIFIER: u8 = 0x06;
 pub(super) const SEQUENCE: u8 = 0x30;
 
-/// An element.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Element<'a> {
     pub(super) tag: u8,
@@ -16,33 +16,40 @@ pub(super) struct Element<'a> {
     pub(super) content: &'a [u8],
 }
 
-/// An element of these parts.
-pub(super) fn element(tag: u8, parts: &[&[u8]]) -> Vec<u8> {
+/// Encodes one element whose content is the concatenation of `parts`.
+pub(super) fn encode_element(tag: u8, parts: &[&[u8]]) -> Vec<u8> {
     let length: usize = parts.iter().map(|part| part.len()).sum();
-    let mut made = vec![tag];
-    let bytes = length.to_be_bytes();
-    let needed = bytes.iter().skip_while(|byte| **byte == 0).count();
+    let mut encoded = vec![tag];
+
     match u8::try_from(length) {
-        Ok(short) if short < 0x80 => made.push(short),
+        Ok(short) if short < 0x80 => encoded.push(short),
         _ => {
-            made.push(0x80 | u8::try_from(needed).unwrap_or(u8::MAX));
-            made.extend(&bytes[bytes.len() - needed..]);
+            let bytes = length.to_be_bytes();
+            let needed = bytes.iter().skip_while(|byte| **byte == 0).count();
+            encoded.push(0x80 | u8::try_from(needed).unwrap_or(u8::MAX));
+            encoded.extend(&bytes[bytes.len() - needed..]);
         }
     }
-    made.extend(parts.iter().copied().flatten());
-    made
+
+    encoded.extend(parts.iter().copied().flatten());
+    encoded
 }
 
-/// The elements of a content; `None`: it is damaged.
-pub(super) fn elements(mut rest: &[u8]) -> Option<Vec<Element<'_>>> {
-    let mut found = Vec::new();
+/// Parses consecutive elements.
+pub(super) fn parse_elements(mut rest: &[u8]) -> Option<Vec<Element<'_>>> {
+    let mut elements = Vec::new();
     while let Some(tag) = rest.first() {
-        let (after, read) = Any::from_der(rest).ok()?;
+        let (after, parsed) = Any::from_der(rest).ok()?;
         let (encoded, _) = rest.split_at(rest.len() - after.len());
-        found.push(Element { tag: *tag, encoded, content: read.data });
+        elements.push(Element { tag: *tag, encoded, content: parsed.data });
         rest = after;
     }
-    Some(found)
+    Some(elements)
+}
+
+/// Parses the elements inside the sequence with which `der` starts. Its tag is not checked.
+pub(super) fn parse_sequence(der: &[u8]) -> Option<Vec<Element<'_>>> {
+    parse_elements(parse_elements(der)?.first()?.content)
 }
 
 #[cfg(test)]
@@ -53,11 +60,11 @@ mod tests {
     fn written_elements_are_read_back() {
         for length in [0, 1, 127, 128, 255, 256, 70_000] {
             let content = vec![7; length];
-            let made = element(BYTES, &[&content]);
-            let read = elements(&made).unwrap();
-            assert_eq!((read.len(), read[0].tag, read[0].content), (1, BYTES, content.as_slice()));
-            assert_eq!(read[0].encoded, made);
-            assert_eq!(elements(&made[..made.len() - 1]).map(|read| read.len()), None, "{length}");
+            let encoded = encode_element(OCTET_STRING, &[&content]);
+            let read = parse_elements(&encoded).unwrap();
+            assert_eq!((read.len(), read[0].tag, read[0].content), (1, OCTET_STRING, content.as_slice()));
+            assert_eq!(read[0].encoded, encoded);
+            assert_eq!(parse_elements(&encoded[..encoded.len() - 1]).map(|read| read.len()), None, "{length}");
         }
     }
 }

@@ -16,17 +16,16 @@ pub struct Issued {
     pub key: String,
 }
 
-fn params_for(names: &[String], common: &str) -> Result<CertificateParams, rcgen::Error> {
+fn make_params(names: &[String], common_name: &str) -> Result<CertificateParams, rcgen::Error> {
     let mut params = CertificateParams::new(names)?;
     params.distinguished_name = DistinguishedName::new();
-    params.distinguished_name.push(DnType::CommonName, common);
+    params.distinguished_name.push(DnType::CommonName, common_name);
     Ok(params)
 }
 
-/// A new certificate authority.
 pub fn new_ca(name: &str, now: jiff::Timestamp) -> Result<Issued, String> {
     let make = || {
-        let mut params = params_for(&[], name)?;
+        let mut params = make_params(&[], name)?;
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
         params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
         let year = i32::from(now.to_zoned(jiff::tz::TimeZone::UTC).year());
@@ -43,7 +42,7 @@ pub fn new_ca(name: &str, now: jiff::Timestamp) -> Result<Issued, String> {
 /// A new key with a self-signed certificate for a client, which a CA then signs as a renewal.
 pub fn draft_client(common_name: Option<&str>) -> Result<Issued, String> {
     let make = || {
-        let mut params = params_for(&[], common_name.unwrap_or_default())?;
+        let mut params = make_params(&[], common_name.unwrap_or_default())?;
         if common_name.is_none() {
             // A certificate without names needs a subject.
             params.distinguished_name = DistinguishedName::new();
@@ -61,7 +60,7 @@ impl CertificateAuthority {
     /// A certificate for a new key, for both servers and clients.
     pub fn issue(&self, name: &str, terms: Terms<'_>) -> Result<Issued, String> {
         let draft = || {
-            let mut params = params_for(terms.names, name)?;
+            let mut params = make_params(terms.names, name)?;
             params.key_usages = vec![KeyUsagePurpose::DigitalSignature, KeyUsagePurpose::KeyEncipherment];
             params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
             let key = KeyPair::generate()?;

@@ -71,7 +71,7 @@ impl Certificate {
         (now > self.not_after).then(|| format!("has expired ({})", rfc3339(self.not_after)))
     }
 
-    /// The certificates of a PEM text, in order. Damaged ones are skipped.
+    /// The certificates of a PEM text, in order. Malformed ones are skipped.
     pub fn all_from_pem(pem: &str) -> Vec<Self> {
         decode_pem(pem).iter().filter_map(|der| Self::from_der(der)).collect()
     }
@@ -90,12 +90,12 @@ pub fn decode_pem(pem: &str) -> Vec<CertificateDer<'static>> {
 /// Encodes certificates as PEM.
 pub fn encode_pem(certificates: &[CertificateDer<'_>]) -> String {
     use base64::Engine as _;
-    let one = |certificate: &CertificateDer<'_>| {
+    let encode = |certificate: &CertificateDer<'_>| {
         let text = base64::engine::general_purpose::STANDARD.encode(certificate);
         let lines: Vec<&str> = text.as_bytes().chunks(64).filter_map(|line| str::from_utf8(line).ok()).collect();
         format!("-----BEGIN CERTIFICATE-----\n{}\n-----END CERTIFICATE-----\n", lines.join("\n"))
     };
-    certificates.iter().map(one).collect()
+    certificates.iter().map(encode).collect()
 }
 
 /// Whether this CA signed the first certificate in `pem`.
@@ -119,8 +119,9 @@ pub fn build_chain(
     first: &CertificateDer<'static>,
     candidates: &[CertificateDer<'static>],
 ) -> Vec<CertificateDer<'static>> {
-    let is_ca = |der: &&CertificateDer<'static>| Certificate::from_der(der).is_some_and(|read| read.is_ca);
+    let is_ca = |der: &&CertificateDer<'static>| Certificate::from_der(der).is_some_and(|parsed| parsed.is_ca);
     let cas: Vec<_> = candidates.iter().filter(is_ca).collect();
+
     let mut found = vec![first.clone()];
     let mut next = 0;
     while let Some(certificate) = found.get(next).cloned() {
@@ -144,9 +145,11 @@ pub fn find_limiting_ca(
 ) -> Option<Certificate> {
     /// Limits the number of signatures that a server can make etcdops verify.
     const MAX_CHAIN_LENGTH: usize = 10;
+
     let leaf = presented.first().filter(|leaf| !trusted.contains(leaf))?;
-    let mut cas =
-        build_chain(leaf, &[&presented[..presented.len().min(MAX_CHAIN_LENGTH)], trusted].concat()).split_off(1);
+    let candidates = [&presented[..presented.len().min(MAX_CHAIN_LENGTH)], trusted].concat();
+    let mut cas = build_chain(leaf, &candidates).split_off(1);
+
     let top = Certificate::from_der(cas.last()?)?;
     let has_trusted = cas.iter().any(|ca| trusted.contains(ca));
     let ends_path = |ca: &CertificateDer<'static>| {
@@ -156,9 +159,12 @@ pub fn find_limiting_ca(
             Certificate::from_der(ca).is_some_and(|ca| ca.subject == top.subject)
         }
     };
+
+    // Add the CAs from the last to expire to the first. The CA that completes a path is the limiting one.
     cas.stable_sort_by_key(|ca| std::cmp::Reverse(Certificate::from_der(ca).map(|ca| ca.not_after)));
-    let needed = (1..cas.len()).find(|count| build_chain(leaf, &cas[..*count]).iter().skip(1).any(ends_path));
-    Certificate::from_der(&cas[needed.unwrap_or(cas.len()) - 1])
+    let has_path = |count: &usize| build_chain(leaf, &cas[..*count]).iter().skip(1).any(ends_path);
+    let needed = (1..cas.len()).find(has_path).unwrap_or(cas.len());
+    Certificate::from_der(&cas[needed - 1])
 }
 
 pub fn is_self_signed(certificate: &CertificateDer<'_>) -> bool {

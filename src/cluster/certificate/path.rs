@@ -19,7 +19,7 @@ use x509_parser::extensions::{GeneralName, ParsedExtension, X509Extension};
 use x509_parser::x509::X509Version;
 
 use super::Certificate;
-use super::der::elements;
+use super::der::parse_sequence;
 use crate::base::sort::StableSort;
 
 /// The most signatures that are verified for one server. It limits the search among cross-signed CAs.
@@ -32,7 +32,7 @@ const SHORTEST_RSA_KEY: usize = 264;
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum PathError {
     #[error("it cannot be parsed")]
-    Damaged,
+    Malformed,
     #[error("it has expired")]
     Expired,
     #[error("it is not valid yet")]
@@ -69,17 +69,17 @@ impl PathError {
 
 type Algorithms<'a> = &'a [&'a dyn SignatureVerificationAlgorithm];
 
-fn algorithms() -> Algorithms<'static> {
+fn supported_algorithms() -> Algorithms<'static> {
     super::algorithms::supported().all
 }
 
-fn parse(der: &[u8]) -> Option<X509Certificate<'_>> {
+fn parse_certificate(der: &[u8]) -> Option<X509Certificate<'_>> {
     let (rest, parsed) = x509_parser::parse_x509_certificate(der).ok()?;
     rest.is_empty().then_some(parsed)
 }
 
 /// The subject for a message. The server chooses this text.
-fn label(certificate: &X509Certificate<'_>) -> String {
+fn quote_subject(certificate: &X509Certificate<'_>) -> String {
     format!("`{}`", super::display_name(certificate.subject()).escape_debug())
 }
 
@@ -94,44 +94,73 @@ pub fn verify_server(
     roots: &[CertificateDer<'_>],
     now: Timestamp,
 ) -> Result<Option<Certificate>, PathError> {
-    let parsed = parse(leaf).ok_or(PathError::Damaged)?;
+    let parsed = parse_certificate(leaf).ok_or(PathError::Malformed)?;
     check_dates(&parsed, now)?;
     check_extensions(&parsed)?;
     if roots.iter().any(|root| root.as_ref() == leaf) {
         return Ok(None);
     }
-    let mut issuers: Vec<_> = roots.iter().filter_map(|der| Some((parse(der)?, true))).collect();
-    issuers.stable_sort_by_key(|(root, _)| Reverse(root.validity().not_after.timestamp()));
-    issuers.extend(intermediates.iter().filter_map(|der| Some((parse(der)?, false))));
-    let search = |checks_root_dates| {
-        Search { leaf: &parsed, issuers: &issuers, now, checks_root_dates, budget: Cell::new(MAX_SIGNATURES) }
-            .extend(&[])
+
+    let mut issuers: Vec<_> = roots.iter().filter_map(|der| Issuer::parse(der, Trust::Root)).collect();
+    issuers.stable_sort_by_key(|root| Reverse(root.certificate.validity().not_after.timestamp()));
+    issuers.extend(intermediates.iter().filter_map(|der| Issuer::parse(der, Trust::Intermediate)));
+
+    let find_root = |root_dates| {
+        let signature_budget = Cell::new(MAX_SIGNATURES);
+        PathSearch { leaf: &parsed, issuers: &issuers, now, root_dates, signature_budget }.extend(&[])
     };
-    search(true).or_else(|_| search(false)).map(Some)
+    find_root(RootDates::Checked).or_else(|_| find_root(RootDates::Ignored)).map(Some)
 }
 
-struct Search<'a> {
+/// A certificate that may be on the path.
+struct Issuer<'a> {
+    certificate: X509Certificate<'a>,
+    trust: Trust,
+}
+
+impl<'a> Issuer<'a> {
+    fn parse(der: &'a [u8], trust: Trust) -> Option<Self> {
+        Some(Self { certificate: parse_certificate(der)?, trust })
+    }
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Trust {
+    /// The operator trusts it.
+    Root,
+    /// The server has sent it.
+    Intermediate,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum RootDates {
+    Checked,
+    Ignored,
+}
+
+struct PathSearch<'a> {
     leaf: &'a X509Certificate<'a>,
-    /// Each possible issuer, and whether it is trusted.
-    issuers: &'a [(X509Certificate<'a>, bool)],
+    issuers: &'a [Issuer<'a>],
     now: Timestamp,
-    checks_root_dates: bool,
-    budget: Cell<u32>,
+    root_dates: RootDates,
+    signature_budget: Cell<u32>,
 }
 
-impl<'a> Search<'a> {
+impl<'a> PathSearch<'a> {
     /// Extends a path of intermediate CAs, which starts with the leaf's issuer, to a root.
     fn extend(&self, path: &[&'a X509Certificate<'a>]) -> Result<Certificate, PathError> {
         let child = path.last().copied().unwrap_or(self.leaf);
         let mut error = PathError::UnknownIssuer;
-        for (issuer, is_root) in self.issuers {
+        for Issuer { certificate: issuer, trust } in self.issuers {
             let is_used = path.iter().chain([&self.leaf]).any(|used| used.as_raw() == issuer.as_raw());
             if issuer.subject().as_raw() != child.issuer().as_raw() || is_used {
                 continue;
             }
-            let Some(left) = self.budget.get().checked_sub(1) else { break };
-            self.budget.set(left);
-            match check_signature(child, issuer).and_then(|()| self.extend_through(path, issuer, *is_root)) {
+
+            let Some(left) = self.signature_budget.get().checked_sub(1) else { break };
+            self.signature_budget.set(left);
+
+            match check_signature(child, issuer).and_then(|()| self.extend_through(path, issuer, *trust)) {
                 Ok(root) => return Ok(root),
                 Err(PathError::UnknownIssuer) => {}
                 // Another CA with the same name explains less than the real issuer.
@@ -146,19 +175,20 @@ impl<'a> Search<'a> {
         &self,
         path: &[&'a X509Certificate<'a>],
         issuer: &'a X509Certificate<'a>,
-        is_root: bool,
+        trust: Trust,
     ) -> Result<Certificate, PathError> {
-        if !is_root || self.checks_root_dates {
-            check_dates(issuer, self.now).map_err(|_| PathError::IssuerNotValid(label(issuer)))?;
+        if trust == Trust::Intermediate || self.root_dates == RootDates::Checked {
+            check_dates(issuer, self.now).map_err(|_| PathError::IssuerNotValid(quote_subject(issuer)))?;
         }
-        check_issuer(issuer, is_root, path.len())?;
-        if !is_root {
+        check_issuer(issuer, trust, path.len())?;
+
+        if trust == Trust::Intermediate {
             return self.extend(&[path, &[issuer]].concat());
         }
         if path.iter().copied().chain([issuer]).any(has_constraints) {
             self.check_constraints(path, issuer).ok_or(PathError::Constrained)?;
         }
-        Certificate::from_der(issuer.as_raw()).ok_or(PathError::Damaged)
+        Certificate::from_der(issuer.as_raw()).ok_or(PathError::Malformed)
     }
 
     /// webpki gets only this path. Otherwise it could find one that meets the constraints but breaks another rule.
@@ -169,7 +199,7 @@ impl<'a> Search<'a> {
         let leaf = CertificateDer::from(self.leaf.as_raw());
         let leaf = ParsedCertificate::try_from(&leaf).ok()?;
         let now = UnixTime::since_unix_epoch(Duration::try_from(self.now.as_duration()).ok()?);
-        verify_server_cert_signed_by_trust_anchor(&leaf, &store, &path, now, algorithms()).ok()
+        verify_server_cert_signed_by_trust_anchor(&leaf, &store, &path, now, supported_algorithms()).ok()
     }
 }
 
@@ -191,11 +221,11 @@ fn check_dates(certificate: &X509Certificate<'_>, now: Timestamp) -> Result<(), 
 /// The rules for every certificate of a path.
 fn check_extensions(certificate: &X509Certificate<'_>) -> Result<(), PathError> {
     if certificate.extensions().iter().any(|extension| extension.critical && !is_understood(extension)) {
-        return Err(PathError::CriticalExtension(label(certificate)));
+        return Err(PathError::CriticalExtension(quote_subject(certificate)));
     }
-    let usage = certificate.extended_key_usage().map_err(|_| PathError::Damaged)?;
+    let usage = certificate.extended_key_usage().map_err(|_| PathError::Malformed)?;
     if usage.is_some_and(|usage| !usage.value.any && !usage.value.server_auth) {
-        return Err(PathError::WrongPurpose(label(certificate)));
+        return Err(PathError::WrongPurpose(quote_subject(certificate)));
     }
     Ok(())
 }
@@ -216,19 +246,18 @@ fn is_understood(extension: &X509Extension<'_>) -> bool {
     )
 }
 
-/// `below`: the number of intermediate CAs between the leaf and the issuer.
-fn check_issuer(issuer: &X509Certificate<'_>, is_root: bool, below: usize) -> Result<(), PathError> {
+fn check_issuer(issuer: &X509Certificate<'_>, trust: Trust, intermediates_below: usize) -> Result<(), PathError> {
     check_extensions(issuer)?;
-    let is_ca = match issuer.basic_constraints().map_err(|_| PathError::Damaged)? {
+    let is_ca = match issuer.basic_constraints().map_err(|_| PathError::Malformed)? {
         Some(basic) => {
-            basic.value.ca && basic.value.path_len_constraint.is_none_or(|longest| below <= longest as usize)
+            basic.value.ca && basic.value.path_len_constraint.is_none_or(|limit| intermediates_below <= limit as usize)
         }
         // Version 1 has no extensions. Such a certificate is a CA only if the operator trusts it as one.
-        None => is_root && issuer.version() == X509Version::V1,
+        None => trust == Trust::Root && issuer.version() == X509Version::V1,
     };
-    let usage = issuer.key_usage().map_err(|_| PathError::Damaged)?;
+    let usage = issuer.key_usage().map_err(|_| PathError::Malformed)?;
     if !is_ca || usage.is_some_and(|usage| !usage.value.key_cert_sign()) {
-        return Err(PathError::NotAnIssuer(label(issuer)));
+        return Err(PathError::NotAnIssuer(quote_subject(issuer)));
     }
     Ok(())
 }
@@ -241,58 +270,67 @@ pub(super) struct PublicKey<'a> {
 
 impl<'a> PublicKey<'a> {
     /// Parses a `SubjectPublicKeyInfo`.
-    pub(super) fn read(info: &'a [u8]) -> Option<Self> {
-        let parts = elements(elements(info)?.first()?.content)?;
+    pub(super) fn parse(info: &'a [u8]) -> Option<Self> {
+        let parts = parse_sequence(info)?;
         let [algorithm, bits] = parts.as_slice() else { return None };
         Some(Self { algorithm: algorithm.content, bits: bits.content.strip_prefix(&[0])? })
     }
 
-    fn fits(&self, algorithm: &dyn SignatureVerificationAlgorithm) -> bool {
+    fn matches_algorithm(&self, algorithm: &dyn SignatureVerificationAlgorithm) -> bool {
         algorithm.public_key_alg_id().as_ref() == self.algorithm
+    }
+
+    fn has_signed(&self, algorithm: &dyn SignatureVerificationAlgorithm, message: &[u8], signature: &[u8]) -> bool {
+        self.matches_algorithm(algorithm) && algorithm.verify_signature(self.bits, message, signature).is_ok()
     }
 
     fn is_supported(&self) -> bool {
         let is_weak = self.algorithm == alg_id::RSA_ENCRYPTION.as_ref() && self.bits.len() < SHORTEST_RSA_KEY;
-        !is_weak && algorithms().iter().any(|algorithm| self.fits(*algorithm))
+        !is_weak && supported_algorithms().iter().any(|algorithm| self.matches_algorithm(*algorithm))
     }
 }
 
-fn supported_key<'a>(certificate: &'a X509Certificate<'_>) -> Result<PublicKey<'a>, PathError> {
-    let key = PublicKey::read(certificate.public_key().raw).ok_or(PathError::Damaged)?;
-    if key.is_supported() { Ok(key) } else { Err(PathError::UnsupportedKey(label(certificate))) }
+fn parse_supported_key<'a>(certificate: &'a X509Certificate<'_>) -> Result<PublicKey<'a>, PathError> {
+    let key = PublicKey::parse(certificate.public_key().raw).ok_or(PathError::Malformed)?;
+    if key.is_supported() { Ok(key) } else { Err(PathError::UnsupportedKey(quote_subject(certificate))) }
 }
 
 pub(super) fn check_signature(child: &X509Certificate<'_>, issuer: &X509Certificate<'_>) -> Result<(), PathError> {
-    let key = supported_key(issuer)?;
-    let parts = elements(child.as_raw()).and_then(|whole| elements(whole.first()?.content));
-    let Some([signed, named, signature]) = parts.as_deref() else { return Err(PathError::Damaged) };
-    let signature = signature.content.strip_prefix(&[0]).ok_or(PathError::Damaged)?;
+    let key = parse_supported_key(issuer)?;
+
+    let parts = parse_sequence(child.as_raw());
+    let Some([signed, algorithm_id, signature]) = parts.as_deref() else { return Err(PathError::Malformed) };
+    let signature = signature.content.strip_prefix(&[0]).ok_or(PathError::Malformed)?;
     if child.signature_algorithm != child.tbs_certificate.signature {
-        return Err(PathError::Damaged);
+        return Err(PathError::Malformed);
     }
-    let mut known = algorithms().iter().filter(|one| one.signature_alg_id().as_ref() == named.content).peekable();
-    if known.peek().is_none() {
-        return Err(PathError::UnsupportedSignature(label(child)));
+
+    let algorithms = supported_algorithms().iter();
+    let mut candidates =
+        algorithms.filter(|algorithm| algorithm.signature_alg_id().as_ref() == algorithm_id.content).peekable();
+    if candidates.peek().is_none() {
+        return Err(PathError::UnsupportedSignature(quote_subject(child)));
     }
-    let is_right = known.any(|one| key.fits(*one) && one.verify_signature(key.bits, signed.encoded, signature).is_ok());
-    if is_right { Ok(()) } else { Err(PathError::BadSignature) }
+
+    let is_valid = candidates.any(|algorithm| key.has_signed(*algorithm, signed.encoded, signature));
+    if is_valid { Ok(()) } else { Err(PathError::BadSignature) }
 }
 
 /// Fails if the certificate has a kind of key whose signatures cannot be verified.
 pub fn check_key(certificate: &[u8]) -> Result<(), PathError> {
-    supported_key(&parse(certificate).ok_or(PathError::Damaged)?).map(|_| ())
+    parse_supported_key(&parse_certificate(certificate).ok_or(PathError::Malformed)?).map(|_| ())
 }
 
 /// Whether the key of the certificate has signed `message` with one of these algorithms.
 pub fn has_signed(certificate: &[u8], allowed: Algorithms<'_>, message: &[u8], signature: &[u8]) -> bool {
-    let Some(parsed) = parse(certificate) else { return false };
-    let Ok(key) = supported_key(&parsed) else { return false };
-    allowed.iter().any(|one| key.fits(*one) && one.verify_signature(key.bits, message, signature).is_ok())
+    let Some(parsed) = parse_certificate(certificate) else { return false };
+    let Ok(key) = parse_supported_key(&parsed) else { return false };
+    allowed.iter().any(|algorithm| key.has_signed(*algorithm, message, signature))
 }
 
 /// Whether a subject alternative name matches this DNS name or IP address. The common name does not count.
 pub fn is_valid_for(certificate: &[u8], host: &str) -> bool {
-    let Some(parsed) = parse(certificate) else { return false };
+    let Some(parsed) = parse_certificate(certificate) else { return false };
     let Ok(Some(names)) = parsed.subject_alternative_name() else { return false };
     let address = host.parse::<IpAddr>().ok().map(|address| address.to_canonical());
     names.value.general_names.iter().any(|name| match (name, address) {
@@ -315,9 +353,9 @@ fn matches_name(pattern: &str, host: &str) -> bool {
 
 /// Whether the extended key usage allows client authentication. A certificate without one allows every use.
 pub fn allows_clients(certificate: &[u8]) -> bool {
-    parse(certificate).is_some_and(|parsed| {
-        parsed.extended_key_usage().is_ok_and(|usage| usage.is_none_or(|one| one.value.any || one.value.client_auth))
-    })
+    let Some(parsed) = parse_certificate(certificate) else { return false };
+    let Ok(usage) = parsed.extended_key_usage() else { return false };
+    usage.is_none_or(|usage| usage.value.any || usage.value.client_auth)
 }
 
 #[cfg(test)]

@@ -10,7 +10,7 @@ use crate::base::duration::Span;
 
 const YEAR: Span = Span::seconds(365 * 24 * 3600);
 
-fn moment(text: &str) -> Timestamp {
+fn timestamp(text: &str) -> Timestamp {
     text.parse().unwrap()
 }
 
@@ -23,7 +23,7 @@ fn make_ca(name: &str, until: i32) -> CertifiedIssuer<'static, KeyPair> {
     CertifiedIssuer::self_signed(params, KeyPair::generate().unwrap()).unwrap()
 }
 
-fn server(issuer: &CertifiedIssuer<'static, KeyPair>) -> String {
+fn issue_server_certificate(issuer: &CertifiedIssuer<'static, KeyPair>) -> String {
     let mut params = CertificateParams::default();
     params.distinguished_name.push(DnType::CommonName, "etcd-1");
     params.distinguished_name.push(DnType::OrganizationName, "Ops, north");
@@ -36,19 +36,21 @@ fn server(issuer: &CertifiedIssuer<'static, KeyPair>) -> String {
 }
 
 fn terms(names: &[String]) -> Terms<'_> {
-    Terms { names, now: moment("2025-12-20T10:00:00Z"), valid_for: YEAR }
+    Terms { names, now: timestamp("2025-12-20T10:00:00Z"), valid_for: YEAR }
 }
 
-fn extensions(der: &[u8], but: &[&str]) -> Vec<(String, Vec<u8>)> {
+fn extensions_except(der: &[u8], excluded: &[&str]) -> Vec<(String, Vec<u8>)> {
     let (_, parsed) = x509_parser::parse_x509_certificate(der).unwrap();
     let all = parsed.extensions().iter();
-    all.map(|one| (one.oid.to_id_string(), one.value.to_vec())).filter(|(id, _)| !but.contains(&id.as_str())).collect()
+    all.map(|one| (one.oid.to_id_string(), one.value.to_vec()))
+        .filter(|(id, _)| !excluded.contains(&id.as_str()))
+        .collect()
 }
 
 #[test]
 fn a_renewed_certificate_keeps_everything_and_gets_the_missing_names() {
     let (old_issuer, new_issuer) = (make_ca("old", 2040), make_ca("new", 2040));
-    let text = server(&old_issuer);
+    let text = issue_server_certificate(&old_issuer);
     let old = decode_pem(&text).remove(0);
     let trusted = decode_pem(&(old_issuer.pem() + &new_issuer.pem()));
     let ca = CertificateAuthority::of(new_issuer.key().serialize_pem().as_bytes(), &trusted).unwrap();
@@ -58,10 +60,10 @@ fn a_renewed_certificate_keeps_everything_and_gets_the_missing_names() {
     let (before, after) = (Certificate::from_der(&old).unwrap(), Certificate::from_der(&new).unwrap());
     assert_eq!((after.subject, after.issuer), (before.subject, "new".to_owned()));
     assert_eq!(after.names, names);
-    assert_eq!(after.not_before, moment("2025-12-20T09:00:00Z"));
-    assert_eq!(after.not_after, moment("2026-12-20T10:00:00Z"));
+    assert_eq!(after.not_before, timestamp("2025-12-20T09:00:00Z"));
+    assert_eq!(after.not_after, timestamp("2026-12-20T10:00:00Z"));
     let changed = ["2.5.29.17", "2.5.29.35"];
-    assert_eq!(extensions(&new, &changed), extensions(&old, &changed));
+    assert_eq!(extensions_except(&new, &changed), extensions_except(&old, &changed));
     let parts = |der| {
         let (_, parsed) = x509_parser::parse_x509_certificate(der).unwrap();
         (parsed.subject().as_raw().to_vec(), parsed.public_key().raw.to_vec(), parsed.raw_serial().to_vec())
@@ -79,11 +81,11 @@ fn a_renewed_certificate_keeps_everything_and_gets_the_missing_names() {
 fn no_certificate_outlives_its_ca() {
     let issuer = make_ca("ends soon", 2026);
     let key = issuer.key().serialize_pem();
-    let old = decode_pem(&server(&issuer)).remove(0);
+    let old = decode_pem(&issue_server_certificate(&issuer)).remove(0);
     let ca = CertificateAuthority::of(key.as_bytes(), &decode_pem(&issuer.pem())).unwrap();
     let renewed = ca.renew(&old, terms(&[])).unwrap();
-    assert_eq!(Certificate::from_der(&renewed).unwrap().not_after, moment("2026-01-01T00:00:00Z"));
-    let late = Terms { now: moment("2026-01-02T00:00:00Z"), ..terms(&[]) };
+    assert_eq!(Certificate::from_der(&renewed).unwrap().not_after, timestamp("2026-01-01T00:00:00Z"));
+    let late = Terms { now: timestamp("2026-01-02T00:00:00Z"), ..terms(&[]) };
     assert!(ca.renew(&old, late).unwrap_err().contains("expired"));
 }
 
@@ -93,9 +95,9 @@ fn keys_are_read_in_the_three_forms_of_openssl() {
     let dir = tempfile::tempdir().unwrap();
     let run = |words: &str| {
         #[expect(clippy::disallowed_methods, reason = "tests start processes of their own")]
-        let ended =
+        let output =
             std::process::Command::new("openssl").args(words.split(' ')).current_dir(dir.path()).output().unwrap();
-        assert!(ended.status.success(), "{words}: {}", String::from_utf8_lossy(&ended.stderr));
+        assert!(output.status.success(), "{words}: {}", String::from_utf8_lossy(&output.stderr));
     };
     run("genrsa -traditional -out rsa.key 2048");
     run("ecparam -name secp384r1 -genkey -noout -out ec.key");
@@ -106,7 +108,7 @@ fn keys_are_read_in_the_three_forms_of_openssl() {
         assert!(read("key").contains(form), "{name}");
         let trusted = decode_pem(&read("crt"));
         let ca = CertificateAuthority::of(read("key").as_bytes(), &trusted).unwrap();
-        let old = decode_pem(&server(&test_ca())).remove(0);
+        let old = decode_pem(&issue_server_certificate(&test_ca())).remove(0);
         let new = ca.renew(&old, Terms { now: crate::base::clock::now(), ..terms(&[]) }).unwrap();
         crate::base::files::write_public(&dir.path().join("new.crt"), encode_pem(&[new]).as_bytes()).unwrap();
         run(&format!("verify -CAfile {name}.crt new.crt"));
@@ -117,8 +119,8 @@ fn keys_are_read_in_the_three_forms_of_openssl() {
     assert_eq!(refused(&other), "it is not the key of other");
     assert!(refused(&format!("{other}{another}")).contains("none of the trusted CAs"));
     run("pkey -in rsa.key -aes128 -passout pass:secret -out closed.key");
-    let closed = std::fs::read(dir.path().join("closed.key")).unwrap();
-    assert!(CertificateAuthority::of(&closed, &[]).err().unwrap().contains("passphrase"));
+    let encrypted = std::fs::read(dir.path().join("closed.key")).unwrap();
+    assert!(CertificateAuthority::of(&encrypted, &[]).err().unwrap().contains("passphrase"));
 }
 
 fn test_ca() -> CertifiedIssuer<'static, KeyPair> {
@@ -127,9 +129,9 @@ fn test_ca() -> CertifiedIssuer<'static, KeyPair> {
 
 #[test]
 fn a_new_ca_issues_certificates_that_it_can_renew() {
-    let made = new_ca("etcd of tools", moment("2025-12-20T10:00:00Z")).unwrap();
+    let made = new_ca("etcd of tools", timestamp("2025-12-20T10:00:00Z")).unwrap();
     let own = Certificate::first_from_pem(&made.certificate).unwrap();
-    assert!(own.is_ca && own.not_after > moment("2035-01-01T00:00:00Z"), "{own:?}");
+    assert!(own.is_ca && own.not_after > timestamp("2035-01-01T00:00:00Z"), "{own:?}");
     let ca = CertificateAuthority::of(made.key.as_bytes(), &decode_pem(&made.certificate)).unwrap();
     let names = ["etcd-1".to_owned(), "10.0.0.1".to_owned()];
     let issued = ca.issue("etcd-1", terms(&names)).unwrap();

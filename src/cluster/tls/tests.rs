@@ -17,7 +17,7 @@ impl Dir {
     }
 
     /// A self-signed certificate and its key.
-    fn pair(&self, name: &str) -> (PathBuf, PathBuf) {
+    fn write_pair(&self, name: &str) -> (PathBuf, PathBuf) {
         let key = KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256).unwrap();
         let cert = CertificateParams::new(vec!["etcd-1".into()]).unwrap().self_signed(&key).unwrap();
         (self.write(&format!("{name}.pem"), &cert.pem()), self.write(&format!("{name}.key"), &key.serialize_pem()))
@@ -38,14 +38,14 @@ fn error(files: &TlsFiles) -> String {
 }
 
 /// A SEC1 key: the inner part of a P-256 PKCS#8 key, which follows 29 bytes of header.
-fn sec1(pkcs8: &KeyPair) -> String {
+fn to_sec1_pem(pkcs8: &KeyPair) -> String {
     let der = pkcs8.serialize_der();
     let inner = &der[29..];
-    let encoded = base64(inner);
+    let encoded = encode_base64(inner);
     format!("-----BEGIN EC PRIVATE KEY-----\n{encoded}\n-----END EC PRIVATE KEY-----\n")
 }
 
-fn base64(bytes: &[u8]) -> String {
+fn encode_base64(bytes: &[u8]) -> String {
     const LETTERS: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
     let mut text = String::new();
     for chunk in bytes.chunks(3) {
@@ -59,10 +59,10 @@ fn base64(bytes: &[u8]) -> String {
 }
 
 #[test]
-fn good_files_are_read() {
+fn a_valid_bundle_certificate_and_key_are_read() {
     let dir = Dir::new();
-    let (cert, key) = dir.pair("a");
-    let (other, _) = dir.pair("b");
+    let (cert, key) = dir.write_pair("a");
+    let (other, _) = dir.write_pair("b");
     let both = format!("{}{}", fs::read_to_string(&cert).unwrap(), fs::read_to_string(&other).unwrap());
     let bundle = dir.write("bundle.pem", &both);
     let found = read(&files(Some(&bundle), Some((&cert, &key)))).unwrap();
@@ -79,7 +79,7 @@ fn sec1_keys_are_read() {
     let pair = KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256).unwrap();
     let cert = CertificateParams::new(vec!["x".into()]).unwrap().self_signed(&pair).unwrap();
     let cert = dir.write("c.pem", &cert.pem());
-    let key = dir.write("c.key", &sec1(&pair));
+    let key = dir.write("c.key", &to_sec1_pem(&pair));
     let found = read(&files(None, Some((&cert, &key)))).unwrap();
     assert_eq!(found.identity.unwrap().key.algorithm(), rustls::SignatureAlgorithm::ECDSA);
 }
@@ -87,8 +87,8 @@ fn sec1_keys_are_read() {
 #[test]
 fn a_key_of_another_certificate_is_refused() {
     let dir = Dir::new();
-    let (cert, _) = dir.pair("a");
-    let (_, key) = dir.pair("b");
+    let (cert, _) = dir.write_pair("a");
+    let (_, key) = dir.write_pair("b");
     let message = error(&files(None, Some((&cert, &key))));
     assert!(message.contains("does not match the certificate"), "{message}");
     let other_kind = KeyPair::generate_for(&PKCS_ED25519).unwrap().serialize_pem();
@@ -97,9 +97,9 @@ fn a_key_of_another_certificate_is_refused() {
 }
 
 #[test]
-fn each_wrong_file_has_its_error() {
+fn each_invalid_file_gets_a_specific_error() {
     let dir = Dir::new();
-    let (cert, key) = dir.pair("a");
+    let (cert, key) = dir.write_pair("a");
     let missing = dir.0.path().join("none");
     let empty = dir.write("empty", "");
     let garbage = dir.write("garbage", "-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n");
@@ -135,7 +135,7 @@ fn each_wrong_file_has_its_error() {
 #[test]
 fn a_world_readable_key_gives_a_warning() {
     let dir = Dir::new();
-    let (cert, key) = dir.pair("a");
+    let (cert, key) = dir.write_pair("a");
     for (mode, warnings) in [(0o600, 0), (0o640, 0), (0o644, 1)] {
         fs::set_permissions(&key, fs::Permissions::from_mode(mode)).unwrap();
         let found = read(&files(None, Some((&cert, &key)))).unwrap();
@@ -143,28 +143,28 @@ fn a_world_readable_key_gives_a_warning() {
     }
 }
 
-/// Its name, and what it makes of a file's text.
-type Form<'a> = (&'a str, &'a dyn Fn(&str) -> Vec<u8>);
+/// The name of an encoding, and its encoder.
+type Encoding<'a> = (&'a str, &'a dyn Fn(&str) -> Vec<u8>);
 
 #[test]
 fn text_files_are_read_in_every_encoding() {
     let dir = Dir::new();
-    let (cert, key) = dir.pair("a");
+    let (cert, key) = dir.write_pair("a");
     let [cert, key] = [cert, key].map(|path| fs::read_to_string(path).unwrap());
     let wide = |text: &str| -> Vec<u8> {
         let marked = format!("\u{feff}{text}");
         marked.encode_utf16().flat_map(u16::to_le_bytes).collect()
     };
-    let forms: [Form<'_>; 4] = [
+    let encodings: [Encoding<'_>; 4] = [
         ("mark", &|text| format!("\u{feff}{text}").into_bytes()),
         ("windows", &|text| text.replace('\n', "\r\n").into_bytes()),
         ("wide", &wide),
         ("indented", &|text| text.replace('\n', "\n    ").into_bytes()),
     ];
-    for (name, form) in forms {
+    for (name, encode) in encodings {
         let [cert, key] = [("crt", &cert), ("key", &key)].map(|(end, text)| {
             let path = dir.0.path().join(format!("{name}.{end}"));
-            crate::base::files::write_private(&path, &form(text)).unwrap();
+            crate::base::files::write_private(&path, &encode(text)).unwrap();
             path
         });
         let found = read(&files(Some(&cert), Some((&cert, &key))));
@@ -175,7 +175,7 @@ fn text_files_are_read_in_every_encoding() {
 #[test]
 fn errors_never_contain_parts_of_a_key() {
     let dir = Dir::new();
-    let (cert, key) = dir.pair("a");
+    let (cert, key) = dir.write_pair("a");
     let key = fs::read_to_string(key).unwrap();
     for (text, part) in [
         (key.replace('\n', " "), "all on one line"),
@@ -183,8 +183,8 @@ fn errors_never_contain_parts_of_a_key() {
         (key.replace("MIG", "M\u{2013}G"), "not base64"),
     ] {
         let path = dir.write("damaged.key", &text);
-        let told = error(&files(None, Some((&cert, &path))));
-        assert!(told.contains(part) && !told.contains("65,") && !told.contains("MIG"), "{told}");
+        let message = error(&files(None, Some((&cert, &path))));
+        assert!(message.contains(part) && !message.contains("65,") && !message.contains("MIG"), "{message}");
     }
     let der = dir.0.path().join("a.der");
     let bytes = CertificateDer::from_pem_slice(&fs::read(&cert).unwrap()).unwrap();

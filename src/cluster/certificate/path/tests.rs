@@ -26,12 +26,12 @@ fn issue(name: &str, issuer: Option<&Signer>, change: impl Fn(&mut CertificatePa
 }
 
 /// The result for a server whose root and intermediate CA have these changes.
-fn with_cas(
-    of_root: impl Fn(&mut CertificateParams),
-    of_middle: impl Fn(&mut CertificateParams),
+fn verify_with_cas(
+    change_root: impl Fn(&mut CertificateParams),
+    change_middle: impl Fn(&mut CertificateParams),
 ) -> Result<(), PathError> {
-    let root = issue("root", None, of_root);
-    let middle = issue("middle", Some(&root), of_middle);
+    let root = issue("root", None, change_root);
+    let middle = issue("middle", Some(&root), change_middle);
     let leaf = issue("leaf", Some(&middle), |_| {});
     let sent = [middle.der().clone(), root.der().clone()];
     verify_server(leaf.der(), &sent, &sent[1..], crate::base::clock::now()).map(|_| ())
@@ -40,25 +40,25 @@ fn with_cas(
 #[test]
 fn every_issuer_must_be_allowed_to_sign() {
     let refused = |name: &str| Err(PathError::NotAnIssuer(format!("`{name}`")));
-    assert_eq!(with_cas(|_| {}, |_| {}), Ok(()));
-    assert_eq!(with_cas(|_| {}, |ca| ca.is_ca = IsCa::ExplicitNoCa), refused("middle"));
-    assert_eq!(with_cas(|_| {}, |ca| ca.is_ca = IsCa::NoCa), refused("middle"));
-    assert_eq!(with_cas(|_| {}, |ca| ca.key_usages = vec![KeyUsagePurpose::CrlSign]), refused("middle"));
-    assert_eq!(with_cas(|ca| ca.is_ca = IsCa::Ca(BasicConstraints::Constrained(0)), |_| {}), refused("root"));
-    assert_eq!(with_cas(|ca| ca.is_ca = IsCa::Ca(BasicConstraints::Constrained(1)), |_| {}), Ok(()));
+    assert_eq!(verify_with_cas(|_| {}, |_| {}), Ok(()));
+    assert_eq!(verify_with_cas(|_| {}, |ca| ca.is_ca = IsCa::ExplicitNoCa), refused("middle"));
+    assert_eq!(verify_with_cas(|_| {}, |ca| ca.is_ca = IsCa::NoCa), refused("middle"));
+    assert_eq!(verify_with_cas(|_| {}, |ca| ca.key_usages = vec![KeyUsagePurpose::CrlSign]), refused("middle"));
+    assert_eq!(verify_with_cas(|ca| ca.is_ca = IsCa::Ca(BasicConstraints::Constrained(0)), |_| {}), refused("root"));
+    assert_eq!(verify_with_cas(|ca| ca.is_ca = IsCa::Ca(BasicConstraints::Constrained(1)), |_| {}), Ok(()));
 }
 
 #[test]
 fn the_limits_of_an_issuer_apply_to_the_server() {
-    let expired = with_cas(|_| {}, |ca| ca.not_after = rcgen::date_time_ymd(2020, 1, 1));
+    let expired = verify_with_cas(|_| {}, |ca| ca.not_after = rcgen::date_time_ymd(2020, 1, 1));
     assert_eq!(expired, Err(PathError::IssuerNotValid("`middle`".to_owned())));
-    let for_clients = with_cas(|_| {}, |ca| ca.extended_key_usages = vec![ExtendedKeyUsagePurpose::ClientAuth]);
+    let for_clients = verify_with_cas(|_| {}, |ca| ca.extended_key_usages = vec![ExtendedKeyUsagePurpose::ClientAuth]);
     assert_eq!(for_clients, Err(PathError::WrongPurpose("`middle`".to_owned())));
     let limit = |ca: &mut CertificateParams| {
         let permitted_subtrees = vec![GeneralSubtree::DnsName("other".to_owned())];
         ca.name_constraints = Some(NameConstraints { permitted_subtrees, excluded_subtrees: Vec::new() });
     };
-    assert_eq!(with_cas(limit, |_| {}), Err(PathError::Constrained));
+    assert_eq!(verify_with_cas(limit, |_| {}), Err(PathError::Constrained));
 }
 
 #[test]
@@ -168,10 +168,10 @@ impl Variation {
     }
 
     /// Whether Go accepts such a CA above this number of intermediates.
-    fn is_accepted(self, below: usize) -> bool {
+    fn is_accepted(self, intermediates_below: usize) -> bool {
         match self {
             Self::Expired | Self::NotValidYet | Self::CaFalse | Self::NoBasicConstraints | Self::OnlyClients => false,
-            Self::PathLength(length) => below <= usize::from(length),
+            Self::PathLength(length) => intermediates_below <= usize::from(length),
             Self::KeyUsage(usage) => usage == KeyUsagePurpose::KeyCertSign,
             Self::OnlyServers => true,
             Self::UnknownExtension { critical } => !critical,
@@ -234,7 +234,7 @@ proptest! {
         let (mut leaf, mut middle) = (leaf.to_vec(), cas[1].to_vec());
         let changed = if in_leaf { &mut leaf } else { &mut middle };
         // The signed data follows a header of four bytes.
-        let at = 4 + at.index(parse(changed).unwrap().tbs_certificate.as_ref().len());
+        let at = 4 + at.index(parse_certificate(changed).unwrap().tbs_certificate.as_ref().len());
         changed[at] ^= 1 << bit;
         prop_assert!(verify_server(&leaf, &[middle.into()], &cas[..1], now()).is_err());
     }
