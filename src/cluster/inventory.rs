@@ -1,6 +1,6 @@
 //! The inventory: `etcdops.yaml` with the clusters, every value resolved and with its origin.
 //!
-//! A file is read whole: all problems are reported together, each with its line.
+//! All problems of a file are reported together, each with its line.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -46,9 +46,9 @@ pub struct ClusterEntry {
     pub config: ClusterConfig,
     /// The DNS domain that must be queried for the endpoints.
     pub discovery: Option<Discovery>,
-    /// The type of a host that is known only by its endpoint.
+    /// The settings of a host that is known only by its endpoint.
     pub template: Host,
-    /// The hosts that the file lists; others are made of the endpoints.
+    /// The hosts that the file lists. The others are derived from the endpoints.
     pub listed: Vec<String>,
     /// The directory with the team's runbooks. It is not part of `config`, so that no stored plan can name it.
     pub runbooks: Option<PathBuf>,
@@ -91,12 +91,12 @@ impl ClusterEntry {
         }
     }
 
-    /// Replaces the endpoints; hosts that were made of the old ones are made again.
+    /// Replaces the endpoints, and derives the unlisted hosts from them again.
     pub fn set_endpoints(&mut self, endpoints: Vec<String>, origin: Origin) {
         self.config.endpoints = endpoints;
         self.discovery = None;
         self.origins.set("endpoints", origin);
-        self.place_endpoints();
+        self.assign_endpoints_to_hosts();
     }
 }
 

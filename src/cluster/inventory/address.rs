@@ -1,7 +1,7 @@
 //! Names, URLs and ssh destinations as people write them, checked before anything uses them.
 //!
 //! A name that begins with `-` could be taken for an option, and white space or control characters could break a line
-//! or a question. Both are refused, wherever the name comes from.
+//! or a prompt. Both are refused, wherever the name comes from.
 
 use std::net::{IpAddr, Ipv6Addr};
 
@@ -74,7 +74,7 @@ pub const HOST_LOOPBACK: &str = ".localhost";
 /// The URL as etcd's own configuration must have it: `NAME.localhost` becomes 127.0.0.1.
 pub fn on_its_host(url: &str) -> String {
     match parse_url(url).filter(Address::is_host_loopback) {
-        Some(at) => Address { host: "127.0.0.1".to_owned(), ..at }.url(),
+        Some(address) => Address { host: "127.0.0.1".to_owned(), ..address }.url(),
         None => url.to_owned(),
     }
 }
@@ -94,27 +94,29 @@ pub fn to_https_at(url: &str, port: Option<u16>) -> String {
 
 /// A list of endpoints as etcdctl reads it: empty entries, paths and queries are ignored, and a missing host is `localhost`.
 pub fn etcdctl_endpoints<'a>(given: impl IntoIterator<Item = &'a str>) -> Vec<String> {
-    let read = |text: &str| {
+    let normalize = |text: &str| {
         let (scheme, rest) = text.split_at(text.find("://").map_or(0, |at| at + 3));
         let is_http = ["http://", "https://"].iter().any(|known| scheme.eq_ignore_ascii_case(known));
-        // An `@` may follow a password that contains a slash. Such a URL stays whole, and is refused without being shown.
+        // An `@` may follow a password that contains a slash. Such a URL stays unchanged, and is refused without
+        // being shown.
         let end = rest.find(['/', '?', '#']).filter(|_| is_http && !rest.contains('@'));
         let rest = &rest[..end.unwrap_or(rest.len())];
         let host = if rest.rfind(':') == Some(0) { "localhost" } else { "" };
         format!("{scheme}{host}{rest}")
     };
-    let mut urls: Vec<String> = given.into_iter().map(str::trim).map(read).collect();
+
+    let mut urls: Vec<String> = given.into_iter().map(str::trim).map(normalize).collect();
     if urls.iter().any(|url| !url.is_empty()) {
         urls.retain(|url| !url.is_empty());
     }
     urls
 }
 
-/// Reads `http://host:port` or `https://host:port`; a bare `host:port` gets https if `bare_is_https`.
+/// Parses `http://host:port`, `https://host:port` or `host:port`.
 ///
 /// etcd accepts a peer URL with a path or without a port, which then crashes the other members at every start.
-pub fn address(text: &str, bare_is_https: bool) -> Result<Address, AddressError> {
-    plain_word("URL", text)?;
+pub fn address(text: &str, defaults_to_https: bool) -> Result<Address, AddressError> {
+    check_plain_word("URL", text)?;
     let (is_https, rest) = match text.split_once("://") {
         Some((scheme, rest)) if scheme.eq_ignore_ascii_case("http") => (false, rest),
         Some((scheme, rest)) if scheme.eq_ignore_ascii_case("https") => (true, rest),
@@ -122,7 +124,7 @@ pub fn address(text: &str, bare_is_https: bool) -> Result<Address, AddressError>
             let message = format!("unsupported scheme `{scheme}` in `{text}`: use http or https");
             return Err(AddressError::new(message));
         }
-        None => (bare_is_https, text),
+        None => (defaults_to_https, text),
     };
 
     let example = format!("write for example `https://{}:2379`", example_host(rest));
@@ -135,7 +137,7 @@ pub fn address(text: &str, bare_is_https: bool) -> Result<Address, AddressError>
         return Err(AddressError::new(format!("`{text}` has more than scheme, host and port")).hint(example));
     }
 
-    let (host, port) = split_port(rest).ok_or_else(|| {
+    let (host, port) = split_host_and_port(rest).ok_or_else(|| {
         let message = format!("`{text}` has no port, or an IPv6 address without brackets");
         AddressError::new(message).hint(example.clone())
     })?;
@@ -161,8 +163,8 @@ pub fn parse_url(url: &str) -> Option<Address> {
     })
 }
 
-/// `host:port` or `[address]:port`; the host without brackets.
-fn split_port(text: &str) -> Option<(&str, &str)> {
+/// Splits `host:port` or `[address]:port`, and removes the brackets.
+fn split_host_and_port(text: &str) -> Option<(&str, &str)> {
     if let Some(rest) = text.strip_prefix('[') {
         return rest.split_once("]:");
     }
@@ -180,9 +182,9 @@ fn example_host(rest: &str) -> String {
     if host_name(host).is_ok() { host.to_owned() } else { "etcd-1".to_owned() }
 }
 
-/// A DNS name or an IP address (IPv6 without brackets).
+/// Accepts a DNS name or an IP address (IPv6 without brackets).
 pub fn host_name(text: &str) -> Result<(), AddressError> {
-    plain_word("host", text)?;
+    check_plain_word("host", text)?;
     if text.contains(':') {
         return match text.parse::<Ipv6Addr>() {
             Ok(_) => Ok(()),
@@ -192,21 +194,22 @@ pub fn host_name(text: &str) -> Result<(), AddressError> {
             Err(_) => Err(AddressError::new(format!("`{text}` is not an IPv6 address"))),
         };
     }
-    let fits = |letter: char| letter.is_ascii_alphanumeric() || matches!(letter, '.' | '-' | '_');
-    match text.chars().find(|letter| !fits(*letter)) {
+    let is_allowed = |letter: char| letter.is_ascii_alphanumeric() || matches!(letter, '.' | '-' | '_');
+    match text.chars().find(|letter| !is_allowed(*letter)) {
         Some(wrong) => Err(AddressError::new(format!("`{text}` is not a host name: it contains `{wrong}`"))),
         None => Ok(()),
     }
 }
 
-/// A name for a cluster, host or user, fit for questions, file names and command lines.
+/// Checks that the name of a cluster, host or user is safe in prompts, file names and command lines.
 pub fn name(what: &str, text: &str) -> Result<(), AddressError> {
-    plain_word(what, text)?;
+    check_plain_word(what, text)?;
     if matches!(text, "." | "..") {
         return Err(AddressError::new(format!("the {what} may not be called `{text}`")));
     }
-    let is_wrong = |letter: &char| matches!(letter, '/' | '\\' | '\'' | '"' | '`' | '$' | ';' | '&' | '|' | '<' | '>');
-    match text.chars().find(is_wrong) {
+    let is_forbidden =
+        |letter: &char| matches!(letter, '/' | '\\' | '\'' | '"' | '`' | '$' | ';' | '&' | '|' | '<' | '>');
+    match text.chars().find(is_forbidden) {
         Some(wrong) => Err(AddressError::new(format!("the {what} `{text}` must not contain `{wrong}`"))),
         None => Ok(()),
     }
@@ -229,9 +232,9 @@ pub struct Destination {
     pub port: Option<u16>,
 }
 
-/// Reads `host`, `user@host`, `[address]` or `ssh://user@host:port`.
-pub fn destination(text: &str) -> Result<Destination, AddressError> {
-    plain_word("ssh destination", text)?;
+/// Parses `host`, `user@host`, `[address]` or `ssh://user@host:port`.
+pub fn parse_destination(text: &str) -> Result<Destination, AddressError> {
+    check_plain_word("ssh destination", text)?;
     let (rest, is_url) = match text.split_once("://") {
         Some(("ssh", rest)) => (rest.strip_suffix('/').unwrap_or(rest), true),
         Some((scheme, _)) => {
@@ -252,7 +255,7 @@ pub fn destination(text: &str) -> Result<Destination, AddressError> {
         }
     }
 
-    let (host, port) = match split_port(host) {
+    let (host, port) = match split_host_and_port(host) {
         Some((host, port)) if is_url => (host, Some(port)),
         _ => (host.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')).unwrap_or(host), None),
     };
@@ -270,8 +273,8 @@ pub fn destination(text: &str) -> Result<Destination, AddressError> {
     Ok(Destination { host: host.to_owned(), user: user.map(str::to_owned), port })
 }
 
-/// A word without white space and control characters that cannot be taken for an option.
-pub fn plain_word(what: &str, text: &str) -> Result<(), AddressError> {
+/// Accepts a word without white space and control characters that cannot be taken for an option.
+pub fn check_plain_word(what: &str, text: &str) -> Result<(), AddressError> {
     if text.is_empty() {
         return Err(AddressError::new(format!("the {what} is empty")));
     }
@@ -292,7 +295,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn urls_are_read() {
+    fn valid_urls_are_normalized() {
         for (text, url) in [
             ("https://etcd-1:2379", "https://etcd-1:2379"),
             ("http://etcd-1:2379/", "http://etcd-1:2379"),
@@ -351,8 +354,8 @@ mod tests {
     }
 
     #[test]
-    fn destinations_are_read() {
-        let read = |text: &str| destination(text).unwrap();
+    fn a_destination_is_split_into_user_host_and_port() {
+        let read = |text: &str| parse_destination(text).unwrap();
         let parts = |text: &str| (read(text).user, read(text).host, read(text).port);
         assert_eq!(parts("etcd-1"), (None, "etcd-1".into(), None));
         assert_eq!(parts("ops@etcd-1"), (Some("ops".into()), "etcd-1".into(), None));
@@ -383,7 +386,7 @@ mod tests {
             "a@",
             "@a",
         ] {
-            assert!(destination(text).is_err(), "{text:?}");
+            assert!(parse_destination(text).is_err(), "{text:?}");
         }
     }
 

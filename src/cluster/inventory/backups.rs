@@ -1,18 +1,18 @@
 //! `backups` of a cluster: the backup store, its rules, encryption and copies.
 
 use super::copies::read_off_site_targets;
-use super::keep::keep;
+use super::keep::read_keep_rules;
 use super::keys;
 use super::reader::{Fields, InventoryReader, Node};
 use crate::base::encryption;
 use crate::cluster::host::{Backups, Encrypt};
 
-pub(super) fn backups<'a>(reader: &InventoryReader<'a>, fields: &Fields<'a>) -> Backups {
-    let fields = reader.section(fields, "backups", keys::BACKUPS);
-    let encrypt = reader.section(&fields, "encrypt", keys::ENCRYPT);
-    let to = reader.given(&encrypt, "to", |reader, node| Some(recipients(reader, node)));
+pub(super) fn read_backups<'a>(reader: &InventoryReader<'a>, fields: &Fields<'a>) -> Backups {
+    let fields = reader.read_section(fields, "backups", keys::BACKUPS);
+    let encrypt = reader.read_section(&fields, "encrypt", keys::ENCRYPT);
+    let recipients = reader.read_key(&encrypt, "to", |reader, node| Some(read_recipients(reader, node)));
 
-    if let (Some(node), None) = (fields.get("copies"), &to) {
+    if let (Some(node), None) = (fields.get("copies"), &recipients) {
         let hint = "name the keys: `encrypt: {to: age1…}`; `age-keygen -o FILE` makes one";
         reader.refuse_key(node, "copies leave this machine, so backups must be encrypted", Some(hint.into()));
     }
@@ -26,21 +26,21 @@ pub(super) fn backups<'a>(reader: &InventoryReader<'a>, fields: &Fields<'a>) -> 
     }
 
     Backups {
-        group: reader.given(&fields, "group", InventoryReader::parsed),
-        store: reader.given(&fields, "store", InventoryReader::local_path),
-        keep: reader.given(&fields, "keep", |reader, node| Some(keep(reader, node))).unwrap_or_default(),
+        group: reader.read_key(&fields, "group", InventoryReader::parse_value),
+        store: reader.read_key(&fields, "store", InventoryReader::read_local_path),
+        keep: reader.read_key(&fields, "keep", |reader, node| Some(read_keep_rules(reader, node))).unwrap_or_default(),
         encrypt: Encrypt {
-            to: to.unwrap_or_default(),
-            identity: reader.given(&encrypt, "identity", InventoryReader::local_path),
+            to: recipients.unwrap_or_default(),
+            identity: reader.read_key(&encrypt, "identity", InventoryReader::read_local_path),
         },
         copies: reader
-            .given(&fields, "copies", |reader, node| Some(read_off_site_targets(reader, node)))
+            .read_key(&fields, "copies", |reader, node| Some(read_off_site_targets(reader, node)))
             .unwrap_or_default(),
     }
 }
 
-fn recipients<'a>(reader: &InventoryReader<'a>, node: &Node<'a>) -> Vec<String> {
-    let items = if node.value.is_string() { vec![node.clone()] } else { reader.list(node) };
+fn read_recipients<'a>(reader: &InventoryReader<'a>, node: &Node<'a>) -> Vec<String> {
+    let items = if node.value.is_string() { vec![node.clone()] } else { reader.read_list(node) };
     if items.is_empty() && node.value.is_array() {
         reader.refuse(
             node,
@@ -48,19 +48,19 @@ fn recipients<'a>(reader: &InventoryReader<'a>, node: &Node<'a>) -> Vec<String> 
             Some("take `encrypt` out to store backups as they are".into()),
         );
     }
-    items.iter().filter_map(|item| recipient(reader, item)).collect()
+    items.iter().filter_map(|item| read_recipient(reader, item)).collect()
 }
 
 /// A public key, or the path of a file that lists some.
-fn recipient<'a>(reader: &InventoryReader<'a>, node: &Node<'a>) -> Option<String> {
-    let text = reader.text(node)?;
+fn read_recipient<'a>(reader: &InventoryReader<'a>, node: &Node<'a>) -> Option<String> {
+    let text = reader.read_text(node)?;
     if text.starts_with("AGE-SECRET-KEY-") {
         let hint = "write the public key, which begins with age1: age-keygen -y FILE prints it";
         reader.refuse(node, "this is a private key", Some(hint.into()));
         return None;
     }
     if !encryption::is_key(&text) {
-        return reader.local_path(node).map(|path| path.display().to_string());
+        return reader.read_local_path(node).map(|path| path.display().to_string());
     }
     if let Err(reason) = encryption::check_key(&text) {
         reader.refuse(node, reason, None);

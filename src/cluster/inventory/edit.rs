@@ -1,4 +1,5 @@
-//! Edits the inventory's text in place, so that comments and all other lines stay as they are.
+//! Edits the inventory's text in place, so that comments and all other lines stay as they are. Each edit returns
+//! the new text, or the reason why it is not safe.
 
 use serde_json::Value;
 
@@ -9,32 +10,29 @@ use crate::base::yaml::SourceFile;
 use crate::base::yaml::edit::{add_entry, insert_after, pointer, remove, set};
 use crate::cluster::host::{ClusterConfig, Host, Shell, TlsFiles};
 
-/// The text with other endpoints of a cluster: `old` URLs leave their list, and `new` ones join it. Without a list nothing changes.
-///
-/// # Errors
-/// Why it cannot be edited safely.
-pub fn endpoints(text: &str, cluster: &str, old: &[String], new: &[String]) -> Result<String, String> {
+/// Removes and adds endpoints of a cluster. Nothing changes if the cluster lists none.
+pub fn endpoints(text: &str, cluster: &str, removed: &[String], added: &[String]) -> Result<String, String> {
     let list = pointer(["clusters", cluster, "endpoints"]);
-    let listed = value(text, &list).unwrap_or_default();
+    let listed = find_value(text, &list).unwrap_or_default();
     if let Some(joined) = listed.as_str() {
-        return joined_endpoints(text, &list, joined, old, new);
+        return edit_comma_separated_urls(text, &list, joined, removed, added);
     }
     let Some(listed) = listed.as_array().filter(|listed| !listed.is_empty()) else {
         return Ok(text.to_owned());
     };
     let listed: Vec<&str> = listed.iter().map(|url| url.as_str().unwrap_or_default()).collect();
 
-    let leaves = |url: &str| old.iter().any(|old| same(old, url));
-    let mut joining = new.iter().filter(|url| !listed.iter().any(|known| same(known, url))).peekable();
-    if joining.peek().is_none() && listed.iter().all(|url| leaves(url)) {
+    let is_removed = |url: &str| removed.iter().any(|old| is_same_url(old, url));
+    let mut joining = added.iter().filter(|url| !listed.iter().any(|known| is_same_url(known, url))).peekable();
+    if joining.peek().is_none() && listed.iter().all(|url| is_removed(url)) {
         return Err("the list of endpoints would be empty".to_owned());
     }
 
     let mut changed = text.to_owned();
     let mut count = listed.len();
-    // From the end on, so that the others keep their places.
-    for (place, _) in listed.iter().enumerate().rev().filter(|(_, url)| leaves(url)) {
-        let item = format!("{list}/{place}");
+    // In reverse, so that the remaining indexes stay valid.
+    for (index, _) in listed.iter().enumerate().rev().filter(|(_, url)| is_removed(url)) {
+        let item = format!("{list}/{index}");
         let edited = match joining.next() {
             Some(url) => set(&changed, &item, url),
             None => {
@@ -42,65 +40,67 @@ pub fn endpoints(text: &str, cluster: &str, old: &[String], new: &[String]) -> R
                 remove(&changed, &item)
             }
         };
-        changed = edited.ok_or_else(|| unclear(listed[place]))?;
+        changed = edited.ok_or_else(|| not_found_error(listed[index]))?;
     }
 
     for url in joining {
-        changed = insert_after(&changed, &format!("{list}/{}", count - 1), url).ok_or_else(|| unclear(url))?;
+        changed = insert_after(&changed, &format!("{list}/{}", count - 1), url).ok_or_else(|| not_found_error(url))?;
         count += 1;
     }
     Ok(changed)
 }
 
-/// [`endpoints`] for URLs that are written as one string, separated by commas.
-fn joined_endpoints(text: &str, place: &str, joined: &str, old: &[String], new: &[String]) -> Result<String, String> {
+fn edit_comma_separated_urls(
+    text: &str,
+    path: &str,
+    joined: &str,
+    removed: &[String],
+    added: &[String],
+) -> Result<String, String> {
     let listed: Vec<&str> = joined.split(',').map(str::trim).collect();
-    let staying = listed.iter().copied().filter(|url| !old.iter().any(|old| same(old, url)));
-    let joining = new.iter().map(String::as_str).filter(|url| !listed.iter().any(|known| same(known, url)));
+    let staying = listed.iter().copied().filter(|url| !removed.iter().any(|old| is_same_url(old, url)));
+    let joining = added.iter().map(String::as_str).filter(|url| !listed.iter().any(|known| is_same_url(known, url)));
     let urls: Vec<&str> = staying.chain(joining).collect();
+
     if urls.is_empty() {
         return Err("the list of endpoints would be empty".to_owned());
     }
     if urls == listed {
         return Ok(text.to_owned());
     }
-    set(text, place, &urls.join(",")).ok_or_else(|| unclear(joined))
+    set(text, path, &urls.join(",")).ok_or_else(|| not_found_error(joined))
 }
 
-/// The text with another peer URL of a host, if it has one there.
-///
-/// # Errors
-/// Why it cannot be edited safely.
+/// Repointers the peer URL of a host, if the inventory has one.
 pub fn peer_url(text: &str, cluster: &str, host: &str, url: &str) -> Result<String, String> {
-    let place = pointer(["clusters", cluster, "hosts", host, "peer_url"]);
-    match value(text, &place) {
-        Some(Value::String(known)) if !same(&known, url) => set(text, &place, url).ok_or_else(|| unclear(&known)),
+    let path = pointer(["clusters", cluster, "hosts", host, "peer_url"]);
+    match find_value(text, &path) {
+        Some(Value::String(known)) if !is_same_url(&known, url) => {
+            set(text, &path, url).ok_or_else(|| not_found_error(&known))
+        }
         _ => Ok(text.to_owned()),
     }
 }
 
-/// The text in which all URLs of a cluster use TLS, and which names these files unless it has its own. `port`
-/// replaces that of the plain client URLs.
-///
-/// # Errors
-/// Why it cannot be edited safely.
+/// Makes all URLs of a cluster use TLS, and adds those of `files` that the cluster lacks. `port`
+/// repointers that of the plain client URLs.
 pub fn with_tls(text: &str, cluster: &str, files: &TlsFiles, port: Option<u16>) -> Result<String, String> {
-    let written = read_cluster(text, cluster).ok_or_else(|| unclear(cluster))?;
+    let written = read_cluster(text, cluster).ok_or_else(|| not_found_error(cluster))?;
     let mut text = text.to_owned();
 
-    for place in list_url_places(&text, cluster) {
-        let Some(Value::String(urls)) = value(&text, &place) else { continue };
-        let port = port.filter(|_| !place.ends_with("/peer_url"));
+    for url_pointer in list_url_pointers(&text, cluster) {
+        let Some(Value::String(urls)) = find_value(&text, &url_pointer) else { continue };
+        let port = port.filter(|_| !url_pointer.ends_with("/peer_url"));
         let listed: Vec<&str> = urls.split(',').map(str::trim).collect();
 
         let mut secure = Vec::new();
         for url in &listed {
             // A URL without a scheme means https:// once the cluster has TLS files.
-            let plain = address(url, written.tls.is_used()).ok().filter(|at| !at.is_https);
-            secure.push(plain.map_or_else(|| (*url).to_owned(), |at| to_https_at(&at.url(), port)));
+            let plain = address(url, written.tls.is_used()).ok().filter(|address| !address.is_https);
+            secure.push(plain.map_or_else(|| (*url).to_owned(), |address| to_https_at(&address.url(), port)));
         }
         if secure != listed {
-            text = set(&text, &place, &secure.join(",")).ok_or_else(|| unclear(&urls))?;
+            text = set(&text, &url_pointer, &secure.join(",")).ok_or_else(|| not_found_error(&urls))?;
         }
     }
 
@@ -108,11 +108,11 @@ pub fn with_tls(text: &str, cluster: &str, files: &TlsFiles, port: Option<u16>) 
     let section = pointer(["clusters", cluster, "tls"]);
     for (key, path) in missing {
         let path = Value::from(path).to_string();
-        let edited = match value(&text, &section) {
+        let edited = match find_value(&text, &section) {
             Some(_) => add_entry(&text, &section, key, None, &path),
             None => add_entry(&text, &pointer(["clusters", cluster]), "tls", Some(key), &path),
         };
-        text = edited.ok_or_else(|| unclear("tls"))?;
+        text = edited.ok_or_else(|| not_found_error("tls"))?;
     }
 
     match read_cluster(&text, cluster) {
@@ -121,20 +121,20 @@ pub fn with_tls(text: &str, cluster: &str, files: &TlsFiles, port: Option<u16>) 
     }
 }
 
-/// The places at which a cluster may have URLs.
-fn list_url_places(text: &str, cluster: &str) -> Vec<String> {
+/// The JSON pointers at which a cluster may have URLs.
+fn list_url_pointers(text: &str, cluster: &str) -> Vec<String> {
     let endpoints = pointer(["clusters", cluster, "endpoints"]);
-    let mut places = match value(text, &endpoints) {
+    let mut pointers = match find_value(text, &endpoints) {
         Some(Value::Array(urls)) => (0..urls.len()).map(|index| format!("{endpoints}/{index}")).collect(),
         _ => vec![endpoints],
     };
 
-    if let Some(Value::Object(hosts)) = value(text, &pointer(["clusters", cluster, "hosts"])) {
+    if let Some(Value::Object(hosts)) = find_value(text, &pointer(["clusters", cluster, "hosts"])) {
         for host in hosts.keys() {
-            places.extend(["peer_url", "client_url"].map(|key| pointer(["clusters", cluster, "hosts", host, key])));
+            pointers.extend(["peer_url", "client_url"].map(|key| pointer(["clusters", cluster, "hosts", host, key])));
         }
     }
-    places
+    pointers
 }
 
 fn list_missing_tls_keys(written: &TlsFiles, wanted: &TlsFiles) -> Vec<(&'static str, String)> {
@@ -155,32 +155,26 @@ fn list_missing_tls_keys(written: &TlsFiles, wanted: &TlsFiles) -> Vec<(&'static
     missing
 }
 
-/// The text without a host. The list of hosts goes with the last one, because the inventory allows no empty list.
-///
-/// # Errors
-/// Why it cannot be edited safely.
+/// Removing the last host also removes `hosts:`, because the inventory allows no empty list.
 pub fn without_host(text: &str, cluster: &str, host: &str) -> Result<String, String> {
     let hosts = pointer(["clusters", cluster, "hosts"]);
-    let Some(Value::Object(listed)) = value(text, &hosts) else { return Ok(text.to_owned()) };
-    let place = match listed.len() {
-        _ if !listed.contains_key(host) => return Ok(text.to_owned()),
-        1 => hosts,
-        _ => hosts + &pointer([host]),
-    };
-    remove(text, &place).ok_or_else(|| unclear(host))
+    let Some(Value::Object(listed)) = find_value(text, &hosts) else { return Ok(text.to_owned()) };
+    if !listed.contains_key(host) {
+        return Ok(text.to_owned());
+    }
+
+    let path = if listed.len() == 1 { hosts } else { hosts + &pointer([host]) };
+    remove(text, &path).ok_or_else(|| not_found_error(host))
 }
 
-/// The text in which each of these hosts is known. A host that cannot be derived from `endpoints` is added to `hosts:`.
-///
-/// # Errors
-/// Why it cannot be edited safely.
+/// Adds each host to `hosts:`, unless it is there already or is derived from `endpoints`.
 pub fn with_hosts(text: &str, cluster: &str, hosts: &[Host]) -> Result<String, String> {
     let mut text = text.to_owned();
     // Listing one host can change which others are derived from the endpoints, so the result is read again each time.
     for _ in 0..=hosts.len() {
         let known = read_cluster(&text, cluster).ok_or("the edited inventory would be invalid")?;
         let Some(missing) = hosts.iter().find(|host| known.host(&host.name).is_none()) else { break };
-        text = with_host(&text, cluster, missing).ok_or_else(|| unclear(&missing.name))?;
+        text = with_host(&text, cluster, missing).ok_or_else(|| not_found_error(&missing.name))?;
     }
     Ok(text)
 }
@@ -193,8 +187,9 @@ fn with_host(text: &str, cluster: &str, host: &Host) -> Option<String> {
     let keys = [("peer_url", host.peer_url.as_ref()), ("client_url", host.client_url.as_ref()), ("ssh", destination)];
     let fields = keys.into_iter().filter_map(|(key, value)| Some(format!("{key}: {}", Value::from(value?.as_str()))));
     let body = format!("{{{}}}", fields.collect::<Vec<_>>().join(", "));
+
     let hosts = pointer(["clusters", cluster, "hosts"]);
-    match value(text, &hosts) {
+    match find_value(text, &hosts) {
         Some(_) => add_entry(text, &hosts, &host.name, None, &body),
         None => add_entry(text, &pointer(["clusters", cluster]), "hosts", Some(&host.name), &body),
     }
@@ -207,40 +202,46 @@ pub fn read_cluster(text: &str, cluster: &str) -> Option<ClusterConfig> {
     Some(inventory.cluster(cluster)?.config.clone())
 }
 
-fn value(text: &str, pointer: &str) -> Option<Value> {
+fn find_value(text: &str, pointer: &str) -> Option<Value> {
     let mut document: Value = serde_yaml::from_str(text).ok()?;
     document.pointer_mut(pointer).map(Value::take)
 }
 
-fn same(one: &str, other: &str) -> bool {
+fn is_same_url(one: &str, other: &str) -> bool {
     // The file may leave out the scheme or the port.
-    let place = |url: &str| address(url, false).ok().map(|at| at.host_and_port());
+    let host_and_port = |url: &str| address(url, false).ok().map(|address| address.host_and_port());
     let is_short = !one.contains("://") || !other.contains("://");
     one.trim_end_matches('/').eq_ignore_ascii_case(other.trim_end_matches('/'))
-        || is_short && place(one).is_some() && place(one) == place(other)
+        || is_short && host_and_port(one).is_some() && host_and_port(one) == host_and_port(other)
 }
 
-fn unclear(what: &str) -> String {
+fn not_found_error(what: &str) -> String {
     format!("cannot locate {what} in the file")
 }
 
 /// One hunk, as `diff -u` shows it: from the first line that differs to the last, with three lines around it.
 pub fn diff(name: &str, old: &str, new: &str) -> String {
-    const AROUND: usize = 3;
+    const CONTEXT_LINES: usize = 3;
+
     let before: Vec<&str> = old.lines().collect();
     let after: Vec<&str> = new.lines().collect();
-    let first = before.iter().zip(&after).take_while(|(one, other)| one == other).count();
-    let most = before.len().min(after.len()) - first;
-    let pairs = before.iter().rev().zip(after.iter().rev());
-    let last = pairs.take(most).take_while(|(one, other)| one == other).count();
-    let from = first.saturating_sub(AROUND);
-    let until = |count: usize| (count - last + AROUND).min(count);
+
+    let common_prefix = before.iter().zip(&after).take_while(|(one, other)| one == other).count();
+    let max_suffix = before.len().min(after.len()) - common_prefix;
+    let pairs_from_end = before.iter().rev().zip(after.iter().rev());
+    let common_suffix = pairs_from_end.take(max_suffix).take_while(|(one, other)| one == other).count();
+
+    let start = common_prefix.saturating_sub(CONTEXT_LINES);
+    let end = |line_count: usize| (line_count - common_suffix + CONTEXT_LINES).min(line_count);
+    let old_hunk = &before[start..end(before.len())];
+    let new_hunk = &after[start..end(after.len())];
+
     let mut lines = vec![
         format!("--- {name}"),
         format!("+++ {name}"),
-        format!("@@ -{},{} +{},{} @@", from + 1, until(before.len()) - from, from + 1, until(after.len()) - from),
+        format!("@@ -{},{} +{},{} @@", start + 1, old_hunk.len(), start + 1, new_hunk.len()),
     ];
-    lines.extend(align_lines(&before[from..until(before.len())], &after[from..until(after.len())]));
+    lines.extend(align_lines(old_hunk, new_hunk));
     lines.join("\n")
 }
 
@@ -355,7 +356,7 @@ mod tests {
     }
 
     #[test]
-    fn the_diff_can_be_read_and_the_peer_url_of_a_host_changes() {
+    fn a_new_peer_url_changes_one_line_of_the_diff() {
         let text = "clusters:\n  c:\n    hosts:\n      a: {peer_url: \"https://a:2380\"}\n      b:\n        peer_url: 'https://b:2380' # it's new\n";
         let found = peer_url(text, "c", "a", "https://a:2390").unwrap();
         assert_eq!(found, text.replace("a:2380", "a:2390"));

@@ -9,7 +9,7 @@ use crate::cluster::hooks::HookPoint;
 /// Adds `runbooks:` and `hooks:` from the top level of the file to the entries of `defaults:`.
 pub(super) fn add_top_level_defaults<'a>(reader: &InventoryReader<'a>, file: &Fields<'a>, defaults: &mut Fields<'a>) {
     for key in keys::TEAM {
-        let name = key.0;
+        let name = key.name();
         let Some(node) = file.get(name) else { continue };
 
         if defaults.get(name).is_some() {
@@ -23,11 +23,11 @@ pub(super) fn add_top_level_defaults<'a>(reader: &InventoryReader<'a>, file: &Fi
 
 /// The names of the runbooks for each point that has any.
 pub(super) fn read_hooks<'a>(reader: &InventoryReader<'a>, cluster: &Fields<'a>) -> BTreeMap<HookPoint, Vec<String>> {
-    let fields = reader.section(cluster, "hooks", keys::HOOKS);
+    let fields = reader.read_section(cluster, "hooks", keys::HOOKS);
 
     let mut hooks = BTreeMap::new();
     for point in HookPoint::ALL {
-        let names = reader.given(&fields, point.name(), |reader, node| Some(read_runbook_names(reader, node)));
+        let names = reader.read_key(&fields, point.name(), |reader, node| Some(read_runbook_names(reader, node)));
         if let Some(names) = names.filter(|names| !names.is_empty()) {
             hooks.insert(point, names);
         }
@@ -37,11 +37,11 @@ pub(super) fn read_hooks<'a>(reader: &InventoryReader<'a>, cluster: &Fields<'a>)
 
 /// Accepts one name or a list of names.
 fn read_runbook_names<'a>(reader: &InventoryReader<'a>, node: &Node<'a>) -> Vec<String> {
-    let items = if node.value.is_array() { reader.list(node) } else { vec![node.clone()] };
+    let items = if node.value.is_array() { reader.read_list(node) } else { vec![node.clone()] };
 
     let mut names = Vec::new();
     for item in &items {
-        let Some(name) = reader.text(item) else { continue };
+        let Some(name) = reader.read_text(item) else { continue };
 
         if !is_runbook_name(&name) {
             let message = format!("`{}` is not the name of a runbook", name.escape_debug());

@@ -8,7 +8,17 @@ use crate::cluster::host::{Become, Engine, Route, ServiceKind};
 
 /// A name, the form of its value, and its meaning.
 #[derive(Clone, Copy)]
-pub(super) struct Key(pub(super) &'static str, Content, &'static str);
+pub(super) struct Key(&'static str, Content, &'static str);
+
+impl Key {
+    pub(super) const fn name(self) -> &'static str {
+        self.0
+    }
+}
+
+pub(super) fn has_key(keys: &[Key], name: &str) -> bool {
+    keys.iter().any(|key| key.name() == name)
+}
 
 #[derive(Clone, Copy)]
 enum Content {
@@ -192,7 +202,7 @@ pub(super) const BACKUPS: &[Key] = &[
     Key("group", Either(&[Text, Count]), "The Unix group that shares the store (default: only you can read it)."),
     Key("keep", Mapping(&[KEEP]), "Which backups are kept (default: all)."),
     Key("encrypt", Mapping(&[ENCRYPT]), "Backups are encrypted with age."),
-    Key("copies", Either(&[COPY_PLACE, List(&COPY_PLACE)]), "Buckets that get a copy of each backup."),
+    Key("copies", Either(&[COPY_TARGET, List(&COPY_TARGET)]), "Buckets that get a copy of each backup."),
 ];
 
 pub(super) const KEEP: &[Key] = &[
@@ -208,7 +218,7 @@ pub(super) const ENCRYPT: &[Key] = &[
     Key("identity", Text, "The file of a private key."),
 ];
 
-const COPY_PLACE: Content = Either(&[Text, Mapping(&[COPY])]);
+const COPY_TARGET: Content = Either(&[Text, Mapping(&[COPY])]);
 
 pub(super) const COPY: &[Key] = &[
     Key("to", Text, "s3://BUCKET/PREFIX."),
@@ -230,6 +240,7 @@ pub fn json_schema() -> Value {
     schema["$schema"] = json!("https://json-schema.org/draft/2020-12/schema");
     schema["title"] = json!("etcdops inventory");
     schema["required"] = json!(["clusters"]);
+
     let cluster = &mut schema["properties"]["clusters"]["additionalProperties"]["properties"];
     for Key(name, ..) in DEFAULTS.concat() {
         allow_null(&mut cluster[name]);

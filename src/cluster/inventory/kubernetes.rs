@@ -16,7 +16,7 @@ pub(super) fn read_statefulset<'a>(reader: &InventoryReader<'a>, cluster: &Field
         }
     }
 
-    let fields = reader.section(cluster, "kubernetes", keys::KUBERNETES);
+    let fields = reader.read_section(cluster, "kubernetes", keys::KUBERNETES);
     for key in ["context", "namespace", "statefulset"] {
         if fields.get(key).is_none() && node.value.is_object() {
             let hint = (key == "context").then(|| "to list the contexts: kubectl config get-contexts".to_owned());
@@ -25,8 +25,8 @@ pub(super) fn read_statefulset<'a>(reader: &InventoryReader<'a>, cluster: &Field
     }
 
     let read_name = |key| {
-        reader.given(&fields, key, |reader, node| {
-            let name = reader.text(node)?;
+        reader.read_key(&fields, key, |reader, node| {
+            let name = reader.read_text(node)?;
             if let Err(reason) = check_object_name(&name) {
                 reader.refuse(node, reason, None);
                 return None;
@@ -34,13 +34,13 @@ pub(super) fn read_statefulset<'a>(reader: &InventoryReader<'a>, cluster: &Field
             Some(name)
         })
     };
-    let kubeconfig = reader.given(&fields, "kubeconfig", |reader, node| {
-        let files = if node.value.is_array() { reader.list(node) } else { vec![node.clone()] };
-        Some(files.iter().filter_map(|file| reader.local_path(file)).collect())
+    let kubeconfig = reader.read_key(&fields, "kubeconfig", |reader, node| {
+        let files = if node.value.is_array() { reader.read_list(node) } else { vec![node.clone()] };
+        Some(files.iter().filter_map(|file| reader.read_local_path(file)).collect())
     });
 
     Some(StatefulSet {
-        context: reader.given(&fields, "context", InventoryReader::text).unwrap_or_default(),
+        context: reader.read_key(&fields, "context", InventoryReader::read_text).unwrap_or_default(),
         kubeconfig: kubeconfig.unwrap_or_default(),
         namespace: read_name("namespace").unwrap_or_default(),
         name: read_name("statefulset").unwrap_or_default(),
@@ -58,7 +58,11 @@ pub(super) fn read_file_or_secret<'a>(
 ) -> Option<PathBuf> {
     let text = node.value.as_str().filter(|_| cluster.get("kubernetes").is_some());
     match text.and_then(|text| ObjectKey::from_path(Path::new(text))) {
-        Some(secret) => secret.map_err(|reason| reader.refuse(node, reason, None)).ok().map(|secret| secret.to_path()),
-        None => reader.local_path(node),
+        Some(Ok(key)) => Some(key.to_path()),
+        Some(Err(reason)) => {
+            reader.refuse(node, reason, None);
+            None
+        }
+        None => reader.read_local_path(node),
     }
 }

@@ -6,7 +6,7 @@ use serde_json::Value;
 
 use super::hooks::add_top_level_defaults;
 use super::reader::{InventoryReader, Node};
-use super::size::{MAX_INHERITED_SIZE, measure_inherited};
+use super::size::{MAX_INHERITED_SIZE, estimate_inherited_size};
 use super::{Inventory, address, keys, resolve};
 use crate::base::sort::StableSort;
 use crate::base::yaml::{self, Diagnostic, MAX_DIAGNOSTICS, Positions, SourceFile};
@@ -19,58 +19,58 @@ impl Inventory {
         let Some(value) = yaml::parse_unchecked::<Value>(source) else {
             return Err(yaml::parse::<Value>(source).err().unwrap_or_default());
         };
-        if measure_inherited(&value) > MAX_INHERITED_SIZE {
+        if estimate_inherited_size(&value) > MAX_INHERITED_SIZE {
             return Err(vec![too_large_error(source, &positions)]);
         }
 
-        let mut of_syntax = positions.diagnostics().to_vec();
+        let mut syntax_problems = positions.diagnostics().to_vec();
         let reader = InventoryReader::new(source, positions, home);
         let root = Node::root(&value);
-        let fields = reader.fields(&root, &[keys::FILE, keys::TEAM].concat());
-        let mut defaults = reader.section(&fields, "defaults", &keys::DEFAULTS.concat());
+        let fields = reader.read_fields(&root, &[keys::FILE, keys::TEAM].concat());
+        let mut defaults = reader.read_section(&fields, "defaults", &keys::DEFAULTS.concat());
         add_top_level_defaults(&reader, &fields, &mut defaults);
         let entries = list_entries(&reader, &root, fields.get("clusters"));
 
         let mut inventory = Self::default();
-        let mut of_file = reader.take_problems();
+        let mut file_problems = reader.take_problems();
         for (name, node) in entries {
-            if of_file.len() + of_syntax.len() > MAX_DIAGNOSTICS {
+            if file_problems.len() + syntax_problems.len() > MAX_DIAGNOSTICS {
                 break;
             }
             if let Err(error) = address::name("cluster", &name) {
                 reader.refuse_key(&node, error.message, error.hint);
             }
-            let entry = resolve::cluster(&reader, source, &name, &node, &defaults);
+            let entry = resolve::read_cluster_entry(&reader, source, &name, &node, &defaults);
 
             let extent = reader.extent(&node);
-            let mut own: Vec<Diagnostic> =
-                of_syntax.extract_if(.., |found| extent.contains(&found.span.start)).collect();
+            let mut entry_problems: Vec<Diagnostic> =
+                syntax_problems.extract_if(.., |found| extent.contains(&found.span.start)).collect();
             for problem in reader.take_problems() {
                 if (extent.start..=extent.end).contains(&problem.span.start) && !is_cluster_key(&name) {
-                    own.push(problem);
-                } else if !of_file.contains(&problem) {
-                    of_file.push(problem);
+                    entry_problems.push(problem);
+                } else if !file_problems.contains(&problem) {
+                    file_problems.push(problem);
                 }
             }
 
-            if own.is_empty() {
+            if entry_problems.is_empty() {
                 inventory.clusters.push(entry);
             } else {
-                inventory.invalid.insert(name, in_file_order(own));
+                inventory.invalid.insert(name, sort_by_position(entry_problems));
             }
         }
 
-        of_file.extend(of_syntax);
-        if of_file.is_empty() && !inventory.clusters.is_empty() {
+        file_problems.extend(syntax_problems);
+        if file_problems.is_empty() && !inventory.clusters.is_empty() {
             return Ok(inventory);
         }
-        of_file.extend(inventory.list_problems());
-        Err(in_file_order(of_file))
+        file_problems.extend(inventory.list_problems());
+        Err(sort_by_position(file_problems))
     }
 
     /// The problems of all invalid entries.
     pub fn list_problems(&self) -> Vec<Diagnostic> {
-        in_file_order(self.invalid.values().flatten().cloned().collect())
+        sort_by_position(self.invalid.values().flatten().cloned().collect())
     }
 }
 
@@ -87,7 +87,7 @@ fn list_entries<'a>(
         return Vec::new();
     };
 
-    let entries = reader.entries(node);
+    let entries = reader.read_entries(node);
     if entries.is_empty() && node.value.is_object() {
         reader.refuse_key(node, "no cluster is listed", None);
     }
@@ -97,10 +97,10 @@ fn list_entries<'a>(
 /// An invalid entry named like `backups` is probably indented too little. The entry above it looks valid, but would
 /// run without its encryption.
 fn is_cluster_key(name: &str) -> bool {
-    name == "defaults" || [keys::LOCATION, &keys::DEFAULTS.concat()].concat().iter().any(|key| key.0 == name)
+    name == "defaults" || keys::has_key(keys::LOCATION, name) || keys::has_key(&keys::DEFAULTS.concat(), name)
 }
 
-fn in_file_order(mut problems: Vec<Diagnostic>) -> Vec<Diagnostic> {
+fn sort_by_position(mut problems: Vec<Diagnostic>) -> Vec<Diagnostic> {
     problems.stable_sort_by(|one, other| (one.span.start, &one.message).cmp(&(other.span.start, &other.message)));
     problems
 }

@@ -14,7 +14,7 @@ pub enum Origin {
     Environment(String),
     /// A line of the inventory.
     File { file: String, line: usize },
-    /// Found out, and how: `SRV records of example.org`.
+    /// Contains the source, such as `SRV records of example.org`.
     Discovered(String),
     /// The default: it was not set.
     #[default]
@@ -48,8 +48,7 @@ impl Origins {
         self.0.insert(path.into(), origin);
     }
 
-    /// Gives the origins below one path to another.
-    pub(super) fn copy(&mut self, from: &str, to: &str) {
+    pub(super) fn copy_subtree(&mut self, from: &str, to: &str) {
         let below = self.0.iter().filter_map(|(path, origin)| Some((path.strip_prefix(from)?, origin)));
         let copies: Vec<(String, Origin)> = below.map(|(key, origin)| (format!("{to}{key}"), origin.clone())).collect();
         self.0.extend(copies);

@@ -1,4 +1,5 @@
-//! A walk over a parsed file that collects every problem with its place.
+//! Reads typed values from a parsed file, and collects every problem with its position. A method that finds an invalid
+//! value reports it, and returns `None` or an empty collection.
 
 use std::cell::RefCell;
 use std::fmt::Display;
@@ -9,7 +10,7 @@ use serde_json::Value;
 
 use super::address::{AddressError, address};
 use super::example::mapping_example;
-use super::keys::{Key, LOCATION, MERGED_SECTIONS};
+use super::keys::{Key, LOCATION, MERGED_SECTIONS, has_key};
 use super::origin::{Origin, Origins};
 use crate::base::suggest::closest_match;
 use crate::base::yaml::{Diagnostic, MAX_DIAGNOSTICS, Positions, SourceFile, edit};
@@ -19,9 +20,9 @@ pub(super) struct InventoryReader<'a> {
     source: &'a SourceFile,
     positions: Positions,
     problems: RefCell<Vec<Diagnostic>>,
-    /// Of the present cluster.
+    /// Of the current cluster.
     warnings: RefCell<Vec<String>>,
-    /// Of the values of the present cluster.
+    /// Of the values of the current cluster.
     origins: RefCell<Origins>,
     /// The user's home directory, for paths with `~/`.
     home: Option<PathBuf>,
@@ -82,11 +83,11 @@ impl<'a> InventoryReader<'a> {
 
     /// The part of the file from a key to the end of its value.
     pub(super) fn extent(&self, node: &Node) -> Range<usize> {
-        self.key_or_value(node).start..self.positions.nearest(&node.pointer).end
+        self.key_or_value_span(node).start..self.positions.nearest(&node.pointer).end
     }
 
     pub(super) fn origin(&self, node: &Node) -> Origin {
-        let span = self.key_or_value(node);
+        let span = self.key_or_value_span(node);
         Origin::File { file: self.source.name.clone(), line: self.source.line_and_column(span.start).0 }
     }
 
@@ -94,73 +95,61 @@ impl<'a> InventoryReader<'a> {
     pub(super) fn refuse(&self, node: &Node, message: impl Into<String>, hint: Option<String>) {
         let mut span = self.positions.nearest(&node.pointer);
         if self.source.slice(span.clone()).contains('\n') {
-            span = self.key_or_value(node);
+            span = self.key_or_value_span(node);
         }
-        self.push(span, message.into(), hint);
+        self.add_problem(span, message.into(), hint);
     }
 
     /// Reports a problem with a key.
     pub(super) fn refuse_key(&self, node: &Node, message: impl Into<String>, hint: Option<String>) {
-        self.push(self.key_or_value(node), message.into(), hint);
+        self.add_problem(self.key_or_value_span(node), message.into(), hint);
     }
 
-    fn push(&self, span: Range<usize>, message: String, hint: Option<String>) {
+    fn add_problem(&self, span: Range<usize>, message: String, hint: Option<String>) {
         let mut problem = Diagnostic::at(self.source, span, message);
         problem.hint = hint;
         // The keys of a cluster are read again for each host.
-        if !self.has_enough() && !self.problems.borrow().contains(&problem) {
+        if !self.has_too_many_problems() && !self.problems.borrow().contains(&problem) {
             self.problems.borrow_mut().push(problem);
         }
     }
 
     /// Whether there are more problems than are shown.
-    pub(super) fn has_enough(&self) -> bool {
+    pub(super) fn has_too_many_problems(&self) -> bool {
         self.problems.borrow().len() > MAX_DIAGNOSTICS
     }
 
-    fn key_or_value(&self, node: &Node) -> Range<usize> {
+    fn key_or_value_span(&self, node: &Node) -> Range<usize> {
         self.positions.key(&node.pointer).unwrap_or_else(|| self.positions.nearest(&node.pointer))
     }
 
-    /// The entries of a mapping whose keys are free.
-    pub(super) fn entries(&self, node: &Node<'a>) -> Vec<(String, Node<'a>)> {
+    /// The entries of a mapping that allows any key.
+    pub(super) fn read_entries(&self, node: &Node<'a>) -> Vec<(String, Node<'a>)> {
         match node.value {
             Value::Object(map) => map.iter().map(|(key, value)| (key.clone(), node.child(key, value))).collect(),
             other => {
-                self.wrong_type(node, Expected::Mapping, other);
+                self.report_wrong_type(node, Expected::Mapping, other);
                 Vec::new()
             }
         }
     }
 
     /// The entries of a mapping that allows only these keys; others are reported.
-    pub(super) fn fields(&self, node: &Node<'a>, known: &[Key]) -> Fields<'a> {
-        let known: Vec<&str> = known.iter().map(|key| key.0).collect();
-        let mut entries = self.entries(node);
+    pub(super) fn read_fields(&self, node: &Node<'a>, known: &[Key]) -> Fields<'a> {
+        let mut entries = self.read_entries(node);
         entries.retain(|(key, entry)| {
-            let is_known = known.contains(&key.as_str());
-            if !is_known && !self.has_enough() {
-                let hint = match closest_match(key, known.iter().copied()) {
-                    _ if key == "<<" => {
-                        "merge keys are not supported; put shared settings in the cluster or under `defaults:`"
-                            .to_owned()
-                    }
-                    _ if node.pointer == "/defaults" && LOCATION.iter().any(|own| own.0 == key) => {
-                        "it cannot have a default, so set it in each cluster".to_owned()
-                    }
-                    Some(near) => format!("did you mean `{near}`?"),
-                    None => format!("valid keys: {}", known.join(", ")),
-                };
-                self.refuse_key(entry, format!("unknown key `{key}`"), Some(hint));
+            let is_known = has_key(known, key);
+            if !is_known && !self.has_too_many_problems() {
+                self.refuse_key(entry, format!("unknown key `{key}`"), Some(suggest_key(node, key, known)));
             }
             is_known
         });
         Fields { path: String::new(), entries }
     }
 
-    /// The entries of the mapping below `key`; none if the key is missing.
-    pub(super) fn section(&self, parent: &Fields<'a>, key: &str, known: &[Key]) -> Fields<'a> {
-        let read = |node: Option<&Node<'a>>| node.map_or_else(Fields::default, |node| self.fields(node, known));
+    /// The entries of the mapping below `key`, with its defaults. A missing key counts as an empty mapping.
+    pub(super) fn read_section(&self, parent: &Fields<'a>, key: &str, known: &[Key]) -> Fields<'a> {
+        let read = |node: Option<&Node<'a>>| node.map_or_else(Fields::default, |node| self.read_fields(node, known));
         let node = parent.get(key);
         let section = self.with_defaults(read(node), &read(node.and_then(|node| node.default.as_deref())));
         Fields { path: format!("{}{key}.", parent.path), ..section }
@@ -203,9 +192,9 @@ impl<'a> InventoryReader<'a> {
             return;
         }
 
-        let place = self.origin(node);
+        let origin = self.origin(node);
         let warning = format!(
-            "`{key}` has no value, which removes its default ({place}). Write `{key}: null`, or delete the key."
+            "`{key}` has no value, which removes its default ({origin}). Write `{key}: null`, or delete the key."
         );
         // The keys of a cluster are read again for each host.
         if !self.warnings.borrow().contains(&warning) {
@@ -213,8 +202,8 @@ impl<'a> InventoryReader<'a> {
         }
     }
 
-    /// The value of `key` as `read` gives it. Its origin is recorded.
-    pub(super) fn given<T>(
+    /// Reads the value of an optional key with `read`, and records its origin.
+    pub(super) fn read_key<T>(
         &self,
         fields: &Fields<'a>,
         key: &str,
@@ -222,16 +211,15 @@ impl<'a> InventoryReader<'a> {
     ) -> Option<T> {
         let node = fields.get(key)?;
         let value = read(self, node)?;
-        self.record(fields, key, node);
+        self.record_origin(fields, key, node);
         Some(value)
     }
 
-    /// Records the node as the origin of a key's value.
-    pub(super) fn record(&self, fields: &Fields, key: &str, node: &Node) {
+    pub(super) fn record_origin(&self, fields: &Fields, key: &str, node: &Node) {
         self.origins.borrow_mut().set(format!("{}{key}", fields.path), self.origin(node));
     }
 
-    pub(super) fn text(&self, node: &Node<'a>) -> Option<String> {
+    pub(super) fn read_text(&self, node: &Node<'a>) -> Option<String> {
         match node.value {
             Value::String(text) if text.is_empty() => {
                 self.refuse(node, "the text is empty", None);
@@ -239,17 +227,17 @@ impl<'a> InventoryReader<'a> {
             }
             Value::String(text) => Some(text.clone()),
             other => {
-                self.wrong_type(node, Expected::Text, other);
+                self.report_wrong_type(node, Expected::Text, other);
                 None
             }
         }
     }
 
-    pub(super) fn count(&self, node: &Node<'a>) -> Option<u32> {
-        self.number(node, u32::MAX)
+    pub(super) fn read_count(&self, node: &Node<'a>) -> Option<u32> {
+        self.read_number(node, u32::MAX)
     }
 
-    pub(super) fn number(&self, node: &Node<'a>, max: u32) -> Option<u32> {
+    pub(super) fn read_number(&self, node: &Node<'a>, max: u32) -> Option<u32> {
         let number = node.value.as_u64().map(u32::try_from);
         match number {
             Some(Ok(number)) if number <= max => return Some(number),
@@ -258,33 +246,32 @@ impl<'a> InventoryReader<'a> {
                 let message = format!("`{}` is not a whole number, 0 or higher", node.value);
                 self.refuse(node, message, None);
             }
-            None => self.wrong_type(node, Expected::Integer, node.value),
+            None => self.report_wrong_type(node, Expected::Integer, node.value),
         }
         None
     }
 
-    pub(super) fn boolean(&self, node: &Node<'a>) -> Option<bool> {
+    pub(super) fn read_boolean(&self, node: &Node<'a>) -> Option<bool> {
         if !node.value.is_boolean() {
-            self.wrong_type(node, Expected::Boolean, node.value);
+            self.report_wrong_type(node, Expected::Boolean, node.value);
         }
         node.value.as_bool()
     }
 
-    pub(super) fn list(&self, node: &Node<'a>) -> Vec<Node<'a>> {
+    pub(super) fn read_list(&self, node: &Node<'a>) -> Vec<Node<'a>> {
         match node.value {
             Value::Array(items) => {
                 items.iter().enumerate().map(|(index, item)| node.child(&index.to_string(), item)).collect()
             }
             other => {
-                self.wrong_type(node, Expected::List, other);
+                self.report_wrong_type(node, Expected::List, other);
                 Vec::new()
             }
         }
     }
 
-    /// A word from a list of choices.
-    pub(super) fn choice<T: Copy>(&self, node: &Node<'a>, choices: &[(&str, T)]) -> Option<T> {
-        let text = self.text(node)?;
+    pub(super) fn read_choice<T: Copy>(&self, node: &Node<'a>, choices: &[(&str, T)]) -> Option<T> {
+        let text = self.read_text(node)?;
         let found = choices.iter().find(|(word, _)| *word == text);
         if found.is_none() {
             let names: Vec<&str> = choices.iter().map(|(word, _)| *word).collect();
@@ -294,10 +281,9 @@ impl<'a> InventoryReader<'a> {
         found.map(|(_, value)| *value)
     }
 
-    /// What `check` makes of a text.
-    pub(super) fn checked<T>(&self, node: &Node<'a>, check: impl Fn(&str) -> Result<T, AddressError>) -> Option<T> {
-        let text = self.text(node)?;
-        match check(&text) {
+    pub(super) fn parse_with<T>(&self, node: &Node<'a>, parse: impl Fn(&str) -> Result<T, AddressError>) -> Option<T> {
+        let text = self.read_text(node)?;
+        match parse(&text) {
             Ok(value) => Some(value),
             Err(error) => {
                 self.refuse(node, error.message, error.hint);
@@ -306,29 +292,26 @@ impl<'a> InventoryReader<'a> {
         }
     }
 
-    /// A text that `check` accepts.
-    pub(super) fn valid_text(
+    pub(super) fn read_valid_text(
         &self,
         node: &Node<'a>,
         check: impl Fn(&str) -> Result<(), AddressError>,
     ) -> Option<String> {
-        self.checked(node, |text| check(text).map(|()| text.to_owned()))
+        self.parse_with(node, |text| check(text).map(|()| text.to_owned()))
     }
 
-    /// A URL of etcd; one without scheme gets https if `is_https`.
-    pub(super) fn url(&self, node: &Node<'a>, is_https: bool) -> Option<String> {
-        self.checked(node, |text| address(text, is_https).map(|address| address.url()))
+    pub(super) fn read_url(&self, node: &Node<'a>, defaults_to_https: bool) -> Option<String> {
+        self.parse_with(node, |text| address(text, defaults_to_https).map(|address| address.url()))
     }
 
-    /// A text that parses.
-    pub(super) fn parsed<T: std::str::FromStr>(&self, node: &Node<'a>) -> Option<T>
+    pub(super) fn parse_value<T: std::str::FromStr>(&self, node: &Node<'a>) -> Option<T>
     where
         T::Err: Display,
     {
         // The parser's own error says what a bare number such as `5` lacks.
         let text = match node.value {
             Value::Number(number) => number.to_string(),
-            _ => self.text(node)?,
+            _ => self.read_text(node)?,
         };
         match text.parse() {
             Ok(value) => Some(value),
@@ -340,31 +323,34 @@ impl<'a> InventoryReader<'a> {
     }
 
     /// A file of this machine: `~/` is the home directory, and a relative path starts at the inventory's directory.
-    pub(super) fn local_path(&self, node: &Node<'a>) -> Option<PathBuf> {
-        let text = self.text(node)?;
+    pub(super) fn read_local_path(&self, node: &Node<'a>) -> Option<PathBuf> {
+        let text = self.read_text(node)?;
         if text.contains(char::is_control) {
             self.refuse(node, "a path must not contain control characters", None);
             return None;
         }
+
         if let Some(rest) = text.strip_prefix("~/") {
             if self.home.is_none() {
                 self.refuse(node, "`~` cannot be used: HOME is not set", None);
             }
             return self.home.as_ref().map(|home| home.join(rest));
         }
+
         // Otherwise a directory of this name would be created next to the inventory, with the backups in it.
         if text.starts_with(['~', '$']) {
             let hint = "use `~/` for your home directory, or an absolute path";
             self.refuse(node, "variables and `~user` are not expanded in paths", Some(hint.into()));
             return None;
         }
+
         let dir = Path::new(&self.source.name).parent().unwrap_or(Path::new(""));
         Some(dir.join(text))
     }
 
     /// A path on a host: absolute, without dots.
-    pub(super) fn host_path(&self, node: &Node<'a>) -> Option<String> {
-        let text = self.text(node)?;
+    pub(super) fn read_host_path(&self, node: &Node<'a>) -> Option<String> {
+        let text = self.read_text(node)?;
         let path = text.trim_end_matches('/');
         let problem = if !text.starts_with('/') {
             "a path on a host must be absolute"
@@ -381,14 +367,14 @@ impl<'a> InventoryReader<'a> {
         None
     }
 
-    fn wrong_type(&self, node: &Node, expected: Expected, found: &Value) {
+    fn report_wrong_type(&self, node: &Node, expected: Expected, found: &Value) {
         let (kind, hint) = match found {
             Value::Null => ("nothing", Some("remove the key, or give it a value".to_owned())),
             Value::Bool(_) => ("true or false", None),
             // The hint quotes the source, because YAML reads `3.10` as the number 3.1.
             Value::Number(_) if expected == Expected::Text => {
-                let place = self.positions.nearest(&node.pointer);
-                ("a number", Some(format!("write it in quotes: '{}'", self.source.slice(place))))
+                let span = self.positions.nearest(&node.pointer);
+                ("a number", Some(format!("write it in quotes: '{}'", self.source.slice(span))))
             }
             Value::Number(_) => ("a number", None),
             Value::String(text) if expected == Expected::List => {
@@ -398,11 +384,29 @@ impl<'a> InventoryReader<'a> {
             Value::Array(_) => ("a list", None),
             Value::Object(_) => ("a mapping", None),
         };
-        let name = node.pointer.rsplit('/').next().unwrap_or_default();
-        let example = (expected == Expected::Mapping).then(|| mapping_example(&node.pointer, found)).flatten();
+
+        let example = if expected == Expected::Mapping { mapping_example(&node.pointer, found) } else { None };
         let hint = example.map(|example| format!("write for example `{example}`")).or(hint);
+
+        let name = node.pointer.rsplit('/').next().unwrap_or_default();
         let subject = if name.is_empty() { "the file".to_owned() } else { format!("`{name}`") };
         self.refuse(node, format!("{subject} must be {}, found {kind}", expected.name()), hint);
+    }
+}
+
+/// The hint for an unknown key in `mapping`.
+fn suggest_key(mapping: &Node, key: &str, known: &[Key]) -> String {
+    if key == "<<" {
+        return "merge keys are not supported; put shared settings in the cluster or under `defaults:`".to_owned();
+    }
+    if mapping.pointer == "/defaults" && has_key(LOCATION, key) {
+        return "it cannot have a default, so set it in each cluster".to_owned();
+    }
+
+    let names: Vec<&str> = known.iter().copied().map(Key::name).collect();
+    match closest_match(key, names.iter().copied()) {
+        Some(near) => format!("did you mean `{near}`?"),
+        None => format!("valid keys: {}", names.join(", ")),
     }
 }
 
@@ -444,7 +448,7 @@ fn type_hint(text: &str, expected: Expected) -> Option<String> {
 /// The known entries of a mapping.
 #[derive(Clone, Default)]
 pub(super) struct Fields<'a> {
-    /// The beginning of the paths under which origins are recorded, such as `tls.`.
+    /// The prefix of the paths under which origins are recorded, such as `tls.`.
     pub(super) path: String,
     pub(super) entries: Vec<(String, Node<'a>)>,
 }

@@ -35,8 +35,7 @@ fn problems(text: &str) -> Vec<Diagnostic> {
     load(text).expect_err(text)
 }
 
-/// A cluster with one more line.
-fn with(line: &str) -> String {
+fn cluster_with(line: &str) -> String {
     format!("clusters:\n  c:\n    endpoints: [http://a:2379]\n    {line}\n")
 }
 
@@ -144,7 +143,7 @@ fn unlisted_hosts_come_from_their_endpoints() {
 /// `--endpoints` with one of them: the others run on hosts that are known.
 #[test]
 fn hosts_stay_if_only_some_endpoints_are_given() {
-    let mut entry = load(&with("ssh: {user: ops}").replace("http://a:2379", "http://a:2379, http://b:2379"))
+    let mut entry = load(&cluster_with("ssh: {user: ops}").replace("http://a:2379", "http://a:2379, http://b:2379"))
         .unwrap()
         .clusters
         .remove(0);
@@ -168,7 +167,7 @@ fn endpoints_come_from_the_hosts_if_none_are_listed() {
 }
 
 #[test]
-fn all_problems_are_reported_together_with_their_places() {
+fn all_problems_are_reported_together_with_their_positions() {
     let text = "\
 clusters:
   c:
@@ -182,26 +181,26 @@ clusters:
       a: {ssh: -oProxyCommand=x, data_dri: /x}
       -b: {}
 ";
-    let told: Vec<(usize, usize, String)> = problems(text)
+    let reported: Vec<(usize, usize, String)> = problems(text)
         .into_iter()
         .map(|one| (one.line, one.column, format!("{} / {}", one.message, one.hint.unwrap_or_default())))
         .collect();
     let has = |line: usize, column: usize, part: &str| {
-        told.iter().any(|(l, c, message)| *l == line && *c == column && message.contains(part))
+        reported.iter().any(|(l, c, message)| *l == line && *c == column && message.contains(part))
     };
-    assert!(has(3, 5, "unknown key `endpoint` / did you mean `endpoints`?"), "{told:#?}");
-    assert!(has(4, 33, "has no port"), "{told:#?}");
-    assert!(has(4, 46, "must be text, found a number"), "{told:#?}");
+    assert!(has(3, 5, "unknown key `endpoint` / did you mean `endpoints`?"), "{reported:#?}");
+    assert!(has(4, 33, "has no port"), "{reported:#?}");
+    assert!(has(4, 46, "must be text, found a number"), "{reported:#?}");
     assert!(
         has(5, 10, "`directly` is not one of / did you mean `direct`?")
             || has(5, 10, "`directly` is not one of direct, ssh, auto")
     );
-    assert!(has(7, 5, "the key `tls` appears twice"), "{told:#?}");
-    assert!(has(8, 15, "must be absolute"), "{told:#?}");
-    assert!(has(10, 16, "begins with `-`"), "{told:#?}");
-    assert!(has(10, 34, "unknown key `data_dri` / did you mean `data_dir`?"), "{told:#?}");
-    assert!(has(11, 7, "begins with `-`"), "{told:#?}");
-    assert!(told.is_sorted_by_key(|(line, column, _)| (*line, *column)));
+    assert!(has(7, 5, "the key `tls` appears twice"), "{reported:#?}");
+    assert!(has(8, 15, "must be absolute"), "{reported:#?}");
+    assert!(has(10, 16, "begins with `-`"), "{reported:#?}");
+    assert!(has(10, 34, "unknown key `data_dri` / did you mean `data_dir`?"), "{reported:#?}");
+    assert!(has(11, 7, "begins with `-`"), "{reported:#?}");
+    assert!(reported.is_sorted_by_key(|(line, column, _)| (*line, *column)));
 }
 
 #[test]
@@ -247,7 +246,7 @@ fn each_invalid_value_is_reported() {
         ("api: 'yes'", "not one of direct"),
         ("freeze: {on: \"puppet agent \u{2013}enable\", off: x}", "another dash than `-`"),
     ] {
-        let found = problems(&with(line));
+        let found = problems(&cluster_with(line));
         assert!(found.iter().any(|one| one.message.contains(message)), "{line}: {found:#?}");
         assert!(found.iter().all(|one| one.line >= 3), "{line}: {found:#?}");
     }
@@ -256,7 +255,7 @@ fn each_invalid_value_is_reported() {
 #[test]
 fn each_problem_is_reported_once() {
     for line in ["hosts: {a: 5}", "auth: root"] {
-        assert_eq!(problems(&with(line)).len(), 1, "{line}");
+        assert_eq!(problems(&cluster_with(line)).len(), 1, "{line}");
     }
 }
 
@@ -271,7 +270,7 @@ fn a_value_of_the_wrong_type_gets_a_hint() {
         ("ssh: {port: '22'}", "write it without quotes: 22"),
         ("hosts: {a: &a {data_dir: /a}, b: {<<: *a}}", "in the cluster or under `defaults:`"),
     ] {
-        let found = problems(&with(line));
+        let found = problems(&cluster_with(line));
         let hints: Vec<&str> = found.iter().filter_map(|one| one.hint.as_deref()).collect();
         assert!(hints.iter().any(|given| given.contains(hint)), "{line}: {hints:?}");
     }
@@ -284,8 +283,9 @@ fn errors_never_contain_secrets() {
         "auth: {password: s3cret}",
         "hosts: {a: {client_url: 'http://root:s3cret@a:1'}}",
     ] {
-        let found = problems(&with(line));
-        let shown = crate::base::yaml::render(&found, &SourceFile::new("etcdops.yaml", with(line)), false, None);
+        let found = problems(&cluster_with(line));
+        let shown =
+            crate::base::yaml::render(&found, &SourceFile::new("etcdops.yaml", cluster_with(line)), false, None);
         assert!(!shown.contains("s3cret") && shown.contains("***"), "{shown}");
         for one in found {
             assert!(!one.to_string().contains("s3cret"), "{one}");
@@ -339,7 +339,7 @@ fn endpoints_may_be_one_string_with_commas() {
 }
 
 #[test]
-fn the_nearest_cluster_is_offered() {
+fn a_misspelled_cluster_name_gets_a_suggestion() {
     let inventory = load(FULL).unwrap();
     assert_eq!(inventory.nearest("tool-k8s"), Some("tools-k8s"));
     assert_eq!(inventory.nearest("zzz"), None);
@@ -347,7 +347,7 @@ fn the_nearest_cluster_is_offered() {
 
 proptest::proptest! {
     #[test]
-    fn no_text_panics(text in "(clusters|c|hosts|endpoints|tls|ssh|auth|: |:\n|\n|  |    |- |\\[|\\]|\\{|\\}|,|'|\"|http://a:1|é|5|~|null|&a |\\*a){0,50}") {
+    fn arbitrary_text_does_not_panic(text in "(clusters|c|hosts|endpoints|tls|ssh|auth|: |:\n|\n|  |    |- |\\[|\\]|\\{|\\}|,|'|\"|http://a:1|é|5|~|null|&a |\\*a){0,50}") {
         let _ = load(&text);
     }
 }
@@ -356,7 +356,8 @@ proptest::proptest! {
 fn a_container_without_a_unit_is_a_service() {
     use crate::cluster::host::{Engine, Service};
     let hosts = "hosts: {a: {}, b: {service: {container: other}}, c: {service: {unit: etcd-main}}}";
-    let inventory = load(&with(&format!("service: {{container: etcd-1, engine: podman}}\n    {hosts}"))).unwrap();
+    let inventory =
+        load(&cluster_with(&format!("service: {{container: etcd-1, engine: podman}}\n    {hosts}"))).unwrap();
     let hosts = &inventory.cluster("c").unwrap().config.hosts;
     assert_eq!(hosts[0].service, Service::of_container("etcd-1", Some(Engine::Podman)));
     assert_eq!(hosts[1].service, Service::of_container("other", Some(Engine::Podman)));
@@ -367,7 +368,7 @@ fn a_container_without_a_unit_is_a_service() {
         ("{engine: docker}", "the key `container` is missing"),
         ("{kind: standalone-container}", "the key `container` is missing"),
     ] {
-        assert_eq!(problems(&with(&format!("service: {service}")))[0].message, message);
+        assert_eq!(problems(&cluster_with(&format!("service: {service}")))[0].message, message);
     }
 }
 
@@ -469,7 +470,7 @@ clusters:
 
 #[test]
 fn a_plan_stores_neither_the_runbook_directory_nor_empty_hooks() {
-    let store = |line: &str| serde_json::to_string(&load(&with(line)).unwrap().clusters[0].config).unwrap();
+    let store = |line: &str| serde_json::to_string(&load(&cluster_with(line)).unwrap().clusters[0].config).unwrap();
     for line in ["runbooks: team", "hooks: {}", "hooks: {before_run: []}"] {
         assert_eq!(store(line), store(""), "{line}");
     }
@@ -479,17 +480,21 @@ fn a_plan_stores_neither_the_runbook_directory_nor_empty_hooks() {
 #[test]
 fn invalid_hooks_are_reported_with_their_line_and_leave_the_cluster_usable() {
     for (text, line, expected) in [
-        (format!("hooks:\n  before_stop_member: a\n  befor_run: a\n{}", with("")), 3, "did you mean `before_run`"),
-        (with("hooks: {after_run: ./notify.yaml}"), 4, "is not the name of a runbook"),
-        (with("hooks: {after_run: curl example.org}"), 4, "is not the name of a runbook"),
-        (with("hooks: {after_run: [a, a]}"), 4, "appears twice"),
-        (with("hooks: notify"), 4, "hooks: {before_run: notify}"),
+        (
+            format!("hooks:\n  before_stop_member: a\n  befor_run: a\n{}", cluster_with("")),
+            3,
+            "did you mean `before_run`",
+        ),
+        (cluster_with("hooks: {after_run: ./notify.yaml}"), 4, "is not the name of a runbook"),
+        (cluster_with("hooks: {after_run: curl example.org}"), 4, "is not the name of a runbook"),
+        (cluster_with("hooks: {after_run: [a, a]}"), 4, "appears twice"),
+        (cluster_with("hooks: notify"), 4, "hooks: {before_run: notify}"),
     ] {
         let found = Inventory::load(&SourceFile::new("etcdops.yaml", text)).unwrap().clusters.remove(0).hook_problems;
         let is_expected = |problem: &Diagnostic| problem.line == line && format!("{problem:?}").contains(expected);
         assert!(found.iter().any(is_expected), "{found:?}");
     }
 
-    let found = problems(&format!("runbooks: a\ndefaults: {{runbooks: b}}\n{}", with("")));
+    let found = problems(&format!("runbooks: a\ndefaults: {{runbooks: b}}\n{}", cluster_with("")));
     assert!(found[0].message.contains("both at the top level"), "{found:?}");
 }
