@@ -1,11 +1,13 @@
 //! Endpoints from DNS: the SRV records that etcdctl reads too.
 //!
-//! etcdctl joins the records of `_etcd-client-ssl` and `_etcd-client`. This reader uses the ssl ones if they exist. It uses the plain ones,
-//! with a note, only if DNS says that the ssl ones do not exist. If a resolver fails, neither are used: a
-//! broken DNS must not turn TLS off.
+//! etcdctl joins the records of `_etcd-client-ssl` and `_etcd-client`. etcdops uses the SSL records if they exist. It
+//! uses the plain records, with a note, only if DNS says that there are no SSL records. If a resolver fails, neither
+//! are used, because a broken DNS must not turn TLS off.
 
 pub mod wire;
 
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Duration;
 
@@ -20,7 +22,7 @@ use super::inventory::Discovery;
 use super::inventory::address::{Address, host_name};
 use crate::base::duration::Span;
 
-/// The content of the records.
+/// The endpoints that were found in DNS.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Discovered {
     /// URLs, best priority first.
@@ -42,10 +44,7 @@ pub enum LookupError {
     NoRecords(String),
 }
 
-/// Asks DNS for the endpoints of a domain, through `resolver` or else the system's resolvers, within `timeout`.
-///
-/// # Errors
-/// Why no endpoint was found.
+/// Looks up the endpoints of a domain. Without `resolver`, the resolvers of the system are used.
 pub async fn endpoints(
     discovery: &Discovery,
     resolver: Option<SocketAddr>,
@@ -56,12 +55,13 @@ pub async fn endpoints(
     let resolver = make_resolver(resolver, timeout).map_err(LookupError::Failed)?;
 
     let query = async {
-        let secure = lookup(&resolver, &ssl, true).await.map_err(LookupError::Failed)?;
+        let secure = lookup_srv(&resolver, &ssl).await.map_err(LookupError::Failed)?;
         if !secure.is_empty() {
-            return Ok(Discovered { endpoints: secure, records: ssl.clone(), note: None });
+            let endpoints = secure.into_iter().map(|address| Address { is_https: true, ..address }.url()).collect();
+            return Ok(Discovered { endpoints, records: ssl.clone(), note: None });
         }
 
-        let insecure = lookup(&resolver, &plain, false).await.map_err(LookupError::Failed)?;
+        let insecure = lookup_srv(&resolver, &plain).await.map_err(LookupError::Failed)?;
         if insecure.is_empty() {
             return Err(LookupError::NoRecords(format!(
                 "{} has no SRV records for etcd clients: neither {ssl} nor {plain} exists; \
@@ -70,31 +70,30 @@ pub async fn endpoints(
             )));
         }
         Ok(Discovered {
-            endpoints: insecure,
+            endpoints: insecure.iter().map(Address::url).collect(),
             records: plain.clone(),
             note: Some(format!("{ssl} does not exist: the records of {plain} are used, without TLS")),
         })
     };
 
-    let in_time = tokio::time::timeout(timeout, query).await;
-    in_time.unwrap_or_else(|_| {
-        Err(LookupError::Failed(unanswered(&ssl, &format!("no response within {}", Span(timeout)))))
+    tokio::time::timeout(timeout, query).await.unwrap_or_else(|_| {
+        Err(LookupError::Failed(describe_failed_query(&ssl, &format!("no response within {}", Span(timeout)))))
     })
 }
 
-fn unanswered(records: &str, reason: &str) -> String {
+fn describe_failed_query(records: &str, reason: &str) -> String {
     format!("cannot query DNS for {records}: {reason}")
 }
 
-/// `host:port` of each SRV record of a name; none if DNS says that there are none.
+/// The `host:port` of each SRV record with this name. Missing records are not an error.
 pub async fn service_records(
     records: &str,
     resolver: Option<SocketAddr>,
     timeout: Duration,
 ) -> Result<Vec<String>, String> {
     let resolver = make_resolver(resolver, timeout)?;
-    let urls = lookup(&resolver, records, false).await?;
-    Ok(urls.iter().map(|url| url.replacen("http://", "", 1)).collect())
+    let addresses = lookup_srv(&resolver, records).await?;
+    Ok(addresses.iter().map(Address::host_and_port).collect())
 }
 
 fn make_resolver(address: Option<SocketAddr>, timeout: Duration) -> Result<TokioResolver, String> {
@@ -113,22 +112,23 @@ fn make_resolver(address: Option<SocketAddr>, timeout: Duration) -> Result<Tokio
             TokioResolver::builder_with_config(config, TokioRuntimeProvider::default())
         }
     };
+
     let options = builder.options_mut();
     options.attempts = 2;
     options.timeout = (timeout / 3).min(options.timeout);
     builder.build().map_err(failed)
 }
 
-/// The URLs in the SRV records of a name; none if DNS says that there are no such records.
-async fn lookup(resolver: &TokioResolver, records: &str, is_https: bool) -> Result<Vec<String>, String> {
-    // With the dot at the end no search domain is tried.
+/// The targets of the SRV records, as plain HTTP addresses, best first. Missing records are not an error.
+async fn lookup_srv(resolver: &TokioResolver, records: &str) -> Result<Vec<Address>, String> {
+    // The trailing dot keeps the resolver from trying search domains.
     let response = match resolver.lookup(format!("{records}."), RecordType::SRV).await {
         Ok(response) => response,
-        Err(error) if does_not_exist(&error) => return Ok(Vec::new()),
-        Err(error) => return Err(unanswered(records, &error.to_string())),
+        Err(error) if is_missing_record(&error) => return Ok(Vec::new()),
+        Err(error) => return Err(describe_failed_query(records, &error.to_string())),
     };
 
-    let mut found = Vec::new();
+    let mut ranked = BTreeMap::new();
     for record in response.answers() {
         let RData::SRV(srv) = &record.data else {
             continue;
@@ -145,21 +145,20 @@ async fn lookup(resolver: &TokioResolver, records: &str, is_https: bool) -> Resu
         if srv.port == 0 {
             return Err(unusable(&format!("it gives port 0 for {host}")));
         }
-        let address = Address { is_https, host: host.to_owned(), port: srv.port };
-        found.push((srv.priority, u16::MAX - srv.weight, address.url()));
+        let address = Address { is_https: false, host: host.to_owned(), port: srv.port };
+        ranked.insert((srv.priority, Reverse(srv.weight), address.host_and_port()), address);
     }
 
-    found.sort();
-    let mut urls: Vec<String> = Vec::new();
-    for (_, _, url) in found {
-        if !urls.contains(&url) {
-            urls.push(url);
+    let mut addresses = Vec::new();
+    for address in ranked.into_values() {
+        if !addresses.contains(&address) {
+            addresses.push(address);
         }
     }
-    Ok(urls)
+    Ok(addresses)
 }
 
-fn does_not_exist(error: &NetError) -> bool {
+fn is_missing_record(error: &NetError) -> bool {
     matches!(error, NetError::Dns(DnsError::NoRecordsFound(none))
         if matches!(none.response_code, ResponseCode::NXDomain | ResponseCode::NoError))
 }

@@ -80,20 +80,21 @@ impl ServiceKind {
     }
 }
 
-/// The thing that runs etcd on a host.
+/// The unit, container, pod or process that runs etcd on a host.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Service {
     pub kind: ServiceKind,
     /// The inventory does not name the kind, so it is detected on the host.
     #[serde(default, skip_serializing_if = "is_false")]
     pub assumed: bool,
-    /// Unit name without `.service`; for processes the name under the playground's directory; for a standalone container its name.
+    /// The unit name without `.service`, the name of a standalone container, or the name of a process in the
+    /// playground's directory.
     pub unit: String,
     /// The environment file that the unit reads, if the inventory names one; otherwise found in the unit.
     pub env_file: Option<String>,
     /// Process kind only: the directory with `argv`, `pid` and `log`.
     pub process_dir: Option<PathBuf>,
-    /// Standalone containers only. `None`: the first installed engine that has the container.
+    /// Standalone containers only. Defaults to the first installed engine that has the container.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub engine: Option<Engine>,
 }

@@ -1,11 +1,12 @@
-//! A member as etcd names it.
+//! Member IDs and the rows of etcd's member list.
 
 use std::fmt;
 use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
-/// A member or cluster ID: hex without padding, as etcd prints it; a padded one is read too. Never a JSON number.
+/// A member or cluster ID. It is written in hex without padding, as etcd prints it, and never as a JSON number. Padded
+/// IDs are accepted.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(into = "String", try_from = "String")]
 pub struct Id(pub u64);
@@ -35,20 +36,19 @@ impl fmt::Display for MemberIds {
     }
 }
 
-/// The text is not an ID.
 #[derive(Debug, thiserror::Error)]
 #[error("`{0}` is not a member or cluster ID (expected up to 16 hex digits)")]
-pub struct NoId(String);
+pub struct InvalidId(String);
 
 impl FromStr for Id {
-    type Err = NoId;
+    type Err = InvalidId;
 
-    fn from_str(text: &str) -> Result<Self, NoId> {
+    fn from_str(text: &str) -> Result<Self, InvalidId> {
         let digits = text.trim().trim_start_matches("0x");
         if digits.is_empty() || digits.starts_with('+') {
-            return Err(NoId(text.to_owned()));
+            return Err(InvalidId(text.to_owned()));
         }
-        u64::from_str_radix(digits, 16).map(Self).map_err(|_| NoId(text.to_owned()))
+        u64::from_str_radix(digits, 16).map(Self).map_err(|_| InvalidId(text.to_owned()))
     }
 }
 

@@ -32,14 +32,16 @@ pub struct MemberHosts<'a> {
 
 impl<'a> MemberHosts<'a> {
     pub fn new(cluster: &'a ClusterConfig, members: &[&Member], sightings: &[Sighting<'_>]) -> Self {
-        let listed = members.iter().map(|member| (member.id, cluster.host_of_member(member)));
-        let listed = listed.map(|(id, host)| (id, host.map(|host| host.name.as_str()))).collect();
-        let matching = Matching { listed, sightings };
+        let listed = members.iter().map(|member| ListedMember {
+            id: member.id,
+            host: cluster.host_of_member(member).map(|host| host.name.as_str()),
+        });
+        let matching = Matching { listed: listed.collect(), sightings };
 
-        let by_id = matching
-            .listed
-            .iter()
-            .filter_map(|&(member, listed)| Some((member, cluster.host(matching.find_host(member, listed)?)?)));
+        let by_id = matching.listed.iter().filter_map(|member| {
+            let host = matching.find_host(member)?;
+            Some((member.id, cluster.host(host)?))
+        });
         Self { cluster, by_id: by_id.collect_map() }
     }
 
@@ -54,13 +56,15 @@ impl<'a> MemberHosts<'a> {
     /// The other host whose client URL this member is listed with. An etcd that starts from a copy of a member's data
     /// publishes its own name and client URL under that member's ID. They stay until the real member restarts.
     pub fn find_impersonator(&self, member: &Member) -> Option<&'a Host> {
-        let (own, [url]) = (self.host_of(member)?, member.client_urls.as_slice()) else { return None };
+        let own = self.host_of(member)?;
+        let [url] = member.client_urls.as_slice() else { return None };
+
         let address = parse_url(url).filter(|address| !address.is_local())?;
         if member.peer_urls.iter().filter_map(|url| parse_url(url)).any(|peer| peer.host == address.host) {
             return None;
         }
 
-        host_at(self.cluster, &address).filter(|host| host.name != own.name)
+        find_host_on_machine(self.cluster, &address).filter(|host| host.name != own.name)
     }
 }
 
@@ -73,10 +77,10 @@ pub fn host_at_client_url<'a>(cluster: &'a ClusterConfig, url: &str) -> Option<&
 impl ClusterConfig {
     /// The host that a member's URLs and name lead to. Use [`MemberHosts`] if processes or disks have been inspected.
     pub fn host_of_member(&self, member: &Member) -> Option<&Host> {
-        host_by_peer_url(self, member)
+        find_host_by_peer_url(self, member)
             .or_else(|| list_urls(member).find_map(|url| self.host_of_url(url)))
             .or_else(|| self.host(&member.name))
-            .or_else(|| host_by_machine(self, member))
+            .or_else(|| find_host_by_machine(self, member))
     }
 }
 
@@ -86,26 +90,31 @@ fn list_urls(member: &Member) -> impl Iterator<Item = &String> {
 
 /// Only an operator changes the peer URL, whereas any process with the member's ID can publish a client URL. The client
 /// URL is more exact if both are on one machine, which may have several members.
-fn host_by_peer_url<'a>(cluster: &'a ClusterConfig, member: &Member) -> Option<&'a Host> {
+fn find_host_by_peer_url<'a>(cluster: &'a ClusterConfig, member: &Member) -> Option<&'a Host> {
     let clients: Vec<Address> = member.client_urls.iter().filter_map(|url| parse_url(url)).collect();
     member.peer_urls.iter().find_map(|url| {
-        let peer = parse_url(url).filter(|peer| !peer.is_local() && clients.iter().all(|at| at.host != peer.host))?;
-        cluster.host_of_url(url).or_else(|| host_at(cluster, &peer).filter(|_| member.started()))
+        let peer = parse_url(url)?;
+        if peer.is_local() || clients.iter().any(|client| client.host == peer.host) {
+            return None;
+        }
+        cluster.host_of_url(url).or_else(|| find_host_on_machine(cluster, &peer).filter(|_| member.started()))
     })
 }
 
 /// The only host on a machine that the member's URLs name. An unstarted member has only a peer URL, whose address is
 /// also compared with the hosts' client URLs.
-fn host_by_machine<'a>(cluster: &'a ClusterConfig, member: &Member) -> Option<&'a Host> {
+fn find_host_by_machine<'a>(cluster: &'a ClusterConfig, member: &Member) -> Option<&'a Host> {
     let addresses: Vec<Address> = list_urls(member).filter_map(|url| parse_url(url)).collect();
     find_only_host(cluster, |host| {
-        addresses.iter().any(|at| is_at(host, &at.host) || !member.started() && has_client_url_at(host, at))
+        addresses
+            .iter()
+            .any(|address| is_on_machine(host, &address.host) || !member.started() && has_client_url_at(host, address))
     })
 }
 
 /// The only host on the machine with this address.
-fn host_at<'a>(cluster: &'a ClusterConfig, address: &Address) -> Option<&'a Host> {
-    find_only_host(cluster, |host| is_at(host, &address.host) || has_client_url_at(host, address))
+fn find_host_on_machine<'a>(cluster: &'a ClusterConfig, address: &Address) -> Option<&'a Host> {
+    find_only_host(cluster, |host| is_on_machine(host, &address.host) || has_client_url_at(host, address))
 }
 
 fn find_only_host(cluster: &ClusterConfig, is_wanted: impl Fn(&Host) -> bool) -> Option<&Host> {
@@ -114,7 +123,7 @@ fn find_only_host(cluster: &ClusterConfig, is_wanted: impl Fn(&Host) -> bool) ->
     if hosts.next().is_some() { None } else { Some(first) }
 }
 
-fn is_at(host: &Host, machine: &str) -> bool {
+fn is_on_machine(host: &Host, machine: &str) -> bool {
     host.name == machine
         || host.is_pod_at(machine)
         || matches!(&host.shell, Shell::Ssh { destination, .. } if destination == machine)
@@ -124,24 +133,34 @@ fn has_client_url_at(host: &Host, address: &Address) -> bool {
     host.client_url.as_deref().and_then(parse_url).is_some_and(|own| own.host == address.host)
 }
 
+struct ListedMember<'a> {
+    id: Id,
+    /// The host that its URLs and name lead to.
+    host: Option<&'a str>,
+}
+
 struct Matching<'a> {
-    /// Each member with the host that its URLs and name lead to.
-    listed: Vec<(Id, Option<&'a str>)>,
+    listed: Vec<ListedMember<'a>>,
     sightings: &'a [Sighting<'a>],
 }
 
 impl<'a> Matching<'a> {
-    fn find_host(&self, member: Id, listed: Option<&str>) -> Option<&'a str> {
-        if let Some(host) = self.find_only_sighting(member, IdSource::Process) {
+    fn find_host(&self, member: &ListedMember<'_>) -> Option<&'a str> {
+        if let Some(host) = self.find_only_sighting(member.id, IdSource::Process) {
             return Some(host);
         }
 
-        // A disk may have an old copy, so it does not overrule a listed host that is silent or empty.
-        let has_other_member = |host: &str| {
-            let mut found = self.sightings.iter().filter(|sighting| sighting.host == host);
-            found.any(|sighting| sighting.member != member && self.listed.iter().any(|(id, _)| *id == sighting.member))
-        };
-        self.find_only_sighting(member, IdSource::Disk).filter(|_| listed.is_none_or(has_other_member))
+        // A disk may have an old copy, so it does not overrule a listed host that is unreachable or empty.
+        if member.host.is_some_and(|host| !self.has_other_member(host, member.id)) {
+            return None;
+        }
+        self.find_only_sighting(member.id, IdSource::Disk)
+    }
+
+    fn has_other_member(&self, host: &str, member: Id) -> bool {
+        let is_listed = |id: Id| self.listed.iter().any(|listed| listed.id == id);
+        let mut on_host = self.sightings.iter().filter(|sighting| sighting.host == host);
+        on_host.any(|sighting| sighting.member != member && is_listed(sighting.member))
     }
 
     fn find_only_sighting(&self, member: Id, source: IdSource) -> Option<&'a str> {
@@ -154,7 +173,7 @@ impl<'a> Matching<'a> {
     /// Whether the host belongs to another member that was not found elsewhere, so that this ID has replaced its own.
     fn is_copy(&self, member: Id, host: &str) -> bool {
         let has_moved = |id: Id| self.sightings.iter().any(|sighting| sighting.member == id && sighting.host != host);
-        self.listed.iter().any(|&(id, listed)| id != member && listed == Some(host) && !has_moved(id))
+        self.listed.iter().any(|other| other.id != member && other.host == Some(host) && !has_moved(other.id))
     }
 }
 
@@ -187,7 +206,7 @@ mod tests {
     }
 
     /// The host of each member, or `-`.
-    fn place(members: &[Member], found: &[(&str, u64, IdSource)]) -> String {
+    fn locate_members(members: &[Member], found: &[(&str, u64, IdSource)]) -> String {
         let sightings: Vec<Sighting<'_>> =
             found.iter().map(|&(host, id, source)| Sighting { host, member: Id(id), source }).collect();
         let inventory = cluster();
@@ -200,27 +219,27 @@ mod tests {
     fn members_follow_their_disks_to_new_addresses() {
         let disks = [("a", 1, Disk), ("b", 2, Disk), ("c", 3, Disk)];
         let gone = members_at(["10.9.0.1", "10.9.0.2", "10.9.0.3"]);
-        assert_eq!(place(&gone, &[]), "- - -");
-        assert_eq!(place(&gone, &disks), "a b c");
-        assert_eq!(place(&members_at(["10.0.0.2", "10.0.0.3", "10.0.0.1"]), &disks), "a b c");
+        assert_eq!(locate_members(&gone, &[]), "- - -");
+        assert_eq!(locate_members(&gone, &disks), "a b c");
+        assert_eq!(locate_members(&members_at(["10.0.0.2", "10.0.0.3", "10.0.0.1"]), &disks), "a b c");
     }
 
     #[test]
     fn a_copy_does_not_move_its_member() {
         let members = members_at(["10.0.0.1", "10.0.0.2", "10.0.0.3"]);
         for found in [("c", 2, Disk), ("c", 2, Process), ("spare", 2, Disk)] {
-            assert_eq!(place(&members, &[found]), "a b c", "{found:?}");
+            assert_eq!(locate_members(&members, &[found]), "a b c", "{found:?}");
         }
 
         let gone = members_at(["10.9.0.1", "10.9.0.2", "10.9.0.3"]);
-        assert_eq!(place(&gone, &[("a", 1, Disk), ("b", 2, Disk), ("c", 2, Disk)]), "a - -");
+        assert_eq!(locate_members(&gone, &[("a", 1, Disk), ("b", 2, Disk), ("c", 2, Disk)]), "a - -");
     }
 
     #[test]
     fn a_client_url_that_a_copy_has_published_is_ignored() {
         let mut members = members_at(["10.0.0.1", "10.0.0.2", "10.0.0.3"]);
         members[1] = member(2, "10.0.0.2", "10.0.0.3");
-        assert_eq!(place(&members, &[]), "a b c");
+        assert_eq!(locate_members(&members, &[]), "a b c");
         let inventory = cluster();
         assert_eq!(inventory.host_of_member(&members[1]).unwrap().name, "b");
         let hosts = MemberHosts::new(&inventory, &[], &[]);
@@ -230,6 +249,6 @@ mod tests {
 
         // The peers have a network of their own.
         members[1] = member(2, "10.9.0.2", "10.0.0.3");
-        assert_eq!(place(&members, &[("b", 2, Process), ("c", 2, Process), ("c", 2, Disk)]), "a b c");
+        assert_eq!(locate_members(&members, &[("b", 2, Process), ("c", 2, Process), ("c", 2, Disk)]), "a b c");
     }
 }

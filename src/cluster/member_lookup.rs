@@ -1,4 +1,4 @@
-//! Finds the member that a word names by its hex ID, its name or its host.
+//! Finds the member that a selector names by its hex ID, its name or its host.
 
 use super::host::ClusterConfig;
 use super::member::{Id, Member};
@@ -12,9 +12,9 @@ pub struct Names<'a> {
     host: Option<&'a str>,
 }
 
-/// A member, as planned or as seen.
+/// A member, as planned or as observed.
 pub trait MemberNames {
-    /// `None`: an endpoint whose member is unknown.
+    /// An endpoint whose member is unknown has no names.
     fn names(&self) -> Option<Names<'_>>;
 }
 
@@ -31,76 +31,76 @@ impl MemberNames for MemberState {
     }
 }
 
-/// The word matches several members.
+/// The selector matches several members.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("`{word}` may mean {}", rows.join(", or "))]
+#[error("`{selector}` may mean {}", descriptions.join(", or "))]
 pub struct Ambiguous {
-    word: String,
-    /// ID, name and host of each.
-    rows: Vec<String>,
+    selector: String,
+    descriptions: Vec<String>,
     ids: Vec<String>,
 }
 
 impl Ambiguous {
-    fn of<M: MemberNames>(word: &str, members: &[&M]) -> Self {
-        let mut ambiguous = Self { word: word.to_owned(), rows: Vec::new(), ids: Vec::new() };
+    fn new<M: MemberNames>(selector: &str, members: &[&M]) -> Self {
+        let mut ambiguous = Self { selector: selector.to_owned(), descriptions: Vec::new(), ids: Vec::new() };
         for Names { id, name, host } in members.iter().filter_map(|member| member.names()) {
             let id = id.map_or("a member without ID".to_owned(), |id| id.to_string());
             let name = if name.is_empty() { "not started".to_owned() } else { format!("name {name}") };
             let host = host.map_or("on no host of the inventory".to_owned(), |host| format!("host {host}"));
-            ambiguous.rows.push(format!("{id} ({name}, {host})"));
+            ambiguous.descriptions.push(format!("{id} ({name}, {host})"));
             ambiguous.ids.push(id);
         }
         ambiguous
     }
 
-    /// The unambiguous word to type instead.
     pub fn hint(&self) -> String {
-        format!("instead of {}, type the ID of the one that is meant: {}", self.word, self.ids.join(" or "))
+        format!("instead of {}, type the ID of the one that is meant: {}", self.selector, self.ids.join(" or "))
     }
 }
 
-/// The member that a word names. An ID always means its member, even if it is the name of another.
-///
-/// # Errors
-/// Several members have this name or host.
-pub fn find<'a, M: MemberNames>(members: &'a [M], word: &str) -> Result<Option<&'a M>, Ambiguous> {
-    if let Some(member) = by_id(members, word) {
+/// Finds a member by hex ID, name or host. An ID always means its member, even if it is the name of another.
+pub fn find<'a, M: MemberNames>(members: &'a [M], selector: &str) -> Result<Option<&'a M>, Ambiguous> {
+    if let Some(member) = find_by_id(members, selector) {
         return Ok(Some(member));
     }
-    find_only(members, word, |names| names.name == word || names.host == Some(word))
+    find_only(members, selector, |names| names.name == selector || names.host == Some(selector))
 }
 
-/// Like `find`, but a host comes before a name: the member on that host is found, even if another member has its name.
-///
-/// # Errors
-/// Several members are on it, or have this name.
-pub fn find_at<'a, M: MemberNames>(members: &'a [M], word: &str) -> Result<Option<&'a M>, Ambiguous> {
-    if let Some(member) = by_id(members, word) {
+/// Like [`find`], but the member on a host is found even if another member has the name of that host.
+pub fn find_at<'a, M: MemberNames>(members: &'a [M], selector: &str) -> Result<Option<&'a M>, Ambiguous> {
+    if let Some(member) = find_by_id(members, selector) {
         return Ok(Some(member));
     }
-    match find_only(members, word, |names| names.host == Some(word))? {
+    match find_only(members, selector, |names| names.host == Some(selector))? {
         Some(member) => Ok(Some(member)),
-        None => find_only(members, word, |names| names.name == word),
+        None => find_only(members, selector, |names| names.name == selector),
     }
 }
 
-/// Replaces member IDs in a text by names, unless the name is ambiguous. An ID in parentheses stays: it follows its name.
+/// Keeps an ID whose member has an ambiguous name, and an ID in parentheses, because it follows its name.
 pub fn in_names<M: MemberNames>(members: &[M], text: &str) -> String {
     /// Anything shorter may be a number. Only one ID in a million is shorter.
     const SHORTEST_ID: usize = 11;
+
     let mut text = text.to_owned();
     for member in members {
         let Some(Names { id: Some(id), name, .. }) = member.names() else {
             continue;
         };
         let id_text = id.to_string();
-        let named = || find(members, name).ok()??.names()?.id;
-        if id_text.len() >= SHORTEST_ID && text.contains(&id_text) && named() == Some(id) {
+        if id_text.len() >= SHORTEST_ID && text.contains(&id_text) && is_only_member_named(members, name, id) {
             text = replace_id(&text, &id_text, name);
         }
     }
     text
+}
+
+fn is_only_member_named<M: MemberNames>(members: &[M], name: &str, id: Id) -> bool {
+    matches!(find(members, name), Ok(Some(member)) if has_id(member, id))
+}
+
+fn has_id(member: &impl MemberNames, id: Id) -> bool {
+    member.names().is_some_and(|names| names.id == Some(id))
 }
 
 /// Replaces `id` by `name` where it is a whole word and not in parentheses.
@@ -116,65 +116,74 @@ fn replace_id(text: &str, id: &str, name: &str) -> String {
     replaced
 }
 
-fn by_id<'a, M: MemberNames>(members: &'a [M], word: &str) -> Option<&'a M> {
-    let id: Id = word.parse().ok()?;
-    members.iter().find(|member| member.names().is_some_and(|names| names.id == Some(id)))
+fn find_by_id<'a, M: MemberNames>(members: &'a [M], selector: &str) -> Option<&'a M> {
+    let id: Id = selector.parse().ok()?;
+    members.iter().find(|member| has_id(*member, id))
 }
 
 fn find_only<'a, M: MemberNames>(
     members: &'a [M],
-    word: &str,
+    selector: &str,
     matches: impl Fn(Names<'_>) -> bool,
 ) -> Result<Option<&'a M>, Ambiguous> {
-    if word.is_empty() {
+    if selector.is_empty() {
         return Ok(None);
     }
+
     let found: Vec<&M> = members.iter().filter(|member| member.names().is_some_and(&matches)).collect();
     match found.as_slice() {
         [] => Ok(None),
         [one] => Ok(Some(one)),
-        several => Err(Ambiguous::of(word, several)),
+        several => Err(Ambiguous::new(selector, several)),
     }
 }
 
 /// The host of a member, as its responses show it, or else its URLs.
 pub(crate) fn host_of<'a>(config: &'a ClusterConfig, member: &Member, observed: &'a Observed) -> Option<&'a str> {
-    let observed_state = observed.by_id(member.id).and_then(|state| state.host.as_deref());
-    observed_state.or_else(|| config.host_of_member(member).map(|host| host.name.as_str()))
+    let observed_host = observed.by_id(member.id).and_then(|state| state.host.as_deref());
+    observed_host.or_else(|| config.host_of_member(member).map(|host| host.name.as_str()))
 }
 
-/// The hosts that get a member from a backup: as the cluster was seen last, unless the backup has more members. Members may have been added
-/// since it was taken, and removed only because they were lost.
+/// The hosts that get a member from a backup. These are the hosts of the last known voters, unless the backup has more.
+/// Members may have been added since it was taken, and removed only because they were lost.
 pub fn restored_hosts<'c, 'm>(
     config: &'c ClusterConfig,
-    last: impl IntoIterator<Item = &'m Member>,
+    last_known: impl IntoIterator<Item = &'m Member>,
     in_backup: &[Member],
 ) -> Vec<&'c str> {
     let host = |member: &Member| config.host_of_member(member).map(|host| host.name.as_str());
-    let last: Vec<&str> = last.into_iter().filter(|member| !member.learner).filter_map(host).collect();
-    let before: Vec<&str> = in_backup.iter().filter(|member| !member.learner).filter_map(host).collect();
-    if last.len() >= before.len() { last } else { before }
+    let last_hosts: Vec<&str> = last_known.into_iter().filter(|member| !member.learner).filter_map(host).collect();
+    let backup_hosts: Vec<&str> = in_backup.iter().filter(|member| !member.learner).filter_map(host).collect();
+    if last_hosts.len() >= backup_hosts.len() { last_hosts } else { backup_hosts }
 }
 
 /// The hosts of the observed members, if none of them is at an endpoint of the inventory. Either the cluster has moved,
 /// or it is down and another cluster responds on spare hosts.
 pub fn spare_hosts_serving<'a>(config: &ClusterConfig, observed: &'a Observed) -> Vec<&'a String> {
-    let members = || observed.members.iter().filter(|row| row.member.is_some());
-    let is_own = |url: &String| {
-        let host = config.host_of_url(url).map(|host| &host.name);
-        members().any(|row| row.endpoint == *url || host.is_some() && row.host.as_ref() == host)
-            || observed.members.iter().any(|row| row.endpoint == *url && row.cluster_id == observed.cluster_id)
-    };
-    // An endpoint that is not the URL of a host may be a load balancer.
-    let is_of_hosts = config.endpoints.iter().any(|url| config.host_of_url(url).is_some());
-    if observed.cluster_id.is_none()
-        || !is_of_hosts
-        || !observed.proxies.is_empty()
-        || config.endpoints.iter().any(is_own)
-    {
+    if observed.cluster_id.is_none() || !observed.proxies.is_empty() {
         return Vec::new();
     }
-    members().filter_map(|row| row.host.as_ref()).collect()
+
+    // An endpoint that is not the URL of a host may be a load balancer.
+    let has_host_endpoint = config.endpoints.iter().any(|url| config.host_of_url(url).is_some());
+    if !has_host_endpoint || config.endpoints.iter().any(|url| is_endpoint_of_cluster(config, observed, url)) {
+        return Vec::new();
+    }
+
+    let members = observed.members.iter().filter(|state| state.member.is_some());
+    members.filter_map(|state| state.host.as_ref()).collect()
+}
+
+/// Whether `url` belongs to an observed member or to its host, or has reported the observed cluster ID.
+fn is_endpoint_of_cluster(config: &ClusterConfig, observed: &Observed, url: &str) -> bool {
+    let host = config.host_of_url(url).map(|host| &host.name);
+    observed.members.iter().any(|state| {
+        let is_member = state.member.is_some();
+        if state.endpoint == url && (is_member || state.cluster_id == observed.cluster_id) {
+            return true;
+        }
+        is_member && host.is_some() && state.host.as_ref() == host
+    })
 }
 
 #[cfg(test)]
@@ -194,7 +203,7 @@ mod tests {
     }
 
     #[test]
-    fn an_ambiguous_word_is_an_error_and_an_id_never_is() {
+    fn an_ambiguous_name_is_an_error_and_an_id_never_is() {
         let members = [
             member(0xa1, "etcd-a", "etcd-c"),
             member(0xb2, "etcd-b", "etcd-a"),
@@ -208,12 +217,12 @@ mod tests {
         assert_eq!(id("d4"), Ok(Some(Id(0xd4))));
         assert_eq!(id("etcd-9"), Ok(None));
         assert_eq!(id(""), Ok(None));
-        let twice = id("etcd-a").unwrap_err();
+        let ambiguous = id("etcd-a").unwrap_err();
         assert_eq!(
-            twice.to_string(),
+            ambiguous.to_string(),
             "`etcd-a` may mean a1 (name etcd-a, host etcd-c), or b2 (name etcd-b, host etcd-a)"
         );
-        assert!(twice.hint().ends_with("a1 or b2"), "{}", twice.hint());
+        assert!(ambiguous.hint().ends_with("a1 or b2"), "{}", ambiguous.hint());
     }
 
     #[test]
@@ -234,10 +243,10 @@ mod tests {
             member(0x6fc5_0ee8_0c63_b580, "etcd-3", "etcd-3"),
             member(0x4fd6_7930_f0e1_3402, "", "etcd-4"),
         ];
-        let told = |text: &str| in_names(&members, text);
-        assert_eq!(told("if 6bd43525b328f75c leads, 6fc50ee80c63b580"), "if etcd-2 leads, etcd-3");
+        let replace_ids = |text: &str| in_names(&members, text);
+        assert_eq!(replace_ids("if 6bd43525b328f75c leads, 6fc50ee80c63b580"), "if etcd-2 leads, etcd-3");
         for same in ["Remove etcd-2 (6bd43525b328f75c)", "remove 4fd67930f0e13402", "/x6bd43525b328f75c"] {
-            assert_eq!(told(same), same);
+            assert_eq!(replace_ids(same), same);
         }
         let twins = [0x6bd4_3525_b328_f75c, 0x6fc5_0ee8_0c63_b580].map(|id| member(id, "etcd-2", "etcd-2"));
         assert_eq!(in_names(&twins, "6bd43525b328f75c leads"), "6bd43525b328f75c leads");

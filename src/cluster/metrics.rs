@@ -53,10 +53,14 @@ impl Metrics {
     /// Whether the member `own`, which has these metrics and this version, is connected to `peer`.
     pub fn is_peer_active(&self, version: Option<Version>, own: Id, peer: Id) -> Option<bool> {
         let value = self.value(&format!("etcd_network_active_peers{{Local=\"{own}\",Remote=\"{peer}\"}}"));
+        if let Some(value) = value {
+            return Some(value > 0.0);
+        }
+
         // The series appears with the first connection. Early releases of etcd 3.3 never have it.
-        let would_have_it =
+        let would_report_connection =
             self.value("etcd_server_has_leader").is_some() && version.is_some_and(Version::reports_active_peers);
-        value.map(|value| value > 0.0).or(would_have_it.then_some(false))
+        would_report_connection.then_some(false)
     }
 
     /// The series appears with the first message.
@@ -91,13 +95,13 @@ pub fn parse_member_id(text: &str) -> Option<Id> {
 }
 
 impl Timings {
-    /// The events after `earlier`. `None`: the counters were reset in between.
+    /// The events after `earlier`, unless the counters were reset in between.
     pub fn since(self, earlier: Self) -> Option<Self> {
         (self.count >= earlier.count && self.sum >= earlier.sum)
             .then_some(Self { sum: self.sum - earlier.sum, count: self.count - earlier.count })
     }
 
-    /// `None`: there was no event.
+    /// The mean duration, if there was an event.
     pub fn mean_ms(self) -> Option<f64> {
         (self.count >= 1.0).then(|| self.sum / self.count * 1000.0)
     }
@@ -127,7 +131,7 @@ pub fn to_integer(value: f64) -> u64 {
     value.round() as u64
 }
 
-/// `294 ms`, `1.2 s`. Never `0 ms`.
+/// For example `294 ms` or `1.2 s`, but never `0 ms`.
 pub fn milliseconds(ms: f64) -> String {
     if ms < 999.5 { format!("{:.0} ms", ms.max(1.0)) } else { format!("{:.1} s", ms / 1000.0) }
 }
@@ -137,7 +141,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn exponents_and_labels_are_read_and_damaged_lines_skipped() {
+    fn exponents_and_labels_are_read_and_invalid_lines_skipped() {
         let text = "# TYPE a gauge\na 1.2e+06\nb{x=\"1 2\"} 3\nb{x=\"4\"} 5\nb_c{x=\"4\"} 7\nd NaN\ne\nf x\n";
         let metrics = Metrics::parse(text);
         assert_eq!(metrics.value("a").map(to_integer), Some(1_200_000));

@@ -23,7 +23,7 @@ pub mod url_policy;
 pub mod version;
 
 /// Implements the `String` conversions that let serde use a type's `Display` and `FromStr`.
-macro_rules! kept_as_text {
+macro_rules! impl_string_conversions {
     ($($type:ty: $error:ty,)*) => {
         $(
             impl From<$type> for String {
@@ -43,8 +43,8 @@ macro_rules! kept_as_text {
     };
 }
 
-kept_as_text! {
-    member::Id: member::NoId,
+impl_string_conversions! {
+    member::Id: member::InvalidId,
     version::Version: version::NoVersion,
     upgrade::WantedVersion: version::NoVersion,
 }

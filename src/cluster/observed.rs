@@ -25,7 +25,7 @@ pub enum CauseKind {
     Timeout,
     Tls,
     Auth,
-    /// etcd answered with an error.
+    /// etcd responded with an error.
     Etcd,
     /// The host's shell could not be used (ssh, sudo).
     Shell,
@@ -60,9 +60,9 @@ pub enum Symptom {
     ClientCertificateRejected,
     /// etcd rejects the user name or the password.
     LoginRejected,
-    /// The SSH login was rejected or not completed, as opposed to that to etcd.
+    /// The SSH login was rejected or not completed.
     SshDenied,
-    /// A question of sudo was not answered, or the answer was rejected.
+    /// A prompt of sudo was not answered, or the answer was rejected.
     SudoDenied,
     /// The jump host or the proxy has failed, so nothing is known about the host behind it.
     ProxyFailed,
@@ -108,7 +108,7 @@ impl Cause {
     }
 }
 
-/// A query that was answered with an error, so that its result is unknown.
+/// A query that returned an error, so that its result is unknown.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FailedQuery {
     pub operation: String,
@@ -270,7 +270,7 @@ impl MemberState {
         self.cause.as_ref().is_some_and(|cause| cause.kind == CauseKind::Auth)
     }
 
-    /// The share of free pages in its database file; `None`: the version does not report it.
+    /// The share of free pages in its database file, if its version reports the size in use.
     pub fn free_percent(&self) -> Option<u64> {
         let size = self.db_size?;
         let in_use = self.db_size_in_use?;
@@ -309,7 +309,8 @@ pub struct AcceptedState {
 }
 
 impl AcceptedState {
-    /// Whether a copy of the data has writes that the operator has given up, because it is older but has a higher revision.
+    /// Whether a copy of the data has writes that the operator has abandoned, because it is older but has a higher
+    /// revision.
     pub fn abandons(self, cluster_id: Option<Id>, taken: jiff::Timestamp, revision: u64) -> bool {
         cluster_id == Some(self.cluster_id) && taken < self.at && revision > self.revision
     }
@@ -385,7 +386,7 @@ pub struct Observed {
     /// Every group of members that serves requests, including groups with another cluster ID.
     #[serde(skip)]
     pub sides: Vec<ServingSide>,
-    /// `None`: the keys or the leases were not counted.
+    /// Known only if both the keys and the leases were counted.
     #[serde(skip)]
     pub permanent_keys: Option<PermanentKeys>,
     #[serde(skip)]
@@ -430,6 +431,11 @@ impl Observed {
         self.members.iter().filter_map(|state| Some((state, state.member.as_ref()?)))
     }
 
+    /// Omits endpoints that are known to be outside the member list, because they may belong to another cluster.
+    fn possible_members(&self) -> impl Iterator<Item = &MemberState> {
+        self.members.iter().filter(|state| state.member.is_some() || !self.member_list_known)
+    }
+
     /// Whether the cluster is known to have quorum.
     pub fn is_serving(&self) -> bool {
         self.quorum_verified || self.model().has_quorum()
@@ -447,8 +453,7 @@ impl Observed {
 
     /// The lowest version that a member reports.
     pub fn lowest_version(&self) -> Option<Version> {
-        let members = self.members.iter().filter(|state| state.member.is_some() || !self.member_list_known);
-        members.filter_map(|state| state.version).min()
+        self.possible_members().filter_map(|state| state.version).min()
     }
 
     /// The lowest version, if it is a release of etcd 2.
@@ -491,11 +496,9 @@ impl Observed {
         listed
     }
 
-    /// The highest revision that a member reports. Ignores endpoints outside the member list, which may belong to
-    /// another cluster.
+    /// The highest revision that a member reports. Ignores endpoints outside the member list.
     pub fn highest_revision(&self) -> Option<u64> {
-        let members = self.members.iter().filter(|state| state.member.is_some() || !self.member_list_known);
-        members.filter_map(|state| state.revision).max()
+        self.possible_members().filter_map(|state| state.revision).max()
     }
 
     /// Merges this observation into the last known state.
@@ -504,6 +507,7 @@ impl Observed {
         if before.cluster_id.zip(self.cluster_id).is_some_and(|(then, now)| then != now) {
             earlier.add(before.cluster_id, &before.members);
         }
+
         LastKnownState {
             earlier,
             placement: before.placement.clone(),
@@ -529,12 +533,20 @@ impl Observed {
             version: state.version,
         });
         let out_of_reach = self.out_of_reach().filter_map(MemberState::id).collect();
-        let model = Model { cluster_id: self.cluster_id, members: members.collect(), out_of_reach, ..Model::default() };
-        let has_unobserved_quorum = self.quorum_verified && model.voter_count() > 0 && !model.has_quorum();
-        let waiting = if self.quorum_verified { BTreeSet::new() } else { self.waiting_voters() };
+        let mut model =
+            Model { cluster_id: self.cluster_id, members: members.collect(), out_of_reach, ..Model::default() };
+
+        if self.quorum_verified {
+            model.has_unobserved_quorum = model.voter_count() > 0 && !model.has_quorum();
+            return model;
+        }
+
         // If enough voters are running, the lack of quorum has another cause, and starting more would not help.
-        let too_few = model.healthy_voters() + waiting.len() < model.quorum_size();
-        Model { has_unobserved_quorum, waiting: if too_few { waiting } else { BTreeSet::new() }, ..model }
+        let waiting = self.waiting_voters();
+        if model.healthy_voters() + waiting.len() < model.quorum_size() {
+            model.waiting = waiting;
+        }
+        model
     }
 
     /// Voters that respond but have no leader.

@@ -49,11 +49,13 @@ impl FromStr for Code {
 
     fn from_str(text: &str) -> Result<Self, String> {
         let names: Vec<String> = Self::ALL.iter().map(ToString::to_string).collect();
-        names.iter().position(|name| name == text).map(|place| Self::ALL[place]).ok_or_else(|| {
-            match closest_match(text, names.iter().map(String::as_str)) {
-                Some(near) => format!("unknown problem code; did you mean `{near}`?"),
-                None => "unknown problem code; `etcdops health -o json` shows the code of each problem".to_owned(),
-            }
+        if let Some(index) = names.iter().position(|name| name == text) {
+            return Ok(Self::ALL[index]);
+        }
+
+        Err(match closest_match(text, names.iter().map(String::as_str)) {
+            Some(near) => format!("unknown problem code; did you mean `{near}`?"),
+            None => "unknown problem code; `etcdops health -o json` shows the code of each problem".to_owned(),
         })
     }
 }

@@ -21,7 +21,7 @@ pub fn is_proxy_list(cluster_id: Id, members: &[Member]) -> bool {
 }
 
 impl Observed {
-    /// A sentence about the proxy, if the cluster is reached only through one. A proxy without a working cluster behind
+    /// Describes the proxy, if the cluster is reached only through one. A proxy without a working cluster behind
     /// it does not count if members are configured too, so that they can be recovered.
     pub fn hidden_by_proxy(&self) -> Option<String> {
         let hides = |proxy: &&Proxy| !self.member_list_known && (proxy.serves || self.members.is_empty());

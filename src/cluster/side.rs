@@ -1,4 +1,4 @@
-//! Members that serve reads and writes under one leader. A sound cluster has one such side.
+//! Members that serve reads and writes under one leader. A healthy cluster has one such side.
 
 use super::member::Id;
 
@@ -9,7 +9,7 @@ pub struct ServingSide {
     pub leader: Id,
     /// The hosts that have responded, or endpoints if the inventory has no host for them.
     pub places: Vec<String>,
-    /// The IDs in its member list. Empty: no member has reported the list.
+    /// The IDs in its member list, if a member has reported it.
     pub members: Vec<Id>,
     pub revision: u64,
 }

@@ -1,4 +1,5 @@
-//! The steps from one version of etcd to another: one minor version at a time, and the patch releases that etcd needs in between. Pure.
+//! The steps from one version of etcd to another: one minor version at a time, and the patch releases that etcd needs
+//! in between.
 
 use std::fmt;
 use std::str::FromStr;
@@ -7,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::version::{NoVersion, Version};
 
-/// A version that is wanted: `3.6.16`, or `3.6` for any of these.
+/// A release such as `3.6.16`, or a series such as `3.6`, which any of its patch releases satisfies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(into = "String", try_from = "String")]
 pub struct WantedVersion {
@@ -25,7 +26,6 @@ impl WantedVersion {
         Self { major: version.major, minor: version.minor, patch: None }
     }
 
-    /// Whether an installed version satisfies this.
     pub fn is(&self, version: Version) -> bool {
         (self.major, self.minor) == version.series() && self.patch.is_none_or(|patch| patch == version.patch)
     }
@@ -33,8 +33,8 @@ impl WantedVersion {
     /// The version whose rules apply: for a series, the first release that etcd's documentation recommends.
     pub fn version(&self) -> Version {
         let first = match (self.major, self.minor) {
-            (3, 5) => BEFORE_3_6.patch,
-            (3, 6) => BEFORE_3_7.patch,
+            (3, 5) => MIN_BEFORE_3_6.patch,
+            (3, 6) => MIN_BEFORE_3_7.patch,
             _ => 0,
         };
         Version::new(self.major, self.minor, self.patch.unwrap_or(first))
@@ -60,41 +60,53 @@ impl FromStr for WantedVersion {
 
 /// 3.6 reads its members from a store that earlier patch releases of 3.5 maintain wrongly: removed members would return, and promoted
 /// ones would be learners again. This release corrects the store.
-const BEFORE_3_6: Version = Version::new(3, 5, 32);
-const BEFORE_3_7: Version = Version::new(3, 6, 11);
+const MIN_BEFORE_3_6: Version = Version::new(3, 5, 32);
+const MIN_BEFORE_3_7: Version = Version::new(3, 6, 11);
 /// Earlier releases of 3.7 choose the storage version wrongly when they are downgraded.
-const DOWN_FROM_3_7: Version = Version::new(3, 7, 2);
+const FIRST_DOWNGRADABLE_3_7: Version = Version::new(3, 7, 2);
 /// 3.5.0 to 3.5.2 can lose acknowledged writes in a crash.
-const SAFE_3_5: Version = Version::new(3, 5, 3);
+const FIRST_SAFE_3_5: Version = Version::new(3, 5, 3);
 
 /// The release that every member must run before the next minor version.
 fn required_before(next: Version) -> Option<Version> {
     match next.series() {
-        (3, 6) => Some(BEFORE_3_6),
-        (3, 7) => Some(BEFORE_3_7),
+        (3, 6) => Some(MIN_BEFORE_3_6),
+        (3, 7) => Some(MIN_BEFORE_3_7),
         _ => None,
     }
 }
 
-/// The newest available release that satisfies `wanted`, on the way to `to`. The error lists the available versions.
-fn newest(wanted: WantedVersion, to: WantedVersion, available: Option<&[Version]>) -> Result<WantedVersion, String> {
-    let Some(available) = available else { return Ok(wanted) };
-    let found = available.iter().copied().filter(|version| wanted.is(*version)).max();
-    found.map(WantedVersion::exactly).ok_or_else(|| {
-        let mut sorted = available.to_vec();
-        sorted.sort_unstable();
-        let known: Vec<String> = sorted.iter().map(ToString::to_string).collect();
-        let intermediate_note =
-            if wanted == to { String::new() } else { format!(", which the upgrade path to {to} needs,") };
-        format!("etcd {wanted}{intermediate_note} is not available; found: {}", known.join(", "))
-    })
+/// The releases that can be installed.
+#[derive(Clone, Copy, Debug)]
+pub enum Available<'a> {
+    Any,
+    Only(&'a [Version]),
 }
 
-/// The upgrade steps from the lowest version of a member. `available`: the versions that can be installed; `None`: any.
+/// Chooses the newest available release that satisfies `wanted`, which is a step on the path to `to`.
+fn choose_newest(wanted: WantedVersion, to: WantedVersion, available: Available<'_>) -> Result<WantedVersion, String> {
+    let Available::Only(available) = available else { return Ok(wanted) };
+    if let Some(newest) = available.iter().copied().filter(|version| wanted.is(*version)).max() {
+        return Ok(WantedVersion::exactly(newest));
+    }
+
+    let mut sorted = available.to_vec();
+    sorted.sort_unstable();
+    let known: Vec<String> = sorted.iter().map(ToString::to_string).collect();
+    let intermediate_note =
+        if wanted == to { String::new() } else { format!(", which the upgrade path to {to} needs,") };
+    Err(format!("etcd {wanted}{intermediate_note} is not available; found: {}", known.join(", ")))
+}
+
+/// `from` is the lowest version of a member.
 ///
 /// # Errors
 /// etcd does not support the upgrade, or a version that it needs is not available.
-pub fn path_up(from: Version, to: WantedVersion, available: Option<&[Version]>) -> Result<Vec<WantedVersion>, String> {
+pub fn find_upgrade_path(
+    from: Version,
+    to: WantedVersion,
+    available: Available<'_>,
+) -> Result<Vec<WantedVersion>, String> {
     let goal = to.version();
     if goal.major != from.major {
         return Err(format!(
@@ -105,13 +117,13 @@ pub fn path_up(from: Version, to: WantedVersion, available: Option<&[Version]>) 
     if goal.series() < from.series() || to.patch.is_some() && goal < from {
         return Err(format!("members run etcd {from} already: etcdops downgrade --to {to}"));
     }
-    if (Version::new(3, 5, 0)..SAFE_3_5).contains(&goal) {
-        return Err(format!("etcd {to} can lose acknowledged writes in a crash: choose {SAFE_3_5} or newer"));
+    if (Version::new(3, 5, 0)..FIRST_SAFE_3_5).contains(&goal) {
+        return Err(format!("etcd {to} can lose acknowledged writes in a crash: choose {FIRST_SAFE_3_5} or newer"));
     }
 
     let choose = |minor: Version, required: Option<Version>| -> Result<WantedVersion, String> {
         let wanted = if minor.series() == goal.series() { to } else { WantedVersion::any_patch(minor) };
-        let found = newest(wanted, to, available)?;
+        let found = choose_newest(wanted, to, available)?;
         match required.filter(|required| found.version() < *required) {
             None => Ok(found),
             Some(required) => Err(format!(
@@ -121,17 +133,17 @@ pub fn path_up(from: Version, to: WantedVersion, available: Option<&[Version]>) 
     };
 
     let mut steps = Vec::new();
-    let mut now = from;
-    while now.series() < goal.series() {
-        let next = Version::new(now.major, now.minor + 1, 0);
-        if let Some(required) = required_before(next).filter(|required| now < *required) {
-            steps.push(choose(now, Some(required))?);
+    let mut current = from;
+    while current.series() < goal.series() {
+        let next = Version::new(current.major, current.minor + 1, 0);
+        if let Some(required) = required_before(next).filter(|required| current < *required) {
+            steps.push(choose(current, Some(required))?);
         }
 
         let is_last = next.series() == goal.series();
-        let after = Version::new(next.major, next.minor + 1, 0);
-        let step = choose(next, required_before(after).filter(|_| !is_last))?;
-        now = step.version().max(next);
+        let required = if is_last { None } else { required_before(Version::new(next.major, next.minor + 1, 0)) };
+        let step = choose(next, required)?;
+        current = step.version().max(next);
         steps.push(step);
     }
 
@@ -144,14 +156,14 @@ pub fn path_up(from: Version, to: WantedVersion, available: Option<&[Version]>) 
     Ok(steps)
 }
 
-/// The downgrade steps from the highest version of a member.
+/// `from` is the highest version of a member.
 ///
 /// # Errors
 /// etcd does not support the downgrade, or a version that it needs is not available.
-pub fn path_down(
+pub fn find_downgrade_path(
     from: Version,
     to: WantedVersion,
-    available: Option<&[Version]>,
+    available: Available<'_>,
 ) -> Result<Vec<WantedVersion>, String> {
     let goal = to.version();
     if goal.series() > from.series() || to.patch.is_some() && goal > from {
@@ -166,9 +178,9 @@ pub fn path_down(
              etcdops backups list"
         ));
     }
-    if (Version::new(3, 7, 0)..DOWN_FROM_3_7).contains(&from) && goal.minor < from.minor {
+    if (Version::new(3, 7, 0)..FIRST_DOWNGRADABLE_3_7).contains(&from) && goal.minor < from.minor {
         return Err(format!(
-            "etcd {from} can leave its data in a form that an older version refuses: first etcdops upgrade --to {DOWN_FROM_3_7}"
+            "etcd {from} can leave its data in a form that an older version refuses: first etcdops upgrade --to {FIRST_DOWNGRADABLE_3_7}"
         ));
     }
 
@@ -178,7 +190,7 @@ pub fn path_down(
         minor = minor.saturating_sub(1).max(goal.minor);
         let series = Version::new(from.major, minor, 0);
         let wanted = if minor == goal.minor { to } else { WantedVersion::any_patch(series) };
-        steps.push(newest(wanted, to, available)?);
+        steps.push(choose_newest(wanted, to, available)?);
     }
     Ok(steps)
 }
@@ -193,7 +205,7 @@ mod tests {
         texts.iter().map(|text| text.parse().unwrap()).collect()
     }
 
-    fn shown(steps: Result<Vec<WantedVersion>, String>) -> String {
+    fn format_path(steps: Result<Vec<WantedVersion>, String>) -> String {
         let steps = steps.map(|steps| steps.iter().map(WantedVersion::to_string).collect::<Vec<_>>().join(" "));
         steps.unwrap_or_else(|reason| reason)
     }
@@ -217,16 +229,16 @@ mod tests {
                 "etcd 3.8 is not available; found: 3.3.25, 3.4.23, 3.5.16, 3.5.30, 3.5.35, 3.6.16, 3.7.3",
             ),
         ] {
-            let steps = path_up(from.parse().unwrap(), to.parse().unwrap(), Some(&all));
-            assert_eq!(shown(steps), path, "{from} to {to}");
+            let steps = find_upgrade_path(from.parse().unwrap(), to.parse().unwrap(), Available::Only(&all));
+            assert_eq!(format_path(steps), path, "{from} to {to}");
         }
         let few = versions(&["3.5.30", "3.6.16"]);
-        let refused = path_up("3.4.23".parse().unwrap(), "3.6".parse().unwrap(), Some(&few));
-        assert!(shown(refused).contains("needs etcd 3.5.32 or newer on every member first"));
-        let any = path_up("3.4.23".parse().unwrap(), "3.6.16".parse().unwrap(), None);
-        assert_eq!(shown(any), "3.5 3.6.16");
-        let typo = path_up("3.5.35".parse().unwrap(), "4.6".parse().unwrap(), None);
-        assert_eq!(shown(typo), "no supported upgrade path from etcd 3.5.35 to 4.6: choose a version of etcd 3");
+        let refused = find_upgrade_path("3.4.23".parse().unwrap(), "3.6".parse().unwrap(), Available::Only(&few));
+        assert!(format_path(refused).contains("needs etcd 3.5.32 or newer on every member first"));
+        let any = find_upgrade_path("3.4.23".parse().unwrap(), "3.6.16".parse().unwrap(), Available::Any);
+        assert_eq!(format_path(any), "3.5 3.6.16");
+        let typo = find_upgrade_path("3.5.35".parse().unwrap(), "4.6".parse().unwrap(), Available::Any);
+        assert_eq!(format_path(typo), "no supported upgrade path from etcd 3.5.35 to 4.6: choose a version of etcd 3");
     }
 
     #[test]
@@ -239,16 +251,16 @@ mod tests {
             ("3.5.35", "3.5.35", ""),
             ("3.5.30", "3.5", ""),
         ] {
-            let steps = path_down(from.parse().unwrap(), to.parse().unwrap(), Some(&all));
-            assert_eq!(shown(steps), path, "{from} to {to}");
+            let steps = find_downgrade_path(from.parse().unwrap(), to.parse().unwrap(), Available::Only(&all));
+            assert_eq!(format_path(steps), path, "{from} to {to}");
         }
         for (from, to, reason) in [
             ("3.5.35", "3.4", "Restore a backup from before the upgrade"),
             ("3.7.1", "3.6", "first etcdops upgrade --to 3.7.2"),
             ("3.5.35", "3.6", "etcdops upgrade --to 3.6"),
         ] {
-            let refused = path_down(from.parse().unwrap(), to.parse().unwrap(), Some(&all));
-            assert!(shown(refused).contains(reason), "{from} to {to}");
+            let refused = find_downgrade_path(from.parse().unwrap(), to.parse().unwrap(), Available::Only(&all));
+            assert!(format_path(refused).contains(reason), "{from} to {to}");
         }
     }
 }

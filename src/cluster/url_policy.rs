@@ -22,13 +22,15 @@ pub struct UrlPolicy {
 
 impl UrlPolicy {
     pub fn of(cluster: &ClusterConfig) -> Self {
-        let of_hosts = cluster.hosts.iter().filter_map(|host| host.client_url.as_ref());
-        let urls = cluster.endpoints.iter().chain(of_hosts);
+        let host_urls = cluster.hosts.iter().filter_map(|host| host.client_url.as_ref());
+        let urls = cluster.endpoints.iter().chain(host_urls);
         let expects_tls = urls.clone().filter_map(|url| parse_url(url)).any(|address| address.is_https);
+
         let is_discovered = |url: &&String| cluster.discovery.is_some() && cluster.endpoints.contains(url);
         let configured = urls.filter(|url| !is_discovered(url)).filter_map(|url| parse_url(url));
         let configured_plain: BTreeSet<String> =
-            configured.filter(|address| !address.is_https).map(|address| authority(&address)).collect();
+            configured.filter(|address| !address.is_https).map(|address| normalize_host_and_port(&address)).collect();
+
         Self {
             is_all_plain: cluster.discovery.is_none() && !expects_tls && !configured_plain.is_empty(),
             configured_plain,
@@ -38,9 +40,9 @@ impl UrlPolicy {
     }
 
     /// The policy of a bucket. Its endpoint may come from the AWS settings, which cannot turn TLS off if the inventory names a CA.
-    pub fn of_bucket(place: &OffSite) -> Self {
-        let endpoint = place.endpoint.as_deref().and_then(parse_url);
-        let expects_tls = endpoint.map_or(place.ca.is_some(), |address| address.is_https);
+    pub fn of_bucket(target: &OffSite) -> Self {
+        let endpoint = target.endpoint.as_deref().and_then(parse_url);
+        let expects_tls = endpoint.map_or(target.ca.is_some(), |address| address.is_https);
         Self { configured_plain: BTreeSet::new(), is_all_plain: !expects_tls, expects_tls, user: None }
     }
 
@@ -52,7 +54,7 @@ impl UrlPolicy {
     /// Whether a password or a token may be sent to this URL.
     pub fn allows_secret(&self, url: &str) -> bool {
         parse_url(url).is_some_and(|address| {
-            address.is_https || self.is_all_plain || self.configured_plain.contains(&authority(&address))
+            address.is_https || self.is_all_plain || self.configured_plain.contains(&normalize_host_and_port(&address))
         })
     }
 
@@ -68,14 +70,16 @@ impl UrlPolicy {
         self.allows_secret(url) || !self.expects_tls && self.user.is_none()
     }
 
-    /// Picks the client URL of a member from those that it advertises. `None` if the policy accepts none of them.
+    /// Picks the best of a member's advertised client URLs that the policy accepts.
     ///
     /// The order of the list means nothing: etcd sorts it, which puts `http://` before `https://`.
     pub fn pick<'u, S: AsRef<str> + ?Sized + 'u>(&self, urls: impl IntoIterator<Item = &'u S>) -> Option<&'u str> {
         let accepted = urls.into_iter().map(|url| url.as_ref().trim()).filter(|url| self.accepts(url));
         let ranked = accepted.filter_map(|url| {
             let address = parse_url(url)?;
-            Some(((address.is_https != self.expects_tls, address.is_loopback()), url))
+            let has_other_scheme = address.is_https != self.expects_tls;
+            let rank = (has_other_scheme, address.is_loopback());
+            Some((rank, url))
         });
         ranked.min_by_key(|(rank, _)| *rank).map(|(_, url)| url)
     }
@@ -83,7 +87,7 @@ impl UrlPolicy {
     /// The URLs at which to contact one member: the accepted ones, or all of them if none is accepted.
     ///
     /// A member that offers TLS is never contacted without it, even if its TLS port is down. A member that offers only
-    /// plain HTTP is contacted there, and [`Guarded`] keeps the password back.
+    /// plain HTTP is contacted there, and [`Guarded`] withholds the password.
     pub fn to_contact<'u, S: AsRef<str> + ?Sized + 'u>(&self, urls: impl IntoIterator<Item = &'u S>) -> Vec<&'u str> {
         let (accepted, others): (Vec<&str>, Vec<&str>) =
             urls.into_iter().map(AsRef::as_ref).partition(|url| self.accepts(url));
@@ -92,7 +96,7 @@ impl UrlPolicy {
 }
 
 /// `host:port`, without the dot that ends an absolute DNS name.
-fn authority(address: &Address) -> String {
+fn normalize_host_and_port(address: &Address) -> String {
     Address { host: address.host.trim_end_matches('.').to_owned(), ..*address }.host_and_port()
 }
 

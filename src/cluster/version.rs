@@ -36,7 +36,6 @@ impl fmt::Display for Version {
     }
 }
 
-/// The text is not a version.
 #[derive(Debug, thiserror::Error)]
 #[error("`{0}` is not an etcd version (expected something like 3.5.30)")]
 pub struct NoVersion(String);
@@ -60,7 +59,7 @@ mod tests {
     use super::Version;
 
     #[test]
-    fn orders_and_prints_like_etcd() {
+    fn a_version_is_ordered_and_printed_without_its_suffix() {
         let old: Version = "3.4.23+dfsg".parse().unwrap();
         assert!(old < "3.5.0".parse().unwrap());
         assert_eq!(old.to_string(), "3.4.23");
@@ -68,7 +67,7 @@ mod tests {
     }
 
     #[test]
-    fn what_3_6_will_read_depends_on_the_patch_release_of_3_5() {
+    fn the_member_store_bugs_depend_on_the_patch_release_of_3_5() {
         for (text, forgets, keeps) in [
             ("3.4.45", false, false),
             ("3.5.0", false, true),

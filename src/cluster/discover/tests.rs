@@ -4,25 +4,26 @@ use tokio::net::UdpSocket;
 
 /// The response of the DNS server on loopback to a question for SRV records.
 #[derive(Clone)]
-enum Say {
+enum Response {
     /// Priority, weight, port, target.
     Records(Vec<(u16, u16, u16, &'static str)>),
     NoSuchName,
     NoRecords,
     Failure,
-    Nothing,
+    Silence,
 }
 
-/// Answers until it is dropped with its runtime.
-async fn serve(names: &[(&str, Say)]) -> SocketAddr {
-    let names: BTreeMap<String, Say> = names.iter().map(|(name, say)| ((*name).to_owned(), say.clone())).collect();
+/// Serves DNS until the runtime is dropped.
+async fn serve(names: &[(&str, Response)]) -> SocketAddr {
+    let names: BTreeMap<String, Response> =
+        names.iter().map(|(name, response)| ((*name).to_owned(), response.clone())).collect();
     let socket = UdpSocket::bind("127.0.0.1:0").await.unwrap();
     let address = socket.local_addr().unwrap();
     tokio::spawn(async move {
         let mut packet = [0; 1500];
         while let Ok((length, from)) = socket.recv_from(&mut packet).await {
-            let say = names.get(&question(&packet[..length]).0).cloned().unwrap_or(Say::NoSuchName);
-            if let Some(reply) = reply(&packet[..length], &say) {
+            let response = names.get(&parse_question(&packet[..length]).name).cloned().unwrap_or(Response::NoSuchName);
+            if let Some(reply) = encode_reply(&packet[..length], &response) {
                 let _ = socket.send_to(&reply, from).await;
             }
         }
@@ -30,28 +31,33 @@ async fn serve(names: &[(&str, Say)]) -> SocketAddr {
     address
 }
 
-/// The requested name, and the end of the question.
-fn question(packet: &[u8]) -> (String, usize) {
+struct Question {
+    name: String,
+    /// The offset in the packet at which the question ends.
+    end: usize,
+}
+
+fn parse_question(packet: &[u8]) -> Question {
     let (mut at, mut labels) = (12, Vec::new());
     while packet[at] != 0 {
         let length = usize::from(packet[at]);
         labels.push(String::from_utf8_lossy(&packet[at + 1..=at + length]).to_lowercase());
         at += length + 1;
     }
-    (labels.join("."), at + 5)
+    Question { name: labels.join("."), end: at + 5 }
 }
 
-fn reply(query: &[u8], say: &Say) -> Option<Vec<u8>> {
-    let (records, code) = match say {
-        Say::Records(records) => (records.clone(), 0),
-        Say::NoSuchName => (Vec::new(), 3),
-        Say::NoRecords => (Vec::new(), 0),
-        Say::Failure => (Vec::new(), 2),
-        Say::Nothing => return None,
+fn encode_reply(query: &[u8], response: &Response) -> Option<Vec<u8>> {
+    let (records, code) = match response {
+        Response::Records(records) => (records.clone(), 0),
+        Response::NoSuchName => (Vec::new(), 3),
+        Response::NoRecords => (Vec::new(), 0),
+        Response::Failure => (Vec::new(), 2),
+        Response::Silence => return None,
     };
     let mut packet = query[..2].to_vec();
     packet.extend([0x81, 0x80 | code, 0, 1, 0, u8::try_from(records.len()).unwrap(), 0, 0, 0, 0]);
-    packet.extend(&query[12..question(query).1]);
+    packet.extend(&query[12..parse_question(query).end]);
     for (priority, weight, port, target) in records {
         let mut data = Vec::new();
         for number in [priority, weight, port] {
@@ -68,7 +74,7 @@ fn reply(query: &[u8], say: &Say) -> Option<Vec<u8>> {
     Some(packet)
 }
 
-async fn find(names: &[(&str, Say)], name: Option<&str>) -> Result<Discovered, String> {
+async fn find(names: &[(&str, Response)], name: Option<&str>) -> Result<Discovered, String> {
     let discovery = Discovery { domain: "example.test.".into(), name: name.map(str::to_owned) };
     let server = serve(names).await;
     endpoints(&discovery, Some(server), Duration::from_millis(1500)).await.map_err(|error| error.to_string())
@@ -85,8 +91,8 @@ async fn ssl_records_come_first_in_order_without_trailing_dots() {
         (10, 50, 2379, "a.example.test."),
         (10, 5, 2379, "b.example.test."),
     ];
-    let plain = Say::Records(vec![(0, 0, 2379, "plain.example.test.")]);
-    let found = find(&[(SSL, Say::Records(records)), (PLAIN, plain)], None).await.unwrap();
+    let plain = Response::Records(vec![(0, 0, 2379, "plain.example.test.")]);
+    let found = find(&[(SSL, Response::Records(records)), (PLAIN, plain)], None).await.unwrap();
     assert_eq!(
         found.endpoints,
         ["https://a.example.test:2379", "https://b.example.test:2379", "https://last.example.test:2379"]
@@ -96,8 +102,8 @@ async fn ssl_records_come_first_in_order_without_trailing_dots() {
 
 #[tokio::test]
 async fn plain_records_are_used_with_a_note_if_there_are_no_ssl_records() {
-    for absent in [Say::NoSuchName, Say::NoRecords, Say::Records(vec![(0, 0, 1, ".")])] {
-        let plain = Say::Records(vec![(0, 0, 2379, "e1.example.test.")]);
+    for absent in [Response::NoSuchName, Response::NoRecords, Response::Records(vec![(0, 0, 1, ".")])] {
+        let plain = Response::Records(vec![(0, 0, 2379, "e1.example.test.")]);
         let found = find(&[(SSL, absent), (PLAIN, plain)], None).await.unwrap();
         assert_eq!(found.endpoints, ["http://e1.example.test:2379"]);
         let note = found.note.unwrap();
@@ -106,8 +112,8 @@ async fn plain_records_are_used_with_a_note_if_there_are_no_ssl_records() {
 }
 
 #[tokio::test]
-async fn a_name_is_part_of_the_service() {
-    let records = Say::Records(vec![(0, 0, 2379, "c1.example.test.")]);
+async fn the_cluster_name_is_part_of_the_record_name() {
+    let records = Response::Records(vec![(0, 0, 2379, "c1.example.test.")]);
     let found = find(&[("_etcd-client-ssl-c1._tcp.example.test", records)], Some("c1")).await;
     assert_eq!(found.unwrap().endpoints, ["https://c1.example.test:2379"]);
 }
@@ -121,15 +127,15 @@ async fn missing_records_are_reported_by_name() {
 
 #[tokio::test]
 async fn a_failing_resolver_never_turns_tls_off() {
-    let plain = Say::Records(vec![(0, 0, 2379, "e1.example.test.")]);
-    let error = find(&[(SSL, Say::Failure), (PLAIN, plain)], None).await.unwrap_err();
+    let plain = Response::Records(vec![(0, 0, 2379, "e1.example.test.")]);
+    let error = find(&[(SSL, Response::Failure), (PLAIN, plain)], None).await.unwrap_err();
     assert!(error.starts_with("cannot query DNS for"), "{error}");
 }
 
 #[tokio::test]
-async fn silence_ends_in_time() {
+async fn a_silent_resolver_causes_a_timeout() {
     let started = std::time::Instant::now();
-    let error = find(&[(SSL, Say::Nothing)], None).await.unwrap_err();
+    let error = find(&[(SSL, Response::Silence)], None).await.unwrap_err();
     assert!(error.starts_with("cannot query DNS for"), "{error}");
     assert!(started.elapsed() < Duration::from_secs(8));
 }
@@ -137,7 +143,7 @@ async fn silence_ends_in_time() {
 #[tokio::test]
 async fn dangerous_records_are_refused() {
     for (target, port) in [("-x.example.test.", 2379), ("a b.example.test.", 2379), ("e1.example.test.", 0)] {
-        let error = find(&[(SSL, Say::Records(vec![(0, 0, port, target)]))], None).await.unwrap_err();
+        let error = find(&[(SSL, Response::Records(vec![(0, 0, port, target)]))], None).await.unwrap_err();
         assert!(error.contains("is unusable"), "{target}: {error}");
     }
 }

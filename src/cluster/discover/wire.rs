@@ -3,7 +3,7 @@
 use hickory_resolver::proto::op::{Message, Query, ResponseCode};
 use hickory_resolver::proto::rr::{Name, RData, RecordType};
 
-/// The query, preceded by its length.
+/// Encodes the query, preceded by its length.
 pub fn question(records: &str) -> Result<Vec<u8>, String> {
     let name = Name::from_ascii(format!("{}.", records.trim_end_matches('.'))).map_err(|error| error.to_string())?;
     let mut message = Message::query();
@@ -14,7 +14,7 @@ pub fn question(records: &str) -> Result<Vec<u8>, String> {
     Ok([&length.to_be_bytes()[..], &packet].concat())
 }
 
-/// `host:port` of each record; none if there are no such records.
+/// The `host:port` of each record. Missing records are not an error.
 pub fn parse_response(packet: &[u8]) -> Result<Vec<String>, String> {
     let message = Message::from_vec(packet).map_err(|error| error.to_string())?;
     if !matches!(message.metadata.response_code, ResponseCode::NoError | ResponseCode::NXDomain) {

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize, Serializer};
 
-use super::install::without_command;
+use super::install::omit_install_command;
 use super::{FreezeCommands, Host, Install, OffSite};
 use crate::base::duration::Span;
 use crate::base::secret::Secret;
@@ -53,14 +53,14 @@ pub fn is_on_host(location: &str) -> bool {
     location.split_once(':').is_some_and(|(host, path)| !host.contains('/') && path.starts_with('/'))
 }
 
-/// Our identity for etcd. The password itself is in `Credentials`, outside plans and journals.
+/// The etcd user to log in as. The password itself is in `Credentials`, outside plans and journals.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AuthUser {
     pub user: Option<String>,
     pub password_file: Option<PathBuf>,
 }
 
-/// Our identity for etcd, with the password: never serialised, never printed.
+/// The etcd user with the password. It is never serialized or printed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Credentials {
     pub user: String,
@@ -124,10 +124,10 @@ impl Backups {
 /// The recipients who can read the backups.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Encrypt {
-    /// Public keys, and files that list some; empty: backups are not encrypted.
+    /// Public keys, and files that list some. Without any, backups are not encrypted.
     #[serde(default)]
     pub to: Vec<String>,
-    /// The file of a private key that opens them.
+    /// The file of a private key that decrypts them.
     #[serde(default)]
     pub identity: Option<PathBuf>,
 }
@@ -141,7 +141,7 @@ pub struct Discovery {
 }
 
 impl Discovery {
-    /// `_etcd-SERVICE-ssl-NAME._tcp.DOMAIN`, as etcdctl and etcd ask.
+    /// `_etcd-SERVICE-ssl-NAME._tcp.DOMAIN`, as etcdctl and etcd query it.
     pub fn record_name(&self, service: &str, is_ssl: bool) -> String {
         let ssl = if is_ssl { "-ssl" } else { "" };
         let name = self.name.as_ref().map_or_else(String::new, |name| format!("-{name}"));
@@ -171,7 +171,7 @@ pub struct ClusterConfig {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tools: Option<PathBuf>,
     /// How another version of etcd gets onto the hosts.
-    #[serde(default, skip_serializing_if = "Option::is_none", serialize_with = "without_command")]
+    #[serde(default, skip_serializing_if = "Option::is_none", serialize_with = "omit_install_command")]
     pub install: Option<Install>,
     /// The names of the runbooks that are attached to each point, in order. No list is empty.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
@@ -202,25 +202,26 @@ impl ClusterConfig {
         found.into_iter().map(String::as_str).collect()
     }
 
-    /// Fills in the commands that a record omits, from the present inventory.
+    /// Fills in the commands that a record omits, from the current inventory.
     ///
     /// # Errors
     /// The inventory no longer has them.
-    pub fn take_commands(&mut self, own: &Self) -> Result<(), String> {
+    pub fn take_commands(&mut self, inventory: &Self) -> Result<(), String> {
         let mut missing = None;
         // These run on this machine, so they are replaced even if the record has some.
         if self.clients.is_some() {
-            self.clients = own.clients.clone().filter(|clients| !clients.stop.is_empty());
+            self.clients = inventory.clients.clone().filter(|clients| !clients.stop.is_empty());
             if self.clients.is_none() {
                 missing = Some(format!("the inventory has no `clients` commands for {} any more", self.name));
             }
         }
 
         for host in &mut self.hosts {
-            if host.freeze.as_ref().is_none_or(|freeze| !freeze.on.is_empty()) {
+            let is_omitted = host.freeze.as_ref().is_some_and(|freeze| freeze.on.is_empty());
+            if !is_omitted {
                 continue;
             }
-            let freeze = own.host(&host.name).and_then(|own| own.freeze.clone());
+            let freeze = inventory.host(&host.name).and_then(|current| current.freeze.clone());
             host.freeze = freeze.filter(|freeze| !freeze.on.is_empty());
             if host.freeze.is_none() {
                 missing = Some(format!("the inventory has no `freeze` commands for {} any more", host.name));
@@ -228,8 +229,8 @@ impl ClusterConfig {
         }
 
         if self.install == Some(Install::Command(String::new())) {
-            self.install.clone_from(&own.install);
-            if own.install.is_none() {
+            self.install.clone_from(&inventory.install);
+            if inventory.install.is_none() {
                 missing = Some(format!("the inventory has no `install` for {} any more", self.name));
             }
         }
@@ -241,7 +242,7 @@ impl ClusterConfig {
         self.hosts.iter().find(|host| host.name == name)
     }
 
-    /// The directory of this cluster's backups on the bastion; `None` if no place for backups is configured.
+    /// The directory of this cluster's backups on this machine, if a backup store is configured.
     pub fn backup_store_dir(&self) -> Option<PathBuf> {
         let store = self.backups.store.as_ref()?;
         Some(store.join(crate::base::files::sanitize_file_name(&self.name)))
@@ -287,23 +288,23 @@ impl ClusterConfig {
 
     /// Whether the voters on these hosts alone are a quorum.
     pub fn quorum_on<'m>(&self, voters: impl Iterator<Item = &'m Member>, hosts: &[String]) -> bool {
-        let mut all = 0;
-        let mut there = 0;
+        let mut total = 0;
+        let mut on_hosts = 0;
         for voter in voters {
-            all += 1;
-            let host = self.host_of_member(voter);
-            there += usize::from(host.is_some_and(|host| hosts.contains(&host.name)));
+            total += 1;
+            if self.host_of_member(voter).is_some_and(|host| hosts.contains(&host.name)) {
+                on_hosts += 1;
+            }
         }
-        all > 0 && there >= quorum_size(all)
+        total > 0 && on_hosts >= quorum_size(total)
     }
 }
 
-/// The cluster's name, encoded for names of files and units. It is unique, because several clusters may share a host.
+/// Encodes the name for use in the names of files and units. The result is unique, because clusters may share a host.
 pub fn cluster_word(cluster: &str) -> String {
-    let plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte);
-    let word = cluster.bytes().map(|byte| match byte {
-        byte if plain(byte) => char::from(byte).to_string(),
-        byte => format!(":{byte:02x}"),
-    });
-    word.collect()
+    let encode = |byte: u8| {
+        let is_plain = byte.is_ascii_alphanumeric() || b"-_.".contains(&byte);
+        if is_plain { char::from(byte).to_string() } else { format!(":{byte:02x}") }
+    };
+    cluster.bytes().map(encode).collect()
 }

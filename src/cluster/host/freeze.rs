@@ -14,7 +14,7 @@ pub struct FreezeCommands {
     /// Exit status 0 while frozen.
     #[serde(serialize_with = "omit_optional_command")]
     pub check: Option<String>,
-    /// Exit status 0 while a run of it is in progress: freezing waits for its end.
+    /// Exit status 0 while configuration management is running. Freezing waits for that run to finish.
     #[serde(default, serialize_with = "omit_optional_command")]
     pub busy: Option<String>,
 }
@@ -30,9 +30,9 @@ impl FreezeCommands {
         let pauses: Vec<Pause<'_>> = parse_commands(&self.on).flatten().collect();
         let units: Vec<&str> = pauses.iter().flat_map(Pause::stopped_units).collect();
         if !units.is_empty() {
-            return Some(UNITS_RUN.replace("UNITS", &units.join(" ")));
+            return Some(UNITS_ARE_RUNNING.replace("UNITS", &units.join(" ")));
         }
-        pauses.iter().any(|pause| matches!(pause, Pause::Puppet { .. })).then(|| PUPPET_RUNS.to_owned())
+        pauses.iter().any(|pause| matches!(pause, Pause::Puppet { .. })).then(|| PUPPET_IS_RUNNING.to_owned())
     }
 
     /// The command that checks whether the host is frozen before etcdops freezes it. If the inventory has no `check`,
@@ -118,7 +118,7 @@ impl<'a> Pause<'a> {
 }
 
 /// Also finds units that are still stopping, and the service that a timer started before it was stopped.
-const UNITS_RUN: &str = r#"for u in UNITS; do
+const UNITS_ARE_RUNNING: &str = r#"for u in UNITS; do
   case $u in *.timer) u=$(systemctl show -p Unit --value "$u") ;; esac
   case $(systemctl show -p ActiveState --value "$u").$(systemctl show -p SubState --value "$u") in
     activating.* | deactivating.* | reloading.* | active.running) exit 0 ;;
@@ -127,7 +127,7 @@ done
 exit 1"#;
 
 /// The lock is in another directory in Puppet's own packages than in Debian's.
-const PUPPET_RUNS: &str = r#"for d in /opt/puppetlabs/puppet/cache /var/cache/puppet /var/lib/puppet; do
+const PUPPET_IS_RUNNING: &str = r#"for d in /opt/puppetlabs/puppet/cache /var/cache/puppet /var/lib/puppet; do
   read -r pid 2>/dev/null <"$d/state/agent_catalog_run.lock" && kill -0 "$pid" 2>/dev/null && exit 0
 done
 exit 1"#;

@@ -15,7 +15,7 @@ pub enum Install {
 
 /// A command may contain a password, so a record only shows that there is one.
 #[expect(clippy::ref_option, reason = "serde gives the field as it is")]
-pub(super) fn without_command<S: Serializer>(install: &Option<Install>, serializer: S) -> Result<S::Ok, S::Error> {
+pub(super) fn omit_install_command<S: Serializer>(install: &Option<Install>, serializer: S) -> Result<S::Ok, S::Error> {
     match install {
         Some(Install::Command(_)) => Some(Install::Command(String::new())).serialize(serializer),
         other => other.serialize(serializer),

@@ -11,14 +11,14 @@ use super::Keep;
 pub struct OffSite {
     /// `s3://BUCKET` or `s3://BUCKET/PREFIX`, without a slash at the end.
     pub to: String,
-    /// The server's URL; `None`: as the AWS tools have it, which is AWS itself by default.
+    /// The server's URL. Defaults to the setting of the AWS tools, and then to AWS itself.
     pub endpoint: Option<String>,
     pub region: Option<String>,
     /// The profile in the files of the AWS tools.
     pub profile: Option<String>,
-    /// The CAs that the server's certificate is checked against; `None`: those of this machine.
+    /// The CAs that the server's certificate is checked against. Defaults to the system's CAs.
     pub ca: Option<PathBuf>,
-    /// `None`: the rules of the backup store.
+    /// Defaults to the rules of the backup store.
     pub keep: Option<Keep>,
     /// The credentials are those of this machine's own role in the cloud, which its metadata service gives.
     #[serde(default)]
@@ -27,20 +27,19 @@ pub struct OffSite {
 
 impl OffSite {
     pub fn bucket(&self) -> &str {
-        self.parts().0
+        self.bucket_and_prefix().0
     }
 
     /// Without slashes around it. Empty if the copies are at the top of the bucket.
     pub fn prefix(&self) -> &str {
-        self.parts().1
+        self.bucket_and_prefix().1
     }
 
-    /// The retention rules for the copies. `own` are those of the backup store.
-    pub fn rules<'a>(&'a self, own: &'a Keep) -> &'a Keep {
-        self.keep.as_ref().unwrap_or(own)
+    pub fn rules<'a>(&'a self, store_rules: &'a Keep) -> &'a Keep {
+        self.keep.as_ref().unwrap_or(store_rules)
     }
 
-    fn parts(&self) -> (&str, &str) {
+    fn bucket_and_prefix(&self) -> (&str, &str) {
         let path = self.to.strip_prefix("s3://").unwrap_or(&self.to);
         path.split_once('/').unwrap_or((path, ""))
     }

@@ -48,15 +48,15 @@ impl Marker {
     /// Reads the text of a marker file of this version or an older one. If a newer version wrote it, the error names the version to install.
     pub fn read(text: &str) -> Result<Self, String> {
         #[derive(Deserialize)]
-        struct Head {
+        struct Header {
             schema: Option<String>,
             etcdops: Option<String>,
         }
-        let unread = |error: serde_json::Error| format!("the run marker cannot be read: {error}");
-        let head: Head = serde_json::from_str(text.trim()).map_err(unread)?;
-        format::parse_format_version(head.schema.as_deref(), MARKER_FORMAT, head.etcdops.as_deref())
+        let describe_error = |error: serde_json::Error| format!("the run marker cannot be read: {error}");
+        let header: Header = serde_json::from_str(text.trim()).map_err(describe_error)?;
+        format::parse_format_version(header.schema.as_deref(), MARKER_FORMAT, header.etcdops.as_deref())
             .map_err(|reason| format!("the run marker there was written by a newer etcdops: {reason}"))?;
-        serde_json::from_str(text.trim()).map_err(unread)
+        serde_json::from_str(text.trim()).map_err(describe_error)
     }
 
     /// The process that wrote it.
@@ -74,7 +74,7 @@ pub struct RunAttempt {
     pub pid_started: u64,
 }
 
-/// Which run holds the host, from its marker.
+/// Describes the run that holds the host, given the text of its marker file.
 pub fn held_by(marker: &str) -> String {
     match Marker::read(marker) {
         Ok(marker) => {
@@ -84,7 +84,7 @@ pub fn held_by(marker: &str) -> String {
     }
 }
 
-/// The text that only this process's marker contains. Empty: any process may have written the marker.
+/// The text that only the marker of this attempt contains. Without an attempt it is empty, and matches every marker.
 pub fn in_marker(attempt: Option<&RunAttempt>) -> Result<String, String> {
     let Some(attempt) = attempt else {
         return Ok(String::new());
@@ -101,7 +101,7 @@ mod tests {
     const FIRST: &str = r#"{"run":"2026-11-20-1304-k3f9","who":"o@b","machine":"m","pid":1,"pid_started":2,"since":"2026-11-20T13:04:05Z","doing":"x"}"#;
 
     #[test]
-    fn a_marker_is_read_in_its_own_format_and_a_newer_one_names_the_version_that_reads_it() {
+    fn an_old_marker_is_read_and_a_newer_marker_names_the_version_to_install() {
         let marker = Marker::read(FIRST).unwrap();
         let stored = marker.stored().unwrap();
         assert!(stored.contains(r#""schema":"etcdops/marker/v1""#), "{stored}");

@@ -19,7 +19,7 @@ pub struct Placement {
 }
 
 impl Placement {
-    /// The result of these runs, the oldest first.
+    /// `runs` must be ordered from the oldest to the newest.
     pub fn after<'r>(runs: impl Iterator<Item = &'r RunSummary>) -> Self {
         let mut placement = Self::default();
         for run in runs {

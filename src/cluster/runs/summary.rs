@@ -57,7 +57,7 @@ pub enum Effect {
     KeepsSurvivor {
         cluster: String,
     },
-    /// `None`: the member was not known when the plan was made.
+    /// Contains the member, if it was known when the plan was made.
     RemovesMember(Option<String>),
     RestoresKeys {
         deletes: bool,
@@ -207,7 +207,7 @@ pub struct RunSummary {
 }
 
 impl RunSummary {
-    /// Reads one line from a host. `None`: it is damaged, or has a newer format.
+    /// Parses one line from a host, unless it is corrupt or has a newer format.
     pub fn parse(line: &str) -> Option<Self> {
         serde_json::from_str(line).ok().filter(|summary: &Self| summary.schema == SCHEMA)
     }

@@ -76,7 +76,7 @@ pub fn describe_etcd_2_limit(version: Version) -> String {
     format!("etcd {version} has no v3 API. Only health, members, debug-log and logs work.")
 }
 
-/// The way from a release of etcd 2 to a fully supported version.
+/// The upgrade path from a release of etcd 2 to a fully supported version.
 pub fn describe_etcd_2_upgrade(version: Version) -> Hint {
     let mut path: Vec<String> = (version.minor.saturating_add(1)..=3).map(|minor| format!("2.{minor}")).collect();
     path.push("3.0".to_owned());

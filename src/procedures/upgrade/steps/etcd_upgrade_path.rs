@@ -13,7 +13,7 @@ use crate::base::quote::quote;
 use crate::base::sort::CollectMap;
 use crate::cluster::host::Install;
 use crate::cluster::observed::{MemberState, Observed};
-use crate::cluster::upgrade::{WantedVersion, path_down, path_up};
+use crate::cluster::upgrade::{Available, WantedVersion, find_downgrade_path, find_upgrade_path};
 use crate::cluster::version::Version;
 use crate::host::service::ServiceState;
 use crate::op::host::{Command, RunOutput};
@@ -183,10 +183,11 @@ impl UpgradePath {
         let (Some(&lowest), Some(&highest)) = (running.iter().min(), running.iter().max()) else {
             return conflict("no member reports its version");
         };
+        let installable = available.as_deref().map_or(Available::Any, Available::Only);
         let steps = if self.down {
-            path_down(highest, to, available.as_deref())?
+            find_downgrade_path(highest, to, installable)?
         } else {
-            path_up(lowest, to, available.as_deref())?
+            find_upgrade_path(lowest, to, installable)?
         };
 
         let goal = steps.last().map_or(lowest, WantedVersion::version);
