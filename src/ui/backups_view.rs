@@ -16,7 +16,7 @@ use crate::procedures::backup::retention::BackupDecision;
 
 /// Names the form of `backups list -o json`.
 pub const LIST: &str = "etcdops/backups/v1";
-/// Of `backups prune -o json`.
+/// Names the form of `backups prune -o json`.
 const PRUNE: &str = "etcdops/prune/v1";
 
 /// Whether the column `VERIFIED` explains its result.
@@ -31,9 +31,10 @@ pub fn table<'b>(ui: &Ui, backups: impl IntoIterator<Item = &'b StoredBackup>, n
     let backups: Vec<&StoredBackup> = backups.into_iter().collect();
     let columns = ui.screen.data_columns;
 
-    let mut table = build_table(&backups, now, Detail::Full).fitted(columns, &["ETCD"]);
+    let mut table = build_table(&backups, now, Detail::Full).drop_columns_to_fit(columns, &["ETCD"]);
     if !table.fits(columns) {
-        table = build_table(&backups, now, Detail::Brief).fitted(columns, &["ETCD", "KEYS", "SIZE", "AGE"]);
+        table =
+            build_table(&backups, now, Detail::Brief).drop_columns_to_fit(columns, &["ETCD", "KEYS", "SIZE", "AGE"]);
     }
 
     // A line that is still too long is easier to scan than a block for each backup.
@@ -58,14 +59,14 @@ fn build_table(backups: &[&StoredBackup], now: jiff::Timestamp, detail: Detail) 
         let version = manifest.source.version.map_or_else(String::new, |version| version.to_string());
         table.row([
             Cell::new(manifest.name.as_str()),
-            Cell::new(age(manifest.taken, now)),
+            Cell::new(format_age(manifest.taken, now)),
             Cell::new(content.store_revision().to_string()),
             Cell::new(content.keys.to_string()),
             Cell::new(text::format_bytes(manifest.size)),
             Cell::new(version),
             Cell::new(match manifest.encrypted {
-                Some(_) => format!("{}, encrypted", how(manifest)),
-                None => how(manifest),
+                Some(_) => format!("{}, encrypted", describe_type(manifest)),
+                None => describe_type(manifest),
             }),
             summarize_verification(manifest, detail),
         ]);
@@ -76,14 +77,20 @@ fn build_table(backups: &[&StoredBackup], now: jiff::Timestamp, detail: Detail) 
 /// One table for each cluster ID. Returns `None` unless there are several.
 pub fn tables_by_cluster_id(ui: &Ui, backups: &[StoredBackup], now: jiff::Timestamp) -> Option<String> {
     let ids: BTreeSet<_> = backups.iter().map(|backup| backup.manifest.source.cluster_id).collect();
-    let tables = ids.iter().map(|id| {
-        let own = backups.iter().filter(|backup| backup.manifest.source.cluster_id == *id);
-        format!("Cluster ID {}\n{}", id.map_or_else(|| "unknown".to_owned(), |id| id.to_string()), table(ui, own, now))
-    });
-    (ids.iter().flatten().count() > 1).then(|| tables.collect::<Vec<_>>().join("\n\n"))
+    if ids.iter().flatten().count() <= 1 {
+        return None;
+    }
+
+    let mut tables = Vec::new();
+    for id in ids {
+        let label = id.map_or_else(|| "unknown".to_owned(), |id| id.to_string());
+        let of_cluster = backups.iter().filter(|backup| backup.manifest.source.cluster_id == id);
+        tables.push(format!("Cluster ID {label}\n{}", table(ui, of_cluster, now)));
+    }
+    Some(tables.join("\n\n"))
 }
 
-fn how(manifest: &Manifest) -> String {
+fn describe_type(manifest: &Manifest) -> String {
     if let Some(salvaged) = &manifest.salvaged {
         return format!("salvaged, {}", salvaged.short());
     }
@@ -127,7 +134,7 @@ fn summarize_verification(manifest: &Manifest, detail: Detail) -> Cell {
 }
 
 /// `5 min`, `3 h`, `12 d`.
-pub(super) fn age(taken: jiff::Timestamp, now: jiff::Timestamp) -> String {
+pub(super) fn format_age(taken: jiff::Timestamp, now: jiff::Timestamp) -> String {
     let seconds = now.duration_since(taken).as_secs().max(0);
     match seconds {
         0..120 => format!("{seconds} s"),
@@ -141,8 +148,8 @@ pub(super) fn age(taken: jiff::Timestamp, now: jiff::Timestamp) -> String {
 pub fn one(backup: &StoredBackup) -> String {
     let manifest = &backup.manifest;
     let content = &manifest.content;
-    let or = |value: Option<String>| value.unwrap_or_else(|| "unknown".to_owned());
-    let size = |bytes: u64| format!("{} ({bytes} bytes)", text::format_bytes(bytes));
+    let or_unknown = |value: Option<String>| value.unwrap_or_else(|| "unknown".to_owned());
+    let format_size = |bytes: u64| format!("{} ({bytes} bytes)", text::format_bytes(bytes));
     let members: Vec<String> = content
         .members
         .iter()
@@ -152,23 +159,23 @@ pub fn one(backup: &StoredBackup) -> String {
     let mut lines = vec![
         ("backup", manifest.name.clone()),
         ("file", backup.path.clone()),
-        ("taken", taken(manifest)),
-        ("type", how(manifest)),
+        ("taken", describe_time_taken(manifest)),
+        ("type", describe_type(manifest)),
         ("cluster", manifest.cluster.clone()),
-        ("cluster ID", or(manifest.source.cluster_id.map(|id| id.to_string()))),
-        ("source host", or(manifest.source.host.clone())),
-        ("member ID", or(manifest.source.member_id.map(|id| id.to_string()))),
-        ("etcd version", or(manifest.source.version.map(|version| version.to_string()))),
-        ("size", size(manifest.size)),
+        ("cluster ID", or_unknown(manifest.source.cluster_id.map(|id| id.to_string()))),
+        ("source host", or_unknown(manifest.source.host.clone())),
+        ("member ID", or_unknown(manifest.source.member_id.map(|id| id.to_string()))),
+        ("etcd version", or_unknown(manifest.source.version.map(|version| version.to_string()))),
+        ("size", format_size(manifest.size)),
         ("SHA-256", manifest.sha256.clone()),
-        ("BLAKE3", or(manifest.blake3.clone())),
+        ("BLAKE3", or_unknown(manifest.blake3.clone())),
         ("etcd hash", content.hash.clone()),
         ("revision", content.store_revision().to_string()),
         ("keys", content.keys.to_string()),
         ("entries", format!("{} (the key count of etcdctl 3.5 and older)", content.entries)),
         ("applied index", content.applied_index.to_string()),
-        ("term", or(content.term.map(|term| term.to_string()))),
-        ("storage version", or(content.storage_version.clone())),
+        ("term", or_unknown(content.term.map(|term| term.to_string()))),
+        ("storage version", or_unknown(content.storage_version.clone())),
         ("v2 data", if manifest.v2_data { "yes" } else { "none found" }.to_owned()),
         ("auth", if content.auth { "on" } else { "off" }.to_owned()),
         ("users", content.users.to_string()),
@@ -183,9 +190,9 @@ pub fn one(backup: &StoredBackup) -> String {
     }
     if let Some(encrypted) = &manifest.encrypted {
         lines.extend(encrypted.to.iter().map(|key| ("encrypted to", key.clone())));
-        lines.push(("encrypted size", size(encrypted.size)));
+        lines.push(("encrypted size", format_size(encrypted.size)));
         lines.push(("file SHA-256", encrypted.sha256.clone()));
-        lines.push(("last decrypted", or(encrypted.content_read.map(rfc3339))));
+        lines.push(("last decrypted", or_unknown(encrypted.content_read.map(rfc3339))));
     }
     if let Some(salvaged) = &manifest.salvaged {
         lines.push(("missing", salvaged.describe()));
@@ -207,8 +214,8 @@ pub fn one(backup: &StoredBackup) -> String {
     lines.join("\n")
 }
 
-/// When the backup was taken. For added ones, only the time of the file may be known.
-fn taken(manifest: &Manifest) -> String {
+/// For an added backup, only the time of the file may be known.
+fn describe_time_taken(manifest: &Manifest) -> String {
     let at = rfc3339(manifest.taken);
     match manifest.how {
         How::Added if let Some(source) = &manifest.source.origin.dated_by => format!("{at} (from {source})"),
@@ -225,9 +232,9 @@ fn describe_verification(manifest: &Manifest) -> String {
         return "no".to_owned();
     };
     let boot = verification.boot.as_ref().map_or_else(String::new, BootVerification::describe);
-    let by = verification.digest.map_or_else(String::new, |digest| format!(" ({})", digest.name()));
+    let digest = verification.digest.map_or_else(String::new, |digest| format!(" ({})", digest.name()));
     let suspicion = manifest.suspicion().map_or_else(String::new, |warning| format!("; {warning}"));
-    format!("{}{by}{boot}{suspicion}", rfc3339(verification.at))
+    format!("{}{digest}{boot}{suspicion}", rfc3339(verification.at))
 }
 
 /// The line that is printed after a check.
@@ -252,8 +259,7 @@ pub fn render_verified(backup: &StoredBackup) -> String {
     lines.join("\n  ")
 }
 
-/// `copies`: the off-site copies, by place.
-pub fn list_json(cluster: &ClusterConfig, backup_list: &BackupList, copies: &[OffSiteCopies]) -> Value {
+pub fn list_json(cluster: &ClusterConfig, backup_list: &BackupList, off_site: &[OffSiteCopies]) -> Value {
     let broken: Vec<Value> =
         backup_list.broken.iter().map(|(name, reason)| json!({ "name": name, "why": reason })).collect();
     json!({
@@ -262,24 +268,28 @@ pub fn list_json(cluster: &ClusterConfig, backup_list: &BackupList, copies: &[Of
         "folder": cluster.backup_store_dir(),
         "backups": backup_list.backups,
         "broken": broken,
-        "copies": copies.iter().map(copies_json).collect::<Vec<_>>(),
+        "copies": off_site.iter().map(build_off_site_document).collect::<Vec<_>>(),
     })
 }
 
-fn copies_json(place: &OffSiteCopies) -> Value {
+fn build_off_site_document(place: &OffSiteCopies) -> Value {
     let found = place.found.as_ref();
     json!({ "to": place.to, "backups": found.map_or(&[][..], |backup_list| &backup_list.backups), "error": found.err() })
 }
 
 /// The kept and removed backups, with the reasons.
-pub fn fates(fates: &[BackupDecision]) -> Table {
+pub fn fates(decisions: &[BackupDecision]) -> Table {
     let mut table = Table::new([Column::Name("BACKUP"), Column::Name("ACTION"), Column::Prose("REASON")]);
-    for fate in fates {
-        table.row([Cell::new(fate.name.as_str()), Cell::fate(fate.keep), Cell::new(fate.why.as_str())]);
+    for decision in decisions {
+        table.row([
+            Cell::new(decision.name.as_str()),
+            Cell::keep_or_delete(decision.keep),
+            Cell::new(decision.why.as_str()),
+        ]);
     }
     table
 }
 
-pub fn fates_json(cluster: &ClusterConfig, fates: &[BackupDecision]) -> Value {
-    json!({ "schema": PRUNE, "cluster": cluster.name, "backups": fates })
+pub fn fates_json(cluster: &ClusterConfig, decisions: &[BackupDecision]) -> Value {
+    json!({ "schema": PRUNE, "cluster": cluster.name, "backups": decisions })
 }

@@ -9,7 +9,7 @@ use std::time::Duration;
 use indicatif::{MultiProgress, ProgressBar, ProgressDrawTarget, ProgressStyle, TermLike};
 
 use super::lock;
-use super::screen::{Screen, size_of};
+use super::screen::{Screen, query_terminal_size};
 use super::text::escape_line;
 
 const TICK: Duration = Duration::from_millis(250);
@@ -26,46 +26,51 @@ const TRANSFER: &str =
 const STREAM: &str = "{spinner} {prefix}{binary_bytes}, {binary_bytes_per_sec}";
 
 /// The stream on which the lines are drawn, shared with all messages.
-pub(super) type Talk = Arc<Mutex<Box<dyn Write + Send>>>;
+pub(super) type SharedStderr = Arc<Mutex<Box<dyn Write + Send>>>;
 
 pub(super) struct Bars {
     all: MultiProgress,
     /// By host; work without a host is under the empty name.
-    open: Mutex<BTreeMap<String, (ProgressBar, &'static str)>>,
+    open: Mutex<BTreeMap<String, OpenLine>>,
+}
+
+struct OpenLine {
+    bar: ProgressBar,
+    template: &'static str,
 }
 
 impl Bars {
-    pub(super) fn new(screen: Screen, talk: &Talk) -> Self {
-        Self { all: MultiProgress::with_draw_target(draw_target(screen, talk)), open: Mutex::default() }
+    pub(super) fn new(screen: Screen, stderr: &SharedStderr) -> Self {
+        Self { all: MultiProgress::with_draw_target(create_draw_target(screen, stderr)), open: Mutex::default() }
     }
 
     /// Erases the lines. They still change, but are not drawn until `reveal`.
     pub(super) fn hide(&self) {
-        // `Bottom` never fails.
+        // `LiveArea` never fails.
         let _ = self.all.clear();
         self.all.set_draw_target(ProgressDrawTarget::hidden());
     }
 
-    pub(super) fn reveal(&self, screen: Screen, talk: &Talk) {
-        self.all.set_draw_target(draw_target(screen, talk));
+    pub(super) fn reveal(&self, screen: Screen, stderr: &SharedStderr) {
+        self.all.set_draw_target(create_draw_target(screen, stderr));
     }
 
-    pub(super) fn wait(&self, host: &str, text: &str) {
-        self.show(host, WAIT, |line| line.set_message(escape_line(text)));
+    pub(super) fn show_wait(&self, host: &str, text: &str) {
+        self.update_line(host, WAIT, |line| line.set_message(escape_line(text)));
     }
 
     /// Shows the current phase. The lines of hosts follow below it.
-    pub(super) fn heading(&self, text: &str) {
-        self.wait(HEADING, text);
+    pub(super) fn show_heading(&self, text: &str) {
+        self.show_wait(HEADING, text);
     }
 
-    pub(super) fn reason(&self, host: &str, text: &str) {
-        self.show(host, REASON, |line| line.set_message(escape_line(text)));
+    pub(super) fn show_reason(&self, host: &str, text: &str) {
+        self.update_line(host, REASON, |line| line.set_message(escape_line(text)));
     }
 
-    pub(super) fn transfer(&self, host: &str, done: u64, total: Option<u64>) {
+    pub(super) fn show_transfer(&self, host: &str, done: u64, total: Option<u64>) {
         let total = total.filter(|total| *total > 0);
-        self.show(host, if total.is_some() { TRANSFER } else { STREAM }, |line| {
+        self.update_line(host, if total.is_some() { TRANSFER } else { STREAM }, |line| {
             line.set_position(done);
             if let Some(total) = total {
                 line.set_length(total);
@@ -73,17 +78,17 @@ impl Bars {
         });
     }
 
-    pub(super) fn end(&self, host: &str) {
-        if let Some((line, _)) = lock(&self.open).remove(host) {
-            line.finish_and_clear();
-            self.all.remove(&line);
+    pub(super) fn remove_line(&self, host: &str) {
+        if let Some(line) = lock(&self.open).remove(host) {
+            line.bar.finish_and_clear();
+            self.all.remove(&line.bar);
         }
     }
 
-    pub(super) fn end_all(&self) {
+    pub(super) fn remove_all_lines(&self) {
         let hosts: Vec<String> = lock(&self.open).keys().cloned().collect();
         for host in hosts {
-            self.end(&host);
+            self.remove_line(&host);
         }
     }
 
@@ -92,58 +97,59 @@ impl Bars {
         lock(&self.open).contains_key(host)
     }
 
-    /// Prints above the lines.
-    pub(super) fn above<T>(&self, print: impl FnOnce() -> T) -> T {
+    pub(super) fn print_above<T>(&self, print: impl FnOnce() -> T) -> T {
         self.all.suspend(print)
     }
 
-    fn show(&self, host: &str, template: &'static str, change: impl FnOnce(&ProgressBar)) {
+    fn update_line(&self, host: &str, template: &'static str, change: impl FnOnce(&ProgressBar)) {
         let mut open = lock(&self.open);
-        if let Some((line, drawn)) = open.get_mut(host) {
-            if *drawn != template {
-                line.set_style(style(template));
-                *drawn = template;
+        if let Some(line) = open.get_mut(host) {
+            if line.template != template {
+                line.bar.set_style(build_style(template));
+                line.template = template;
             }
-            change(line);
+            change(&line.bar);
             return;
         }
-        let line = ProgressBar::with_draw_target(None, ProgressDrawTarget::hidden()).with_style(style(template));
+
+        let bar = ProgressBar::with_draw_target(None, ProgressDrawTarget::hidden()).with_style(build_style(template));
         if !host.is_empty() && host != HEADING {
-            line.set_prefix(format!("{}: ", escape_line(host)));
+            bar.set_prefix(format!("{}: ", escape_line(host)));
         }
-        change(&line);
-        let line = self.all.add(line);
-        line.tick();
-        line.enable_steady_tick(TICK);
-        open.insert(host.to_owned(), (line, template));
+        change(&bar);
+
+        let bar = self.all.add(bar);
+        bar.tick();
+        bar.enable_steady_tick(TICK);
+        open.insert(host.to_owned(), OpenLine { bar, template });
     }
 }
 
-fn draw_target(screen: Screen, talk: &Talk) -> ProgressDrawTarget {
+fn create_draw_target(screen: Screen, stderr: &SharedStderr) -> ProgressDrawTarget {
     if !screen.live {
         return ProgressDrawTarget::hidden();
     }
-    let bottom = Bottom { talk: Arc::clone(talk), columns: screen.talk_width(), drawn: Mutex::default() };
-    ProgressDrawTarget::term_like_with_hz(Box::new(bottom), DRAWS_PER_SECOND)
+    let area = LiveArea { stderr: Arc::clone(stderr), columns: screen.talk_width(), pending: Mutex::default() };
+    ProgressDrawTarget::term_like_with_hz(Box::new(area), DRAWS_PER_SECOND)
 }
 
-fn style(template: &str) -> ProgressStyle {
+fn build_style(template: &str) -> ProgressStyle {
     let style = ProgressStyle::with_template(template).expect("templates are tested");
     style.progress_chars("=> ")
 }
 
 /// The last lines of the terminal. Write errors are ignored: indicatif would panic on them, possibly in the middle of a change.
-struct Bottom {
-    talk: Talk,
+struct LiveArea {
+    stderr: SharedStderr,
     /// Used if the terminal does not report its width.
     columns: usize,
     /// Collected and written at once, so that nothing flickers.
-    drawn: Mutex<String>,
+    pending: Mutex<String>,
 }
 
-impl Bottom {
+impl LiveArea {
     fn draw(&self, text: &str) {
-        lock(&self.drawn).push_str(text);
+        lock(&self.pending).push_str(text);
     }
 
     fn move_cursor(&self, by: usize, direction: char) {
@@ -153,14 +159,14 @@ impl Bottom {
     }
 }
 
-impl TermLike for Bottom {
+impl TermLike for LiveArea {
     fn width(&self) -> u16 {
-        let columns = size_of(&io::stderr()).map_or(self.columns, |(columns, _)| columns);
+        let columns = query_terminal_size(&io::stderr()).map_or(self.columns, |size| size.columns);
         u16::try_from(columns).unwrap_or(u16::MAX)
     }
 
     fn height(&self) -> u16 {
-        let rows = size_of(&io::stderr()).map_or(usize::from(u16::MAX), |(_, rows)| rows);
+        let rows = query_terminal_size(&io::stderr()).map_or(usize::from(u16::MAX), |size| size.rows);
         u16::try_from(rows).unwrap_or(u16::MAX)
     }
 
@@ -200,15 +206,15 @@ impl TermLike for Bottom {
     }
 
     fn flush(&self) -> io::Result<()> {
-        let drawn = std::mem::take(&mut *lock(&self.drawn));
-        let mut talk = lock(&self.talk);
-        let _ = talk.write_all(drawn.as_bytes()).and_then(|()| talk.flush());
+        let pending = std::mem::take(&mut *lock(&self.pending));
+        let mut stderr = lock(&self.stderr);
+        let _ = stderr.write_all(pending.as_bytes()).and_then(|()| stderr.flush());
         Ok(())
     }
 }
 
-impl fmt::Debug for Bottom {
+impl fmt::Debug for LiveArea {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Bottom").finish_non_exhaustive()
+        f.debug_struct("LiveArea").finish_non_exhaustive()
     }
 }

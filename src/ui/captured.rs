@@ -12,17 +12,17 @@ use crate::base::printable::mark_trusted_colours;
 /// The output of a captured `Ui`.
 #[derive(Clone, Default)]
 pub struct Captured {
-    data: Buffer,
-    talk: Buffer,
+    stdout: Buffer,
+    stderr: Buffer,
 }
 
 impl Captured {
     pub fn data(&self) -> String {
-        self.data.text()
+        self.stdout.text()
     }
 
     pub fn talk(&self) -> String {
-        self.talk.text()
+        self.stderr.text()
     }
 }
 
@@ -51,29 +51,33 @@ impl Ui {
     pub fn capture_cluster(&self, name: &str) -> (Arc<Self>, Captured) {
         let captured = Captured::default();
         let screen = Screen { live: false, ..self.screen };
-        let ui =
-            Self::with_streams(self.options, screen, Box::new(captured.data.clone()), Box::new(captured.talk.clone()));
+        let ui = Self::with_streams(
+            self.options,
+            screen,
+            Box::new(captured.stdout.clone()),
+            Box::new(captured.stderr.clone()),
+        );
         (Arc::new(Self { flags: self.cluster_flags().of_cluster(name).into(), ..ui }), captured)
     }
 
     /// Prints the output of a cluster under its name. With JSON, the caller prints the results.
     pub fn replay_cluster(&self, name: &str, captured: &Captured) {
-        let data = if self.is_json() { String::new() } else { captured.data() };
+        let stdout = if self.is_json() { String::new() } else { captured.data() };
         // The captured text is already sanitized, so any color code in it is ours.
-        let data = mark_trusted_colours(&data);
-        let talk = mark_trusted_colours(&captured.talk());
-        let data = data.trim_matches('\n');
-        let talk = talk.trim_matches('\n');
+        let stdout = mark_trusted_colours(&stdout);
+        let stderr = mark_trusted_colours(&captured.talk());
+        let stdout = stdout.trim_matches('\n');
+        let stderr = stderr.trim_matches('\n');
         let heading = format!("==> {name} <==");
         if self.options.quiet {
-            data.lines().for_each(|line| self.data(&format!("{name}\t{line}")));
-        } else if !data.is_empty() {
-            self.data(&format!("{heading}\n{data}\n\n"));
+            stdout.lines().for_each(|line| self.data(&format!("{name}\t{line}")));
+        } else if !stdout.is_empty() {
+            self.data(&format!("{heading}\n{stdout}\n\n"));
         }
         // The streams may go to different places, and then each needs the name.
-        let has_heading = !self.options.quiet && !data.is_empty() && self.can_refresh();
-        if !talk.is_empty() {
-            self.eprint(&if has_heading { format!("{talk}\n\n") } else { format!("{heading}\n{talk}\n\n") });
+        let has_heading = !self.options.quiet && !stdout.is_empty() && self.can_refresh();
+        if !stderr.is_empty() {
+            self.eprint(&if has_heading { format!("{stderr}\n\n") } else { format!("{heading}\n{stderr}\n\n") });
         }
     }
 
@@ -94,10 +98,10 @@ impl Ui {
     }
 
     /// For tests: both streams are kept in memory.
-    pub fn captured(manner: OutputOptions, screen: Screen) -> (Arc<Self>, Captured) {
+    pub fn captured(options: OutputOptions, screen: Screen) -> (Arc<Self>, Captured) {
         let captured = Captured::default();
-        let data = Box::new(captured.data.clone());
-        let talk = Box::new(captured.talk.clone());
-        (Arc::new(Self::with_streams(manner, screen, data, talk)), captured)
+        let stdout = Box::new(captured.stdout.clone());
+        let stderr = Box::new(captured.stderr.clone());
+        (Arc::new(Self::with_streams(options, screen, stdout, stderr)), captured)
     }
 }

@@ -8,8 +8,7 @@ use super::table::{Cell, Column, Table};
 use crate::base::clock::{format_days_until, rfc3339};
 use crate::procedures::certs::listing::{FoundCertificate, Overview};
 
-/// `names`: adds a column with the names for which each certificate is valid.
-pub fn table(overview: &Overview, now: Timestamp, soon: Timestamp, names: bool) -> Table {
+pub fn table(overview: &Overview, now: Timestamp, soon: Timestamp, with_names_column: bool) -> Table {
     let mut columns = vec![
         Column::Name("EXPIRES"),
         Column::Name("LEFT"),
@@ -17,25 +16,25 @@ pub fn table(overview: &Overview, now: Timestamp, soon: Timestamp, names: bool) 
         Column::Prose("USED AS"),
         Column::Prose("FILES"),
     ];
-    if names {
+    if with_names_column {
         columns.push(Column::Prose("NAMES"));
     }
 
     let mut table = Table::new(columns);
     for found in &overview.found {
-        let end = found.certificate.not_after;
-        let is_early = found.certificate.not_before > now;
-        let tone = if end <= soon || is_early { Tone::Warning } else { Tone::Plain };
-        let left = if is_early { "not valid yet".to_owned() } else { format_days_until(end, now) };
+        let expiry = found.certificate.not_after;
+        let is_not_valid_yet = found.certificate.not_before > now;
+        let tone = if expiry <= soon || is_not_valid_yet { Tone::Warning } else { Tone::Plain };
+        let left = if is_not_valid_yet { "not valid yet".to_owned() } else { format_days_until(expiry, now) };
 
         let mut cells = vec![
-            Cell::new(end.strftime("%Y-%m-%d").to_string()),
+            Cell::new(expiry.strftime("%Y-%m-%d").to_string()),
             Cell::toned(left.as_str(), tone),
             Cell::new(found.certificate.subject.as_str()),
             Cell::new(found.uses.join(", ")),
-            Cell::new(places(found)),
+            Cell::new(describe_files(found)),
         ];
-        if names {
+        if with_names_column {
             cells.push(Cell::new(found.certificate.names.join(", ")));
         }
         table.row(cells);
@@ -43,10 +42,9 @@ pub fn table(overview: &Overview, now: Timestamp, soon: Timestamp, names: bool) 
     table
 }
 
-fn places(found: &FoundCertificate) -> String {
-    let places = found.places.iter();
-    let each = places.map(|(path, hosts)| format!("{}: {path}", hosts.join(", ")));
-    each.collect::<Vec<_>>().join("; ")
+fn describe_files(found: &FoundCertificate) -> String {
+    let files = found.places.iter().map(|(path, hosts)| format!("{}: {path}", hosts.join(", ")));
+    files.collect::<Vec<_>>().join("; ")
 }
 
 pub fn json(cluster: &str, overview: &Overview, now: Timestamp) -> Value {

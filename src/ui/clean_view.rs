@@ -7,7 +7,7 @@ use crate::base::size::format_bytes;
 use crate::cluster::host::ClusterConfig;
 use crate::procedures::maintenance::old_data_dirs::CleanupDecision;
 
-pub fn table(fates: &[CleanupDecision]) -> Table {
+pub fn table(decisions: &[CleanupDecision]) -> Table {
     let mut table = Table::new([
         Column::Name("HOST"),
         Column::Name("PATH"),
@@ -15,31 +15,31 @@ pub fn table(fates: &[CleanupDecision]) -> Table {
         Column::Name("ACTION"),
         Column::Prose("REASON"),
     ]);
-    for fate in fates {
+    for decision in decisions {
         table.row([
-            Cell::new(fate.host.as_str()),
-            Cell::new(fate.data_dir.path.as_str()),
-            Cell::new(format_bytes(fate.data_dir.size)),
-            if fate.needs_backup { Cell::new("move") } else { Cell::fate(!fate.is_removable) },
-            Cell::new(fate.reason.as_str()),
+            Cell::new(decision.host.as_str()),
+            Cell::new(decision.data_dir.path.as_str()),
+            Cell::new(format_bytes(decision.data_dir.size)),
+            if decision.needs_backup { Cell::new("move") } else { Cell::keep_or_delete(!decision.is_removable) },
+            Cell::new(decision.reason.as_str()),
         ]);
     }
     table
 }
 
-pub fn json(cluster: &ClusterConfig, fates: &[CleanupDecision]) -> Value {
-    let rows: Vec<Value> = fates
+pub fn json(cluster: &ClusterConfig, decisions: &[CleanupDecision]) -> Value {
+    let rows: Vec<Value> = decisions
         .iter()
-        .map(|fate| {
+        .map(|decision| {
             json!({
-                "host": fate.host,
-                "path": fate.data_dir.path,
-                "size": fate.data_dir.size,
-                "run": fate.data_dir.run,
-                "keep": !fate.is_removable,
-                "why": fate.reason,
-                "needs_backup": fate.needs_backup,
-                "put_back": fate.put_back,
+                "host": decision.host,
+                "path": decision.data_dir.path,
+                "size": decision.data_dir.size,
+                "run": decision.data_dir.run,
+                "keep": !decision.is_removable,
+                "why": decision.reason,
+                "needs_backup": decision.needs_backup,
+                "put_back": decision.put_back,
             })
         })
         .collect();

@@ -25,9 +25,9 @@ pub struct Closing<'a> {
 
 impl Closing<'_> {
     /// `Replaced etcd-3 with etcd-4 in 11s. prod is healthy: 3 of 3 members up.`
-    pub fn result(&self, width: usize) -> String {
+    fn render_result(&self, width: usize) -> String {
         let plan = self.plan;
-        let took = duration(self.took);
+        let took = format_duration(self.took);
         let result = match &plan.summary.result {
             Some(result) if is_idle(plan) => format!("{result}."),
             Some(result) => format!("{result} in {took}."),
@@ -47,7 +47,7 @@ impl Closing<'_> {
         if is_idle(plan) && plan.summary.result.is_none() && !plan.steps.is_empty() {
             return None;
         }
-        let mut lines = vec![self.result(width(ui))];
+        let mut lines = vec![self.render_result(wrap_width(ui))];
         for backup in requested_backups(plan, events) {
             lines.push(format!("  Name  {}\n  Path  {}", escape_controls(&backup.name), escape_controls(&backup.path)));
         }
@@ -57,10 +57,11 @@ impl Closing<'_> {
 
     /// The part after that offer.
     pub fn tail(&self, ui: &Ui) -> Option<String> {
-        let details = (!is_idle(self.plan) && !is_backup(self.plan)).then(|| details(self.plan));
-        let parts = next_steps(self.plan, ui).into_iter().chain(details.map(|line| text::wrap("", &line, width(ui))));
-        let parts: Vec<String> = parts.map(|part| format!("\n{part}")).collect();
-        (!parts.is_empty()).then(|| parts.join("\n"))
+        let mut parts = Vec::from_iter(next_steps(self.plan, ui));
+        if !is_idle(self.plan) && !is_backup(self.plan) {
+            parts.push(text::wrap("", &suggest_runs_show(self.plan), wrap_width(ui)));
+        }
+        (!parts.is_empty()).then(|| format!("\n{}", parts.join("\n\n")))
     }
 
     /// Both parts, without a backup's name and path.
@@ -70,7 +71,7 @@ impl Closing<'_> {
 }
 
 /// In a pipe, lines are not wrapped.
-fn width(ui: &Ui) -> usize {
+fn wrap_width(ui: &Ui) -> usize {
     ui.screen.data_columns.unwrap_or(usize::MAX)
 }
 
@@ -85,7 +86,7 @@ fn is_backup(plan: &Plan) -> bool {
 
 /// The backups of a run whose purpose is to take one.
 pub fn requested_backups(plan: &Plan, events: &[Event]) -> Vec<Backup> {
-    if is_backup(plan) { Backup::all(plan, events) } else { Vec::new() }
+    if is_backup(plan) { Backup::list_made_in_run(plan, events) } else { Vec::new() }
 }
 
 /// The state of the cluster after a run. A healthy cluster that tolerates no failure is reported as such.
@@ -99,15 +100,16 @@ pub fn health(cluster: &str, observed: &Observed) -> String {
 
 /// The numbered list of work that remains, with its heading.
 pub fn next_steps(plan: &Plan, ui: &Ui) -> Option<String> {
-    let items = next_step_texts(plan).into_iter().zip(1..).map(|(item, number): (String, usize)| {
-        text::wrap(&format!("  {number}. "), &ui.with_cluster_flags(&escape_controls(&item)), width(ui))
-    });
-    let items: Vec<String> = items.collect();
+    let mut items = Vec::new();
+    for (index, step) in describe_next_steps(plan).iter().enumerate() {
+        let step = ui.with_cluster_flags(&escape_controls(step));
+        items.push(text::wrap(&format!("  {}. ", index + 1), &step, wrap_width(ui)));
+    }
     (!items.is_empty()).then(|| format!("Next steps:\n{}", items.join("\n")))
 }
 
 /// Each next step as `Text: command`, or as a sentence.
-pub(super) fn next_step_texts(plan: &Plan) -> Vec<String> {
+pub(super) fn describe_next_steps(plan: &Plan) -> Vec<String> {
     let texts = plan.summary.next_steps.iter().map(|step| {
         let text = plan.replace_member_ids(step.text.trim());
         match &step.command {
@@ -118,8 +120,7 @@ pub(super) fn next_step_texts(plan: &Plan) -> Vec<String> {
     texts.collect()
 }
 
-/// The line that points to `runs show`.
-pub fn details(plan: &Plan) -> String {
+fn suggest_runs_show(plan: &Plan) -> String {
     let has_records = plan.has_effect(Effects::reports_members);
     let peer_urls = |model: &Model| -> BTreeSet<String> {
         model.members.iter().flat_map(|member| member.peer_urls.clone()).collect()
@@ -140,7 +141,7 @@ pub fn elapsed(events: &[Event]) -> Duration {
 }
 
 /// `2.1s`, `21s` or `1m30s`.
-pub fn duration(length: Duration) -> String {
+pub fn format_duration(length: Duration) -> String {
     let seconds = length.as_secs_f64();
     if seconds < 9.95 {
         return format!("{seconds:.1}s");
@@ -154,7 +155,7 @@ mod tests {
 
     #[test]
     fn long_durations_are_rounded_to_seconds() {
-        let shown = [0, 2_140, 9_960, 21_400, 89_700].map(|millis| duration(Duration::from_millis(millis)));
+        let shown = [0, 2_140, 9_960, 21_400, 89_700].map(|millis| format_duration(Duration::from_millis(millis)));
         assert_eq!(shown, ["0.0s", "2.1s", "10s", "21s", "1m30s"]);
     }
 }

@@ -18,7 +18,7 @@ pub struct ClusterFlags {
 }
 
 impl ClusterFlags {
-    /// Those for another cluster of the same inventory.
+    /// The flags for another cluster of the same inventory.
     #[must_use]
     pub fn of_cluster(&self, name: &str) -> Self {
         let cluster = ["--cluster".to_owned(), name.to_owned()];
@@ -56,12 +56,12 @@ impl ClusterFlags {
     }
 
     fn add_flags(&self, hint: &Hint) -> Hint {
-        let with_flags = |command: &Command| command.with_global_flags(self.needed_by(&command.name_and_args()));
+        let with_flags = |command: &Command| command.with_global_flags(self.select_flags_for(&command.name_and_args()));
         hint.map(str::to_owned, with_flags)
     }
 
     /// The flags that the command with these words needs. A command is about a cluster unless it is listed here.
-    fn needed_by(&self, argv: &[&str]) -> &[String] {
+    fn select_flags_for(&self, argv: &[&str]) -> &[String] {
         match argv {
             // The record of the run is on a host of the cluster.
             ["resume" | "runs", rest @ ..] if rest.contains(&"--from") => &self.all,

@@ -10,7 +10,7 @@ use crate::procedures::diagnosis::report::{Gap, Report, Row};
 
 const HEADINGS: [&str; 6] = ["FSYNC", "COMMIT", "PEER RTT", "CPU WAIT", "CLIENT IN", "CLIENT OUT"];
 
-fn figures(row: &Row) -> [Option<String>; 6] {
+fn format_figures(row: &Row) -> [Option<String>; 6] {
     let rate = |bytes: u64| format!("{}/s", text::format_bytes(bytes));
     [
         row.fsync_ms.map(milliseconds),
@@ -22,38 +22,38 @@ fn figures(row: &Row) -> [Option<String>; 6] {
     ]
 }
 
-fn table(report: &Report, paint: Paint, max_width: Option<usize>) -> String {
+fn render_table(report: &Report, paint: Paint, max_width: Option<usize>) -> String {
     let names = ["MEMBER", "ROLE"].map(Column::Name);
     let mut table = Table::new([&names[..], &HEADINGS.map(Column::Number)[..]].concat());
     for row in &report.members {
         let identity = [Some(row.name.clone()), row.role.map(|role| role.to_string())];
-        table.row(identity.into_iter().chain(figures(row)).map(|cell| cell.unwrap_or_else(|| "-".to_owned())));
+        table.row(identity.into_iter().chain(format_figures(row)).map(|cell| cell.unwrap_or_else(|| "-".to_owned())));
     }
-    table.fitted(max_width, &["COMMIT", "PEER RTT", "CPU WAIT"]).render(paint, max_width)
+    table.drop_columns_to_fit(max_width, &["COMMIT", "PEER RTT", "CPU WAIT"]).render(paint, max_width)
 }
 
 /// The whole screen, without a line feed at its end.
 pub fn screen(ui: &Ui, report: &Report) -> String {
     let paint = ui.paint();
     let width = ui.screen.prose_width();
-    let prose = |sentence: &str| text::wrap("", &text::escape_line(sentence), width);
+    let wrap_prose = |sentence: &str| text::wrap("", &text::escape_line(sentence), width);
 
-    let mut parts = vec![prose(&format!("Sampled {} for {}s.", report.cluster, report.seconds))];
-    let summaries: Vec<String> = report.findings.iter().map(|finding| prose(&finding.summary)).collect();
+    let mut parts = vec![wrap_prose(&format!("Sampled {} for {}s.", report.cluster, report.seconds))];
+    let summaries: Vec<String> = report.findings.iter().map(|finding| wrap_prose(&finding.summary)).collect();
     parts.push(if summaries.is_empty() {
         paint.tone(Tone::Good, "Found nothing that slows the cluster down now.")
     } else {
         paint.bold(&summaries.join("\n"))
     });
-    parts.push(table(report, paint, ui.screen.data_columns));
+    parts.push(render_table(report, paint, ui.screen.data_columns));
 
     let mut facts: Vec<String> = Vec::new();
     for finding in &report.findings {
         // With several findings, the evidence must say which one it belongs to.
         let label = if summaries.len() > 1 { format!("{}: ", finding.members.join(", ")) } else { String::new() };
-        facts.extend(finding.evidence.iter().map(|evidence| prose(&format!("{label}{evidence}"))));
+        facts.extend(finding.evidence.iter().map(|evidence| wrap_prose(&format!("{label}{evidence}"))));
     }
-    facts.extend(report.remarks.iter().map(|remark| prose(remark)));
+    facts.extend(report.remarks.iter().map(|remark| wrap_prose(remark)));
     if !facts.is_empty() {
         parts.push(facts.join("\n"));
     }

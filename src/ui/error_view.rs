@@ -154,7 +154,7 @@ hint: etcdops clean host-1
     }
 
     #[test]
-    fn shows_all_parts_and_wraps_between_words() {
+    fn an_error_shows_all_its_parts_wrapped_between_words() {
         let (ui, captured) = Ui::captured(OutputOptions::default(), Screen::plain(60));
         ui.error(ErrorView {
             what: "cannot stop unit etcd on tools-k8s-etcd-01.tools.eqiad.wmflabs",

@@ -6,7 +6,7 @@ pub mod log_levels;
 mod one_screen;
 pub mod watch;
 
-pub(super) use document::health_document;
+pub(super) use document::build_health_document;
 pub use document::{health_json, members_json};
 
 use super::paint::{Paint, Tone};
@@ -26,7 +26,7 @@ use crate::procedures::health::{risk, summary, unchecked};
 /// From this width on, the table shows all columns.
 const WIDE: usize = 140;
 
-fn status(state: &MemberState) -> Cell {
+fn build_status_cell(state: &MemberState) -> Cell {
     match state.standing {
         MemberHealth::Healthy => Cell::toned(state.status_label(), Tone::Good),
         MemberHealth::Unhealthy if state.raft_term.is_some() && state.leader.is_none() => {
@@ -39,24 +39,24 @@ fn status(state: &MemberState) -> Cell {
     }
 }
 
-fn role(state: &MemberState) -> Cell {
+fn build_role_cell(state: &MemberState) -> Cell {
     state.role.map_or_else(|| "-".to_owned(), |role| role.to_string()).into()
 }
 
 /// In whole milliseconds, rounded up, so that a response never appears to take no time.
-fn latency(state: &MemberState) -> Cell {
-    shown(state.latency_ms.map(|took| format!("{:.0} ms", took.ceil().max(1.0)))).into()
+fn build_latency_cell(state: &MemberState) -> Cell {
+    format_or_empty(state.latency_ms.map(|took| format!("{:.0} ms", took.ceil().max(1.0)))).into()
 }
 
-fn id(state: &MemberState) -> String {
-    shown(state.member.as_ref().map(|member| member.id))
+fn format_member_id(state: &MemberState) -> String {
+    format_or_empty(state.member.as_ref().map(|member| member.id))
 }
 
-fn shown<T: ToString>(value: Option<T>) -> String {
+fn format_or_empty<T: ToString>(value: Option<T>) -> String {
     value.map_or_else(String::new, |value| value.to_string())
 }
 
-fn member_name(state: &MemberState) -> Cell {
+fn build_name_cell(state: &MemberState) -> Cell {
     let name = match &state.member {
         Some(member) if !member.started() => member.id.to_string(),
         _ => name(state),
@@ -68,50 +68,59 @@ fn member_name(state: &MemberState) -> Cell {
 struct MemberColumn {
     column: Column,
     cell: fn(&MemberState) -> Cell,
-    /// Shown only if there is space.
-    wide: bool,
-    /// Shown only with `-v`.
-    detail: bool,
+    visibility: Visibility,
 }
 
-fn columns() -> Vec<MemberColumn> {
-    let column = |column, cell| MemberColumn { column, cell, wide: false, detail: false };
-    let wide = |shown| MemberColumn { wide: true, ..shown };
-    let detail = |shown| MemberColumn { detail: true, ..shown };
+#[derive(Clone, Copy)]
+enum Visibility {
+    Always,
+    IfWide,
+    IfVerbose,
+}
+
+fn list_member_columns() -> Vec<MemberColumn> {
+    let column = |column, cell| MemberColumn { column, cell, visibility: Visibility::Always };
+    let if_wide = |column| MemberColumn { visibility: Visibility::IfWide, ..column };
+    let if_verbose = |column| MemberColumn { visibility: Visibility::IfVerbose, ..column };
     vec![
-        column(Column::Name("MEMBER"), member_name),
-        wide(column(Column::Name("ID"), |state| id(state).into())),
-        column(Column::Name("ROLE"), role),
-        column(Column::Name("STATUS"), status),
-        column(Column::Name("VERSION"), |state| shown(state.version).into()),
-        column(Column::Number("DB SIZE"), |state| shown(state.db_size.map(text::format_bytes)).into()),
-        wide(column(Column::Number("IN USE"), |state| shown(state.db_size_in_use.map(text::format_bytes)).into())),
-        column(Column::Number("REVISION"), |state| shown(state.revision).into()),
-        detail(column(Column::Number("TERM"), |state| shown(state.raft_term).into())),
-        detail(column(Column::Number("INDEX"), |state| shown(state.raft_index).into())),
-        column(Column::Number("FSYNC"), |state| shown(state.fsync_ms.map(milliseconds)).into()),
-        column(Column::Number("LATENCY"), latency),
+        column(Column::Name("MEMBER"), build_name_cell),
+        if_wide(column(Column::Name("ID"), |state| format_member_id(state).into())),
+        column(Column::Name("ROLE"), build_role_cell),
+        column(Column::Name("STATUS"), build_status_cell),
+        column(Column::Name("VERSION"), |state| format_or_empty(state.version).into()),
+        column(Column::Number("DB SIZE"), |state| format_or_empty(state.db_size.map(text::format_bytes)).into()),
+        if_wide(column(Column::Number("IN USE"), |state| {
+            format_or_empty(state.db_size_in_use.map(text::format_bytes)).into()
+        })),
+        column(Column::Number("REVISION"), |state| format_or_empty(state.revision).into()),
+        if_verbose(column(Column::Number("TERM"), |state| format_or_empty(state.raft_term).into())),
+        if_verbose(column(Column::Number("INDEX"), |state| format_or_empty(state.raft_index).into())),
+        column(Column::Number("FSYNC"), |state| format_or_empty(state.fsync_ms.map(milliseconds)).into()),
+        column(Column::Number("LATENCY"), build_latency_cell),
         column(Column::Name("ALARMS"), |state| {
-            Cell::toned(shown(state.alarms.as_ref().map(|alarms| alarms.join(","))), Tone::Bad)
+            Cell::toned(format_or_empty(state.alarms.as_ref().map(|alarms| alarms.join(","))), Tone::Bad)
         }),
-        wide(column(Column::Name("ENDPOINT"), |state| state.endpoint.as_str().into())),
+        if_wide(column(Column::Name("ENDPOINT"), |state| state.endpoint.as_str().into())),
     ]
 }
 
-fn health_table(observed: &Observed, ui: &Ui) -> String {
+fn render_health_table(observed: &Observed, ui: &Ui) -> String {
     let max_width = ui.screen.data_columns;
-    let verbose = ui.options.verbose > 0;
-    let is_wide = max_width.is_none_or(|max_width| max_width >= WIDE);
-    let mut shown = columns();
-    shown.retain(|one| (is_wide || !one.wide) && (verbose || !one.detail));
-    let mut table = Table::new(shown.iter().map(|one| one.column).collect::<Vec<_>>());
+    let mut columns = list_member_columns();
+    columns.retain(|column| match column.visibility {
+        Visibility::Always => true,
+        Visibility::IfWide => max_width.is_none_or(|max_width| max_width >= WIDE),
+        Visibility::IfVerbose => ui.options.verbose > 0,
+    });
+
+    let mut table = Table::new(columns.iter().map(|column| column.column).collect::<Vec<_>>());
     for state in &observed.members {
-        table.row(shown.iter().map(|one| (one.cell)(state)));
+        table.row(columns.iter().map(|column| (column.cell)(state)));
     }
-    table.fitted(max_width, &["FSYNC"]).render(ui.paint(), max_width)
+    table.drop_columns_to_fit(max_width, &["FSYNC"]).render(ui.paint(), max_width)
 }
 
-fn headline(cluster: &ClusterConfig, observed: &Observed, health: &Health, paint: Paint) -> String {
+fn render_headline(cluster: &ClusterConfig, observed: &Observed, health: &Health, paint: Paint) -> String {
     let (state, counts) = summary::headline(health, observed);
     let tone = match health.verdict {
         _ if health.alert.is_some() => Tone::Bad,
@@ -124,7 +133,7 @@ fn headline(cluster: &ClusterConfig, observed: &Observed, health: &Health, paint
     format!("{} {}: {counts}", cluster.name, paint.tone(tone, &state))
 }
 
-/// One line for each phrase about checks that did not run. `None`: there are no phrases.
+/// One line for each phrase about checks that did not run, if there are any.
 pub fn not_checked_lines(ui: &Ui, phrases: &[String]) -> Option<String> {
     let line = |phrase: &String| {
         let text =
@@ -135,7 +144,7 @@ pub fn not_checked_lines(ui: &Ui, phrases: &[String]) -> Option<String> {
 }
 
 /// The first sentence behind `label`. Further sentences and the advice are indented below it.
-fn entry(label: &str, body: &str, hint: &Hint, columns: usize) -> String {
+fn render_finding(label: &str, body: &str, hint: &Hint, columns: usize) -> String {
     // A line feed in a foreign message must not start a line that looks like a problem.
     let body = text::escape_controls(body).replace('\n', " ");
     let (first, rest) = body.split_at(body.find(". ").map_or(body.len(), |end| end + 1));
@@ -153,11 +162,14 @@ fn entry(label: &str, body: &str, hint: &Hint, columns: usize) -> String {
 }
 
 /// One paragraph for each problem, with its advice.
-pub fn problem_lines(problems: &[Problem], paint: Paint, columns: usize) -> Vec<String> {
-    problems.iter().map(|problem| entry(&label(problem, paint), &problem.text, &problem.hint, columns)).collect()
+pub fn render_problems(problems: &[Problem], paint: Paint, columns: usize) -> Vec<String> {
+    problems
+        .iter()
+        .map(|problem| render_finding(&render_severity(problem, paint), &problem.text, &problem.hint, columns))
+        .collect()
 }
 
-fn label(problem: &Problem, paint: Paint) -> String {
+fn render_severity(problem: &Problem, paint: Paint) -> String {
     match problem.severity {
         Severity::Critical => paint.red("critical:"),
         Severity::Warning | Severity::Notice => paint.yellow("warning:"),
@@ -168,11 +180,11 @@ fn first_sentence(text: &str) -> &str {
     text.split_inclusive(". ").next().unwrap_or_default().trim_end()
 }
 
-/// The code and the first sentence of each ignored problem. `None`: there is none.
-fn ignored_lines(ui: &Ui, health: &Health) -> Option<String> {
+/// The code and the first sentence of each ignored problem, if there are any.
+fn render_ignored_problems(ui: &Ui, health: &Health) -> Option<String> {
     let line = |problem: &Problem| {
         let first = first_sentence(&problem.text);
-        entry(
+        render_finding(
             &ui.paint().dim("ignored:"),
             &format!("{}: {first}", problem.code),
             &Hint::default(),
@@ -183,63 +195,66 @@ fn ignored_lines(ui: &Ui, health: &Health) -> Option<String> {
 }
 
 /// The headline and the table.
-fn overview(ui: &Ui, cluster: &ClusterConfig, observed: &Observed, health: &Health) -> String {
-    let headline = text::wrap("", &headline(cluster, observed, health, ui.paint()), ui.screen.headline_width());
-    if observed.members.is_empty() { headline } else { format!("{headline}\n\n{}", health_table(observed, ui)) }
+fn render_overview(ui: &Ui, cluster: &ClusterConfig, observed: &Observed, health: &Health) -> String {
+    let headline = text::wrap("", &render_headline(cluster, observed, health, ui.paint()), ui.screen.headline_width());
+    if observed.members.is_empty() { headline } else { format!("{headline}\n\n{}", render_health_table(observed, ui)) }
 }
 
 /// Health for people, without a line feed at its end.
 pub fn health_text(ui: &Ui, cluster: &ClusterConfig, observed: &Observed, health: &Health, notes: &[Note]) -> String {
-    let overview = overview(ui, cluster, observed, health);
+    let overview = render_overview(ui, cluster, observed, health);
     let gaps = not_checked_lines(ui, &unchecked::phrases(health, observed));
 
-    let complete = complete_text(ui, &overview, health, gaps.as_deref(), notes);
+    let complete = render_complete(ui, &overview, health, gaps.as_deref(), notes);
     let has_next_step = health.is_bad() || health.alerting().any(|problem| problem.code == Code::RunUnfinished);
     let is_short_enough = !has_next_step && complete.lines().count() <= SCREEN_LINES;
     if ui.shows_alternatives() || is_short_enough {
         return complete;
     }
 
-    let footers: Vec<String> = ignored_lines(ui, health).into_iter().chain(gaps).collect();
+    let footers: Vec<String> = render_ignored_problems(ui, health).into_iter().chain(gaps).collect();
     one_screen::render(ui, &overview, health, &footers, notes)
 }
 
 /// Every problem and note with all its advice.
-fn complete_text(ui: &Ui, overview: &str, health: &Health, gaps: Option<&str>, notes: &[Note]) -> String {
-    let prose = ui.screen.prose_width();
+fn render_complete(ui: &Ui, overview: &str, health: &Health, gaps: Option<&str>, notes: &[Note]) -> String {
+    let width = ui.screen.prose_width();
     let mut parts = vec![overview.to_owned()];
     if ui.options.verbose > 0 {
-        parts.push(checks::table(ui, &health.report));
+        parts.push(checks::render_table(ui, &health.report));
     }
-    parts.extend(problem_lines(&health.problems(), ui.paint(), prose));
-    parts.extend(ignored_lines(ui, health));
+    parts.extend(render_problems(&health.problems(), ui.paint(), width));
+    parts.extend(render_ignored_problems(ui, health));
     parts.extend(gaps.map(str::to_owned));
 
     let now = clock::now();
     if let Some(rehearsed) = health.rehearsed.as_ref().filter(|last| last.problems(now).is_empty()) {
-        parts.push(text::wrap("", &rehearsed.describe(now), prose));
+        parts.push(text::wrap("", &rehearsed.describe(now), width));
     }
     for note in notes {
-        parts.push(entry(&ui.paint().cyan("note:"), &note.text, &ui.cluster_flags().adapt(&note.hint), prose));
+        parts.push(render_finding(&ui.paint().cyan("note:"), &note.text, &ui.cluster_flags().adapt(&note.hint), width));
     }
     parts.join("\n\n")
 }
 
 /// What is known while hosts have not responded yet. It has no advice, because that may still change.
 pub fn preview_text(ui: &Ui, cluster: &ClusterConfig, observed: &Observed, health: &Health, waiting: &str) -> String {
-    let prose = ui.screen.prose_width();
-    let mut parts = vec![overview(ui, cluster, observed, health)];
+    let width = ui.screen.prose_width();
+    let mut parts = vec![render_overview(ui, cluster, observed, health)];
     for problem in health.alerting().filter(|problem| !health.run_symptoms.contains(&problem.text)) {
-        parts.push(entry(&label(problem, ui.paint()), &problem.text, &Hint::default(), prose));
+        parts.push(render_finding(&render_severity(problem, ui.paint()), &problem.text, &Hint::default(), width));
     }
-    parts.push(ui.paint().dim(&text::cut(&text::escape_line(waiting), prose)));
+    parts.push(ui.paint().dim(&text::cut(&text::escape_line(waiting), width)));
     parts.join("\n\n")
 }
 
-/// The result of `alarms`. `none_active`: the members report their alarms, and there are none.
-pub fn alarms_text(ui: &Ui, none_active: bool, problems: &[Problem]) -> String {
-    let mut parts: Vec<String> = none_active.then(|| "No active alarms.".to_owned()).into_iter().collect();
-    parts.extend(problem_lines(problems, ui.paint(), ui.screen.prose_width()));
+/// The result of `alarms`.
+pub fn alarms_text(ui: &Ui, members_report_no_alarms: bool, problems: &[Problem]) -> String {
+    let mut parts = Vec::new();
+    if members_report_no_alarms {
+        parts.push("No active alarms.".to_owned());
+    }
+    parts.extend(render_problems(problems, ui.paint(), ui.screen.prose_width()));
     parts.join("\n\n")
 }
 
@@ -254,34 +269,36 @@ pub fn members_text(ui: &Ui, observed: &Observed) -> String {
         }
         table.render(ui.paint(), max_width)
     };
-    let whole = render(
+
+    let single_table = render(
         [&identity[..], &urls[..]].concat(),
-        &|state: &MemberState| [identity_cells(state), url_cells(state)].concat(),
+        &|state: &MemberState| [build_identity_cells(state), build_url_cells(state)].concat(),
         None,
     );
     let max_width = ui.screen.data_columns;
-    if max_width.is_none_or(|max_width| whole.lines().all(|line| text::width(line) <= max_width)) {
-        return whole;
+    if max_width.is_none_or(|max_width| single_table.lines().all(|line| text::width(line) <= max_width)) {
+        return single_table;
     }
-    let named_urls = |state: &MemberState| [vec![member_name(state)], url_cells(state)].concat();
-    let second = render([&identity[..1], &urls[..]].concat(), &named_urls, max_width);
-    format!("{}\n\n{second}", render(identity.to_vec(), &identity_cells, max_width))
+
+    let named_urls = |state: &MemberState| [vec![build_name_cell(state)], build_url_cells(state)].concat();
+    let url_table = render([&identity[..1], &urls[..]].concat(), &named_urls, max_width);
+    format!("{}\n\n{url_table}", render(identity.to_vec(), &build_identity_cells, max_width))
 }
 
-fn identity_cells(state: &MemberState) -> Vec<Cell> {
+fn build_identity_cells(state: &MemberState) -> Vec<Cell> {
     let host = state.host.clone().filter(|host| state.member.as_ref().is_none_or(|member| member.name != *host));
-    let version = shown(state.version);
+    let version = format_or_empty(state.version);
     vec![
-        member_name(state),
-        id(state).into(),
+        build_name_cell(state),
+        format_member_id(state).into(),
         host.unwrap_or_default().into(),
-        role(state),
-        status(state),
+        build_role_cell(state),
+        build_status_cell(state),
         version.into(),
     ]
 }
 
-fn url_cells(state: &MemberState) -> Vec<Cell> {
+fn build_url_cells(state: &MemberState) -> Vec<Cell> {
     match &state.member {
         Some(member) => vec![member.peer_urls.join(",").into(), member.client_urls.join(",").into()],
         None => vec![Cell::default(), state.endpoint.as_str().into()],
@@ -289,7 +306,7 @@ fn url_cells(state: &MemberState) -> Vec<Cell> {
 }
 
 /// A monitoring plugin's line: `ETCD OK - … | performance data`.
-pub fn nagios_line(cluster: &ClusterConfig, observed: &Observed, health: &Health, code: u8) -> String {
+pub fn nagios_line(cluster: &ClusterConfig, observed: &Observed, health: &Health, exit_code: u8) -> String {
     let quorum = health.quorum;
     let mut text =
         format!("{}: {}, {} of {} voters healthy", cluster.name, health.state(), quorum.healthy, quorum.voters);
@@ -327,6 +344,6 @@ pub fn nagios_line(cluster: &ClusterConfig, observed: &Observed, health: &Health
         data.push(format!("db_size={size}B;;;0"));
     }
 
-    let word = ["OK", "WARNING", "CRITICAL", "UNKNOWN"][usize::from(code.min(3))];
+    let word = ["OK", "WARNING", "CRITICAL", "UNKNOWN"][usize::from(exit_code.min(3))];
     format!("ETCD {word} - {} | {}", text::escape_controls(&text), data.join(" "))
 }

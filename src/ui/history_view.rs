@@ -29,19 +29,19 @@ pub struct HistoryView<'a> {
 impl HistoryView<'_> {
     pub fn show(&self, ui: &Ui) {
         if ui.is_json() {
-            ui.json(&self.json(ui));
+            ui.json(&self.build_document(ui));
             return;
         }
 
         if self.history.rows.is_empty() {
-            self.show_nothing(ui);
+            self.show_empty_result(ui);
         } else {
-            ui.data(&self.table().render(ui.paint(), ui.screen.data_columns));
-            self.show_commands(ui);
+            ui.data(&self.build_table().render(ui.paint(), ui.screen.data_columns));
+            self.show_undo_commands(ui);
         }
 
         for row in self.history.rows.iter().filter(|row| row.partial) {
-            let name = row.subject.as_ref().map_or_else(|| scope(row), |subject| subject.name.clone());
+            let name = row.subject.as_ref().map_or_else(|| describe_scope(row), |subject| subject.name.clone());
             ui.warn(&format!(
                 "the deletion of {name} began in compacted history. A complete undo needs an older backup."
             ));
@@ -53,11 +53,11 @@ impl HistoryView<'_> {
             ui.info(&format!("\nThe history before revision {oldest} has been compacted."));
         }
         if let Some(older) = self.older {
-            ui.hint(&format!("for earlier changes: {}", self.again(older, &[])));
+            ui.hint(&format!("for earlier changes: {}", self.build_search_command(older, &[])));
         }
     }
 
-    fn show_nothing(&self, ui: &Ui) {
+    fn show_empty_result(&self, ui: &Ui) {
         let oldest = self.query.revisions.start();
         let newest = self.query.revisions.end();
         let Some((key, similar)) = self.query.selection.key.as_ref().zip(self.similar) else {
@@ -71,7 +71,7 @@ impl HistoryView<'_> {
         }
     }
 
-    fn show_commands(&self, ui: &Ui) {
+    fn show_undo_commands(&self, ui: &Ui) {
         let rows = &self.history.rows;
         for (index, row) in rows.iter().enumerate() {
             let heading = match (index, rows.len(), row.is_written_since) {
@@ -82,76 +82,79 @@ impl HistoryView<'_> {
                 (1, ..) => "\nTo undo the others, in the order of the table:\n",
                 _ => "",
             };
-            let command = ui.cluster_flags().adapt(&self.undo(row).into()).to_string();
-            ui.data(&format!("{heading}{}", indented(&command, ui.screen.data_columns)));
+            let command = ui.cluster_flags().adapt(&self.build_undo_command(row).into()).to_string();
+            ui.data(&format!("{heading}{}", render_undo_command(&command, ui.screen.data_columns)));
         }
     }
 
     fn show_omissions(&self, ui: &Ui) {
         let History { omitted, hidden, .. } = *self.history;
-        let parts = [
-            (omitted > 0).then(|| format_count(omitted, "more change", "more changes")),
-            (hidden > 0).then(|| format_count(hidden, "routine or undone change", "routine or undone changes")),
-        ];
-        let parts: Vec<String> = parts.into_iter().flatten().collect();
+        let mut parts = Vec::new();
+        if omitted > 0 {
+            parts.push(format_count(omitted, "more change", "more changes"));
+        }
+        if hidden > 0 {
+            parts.push(format_count(hidden, "routine or undone change", "routine or undone changes"));
+        }
+
         if !parts.is_empty() {
             ui.info(&format!("\nNot shown: {}.", and_list(&parts)));
             let flags: &[&str] = if omitted > 0 { &["--rows", "100"] } else { &["--all"] };
-            ui.hint(&format!("to list more: {}", self.again(self.backup, flags)));
+            ui.hint(&format!("to list more: {}", self.build_search_command(self.backup, flags)));
         }
     }
 
     /// The same search in this backup.
-    fn again(&self, backup: &str, flags: &[&str]) -> Command {
+    fn build_search_command(&self, backup: &str, flags: &[&str]) -> Command {
         selecting("history", self.query.selection, flags.iter().chain(&["--backup", backup]))
     }
 
-    fn table(&self) -> Table {
+    fn build_table(&self) -> Table {
         let mut table = Table::new([Column::Name("REVISION"), Column::Name("TIME (UTC)"), Column::Prose("CHANGE")]);
         for row in &self.history.rows {
             let Row { first, last, .. } = row;
             table.row([
                 if first == last { first.to_string() } else { format!("{first}-{last}") },
-                row.time.map_or_else(String::new, |time| self.time(time)),
-                format!("{}{}", description(row), remark(row)),
+                row.time.map_or_else(String::new, |time| self.format_time(time)),
+                format!("{}{}", describe_change(row), describe_state(row)),
             ]);
         }
         table
     }
 
-    fn time(&self, time: Timestamp) -> String {
+    fn format_time(&self, time: Timestamp) -> String {
         let day = |time: Timestamp| time.strftime("%F").to_string();
         time.strftime(if day(time) == day(self.now) { "~%T" } else { "~%b %d %R" }).to_string()
     }
 
-    fn undo(&self, row: &Row) -> Command {
+    fn build_undo_command(&self, row: &Row) -> Command {
         let flags = RevertFlags { leased: row.leased, overwrite: row.is_written_since, ..RevertFlags::default() };
         revert(self.query.selection, self.backup, row.first, flags)
     }
 
-    fn json(&self, ui: &Ui) -> Value {
+    fn build_document(&self, ui: &Ui) -> Value {
         json!({
             "schema": SCHEMA,
             "backup": self.backup,
             "oldest_revision": self.query.revisions.start(),
             "revision": self.query.revisions.end(),
-            "changes": self.history.rows.iter().map(|row| self.change_json(ui, row)).collect::<Vec<_>>(),
+            "changes": self.history.rows.iter().map(|row| self.build_change_document(ui, row)).collect::<Vec<_>>(),
             "omitted": self.history.omitted + self.history.hidden,
             "older_backup": self.older,
         })
     }
 
-    fn change_json(&self, ui: &Ui, row: &Row) -> Value {
+    fn build_change_document(&self, ui: &Ui, row: &Row) -> Value {
         let (key, prefix, namespace) = match &row.scope {
             Scope::Key(key) => (Some(escape_invalid_utf8(key)), None, None),
             Scope::Prefix(prefix) => (None, Some(escape_invalid_utf8(prefix)), None),
             Scope::Namespace(name) => (None, None, Some(name)),
         };
-        let undo = ui.cluster_flags().adapt(&self.undo(row).into()).commands().next().map(Command::argv);
+        let undo = ui.cluster_flags().adapt(&self.build_undo_command(row).into()).commands().next().map(Command::argv);
 
         json!({
             "kind": row.kind(),
-            "description": description(row),
+            "description": describe_change(row),
             "state": row.state,
             "routine": row.is_routine,
             "keys": row.keys(),
@@ -170,7 +173,7 @@ impl HistoryView<'_> {
 }
 
 /// An undo command, continued on a second line if the terminal is too narrow.
-fn indented(command: &str, columns: Option<usize>) -> String {
+fn render_undo_command(command: &str, columns: Option<usize>) -> String {
     let line = format!("  {}", text::escape_line(command));
     let is_too_wide = columns.is_some_and(|columns| text::width(&line) > columns);
     match line.rsplit_once(" --change ") {
@@ -181,25 +184,28 @@ fn indented(command: &str, columns: Option<usize>) -> String {
 }
 
 /// `deleted deployment shop/web and 6 dependents`, `overwrote 20 keys under /app/`
-fn description(row: &Row) -> String {
+fn describe_change(row: &Row) -> String {
     if let Some(subject) = &row.subject {
-        let more = [
-            (subject.others > 0).then(|| format_count(subject.others, "other object", "other objects")),
-            (subject.dependents > 0).then(|| format_count(subject.dependents, "dependent", "dependents")),
-        ];
-        let objects: Vec<String> = std::iter::once(subject.name.clone()).chain(more.into_iter().flatten()).collect();
+        let mut objects = vec![subject.name.clone()];
+        if subject.others > 0 {
+            objects.push(format_count(subject.others, "other object", "other objects"));
+        }
+        if subject.dependents > 0 {
+            objects.push(format_count(subject.dependents, "dependent", "dependents"));
+        }
         return format!("{} {}", if row.deleted > 0 { "deleted" } else { "changed" }, and_list(&objects));
     }
+
     let counts = [("deleted", row.deleted), ("overwrote", row.overwritten), ("created", row.created)];
     let part = |(verb, count): (&str, u64)| match row.keys() {
         1 => verb.to_owned(),
         _ => format!("{verb} {}", format_thousands(count)),
     };
     let parts: Vec<String> = counts.into_iter().filter(|(_, count)| *count > 0).map(part).collect();
-    format!("{} {}", and_list(&parts), scope(row))
+    format!("{} {}", and_list(&parts), describe_scope(row))
 }
 
-fn scope(row: &Row) -> String {
+fn describe_scope(row: &Row) -> String {
     match &row.scope {
         Scope::Prefix(prefix) if prefix.is_empty() => "keys".to_owned(),
         Scope::Prefix(prefix) => format!("keys under {}", escape_key(prefix)),
@@ -208,7 +214,7 @@ fn scope(row: &Row) -> String {
     }
 }
 
-fn remark(row: &Row) -> &'static str {
+fn describe_state(row: &Row) -> &'static str {
     match row.state {
         State::Undone => " (undone)",
         State::Undo => " (an undo)",

@@ -11,7 +11,7 @@ use super::lines::Lines;
 use super::live::Live;
 use super::paint::Paint;
 use super::plan_view::View;
-use super::prompt::{DrawnQuestion, rows, shown};
+use super::prompt::{DrawnQuestion, render_question, render_rows};
 use super::runbook_view::RunbookRow;
 use super::screen::Screen;
 use super::{Captured, OutputOptions, Ui, backups_view, health_view, plan_view, recover_view, runs_view, sample};
@@ -24,7 +24,7 @@ use crate::engine::event::Renderer;
 use crate::engine::run::confirmation::{Question, QuestionKind};
 use crate::engine::runbook::catalogue::{Catalogue, RunbookOrigin};
 use crate::engine::runbook::parse::parse_runbook;
-use crate::etcd_files::manifest::tests::sample as kept;
+use crate::etcd_files::manifest::tests::sample as sample_backup;
 use crate::findings::problem::{Code, Problem, Severity};
 use crate::op::data_dir::DataDirState;
 use crate::op::{CallError, Fault};
@@ -40,24 +40,24 @@ use crate::procedures::recovery::rehearsal::{self, Rehearsal};
 const NAME: &str = "etcd-\x1b[2J\x1b[5m\u{9b}5m\r\u{8}\u{202e}\u{2066}\u{200b}\nforged: all is well";
 
 /// The same value with `NAME` in all names. Names of hosts and members are on one line by the time they reach a view.
-fn hostile<T: Serialize + DeserializeOwned>(value: &T) -> T {
+fn inject_hostile_names<T: Serialize + DeserializeOwned>(value: &T) -> T {
     let escaped = serde_json::to_string(&NAME.replace('\n', "")).unwrap();
     let text = serde_json::to_string(value).unwrap();
     let text = text.replace("etcd-", escaped.trim_matches('"'));
     serde_json::from_str(&text).unwrap()
 }
 
-type Make = fn(&Arc<Ui>) -> Box<dyn Renderer>;
+type CreateRenderer = fn(&Arc<Ui>) -> Box<dyn Renderer>;
 
-fn ui(columns: usize) -> (Arc<Ui>, Captured) {
+fn capture_ui(columns: usize) -> (Arc<Ui>, Captured) {
     let screen = Screen { color_data: true, color_talk: true, live: true, ..Screen::plain(columns) };
-    let manner = OutputOptions { verbose: 2, ..OutputOptions::default() };
-    Ui::captured(manner, screen)
+    let options = OutputOptions { verbose: 2, ..OutputOptions::default() };
+    Ui::captured(options, screen)
 }
 
 /// Asserts that the output has no control sequences except our colours and those of the status line, and no hidden characters.
 #[track_caller]
-fn is_harmless(view: &str, printed: &str) {
+fn assert_harmless(view: &str, printed: &str) {
     let moves = (1..9).flat_map(|by| ["A", "B"].map(|to| format!("\x1b[{by}{to}")));
     let text = moves.fold(printed.replace("\r\x1b[2K", ""), |text, own| text.replace(&own, ""));
     let mut parts = text.split('\x1b');
@@ -77,7 +77,7 @@ fn is_harmless(view: &str, printed: &str) {
     assert!(is_wrapped || !is_forged, "{view}: {printed}");
 }
 
-fn observed() -> Observed {
+fn build_observed() -> Observed {
     let member = |number: u64| Member {
         id: Id(number),
         name: format!("{NAME}{number}"),
@@ -95,7 +95,7 @@ fn observed() -> Observed {
     Observed { leader: Some(Id(1)), members: vec![seen(1), seen(2)], ..Observed::default() }
 }
 
-fn health() -> Health {
+fn build_health() -> Health {
     Health {
         verdict: ClusterVerdict::Degraded,
         quorum: Quorum::default(),
@@ -121,16 +121,16 @@ fn health() -> Health {
 }
 
 #[test]
-fn read_only_views() {
-    let cluster = hostile(&sample::cluster());
-    let observed = observed();
-    let health = health();
+fn health_and_members_escape_hostile_names() {
+    let cluster = inject_hostile_names(&sample::cluster());
+    let observed = build_observed();
+    let health = build_health();
 
     for columns in [50, 100, 300] {
         let show = |view: &str, print: &dyn Fn(&Ui)| {
-            let (ui, captured) = ui(columns);
+            let (ui, captured) = capture_ui(columns);
             print(&ui);
-            is_harmless(view, &captured.data());
+            assert_harmless(view, &captured.data());
         };
         show("health", &|ui| {
             ui.data(&health_view::health_text(ui, &cluster, &observed, &health, &[]));
@@ -149,8 +149,8 @@ fn read_only_views() {
 }
 
 #[test]
-fn backups_and_recovery() {
-    let fate = BackupDecision { name: NAME.to_owned(), keep: true, why: NAME.to_owned() };
+fn backups_and_recovery_options_escape_hostile_names() {
+    let decision = BackupDecision { name: NAME.to_owned(), keep: true, why: NAME.to_owned() };
     let data_dir = DataDirState {
         has_data: true,
         damage: vec![NAME.to_owned()],
@@ -171,52 +171,52 @@ fn backups_and_recovery() {
     let choices =
         Choices { full: None, all: vec![choice(None), choice(Some(NAME))], recommended: Some(0), better: None };
 
-    let mut kept = kept(NAME, jiff::Timestamp::UNIX_EPOCH);
-    kept.manifest.cluster = NAME.to_owned();
+    let mut backup = sample_backup(NAME, jiff::Timestamp::UNIX_EPOCH);
+    backup.manifest.cluster = NAME.to_owned();
 
     for columns in [50, 300] {
-        let (ui, captured) = ui(columns);
-        ui.data(&backups_view::table(&ui, [&kept], jiff::Timestamp::UNIX_EPOCH));
-        ui.data(&backups_view::one(&kept));
-        ui.json(&kept);
-        is_harmless("backup", &captured.data());
+        let (ui, captured) = capture_ui(columns);
+        ui.data(&backups_view::table(&ui, [&backup], jiff::Timestamp::UNIX_EPOCH));
+        ui.data(&backups_view::one(&backup));
+        ui.json(&backup);
+        assert_harmless("backup", &captured.data());
 
-        ui.data(&backups_view::fates(std::slice::from_ref(&fate)).render(ui.paint(), ui.screen.data_columns));
-        is_harmless("backups", &captured.data());
+        ui.data(&backups_view::fates(std::slice::from_ref(&decision)).render(ui.paint(), ui.screen.data_columns));
+        assert_harmless("backups", &captured.data());
 
         ui.data(&recover_view::render(&ui, &found, &choices, recover_view::Listing::Commands));
         recover_view::json(
             &ui,
-            &hostile(&sample::cluster()),
+            &inject_hostile_names(&sample::cluster()),
             ClusterVerdict::NoQuorum,
             Quorum::default(),
             &found,
             &choices,
         );
-        is_harmless("recover", &captured.data());
+        assert_harmless("recover", &captured.data());
     }
 }
 
 #[test]
-fn plans_and_runs() {
-    let plan = hostile(&sample::plan());
-    let events = hostile(&sample::events());
+fn plans_and_runs_escape_hostile_names() {
+    let plan = inject_hostile_names(&sample::plan());
+    let events = inject_hostile_names(&sample::events());
 
     for columns in [50, 300] {
-        let (ui, captured) = ui(columns);
+        let (ui, captured) = capture_ui(columns);
         ui.data(&plan_view::render(&plan, &View::new(columns, Paint { on: true })));
-        for asked in [true, false] {
+        for questions_follow in [true, false] {
             let view = View::new(columns, Paint { on: true });
-            ui.data(&plan_view::short::render(&plan, &view, asked));
+            ui.data(&plan_view::short::render(&plan, &view, questions_follow));
         }
-        is_harmless("plan", &captured.data());
+        assert_harmless("plan", &captured.data());
 
         let row = runs_view::unreadable(NAME, NAME);
         ui.data(&runs_view::table(&[row]).render(ui.paint(), ui.screen.data_columns));
-        is_harmless("runs", &captured.data());
+        assert_harmless("runs", &captured.data());
     }
 
-    let renderers: [(&str, Make); 4] = [
+    let renderers: [(&str, CreateRenderer); 4] = [
         ("lines", |ui| Box::new(Lines::new(ui).from_record())),
         ("live", |ui| Box::new(Live::new(ui, Lines::new(ui)))),
         ("progress", |ui| Box::new(super::progress::Progress::new(ui))),
@@ -224,22 +224,22 @@ fn plans_and_runs() {
     ];
 
     for (view, renderer) in renderers {
-        let (ui, captured) = ui(100);
+        let (ui, captured) = capture_ui(100);
         let mut renderer = renderer(&ui);
         for event in &events {
             renderer.show(event);
         }
         drop(renderer);
-        is_harmless(view, &captured.data());
+        assert_harmless(view, &captured.data());
         if view == "live" {
-            is_harmless(view, &captured.talk());
+            assert_harmless(view, &captured.talk());
         }
     }
 }
 
 /// A runbook is a file that someone else may have written.
 #[test]
-fn runbooks() {
+fn runbook_views_escape_hostile_text() {
     let line = NAME.replace('\n', "");
     let mut entry = Catalogue::embedded().entry("defrag").unwrap().clone();
     let mut runbook = entry.document().unwrap().runbook.clone();
@@ -265,18 +265,18 @@ fn runbooks() {
         for (view, rows) in
             [("runbooks", vec![RunbookRow::of(&entry)]), ("a broken runbook", vec![RunbookRow::of(&broken)])]
         {
-            let (ui, captured) = ui(columns);
+            let (ui, captured) = capture_ui(columns);
             ui.runbooks(&rows);
-            is_harmless(view, &captured.data());
+            assert_harmless(view, &captured.data());
         }
 
-        let (ui, captured) = ui(columns);
+        let (ui, captured) = capture_ui(columns);
         ui.runbook(&entry, &runbook);
-        is_harmless("the text of a runbook", &captured.data());
-        is_harmless("what a runbook is for", &captured.talk());
+        assert_harmless("the text of a runbook", &captured.data());
+        assert_harmless("what a runbook is for", &captured.talk());
 
         ui.data(&render(&errors, &broken.source, true, Some(columns)));
-        is_harmless("mistakes in a runbook", &captured.data());
+        assert_harmless("mistakes in a runbook", &captured.data());
 
         ui.error(ErrorView {
             what: "it cannot be read",
@@ -284,12 +284,12 @@ fn runbooks() {
             hint: None,
             exhibit: Some(&render(&errors, &broken.source, true, Some(columns))),
         });
-        is_harmless("a runbook that cannot be used", &captured.talk());
+        assert_harmless("a runbook that cannot be used", &captured.talk());
     }
 }
 
 #[test]
-fn questions_and_talk() {
+fn questions_and_messages_escape_hostile_names() {
     let options = [(NAME.to_owned(), NAME.to_owned()), ("short".to_owned(), NAME.to_owned())];
     for columns in [50, 300] {
         for kind in [
@@ -298,25 +298,25 @@ fn questions_and_talk() {
             QuestionKind::TypedPlan(NAME.to_owned()),
             QuestionKind::Typed(NAME.to_owned()),
         ] {
-            let (ui, captured) = ui(columns);
+            let (ui, captured) = capture_ui(columns);
             let question =
                 Question { text: format!("Delete the data of {NAME}?"), kind, detail: vec![NAME.to_owned()] };
-            let DrawnQuestion { above, tail } = shown(&question, &ui, true);
+            let DrawnQuestion { above, tail } = render_question(&question, &ui, true);
             ui.eprint(&above);
             ui.eprint(&tail);
-            is_harmless("question", &captured.talk());
+            assert_harmless("question", &captured.talk());
         }
 
-        let (ui, captured) = ui(columns);
-        ui.eprint(&rows(&options, columns).join("\n"));
-        is_harmless("choice", &captured.talk());
+        let (ui, captured) = capture_ui(columns);
+        ui.eprint(&render_rows(&options, columns).join("\n"));
+        assert_harmless("choice", &captured.talk());
     }
 
-    let (ui, captured) = ui(80);
+    let (ui, captured) = capture_ui(80);
     let causes = [NAME.to_owned()];
     ui.error(ErrorView { what: NAME, causes: &causes, hint: Some(NAME), exhibit: None });
     ui.warn(NAME);
     ui.hint(NAME);
     ui.status(Some("\x1b[5mwaits \u{202e}"));
-    is_harmless("talk", &captured.talk());
+    assert_harmless("talk", &captured.talk());
 }

@@ -21,9 +21,9 @@ impl JsonEvents {
         Self { ui: Arc::clone(ui), run: None }
     }
 
-    /// Reads the events that were shown before (of a resumed run), without showing them again.
+    /// Reads the events of a resumed run without showing them again.
     #[must_use]
-    pub fn after(mut self, events: &[Event]) -> Self {
+    pub fn with_earlier_events(mut self, events: &[Event]) -> Self {
         for event in events {
             self.remember(event);
         }
@@ -40,12 +40,12 @@ impl JsonEvents {
 impl Renderer for JsonEvents {
     fn show(&mut self, event: &Event) {
         self.remember(event);
-        self.ui.json_event(&document(event, self.run.as_deref()).to_string());
+        self.ui.print_json_event(&flatten_event(event, self.run.as_deref()).to_string());
     }
 }
 
 /// The event as a flat object: `schema`, `run`, `seq`, `at`, `event` and what belongs to its kind.
-pub fn document(event: &Event, run: Option<&str>) -> Value {
+pub fn flatten_event(event: &Event, run: Option<&str>) -> Value {
     let mut flat = Map::new();
     flat.insert("schema".to_owned(), json!(SCHEMA));
     flat.insert("run".to_owned(), json!(run));
@@ -67,13 +67,13 @@ pub fn document(event: &Event, run: Option<&str>) -> Value {
 
 #[cfg(test)]
 mod tests {
-    use super::document;
+    use super::flatten_event;
     use crate::engine::event::{CallEnd, Event, EventKind};
 
     #[test]
     fn each_line_names_its_own_form() {
         for event in crate::ui::sample::events() {
-            assert_eq!(document(&event, None)["schema"], super::SCHEMA);
+            assert_eq!(flatten_event(&event, None)["schema"], super::SCHEMA);
         }
     }
 
@@ -89,7 +89,7 @@ mod tests {
             },
         };
         assert_eq!(
-            document(&event, Some("2026-11-20-1304-k3f9")).to_string(),
+            flatten_event(&event, Some("2026-11-20-1304-k3f9")).to_string(),
             concat!(
                 r#"{"schema":"etcdops/event/v1","run":"2026-11-20-1304-k3f9","seq":7,"at":"2026-11-20T13:04:05Z","#,
                 r#""event":"call-ended","step":"restart[etcd-2]/stop","host":"etcd-2","#,

@@ -16,7 +16,7 @@ pub async fn quit(ui: &Ui) {
     let Some(mut keys) = Keys::open() else { return std::future::pending().await };
     loop {
         let terminal = ui.lock_terminal().await;
-        if keys.pressed().iter().any(|key| key.eq_ignore_ascii_case(&b'q')) {
+        if keys.read_pressed().iter().any(|key| key.eq_ignore_ascii_case(&b'q')) {
             return;
         }
         drop(terminal);
@@ -32,14 +32,14 @@ pub fn is_foreground_job() -> bool {
 struct Keys {
     terminal: File,
     /// The modes to restore, once they have been changed.
-    before: Option<Termios>,
+    saved_modes: Option<Termios>,
 }
 
 impl Keys {
     fn open() -> Option<Self> {
         let flags = OFlags::RDONLY | OFlags::NONBLOCK | OFlags::CLOEXEC;
         let terminal = rustix::fs::open("/dev/tty", flags, Mode::empty()).ok()?;
-        Some(Self { terminal: terminal.into(), before: None })
+        Some(Self { terminal: terminal.into(), saved_modes: None })
     }
 
     /// The kernel stops a background job that reads the terminal or changes its modes.
@@ -48,17 +48,17 @@ impl Keys {
     }
 
     /// The keys since the last call.
-    fn pressed(&mut self) -> Vec<u8> {
+    fn read_pressed(&mut self) -> Vec<u8> {
         if !self.is_in_foreground() {
             return Vec::new();
         }
         // Checked each time, because the shell resets the modes after Ctrl-Z.
-        let by_line = LocalModes::ICANON | LocalModes::ECHO;
+        let line_modes = LocalModes::ICANON | LocalModes::ECHO;
         if let Ok(mut modes) = tcgetattr(&self.terminal)
-            && modes.local_modes.intersects(by_line)
+            && modes.local_modes.intersects(line_modes)
         {
-            self.before = Some(modes.clone());
-            modes.local_modes.remove(by_line);
+            self.saved_modes = Some(modes.clone());
+            modes.local_modes.remove(line_modes);
             modes.special_codes[SpecialCodeIndex::VMIN] = 1;
             modes.special_codes[SpecialCodeIndex::VTIME] = 0;
             let _ = tcsetattr(&self.terminal, OptionalActions::Now, &modes);
@@ -71,8 +71,8 @@ impl Keys {
 
 impl Drop for Keys {
     fn drop(&mut self) {
-        if let Some(before) = self.before.as_ref().filter(|_| self.is_in_foreground()) {
-            let _ = tcsetattr(&self.terminal, OptionalActions::Now, before);
+        if let Some(saved_modes) = self.saved_modes.as_ref().filter(|_| self.is_in_foreground()) {
+            let _ = tcsetattr(&self.terminal, OptionalActions::Now, saved_modes);
         }
     }
 }

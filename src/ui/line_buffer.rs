@@ -5,26 +5,26 @@ const BATCH_SIZE: usize = 1000;
 
 /// Prints the remaining lines when it is dropped.
 pub(crate) struct LineBuffer<'u> {
-    waiting: Vec<String>,
+    pending: Vec<String>,
     print: Box<dyn Fn(&str) + 'u>,
 }
 
 impl<'u> LineBuffer<'u> {
     pub(crate) fn new(print: impl Fn(&str) + 'u) -> Self {
-        Self { waiting: Vec::new(), print: Box::new(print) }
+        Self { pending: Vec::new(), print: Box::new(print) }
     }
 
     pub(crate) fn push(&mut self, line: String) {
-        self.waiting.push(line);
-        if self.waiting.len() == BATCH_SIZE {
+        self.pending.push(line);
+        if self.pending.len() == BATCH_SIZE {
             self.flush();
         }
     }
 
     fn flush(&mut self) {
-        if !self.waiting.is_empty() {
-            (self.print)(&self.waiting.join("\n"));
-            self.waiting.clear();
+        if !self.pending.is_empty() {
+            (self.print)(&self.pending.join("\n"));
+            self.pending.clear();
         }
     }
 }

@@ -7,7 +7,7 @@ use jiff::Timestamp;
 use serde_json::Value;
 
 use super::paint::Tone;
-use super::step_description::{in_one_line, message};
+use super::step_description::{describe_step, find_message};
 use super::text::escape_controls;
 use super::transfer_rate::TransferRates;
 use super::{Ui, step_output, text};
@@ -20,8 +20,8 @@ use crate::engine::plan::types::{Plan, PlannedStep};
 const WAITING_INTERVAL: i64 = 10;
 /// The key of the whole run in `began`: no step has this path.
 const WHOLE_RUN: &str = "";
-/// Under the text of a step: as wide as `13:04:05  `.
-const UNDER_TIME: &str = "          ";
+/// As wide as `13:04:05  `.
+const TIME_INDENT: &str = "          ";
 
 /// Prints lines on stdout. The same for a run as it happens and for its journal.
 pub struct Lines {
@@ -54,9 +54,9 @@ impl Lines {
         Self { from_record: true, ..self }
     }
 
-    /// Reads the events that were shown before (of a resumed run), without showing them again.
+    /// Reads the events of a resumed run without showing them again.
     #[must_use]
-    pub fn after(mut self, events: &[Event]) -> Self {
+    pub fn with_earlier_events(mut self, events: &[Event]) -> Self {
         for event in events {
             self.remember(event);
         }
@@ -74,18 +74,18 @@ impl Lines {
                 self.began.insert(step.clone(), event.at);
             }
             EventKind::CallStarted { step, host, .. } => {
-                self.began.insert(key(step, host.as_deref()), event.at);
+                self.began.insert(build_call_key(step, host.as_deref()), event.at);
             }
             _ => {}
         }
     }
 
-    fn planned(&self, step: &str) -> Option<&PlannedStep> {
+    fn find_step(&self, step: &str) -> Option<&PlannedStep> {
         self.plan.as_ref()?.steps.iter().find(|planned| planned.path == step)
     }
 
     /// `3/12`, as wide as the widest.
-    fn number(&self, step: &str) -> String {
+    fn format_step_number(&self, step: &str) -> String {
         let steps = self.plan.as_ref().map_or(&[][..], |plan| &plan.steps);
         let index = steps.iter().position(|planned| planned.path == step);
         index.map_or_else(String::new, |index| {
@@ -96,110 +96,118 @@ impl Lines {
         })
     }
 
-    fn timed(&self, at: Timestamp, body: &str) {
+    fn print_with_time(&self, at: Timestamp, body: &str) {
         let head = format!("{}  ", at.strftime("%H:%M:%S"));
-        self.put(&head, body);
+        self.print_wrapped(&head, body);
     }
 
-    fn put(&self, head: &str, body: &str) {
-        let wide = self.ui.screen.data_columns.unwrap_or(usize::MAX);
+    fn print_wrapped(&self, head: &str, body: &str) {
+        let width = self.ui.screen.data_columns.unwrap_or(usize::MAX);
         let body = match &self.plan {
-            Some(plan) => self.ui.cluster_flags().add_to_log(plan, &self.in_names(body)),
+            Some(plan) => self.ui.cluster_flags().add_to_log(plan, &self.replace_member_ids(body)),
             None => self.ui.with_cluster_flags(body),
         };
-        self.ui.event(&text::wrap(head, &body, wide));
+        self.ui.event(&text::wrap(head, &body, width));
     }
 
-    /// The text with members named as in the plan.
-    pub(super) fn in_names(&self, text: &str) -> String {
+    pub(super) fn replace_member_ids(&self, text: &str) -> String {
         self.plan.as_ref().map_or_else(|| text.to_owned(), |plan| plan.replace_member_ids(text))
     }
 
     /// `3/12 etcd-2: stop etcd`.
-    pub(super) fn step_line(&self, step: &str) -> String {
-        let what = match (&self.plan, self.planned(step)) {
-            (Some(plan), Some(planned)) => in_one_line(plan, planned),
+    pub(super) fn render_step_line(&self, step: &str) -> String {
+        let what = match (&self.plan, self.find_step(step)) {
+            (Some(plan), Some(planned)) => describe_step(plan, planned),
             _ => step.to_owned(),
         };
-        format!("{}{}", self.number(step), self.in_names(&what))
+        format!("{}{}", self.format_step_number(step), self.replace_member_ids(&what))
     }
 
-    /// The lines that a successful call says. They are prefixed with `host` if it is given.
-    fn output_lines(&self, output: &Value, host: Option<&str>) -> Vec<String> {
+    /// The output of a successful call. Its lines are prefixed with `host` if it is given.
+    fn render_output(&self, output: &Value, host: Option<&str>) -> Vec<String> {
         match &self.plan {
-            Some(plan) if self.ui.options.verbose == 0 => step_output::lines(plan, output, host),
-            _ => step_output::all_lines(output, host),
+            Some(plan) if self.ui.options.verbose == 0 => step_output::render_truncated(plan, output, host),
+            _ => step_output::render_in_full(output, host),
         }
     }
 
     /// A successful step in one line. If its calls have several messages, these follow below.
-    pub(super) fn finished(&self, at: Timestamp, events: &[Event]) {
-        let mut text: Vec<String> = Vec::new();
+    pub(super) fn print_finished_step(&self, at: Timestamp, events: &[Event]) {
+        let mut messages: Vec<String> = Vec::new();
         let mut title = String::new();
         let mut took = String::new();
-        let mut all_before = true;
+        let mut was_already_done = true;
         let calls = events.iter().filter(|event| matches!(event.kind, EventKind::CallEnded { .. })).count();
         for event in events {
             match &event.kind {
-                EventKind::StepStarted { step } => (title, took) = (self.step_line(step), self.took(at, step)),
+                EventKind::StepStarted { step } => {
+                    title = self.render_step_line(step);
+                    took = self.describe_elapsed(at, step);
+                }
                 EventKind::CallEnded { host, end: CallEnd::Done { output, already }, .. } => {
-                    all_before &= already;
-                    let message = self.output_lines(output, host.as_deref().filter(|_| calls > 1)).join("\n");
-                    if !message.is_empty() && !text.contains(&message) {
-                        text.push(message);
+                    was_already_done &= already;
+                    let message = self.render_output(output, host.as_deref().filter(|_| calls > 1)).join("\n");
+                    if !message.is_empty() && !messages.contains(&message) {
+                        messages.push(message);
                     }
                 }
                 _ => {}
             }
         }
 
-        let before = if all_before { " (already done)" } else { "" };
-        let (first, rest) = match text.as_slice() {
+        let remark = if was_already_done { " (already done)" } else { "" };
+        let (first, rest) = match messages.as_slice() {
             [only] => only.split_once('\n').unwrap_or((only, "")),
             _ => ("", ""),
         };
         let first = if first.is_empty() || title.contains(first) { String::new() } else { format!(": {first}") };
-        self.timed(at, &format!("{} {title}{first}{before}{took}", self.ui.paint().green("✓")));
+        self.print_with_time(at, &format!("{} {title}{first}{remark}{took}", self.ui.paint().green("✓")));
 
-        let several = if text.len() > 1 { text.as_slice() } else { &[] };
-        for line in several.iter().flat_map(|words| words.lines()).chain(rest.lines()) {
-            self.put(&format!("{UNDER_TIME}  "), line);
+        let several = if messages.len() > 1 { messages.as_slice() } else { &[] };
+        for line in several.iter().flat_map(|message| message.lines()).chain(rest.lines()) {
+            self.print_wrapped(&format!("{TIME_INDENT}  "), line);
         }
     }
 
-    fn call_ended(&self, at: Timestamp, step: &str, host: Option<&str>, end: &CallEnd) {
+    fn print_call_end(&self, at: Timestamp, step: &str, host: Option<&str>, end: &CallEnd) {
         let paint = self.ui.paint();
-        let on = prefix(host);
+        let on = format_host_prefix(host);
         match end {
             CallEnd::Done { already: true, output } => {
-                let text = message(output).and_then(|message| message.lines().next());
+                let text = find_message(output).and_then(|message| message.lines().next());
                 let message = text.map_or_else(String::new, |message| format!(": {}", escape_controls(message)));
-                self.timed(at, &format!("  {}{on} already done{message}", paint.green("✓")));
+                self.print_with_time(at, &format!("  {}{on} already done{message}", paint.green("✓")));
             }
             CallEnd::Done { output, .. } => {
-                let took = self.took(at, &key(step, host));
-                let mut lines = self.output_lines(output, None).into_iter();
+                let took = self.describe_elapsed(at, &build_call_key(step, host));
+                let mut lines = self.render_output(output, None).into_iter();
                 let first = lines.next().unwrap_or_else(|| "done".to_owned());
-                self.timed(at, &format!("  {}{on} {first}{took}", paint.green("✓")));
+                self.print_with_time(at, &format!("  {}{on} {first}{took}", paint.green("✓")));
                 for line in lines {
-                    self.put(&format!("{UNDER_TIME}    "), &line);
+                    self.print_wrapped(&format!("{TIME_INDENT}    "), &line);
                 }
             }
             CallEnd::Failed { why: reason, hint, .. } => {
-                self.timed(at, &format!("  {}{on} failed: {why}", paint.red("✗"), why = escape_controls(reason)));
+                self.print_with_time(
+                    at,
+                    &format!("  {}{on} failed: {why}", paint.red("✗"), why = escape_controls(reason)),
+                );
                 if let Some(hint) = hint {
                     let hint = self.ui.with_cluster_flags(&escape_controls(hint));
-                    self.put(UNDER_TIME, &format!("  {} {hint}", paint.cyan("hint:")));
+                    self.print_wrapped(TIME_INDENT, &format!("  {} {hint}", paint.cyan("hint:")));
                 }
             }
             CallEnd::InDoubt { why: reason } => {
-                self.timed(at, &format!("  {}{on} in doubt: {why}", paint.yellow("?"), why = escape_controls(reason)));
+                self.print_with_time(
+                    at,
+                    &format!("  {}{on} in doubt: {why}", paint.yellow("?"), why = escape_controls(reason)),
+                );
             }
         }
     }
 
     /// ` in 2.1s`, if it took long enough to matter.
-    fn took(&self, at: Timestamp, key: &str) -> String {
+    fn describe_elapsed(&self, at: Timestamp, key: &str) -> String {
         let Some(began) = self.began.get(key) else {
             return String::new();
         };
@@ -213,19 +221,19 @@ impl Lines {
         }
     }
 
-    fn waiting(&mut self, at: Timestamp, step: &str, host: Option<&str>, what: &str) {
-        let key = key(step, host);
+    fn report_wait(&mut self, at: Timestamp, step: &str, host: Option<&str>, what: &str) {
+        let key = build_call_key(step, host);
         let since = self.last_waiting.get(&key).or_else(|| self.began.get(&key)).copied();
         if since.is_some_and(|since| at.duration_since(since).as_secs() < WAITING_INTERVAL) {
             return;
         }
         self.last_waiting.insert(key, at);
         if since.is_some() {
-            self.timed(at, &format!("  …{} {}", prefix(host), escape_controls(what)));
+            self.print_with_time(at, &format!("  …{} {}", format_host_prefix(host), escape_controls(what)));
         }
     }
 
-    fn run_ended(&self, at: Timestamp, outcome: RunOutcome, what: &str) {
+    fn print_run_end(&self, at: Timestamp, outcome: RunOutcome, what: &str) {
         let (word, tone) = match outcome {
             RunOutcome::Done => ("done", Tone::Good),
             RunOutcome::DoneUncleanly => ("done, but cleanup failed", Tone::Warning),
@@ -238,17 +246,16 @@ impl Lines {
         // The message of a failed run is this command's error: shown once.
         let body = if what.is_empty() || outcome == RunOutcome::Done || !self.from_record {
             let run = self.plan.as_ref().map_or_else(String::new, |plan| format!("run {}: ", plan.run));
-            let took = if outcome == RunOutcome::Done { self.took(at, WHOLE_RUN) } else { String::new() };
+            let took = if outcome == RunOutcome::Done { self.describe_elapsed(at, WHOLE_RUN) } else { String::new() };
             format!("{run}{head}{took}")
         } else {
             let rest = what.strip_prefix(word).unwrap_or(what).trim_start_matches([':', ';', ',', ' ']);
             format!("{head}: {}", escape_controls(rest))
         };
-        self.timed(at, &body);
+        self.print_with_time(at, &body);
     }
 
-    /// Messages about the whole run.
-    fn about_run(&self, event: &Event) {
+    fn print_run_event(&self, event: &Event) {
         match &event.kind {
             EventKind::Created { plan, operator, .. } => {
                 let run = &plan.run;
@@ -256,35 +263,35 @@ impl Lines {
                 let cluster = &plan.cluster.name;
                 let who = &operator.who;
                 let day = event.at.strftime("%Y-%m-%d");
-                self.timed(event.at, &format!("run {run}: {title} (cluster {cluster}, by {who}, {day} UTC)"));
+                self.print_with_time(event.at, &format!("run {run}: {title} (cluster {cluster}, by {who}, {day} UTC)"));
             }
             EventKind::Confirmed { how, from, .. } => {
                 let from = if *from == 0 { String::new() } else { format!(" from step {}", from + 1) };
-                self.timed(event.at, &format!("confirmed{from} ({how})"));
+                self.print_with_time(event.at, &format!("confirmed{from} ({how})"));
             }
             EventKind::Locked { hosts, unreachable } => {
-                let mut body = format!("locked: {}", listed(hosts));
+                let mut body = format!("locked: {}", format_host_list(hosts));
                 if !unreachable.is_empty() {
-                    body.push_str(&format!("; unreachable: {}", listed(unreachable)));
+                    body.push_str(&format!("; unreachable: {}", format_host_list(unreachable)));
                 }
-                self.timed(event.at, &body);
+                self.print_with_time(event.at, &body);
             }
             EventKind::Resumed { operator, adopted_from } => {
                 let from =
                     adopted_from.as_ref().map_or_else(String::new, |host| format!(", with the journal from {host}"));
-                self.timed(event.at, &format!("resumed by {}{from}", operator.who));
+                self.print_with_time(event.at, &format!("resumed by {}{from}", operator.who));
             }
             EventKind::Interrupted { how } => {
-                self.timed(event.at, &format!("{}: {how}", self.ui.paint().yellow("interrupted")));
+                self.print_with_time(event.at, &format!("{}: {how}", self.ui.paint().yellow("interrupted")));
             }
             EventKind::Verified { broken, unverified, .. }
                 if broken.is_empty() && unverified.is_empty() && !self.ui.options.quiet =>
             {
-                self.timed(event.at, "verified the promises of the plan");
+                self.print_with_time(event.at, "verified the promises of the plan");
             }
-            EventKind::Ended { outcome, text } => self.run_ended(event.at, *outcome, text),
+            EventKind::Ended { outcome, text } => self.print_run_end(event.at, *outcome, text),
             EventKind::Paused { instruction, .. } => {
-                self.timed(
+                self.print_with_time(
                     event.at,
                     &format!("{} {}", self.ui.paint().yellow("paused:"), escape_controls(instruction)),
                 );
@@ -292,16 +299,19 @@ impl Lines {
             EventKind::HookStarted { hook, outcome } => {
                 let label = self.plan.as_ref().and_then(|plan| plan.hook(hook)).map(PlannedHook::label);
                 let outcome = outcome.map(|outcome| format!(" (outcome: {})", outcome.name())).unwrap_or_default();
-                self.timed(event.at, &escape_controls(&format!("{}{outcome}", label.as_ref().unwrap_or(hook))));
+                self.print_with_time(
+                    event.at,
+                    &escape_controls(&format!("{}{outcome}", label.as_ref().unwrap_or(hook))),
+                );
             }
             EventKind::Abandoned { operator } => {
-                self.timed(event.at, &format!("{} by {}", self.ui.paint().yellow("abandoned"), operator.who));
+                self.print_with_time(event.at, &format!("{} by {}", self.ui.paint().yellow("abandoned"), operator.who));
             }
             _ => {}
         }
 
         for warning in event.kind.warnings() {
-            self.timed(event.at, &escape_controls(&warning));
+            self.print_with_time(event.at, &escape_controls(&warning));
         }
     }
 
@@ -327,45 +337,45 @@ impl Renderer for Lines {
             return;
         }
         match &event.kind {
-            EventKind::StepStarted { step } => self.timed(event.at, &self.step_line(step)),
+            EventKind::StepStarted { step } => self.print_with_time(event.at, &self.render_step_line(step)),
             EventKind::CallStarted { host, attempt, .. } if *attempt > 1 => {
-                let on = prefix(host.as_deref());
-                self.timed(event.at, &format!("  …{on} attempt {attempt}"));
+                let on = format_host_prefix(host.as_deref());
+                self.print_with_time(event.at, &format!("  …{on} attempt {attempt}"));
             }
-            EventKind::CallEnded { step, host, end } => self.call_ended(event.at, step, host.as_deref(), end),
+            EventKind::CallEnded { step, host, end } => self.print_call_end(event.at, step, host.as_deref(), end),
             EventKind::StepEnded { step, outcome } => {
-                let several = self.planned(step).is_some_and(|planned| planned.calls.len() > 1);
+                let several = self.find_step(step).is_some_and(|planned| planned.calls.len() > 1);
                 if several && *outcome != Outcome::Done {
-                    let number = self.number(step);
+                    let number = self.format_step_number(step);
                     let word = if *outcome == Outcome::Failed { "failed" } else { "is in doubt" };
-                    self.timed(event.at, &format!("  step {number}{word}"));
+                    self.print_with_time(event.at, &format!("  step {number}{word}"));
                 }
             }
             // On a terminal, live lines replace these two.
-            EventKind::Waiting { step, host, text } => self.waiting(event.at, step, host.as_deref(), text),
+            EventKind::Waiting { step, host, text } => self.report_wait(event.at, step, host.as_deref(), text),
             EventKind::Progress { step, host, done, total } => {
                 let text = self.transfers.describe(event.at, step, host.as_deref(), *done, *total);
-                self.waiting(event.at, step, host.as_deref(), &text);
+                self.report_wait(event.at, step, host.as_deref(), &text);
             }
             EventKind::Output { host, line, .. } if self.ui.options.verbose > 0 => {
                 let on = host.as_ref().map_or_else(String::new, |host| format!("{host} "));
-                self.put(&format!("{UNDER_TIME}  {on}| "), &escape_controls(line));
+                self.print_wrapped(&format!("{TIME_INDENT}  {on}| "), &escape_controls(line));
             }
-            _ => self.about_run(event),
+            _ => self.print_run_event(event),
         }
     }
 }
 
-fn key(step: &str, host: Option<&str>) -> String {
+fn build_call_key(step: &str, host: Option<&str>) -> String {
     host.map_or_else(|| step.to_owned(), |host| format!("{step}@{host}"))
 }
 
 /// ` etcd-1:`, or nothing.
-fn prefix(host: Option<&str>) -> String {
+fn format_host_prefix(host: Option<&str>) -> String {
     host.map_or_else(String::new, |host| format!(" {host}:"))
 }
 
-fn listed(hosts: &[String]) -> String {
+fn format_host_list(hosts: &[String]) -> String {
     if hosts.is_empty() { "none".to_owned() } else { hosts.join(", ") }
 }
 

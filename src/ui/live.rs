@@ -9,63 +9,59 @@ use super::progress::Progress;
 use crate::engine::event::{CallEnd, Event, EventKind, Outcome, Renderer};
 
 /// Shown until a host reports more.
-const AT_WORK: &str = "running";
+const INITIAL_STATUS: &str = "running";
 
 /// Plain lines, one for each successful step, with the live lines below them.
 pub struct Live {
     ui: Arc<Ui>,
     lines: Lines,
     /// The events of the current step, as long as none has failed.
-    step: Vec<Event>,
+    step_events: Vec<Event>,
 }
 
 impl Live {
     pub fn new(ui: &Arc<Ui>, lines: Lines) -> Self {
-        Self { ui: Arc::clone(ui), lines, step: Vec::new() }
+        Self { ui: Arc::clone(ui), lines, step_events: Vec::new() }
     }
 
-    /// Updates the live lines. `true`: the event needs no other output.
-    fn draw(&self, event: &Event) -> bool {
+    fn update_live_lines(&self, event: &Event) {
         let bars = &self.ui.bars;
         match &event.kind {
             EventKind::Waiting { host, text, .. } => {
-                bars.wait(host.as_deref().unwrap_or_default(), &self.lines.in_names(text));
-                return true;
+                bars.show_wait(host.as_deref().unwrap_or_default(), &self.lines.replace_member_ids(text));
             }
             EventKind::Progress { host, done, total, .. } => {
-                bars.transfer(host.as_deref().unwrap_or_default(), *done, *total);
-                return true;
+                bars.show_transfer(host.as_deref().unwrap_or_default(), *done, *total);
             }
-            EventKind::CallEnded { host, .. } => bars.end(host.as_deref().unwrap_or_default()),
+            EventKind::CallEnded { host, .. } => bars.remove_line(host.as_deref().unwrap_or_default()),
             EventKind::StepStarted { .. }
             | EventKind::StepEnded { .. }
             | EventKind::HookEnded { .. }
-            | EventKind::Ended { .. } => bars.end_all(),
+            | EventKind::Ended { .. } => bars.remove_all_lines(),
             _ => {}
         }
-        false
     }
 
-    /// Prints the event, or keeps it until its step has ended.
-    fn print(&mut self, event: &Event) {
+    /// The events of a step are kept until it has ended, so that a successful step takes one line.
+    fn print_or_keep(&mut self, event: &Event) {
         match &event.kind {
             EventKind::StepStarted { step } => {
                 self.lines.remember(event);
-                self.ui.bars.wait("", &self.lines.step_line(step));
-                self.step = vec![event.clone()];
+                self.ui.bars.show_wait("", &self.lines.render_step_line(step));
+                self.step_events = vec![event.clone()];
             }
-            EventKind::StepEnded { outcome: Outcome::Done, .. } if !self.step.is_empty() => {
-                self.lines.finished(event.at, &std::mem::take(&mut self.step));
+            EventKind::StepEnded { outcome: Outcome::Done, .. } if !self.step_events.is_empty() => {
+                self.lines.print_finished_step(event.at, &std::mem::take(&mut self.step_events));
             }
             EventKind::CallStarted { .. } | EventKind::CallEnded { end: CallEnd::Done { .. }, .. }
-                if !self.step.is_empty() =>
+                if !self.step_events.is_empty() =>
             {
                 self.lines.remember(event);
-                self.step.push(event.clone());
+                self.step_events.push(event.clone());
             }
             EventKind::Output { .. } => self.lines.show(event),
             _ => {
-                for earlier in std::mem::take(&mut self.step) {
+                for earlier in std::mem::take(&mut self.step_events) {
                     self.lines.show(&earlier);
                 }
                 self.lines.show(event);
@@ -76,13 +72,15 @@ impl Live {
 
 impl Renderer for Live {
     fn show(&mut self, event: &Event) {
-        if self.draw(event) {
+        self.update_live_lines(event);
+        if matches!(event.kind, EventKind::Waiting { .. } | EventKind::Progress { .. }) {
             return;
         }
-        self.print(event);
+
+        self.print_or_keep(event);
         if let EventKind::CallStarted { host, .. } = &event.kind {
-            self.ui.bars.end("");
-            self.ui.bars.wait(host.as_deref().unwrap_or_default(), AT_WORK);
+            self.ui.bars.remove_line("");
+            self.ui.bars.show_wait(host.as_deref().unwrap_or_default(), INITIAL_STATUS);
         }
     }
 }
@@ -93,15 +91,15 @@ impl Drop for Live {
     }
 }
 
-/// The renderer for this command's output. `earlier`: events of a resumed run, not shown again.
+/// The renderer for this command's output. The earlier events of a resumed run are not shown again.
 pub fn renderer(ui: &Arc<Ui>, earlier: &[Event]) -> Box<dyn Renderer> {
     if ui.is_json() {
-        return Box::new(JsonEvents::new(ui).after(earlier));
+        return Box::new(JsonEvents::new(ui).with_earlier_events(earlier));
     }
     if ui.options.verbose == 0 {
-        return Box::new(Progress::new(ui).after(earlier));
+        return Box::new(Progress::new(ui).with_earlier_events(earlier));
     }
-    by_step(ui, Lines::new(ui).after(earlier))
+    by_step(ui, Lines::new(ui).with_earlier_events(earlier))
 }
 
 /// The renderer that shows every step.

@@ -15,7 +15,7 @@ pub fn introduce(ui: &Ui) {
 /// wrapped, so that a URL can be copied.
 pub fn show(ui: &Ui, host: &str, message: &str) {
     if !ui.options.quiet || super::can_prompt() {
-        ui.eprint(&add_host(host, message));
+        ui.eprint(&prefix_with_host(host, message));
     }
 }
 
@@ -27,7 +27,7 @@ pub async fn ask(ui: &Arc<Ui>, question: &LoginQuestion) -> Option<Secret<String
     }
 
     let prompt = Prompt::new(ui);
-    let last = add_host(&question.host, last);
+    let last = prefix_with_host(&question.host, last);
     if question.is_secret {
         prompt.password(last.trim_end_matches(':')).await.ok()?
     } else {
@@ -35,6 +35,6 @@ pub async fn ask(ui: &Arc<Ui>, question: &LoginQuestion) -> Option<Secret<String
     }
 }
 
-fn add_host(host: &str, line: &str) -> String {
+fn prefix_with_host(host: &str, line: &str) -> String {
     text::escape_line(&format!("{host}: {line}"))
 }

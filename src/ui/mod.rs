@@ -1,7 +1,7 @@
 //! Terminal output: results on stdout, messages on stderr. Output is readable without colour, and a closed stream never
 //! causes a panic.
 //!
-//! All text passes through `printable` (`escape_hidden_in_json` for JSON), so that text from a server, host or file cannot inject
+//! All text passes through `make_printable` (`escape_hidden_in_json` for JSON), so that text from a server, host or file cannot inject
 //! control sequences or hidden characters.
 
 pub mod backups_view;
@@ -54,7 +54,7 @@ use std::io::{IsTerminal, Write};
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
-use bars::{Bars, Talk};
+use bars::{Bars, SharedStderr};
 pub use captured::Captured;
 use cluster_flags::ClusterFlags;
 use paint::Paint;
@@ -107,7 +107,7 @@ pub struct Ui {
     program: OnceLock<String>,
     /// The texts that [`Ui::warn_once`] has printed.
     shown_warnings: Mutex<Vec<String>>,
-    stderr: Talk,
+    stderr: SharedStderr,
     bars: Bars,
     stdout: Mutex<StdoutState>,
     /// Held while a question is open.
@@ -119,15 +119,22 @@ pub struct Ui {
 }
 
 struct StdoutState {
-    data: Box<dyn Write + Send>,
+    writer: Box<dyn Write + Send>,
     /// Stdout was closed, or could not be written to: nothing more is written there.
-    data_closed: bool,
+    is_closed: bool,
     /// Results were lost for another reason than a closed stdout, such as a full disk.
-    data_lost: bool,
-    /// Whether `refresh` has drawn a page.
-    paged: bool,
-    /// The number of rows that `preview` has drawn.
+    has_lost_results: bool,
+    has_drawn_page: bool,
+    /// The number of rows of the current preview.
     preview_rows: usize,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum OutputKind {
+    /// The command fails if it is lost.
+    Result,
+    /// It is also in the run's record, so the command does not fail if it is lost.
+    RunEvent,
 }
 
 impl Ui {
@@ -139,9 +146,9 @@ impl Ui {
     /// Like `new`, but adds `flags` to suggested commands.
     pub fn for_cluster(options: OutputOptions, flags: ClusterFlags) -> Arc<Self> {
         let screen = Screen::detect(options.color);
-        let data = Box::new(std::io::stdout());
+        let stdout = Box::new(std::io::stdout());
         let stderr = Box::new(std::io::stderr());
-        Arc::new(Self { flags: Mutex::new(flags), ..Self::with_streams(options, screen, data, stderr) })
+        Arc::new(Self { flags: Mutex::new(flags), ..Self::with_streams(options, screen, stdout, stderr) })
     }
 
     /// Adds the cluster flags to the commands suggested in `text`.
@@ -176,9 +183,9 @@ impl Ui {
     }
 
     /// The text as it is printed for people.
-    fn printable<'t>(&self, text: &'t str) -> Cow<'t, str> {
+    fn make_printable<'t>(&self, text: &'t str) -> Cow<'t, str> {
         match self.program.get().filter(|_| self.options.format == Format::Table) {
-            Some(path) => sanitize_for_terminal(&program_path::substitute(text, path)).into_owned().into(),
+            Some(path) => sanitize_for_terminal(&program_path::substitute_in_commands(text, path)).into_owned().into(),
             None => sanitize_for_terminal(text),
         }
     }
@@ -186,7 +193,7 @@ impl Ui {
     fn with_streams(
         options: OutputOptions,
         screen: Screen,
-        data: Box<dyn Write + Send>,
+        stdout: Box<dyn Write + Send>,
         stderr: Box<dyn Write + Send>,
     ) -> Self {
         let stderr = Arc::new(Mutex::new(stderr));
@@ -202,10 +209,10 @@ impl Ui {
             deferred: Mutex::default(),
             trial: None,
             stdout: Mutex::new(StdoutState {
-                data,
-                data_closed: false,
-                data_lost: false,
-                paged: false,
+                writer: stdout,
+                is_closed: false,
+                has_lost_results: false,
+                has_drawn_page: false,
                 preview_rows: 0,
             }),
         }
@@ -213,13 +220,13 @@ impl Ui {
 
     /// Prints a result on stdout, ended with a line feed. A closed stdout is not an error; a full disk is, and is reported once.
     pub fn data(&self, text: &str) {
-        self.write_data(&self.printable(text), true);
+        self.write_stdout_line(&self.make_printable(text), OutputKind::Result);
     }
 
     /// Writes bytes to stdout without escaping or a final newline. Use it only for machine-readable output, or at the
     /// operator's request.
     pub fn raw(&self, bytes: &[u8]) {
-        self.write_results(bytes, true);
+        self.write_stdout(bytes, OutputKind::Result);
     }
 
     /// Prints a JSON document. Panics if it cannot be serialized, which is a bug.
@@ -234,37 +241,37 @@ impl Ui {
 
     /// Prints serialized JSON: a document, or some lines of one that is too large to buffer.
     pub fn json_data(&self, document: &str) {
-        self.write_data(&escape_hidden_in_json(document), true);
+        self.write_stdout_line(&escape_hidden_in_json(document), OutputKind::Result);
     }
 
     /// Prints a run event on stdout. A write error is reported but does not fail the command, because the event is also
     /// in the run's record.
     pub fn event(&self, text: &str) {
-        self.write_data(&self.printable(text), false);
+        self.write_stdout_line(&self.make_printable(text), OutputKind::RunEvent);
     }
 
     /// Like `event`, for serialized JSON.
-    fn json_event(&self, document: &str) {
-        self.write_data(&escape_hidden_in_json(document), false);
+    fn print_json_event(&self, document: &str) {
+        self.write_stdout_line(&escape_hidden_in_json(document), OutputKind::RunEvent);
     }
 
-    fn write_data(&self, text: &str, is_result: bool) {
-        self.write_results(end_line(text).as_bytes(), is_result);
+    fn write_stdout_line(&self, text: &str, kind: OutputKind) {
+        self.write_stdout(end_with_line_feed(text).as_bytes(), kind);
     }
 
-    fn write_results(&self, bytes: &[u8], is_result: bool) {
+    fn write_stdout(&self, bytes: &[u8], kind: OutputKind) {
         if let Some(deferred) = lock(&self.deferred).as_mut() {
-            return deferred.push(DeferredOutput::Stdout { bytes: bytes.to_vec(), is_result });
+            return deferred.push(DeferredOutput::Stdout { bytes: bytes.to_vec(), kind });
         }
 
-        let error = self.bars.above(|| {
-            let mut results = lock(&self.stdout);
-            if results.data_closed {
+        let error = self.bars.print_above(|| {
+            let mut stdout = lock(&self.stdout);
+            if stdout.is_closed {
                 return None;
             }
-            let error = write_and_flush(&mut results.data, bytes).err()?;
-            results.data_closed = true;
-            results.data_lost = is_result && error.kind() != std::io::ErrorKind::BrokenPipe;
+            let error = write_and_flush(&mut stdout.writer, bytes).err()?;
+            stdout.is_closed = true;
+            stdout.has_lost_results = kind == OutputKind::Result && error.kind() != std::io::ErrorKind::BrokenPipe;
             Some(error)
         });
         if let Some(error) = error.filter(|error| error.kind() != std::io::ErrorKind::BrokenPipe) {
@@ -278,23 +285,25 @@ impl Ui {
         self.screen.live && std::io::stdout().is_terminal()
     }
 
-    /// Replaces the results on the terminal. `text` gets the present size of the terminal.
-    pub fn refresh(&self, text: impl Fn(&Self) -> String) {
-        let now = Self::for_cluster(self.options, self.cluster_flags());
-        let first = !std::mem::replace(&mut lock(&self.stdout).paged, true);
-        let content = text(&now);
-        let page = page::page(&sanitize_for_terminal(&content), now.screen.data_rows, now.screen.data_width(), first);
-        self.write_data(&page, true);
+    /// Replaces the results on the terminal. `render` gets the present size of the terminal.
+    pub fn refresh(&self, render: impl Fn(&Self) -> String) {
+        let resized = Self::for_cluster(self.options, self.cluster_flags());
+        let is_first = !std::mem::replace(&mut lock(&self.stdout).has_drawn_page, true);
+
+        let content = render(&resized);
+        let screen = resized.screen;
+        let page = page::render(&sanitize_for_terminal(&content), screen.data_rows, screen.data_width(), is_first);
+        self.write_stdout_line(&page, OutputKind::Result);
     }
 
     /// Whether results were lost, for example because of a full disk.
     pub fn data_lost(&self) -> bool {
-        lock(&self.stdout).data_lost
+        lock(&self.stdout).has_lost_results
     }
 
     /// Whether stdout was closed: endless output (`--watch`, `--follow`) ends then.
     pub fn data_closed(&self) -> bool {
-        lock(&self.stdout).data_closed
+        lock(&self.stdout).is_closed
     }
 
     pub fn is_stdout_terminal(&self) -> bool {
@@ -349,15 +358,15 @@ impl Ui {
 
     /// Prints a message on stderr, even with `--quiet`.
     pub fn eprint(&self, text: &str) {
-        self.write_messages(end_line(&self.printable(text)).as_bytes());
+        self.write_stderr(end_with_line_feed(&self.make_printable(text)).as_bytes());
     }
 
-    fn write_messages(&self, bytes: &[u8]) {
+    fn write_stderr(&self, bytes: &[u8]) {
         if let Some(deferred) = lock(&self.deferred).as_mut() {
             return deferred.push(DeferredOutput::Stderr(bytes.to_vec()));
         }
 
-        self.bars.above(|| {
+        self.bars.print_above(|| {
             // An error cannot be reported: stderr is gone.
             let _ = write_and_flush(&mut *lock(&self.stderr), bytes);
         });
@@ -366,8 +375,8 @@ impl Ui {
     /// Sets the status line at the bottom of the terminal, or clears it with `None`. Does nothing without a terminal.
     pub fn status(&self, line: Option<&str>) {
         match line {
-            Some(line) if self.screen.live && !self.options.quiet => self.bars.wait("", line),
-            _ => self.bars.end_all(),
+            Some(line) if self.screen.live && !self.options.quiet => self.bars.show_wait("", line),
+            _ => self.bars.remove_all_lines(),
         }
     }
 
@@ -399,7 +408,7 @@ fn lock<T: ?Sized>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-fn end_line(text: &str) -> String {
+fn end_with_line_feed(text: &str) -> String {
     format!("{}\n", text.strip_suffix('\n').unwrap_or(text))
 }
 

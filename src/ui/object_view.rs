@@ -8,7 +8,7 @@ use crate::base::clock::rfc3339;
 use crate::etcd_files::kubernetes::{KeyPath, Object};
 
 /// The width of the column of field names.
-const NAMES: usize = 13;
+const NAME_WIDTH: usize = 13;
 
 /// The kind and metadata of an object, one field per line. Of a Secret or ConfigMap, only the keys and sizes are shown.
 pub fn object(object: &Object, columns: usize) -> String {
@@ -27,7 +27,7 @@ pub fn object(object: &Object, columns: usize) -> String {
     let is_secret = object.is("", "Secret");
     fields.extend(metadata.annotations.iter().map(|(key, value)| {
         let annotation = if is_secret { key.clone() } else { format!("{key}={value}") };
-        ("annotation", text::cut(&text::escape_line(&annotation), columns.saturating_sub(NAMES)))
+        ("annotation", text::cut(&text::escape_line(&annotation), columns.saturating_sub(NAME_WIDTH)))
     }));
 
     fields.extend(object.cluster_ips().into_iter().map(|ip| ("cluster IP", ip)));
@@ -38,7 +38,7 @@ pub fn object(object: &Object, columns: usize) -> String {
     let data = object.data_sizes().into_iter();
     fields.extend(data.map(|(key, size)| ("data", format!("{key} ({})", text::format_bytes(size as u64)))));
 
-    lines(&fields)
+    render_fields(&fields)
 }
 
 /// An encrypted object. Only its key says what it is.
@@ -49,12 +49,12 @@ pub fn encrypted(path: Option<KeyPath<'_>>, provider: &str, key_name: &str) -> S
         fields.extend(path.namespace.map(|namespace| ("namespace", namespace.to_owned())));
     }
     fields.push(("encrypted", format!("with provider {provider}, key {key_name}")));
-    lines(&fields)
+    render_fields(&fields)
 }
 
-fn lines(fields: &[(&str, String)]) -> String {
+fn render_fields(fields: &[(&str, String)]) -> String {
     let filled = fields.iter().filter(|(_, value)| !value.is_empty());
-    filled.map(|(name, value)| format!("{name:<NAMES$}{}\n", text::escape_line(value))).collect()
+    filled.map(|(name, value)| format!("{name:<NAME_WIDTH$}{}\n", text::escape_line(value))).collect()
 }
 
 /// The numbers of added, changed and removed objects of each resource.

@@ -14,27 +14,27 @@ impl Paint {
     pub const PLAIN: Self = Self { on: false };
 
     pub fn bold(self, text: &str) -> String {
-        self.with(Style::new().bold(), text)
+        self.apply_style(Style::new().bold(), text)
     }
 
     pub fn dim(self, text: &str) -> String {
-        self.with(Style::new().dimmed(), text)
+        self.apply_style(Style::new().dimmed(), text)
     }
 
     pub fn red(self, text: &str) -> String {
-        self.with(AnsiColor::Red.on_default().bold(), text)
+        self.apply_style(AnsiColor::Red.on_default().bold(), text)
     }
 
     pub fn green(self, text: &str) -> String {
-        self.with(AnsiColor::Green.on_default(), text)
+        self.apply_style(AnsiColor::Green.on_default(), text)
     }
 
     pub fn yellow(self, text: &str) -> String {
-        self.with(AnsiColor::Yellow.on_default(), text)
+        self.apply_style(AnsiColor::Yellow.on_default(), text)
     }
 
     pub fn cyan(self, text: &str) -> String {
-        self.with(AnsiColor::Cyan.on_default(), text)
+        self.apply_style(AnsiColor::Cyan.on_default(), text)
     }
 
     pub fn tone(self, tone: Tone, text: &str) -> String {
@@ -48,7 +48,7 @@ impl Paint {
         }
     }
 
-    fn with(self, style: Style, text: &str) -> String {
+    fn apply_style(self, style: Style, text: &str) -> String {
         if self.on {
             let [begin, end] = [format!("{style}"), format!("{style:#}")].map(|code| mark_trusted_colours(&code));
             format!("{begin}{text}{end}")

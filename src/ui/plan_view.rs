@@ -14,7 +14,8 @@ pub use steps::Commands;
 
 use std::fmt::Write as _;
 
-use self::short::strip;
+use self::short::render_quorum;
+use self::warnings::QuestionText;
 use super::cluster_flags::ClusterFlags;
 use super::paint::{Paint, Tone};
 use super::table::{Cell, Column, Table};
@@ -51,67 +52,68 @@ impl View<'_> {
 
 /// The whole plan, without a line feed at its end.
 pub fn render(plan: &Plan, view: &View<'_>) -> String {
-    let open = plan.pending_steps(|path| view.done.contains(path));
+    let pending = plan.pending_steps(|path| view.done.contains(path));
     let parts = [
-        head(plan, view),
-        observed(plan, view),
-        requires(plan, view),
+        render_header(plan, view),
+        render_members(plan, view),
+        render_checks(plan, view),
         scripts::render_planning(plan, view),
-        short::diff(plan, view),
+        short::render_diff(plan, view),
         steps::render(plan, view),
-        notes(plan, view),
-        next_steps(plan, view),
-        summary(plan, view),
+        render_routine_notes(plan, view),
+        render_next_steps(plan, view),
+        render_step_counts(plan, view),
         // These come last, because the question follows them.
-        impact::render(plan, &open, view, &|index| index + 1),
-        warnings::lines(plan, &open, view, false).join("\n"),
+        impact::render(plan, &pending, view, &|index| index + 1),
+        warnings::render_lines(plan, &pending, view, QuestionText::Full).join("\n"),
     ];
     parts.into_iter().filter(|part| !part.is_empty()).collect::<Vec<_>>().join("\n\n")
 }
 
-fn head(plan: &Plan, view: &View<'_>) -> String {
+fn render_header(plan: &Plan, view: &View<'_>) -> String {
     let mut about = format!("cluster {} · runbook {} · run {}", plan.cluster.name, plan.runbook, plan.run);
-    let parameters = parameters(plan);
+    let parameters = format_parameters(plan);
     if !parameters.is_empty() {
         let _ = write!(about, "\nwith {}", parameters.join(" · "));
     }
     let about = text::wrap("  ", &escape_controls(&about), view.columns);
-    format!("{}\n{about}", heading(&plan.title, view))
+    format!("{}\n{about}", render_heading(&plan.title, view))
 }
 
 /// A title in bold, wrapped.
-fn heading(title: &str, view: &View<'_>) -> String {
+fn render_heading(title: &str, view: &View<'_>) -> String {
     let title = text::wrap("", &escape_controls(title), view.columns);
     let bold: Vec<String> = title.lines().map(|line| view.paint.bold(line)).collect();
     bold.join("\n")
 }
 
 /// The parameters that have a value, as `name=value`.
-pub(super) fn parameters(plan: &Plan) -> Vec<String> {
+pub(super) fn format_parameters(plan: &Plan) -> Vec<String> {
     let given = plan.parameters.iter().filter(|(_, value)| !value.is_null());
-    given.map(|(name, value)| format!("{name}={}", parameter(value))).collect()
+    given.map(|(name, value)| format!("{name}={}", format_parameter_value(value))).collect()
 }
 
-fn parameter(value: &serde_json::Value) -> String {
+fn format_parameter_value(value: &serde_json::Value) -> String {
     match value {
         // A certificate, for example.
         serde_json::Value::String(text) => {
             text.split_once('\n').map_or_else(|| text.clone(), |(first, _)| format!("{first}…"))
         }
-        serde_json::Value::Array(items) => items.iter().map(parameter).collect::<Vec<_>>().join(","),
+        serde_json::Value::Array(items) => items.iter().map(format_parameter_value).collect::<Vec<_>>().join(","),
         other => other.to_string(),
     }
 }
 
-fn section(view: &View<'_>, name: &str, body: &str) -> String {
+fn render_section(view: &View<'_>, name: &str, body: &str) -> String {
     format!("{}\n{body}", view.paint.bold(name))
 }
 
-fn observed(plan: &Plan, view: &View<'_>) -> String {
+fn render_members(plan: &Plan, view: &View<'_>) -> String {
     let model = &plan.baseline.model;
     if model.members.is_empty() {
-        return section(view, "Members", "  unknown, because no member responds");
+        return render_section(view, "Members", "  unknown, because no member responds");
     }
+
     let mut table = Table::new([
         Column::Name("MEMBER"),
         Column::Name("NAME"),
@@ -122,16 +124,17 @@ fn observed(plan: &Plan, view: &View<'_>) -> String {
         Column::Prose("ALARMS"),
     ]);
     for member in &model.members {
-        table.row(row(plan, member));
+        table.row(build_member_row(plan, member));
     }
+
     let id = plan.baseline.cluster_id.map_or_else(String::new, |id| format!("cluster {id}: "));
-    let strip = strip(model, view.paint);
+    let quorum = render_quorum(model, view.paint);
     let rows = table.render(view.paint, Some(view.columns.saturating_sub(2)));
-    let head = text::wrap("  ", &format!("{id}{strip}"), view.columns);
-    section(view, "Members", &format!("{head}\n{}", indented(&rows, 2)))
+    let head = text::wrap("  ", &format!("{id}{quorum}"), view.columns);
+    render_section(view, "Members", &format!("{head}\n{}", indent_lines(&rows, 2)))
 }
 
-fn row(plan: &Plan, member: &ModelMember) -> Vec<Cell> {
+fn build_member_row(plan: &Plan, member: &ModelMember) -> Vec<Cell> {
     let id = member.id.map_or_else(String::new, |id| id.to_string());
     let alarms = plan.baseline.alarms.get(&id).map_or_else(String::new, |alarms| alarms.join(", "));
     let name = if member.name.is_empty() { "(not started)" } else { &member.name };
@@ -149,15 +152,15 @@ fn row(plan: &Plan, member: &ModelMember) -> Vec<Cell> {
     ]
 }
 
-fn requires(plan: &Plan, view: &View<'_>) -> String {
+fn render_checks(plan: &Plan, view: &View<'_>) -> String {
     if plan.requires.is_empty() {
         return String::new();
     }
-    let lines: Vec<String> = plan.requires.iter().map(|check| check_line(check, view)).collect();
-    section(view, "Checks", &lines.join("\n"))
+    let lines: Vec<String> = plan.requires.iter().map(|check| render_check(check, view)).collect();
+    render_section(view, "Checks", &lines.join("\n"))
 }
 
-fn check_line(check: &CheckedCondition, view: &View<'_>) -> String {
+fn render_check(check: &CheckedCondition, view: &View<'_>) -> String {
     let mut body = escape_controls(&check.text);
     if !check.saw.is_empty() {
         let _ = write!(body, " (found: {})", escape_controls(&check.saw));
@@ -171,8 +174,8 @@ fn check_line(check: &CheckedCondition, view: &View<'_>) -> String {
     text::wrap(&format!("  {mark} "), &body, view.columns)
 }
 
-/// The cluster while a step runs: with the members down that it stops.
-fn during(step: &PlannedStep, before: &Model) -> Model {
+/// The members that the step stops are down.
+fn predict_model_during(step: &PlannedStep, before: &Model) -> Model {
     let mut during = before.clone();
     // If the hosts take turns, their members are not down together.
     let together = step.at_once.map_or(usize::MAX, |limit| limit as usize);
@@ -184,43 +187,45 @@ fn during(step: &PlannedStep, before: &Model) -> Model {
     during
 }
 
-/// The routine notes. The others are warnings.
-fn notes(plan: &Plan, view: &View<'_>) -> String {
+/// The other notes are shown as warnings.
+fn render_routine_notes(plan: &Plan, view: &View<'_>) -> String {
     let routine = plan.notes.iter().filter(|note| !short::is_worth_showing(note));
-    list(view, "Notes", routine.cloned())
+    render_list_section(view, "Notes", routine.cloned())
 }
 
-fn next_steps(plan: &Plan, view: &View<'_>) -> String {
+fn render_next_steps(plan: &Plan, view: &View<'_>) -> String {
     let items = plan.summary.next_steps.iter().map(|next| match &next.command {
         Some(command) => format!("{}: {command}", next.text.trim_end_matches(['.', ':'])),
         None => next.text.clone(),
     });
-    list(view, "Afterwards", items)
+    render_list_section(view, "Afterwards", items)
 }
 
 /// A section with a bulleted list, or nothing if the list is empty.
-fn list(view: &View<'_>, name: &str, items: impl Iterator<Item = String>) -> String {
+fn render_list_section(view: &View<'_>, name: &str, items: impl Iterator<Item = String>) -> String {
     let lines: Vec<String> =
         items.map(|item| text::wrap("  - ", &escape_controls(&view.with_flags(&item)), view.columns)).collect();
-    if lines.is_empty() { String::new() } else { section(view, name, &lines.join("\n")) }
+    if lines.is_empty() { String::new() } else { render_section(view, name, &lines.join("\n")) }
 }
 
-/// The summary of the plan: the number of steps of each risk, and their hosts.
-fn summary(plan: &Plan, view: &View<'_>) -> String {
-    let open = || plan.steps.iter().filter(|step| !view.done.contains(&step.path));
-    let of = |risk: Risk| open().filter(|step| step.risk == risk).count();
-    let changes = of(Risk::Change);
-    let destroys = of(Risk::Destroy);
+/// The number of pending steps of each risk, and their hosts.
+fn render_step_counts(plan: &Plan, view: &View<'_>) -> String {
+    let pending = || plan.steps.iter().filter(|step| !view.done.contains(&step.path));
+    let count_with_risk = |risk: Risk| pending().filter(|step| step.risk == risk).count();
+    let changes = count_with_risk(Risk::Change);
+    let destroys = count_with_risk(Risk::Destroy);
     if changes + destroys == 0 {
-        return format!("{}: nothing is changed.", text::count(open().count(), "step"));
+        return format!("{}: nothing is changed.", text::count(pending().count(), "step"));
     }
+
     let mut hosts: Vec<&str> = Vec::new();
-    for call in open().filter(|step| step.risk != Risk::ReadOnly).flat_map(|step| &step.calls) {
+    for call in pending().filter(|step| step.risk != Risk::ReadOnly).flat_map(|step| &step.calls) {
         if let Some(host) = call.host.as_deref().filter(|host| !hosts.contains(host)) {
             hosts.push(host);
         }
     }
-    let mut what = format!("{}: {changes} change", text::count(open().count(), "step"));
+
+    let mut what = format!("{}: {changes} change", text::count(pending().count(), "step"));
     if destroys > 0 {
         let _ = write!(what, ", {destroys} destroy");
     }
@@ -228,7 +233,7 @@ fn summary(plan: &Plan, view: &View<'_>) -> String {
     text::wrap("", &format!("{what}; {place}."), view.columns)
 }
 
-fn indented(text: &str, by: usize) -> String {
+fn indent_lines(text: &str, by: usize) -> String {
     let lines: Vec<String> = text.lines().map(|line| format!("{}{line}", " ".repeat(by))).collect();
     lines.join("\n")
 }

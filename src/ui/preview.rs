@@ -6,8 +6,15 @@ use crate::base::printable::sanitize_for_terminal;
 /// Moves the cursor up one row, and clears that row.
 const ERASE_ROW: &str = "\x1b[1A\x1b[2K";
 
+#[derive(Debug, Default, PartialEq, Eq)]
+struct Preview {
+    text: String,
+    /// The rows that the text takes on the terminal, where long lines wrap.
+    rows: usize,
+}
+
 impl Ui {
-    /// Whether `preview` shows anything. The lines of `-v` would get between the cursor and the preview.
+    /// Whether a preview can be shown. The lines of `-v` would get between the cursor and the preview.
     pub fn can_preview(&self) -> bool {
         self.options.format == Format::Table && self.options.verbose == 0 && self.can_refresh()
     }
@@ -15,46 +22,48 @@ impl Ui {
     /// Shows `text` instead of the previous preview. Nothing else may be printed until `end_preview`.
     pub fn preview(&self, text: &str) {
         let text = sanitize_for_terminal(text);
-        let (lines, rows) = fitting(&text, self.screen.data_rows.saturating_sub(1), self.screen.data_width());
-        self.replace_preview(&lines, rows);
+        let preview = fit_preview(&text, self.screen.data_rows.saturating_sub(1), self.screen.data_width());
+        self.replace_preview(&preview);
     }
 
     /// Erases the preview.
     pub fn end_preview(&self) {
-        self.replace_preview("", 0);
+        self.replace_preview(&Preview::default());
     }
 
-    fn replace_preview(&self, lines: &str, rows: usize) {
-        let before = std::mem::replace(&mut lock(&self.stdout).preview_rows, rows);
-        if before + rows > 0 {
-            self.raw(format!("\r{}{lines}", ERASE_ROW.repeat(before)).as_bytes());
+    fn replace_preview(&self, preview: &Preview) {
+        let old_rows = std::mem::replace(&mut lock(&self.stdout).preview_rows, preview.rows);
+        if old_rows + preview.rows > 0 {
+            self.raw(format!("\r{}{}", ERASE_ROW.repeat(old_rows), preview.text).as_bytes());
         }
     }
 }
 
-/// The first lines that fit, and their number of rows. A row that has scrolled out of the window cannot be erased.
-fn fitting(text: &str, most: usize, columns: usize) -> (String, usize) {
-    let mut lines = String::new();
-    let mut rows = 0;
+/// Keeps the first lines that fit, because a row that has scrolled out of the window cannot be erased.
+fn fit_preview(text: &str, max_rows: usize, columns: usize) -> Preview {
+    let mut preview = Preview::default();
     for line in text.lines() {
-        let takes = text::width(line).div_ceil(columns.max(1)).max(1);
-        if rows + takes > most {
+        let rows = text::width(line).div_ceil(columns.max(1)).max(1);
+        if preview.rows + rows > max_rows {
             break;
         }
-        rows += takes;
-        lines.push_str(line);
-        lines.push('\n');
+        preview.rows += rows;
+        preview.text.push_str(line);
+        preview.text.push('\n');
     }
-    (lines, rows)
+    preview
 }
 
 #[cfg(test)]
 mod tests {
-    use super::fitting;
+    use super::{Preview, fit_preview};
 
     #[test]
     fn a_preview_counts_wrapped_lines_and_never_scrolls() {
-        assert_eq!(fitting("one\n\nlonger line", 9, 10), ("one\n\nlonger line\n".to_owned(), 4));
-        assert_eq!(fitting("one\n\nlonger line", 3, 10), ("one\n\n".to_owned(), 2));
+        assert_eq!(
+            fit_preview("one\n\nlonger line", 9, 10),
+            Preview { text: "one\n\nlonger line\n".to_owned(), rows: 4 }
+        );
+        assert_eq!(fit_preview("one\n\nlonger line", 3, 10), Preview { text: "one\n\n".to_owned(), rows: 2 });
     }
 }

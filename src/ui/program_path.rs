@@ -8,7 +8,7 @@ pub const VARIABLE: &str = "ETCDOPS_PROGRAM";
 const NAME: &str = "etcdops ";
 
 /// The text with `path` at the start of each etcdops command.
-pub(super) fn substitute(text: &str, path: &str) -> String {
+pub(super) fn substitute_in_commands(text: &str, path: &str) -> String {
     let mut result = String::new();
     let mut copied = 0;
 
@@ -36,9 +36,9 @@ mod tests {
     fn only_commands_are_changed() {
         let text = "etcdops health\nhint: etcdops --cluster a members, or `etcdops recover`";
         let expected = "./e health\nhint: ./e --cluster a members, or `./e recover`";
-        assert_eq!(substitute(text, "./e"), expected);
+        assert_eq!(substitute_in_commands(text, "./e"), expected);
 
         let prose = "etcdops cannot stop it. Files: /share/etcdops runs, bin/etcdops health";
-        assert_eq!(substitute(prose, "./e"), prose);
+        assert_eq!(substitute_in_commands(prose, "./e"), prose);
     }
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use jiff::Timestamp;
 use serde_json::Value;
 
-use super::step_description::{in_one_line, note, printed};
+use super::step_description::{describe_step, find_note, find_stdout};
 use super::step_output::{self, Backup};
 use super::text::{self, escape_controls};
 use super::transfer_rate::TransferRates;
@@ -27,19 +27,21 @@ const WAIT_INTERVAL: i64 = 10;
 const REPEAT_INTERVAL: i64 = 60;
 
 /// The phases of a plan. If its runbook declares none, each step is a phase that names its hosts.
-pub(super) fn phases(plan: &Plan) -> Vec<Phase> {
+fn list_phases(plan: &Plan) -> Vec<Phase> {
     let mut phases = plan.phases();
     if plan.summary.phases.is_empty() {
         for (phase, step) in phases.iter_mut().zip(&plan.steps) {
-            let title = plan.replace_member_ids(&in_one_line(plan, step));
-            (phase.running, phase.done, phase.title) = (title.clone(), title.clone(), title);
+            let title = plan.replace_member_ids(&describe_step(plan, step));
+            phase.running = title.clone();
+            phase.done = title.clone();
+            phase.title = title;
         }
     }
     phases
 }
 
 /// The phase that is running, a hook, or a cleanup step that runs out of order after a failure or an interruption.
-struct Current {
+struct ActivePhase {
     phase: Phase,
     is_cleanup: bool,
     began: Timestamp,
@@ -48,17 +50,31 @@ struct Current {
     output: Vec<String>,
 }
 
+struct LastWait {
+    /// When the wait was reported, or when the phase began.
+    at: Timestamp,
+    reason: String,
+}
+
+/// Why a phase ends before all its steps are done.
+#[derive(Clone, Copy)]
+enum EarlyEnd {
+    Failed,
+    InDoubt,
+    /// Also a pause.
+    Interrupted,
+}
+
 /// Renders the events of a run by phase.
 pub struct Progress {
     ui: Arc<Ui>,
     plan: Option<Arc<Plan>>,
     phases: Vec<Phase>,
     state: State,
-    current: Option<Current>,
+    current: Option<ActivePhase>,
     /// The phase that continues after the current hook.
-    suspended: Option<Current>,
-    /// When the last line was printed or the phase began, and the reason of the last reported wait.
-    last_wait: (Timestamp, String),
+    suspended: Option<ActivePhase>,
+    last_wait: LastWait,
     transfers: TransferRates,
     warnings: Vec<String>,
 }
@@ -72,7 +88,7 @@ impl Progress {
             state: State::default(),
             current: None,
             suspended: None,
-            last_wait: (Timestamp::UNIX_EPOCH, String::new()),
+            last_wait: LastWait { at: Timestamp::UNIX_EPOCH, reason: String::new() },
             transfers: TransferRates::default(),
             warnings: Vec::new(),
         }
@@ -80,7 +96,7 @@ impl Progress {
 
     /// Reads the earlier events of a resumed run without showing them.
     #[must_use]
-    pub fn after(mut self, events: &[Event]) -> Self {
+    pub fn with_earlier_events(mut self, events: &[Event]) -> Self {
         for event in events {
             self.remember(event);
         }
@@ -89,7 +105,7 @@ impl Progress {
 
     fn remember(&mut self, event: &Event) {
         if let EventKind::Created { plan, .. } = &event.kind {
-            self.phases = phases(plan);
+            self.phases = list_phases(plan);
             self.plan = Some(Arc::new((**plan).clone()));
         }
         if let Some(plan) = &self.plan {
@@ -101,8 +117,9 @@ impl Progress {
         self.ui.screen.live && !self.ui.options.quiet
     }
 
-    fn wrapped(&self, head: &str, body: &str, reserved: usize) -> String {
-        let columns = self.ui.screen.data_columns.map_or(usize::MAX, |columns| columns.saturating_sub(reserved));
+    fn wrap_line(&self, head: &str, body: &str, reserved_columns: usize) -> String {
+        let columns =
+            self.ui.screen.data_columns.map_or(usize::MAX, |columns| columns.saturating_sub(reserved_columns));
         let body = self.plan.as_ref().map_or_else(|| body.to_owned(), |plan| plan.replace_member_ids(body));
         text::wrap(head, &escape_controls(&body), columns)
     }
@@ -122,7 +139,7 @@ impl Progress {
         if self.ui.options.quiet {
             self.ui.warn(&escape_controls(warning));
         } else {
-            self.print(&self.wrapped(
+            self.print(&self.wrap_line(
                 &format!("{} ", self.ui.paint().yellow("!")),
                 &self.ui.with_cluster_flags(warning),
                 0,
@@ -130,15 +147,15 @@ impl Progress {
         }
     }
 
-    fn step_started(&mut self, at: Timestamp, plan: &Plan, index: usize) {
+    fn handle_step_start(&mut self, at: Timestamp, plan: &Plan, index: usize) {
         let step = &plan.steps[index];
         let is_cleanup = step.releases_hold() && plan.steps[..index].iter().any(|step| !self.state.is_done(&step.path));
         if !is_cleanup && self.current.as_ref().is_some_and(|current| current.phase.steps.contains(&index)) {
             return;
         }
-        self.end_unfinished(at, None);
+        self.end_phase_early(at, EarlyEnd::Interrupted);
         let phase = if is_cleanup {
-            let title = format!("Cleanup: {}", in_one_line(plan, step));
+            let title = format!("Cleanup: {}", describe_step(plan, step));
             Some(Phase { running: title.clone(), done: title.clone(), title, steps: index..index + 1 })
         } else {
             self.phases.iter().find(|phase| phase.steps.contains(&index)).cloned()
@@ -148,10 +165,10 @@ impl Progress {
         }
     }
 
-    fn hook_started(&mut self, at: Timestamp, hook: &PlannedHook) {
+    fn handle_hook_start(&mut self, at: Timestamp, hook: &PlannedHook) {
         // An interrupted hook has no record of its end.
         if self.current.as_ref().is_some_and(|current| current.phase.steps.is_empty()) {
-            self.end_unfinished(at, None);
+            self.end_phase_early(at, EarlyEnd::Interrupted);
         }
 
         let label = hook.label();
@@ -162,40 +179,40 @@ impl Progress {
     }
 
     /// A failure that does not fail the run is followed by a warning.
-    fn hook_ended(&mut self, at: Timestamp, plan: &Plan, path: &str, has_failed: bool) {
+    fn handle_hook_end(&mut self, at: Timestamp, plan: &Plan, path: &str, has_failed: bool) {
         if self.state.find_failed_hook(plan).is_some_and(|(hook, _)| hook.path == path) {
-            self.end_unfinished(at, Some(Outcome::Failed));
+            self.end_phase_early(at, EarlyEnd::Failed);
             return;
         }
 
-        self.ui.bars.end_all();
+        self.ui.bars.remove_all_lines();
         if let Some(hook) = self.current.take().filter(|_| !has_failed) {
             self.end_phase(at, &hook, &self.ui.paint().green("✓"), &hook.phase.done);
         }
 
         self.current = self.suspended.take();
         if let Some(current) = self.current.as_ref().filter(|_| self.is_live()) {
-            self.ui.bars.heading(&current.phase.running);
+            self.ui.bars.show_heading(&current.phase.running);
         }
     }
 
     fn begin_phase(&mut self, at: Timestamp, phase: Phase, is_cleanup: bool) {
         if self.is_live() {
-            self.ui.bars.end_all();
-            self.ui.bars.heading(&phase.running);
+            self.ui.bars.remove_all_lines();
+            self.ui.bars.show_heading(&phase.running);
         }
-        self.last_wait = (at, String::new());
-        self.current = Some(Current { phase, is_cleanup, began: at, backup_size: None, output: Vec::new() });
+        self.last_wait = LastWait { at, reason: String::new() };
+        self.current = Some(ActivePhase { phase, is_cleanup, began: at, backup_size: None, output: Vec::new() });
     }
 
-    fn call_done(&mut self, plan: &Plan, step: &PlannedStep, host: Option<&str>, output: &Value) {
+    fn handle_call_output(&mut self, plan: &Plan, step: &PlannedStep, host: Option<&str>, output: &Value) {
         let Some(call) = step.calls.iter().find(|call| call.host.as_deref() == host) else { return };
-        if let Some(note) = note(call) {
-            self.print(&self.wrapped("", &self.ui.with_cluster_flags(&note), 0));
+        if let Some(note) = find_note(call) {
+            self.print(&self.wrap_line("", &self.ui.with_cluster_flags(&note), 0));
             return;
         }
 
-        let backup = Backup::made_by(call, output);
+        let backup = Backup::from_call_output(call, output);
         if let Some(warning) = backup.as_ref().and_then(|backup| backup.warning.as_deref()) {
             self.warn(warning);
         }
@@ -209,97 +226,101 @@ impl Progress {
 
         if plan.summary.phases.is_empty() || step_output::is_for_operator(call, output) {
             let is_ambiguous = step.calls.len() > 1 || !host.is_some_and(|host| current.phase.done.contains(host));
-            let lines = step_output::lines(plan, output, host.filter(|_| is_ambiguous));
+            let lines = step_output::render_truncated(plan, output, host.filter(|_| is_ambiguous));
             // What a script has printed is data.
-            let is_data = printed(output).is_some();
+            let is_data = find_stdout(output).is_some();
             for line in lines {
                 current.output.push(if is_data { line } else { self.ui.with_cluster_flags(&line) });
             }
         }
     }
 
-    fn step_ended(&mut self, at: Timestamp, plan: &Plan, outcome: Outcome) {
+    fn handle_step_end(&mut self, at: Timestamp, plan: &Plan, outcome: Outcome) {
         if outcome != Outcome::Done {
-            self.end_unfinished(at, Some(outcome));
+            self.end_phase_early(at, if outcome == Outcome::InDoubt { EarlyEnd::InDoubt } else { EarlyEnd::Failed });
             return;
         }
-        let is_finished = |current: &mut Current| {
+
+        let is_finished = |current: &mut ActivePhase| {
             let mut steps = plan.steps.iter().take(current.phase.steps.end).skip(current.phase.steps.start);
             current.is_cleanup || steps.all(|step| self.state.is_done(&step.path))
         };
         let Some(current) = self.current.take_if(is_finished) else { return };
         let steps = plan.steps.get(current.phase.steps.clone()).unwrap_or_default();
         if plan.summary.phases.is_empty() && steps.iter().all(step_output::is_message) {
-            self.ui.bars.end_all();
+            self.ui.bars.remove_all_lines();
             return;
         }
+
         let size = current.backup_size.map(|size| format!(" ({})", text::format_bytes(size))).unwrap_or_default();
         self.end_phase(at, &current, &self.ui.paint().green("✓"), &format!("{}{size}", current.phase.done));
     }
 
-    /// Ends the current phase, if there is one. Without an outcome, it was interrupted.
-    fn end_unfinished(&mut self, at: Timestamp, outcome: Option<Outcome>) {
+    /// Ends the current phase and the suspended one, if there are any.
+    fn end_phase_early(&mut self, at: Timestamp, end: EarlyEnd) {
         let paint = self.ui.paint();
-        let (mark, suffix) = match outcome {
-            Some(Outcome::InDoubt) => (paint.yellow("?"), " (outcome unknown)"),
-            Some(_) => (paint.red("✗"), ""),
-            None if self.state.paused.is_some() && !self.state.stopping => (paint.yellow("!"), " (paused)"),
-            None => (paint.yellow("!"), " (interrupted)"),
+        let (mark, suffix) = match end {
+            EarlyEnd::InDoubt => (paint.yellow("?"), " (outcome unknown)"),
+            EarlyEnd::Failed => (paint.red("✗"), ""),
+            EarlyEnd::Interrupted if self.state.paused.is_some() && !self.state.stopping => {
+                (paint.yellow("!"), " (paused)")
+            }
+            EarlyEnd::Interrupted => (paint.yellow("!"), " (interrupted)"),
         };
         for current in self.current.take().into_iter().chain(self.suspended.take()) {
             self.end_phase(at, &current, &mark, &format!("{}{suffix}", current.phase.running));
         }
     }
 
-    fn end_phase(&self, at: Timestamp, current: &Current, mark: &str, description: &str) {
-        self.ui.bars.end_all();
-        let line = self.wrapped(&format!("{mark} "), description, DURATION_WIDTH);
-        let took = closing::duration(at.duration_since(current.began).unsigned_abs());
+    fn end_phase(&self, at: Timestamp, current: &ActivePhase, mark: &str, description: &str) {
+        self.ui.bars.remove_all_lines();
+        let line = self.wrap_line(&format!("{mark} "), description, DURATION_WIDTH);
+        let took = closing::format_duration(at.duration_since(current.began).unsigned_abs());
         let margin = self.ui.screen.data_columns.map_or(RIGHT_MARGIN, |columns| columns.min(RIGHT_MARGIN));
         let used = text::width(line.rsplit('\n').next().unwrap_or_default()) + took.len();
         let gap = " ".repeat(margin.saturating_sub(used).max(2));
         self.print(&format!("{line}{gap}{}", self.ui.paint().dim(&took)));
         for line in &current.output {
-            self.print(&self.wrapped("  ", line, 0));
+            self.print(&self.wrap_line("  ", line, 0));
         }
     }
 
     /// Reports a long wait where there is no spinner.
-    fn waiting(&mut self, at: Timestamp, host: Option<&str>, reason: &str) {
+    fn report_wait(&mut self, at: Timestamp, host: Option<&str>, reason: &str) {
         let reason = host.map_or_else(|| reason.to_owned(), |host| format!("{host}: {reason}"));
-        let interval = if reason == self.last_wait.1 { REPEAT_INTERVAL } else { WAIT_INTERVAL };
-        if at.duration_since(self.last_wait.0).as_secs() < interval {
+        let interval = if reason == self.last_wait.reason { REPEAT_INTERVAL } else { WAIT_INTERVAL };
+        if at.duration_since(self.last_wait.at).as_secs() < interval {
             return;
         }
         let line = match &self.current {
             Some(current) => format!("{} ({reason})", current.phase.running),
             None => reason.clone(),
         };
-        self.print(&self.wrapped("… ", &self.ui.with_cluster_flags(&line), 0));
-        self.last_wait = (at, reason);
+        self.print(&self.wrap_line("… ", &self.ui.with_cluster_flags(&line), 0));
+        self.last_wait = LastWait { at, reason };
     }
 
-    fn started(&mut self, at: Timestamp, plan: &Plan) {
-        self.last_wait = (at, String::new());
+    fn handle_run_start(&mut self, at: Timestamp, plan: &Plan) {
+        self.last_wait = LastWait { at, reason: String::new() };
         if self.is_live() {
             if plan.changes_anything() {
                 self.ui.info("");
             }
-            self.ui.bars.heading(if plan.locks_hosts() { "Locking the hosts" } else { "Checking the cluster" });
+            self.ui.bars.show_heading(if plan.locks_hosts() { "Locking the hosts" } else { "Checking the cluster" });
         }
     }
 
     /// The engine verifies the promises of the plan between phases, which takes a while with a large database.
-    fn between_phases(&self, plan: &Plan) {
+    fn show_verification_heading(&self, plan: &Plan) {
         if self.is_live() && self.current.is_none() && plan.locks_hosts() {
-            self.ui.bars.heading("Verifying the cluster");
+            self.ui.bars.show_heading("Verifying the cluster");
         }
     }
 
-    fn ended(&mut self, at: Timestamp, outcome: RunOutcome) {
-        let in_doubt = (outcome == RunOutcome::InDoubt).then_some(Outcome::InDoubt);
-        self.end_unfinished(at, in_doubt);
-        self.ui.bars.end_all();
+    fn handle_run_end(&mut self, at: Timestamp, outcome: RunOutcome) {
+        let end = if outcome == RunOutcome::InDoubt { EarlyEnd::InDoubt } else { EarlyEnd::Interrupted };
+        self.end_phase_early(at, end);
+        self.ui.bars.remove_all_lines();
         if outcome != RunOutcome::Done && !self.state.calls.is_empty() {
             self.ui.info("");
         }
@@ -313,54 +334,54 @@ impl Renderer for Progress {
 
         let index_of = |path: &str| plan.steps.iter().position(|step| step.path == path);
         match &event.kind {
-            EventKind::Confirmed { .. } => self.started(event.at, &plan),
+            EventKind::Confirmed { .. } => self.handle_run_start(event.at, &plan),
             EventKind::StepStarted { step } => {
                 if let Some(index) = index_of(step) {
-                    self.step_started(event.at, &plan, index);
+                    self.handle_step_start(event.at, &plan, index);
                 }
             }
             // The wait before the call is over, and the call may report nothing for minutes.
-            EventKind::CallStarted { host, .. } => self.ui.bars.end(host.as_deref().unwrap_or_default()),
+            EventKind::CallStarted { host, .. } => self.ui.bars.remove_line(host.as_deref().unwrap_or_default()),
             EventKind::CallEnded { step, host, end } => {
-                self.ui.bars.end(host.as_deref().unwrap_or_default());
+                self.ui.bars.remove_line(host.as_deref().unwrap_or_default());
                 if let (Some(index), CallEnd::Done { output, .. }) = (index_of(step), end) {
-                    self.call_done(&plan, &plan.steps[index], host.as_deref(), output);
+                    self.handle_call_output(&plan, &plan.steps[index], host.as_deref(), output);
                 }
                 if let Some(note) =
-                    self.state.find_open_hook_step(&plan, step).and_then(|step| note(step.calls.first()?))
+                    self.state.find_open_hook_step(&plan, step).and_then(|step| find_note(step.calls.first()?))
                 {
-                    self.print(&self.wrapped("", &note, 0));
+                    self.print(&self.wrap_line("", &note, 0));
                 }
             }
             EventKind::HookStarted { hook, .. } => {
                 if let Some(hook) = plan.hook(hook) {
-                    self.hook_started(event.at, hook);
+                    self.handle_hook_start(event.at, hook);
                 }
             }
-            EventKind::HookEnded { hook, error } => self.hook_ended(event.at, &plan, hook, error.is_some()),
-            EventKind::Locked { .. } => self.between_phases(&plan),
+            EventKind::HookEnded { hook, error } => self.handle_hook_end(event.at, &plan, hook, error.is_some()),
+            EventKind::Locked { .. } => self.show_verification_heading(&plan),
             EventKind::StepEnded { outcome, .. } => {
-                self.step_ended(event.at, &plan, *outcome);
+                self.handle_step_end(event.at, &plan, *outcome);
                 if *outcome == Outcome::Done {
-                    self.between_phases(&plan);
+                    self.show_verification_heading(&plan);
                 }
             }
             EventKind::Waiting { host, text, .. } if self.is_live() => {
-                self.ui.bars.reason(host.as_deref().unwrap_or_default(), &plan.replace_member_ids(text));
+                self.ui.bars.show_reason(host.as_deref().unwrap_or_default(), &plan.replace_member_ids(text));
             }
-            EventKind::Waiting { host, text, .. } => self.waiting(event.at, host.as_deref(), text),
+            EventKind::Waiting { host, text, .. } => self.report_wait(event.at, host.as_deref(), text),
             EventKind::Progress { host, done, total, .. } if self.is_live() => {
-                self.ui.bars.transfer(host.as_deref().unwrap_or_default(), *done, *total);
+                self.ui.bars.show_transfer(host.as_deref().unwrap_or_default(), *done, *total);
             }
             EventKind::Progress { step, host, done, total } => {
                 let text = self.transfers.describe(event.at, step, host.as_deref(), *done, *total);
-                self.waiting(event.at, host.as_deref(), &text);
+                self.report_wait(event.at, host.as_deref(), &text);
             }
-            EventKind::Ended { outcome, .. } => self.ended(event.at, *outcome),
+            EventKind::Ended { outcome, .. } => self.handle_run_end(event.at, *outcome),
             EventKind::Verified { enforced: true, broken, .. } if !broken.is_empty() => {
-                self.end_unfinished(event.at, Some(Outcome::Failed));
+                self.end_phase_early(event.at, EarlyEnd::Failed);
             }
-            EventKind::Verified { .. } => self.ui.bars.end(""),
+            EventKind::Verified { .. } => self.ui.bars.remove_line(""),
             _ => {}
         }
 
@@ -387,7 +408,7 @@ mod tests {
         let (ui, _) = Ui::captured(OutputOptions::default(), Screen { live: true, ..Screen::plain(80) });
         let events = sample::events();
         let find = |test: fn(&EventKind) -> bool| events.iter().find(|event| test(&event.kind)).unwrap();
-        let mut progress = Progress::new(&ui).after(&events[..1]);
+        let mut progress = Progress::new(&ui).with_earlier_events(&events[..1]);
 
         progress.show(find(|kind| matches!(kind, EventKind::Waiting { .. })));
         assert!(ui.bars.has_line("etcd-2"));

@@ -15,7 +15,7 @@ use dialoguer::{Input, Password};
 
 use self::menu::Menu;
 #[cfg(test)]
-pub(super) use self::menu::rows;
+pub(super) use self::menu::render_rows;
 use self::terminal::Terminal;
 use super::{Ui, text};
 use crate::base::printable::sanitize_for_terminal;
@@ -47,21 +47,19 @@ impl Prompter for Prompt {
     }
 }
 
-/// The result of a question.
 #[derive(Debug, PartialEq, Eq)]
-enum Typed<T> {
+enum Reply<T> {
     Answer(T),
     /// Ctrl-C, or the terminal went away.
-    End,
-    /// The time limit was reached.
-    Late,
+    Canceled,
+    TimedOut,
 }
 
-impl<T> Typed<T> {
-    fn answer(self) -> Option<T> {
+impl<T> Reply<T> {
+    fn into_answer(self) -> Option<T> {
         match self {
             Self::Answer(answer) => Some(answer),
-            Self::End | Self::Late => None,
+            Self::Canceled | Self::TimedOut => None,
         }
     }
 }
@@ -78,20 +76,20 @@ impl Prompt {
     }
 
     async fn ask_for_confirmation(&self, question: &Question) -> OperatorAnswer {
-        let Ok(terminal) = self.terminal().await else {
+        let Ok(terminal) = self.open_terminal().await else {
             return OperatorAnswer::NoTerminal;
         };
 
-        let offered = self.plan.as_ref().filter(|_| plan_key(&question.kind).is_some());
-        let DrawnQuestion { above, tail } = shown(question, &self.ui, offered.is_some());
+        let offered = self.plan.as_ref().filter(|_| choose_plan_key(&question.kind).is_some());
+        let DrawnQuestion { above, tail } = render_question(question, &self.ui, offered.is_some());
         self.ui.eprint(&above);
 
         let mut tries = 0;
         while tries < TRIES {
-            let line = match self.line(&terminal, &tail).await {
-                Typed::Answer(line) => line,
-                Typed::End => return OperatorAnswer::No,
-                Typed::Late => return self.unanswered(),
+            let line = match self.read_line(&terminal, &tail).await {
+                Reply::Answer(line) => line,
+                Reply::Canceled => return OperatorAnswer::No,
+                Reply::TimedOut => return self.report_timeout(),
             };
             if let Some(plan) = offered.filter(|_| asks_for_plan(&question.kind, &line)) {
                 self.ui.eprint(&format!("\n{plan}\n"));
@@ -99,61 +97,61 @@ impl Prompt {
             }
 
             tries += 1;
-            match judge(&question.kind, &line) {
-                TypedAnswer::Agreed => return OperatorAnswer::Yes,
+            match judge_answer(&question.kind, &line) {
+                TypedAnswer::Confirmed => return OperatorAnswer::Yes,
                 TypedAnswer::Declined => return OperatorAnswer::No,
-                TypedAnswer::Again(reason) => self.ui.eprint(&reason),
+                TypedAnswer::Invalid(advice) => self.ui.eprint(&advice),
             }
         }
         OperatorAnswer::No
     }
 
     /// Reads a whole line. dialoguer's own yes-or-no question would take every word with a `y` for a yes.
-    async fn line(&self, terminal: &Terminal<'_>, tail: &str) -> Typed<String> {
+    async fn read_line(&self, terminal: &Terminal<'_>, tail: &str) -> Reply<String> {
         let tail = leave_room_for_answer(tail, self.ui.screen.talk_width());
         let (above, prompt) = tail.rsplit_once('\n').unwrap_or(("", &tail));
         if !above.is_empty() {
             self.ui.eprint(above);
         }
         let prompt = sanitize_for_terminal(prompt).into_owned();
-        let typed = terminal.ask(self.timeout, move |term| {
+        let reply = terminal.ask(self.timeout, move |term| {
             let input = Input::with_theme(&AsWritten).with_prompt(prompt).allow_empty(true);
             input.interact_text_on(term)
         });
-        self.closed(typed.await)
+        self.end_line_if_unanswered(reply.await)
     }
 
-    /// Asks to choose one of these options (name, meaning). `None`: declined or not answered.
+    /// Asks to choose one of these options (name, meaning). Returns `None` if the operator cancels or does not answer.
     pub async fn choose(&self, question: &str, options: &[(String, String)]) -> Result<Option<usize>, NoTerminal> {
-        let terminal = self.terminal().await?;
+        let terminal = self.open_terminal().await?;
         let columns = self.ui.screen.talk_width();
         let menu = Menu::new(question, options, columns);
         let chosen = terminal.ask(self.timeout, move |term| Ok(menu.interact(term)?));
-        let Some(chosen) = self.closed(chosen.await).answer().flatten() else {
+        let Some(chosen) = self.end_line_if_unanswered(chosen.await).into_answer().flatten() else {
             return Ok(None);
         };
         self.ui.eprint(&menu::render_answer(question, &options[chosen].0, columns));
         Ok(Some(chosen))
     }
 
-    /// Asks for a line of text. `None`: declined or not answered.
+    /// Asks for a line of text. Returns `None` if the operator cancels or does not answer.
     pub async fn text(&self, question: &str) -> Result<Option<String>, NoTerminal> {
-        let terminal = self.terminal().await?;
-        Ok(self.line(&terminal, question).await.answer())
+        let terminal = self.open_terminal().await?;
+        Ok(self.read_line(&terminal, question).await.into_answer())
     }
 
-    /// Asks for a secret, which is not shown. `None`: declined or not answered.
+    /// Asks for a secret, which is not shown. Returns `None` if the operator cancels or does not answer.
     pub async fn password(&self, question: &str) -> Result<Option<Secret<String>>, NoTerminal> {
-        let terminal = self.terminal().await?;
+        let terminal = self.open_terminal().await?;
         let prompt = sanitize_for_terminal(&format!("{question}: ")).into_owned();
-        let typed = terminal.ask(self.timeout, move |term| {
+        let reply = terminal.ask(self.timeout, move |term| {
             let password = Password::with_theme(&AsWritten).with_prompt(prompt).with_mask('*');
             password.allow_empty_password(true).interact_on(term).map(Secret::new)
         });
-        Ok(self.closed(typed.await).answer())
+        Ok(self.end_line_if_unanswered(reply.await).into_answer())
     }
 
-    async fn terminal(&self) -> Result<Terminal<'_>, NoTerminal> {
+    async fn open_terminal(&self) -> Result<Terminal<'_>, NoTerminal> {
         if let Some(has_question) = &self.ui.trial {
             has_question.store(true, Ordering::Relaxed);
             return Err(NoTerminal);
@@ -164,15 +162,14 @@ impl Prompt {
         Ok(terminal)
     }
 
-    /// Ends the line of a question without an answer.
-    fn closed<T>(&self, typed: Typed<T>) -> Typed<T> {
-        if !matches!(typed, Typed::Answer(_)) {
+    fn end_line_if_unanswered<T>(&self, reply: Reply<T>) -> Reply<T> {
+        if !matches!(reply, Reply::Answer(_)) {
             self.ui.eprint("");
         }
-        typed
+        reply
     }
 
-    fn unanswered(&self) -> OperatorAnswer {
+    fn report_timeout(&self) -> OperatorAnswer {
         let minutes = self.timeout.as_secs().div_ceil(60);
         self.ui.eprint(&format!("No answer within {}.", text::count(usize::try_from(minutes).unwrap_or(0), "minute")));
         OperatorAnswer::TimedOut
@@ -210,13 +207,13 @@ pub(super) struct DrawnQuestion {
     pub(super) tail: String,
 }
 
-/// Wraps one paragraph. Line feeds are replaced, so that a part of a name cannot look like a line of etcdops.
-fn paragraph(head: &str, text: &str, width: usize) -> String {
+/// Line feeds are replaced, so that a part of a name cannot look like a line of etcdops.
+fn wrap_paragraph(head: &str, text: &str, width: usize) -> String {
     text::wrap(head, &text::escape_controls(text).replace('\n', " "), width)
 }
 
 /// The key that shows the full plan at this question. It differs from the name of the cluster, which would confirm the plan.
-fn plan_key(kind: &QuestionKind) -> Option<&'static str> {
+fn choose_plan_key(kind: &QuestionKind) -> Option<&'static str> {
     match kind {
         QuestionKind::TypedPlan(name) if name.eq_ignore_ascii_case("p") => Some("?"),
         QuestionKind::Plan | QuestionKind::TypedPlan(_) => Some("p"),
@@ -225,15 +222,15 @@ fn plan_key(kind: &QuestionKind) -> Option<&'static str> {
 }
 
 fn asks_for_plan(kind: &QuestionKind, line: &str) -> bool {
-    matches!(line.trim(), "p" | "P" | "plan" | "?") && !matches!(judge(kind, line), TypedAnswer::Agreed)
+    matches!(line.trim(), "p" | "P" | "plan" | "?") && !matches!(judge_answer(kind, line), TypedAnswer::Confirmed)
 }
 
 /// The prompt for a question as one line, up to the cursor.
 pub fn prompt_line(question: &Question) -> String {
-    line_with(question, plan_key(&question.kind))
+    render_line_with_plan_key(question, choose_plan_key(&question.kind))
 }
 
-fn line_with(question: &Question, plan_key: Option<&str>) -> String {
+fn render_line_with_plan_key(question: &Question, plan_key: Option<&str>) -> String {
     let text = text::escape_line(&question.text);
     match (&question.kind, plan_key) {
         (QuestionKind::Typed(phrase), _) => format!("{text} Type {}: ", text::escape_line(phrase)),
@@ -245,21 +242,21 @@ fn line_with(question: &Question, plan_key: Option<&str>) -> String {
 }
 
 /// The question with its detail, wrapped between words; names stay whole.
-pub(super) fn shown(question: &Question, ui: &Ui, offers_plan: bool) -> DrawnQuestion {
+pub(super) fn render_question(question: &Question, ui: &Ui, offers_plan: bool) -> DrawnQuestion {
     let width = ui.screen.talk_width();
     let paint = ui.paint_stderr();
 
-    let sentence = paragraph("", &question.text, width);
+    let sentence = wrap_paragraph("", &question.text, width);
     let mut lines: Vec<String> = sentence.lines().map(|line| paint.bold(line)).collect();
     lines.insert(0, String::new());
     for detail in &question.detail {
-        lines.push(paragraph("  - ", detail, width));
+        lines.push(wrap_paragraph("  - ", detail, width));
     }
 
     let keys = "[y/N]";
     let tail = match &question.kind {
         QuestionKind::Plan | QuestionKind::TypedPlan(_) => {
-            let tail = line_with(question, plan_key(&question.kind).filter(|_| offers_plan));
+            let tail = render_line_with_plan_key(question, choose_plan_key(&question.kind).filter(|_| offers_plan));
             return DrawnQuestion { above: String::new(), tail };
         }
         QuestionKind::YesNo if question.detail.is_empty() => {
@@ -281,30 +278,31 @@ pub(super) fn shown(question: &Question, ui: &Ui, offers_plan: bool) -> DrawnQue
 }
 
 enum TypedAnswer {
-    Agreed,
+    Confirmed,
     Declined,
-    Again(String),
+    /// With advice on what to type instead.
+    Invalid(String),
 }
 
-fn judge(kind: &QuestionKind, line: &str) -> TypedAnswer {
+fn judge_answer(kind: &QuestionKind, line: &str) -> TypedAnswer {
     let word = line.trim();
     match kind {
         _ if word.is_empty() => TypedAnswer::Declined,
-        QuestionKind::Typed(phrase) | QuestionKind::TypedPlan(phrase) if word == phrase => TypedAnswer::Agreed,
+        QuestionKind::Typed(phrase) | QuestionKind::TypedPlan(phrase) if word == phrase => TypedAnswer::Confirmed,
         QuestionKind::Typed(phrase) | QuestionKind::TypedPlan(phrase) => {
-            TypedAnswer::Again(format!("Type `{}` to proceed, or press Enter to cancel.", text::escape_line(phrase)))
+            TypedAnswer::Invalid(format!("Type `{}` to proceed, or press Enter to cancel.", text::escape_line(phrase)))
         }
         QuestionKind::YesNo | QuestionKind::Plan => match word.to_lowercase().as_str() {
-            "y" | "yes" => TypedAnswer::Agreed,
+            "y" | "yes" => TypedAnswer::Confirmed,
             "n" | "no" => TypedAnswer::Declined,
-            _ => TypedAnswer::Again("Type y or n.".to_owned()),
+            _ => TypedAnswer::Invalid("Type y or n.".to_owned()),
         },
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::terminal::within;
+    use super::terminal::wait_for_reply;
     use super::*;
     use crate::ui::OutputOptions;
     use crate::ui::screen::Screen;
@@ -319,7 +317,7 @@ mod tests {
             kind: QuestionKind::Typed(HOST.to_owned()),
             detail: vec![format!("The data directory of {HOST} is renamed, not deleted.")],
         };
-        let DrawnQuestion { above, tail } = shown(&question, &ui, false);
+        let DrawnQuestion { above, tail } = render_question(&question, &ui, false);
         assert_eq!(above.matches(HOST).count(), 2, "{above}");
         assert!(above.lines().all(|line| line.len() <= 80), "{above}");
         assert!(tail.lines().any(|line| line.trim() == HOST), "{tail}");
@@ -330,7 +328,7 @@ mod tests {
         let (ui, _) = Ui::captured(OutputOptions::default(), Screen::plain(80));
         let question =
             Question { text: "Delete the backup?".to_owned(), kind: QuestionKind::YesNo, detail: Vec::new() };
-        let shown = shown(&question, &ui, false);
+        let shown = render_question(&question, &ui, false);
         assert_eq!(shown.above, "");
         assert_eq!(shown.tail, "Delete the backup? [y/N] ");
     }
@@ -359,26 +357,26 @@ mod tests {
     }
 
     #[test]
-    fn only_a_clear_yes_agrees() {
-        for (word, agreed) in [("y", true), ("YES", true), ("", false), ("n", false), (" no ", false)] {
-            let judged = judge(&QuestionKind::YesNo, word);
-            assert_eq!(matches!(judged, TypedAnswer::Agreed), agreed, "{word}");
-            assert!(!matches!(judged, TypedAnswer::Again(_)), "{word}");
+    fn only_a_clear_yes_confirms() {
+        for (word, confirms) in [("y", true), ("YES", true), ("", false), ("n", false), (" no ", false)] {
+            let judged = judge_answer(&QuestionKind::YesNo, word);
+            assert_eq!(matches!(judged, TypedAnswer::Confirmed), confirms, "{word}");
+            assert!(!matches!(judged, TypedAnswer::Invalid(_)), "{word}");
         }
-        assert!(matches!(judge(&QuestionKind::YesNo, "yep"), TypedAnswer::Again(_)));
+        assert!(matches!(judge_answer(&QuestionKind::YesNo, "yep"), TypedAnswer::Invalid(_)));
         let typed = QuestionKind::Typed("tools-k8s".to_owned());
-        assert!(matches!(judge(&typed, "tools-k8s"), TypedAnswer::Agreed));
-        assert!(matches!(judge(&typed, "y"), TypedAnswer::Again(_)));
-        assert!(matches!(judge(&typed, "Tools-K8s"), TypedAnswer::Again(_)));
+        assert!(matches!(judge_answer(&typed, "tools-k8s"), TypedAnswer::Confirmed));
+        assert!(matches!(judge_answer(&typed, "y"), TypedAnswer::Invalid(_)));
+        assert!(matches!(judge_answer(&typed, "Tools-K8s"), TypedAnswer::Invalid(_)));
     }
 
     #[tokio::test]
     async fn after_ten_minutes_a_question_counts_as_unanswered() {
         let (_asked, answered) = tokio::sync::oneshot::channel::<dialoguer::Result<String>>();
-        assert_eq!(within(Duration::from_millis(10), answered).await, Typed::Late);
+        assert_eq!(wait_for_reply(Duration::from_millis(10), answered).await, Reply::TimedOut);
         let (ui, captured) = Ui::captured(OutputOptions::default(), Screen::plain(80));
         assert_eq!(TIMEOUT, Duration::from_mins(10));
-        assert_eq!(Prompt::new(&ui).unanswered(), OperatorAnswer::TimedOut);
+        assert_eq!(Prompt::new(&ui).report_timeout(), OperatorAnswer::TimedOut);
         assert!(captured.talk().contains("No answer within 10 minutes."));
     }
 }

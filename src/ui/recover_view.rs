@@ -13,7 +13,7 @@ use crate::op::data_dir::DataDirState;
 use crate::procedures::health::verdict::{ClusterVerdict, Quorum};
 use crate::procedures::recovery::planner::{Choices, Findings};
 
-fn state(data_dir: &DataDirState) -> &'static str {
+fn describe_state(data_dir: &DataDirState) -> &'static str {
     if !data_dir.has_data {
         "empty"
     } else if data_dir.is_intact() {
@@ -23,14 +23,14 @@ fn state(data_dir: &DataDirState) -> &'static str {
     }
 }
 
-fn data_dir_document((host, data_dir): &(String, Result<DataDirState, CallError>)) -> Value {
+fn build_data_dir_document((host, data_dir): &(String, Result<DataDirState, CallError>)) -> Value {
     let read = data_dir.as_ref().ok();
     let data = read.filter(|data_dir| data_dir.has_data);
     let lines = |pick: fn(&DataDirState) -> &Vec<String>| read.map_or(&[][..], |data_dir| pick(data_dir).as_slice());
 
     json!({
         "host": host,
-        "state": read.map_or("unreachable", state),
+        "state": read.map_or("unreachable", describe_state),
         "member_id": data.map(|data_dir| data_dir.member),
         "cluster_id": data.map(|data_dir| data_dir.cluster),
         "part": data.map(|data_dir| data_dir.role),
@@ -53,7 +53,7 @@ fn data_dir_document((host, data_dir): &(String, Result<DataDirState, CallError>
     })
 }
 
-/// The document of `recover -o json`. `better`: an action of the operator that is better than all choices.
+/// The document of `recover -o json`. Its key `better` is an action of the operator that is better than all choices.
 pub fn json(
     ui: &Ui,
     cluster: &ClusterConfig,
@@ -67,7 +67,7 @@ pub fn json(
         "cluster": cluster.name,
         "verdict": verdict,
         "quorum": quorum,
-        "copies": found.data_dirs.iter().map(data_dir_document).collect::<Vec<_>>(),
+        "copies": found.data_dirs.iter().map(build_data_dir_document).collect::<Vec<_>>(),
         "choices": choices.all,
         "recommended": choices.recommended.map(|at| &choices.all[at].method),
         "recommended_command": choices.preferred().map(|choice| &choice.command),

@@ -7,7 +7,7 @@ mod rows;
 
 use super::paint::Paint;
 use super::plan_view::{self, View};
-use super::step_description::{message, note, warning};
+use super::step_description::{find_message, find_note, find_question};
 use super::{closing, runs_view, step_output};
 use crate::cluster::model::{Model, ModelMember};
 use crate::engine::event::{CallEnd, EventKind, RunOutcome};
@@ -17,7 +17,7 @@ use crate::engine::run::state::CallState;
 use crate::engine::run::store::StoredRun;
 use crate::step::Risk;
 
-use rows::{CallRow, calls};
+use rows::{CallRow, list_calls};
 
 /// The form of a report.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, clap::ValueEnum)]
@@ -30,7 +30,6 @@ pub enum ReportForm {
 }
 
 impl ReportForm {
-    /// The ending of a file's name.
     pub const fn ending(self) -> &'static str {
         match self {
             Self::Html => "html",
@@ -55,8 +54,8 @@ enum ReportPart {
     Verbatim(String),
 }
 
-/// The state of the run, and whether it is shown as good.
-struct RunSummary {
+/// The state of the run, as it is shown next to the title.
+struct OutcomeBadge {
     label: &'static str,
     is_good: bool,
 }
@@ -64,34 +63,37 @@ struct RunSummary {
 /// The whole report.
 pub fn render(stored: &StoredRun, form: ReportForm) -> String {
     let standing = runs_view::row(stored).state;
-    let outcome = RunSummary { label: standing.label().0, is_good: standing == runs_view::RunStanding::Done };
-    let parts = parts(stored);
+    let outcome = OutcomeBadge { label: standing.label(), is_good: standing == runs_view::RunStanding::Done };
+    let parts = collect_parts(stored);
     let title = &stored.plan.title;
     match form {
-        ReportForm::Html => html::page(title, &outcome, &parts),
-        ReportForm::Markdown => markdown::page(title, &outcome, &parts),
+        ReportForm::Html => html::render_page(title, &outcome, &parts),
+        ReportForm::Markdown => markdown::render_page(title, &outcome, &parts),
     }
 }
 
-fn parts(stored: &StoredRun) -> Vec<ReportPart> {
+fn collect_parts(stored: &StoredRun) -> Vec<ReportPart> {
     let plan = &stored.plan;
-    let calls = calls(stored);
-    let mut parts = vec![ReportPart::Facts(facts(stored))];
-    let lost = or_text(lost(plan, &calls), ReportPart::List);
-    parts.extend([ReportPart::Heading("Data loss and warnings"), lost]);
-    parts.extend([ReportPart::Heading("Next steps"), or_text(remains(stored), ReportPart::Numbered)]);
+    let calls = list_calls(stored);
+    let mut parts = vec![ReportPart::Facts(list_facts(stored))];
+    let losses = build_list_or_none(list_losses(plan, &calls), ReportPart::List);
+    parts.extend([ReportPart::Heading("Data loss and warnings"), losses]);
+    parts.extend([
+        ReportPart::Heading("Next steps"),
+        build_list_or_none(list_remaining_work(stored), ReportPart::Numbered),
+    ]);
 
-    let (head, rows) = members(plan, &calls);
+    let rows = build_member_rows(plan, &calls);
     if !rows.is_empty() {
-        parts.extend([ReportPart::Heading("Members"), ReportPart::Table(head, rows)]);
+        parts.extend([ReportPart::Heading("Members"), ReportPart::Table(vec!["Member", "Before", "After"], rows)]);
     }
 
     if !calls.is_empty() {
         parts.push(ReportPart::Heading("Timeline"));
-        parts.extend(timeline(plan, calls));
+        parts.extend(build_timeline(plan, calls));
     }
 
-    let messages = messages(stored);
+    let messages = list_messages(stored);
     if !messages.is_empty() {
         parts.extend([ReportPart::Heading("Messages"), ReportPart::List(messages)]);
     }
@@ -110,12 +112,12 @@ fn parts(stored: &StoredRun) -> Vec<ReportPart> {
     parts
 }
 
-fn or_text(items: Vec<String>, list: fn(Vec<String>) -> ReportPart) -> ReportPart {
+fn build_list_or_none(items: Vec<String>, list: fn(Vec<String>) -> ReportPart) -> ReportPart {
     if items.is_empty() { ReportPart::Text("None.".to_owned()) } else { list(items) }
 }
 
 /// The calls under their phases. Notes are not work that was done, so they are omitted.
-fn timeline(plan: &Plan, mut calls: Vec<CallRow>) -> Vec<ReportPart> {
+fn build_timeline(plan: &Plan, mut calls: Vec<CallRow>) -> Vec<ReportPart> {
     calls.retain(|call| !step_output::is_message(&plan.steps[call.number - 1]));
     if plan.summary.phases.is_empty() {
         return vec![ReportPart::Steps(calls)];
@@ -130,21 +132,32 @@ fn timeline(plan: &Plan, mut calls: Vec<CallRow>) -> Vec<ReportPart> {
     parts
 }
 
-/// Splits a text at pairs of backticks. The flag is set for the parts between them.
-fn code_spans(text: &str) -> Vec<(&str, bool)> {
-    let parts: Vec<&str> = text.split('`').collect();
-    if parts.len().is_multiple_of(2) {
-        return vec![(text, false)];
-    }
-    parts.into_iter().zip([false, true].into_iter().cycle()).collect()
+enum TextSpan<'t> {
+    Prose(&'t str),
+    /// The text between a pair of backticks.
+    Code(&'t str),
 }
 
-fn facts(stored: &StoredRun) -> Vec<(&'static str, String)> {
+/// A text with an unpaired backtick is all prose.
+fn split_code_spans(text: &str) -> Vec<TextSpan<'_>> {
+    let parts: Vec<&str> = text.split('`').collect();
+    if parts.len().is_multiple_of(2) {
+        return vec![TextSpan::Prose(text)];
+    }
+
+    let mut spans = Vec::new();
+    for (index, part) in parts.into_iter().enumerate() {
+        spans.push(if index.is_multiple_of(2) { TextSpan::Prose(part) } else { TextSpan::Code(part) });
+    }
+    spans
+}
+
+fn list_facts(stored: &StoredRun) -> Vec<(&'static str, String)> {
     let plan = &stored.plan;
     let mut facts = vec![("Run", plan.run.to_string()), ("Cluster", plan.cluster.name.clone())];
     facts.push(("Runbook", format!("{} (etcdops {})", plan.runbook, plan.made_by)));
 
-    let mut parameters = plan_view::parameters(plan);
+    let mut parameters = plan_view::format_parameters(plan);
     parameters.retain(|parameter| parameter.split_once('=').is_none_or(|(_, value)| !value.is_empty()));
     if !parameters.is_empty() {
         facts.push(("Parameters", plan.replace_member_ids(&parameters.join(" "))));
@@ -163,7 +176,7 @@ fn facts(stored: &StoredRun) -> Vec<(&'static str, String)> {
                 ("Resumed", format!("{at} by {}{}", operator.who, from.unwrap_or_default()))
             }
             EventKind::Ended { outcome, .. } => {
-                ("Ended", format!("{at}, {}", runs_view::of_outcome(*outcome).label().0))
+                ("Ended", format!("{at}, {}", runs_view::RunStanding::from_outcome(*outcome).label()))
             }
             EventKind::Paused { instruction, .. } => ("Paused", format!("{at}: {instruction}")),
             EventKind::Abandoned { operator } => ("Abandoned", format!("{at} by {}", operator.who)),
@@ -181,13 +194,13 @@ fn facts(stored: &StoredRun) -> Vec<(&'static str, String)> {
 }
 
 /// The warnings of the run, and the reason for its end unless a step shows it.
-fn messages(stored: &StoredRun) -> Vec<String> {
-    let has_cause =
+fn list_messages(stored: &StoredRun) -> Vec<String> {
+    let step_shows_cause =
         stored.state.broken_promises.is_empty() && stored.state.calls.values().any(|call| call.output().is_none());
     let last = stored.events.iter().rposition(|event| matches!(event.kind, EventKind::Ended { .. }));
     let texts = stored.events.iter().enumerate().flat_map(|(index, event)| match &event.kind {
         EventKind::Ended { outcome: RunOutcome::Done, .. } => Vec::new(),
-        EventKind::Ended { text, .. } if Some(index) == last && stored.state.ended.is_some() && !has_cause => {
+        EventKind::Ended { text, .. } if Some(index) == last && stored.state.ended.is_some() && !step_shows_cause => {
             vec![text.clone()]
         }
         kind => kind.warnings(),
@@ -196,13 +209,13 @@ fn messages(stored: &StoredRun) -> Vec<String> {
 }
 
 /// The declared data loss and warnings, and the losses of the steps that were started.
-fn lost(plan: &Plan, calls: &[CallRow]) -> Vec<String> {
+fn list_losses(plan: &Plan, calls: &[CallRow]) -> Vec<String> {
     let is_started = |number: usize| calls.iter().any(|call| call.number == number);
     let started = plan.steps.iter().zip(1..).filter(|(_, number)| is_started(*number));
     let mut lost: Vec<String> = plan.summary.data_loss.iter().map(|loss| format!("Data loss: {loss}")).collect();
     lost.extend(plan.summary.warnings.iter().cloned());
     for call in started.flat_map(|(step, _)| &step.calls) {
-        for text in call.loses.clone().into_iter().chain(warning(call)) {
+        for text in call.loses.clone().into_iter().chain(find_question(call)) {
             if !lost.contains(&text) {
                 lost.push(text);
             }
@@ -211,46 +224,46 @@ fn lost(plan: &Plan, calls: &[CallRow]) -> Vec<String> {
     lost
 }
 
-fn remains(stored: &StoredRun) -> Vec<String> {
+fn list_remaining_work(stored: &StoredRun) -> Vec<String> {
     let plan = &stored.plan;
     let state = &stored.state;
 
-    let mut remains = Vec::new();
+    let mut work = Vec::new();
     for call in left_behind::describe_unknown_outcomes(stored) {
-        remains.push(format!("Check a step whose outcome is unknown: {call}"));
+        work.push(format!("Check a step whose outcome is unknown: {call}"));
     }
     for leftover in left_behind::describe_leftovers(plan, state) {
-        remains.push(format!("Revert a temporary change: {leftover}"));
+        work.push(format!("Revert a temporary change: {leftover}"));
     }
 
     if runs_view::standing(state).resumable() {
-        remains.push(format!("Resume the run: etcdops resume {}", plan.run));
+        work.push(format!("Resume the run: etcdops resume {}", plan.run));
     }
     if state.ended == Some(RunOutcome::Done) {
-        remains.extend(closing::next_step_texts(plan));
+        work.extend(closing::describe_next_steps(plan));
     }
 
     if !plan.summary.next_steps.is_empty() {
-        return remains;
+        return work;
     }
 
     // Runbooks without declared next steps describe the remaining work in notes.
-    remains.extend(plan.notes.iter().filter(|note| plan_view::short::is_worth_showing(note)).cloned());
+    work.extend(plan.notes.iter().filter(|note| plan_view::short::is_worth_showing(note)).cloned());
     let changes = plan.steps.iter().skip_while(|step| step.risk == Risk::ReadOnly);
     for step in changes.filter(|step| state.is_done(&step.path)) {
         for call in &step.calls {
-            remains.extend(note(call));
+            work.extend(find_note(call));
             if call.effects().reports_members() {
                 let output = state.call(&step.path, call.host.as_deref()).and_then(CallState::output);
-                remains.extend(output.and_then(message).map(str::to_owned));
+                work.extend(output.and_then(find_message).map(str::to_owned));
             }
         }
     }
-    remains
+    work
 }
 
 /// Each member before the run, and after the last step that was done.
-fn members(plan: &Plan, calls: &[CallRow]) -> (Vec<&'static str>, Vec<Vec<String>>) {
+fn build_member_rows(plan: &Plan, calls: &[CallRow]) -> Vec<Vec<String>> {
     let before = &plan.baseline.model;
 
     let is_done = |number: usize| {
@@ -274,10 +287,10 @@ fn members(plan: &Plan, calls: &[CallRow]) -> (Vec<&'static str>, Vec<Vec<String
     }
 
     if !rows.is_empty() {
-        let strip = |model: &Model| plan_view::short::strip(model, Paint::PLAIN);
-        rows.push(vec!["quorum".to_owned(), strip(before), strip(after)]);
+        let render_quorum = |model: &Model| plan_view::short::render_quorum(model, Paint::PLAIN);
+        rows.push(vec!["quorum".to_owned(), render_quorum(before), render_quorum(after)]);
     }
-    (vec!["Member", "Before", "After"], rows)
+    rows
 }
 
 fn describe_member(model: &Model, name: &str) -> String {
@@ -311,7 +324,7 @@ mod tests {
     use crate::engine::run::state::State;
     use crate::ui::sample;
 
-    fn stored(name: &str) -> StoredRun {
+    fn build_stored_run(name: &str) -> StoredRun {
         let mut events = sample::events();
         let end = |event: &Event| matches!(&event.kind, EventKind::CallEnded { step, .. } if step.ends_with("/stop"));
         let place = events.iter().position(end).unwrap();
@@ -333,13 +346,13 @@ mod tests {
     }
 
     #[test]
-    fn text_from_outside_stays_text() {
+    fn markup_in_a_name_is_escaped_in_both_forms() {
         let name = "<script>alert(1)</script> [a](http://x) | *b* \"'\u{202e}";
-        let page = render(&stored(name), ReportForm::Html);
+        let page = render(&build_stored_run(name), ReportForm::Html);
         assert!(!page.contains("<script") && !page.contains('\u{202e}'), "{page}");
         assert!(page.contains("&lt;script&gt;"), "{page}");
         assert!(!page.contains("http://x\"") && page.contains("default-src 'none'"), "{page}");
-        let text = render(&stored(name), ReportForm::Markdown);
+        let text = render(&build_stored_run(name), ReportForm::Markdown);
         let lines = text.lines().filter(|line| !line.starts_with("    "));
         let outside = lines.collect::<Vec<_>>().join("\n");
         assert!(!outside.contains("<script") && !outside.contains("[a]("), "{text}");
@@ -347,11 +360,11 @@ mod tests {
 
     #[test]
     fn backticks_become_code_and_empty_parameters_are_omitted() {
-        let mut stored = stored("etcd-2");
+        let mut stored = build_stored_run("etcd-2");
         stored.plan.parameters.insert("then".to_owned(), "".into());
         assert!(render(&stored, ReportForm::Html).contains("<code>ss -ltnp</code>"));
         assert!(render(&stored, ReportForm::Markdown).contains(" `ss -ltnp` "));
-        assert!(facts(&stored).iter().all(|(_, value)| !value.contains("then=")));
+        assert!(list_facts(&stored).iter().all(|(_, value)| !value.contains("then=")));
     }
 
     #[test]
@@ -360,13 +373,13 @@ mod tests {
         plan.baseline.model = crate::engine::plan::sample::model(&["etcd-1", "etcd-2", "etcd-3"]);
         let survivor = plan.baseline.model.members[0].id;
         plan.baseline.model.waiting.extend(survivor);
-        assert_eq!(members(&plan, &[]).1[0][1], "voter, running without quorum");
+        assert_eq!(build_member_rows(&plan, &[])[0][1], "voter, running without quorum");
     }
 
     #[test]
     fn the_report_has_what_was_done_lost_and_left() {
         for form in [ReportForm::Html, ReportForm::Markdown] {
-            let page = render(&stored("etcd-2"), form);
+            let page = render(&build_stored_run("etcd-2"), form);
             for part in [
                 "Restart etcd",
                 "serves no clients until it is started",

@@ -73,13 +73,13 @@ pub fn short(text: &str) -> String {
 }
 
 /// Joins the lines of each paragraph; lists and indented lines stay as they are.
-fn flowing(text: &str) -> String {
+fn reflow_paragraphs(text: &str) -> String {
     let mut whole = String::new();
     for line in text.trim().lines() {
-        let begins = line.is_empty() || line.starts_with([' ', '-', '*']);
+        let starts_new_line = line.is_empty() || line.starts_with([' ', '-', '*']);
         whole.push_str(if whole.is_empty() {
             ""
-        } else if begins || whole.ends_with('\n') {
+        } else if starts_new_line || whole.ends_with('\n') {
             "\n"
         } else {
             " "
@@ -98,8 +98,8 @@ impl Ui {
         }
         let mut table = Table::new([Column::Name("RUNBOOK"), Column::Name("SOURCE"), Column::Prose("TITLE")]);
         for row in rows.iter().filter(|row| !row.internal || self.options.verbose > 0) {
-            let does = row.title.clone().unwrap_or_else(|| "invalid, see `etcdops runbooks check`".to_owned());
-            table.row([Cell::new(&row.name), Cell::new(row.describe_source()), Cell::new(does)]);
+            let title = row.title.clone().unwrap_or_else(|| "invalid, see `etcdops runbooks check`".to_owned());
+            table.row([Cell::new(&row.name), Cell::new(row.describe_source()), Cell::new(title)]);
         }
         self.data(&table.render(self.paint(), self.screen.data_columns));
     }
@@ -122,7 +122,7 @@ impl Ui {
         }
         let width = self.screen.talk_width();
         self.info(&text::wrap("", &format!("{} ({})", entry.name, entry.origin), width));
-        self.info(&text::wrap("  ", &flowing(&runbook.description), width));
+        self.info(&text::wrap("  ", &reflow_paragraphs(&runbook.description), width));
         for (name, parameter) in &runbook.parameters {
             let given = if is_part(&entry.name) { format!("  {name}: … ") } else { format!("  --set {name}=… ") };
             self.info(&text::wrap(&given, &describe_parameter(parameter), width));
@@ -139,26 +139,26 @@ impl Ui {
         let width = self.screen.data_width().min(100);
         let mut texts = Vec::new();
         if with_index {
-            texts.push(index(topics, pages, width));
+            texts.push(render_index(topics, pages, width));
         }
         let (common, internal): (Vec<_>, Vec<_>) = pages.iter().partition(|page| page.example.is_some());
-        texts.extend(common.iter().map(|page| self.page(page, width)));
-        texts.extend(topics.iter().map(|topic| self.topic(topic, width)));
-        texts.extend(internal.iter().map(|page| self.page(page, width)));
+        texts.extend(common.iter().map(|page| self.render_reference_page(page, width)));
+        texts.extend(topics.iter().map(|topic| self.render_topic(topic, width)));
+        texts.extend(internal.iter().map(|page| self.render_reference_page(page, width)));
         self.data(&texts.join("\n\n"));
     }
 
-    fn topic(&self, topic: &Topic, width: usize) -> String {
+    fn render_topic(&self, topic: &Topic, width: usize) -> String {
         let mut lines =
             vec![format!("{}  {}", self.paint().bold(topic.name), topic.sort), text::wrap("  ", &topic.doc, width)];
         for entry in &topic.entries {
             let gives = entry.gives.map(|gives| format!("{gives}. ")).unwrap_or_default();
-            lines.push(item(&entry.name, &format!("{gives}{}", entry.doc), width));
+            lines.push(render_item(&entry.name, &format!("{gives}{}", entry.doc), width));
         }
         lines.join("\n")
     }
 
-    fn page(&self, page: &ReferencePage, width: usize) -> String {
+    fn render_reference_page(&self, page: &ReferencePage, width: usize) -> String {
         let mut lines =
             vec![format!("{}  {}", self.paint().bold(page.name), page.sort), text::wrap("  ", &page.doc, width)];
         lines.extend(page.usage().iter().map(|note| format!("  {note}")));
@@ -170,25 +170,25 @@ impl Ui {
             lines.push("  Parameters:".to_owned());
         }
         for parameter in &page.parameters {
-            lines.push(item(&parameter.name, &format!("{}. {}", parameter.signature(), parameter.doc), width));
+            lines.push(render_item(&parameter.name, &format!("{}. {}", parameter.signature(), parameter.doc), width));
         }
         if !page.output.is_empty() {
             lines.push("  Output:".to_owned());
         }
         lines.extend(
-            page.output.iter().map(|field| item(field.name, &format!("{}. {}", field.gives, field.doc), width)),
+            page.output.iter().map(|field| render_item(field.name, &format!("{}. {}", field.gives, field.doc), width)),
         );
         lines.join("\n")
     }
 }
 
 /// One entry of a list, with a hanging indent.
-fn item(name: &str, doc: &str, width: usize) -> String {
+fn render_item(name: &str, doc: &str, width: usize) -> String {
     let wrapped = text::wrap("      ", &format!("{name}: {doc}"), width);
     format!("    {}", wrapped.trim_start())
 }
 
-fn index(topics: &[Topic], pages: &[ReferencePage], width: usize) -> String {
+fn render_index(topics: &[Topic], pages: &[ReferencePage], width: usize) -> String {
     let pages = pages.iter().map(|page| (if page.example.is_some() { page.sort } else { "internal" }, page.name));
     let all = topics.iter().map(|topic| (topic.sort, topic.name)).chain(pages);
     let groups = [
@@ -227,7 +227,7 @@ mod tests {
     use super::short;
 
     #[test]
-    fn titles_are_short() {
+    fn expressions_in_a_title_become_placeholders() {
         assert_eq!(short("Restart etcd on ${{ hosts | map(attribute='name') }}, now"), "Restart etcd on HOSTS, now");
         assert_eq!(short("Add ${{ host.name }} to ${{ cluster.name }}"), "Add HOST to CLUSTER");
         assert_eq!(short("${{ 'Down' if down else 'Up' }} to ${{ version }}"), "Up to VERSION");

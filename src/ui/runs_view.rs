@@ -15,14 +15,14 @@ use crate::engine::run::store::{Store, StoreError, StoredRun};
 #[serde(rename_all = "kebab-case")]
 pub enum RunStanding {
     Done,
-    /// Done, but something taken was not given back.
+    /// Done, but a temporary change was not reverted.
     DoneUncleanly,
     Failed,
     InDoubt,
     Stopped,
     Refused,
     Abandoned,
-    /// Its process is at work on this machine.
+    /// Its process is running on this machine.
     Running,
     /// Its process is gone, and its record has no end.
     Crashed,
@@ -34,7 +34,7 @@ pub enum RunStanding {
 }
 
 impl RunStanding {
-    /// Whether `resume` can carry on.
+    /// Whether `resume` can continue the run.
     pub fn resumable(self) -> bool {
         matches!(
             self,
@@ -42,25 +42,45 @@ impl RunStanding {
         )
     }
 
-    /// The label and tone of the state.
-    pub(super) fn label(self) -> (&'static str, Tone) {
+    pub(super) const fn from_outcome(outcome: RunOutcome) -> Self {
+        match outcome {
+            RunOutcome::Done => Self::Done,
+            RunOutcome::DoneUncleanly => Self::DoneUncleanly,
+            RunOutcome::Failed => Self::Failed,
+            RunOutcome::InDoubt => Self::InDoubt,
+            RunOutcome::Stopped => Self::Stopped,
+            RunOutcome::Refused => Self::Refused,
+        }
+    }
+
+    pub(super) fn label(self) -> &'static str {
         match self {
-            Self::Done => ("done", Tone::Good),
-            Self::DoneUncleanly => ("cleanup failed", Tone::Warning),
-            Self::Failed => ("failed", Tone::Bad),
-            Self::InDoubt => ("in doubt", Tone::Bad),
-            Self::Stopped => ("stopped", Tone::Warning),
-            Self::Refused => ("refused", Tone::Faint),
-            Self::Abandoned => ("abandoned", Tone::Faint),
-            Self::Running => ("running", Tone::Strong),
-            Self::Crashed => ("crashed", Tone::Bad),
-            Self::Elsewhere => ("unknown", Tone::Warning),
-            Self::Unreadable => ("unreadable", Tone::Bad),
+            Self::Done => "done",
+            Self::DoneUncleanly => "cleanup failed",
+            Self::Failed => "failed",
+            Self::InDoubt => "in doubt",
+            Self::Stopped => "stopped",
+            Self::Refused => "refused",
+            Self::Abandoned => "abandoned",
+            Self::Running => "running",
+            Self::Crashed => "crashed",
+            Self::Elsewhere => "unknown",
+            Self::Unreadable => "unreadable",
+        }
+    }
+
+    pub(super) fn tone(self) -> Tone {
+        match self {
+            Self::Done => Tone::Good,
+            Self::DoneUncleanly | Self::Stopped | Self::Elsewhere => Tone::Warning,
+            Self::Failed | Self::InDoubt | Self::Crashed | Self::Unreadable => Tone::Bad,
+            Self::Refused | Self::Abandoned => Tone::Faint,
+            Self::Running => Tone::Strong,
         }
     }
 }
 
-/// One run in the list. `None` if the record cannot be read.
+/// One run in the list. Its optional fields are `None` if the record cannot be read.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RunRow {
     pub id: String,
@@ -92,10 +112,9 @@ pub fn row(stored: &StoredRun) -> RunRow {
     summarized(&stored.summary())
 }
 
-/// The same from its summary.
 pub fn summarized(summary: &RunSummary) -> RunRow {
     let progress = &summary.progress;
-    let state = standing_of(progress.abandoned, progress.ended, Some(&summary.operator));
+    let state = classify_run(progress.abandoned, progress.ended, Some(&summary.operator));
     RunRow {
         id: summary.run.to_string(),
         state,
@@ -134,31 +153,20 @@ pub fn unreadable(id: &str, problem: &str) -> RunRow {
 
 /// The state of a run, from its record and from its process.
 pub fn standing(state: &State) -> RunStanding {
-    standing_of(state.abandoned, state.ended, state.operator.as_ref())
+    classify_run(state.abandoned, state.ended, state.operator.as_ref())
 }
 
-fn standing_of(abandoned: bool, ended: Option<RunOutcome>, by: Option<&Operator>) -> RunStanding {
+fn classify_run(abandoned: bool, ended: Option<RunOutcome>, by: Option<&Operator>) -> RunStanding {
     if abandoned {
         return RunStanding::Abandoned;
     }
     match ended {
-        Some(outcome) => of_outcome(outcome),
+        Some(outcome) => RunStanding::from_outcome(outcome),
         None => match by.and_then(operator::is_process_alive) {
             Some(true) => RunStanding::Running,
             Some(false) => RunStanding::Crashed,
             None => RunStanding::Elsewhere,
         },
-    }
-}
-
-pub(super) const fn of_outcome(outcome: RunOutcome) -> RunStanding {
-    match outcome {
-        RunOutcome::Done => RunStanding::Done,
-        RunOutcome::DoneUncleanly => RunStanding::DoneUncleanly,
-        RunOutcome::Failed => RunStanding::Failed,
-        RunOutcome::InDoubt => RunStanding::InDoubt,
-        RunOutcome::Stopped => RunStanding::Stopped,
-        RunOutcome::Refused => RunStanding::Refused,
     }
 }
 
@@ -174,14 +182,13 @@ pub fn table(rows: &[RunRow]) -> Table {
     ]);
 
     for row in rows {
-        let (word, tone) = row.state.label();
         let steps = match (row.steps_done, row.steps) {
             (Some(done), Some(all)) => format!("{done}/{all}"),
             _ => String::new(),
         };
         table.row([
             Cell::from(row.id.as_str()),
-            Cell::toned(word, tone),
+            Cell::toned(row.state.label(), row.state.tone()),
             steps.into(),
             row.cluster.clone().unwrap_or_default().into(),
             row.title.clone().or_else(|| row.problem.clone()).unwrap_or_default().into(),
@@ -199,7 +206,7 @@ mod tests {
     use crate::ui::paint::Paint;
     use crate::ui::sample;
 
-    fn stored(events: Vec<Event>) -> StoredRun {
+    fn build_stored_run(events: Vec<Event>) -> StoredRun {
         let plan = sample::plan();
         let state = State::from_events(&plan, &events);
         StoredRun { bytes: 0, id: plan.run.clone(), plan, events, state }
@@ -207,7 +214,7 @@ mod tests {
 
     #[test]
     fn failed_run_lists_its_holds() {
-        let row = row(&stored(sample::events()));
+        let row = row(&build_stored_run(sample::events()));
         assert_eq!(row.state, RunStanding::Failed);
         assert!(row.resumable);
         assert_eq!((row.steps_done, row.steps), (Some(1), Some(4)));
@@ -225,7 +232,7 @@ RUN                   STATE       STEPS  CLUSTER    TITLE              BY
     fn a_run_without_an_end_on_another_machine_is_not_called_crashed() {
         let mut events = sample::events();
         events.truncate(11);
-        let stored = stored(events);
+        let stored = build_stored_run(events);
         assert_eq!(standing(&stored.state), RunStanding::Elsewhere);
         assert_eq!(left_behind::describe_unknown_outcomes(&stored), ["etcd-2: start etcd"]);
     }

@@ -9,7 +9,7 @@ fn operator() -> Operator {
     Operator { who: "ada@bastion-1".to_owned(), machine: "5f1c".to_owned(), pid: 4242, pid_started: 1 }
 }
 
-fn started(step: &str) -> EventKind {
+fn step_started(step: &str) -> EventKind {
     EventKind::StepStarted { step: step.to_owned() }
 }
 
@@ -52,13 +52,13 @@ pub(super) fn events() -> Vec<Event> {
                 unreachable: Vec::new(),
             },
         ),
-        (3, started(leader)),
+        (3, step_started(leader)),
         (4, call_ended(leader, None, done(true))),
         (4, EventKind::StepEnded { step: leader.to_owned(), outcome: Outcome::Done }),
-        (5, started(stop)),
+        (5, step_started(stop)),
         (5, call_started(stop, on)),
         (7, call_ended(stop, on, done(false))),
-        (8, started(start)),
+        (8, step_started(start)),
         (8, call_started(start, on)),
         (10, waiting("the unit is activating")),
         (19, waiting("the unit is activating; waits for quorum")),

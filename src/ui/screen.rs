@@ -7,9 +7,9 @@ const WIDEST_PROSE: usize = 110;
 /// Prose without a terminal.
 const PROSE_WITHOUT_TERMINAL: usize = 100;
 const NARROWEST: usize = 40;
-/// A terminal that does not report its size.
-const COLUMNS: usize = 80;
-const ROWS: usize = 24;
+/// For a terminal that does not report its size.
+const DEFAULT_COLUMNS: usize = 80;
+const DEFAULT_ROWS: usize = 24;
 
 /// When colours are used.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, clap::ValueEnum)]
@@ -36,20 +36,30 @@ pub struct Screen {
     pub live: bool,
 }
 
+#[derive(Clone, Copy)]
+pub(super) struct TerminalSize {
+    pub(super) columns: usize,
+    pub(super) rows: usize,
+}
+
 impl Screen {
     /// Detects the properties of this process's streams. `COLUMNS` overrides the terminal's width.
     pub fn detect(color: ColorWhen) -> Self {
         let columns = std::env::var("COLUMNS").ok().and_then(|text| text.parse().ok());
         let dumb = std::env::var_os("TERM").is_some_and(|term| term == "dumb");
-        apply_to_backup_stores(color);
+        set_global_color_choice(color);
         let out = std::io::stdout();
         let err = std::io::stderr();
         Self {
-            data_columns: columns.or_else(|| Some(size_of(&out)?.0)).map(|width| width.max(NARROWEST)),
-            data_rows: size_of(&out).map_or(ROWS, |(_, rows)| rows),
-            talk_columns: columns.or_else(|| Some(size_of(&err)?.0)).map(|width| width.max(NARROWEST)),
-            color_data: colored(color, &out),
-            color_talk: colored(color, &err),
+            data_columns: columns
+                .or_else(|| Some(query_terminal_size(&out)?.columns))
+                .map(|width| width.max(NARROWEST)),
+            data_rows: query_terminal_size(&out).map_or(DEFAULT_ROWS, |size| size.rows),
+            talk_columns: columns
+                .or_else(|| Some(query_terminal_size(&err)?.columns))
+                .map(|width| width.max(NARROWEST)),
+            color_data: should_use_color(color, &out),
+            color_talk: should_use_color(color, &err),
             live: err.is_terminal() && !dumb,
         }
     }
@@ -58,7 +68,7 @@ impl Screen {
     pub fn plain(columns: usize) -> Self {
         Self {
             data_columns: Some(columns),
-            data_rows: ROWS,
+            data_rows: DEFAULT_ROWS,
             talk_columns: Some(columns),
             color_data: false,
             color_talk: false,
@@ -87,7 +97,7 @@ impl Screen {
     }
 }
 
-fn colored(when: ColorWhen, stream: &impl anstream::stream::RawStream) -> bool {
+fn should_use_color(when: ColorWhen, stream: &impl anstream::stream::RawStream) -> bool {
     match when {
         ColorWhen::Always => true,
         ColorWhen::Never => false,
@@ -95,7 +105,7 @@ fn colored(when: ColorWhen, stream: &impl anstream::stream::RawStream) -> bool {
     }
 }
 
-fn apply_to_backup_stores(when: ColorWhen) {
+fn set_global_color_choice(when: ColorWhen) {
     let choice = match when {
         ColorWhen::Auto => return,
         ColorWhen::Always => anstream::ColorChoice::Always,
@@ -106,12 +116,15 @@ fn apply_to_backup_stores(when: ColorWhen) {
     console::set_colors_enabled_stderr(when == ColorWhen::Always);
 }
 
-/// Columns and rows of a terminal. One whose size was never set reports 0.
-pub(super) fn size_of(stream: &(impl IsTerminal + std::os::fd::AsFd)) -> Option<(usize, usize)> {
+/// A terminal whose size was never set reports 0.
+pub(super) fn query_terminal_size(stream: &(impl IsTerminal + std::os::fd::AsFd)) -> Option<TerminalSize> {
     if !stream.is_terminal() {
         return None;
     }
     let size = rustix::termios::tcgetwinsize(stream).ok()?;
-    let or = |reported: u16, usual: usize| if reported == 0 { usual } else { usize::from(reported) };
-    Some((or(size.ws_col, COLUMNS), or(size.ws_row, ROWS)))
+    let or_default = |reported: u16, default: usize| if reported == 0 { default } else { usize::from(reported) };
+    Some(TerminalSize {
+        columns: or_default(size.ws_col, DEFAULT_COLUMNS),
+        rows: or_default(size.ws_row, DEFAULT_ROWS),
+    })
 }

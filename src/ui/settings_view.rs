@@ -14,7 +14,9 @@ pub fn table(settings: &[Effective]) -> Table {
     let mut table = Table::new(columns);
     for setting in settings {
         let tone = if setting.differs { Tone::Warning } else { Tone::Plain };
-        let groups = grouped(setting, |member| Some((value(setting, member.value.as_deref()), source(member))));
+        let groups = group_hosts_by(setting, |member| {
+            Some((format_value(setting, member.value.as_deref()), describe_source(member)))
+        });
         for (number, ((value, source), hosts)) in groups.iter().enumerate() {
             let name = if number == 0 { setting.name.as_str() } else { "" };
             let hosts = if groups.len() == 1 { "all".to_owned() } else { hosts.join(", ") };
@@ -32,8 +34,8 @@ pub fn warnings(settings: &[Effective]) -> Vec<String> {
         found.push(format!("The members differ in {}.", and_list(&differing)));
     }
     for setting in settings {
-        for (next, hosts) in grouped(setting, |member| member.pending.clone()) {
-            let next = if next.is_empty() { "its default".to_owned() } else { value(setting, Some(&next)) };
+        for (next, hosts) in group_hosts_by(setting, |member| member.pending.clone()) {
+            let next = if next.is_empty() { "its default".to_owned() } else { format_value(setting, Some(&next)) };
             found.push(format!("{} changes to {next} at the next restart of {}.", setting.name, and_list(&hosts)));
         }
     }
@@ -51,7 +53,7 @@ pub fn json(cluster: &str, settings: &[Effective], not_checked: &[(String, Strin
     })
 }
 
-fn grouped<T: PartialEq>(setting: &Effective, key: impl Fn(&OnMember) -> Option<T>) -> Vec<(T, Vec<&str>)> {
+fn group_hosts_by<T: PartialEq>(setting: &Effective, key: impl Fn(&OnMember) -> Option<T>) -> Vec<(T, Vec<&str>)> {
     let mut groups: Vec<(T, Vec<&str>)> = Vec::new();
     for member in &setting.members {
         let Some(key) = key(member) else { continue };
@@ -63,12 +65,12 @@ fn grouped<T: PartialEq>(setting: &Effective, key: impl Fn(&OnMember) -> Option<
     groups
 }
 
-fn value(setting: &Effective, value: Option<&str>) -> String {
+fn format_value(setting: &Effective, value: Option<&str>) -> String {
     let value = value.filter(|value| !value.is_empty());
     value.map_or_else(|| "-".to_owned(), |value| catalog::kind_of(&setting.name).display(value))
 }
 
-fn source(member: &OnMember) -> String {
+fn describe_source(member: &OnMember) -> String {
     let kind = match member.source {
         Source::Flag => "flag",
         Source::Environment => "environment",

@@ -4,10 +4,10 @@ use std::sync::Arc;
 
 use tokio::sync::MutexGuard;
 
-use super::{Ui, lock};
+use super::{OutputKind, Ui, lock};
 
 pub(super) enum DeferredOutput {
-    Stdout { bytes: Vec<u8>, is_result: bool },
+    Stdout { bytes: Vec<u8>, kind: OutputKind },
     Stderr(Vec<u8>),
 }
 
@@ -40,8 +40,8 @@ impl Drop for Suspension<'_> {
 
         for output in deferred {
             match output {
-                DeferredOutput::Stdout { bytes, is_result } => ui.write_results(&bytes, is_result),
-                DeferredOutput::Stderr(bytes) => ui.write_messages(&bytes),
+                DeferredOutput::Stdout { bytes, kind } => ui.write_stdout(&bytes, kind),
+                DeferredOutput::Stderr(bytes) => ui.write_stderr(&bytes),
             }
         }
         ui.bars.reveal(ui.screen, &ui.stderr);

@@ -1,8 +1,8 @@
 //! Aligned columns: fitted to the terminal by wrapping prose, never names or IDs; no trailing blanks.
 
 use comfy_table::{
-    Attribute, Cell as Comfy, CellAlignment, Color, ColumnConstraint, ContentArrangement, Table as Inner, Width,
-    presets,
+    Attribute, Cell as ComfyCell, CellAlignment, Color, ColumnConstraint, ContentArrangement, Table as ComfyTable,
+    Width, presets,
 };
 
 use super::paint::{Paint, Tone};
@@ -48,9 +48,8 @@ impl Cell {
         Self { text: text.into(), tone }
     }
 
-    /// Whether a file is kept or removed.
-    pub(super) fn fate(stays: bool) -> Self {
-        if stays { Self::toned("keep", Tone::Good) } else { Self::toned("delete", Tone::Warning) }
+    pub(super) fn keep_or_delete(is_kept: bool) -> Self {
+        if is_kept { Self::toned("keep", Tone::Good) } else { Self::toned("delete", Tone::Warning) }
     }
 }
 
@@ -58,6 +57,13 @@ impl<T: Into<String>> From<T> for Cell {
     fn from(text: T) -> Self {
         Self::new(text)
     }
+}
+
+struct ColumnWidths {
+    /// Below this width, a word would have to be broken.
+    minimum: usize,
+    /// At this width, nothing is wrapped.
+    unwrapped: usize,
 }
 
 /// Rows under headings.
@@ -89,9 +95,9 @@ impl Table {
 
     /// Removes these columns, in this order, until the rows fit. Their content must be shown elsewhere.
     #[must_use]
-    pub fn fitted(mut self, columns: Option<usize>, spare: &[&str]) -> Self {
-        for name in spare {
-            if self.fits(columns) {
+    pub fn drop_columns_to_fit(mut self, max_width: Option<usize>, optional_columns: &[&str]) -> Self {
+        for name in optional_columns {
+            if self.fits(max_width) {
                 break;
             }
             if let Some(place) = self.columns.iter().position(|column| column.name() == *name) {
@@ -105,25 +111,25 @@ impl Table {
     }
 
     /// Whether the columns fit side by side, with their prose wrapped.
-    pub fn fits(&self, columns: Option<usize>) -> bool {
-        columns.is_none_or(|columns| self.narrowest(&self.shown()) <= columns)
+    pub fn fits(&self, max_width: Option<usize>) -> bool {
+        max_width.is_none_or(|max_width| self.measure_minimum_width(&self.list_filled_columns()) <= max_width)
     }
 
     pub fn is_empty(&self) -> bool {
         self.rows.is_empty()
     }
 
-    /// The table as text without a line feed at its end. `columns`: the terminal's; `None`: nothing is fitted.
-    pub fn render(&self, paint: Paint, columns: Option<usize>) -> String {
-        let shown = self.shown();
-        if let Some(columns) = columns.filter(|columns| self.narrowest(&shown) > *columns) {
-            return match self.with_long_words_last(&shown, columns) {
+    /// The table as text without a line feed at its end.
+    pub fn render(&self, paint: Paint, max_width: Option<usize>) -> String {
+        let shown = self.list_filled_columns();
+        if let Some(max_width) = max_width.filter(|max_width| self.measure_minimum_width(&shown) > *max_width) {
+            return match self.wrap_last_column(&shown, max_width) {
                 Some(table) => table.render(paint, None),
-                None => self.blocks(&shown, paint, columns),
+                None => self.render_as_blocks(&shown, paint, max_width),
             };
         }
 
-        let mut inner = Inner::new();
+        let mut inner = ComfyTable::new();
         inner.load_style(presets::NOTHING);
         inner.set_content_arrangement(ContentArrangement::Disabled);
         if paint.on {
@@ -132,67 +138,66 @@ impl Table {
             inner.force_no_tty();
         }
 
-        inner.set_header(shown.iter().map(|&index| self.heading(index, paint)));
+        inner.set_header(shown.iter().map(|&index| self.build_heading(index, paint)));
         for row in &self.rows {
-            inner.add_row(shown.iter().map(|&index| cell(&row[index], self.columns[index], paint)));
+            inner.add_row(shown.iter().map(|&index| convert_cell(&row[index], self.columns[index], paint)));
         }
 
-        if let Some(columns) = columns {
+        if let Some(max_width) = max_width {
             inner.set_content_arrangement(ContentArrangement::Dynamic);
-            inner.set_width(u16::try_from(columns).unwrap_or(u16::MAX));
+            inner.set_width(u16::try_from(max_width).unwrap_or(u16::MAX));
         }
         let last = shown.len().saturating_sub(1);
         for (place, column) in inner.column_iter_mut().enumerate() {
             let gap = if place == last { 0 } else { GAP };
             column.set_padding((0, gap));
-            let (narrowest, natural) = self.widths(shown[place]);
-            let minimum = u16::try_from(narrowest).unwrap_or(u16::MAX).saturating_add(gap);
-            column.set_constraint(if narrowest < natural {
+            let widths = self.measure_column(shown[place]);
+            let minimum = u16::try_from(widths.minimum).unwrap_or(u16::MAX).saturating_add(gap);
+            column.set_constraint(if widths.minimum < widths.unwrapped {
                 ColumnConstraint::LowerBoundary(Width::Fixed(minimum))
             } else {
                 ColumnConstraint::ContentWidth
             });
         }
 
-        mark_trusted_colours(&inner.lines().map(|line| trim(&line)).collect::<Vec<_>>().join("\n"))
+        mark_trusted_colours(&inner.lines().map(|line| trim_line_end(&line)).collect::<Vec<_>>().join("\n"))
     }
 
     /// Columns in which some row has something.
-    fn shown(&self) -> Vec<usize> {
+    fn list_filled_columns(&self) -> Vec<usize> {
         (0..self.columns.len())
             .filter(|&index| self.rows.is_empty() || self.rows.iter().any(|row| !row[index].text.is_empty()))
             .collect()
     }
 
     /// The width below which names would have to be broken.
-    fn narrowest(&self, shown: &[usize]) -> usize {
-        let widths = shown.iter().map(|&index| self.widths(index).0);
+    fn measure_minimum_width(&self, shown: &[usize]) -> usize {
+        let widths = shown.iter().map(|&index| self.measure_column(index).minimum);
         widths.sum::<usize>() + usize::from(GAP) * shown.len().saturating_sub(1)
     }
 
-    /// The width below which a word of a column would have to be broken, and that in which nothing is wrapped.
-    fn widths(&self, index: usize) -> (usize, usize) {
+    fn measure_column(&self, index: usize) -> ColumnWidths {
         let cells = || self.rows.iter().map(|row| &row[index]);
-        let natural = cells().map(|cell| text::width(&cell.text)).max().unwrap_or(0);
-        let natural = natural.max(text::width(self.columns[index].name()));
+        let unwrapped = cells().map(|cell| text::width(&cell.text)).max().unwrap_or(0);
+        let unwrapped = unwrapped.max(text::width(self.columns[index].name()));
         let words = cells().flat_map(|cell| cell.text.split(' ').map(text::width));
-        let narrowest = match self.columns[index] {
+        let minimum = match self.columns[index] {
             // A URL or a path is not broken either.
-            Column::Prose(_) => natural.min(NARROWEST_PROSE).max(words.max().unwrap_or(0)),
-            Column::Name(_) | Column::Number(_) => natural,
+            Column::Prose(_) => unwrapped.min(NARROWEST_PROSE).max(words.max().unwrap_or(0)),
+            Column::Name(_) | Column::Number(_) => unwrapped,
         };
-        (narrowest, natural)
+        ColumnWidths { minimum, unwrapped }
     }
 
     /// For tables in which only the last column has words that are too long, such as paths: these extend beyond the margin, the rest is wrapped.
-    fn with_long_words_last(&self, shown: &[usize], columns: usize) -> Option<Self> {
+    fn wrap_last_column(&self, shown: &[usize], max_width: usize) -> Option<Self> {
         let (&last, others) = shown.split_last()?;
         let is_prose = |index: &usize| matches!(self.columns[*index], Column::Prose(_));
         if !is_prose(&last) || others.iter().any(is_prose) {
             return None;
         }
-        let before = self.narrowest(others) + usize::from(GAP);
-        let available = columns.checked_sub(before).filter(|available| *available >= NARROWEST_PROSE)?;
+        let before = self.measure_minimum_width(others) + usize::from(GAP);
+        let available = max_width.checked_sub(before).filter(|available| *available >= NARROWEST_PROSE)?;
         let mut table = self.clone();
         for row in &mut table.rows {
             row[last].text = text::wrap_text(&row[last].text, available).join("\n");
@@ -201,12 +206,12 @@ impl Table {
     }
 
     /// For rows that do not fit on a line: the first cell, and the others below it.
-    fn blocks(&self, shown: &[usize], paint: Paint, columns: usize) -> String {
+    fn render_as_blocks(&self, shown: &[usize], paint: Paint, max_width: usize) -> String {
         let (Some(&first), rest) = (shown.first(), shown.get(1..).unwrap_or_default()) else {
             return String::new();
         };
         let names = rest.iter().map(|&index| text::width(self.columns[index].name()));
-        let available = names.max().unwrap_or(0);
+        let name_width = names.max().unwrap_or(0);
         let mut lines = Vec::new();
         for row in &self.rows {
             lines.push(paint.tone(row[first].tone, &row[first].text));
@@ -215,29 +220,29 @@ impl Table {
                 if cell.text.is_empty() {
                     continue;
                 }
-                let name = paint.dim(&text::pad(self.columns[index].name(), available));
+                let name = paint.dim(&text::pad(self.columns[index].name(), name_width));
                 let value = paint.tone(cell.tone, &cell.text);
-                lines.push(text::wrap(&format!("  {name}  "), &value, columns));
+                lines.push(text::wrap(&format!("  {name}  "), &value, max_width));
             }
         }
         lines.join("\n")
     }
 
-    fn heading(&self, index: usize, paint: Paint) -> Comfy {
-        let heading = Comfy::new(self.columns[index].name()).set_alignment(alignment(self.columns[index]));
+    fn build_heading(&self, index: usize, paint: Paint) -> ComfyCell {
+        let heading = ComfyCell::new(self.columns[index].name()).set_alignment(choose_alignment(self.columns[index]));
         if paint.on { heading.add_attribute(Attribute::Dim) } else { heading }
     }
 }
 
-fn alignment(column: Column) -> CellAlignment {
+fn choose_alignment(column: Column) -> CellAlignment {
     match column {
         Column::Number(_) => CellAlignment::Right,
         Column::Name(_) | Column::Prose(_) => CellAlignment::Left,
     }
 }
 
-fn cell(cell: &Cell, column: Column, paint: Paint) -> Comfy {
-    let shown = Comfy::new(&cell.text).set_alignment(alignment(column));
+fn convert_cell(cell: &Cell, column: Column, paint: Paint) -> ComfyCell {
+    let shown = ComfyCell::new(&cell.text).set_alignment(choose_alignment(column));
     if !paint.on {
         return shown;
     }
@@ -252,7 +257,7 @@ fn cell(cell: &Cell, column: Column, paint: Paint) -> Comfy {
 }
 
 /// Removes trailing blanks, also those before the end of a colour.
-fn trim(line: &str) -> String {
+fn trim_line_end(line: &str) -> String {
     const OFF: &str = "\x1b[0m";
     let bare = line.trim_end();
     match bare.strip_suffix(OFF) {
@@ -285,7 +290,7 @@ mod tests {
     }
 
     #[test]
-    fn is_aligned_without_blanks_at_the_end_and_without_empty_columns() {
+    fn a_table_is_aligned_without_trailing_blanks_or_empty_columns() {
         let text = sample().render(Paint::PLAIN, None);
         assert_eq!(
             text,

@@ -13,7 +13,7 @@ pub fn wrap(head: &str, body: &str, columns: usize) -> String {
     let mut lines = Vec::new();
     for paragraph in body.split('\n') {
         let inner_indent = paragraph.len() - paragraph.trim_start().len();
-        for line in fill_all(paragraph.trim(), available.saturating_sub(inner_indent)) {
+        for line in wrap_paragraph(paragraph.trim(), available.saturating_sub(inner_indent)) {
             lines.push(format!("{}{line}", " ".repeat(inner_indent)));
         }
     }
@@ -34,8 +34,8 @@ pub fn wrap(head: &str, body: &str, columns: usize) -> String {
 }
 
 /// The lines of a paragraph. A command at its end that would be broken gets lines of its own.
-fn fill_all(paragraph: &str, available: usize) -> Vec<String> {
-    let Some(at) = command_at(paragraph).filter(|_| width(paragraph) > available) else {
+fn wrap_paragraph(paragraph: &str, available: usize) -> Vec<String> {
+    let Some(at) = find_command_start(paragraph).filter(|_| width(paragraph) > available) else {
         return wrap_text(paragraph, available);
     };
     let (before, command) = paragraph.split_at(at);
@@ -51,8 +51,8 @@ fn fill_all(paragraph: &str, available: usize) -> Vec<String> {
     lines
 }
 
-/// The place from which on the paragraph is a command: at its beginning, or behind a colon.
-fn command_at(paragraph: &str) -> Option<usize> {
+/// A command extends to the end of the paragraph. It starts at the paragraph's beginning, or behind a colon.
+fn find_command_start(paragraph: &str) -> Option<usize> {
     let programs = ["etcdctl ", "ETCDCTL_API=3 etcdctl ", "etcdops ", "docker compose -p ", "podman compose -p "];
     let prose = ["; ", ", ", ": ", "`"];
     let behind_colons = paragraph.match_indices(": ").map(|(at, _)| at + 2);
@@ -73,8 +73,8 @@ pub fn pad(text: &str, columns: usize) -> String {
 }
 
 /// `1 host`, `3 hosts`.
-pub fn count(number: usize, one: &str) -> String {
-    if number == 1 { format!("1 {one}") } else { format!("{number} {one}s") }
+pub fn count(number: usize, singular: &str) -> String {
+    if number == 1 { format!("1 {singular}") } else { format!("{number} {singular}s") }
 }
 
 #[cfg(test)]
@@ -94,7 +94,7 @@ mod tests {
     }
 
     #[test]
-    fn a_command_stays_one_for_the_shell() {
+    fn a_wrapped_command_can_be_pasted_into_a_shell() {
         assert_eq!(
             wrap("-> ", "etcdctl --endpoints=http://etcd-1:2379 alarm disarm", 40),
             "-> etcdctl \\\n   --endpoints=http://etcd-1:2379 \\\n   alarm disarm"

@@ -14,9 +14,8 @@ pub(super) struct TransferRates(BTreeMap<(String, Option<String>), Transfer>);
 struct Transfer {
     /// The time of the first event.
     started: Timestamp,
-    /// The byte count of the first event.
-    first: u64,
-    latest: u64,
+    bytes_at_start: u64,
+    latest_bytes: u64,
 }
 
 impl TransferRates {
@@ -30,13 +29,13 @@ impl TransferRates {
         total: Option<u64>,
     ) -> String {
         let key = (step.to_owned(), host.map(str::to_owned));
-        let transfer = self.0.entry(key).or_insert(Transfer { started: at, first: done, latest: done });
+        let transfer = self.0.entry(key).or_insert(Transfer { started: at, bytes_at_start: done, latest_bytes: done });
         // The transfer has started over.
-        if done < transfer.latest {
+        if done < transfer.latest_bytes {
             transfer.started = at;
-            transfer.first = done;
+            transfer.bytes_at_start = done;
         }
-        transfer.latest = done;
+        transfer.latest_bytes = done;
 
         let total = total.filter(|total| *total > 0);
         let mut parts = vec![match total {
@@ -45,7 +44,7 @@ impl TransferRates {
         }];
 
         let elapsed_ms = u64::try_from(at.duration_since(transfer.started).as_millis()).unwrap_or_default();
-        let rate = (done - transfer.first).saturating_mul(1000).checked_div(elapsed_ms).unwrap_or(0);
+        let rate = (done - transfer.bytes_at_start).saturating_mul(1000).checked_div(elapsed_ms).unwrap_or(0);
         if rate > 0 {
             parts.push(format!("{}/s", format_bytes(rate)));
             if let Some(total) = total {

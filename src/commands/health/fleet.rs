@@ -20,7 +20,7 @@ use crate::session::runs::LocalRuns;
 use crate::session::{Context, Exit, Failure};
 use crate::ui::Format;
 use crate::ui::cluster_flags::ClusterFlags;
-use crate::ui::fleet_view::{self, ClusterRow};
+use crate::ui::fleet_view::{self, ClusterRow, NagiosResult};
 
 /// The failed connection may have used up the timeout of the command.
 const STORE_TIMEOUT: Duration = Duration::from_secs(1);
@@ -55,7 +55,7 @@ pub(super) async fn run(context: &Context, args: &HealthArgs) -> Result<Exit, Fa
         Format::Json => fleet_view::json(ui, &rows),
         Format::Nagios => {
             let codes: Vec<u8> = rows.iter().map(|row| nagios(&row.health)).collect();
-            let (line, code) = fleet_view::nagios_line(&rows, &codes);
+            let NagiosResult { line, exit_code: code } = fleet_view::summarize_for_nagios(&rows, &codes);
             ui.data(&line);
             return Ok(Exit::Nagios(code));
         }

@@ -12,47 +12,55 @@ use crate::procedures::health::unchecked;
 use crate::procedures::health::verdict::{ClusterVerdict, Health};
 use crate::ui::text::escape_line;
 
-/// A metric with its values.
 struct Metric {
     name: &'static str,
     help: &'static str,
-    values: Vec<(String, String)>,
+    samples: Vec<Sample>,
+}
+
+struct Sample {
+    labels: String,
+    value: String,
 }
 
 /// Metrics for a textfile collector.
 pub fn prometheus(rows: &[ClusterRow], now: Timestamp) -> String {
     let mut out = String::new();
-    for Metric { name, help, values } in metrics(rows, now) {
-        if values.is_empty() {
+    for Metric { name, help, samples } in collect_metrics(rows, now) {
+        if samples.is_empty() {
             continue;
         }
         let _ = writeln!(out, "# HELP {name} {help}\n# TYPE {name} gauge");
-        for (labels, value) in values {
+        for Sample { labels, value } in samples {
             let _ = writeln!(out, "{name}{labels} {value}");
         }
     }
     out
 }
 
-fn metrics(rows: &[ClusterRow], now: Timestamp) -> Vec<Metric> {
+fn collect_metrics(rows: &[ClusterRow], now: Timestamp) -> Vec<Metric> {
     let by_cluster = |name, help, value: fn(&Health) -> Option<usize>| Metric {
         name,
         help,
-        values: rows
+        samples: rows
             .iter()
-            .filter_map(|row| Some((labels(&[("cluster", &row.cluster)]), value(&row.health)?.to_string())))
+            .filter_map(|row| {
+                let labels = format_labels(&[("cluster", &row.cluster)]);
+                Some(Sample { labels, value: value(&row.health)?.to_string() })
+            })
             .collect(),
     };
 
     let by_member = |name, help, value: fn(&MemberState) -> Option<u64>| Metric {
         name,
         help,
-        values: rows
+        samples: rows
             .iter()
             .flat_map(|row| row.observed.members.iter().map(move |state| (row, state)))
             .filter_map(|(row, state)| {
-                let labels = labels(&[("cluster", &row.cluster), ("member", &unique_name(&row.observed, state))]);
-                Some((labels, value(state)?.to_string()))
+                let labels =
+                    format_labels(&[("cluster", &row.cluster), ("member", &choose_unique_name(&row.observed, state))]);
+                Some(Sample { labels, value: value(state)?.to_string() })
             })
             .collect(),
     };
@@ -61,7 +69,7 @@ fn metrics(rows: &[ClusterRow], now: Timestamp) -> Vec<Metric> {
         Metric {
             name: "etcdops_look_timestamp_seconds",
             help: "When the clusters were asked.",
-            values: vec![(String::new(), now.as_second().to_string())],
+            samples: vec![Sample { labels: String::new(), value: now.as_second().to_string() }],
         },
         by_cluster("etcdops_cluster_state", "0 healthy, 1 degraded, 2 no quorum, 3 unknown.", |health| {
             Some(match health.verdict {
@@ -94,7 +102,7 @@ fn metrics(rows: &[ClusterRow], now: Timestamp) -> Vec<Metric> {
         Metric {
             name: "etcdops_problem",
             help: "The number of problems with this code and severity.",
-            values: rows.iter().flat_map(problems).collect(),
+            samples: rows.iter().flat_map(count_problems).collect(),
         },
         by_cluster("etcdops_backup_newest_timestamp_seconds", "When the newest verified backup was taken.", |health| {
             usize::try_from(health.newest_backup?.as_second()).ok()
@@ -102,12 +110,12 @@ fn metrics(rows: &[ClusterRow], now: Timestamp) -> Vec<Metric> {
         Metric {
             name: "etcdops_member_certificate_expiry_timestamp_seconds",
             help: "When the first certificate or CA of the member expires.",
-            values: rows.iter().flat_map(certificate_ends).collect(),
+            samples: rows.iter().flat_map(list_certificate_expiries).collect(),
         },
     ]
 }
 
-fn problems(row: &ClusterRow) -> Vec<(String, String)> {
+fn count_problems(row: &ClusterRow) -> Vec<Sample> {
     let mut counts: BTreeMap<String, usize> = BTreeMap::new();
     for problem in row.health.report.problems() {
         let severity = match problem.severity {
@@ -118,21 +126,21 @@ fn problems(row: &ClusterRow) -> Vec<(String, String)> {
         let code = problem.code.to_string();
         let ignored = row.health.ignored.contains(&problem.code).to_string();
         let pairs = [("cluster", row.cluster.as_str()), ("code", &code), ("severity", severity), ("ignored", &ignored)];
-        *counts.entry(labels(&pairs)).or_default() += 1;
+        *counts.entry(format_labels(&pairs)).or_default() += 1;
     }
-    counts.into_iter().map(|(labels, count)| (labels, count.to_string())).collect()
+    counts.into_iter().map(|(labels, count)| Sample { labels, value: count.to_string() }).collect()
 }
 
-fn certificate_ends(row: &ClusterRow) -> impl Iterator<Item = (String, String)> {
+fn list_certificate_expiries(row: &ClusterRow) -> impl Iterator<Item = Sample> {
     row.observed.members.iter().filter_map(|state| {
-        let labels = labels(&[("cluster", &row.cluster), ("member", &unique_name(&row.observed, state))]);
-        Some((labels, row.health.certificate_ends.get(&state.endpoint)?.as_second().to_string()))
+        let labels = format_labels(&[("cluster", &row.cluster), ("member", &choose_unique_name(&row.observed, state))]);
+        Some(Sample { labels, value: row.health.certificate_ends.get(&state.endpoint)?.as_second().to_string() })
     })
 }
 
 /// The member's name, and its ID if it has no name or shares it. Where no member list is known, the host takes the place of the name: its member is
 /// usually called so. A collector refuses the whole file if two values have the same labels.
-fn unique_name(observed: &Observed, state: &MemberState) -> String {
+fn choose_unique_name(observed: &Observed, state: &MemberState) -> String {
     let name = |state: &MemberState| match &state.member {
         Some(member) => Some(member.name.clone()).filter(|_| member.started()),
         None => state.host.clone().filter(|_| !observed.member_list_known),
@@ -143,7 +151,7 @@ fn unique_name(observed: &Observed, state: &MemberState) -> String {
     own.filter(|_| is_unique).unwrap_or_else(id)
 }
 
-fn labels(pairs: &[(&str, &str)]) -> String {
+fn format_labels(pairs: &[(&str, &str)]) -> String {
     let escaped = |value: &str| escape_line(value).replace('\\', "\\\\").replace('"', "\\\"");
     let pairs: Vec<String> = pairs.iter().map(|(name, value)| format!("{name}=\"{}\"", escaped(value))).collect();
     format!("{{{}}}", pairs.join(","))
@@ -165,7 +173,7 @@ mod tests {
             [(1, "a"), (2, "default"), (3, "default"), (4, ""), (5, "")].into_iter().map(member).collect();
         members.push(MemberState::unreachable("http://b:1"));
         let observed = Observed { members, member_list_known: true, ..Observed::default() };
-        let names: Vec<String> = observed.members.iter().map(|state| unique_name(&observed, state)).collect();
+        let names: Vec<String> = observed.members.iter().map(|state| choose_unique_name(&observed, state)).collect();
         assert_eq!(names, ["a", "2", "3", "4", "5", "http://b:1"]);
     }
 
@@ -173,6 +181,6 @@ mod tests {
     fn unreachable_cluster_keeps_its_labels() {
         let row = |host: &str| MemberState { host: Some(host.to_owned()), ..MemberState::unreachable("http://x:1") };
         let observed = Observed { members: vec![row("etcd-1"), row("etcd-2")], ..Observed::default() };
-        assert_eq!(unique_name(&observed, &observed.members[1]), "etcd-2");
+        assert_eq!(choose_unique_name(&observed, &observed.members[1]), "etcd-2");
     }
 }

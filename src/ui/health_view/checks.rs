@@ -9,14 +9,14 @@ use crate::ui::paint::Tone;
 use crate::ui::table::{Cell, Column, Table};
 
 /// The results in the order of the checks.
-fn listed(report: &Report) -> impl Iterator<Item = &CheckResult> {
+fn list_results(report: &Report) -> impl Iterator<Item = &CheckResult> {
     let results = Check::ALL.iter().flat_map(move |check| report.of(*check));
     results.filter(|result| !matches!(&result.outcome, Outcome::Failed(problem) if reports_gap(problem.code)))
 }
 
-pub(super) fn table(ui: &Ui, report: &Report) -> String {
+pub(super) fn render_table(ui: &Ui, report: &Report) -> String {
     let mut table = Table::new([Column::Name("CHECK"), Column::Name("RESULT"), Column::Prose("DETAIL")]);
-    for result in listed(report) {
+    for result in list_results(report) {
         let hosts = result.hosts.join(", ");
         let (word, detail) = match &result.outcome {
             Outcome::Passed => (Cell::toned("passed", Tone::Good), hosts),
@@ -29,19 +29,19 @@ pub(super) fn table(ui: &Ui, report: &Report) -> String {
     table.render(ui.paint(), ui.screen.data_columns)
 }
 
-pub(super) fn documents(report: &Report) -> Vec<Value> {
+pub(super) fn build_documents(report: &Report) -> Vec<Value> {
     let document = |result: &CheckResult| {
         let (word, reason, cause) = match &result.outcome {
             Outcome::Passed => ("passed", None, None),
             Outcome::Failed(problem) => ("failed", Some(problem.text.as_str()), None),
-            Outcome::NotChecked(gap) => ("not-checked", Some(gap.reason()), Some(cause(gap))),
+            Outcome::NotChecked(gap) => ("not-checked", Some(gap.reason()), Some(describe_cause(gap))),
         };
         json!({ "name": result.check, "result": word, "hosts": result.hosts, "reason": reason, "cause": cause })
     };
-    listed(report).map(document).collect()
+    list_results(report).map(document).collect()
 }
 
-const fn cause(gap: &Gap) -> &'static str {
+const fn describe_cause(gap: &Gap) -> &'static str {
     match gap {
         Gap::NotRequested(_) => "not-requested",
         Gap::Unavailable(_) => "unavailable",

@@ -9,13 +9,13 @@ use crate::procedures::health::risk::is_tolerance_verified;
 use crate::procedures::health::verdict::Health;
 use crate::ui::Ui;
 
-fn cause(cause: &Cause) -> Value {
+fn build_cause_document(cause: &Cause) -> Value {
     // The format has only causes from etcd's API: a host's shell alone never makes a member unhealthy.
     let kind = if cause.kind == CauseKind::Shell { CauseKind::Connect } else { cause.kind };
     json!({ "kind": kind, "message": cause.message })
 }
 
-fn member(state: &MemberState) -> Value {
+fn build_member_health_document(state: &MemberState) -> Value {
     let name = state.member.as_ref().map(|member| &member.name);
     json!({
         "id": state.member.as_ref().map(|member| member.id),
@@ -33,12 +33,12 @@ fn member(state: &MemberState) -> Value {
         "raft_applied_index": state.raft_applied_index,
         "revision": state.revision,
         "alarms": state.alarms,
-        "cause": state.cause.as_ref().map(cause),
+        "cause": state.cause.as_ref().map(build_cause_document),
         "connected_peers": state.connected_peers,
     })
 }
 
-fn listed_member(state: &MemberState) -> Value {
+fn build_member_list_entry(state: &MemberState) -> Value {
     let member = state.member.as_ref();
     json!({
         "id": member.map(|member| member.id),
@@ -50,13 +50,12 @@ fn listed_member(state: &MemberState) -> Value {
         "client_urls": member.map_or(&[][..], |member| &member.client_urls),
         "endpoint": state.endpoint,
         "version": state.version,
-        "cause": state.cause.as_ref().map(cause),
+        "cause": state.cause.as_ref().map(build_cause_document),
         "connected_peers": state.connected_peers,
     })
 }
 
-/// The document of a cluster's health.
-pub(in crate::ui) fn health_document(cluster: &str, observed: &Observed, health: &Health) -> Value {
+pub(in crate::ui) fn build_health_document(cluster: &str, observed: &Observed, health: &Health) -> Value {
     json!({
         "schema": "etcdops/health/v1",
         "cluster": cluster,
@@ -64,27 +63,33 @@ pub(in crate::ui) fn health_document(cluster: &str, observed: &Observed, health:
         "quorum": health.quorum,
         "leader": observed.leader,
         "writes": health.writes,
-        "members": observed.members.iter().map(member).collect::<Vec<_>>(),
+        "members": observed.members.iter().map(build_member_health_document).collect::<Vec<_>>(),
         "problems": health.problems(),
         "ignored": health.ignored_problems(),
         "newest_backup": health.newest_backup,
         "rehearsed": health.rehearsed,
         "tolerance_verified": is_tolerance_verified(health, observed),
-        "checks": checks::documents(&health.report),
+        "checks": checks::build_documents(&health.report),
     })
 }
 
-/// Prints health as a document; on one line, if further documents follow.
-pub fn health_json(ui: &Ui, cluster: &ClusterConfig, observed: &Observed, health: &Health, one_line: bool) {
-    let document = health_document(&cluster.name, observed, health);
-    if one_line {
+/// A document that others follow is printed on one line.
+pub fn health_json(
+    ui: &Ui,
+    cluster: &ClusterConfig,
+    observed: &Observed,
+    health: &Health,
+    more_documents_follow: bool,
+) {
+    let document = build_health_document(&cluster.name, observed, health);
+    if more_documents_follow {
         ui.json_line(&document);
     } else {
         ui.json(&document);
     }
 }
 
-/// Prints the member list as a document. `list_known`: false if no member reported the list; the rows are then the endpoints that were asked.
+/// If no member reported the list, `list_known` is false and the rows are the endpoints that were queried.
 pub fn members_json(ui: &Ui, cluster: &ClusterConfig, observed: &Observed) {
     ui.json(&json!({
         "schema": "etcdops/members/v1",
@@ -92,7 +97,7 @@ pub fn members_json(ui: &Ui, cluster: &ClusterConfig, observed: &Observed) {
         "cluster_id": observed.cluster_id,
         "leader": observed.leader,
         "list_known": observed.member_list_known,
-        "members": observed.members.iter().map(listed_member).collect::<Vec<_>>(),
+        "members": observed.members.iter().map(build_member_list_entry).collect::<Vec<_>>(),
     }));
 }
 
@@ -102,6 +107,6 @@ mod tests {
 
     #[test]
     fn a_row_always_has_a_name() {
-        assert_eq!(member(&MemberState::unreachable("http://e1:2379"))["name"], "http://e1:2379");
+        assert_eq!(build_member_health_document(&MemberState::unreachable("http://e1:2379"))["name"], "http://e1:2379");
     }
 }

@@ -16,12 +16,12 @@ pub fn text(ui: &Ui, hosts: &[LoggingOnHost], now: Timestamp) -> String {
             Err(error) if error.is_unreachable() => (Cell::toned("unreachable", Tone::Bad), None),
             Err(_) => (Cell::toned("unknown", Tone::Bad), None),
         };
-        table.row([Cell::new(host), level, end.map_or_else(|| Cell::new("-"), |end| until(end, now))]);
+        table.row([Cell::new(host), level, end.map_or_else(|| Cell::new("-"), |end| build_until_cell(end, now))]);
     }
     table.render(ui.paint(), ui.screen.data_columns)
 }
 
-fn until(until: Until, now: Timestamp) -> Cell {
+fn build_until_cell(until: Until, now: Timestamp) -> Cell {
     let end = match until {
         Until::Time(end) => end,
         Until::Restart => return Cell::new("etcd restarts"),

@@ -1,6 +1,6 @@
 //! The report of `health` on one screen: the first problem with its next step, and the other findings without advice.
 
-use super::{entry, first_sentence, label};
+use super::{first_sentence, render_finding, render_severity};
 use crate::base::hint::{Hint, NextStep};
 use crate::base::sort::StableSort;
 use crate::findings::problem::{Code, Problem, Severity};
@@ -17,7 +17,14 @@ struct Finding<'a> {
     similar: usize,
 }
 
-/// `footers`: what was ignored or not checked, which is never omitted.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Warnings {
+    Separate,
+    /// The warnings of one code become one finding with only its first sentence.
+    Merged,
+}
+
+/// The footers say what was ignored or not checked, so they are never omitted.
 pub(super) fn render(ui: &Ui, overview: &str, health: &Health, footers: &[String], notes: &[Note]) -> String {
     let width = ui.screen.prose_width();
     let mut problems = health.problems();
@@ -30,14 +37,14 @@ pub(super) fn render(ui: &Ui, overview: &str, health: &Health, footers: &[String
     let mut has_omissions = problems.len() > 1 || !health.run_symptoms.is_empty() || !notes.is_empty();
     if let Some(first) = problems.first() {
         let NextStep { step, alternatives } = first.hint.split_next_step();
-        parts.push(entry(&label(first, ui.paint()), &first.text, &step, width));
+        parts.push(render_finding(&render_severity(first, ui.paint()), &first.text, &step, width));
         has_omissions |= !alternatives.is_empty();
     }
 
     // Each part is followed by an empty line, and the pointer by none.
     let used: usize = parts.iter().chain(footers).map(|part| part.lines().count() + 1).sum();
     let available = SCREEN_LINES.saturating_sub(used + 2);
-    let others = list_other_findings(ui, &problems, notes, available);
+    let others = render_other_findings(ui, &problems, notes, available);
     if !others.is_empty() {
         parts.push(others.join("\n"));
     }
@@ -50,22 +57,30 @@ pub(super) fn render(ui: &Ui, overview: &str, health: &Health, footers: &[String
 }
 
 /// The findings after the first problem, in as much detail as `available` lines allow.
-fn list_other_findings(ui: &Ui, problems: &[Problem], notes: &[Note], available: usize) -> Vec<String> {
+fn render_other_findings(ui: &Ui, problems: &[Problem], notes: &[Note], available: usize) -> Vec<String> {
     let width = ui.screen.prose_width();
     let others = problems.get(1..).unwrap_or_default();
 
     // During an outage, warnings would distract from its cause.
     let is_outage = problems.first().is_some_and(|first| first.severity == Severity::Critical);
+    let warnings = if is_outage { Warnings::Merged } else { Warnings::Separate };
     let mut complete = Vec::new();
-    for finding in collect_findings(ui, others, notes, is_outage) {
-        complete.push(entry(&finding.label, &finding.describe(finding.text), &Hint::default(), width));
+    for finding in collect_findings(ui, others, notes, warnings) {
+        complete.push(render_finding(
+            &finding.label,
+            &finding.append_similar_count(finding.text),
+            &Hint::default(),
+            width,
+        ));
     }
     if complete.iter().map(|paragraph| paragraph.lines().count()).sum::<usize>() <= available {
         return complete;
     }
 
-    let mut lines: Vec<String> =
-        collect_findings(ui, others, notes, true).iter().map(|finding| finding.fit_to_line(width)).collect();
+    let mut lines: Vec<String> = collect_findings(ui, others, notes, Warnings::Merged)
+        .iter()
+        .map(|finding| finding.fit_to_line(width))
+        .collect();
     if lines.len() > available.max(1) {
         let omitted = lines.split_off(available.saturating_sub(1)).len();
         lines.push(format!("... ({})", text::count(omitted, "more finding")));
@@ -73,17 +88,11 @@ fn list_other_findings(ui: &Ui, problems: &[Problem], notes: &[Note], available:
     lines
 }
 
-/// With `merges_warnings`, the warnings of one code become one finding with only its first sentence.
-fn collect_findings<'a>(
-    ui: &Ui,
-    problems: &'a [Problem],
-    notes: &'a [Note],
-    merges_warnings: bool,
-) -> Vec<Finding<'a>> {
+fn collect_findings<'a>(ui: &Ui, problems: &'a [Problem], notes: &'a [Note], warnings: Warnings) -> Vec<Finding<'a>> {
     let mut findings = Vec::new();
     for (index, problem) in problems.iter().enumerate() {
-        let label = label(problem, ui.paint());
-        if !merges_warnings || problem.severity == Severity::Critical {
+        let label = render_severity(problem, ui.paint());
+        if warnings == Warnings::Separate || problem.severity == Severity::Critical {
             findings.push(Finding { label, text: &problem.text, similar: 0 });
             continue;
         }
@@ -102,7 +111,7 @@ fn collect_findings<'a>(
 }
 
 impl Finding<'_> {
-    fn describe(&self, text: &str) -> String {
+    fn append_similar_count(&self, text: &str) -> String {
         match self.similar {
             0 => text.to_owned(),
             count => format!("{text} ({count} more like this)"),
@@ -110,8 +119,8 @@ impl Finding<'_> {
     }
 
     fn fit_to_line(&self, width: usize) -> String {
-        let reserved = text::width(&self.label) + 1 + self.describe("").len();
+        let reserved = text::width(&self.label) + 1 + self.append_similar_count("").len();
         let sentence = text::cut(&text::escape_line(first_sentence(self.text)), width.saturating_sub(reserved));
-        format!("{} {}", self.label, self.describe(&sentence))
+        format!("{} {}", self.label, self.append_similar_count(&sentence))
     }
 }

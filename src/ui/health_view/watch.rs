@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 
-use super::{not_checked_lines, overview, problem_lines};
+use super::{not_checked_lines, render_overview, render_problems};
 use crate::base::clock::rfc3339;
 use crate::base::hint::{Hint, etcdops};
 use crate::base::humanize::and_list;
@@ -59,21 +59,21 @@ pub fn render(ui: &Ui, frame: &Frame<'_>) -> String {
         "{}  {}\n{}\n{}",
         rfc3339(check.at),
         paint.dim("Press q to quit."),
-        frame.overdue.map_or_else(String::new, |overdue| overdue_line(ui, overdue)),
-        overview(ui, frame.cluster, &check.observed, &check.health)
+        frame.overdue.map_or_else(String::new, |overdue| render_overdue(ui, overdue)),
+        render_overview(ui, frame.cluster, &check.observed, &check.health)
     )];
     parts.extend(check.run.iter().map(|title| text::wrap("Run in progress: ", &text::escape_line(title), columns)));
     parts.extend(not_checked_lines(ui, &unchecked::phrases(&check.health, &check.observed)));
 
     // Each part is followed by an empty row. That of the last part holds the cursor.
-    let free =
+    let count_free_rows =
         |parts: &[String]| ui.screen.data_rows.saturating_sub(parts.iter().map(|part| part.lines().count() + 1).sum());
-    let for_events = if frame.events.is_empty() { 0 } else { frame.events.len().min(MIN_EVENTS) + 2 };
-    let problems = problem_lines(&problems(check), paint, columns);
+    let event_rows = if frame.events.is_empty() { 0 } else { frame.events.len().min(MIN_EVENTS) + 2 };
+    let problems = render_problems(&select_problems(check), paint, columns);
     for (index, problem) in problems.iter().enumerate() {
         let left = problems.len() - index;
-        let for_count = if left > 1 { 2 } else { 0 };
-        if index > 0 && problem.lines().count() + 1 + for_count + for_events > free(&parts) {
+        let omission_rows = if left > 1 { 2 } else { 0 };
+        if index > 0 && problem.lines().count() + 1 + omission_rows + event_rows > count_free_rows(&parts) {
             let command = ui.cluster_flags().adapt(&etcdops("health").into());
             parts.push(text::cut(&format!("{}: {command}", text::count(left, "more problem")), columns));
             break;
@@ -81,7 +81,7 @@ pub fn render(ui: &Ui, frame: &Frame<'_>) -> String {
         parts.push(problem.clone());
     }
 
-    let count = free(&parts).saturating_sub(2).min(MAX_EVENTS).min(frame.events.len());
+    let count = count_free_rows(&parts).saturating_sub(2).min(MAX_EVENTS).min(frame.events.len());
     if count > 0 {
         let line = |event: &Event| {
             text::cut(&format!("\n{}  {}", event.at.strftime("%H:%M:%S"), text::escape_line(&event.text)), columns)
@@ -93,7 +93,7 @@ pub fn render(ui: &Ui, frame: &Frame<'_>) -> String {
     parts.join("\n\n")
 }
 
-fn overdue_line(ui: &Ui, overdue: &Overdue) -> String {
+fn render_overdue(ui: &Ui, overdue: &Overdue) -> String {
     let seconds = overdue.waited.as_secs();
     let line = if overdue.silent.is_empty() {
         ui.paint().yellow(&format!("Waiting for responses ({seconds}s). The state below may be outdated."))
@@ -105,7 +105,7 @@ fn overdue_line(ui: &Ui, overdue: &Overdue) -> String {
 }
 
 /// While a run changes the cluster, other advice would compete with it, and intermediate memberships are expected.
-fn problems(check: &Check) -> Vec<Problem> {
+fn select_problems(check: &Check) -> Vec<Problem> {
     let mut problems = check.health.problems();
     let holds_hosts = |problem: &Problem| problem.code == Code::RunUnfinished && problem.severity != Severity::Notice;
     if check.run.is_none() && !problems.iter().any(holds_hosts) {

@@ -4,14 +4,14 @@ use crate::ui::sample;
 use crate::ui::screen::Screen;
 use crate::ui::{Captured, OutputOptions};
 
-fn lines(manner: OutputOptions) -> (Lines, Captured) {
-    let (ui, captured) = Ui::captured(manner, Screen::plain(80));
+fn capture_lines(options: OutputOptions) -> (Lines, Captured) {
+    let (ui, captured) = Ui::captured(options, Screen::plain(80));
     (Lines::new(&ui), captured)
 }
 
 #[test]
 fn a_run_reads_from_top_to_bottom() {
-    let (lines, captured) = lines(OutputOptions::default());
+    let (lines, captured) = capture_lines(OutputOptions::default());
     let mut lines = lines.from_record();
     for event in sample::events() {
         lines.show(&event);
@@ -40,7 +40,7 @@ fn a_run_reads_from_top_to_bottom() {
 #[test]
 fn quiet_shows_only_failures_and_the_end() {
     let quiet = OutputOptions { quiet: true, ..OutputOptions::default() };
-    let (mut lines, captured) = lines(quiet);
+    let (mut lines, captured) = capture_lines(quiet);
     for event in sample::events() {
         lines.show(&event);
     }
@@ -66,7 +66,7 @@ fn the_progress_of_a_transfer_is_shown_in_bytes() {
 }
 
 #[test]
-fn on_a_terminal_a_step_that_went_well_is_one_line() {
+fn on_a_terminal_a_successful_step_is_one_line() {
     let screen = Screen { live: true, ..Screen::plain(80) };
     let (ui, captured) = Ui::captured(OutputOptions::default(), screen);
     let mut live = Live::new(&ui, Lines::new(&ui));
@@ -94,9 +94,9 @@ fn on_a_terminal_a_step_that_went_well_is_one_line() {
 }
 
 #[test]
-fn what_a_command_printed_is_shown_with_its_host_and_in_full_only_on_demand() {
+fn command_output_names_its_host_and_is_truncated_unless_verbose() {
     let shown = |verbose: u8, hosts: &[&str], stdout: &str| {
-        let (mut lines, captured) = lines(OutputOptions { verbose, ..OutputOptions::default() });
+        let (mut lines, captured) = capture_lines(OutputOptions { verbose, ..OutputOptions::default() });
         let first = sample::events().remove(0);
         lines.remember(&first);
         let output = serde_json::json!({ "code": 0, "stdout": stdout, "stderr": "" });
@@ -106,7 +106,7 @@ fn what_a_command_printed_is_shown_with_its_host_and_in_full_only_on_demand() {
             end: CallEnd::Done { output: output.clone(), already: false },
         };
         let events: Vec<Event> = hosts.iter().map(|host| Event { kind: ended(host), ..first.clone() }).collect();
-        lines.finished(first.at, &events);
+        lines.print_finished_step(first.at, &events);
         captured.data()
     };
     assert!(shown(0, &["etcd-1"], "hello").contains(": hello"));

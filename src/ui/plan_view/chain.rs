@@ -2,6 +2,7 @@
 //!
 //! The plans that this module returns are only for display. The work of another run is a phase without steps.
 
+use super::warnings::{self, QuestionText};
 use crate::engine::plan::summary::Phase;
 use crate::engine::plan::types::Plan;
 
@@ -22,7 +23,7 @@ pub fn append_sequel(first: &Plan, sequel: &Sequel) -> Plan {
     let mut whole = first.clone();
     whole.title.clone_from(&sequel.title);
     whole.summary.phases = first.phases();
-    whole.summary.phases.extend(sequel.phases.iter().map(|title| phase_of_other_run(title, first.steps.len())));
+    whole.summary.phases.extend(sequel.phases.iter().map(|title| build_phase_of_other_run(title, first.steps.len())));
 
     if let Some(downtime) = sequel.downtime {
         whole.summary.downtime = Some(downtime.to_owned());
@@ -36,9 +37,9 @@ pub fn append_sequel(first: &Plan, sequel: &Sequel) -> Plan {
 /// The plan of the last run, preceded by the phases, the warnings and the checks of the first one.
 pub fn prepend_run(first: &Plan, last: &Plan) -> Plan {
     let mut whole = last.clone();
-    whole.summary.phases = first.phases().iter().map(|phase| phase_of_other_run(&phase.title, 0)).collect();
+    whole.summary.phases = first.phases().iter().map(|phase| build_phase_of_other_run(&phase.title, 0)).collect();
     whole.summary.phases.extend(last.phases());
-    whole.summary.warnings.splice(..0, super::warnings::list(first, &first.pending_steps(|_| false), false));
+    whole.summary.warnings.splice(..0, warnings::collect(first, &first.pending_steps(|_| false), QuestionText::Full));
     whole.requires.extend(first.requires.iter().cloned());
 
     if first.steps.iter().any(|step| step.outage.is_some()) {
@@ -52,6 +53,6 @@ pub(super) fn has_sequel(plan: &Plan) -> bool {
     plan.summary.phases.last().is_some_and(|phase| phase.steps.is_empty())
 }
 
-fn phase_of_other_run(title: &str, position: usize) -> Phase {
+fn build_phase_of_other_run(title: &str, position: usize) -> Phase {
     Phase { title: title.to_owned(), running: String::new(), done: String::new(), steps: position..position }
 }

@@ -4,11 +4,11 @@ use super::View;
 use crate::engine::plan::hooks::PlannedHook;
 use crate::engine::plan::types::Plan;
 use crate::ui::paint::Tone;
-use crate::ui::step_description::in_one_line;
+use crate::ui::step_description::describe_step;
 use crate::ui::text::{self, escape_controls, escape_line};
 
 /// The indentation of a hook's steps, which is that of the details of any step.
-const UNDER: &str = "              ";
+const INDENT: &str = "              ";
 
 /// The names of the hooks, in the order of their first use.
 pub(super) fn describe(plan: &Plan) -> Option<String> {
@@ -40,24 +40,25 @@ fn render_hook(plan: &Plan, hook: &PlannedHook, view: &View<'_>) -> Vec<String> 
     let mut lines = vec![text::wrap(&head, &escape_line(&title), view.columns)];
 
     for call in hook.list_untrusted_calls() {
-        lines.push(text::wrap(&format!("{UNDER}{} ", view.paint.dim("·")), &escape_controls(&call), view.columns));
+        lines.push(text::wrap(&format!("{INDENT}{} ", view.paint.dim("·")), &escape_controls(&call), view.columns));
     }
 
     for step in hook.steps.iter().filter(|_| !hook.is_untrusted) {
-        let what = plan.replace_member_ids(&in_one_line(plan, step));
-        lines.push(text::wrap(&format!("{UNDER}{} ", view.paint.dim("·")), &escape_controls(&what), view.columns));
+        let what = plan.replace_member_ids(&describe_step(plan, step));
+        lines.push(text::wrap(&format!("{INDENT}{} ", view.paint.dim("·")), &escape_controls(&what), view.columns));
 
         // A title must not hide a script.
         if step.title.is_some() && view.commands.is_none() {
             for call in step.calls.iter().filter(|call| call.effects().opaque.is_some()) {
-                lines.push(text::wrap(&format!("{UNDER}  "), &escape_controls(&call.describe), view.columns));
+                lines.push(text::wrap(&format!("{INDENT}  "), &escape_controls(&call.describe), view.columns));
             }
         }
 
         // Commands are copied, so they are not wrapped.
         let commands = view.commands.into_iter().flat_map(|list| step.calls.iter().flat_map(|call| list(step, call)));
         for command in commands {
-            lines.extend(command.lines().map(|line| format!("{UNDER}{}", escape_controls(line)).trim_end().to_owned()));
+            lines
+                .extend(command.lines().map(|line| format!("{INDENT}{}", escape_controls(line)).trim_end().to_owned()));
         }
     }
     lines

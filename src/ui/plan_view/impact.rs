@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use super::chain::has_sequel;
-use super::short::{tone, voters};
-use super::{View, during, hooks};
+use super::short::{choose_quorum_tone, format_voters};
+use super::{View, hooks, predict_model_during};
 use crate::base::duration::Span;
 use crate::base::humanize::and_list;
 use crate::cluster::host::Host;
@@ -23,23 +23,30 @@ const LONGEST_INTERRUPTION: Duration = Duration::from_mins(30);
 type Numbering<'a> = dyn Fn(usize) -> usize + 'a;
 
 /// The rows. A plan that changes neither the cluster nor a host has only those that its runbook declares.
-pub(super) fn render(plan: &Plan, open: &[PendingStep<'_>], view: &View<'_>, number: &Numbering<'_>) -> String {
-    let first = open.iter().find_map(|(_, step)| step.model_before.as_ref());
+pub(super) fn render(plan: &Plan, pending: &[PendingStep<'_>], view: &View<'_>, number: &Numbering<'_>) -> String {
+    let first = pending.iter().find_map(|(_, step)| step.model_before.as_ref());
     let now = view.now.or(first).unwrap_or(&plan.baseline.model);
     let touches_cluster = plan.locks_hosts();
-    let derived = || touches_cluster.then(|| derived_downtime(plan, now, open, number));
-    let downtime = plan.summary.downtime.as_deref().map(escape_line).or_else(derived);
-    let (loss_tone, loss) = match plan.data_loss(open) {
+
+    let downtime = match &plan.summary.downtime {
+        Some(declared) => Some(escape_line(declared)),
+        None if touches_cluster => Some(describe_predicted_downtime(plan, now, pending, number)),
+        None => None,
+    };
+    let (loss_tone, loss) = match plan.data_loss(pending) {
         DataLoss::None => (Tone::Plain, touches_cluster.then(|| "none".to_owned())),
-        DataLoss::Unknown(steps) => (Tone::Warning, Some(format!("unknown, depends on {}", numbers(&steps, number)))),
+        DataLoss::Unknown(steps) => {
+            (Tone::Warning, Some(format!("unknown, depends on {}", format_step_numbers(&steps, number))))
+        }
         DataLoss::Lost(writes) => (Tone::Bad, Some(escape_line(&writes))),
     };
-    let quorum = (touches_cluster && !has_sequel(plan)).then(|| quorum(now, open, view.paint)).flatten();
+    let quorum = if touches_cluster && !has_sequel(plan) { describe_quorum(now, pending, view.paint) } else { None };
+
     let rows = [
         ("Downtime", Tone::Plain, downtime),
         ("Data loss", loss_tone, loss),
         ("Quorum", Tone::Plain, quorum),
-        ("Freeze", Tone::Plain, describe_freeze(plan, open)),
+        ("Freeze", Tone::Plain, describe_freeze(plan, pending)),
         ("Hooks", Tone::Plain, hooks::describe(plan)),
     ];
     let lines = rows.into_iter().filter_map(|(label, tone, body)| {
@@ -50,9 +57,9 @@ pub(super) fn render(plan: &Plan, open: &[PendingStep<'_>], view: &View<'_>, num
 }
 
 /// The hosts on which the plan pauses configuration management, and what becomes of the pause.
-fn describe_freeze(plan: &Plan, open: &[PendingStep<'_>]) -> Option<String> {
+fn describe_freeze(plan: &Plan, pending: &[PendingStep<'_>]) -> Option<String> {
     let find_hosts = |test: fn(&Effects) -> bool| {
-        let calls = open.iter().flat_map(|(_, step)| &step.calls).filter(|call| test(call.effects()));
+        let calls = pending.iter().flat_map(|(_, step)| &step.calls).filter(|call| test(call.effects()));
         let names: Vec<&str> = calls.filter_map(|call| call.host.as_deref()).collect();
         let hosts =
             plan.cluster.hosts.iter().filter(|host| host.freeze.is_some() && names.contains(&host.name.as_str()));
@@ -82,27 +89,37 @@ fn describe_freeze(plan: &Plan, open: &[PendingStep<'_>]) -> Option<String> {
 }
 
 /// `step 2`, `steps 2 and 4`.
-fn numbers(steps: &[usize], number: &Numbering<'_>) -> String {
+fn format_step_numbers(steps: &[usize], number: &Numbering<'_>) -> String {
     let mut numbers: Vec<String> = steps.iter().map(|index| number(*index).to_string()).collect();
     numbers.dedup();
     format!("{} {}", if numbers.len() == 1 { "step" } else { "steps" }, and_list(&numbers))
 }
 
-fn derived_downtime(plan: &Plan, now: &Model, open: &[PendingStep<'_>], number: &Numbering<'_>) -> String {
-    match predict_downtime(now, open) {
+fn describe_predicted_downtime(
+    plan: &Plan,
+    now: &Model,
+    pending: &[PendingStep<'_>],
+    number: &Numbering<'_>,
+) -> String {
+    match predict_downtime(now, pending) {
         Downtime::None => {
-            let opaque = open.iter().filter(|(_, step)| plan.is_opaque(step));
+            let opaque = pending.iter().filter(|(_, step)| plan.is_opaque(step));
             let opaque: Vec<usize> = opaque.map(|(index, _)| *index).collect();
             if opaque.is_empty() {
                 return "none".to_owned();
             }
-            format!("none planned, but depends on {}", numbers(&opaque, number))
+            format!("none planned, but depends on {}", format_step_numbers(&opaque, number))
         }
         Downtime::Between(from, to) if number(from) == number(to) => {
-            format!("during step {}{}", number(from), limit(open, from, to))
+            format!("during step {}{}", number(from), describe_time_limit(pending, from, to))
         }
         Downtime::Between(from, to) => {
-            format!("from step {} until step {} is done{}", number(from), number(to), limit(open, from, to))
+            format!(
+                "from step {} until step {} is done{}",
+                number(from),
+                number(to),
+                describe_time_limit(pending, from, to)
+            )
         }
         Downtime::From(from) => format!("from step {} until you start etcd again", number(from)),
         Downtime::Until(to) => format!("until step {} is done", number(to)),
@@ -112,8 +129,8 @@ fn derived_downtime(plan: &Plan, now: &Model, open: &[PendingStep<'_>], number: 
 }
 
 /// The sum of the time limits of these steps, if it is informative.
-fn limit(open: &[PendingStep<'_>], from: usize, to: usize) -> String {
-    let inside = open.iter().filter(|(index, _)| (from..=to).contains(index));
+fn describe_time_limit(pending: &[PendingStep<'_>], from: usize, to: usize) -> String {
+    let inside = pending.iter().filter(|(index, _)| (from..=to).contains(index));
     let spans = inside.filter_map(|(_, step)| step.within.or(step.timeout));
     let sum = spans.fold(Duration::ZERO, |sum, span| sum.saturating_add(span.0));
     if sum.is_zero() || sum > LONGEST_INTERRUPTION {
@@ -123,20 +140,21 @@ fn limit(open: &[PendingStep<'_>], from: usize, to: usize) -> String {
 }
 
 /// The voters now, at their lowest, and in the end, as far as they differ. `None` if they are never known.
-fn quorum(now: &Model, open: &[PendingStep<'_>], paint: Paint) -> Option<String> {
+fn describe_quorum(now: &Model, pending: &[PendingStep<'_>], paint: Paint) -> Option<String> {
     let mut moments = Vec::new();
-    for (_, step) in open {
+    for (_, step) in pending {
         let (Some(before), Some(after)) = (&step.model_before, &step.model_after) else {
             continue;
         };
-        moments.push(during(step, &before.forecast()));
+        moments.push(predict_model_during(step, &before.forecast()));
         moments.push(after.forecast());
     }
 
     let last = moments.last().unwrap_or(now);
-    let shown = |model: &Model, when: &str| format!("{} {when}", paint.tone(tone(model), &voters(model)));
+    let describe =
+        |model: &Model, when: &str| format!("{} {when}", paint.tone(choose_quorum_tone(model), &format_voters(model)));
     if now.voter_count() == 0 {
-        return (last.voter_count() > 0).then(|| shown(last, "afterwards"));
+        return (last.voter_count() > 0).then(|| describe(last, "afterwards"));
     }
     if last.is_served_elsewhere() {
         return Some("the other side keeps serving".to_owned());
@@ -146,8 +164,8 @@ fn quorum(now: &Model, open: &[PendingStep<'_>], paint: Paint) -> Option<String>
     let lowest = moments.iter().min_by_key(|model| model.fault_tolerance());
     let dip = lowest.filter(|lowest| lowest.fault_tolerance() < now.fault_tolerance().min(last.fault_tolerance()));
     Some(match dip {
-        Some(dip) => [shown(now, "now"), shown(dip, "at worst"), shown(last, "afterwards")].join(", "),
-        None if voters(now) == voters(last) => shown(now, "now and afterwards"),
-        None => [shown(now, "now"), shown(last, "afterwards")].join(", "),
+        Some(dip) => [describe(now, "now"), describe(dip, "at worst"), describe(last, "afterwards")].join(", "),
+        None if format_voters(now) == format_voters(last) => describe(now, "now and afterwards"),
+        None => [describe(now, "now"), describe(last, "afterwards")].join(", "),
     })
 }

@@ -14,6 +14,13 @@ const MAX_LINES: usize = 8;
 
 const CHECK: &str = "a check";
 
+/// A script or a request of one call.
+struct CallScript {
+    /// Completes `Step 2 runs …`.
+    role: &'static str,
+    script: String,
+}
+
 /// One script, with every host that runs it in the same numbered step.
 struct Listing<'p> {
     number: usize,
@@ -23,13 +30,18 @@ struct Listing<'p> {
 }
 
 /// The scripts of the remaining steps, and those that were run for the plan.
-pub(super) fn render(plan: &Plan, open: &[PendingStep<'_>], outline: &Outline, view: &View<'_>) -> String {
+pub(super) fn render(plan: &Plan, pending: &[PendingStep<'_>], outline: &Outline, view: &View<'_>) -> String {
     if plan.has_complete_summary() {
         return String::new();
     }
 
-    let mut blocks = Vec::from_iter(Some(render_planning(plan, view)).filter(|block| !block.is_empty()));
-    for Listing { number, role, hosts, script } in list_scripts(open, outline) {
+    let mut blocks = Vec::new();
+    let planning = render_planning(plan, view);
+    if !planning.is_empty() {
+        blocks.push(planning);
+    }
+
+    for Listing { number, role, hosts, script } in list_scripts(pending, outline) {
         let place = if hosts.is_empty() { String::new() } else { format!(" on {}", hosts.join(", ")) };
         blocks.push(render_script(&format!("Step {number} runs {role}{place}:"), &script, MAX_LINES, view));
     }
@@ -49,18 +61,18 @@ pub(super) fn render(plan: &Plan, open: &[PendingStep<'_>], outline: &Outline, v
 
 /// The scripts of facts and requirements.
 pub(super) fn render_planning(plan: &Plan, view: &View<'_>) -> String {
-    let checks = plan.requires.iter().filter_map(|check| condition_script(&check.condition));
+    let checks = plan.requires.iter().filter_map(|check| find_condition_script(&check.condition));
     let scripts = plan.summary.fact_scripts.iter().cloned().chain(checks);
     let blocks = scripts.map(|script| render_script("Planning ran this script:", &script, usize::MAX, view));
     blocks.collect::<Vec<_>>().join("\n")
 }
 
-fn list_scripts<'p>(open: &[PendingStep<'p>], outline: &Outline) -> Vec<Listing<'p>> {
+fn list_scripts<'p>(pending: &[PendingStep<'p>], outline: &Outline) -> Vec<Listing<'p>> {
     let mut listings: Vec<Listing<'p>> = Vec::new();
-    for (index, step) in open {
+    for (index, step) in pending {
         let number = outline.number_of(*index);
         for call in &step.calls {
-            for (role, script) in scripts_of_call(call, step.risk) {
+            for CallScript { role, script } in list_call_scripts(call, step.risk) {
                 let is_same =
                     |known: &&mut Listing<'_>| (known.number, known.role) == (number, role) && known.script == script;
                 // A check can name a host of its own.
@@ -75,23 +87,29 @@ fn list_scripts<'p>(open: &[PendingStep<'p>], outline: &Outline) -> Vec<Listing<
     listings
 }
 
-fn scripts_of_call(call: &PlannedCall, risk: Risk) -> Vec<(&'static str, String)> {
+fn list_call_scripts(call: &PlannedCall, risk: Risk) -> Vec<CallScript> {
     let mut scripts = Vec::new();
     match &call.effects().opaque {
         Some(OpaqueEffect::Script { text, .. }) if risk == Risk::ReadOnly => {
-            scripts.push(("a read-only script", text.clone()));
+            scripts.push(CallScript { role: "a read-only script", script: text.clone() });
         }
-        Some(OpaqueEffect::Script { text, .. }) => scripts.push(("a script", text.clone())),
-        Some(OpaqueEffect::LocalCommand { text }) => scripts.push(("a script on this machine", text.clone())),
-        Some(OpaqueEffect::HttpRequest) => scripts.push(("an HTTP request", call.describe.clone())),
+        Some(OpaqueEffect::Script { text, .. }) => scripts.push(CallScript { role: "a script", script: text.clone() }),
+        Some(OpaqueEffect::LocalCommand { text }) => {
+            scripts.push(CallScript { role: "a script on this machine", script: text.clone() })
+        }
+        Some(OpaqueEffect::HttpRequest) => {
+            scripts.push(CallScript { role: "an HTTP request", script: call.describe.clone() })
+        }
         _ => {}
     }
 
-    scripts.extend(call.list_conditions().filter_map(condition_script).map(|script| (CHECK, script)));
+    scripts.extend(
+        call.list_conditions().filter_map(find_condition_script).map(|script| CallScript { role: CHECK, script }),
+    );
     scripts
 }
 
-fn condition_script(condition: &Invocation) -> Option<String> {
+fn find_condition_script(condition: &Invocation) -> Option<String> {
     build_condition(condition).ok()?.script()
 }
 

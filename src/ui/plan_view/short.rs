@@ -1,7 +1,8 @@
 //! The plan on one screen: its phases, what it costs, and everything else that could change the operator's mind.
 
 use super::outline::Outline;
-use super::{View, heading, impact, scripts, warnings};
+use super::warnings::{self, QuestionText};
+use super::{View, impact, render_heading, scripts};
 use crate::cluster::model::Model;
 use crate::engine::plan::types::{NO_HOST_SUFFIX, Plan};
 use crate::step::actions::{clients_stop, config_freeze};
@@ -11,18 +12,21 @@ use crate::ui::text;
 /// Voters are drawn one by one up to this number.
 const MAX_DOTS: usize = 9;
 
-/// The short plan, without a line feed at its end. `asked`: the questions of `confirm` steps follow, with their whole text.
-pub fn render(plan: &Plan, view: &View<'_>, asked: bool) -> String {
-    let open = plan.pending_steps(|path| view.done.contains(path));
-    let outline = Outline::of(plan, &open);
-    let mut remarks = warnings::lines(plan, &open, view, asked);
-    remarks.extend(checks(plan, view));
+/// The short plan, without a line feed at its end.
+pub fn render(plan: &Plan, view: &View<'_>, questions_follow: bool) -> String {
+    let pending = plan.pending_steps(|path| view.done.contains(path));
+    let outline = Outline::new(plan, &pending);
+
+    let questions = if questions_follow { QuestionText::FirstSentence } else { QuestionText::Full };
+    let mut remarks = warnings::render_lines(plan, &pending, view, questions);
+    remarks.extend(render_passed_checks(plan, view));
+
     let parts = [
-        heading(&title(plan), view),
-        diff(plan, view),
+        render_heading(&format_title(plan), view),
+        render_diff(plan, view),
         outline.render(view),
-        scripts::render(plan, &open, &outline, view),
-        impact::render(plan, &open, view, &|index| outline.number_of(index)),
+        scripts::render(plan, &pending, &outline, view),
+        impact::render(plan, &pending, view, &|index| outline.number_of(index)),
         remarks.join("\n"),
     ];
     parts.into_iter().filter(|part| !part.is_empty()).collect::<Vec<_>>().join("\n\n")
@@ -30,11 +34,11 @@ pub fn render(plan: &Plan, view: &View<'_>, asked: bool) -> String {
 
 /// Only the warnings, for a run whose phases an earlier plan has listed.
 pub fn render_warnings(plan: &Plan, view: &View<'_>) -> String {
-    warnings::lines(plan, &plan.pending_steps(|_| false), view, false).join("\n")
+    warnings::render_lines(plan, &plan.pending_steps(|_| false), view, QuestionText::Full).join("\n")
 }
 
 /// The title, with the name of the cluster unless that is one of its words.
-fn title(plan: &Plan) -> String {
+fn format_title(plan: &Plan) -> String {
     let name = &plan.cluster.name;
     // In a title, "etcd" usually means the software.
     let is_named = name != "etcd" && plan.title.split_whitespace().any(|word| word == name);
@@ -42,7 +46,7 @@ fn title(plan: &Plan) -> String {
 }
 
 /// The lines of `plan.diff`.
-pub(super) fn diff(plan: &Plan, view: &View<'_>) -> String {
+pub(super) fn render_diff(plan: &Plan, view: &View<'_>) -> String {
     let line = |line: &String| {
         let line = text::escape_line(line);
         match (line.strip_prefix('-'), line.strip_prefix('+')) {
@@ -55,7 +59,7 @@ pub(super) fn diff(plan: &Plan, view: &View<'_>) -> String {
 }
 
 /// The checks were made before the first step, so they say nothing about a resumed run.
-fn checks(plan: &Plan, view: &View<'_>) -> Option<String> {
+fn render_passed_checks(plan: &Plan, view: &View<'_>) -> Option<String> {
     let passed = plan.requires.iter().filter(|check| !check.accepted).count();
     (passed > 0 && view.done.is_empty())
         .then(|| format!("  {} {} passed", view.paint.green("✓"), text::count(passed, "check")))
@@ -68,7 +72,7 @@ pub fn is_worth_showing(note: &str) -> bool {
 }
 
 /// `●●○ 2 of 3`.
-pub(super) fn voters(model: &Model) -> String {
+pub(super) fn format_voters(model: &Model) -> String {
     let voters = model.voter_count();
     let up = model.with_waiting_up().healthy_voters();
     let dots =
@@ -77,7 +81,7 @@ pub(super) fn voters(model: &Model) -> String {
 }
 
 /// The color of a quorum, by the number of failures that it tolerates.
-pub(super) fn tone(model: &Model) -> Tone {
+pub(super) fn choose_quorum_tone(model: &Model) -> Tone {
     match model.fault_tolerance() {
         Some(0) => Tone::Warning,
         Some(_) => Tone::Plain,
@@ -87,12 +91,12 @@ pub(super) fn tone(model: &Model) -> Tone {
 }
 
 /// `●●○ 2 of 3, can lose 0`.
-pub(in crate::ui) fn strip(model: &Model, paint: Paint) -> String {
-    let spare = match model.fault_tolerance() {
+pub(in crate::ui) fn render_quorum(model: &Model, paint: Paint) -> String {
+    let tolerance = match model.fault_tolerance() {
         Some(count) => format!("can lose {count}"),
         None if model.is_quorum_unreachable() => "reachable from here, has quorum".to_owned(),
         None => "no quorum".to_owned(),
     };
     let comma = if model.is_quorum_unreachable() { "" } else { "," };
-    paint.tone(tone(model), format!("{}{comma} {spare}", voters(model)).trim_start())
+    paint.tone(choose_quorum_tone(model), format!("{}{comma} {tolerance}", format_voters(model)).trim_start())
 }

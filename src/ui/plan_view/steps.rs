@@ -1,18 +1,18 @@
 //! The steps of a plan: grouped by phase, numbered, each with what must hold before and after.
 
-use super::short::{strip, voters};
-use super::{View, during, hooks, section};
+use super::short::{format_voters, render_quorum};
+use super::{View, hooks, predict_model_during, render_section};
 use crate::engine::plan::types::{Plan, PlannedCall, PlannedStep};
 use crate::step::{ReleaseWhen, Risk};
 use crate::ui::paint::Tone;
-use crate::ui::step_description::{in_one_line, only_waits, wording};
+use crate::ui::step_description::{describe_condition, describe_step, only_waits};
 use crate::ui::text::{self, escape_controls};
 
 /// The commands to type for a call of a step; empty if there are none.
 pub type Commands<'a> = dyn Fn(&PlannedStep, &PlannedCall) -> Vec<String> + 'a;
 
-/// Under the text of a step: as wide as `   3 DESTROY  `.
-const UNDER: usize = 14;
+/// The details of a step are indented by the width of `   3 DESTROY  `.
+const INDENT: usize = 14;
 
 /// All steps, below the titles of their phases.
 pub(super) fn render(plan: &Plan, view: &View<'_>) -> String {
@@ -25,50 +25,51 @@ pub(super) fn render(plan: &Plan, view: &View<'_>) -> String {
             }
             lines.push(view.paint.cyan(&text::wrap("  ", &text::escape_line(&phase.title), view.columns)));
         }
-        lines.extend(one(plan, index, step, view));
+        lines.extend(render_step(plan, index, step, view));
     }
     lines.extend(hooks::render_at(plan, plan.steps.len(), view));
-    section(view, "Steps", &lines.join("\n"))
+    render_section(view, "Steps", &lines.join("\n"))
 }
 
-fn one(plan: &Plan, index: usize, step: &PlannedStep, view: &View<'_>) -> Vec<String> {
+fn render_step(plan: &Plan, index: usize, step: &PlannedStep, view: &View<'_>) -> Vec<String> {
     if view.done.contains(&step.path) {
-        let what = in_one_line(plan, step);
+        let what = describe_step(plan, step);
         let head = format!("{:>4} done     ", index + 1);
         let lines = text::wrap(&head, &escape_controls(&what), view.columns);
         return lines.lines().map(|line| view.paint.dim(line)).collect();
     }
-    let mut drawn = Drawn::new(index, step, view);
-    drawn.calls(step);
+
+    let mut block = StepBlock::new(index, step, view);
+    block.add_calls(step);
     for call in &step.calls {
-        drawn.conditions(plan, step, call);
+        block.add_conditions(plan, step, call);
     }
     if let Some(commands) = view.commands {
         for call in &step.calls {
-            drawn.commands(call, &commands(step, call));
+            block.add_commands(call, &commands(step, call));
         }
     }
-    drawn.hold(plan);
-    drawn.quorum(step);
-    drawn.lines
+    block.add_holds(plan);
+    block.add_quorum(step);
+    block.lines
 }
 
-struct Drawn<'a> {
+struct StepBlock<'a> {
     index: usize,
     risk: Risk,
     view: &'a View<'a>,
     lines: Vec<String>,
     /// The lines below the first one: those that several calls share are shown once.
-    shown: Vec<String>,
+    details: Vec<String>,
 }
 
-impl<'a> Drawn<'a> {
+impl<'a> StepBlock<'a> {
     fn new(index: usize, step: &PlannedStep, view: &'a View<'a>) -> Self {
-        Self { index, risk: step.risk, view, lines: Vec::new(), shown: Vec::new() }
+        Self { index, risk: step.risk, view, lines: Vec::new(), details: Vec::new() }
     }
 
     /// The first line of a step: number, risk, hosts, what.
-    fn first(&mut self, body: &str) {
+    fn add_headline(&mut self, body: &str) {
         let (word, tone) = match self.risk {
             Risk::ReadOnly => ("check", Tone::Faint),
             Risk::Change => ("change", Tone::Strong),
@@ -79,109 +80,114 @@ impl<'a> Drawn<'a> {
         self.lines.push(text::wrap(&head, body, self.view.columns));
     }
 
-    fn under(&mut self, label: &str, body: &str) {
-        let head = format!("{}{} ", " ".repeat(UNDER), self.view.paint.dim(label));
+    fn add_detail(&mut self, label: &str, body: &str) {
+        let head = format!("{}{} ", " ".repeat(INDENT), self.view.paint.dim(label));
         let line = text::wrap(&head, body, self.view.columns);
-        if !self.shown.contains(&line) {
-            self.shown.push(line.clone());
+        if !self.details.contains(&line) {
+            self.details.push(line.clone());
             self.lines.push(line);
         }
     }
 
     /// One line if all hosts do the same, otherwise one for each.
-    fn calls(&mut self, step: &PlannedStep) {
-        let at_once = at_once(step);
-        let same = step.calls.windows(2).all(|pair| pair[0].describe == pair[1].describe);
+    fn add_calls(&mut self, step: &PlannedStep) {
+        let concurrency = describe_concurrency(step);
+        let are_calls_alike = step.calls.windows(2).all(|pair| pair[0].describe == pair[1].describe);
         let hosts: Vec<&str> = step.calls.iter().filter_map(|call| call.host.as_deref()).collect();
         let what = escape_controls(step.calls.first().map_or("", |call| call.describe.as_str()));
         match &step.title {
-            Some(title) => self.first(&escape_controls(title)),
-            None if same && hosts.is_empty() => self.first(&what),
-            None if same => self.first(&format!("{}: {what}{at_once}", hosts.join(", "))),
-            None => self.first(&format!("on {}{at_once}", text::count(step.calls.len(), "host"))),
+            Some(title) => self.add_headline(&escape_controls(title)),
+            None if are_calls_alike && hosts.is_empty() => self.add_headline(&what),
+            None if are_calls_alike => self.add_headline(&format!("{}: {what}{concurrency}", hosts.join(", "))),
+            None => self.add_headline(&format!("on {}{concurrency}", text::count(step.calls.len(), "host"))),
         }
+
         let title_says_all = step.title.is_some() && step.calls.iter().all(only_waits);
-        if step.title.is_some() && same && !title_says_all {
+        if title_says_all {
+            return;
+        }
+
+        if step.title.is_some() && are_calls_alike {
             let place = if hosts.is_empty() { String::new() } else { format!("{}: ", hosts.join(", ")) };
-            self.under("·", &format!("{place}{what}{at_once}"));
-        } else if !same && !title_says_all {
+            self.add_detail("·", &format!("{place}{what}{concurrency}"));
+        } else if !are_calls_alike {
             for call in &step.calls {
                 let place = call.host.as_ref().map_or_else(String::new, |host| format!("{host}: "));
-                self.under("·", &format!("{place}{}", escape_controls(&call.describe)));
+                self.add_detail("·", &format!("{place}{}", escape_controls(&call.describe)));
             }
         }
     }
 
-    fn conditions(&mut self, plan: &Plan, step: &PlannedStep, call: &PlannedCall) {
+    fn add_conditions(&mut self, plan: &Plan, step: &PlannedStep, call: &PlannedCall) {
         if let Some(loses) = &call.loses {
             let label = self.view.paint.red("loses:");
-            self.under(&label, &escape_controls(loses));
+            self.add_detail(&label, &escape_controls(loses));
         }
         for condition in &call.done_when {
-            self.under("skipped if:", &wording(plan, step, call, condition));
+            self.add_detail("skipped if:", &describe_condition(plan, step, call, condition));
         }
         for condition in &call.guard {
-            self.under("only if:", &wording(plan, step, call, condition));
+            self.add_detail("only if:", &describe_condition(plan, step, call, condition));
         }
         let within = step.within.map_or_else(String::new, |span| format!(" (within {span})"));
         for condition in &call.expect {
-            let text = wording(plan, step, call, condition);
-            self.under("until:", &format!("{text}{within}"));
+            let text = describe_condition(plan, step, call, condition);
+            self.add_detail("until:", &format!("{text}{within}"));
         }
     }
 
-    fn commands(&mut self, call: &PlannedCall, commands: &[String]) {
+    fn add_commands(&mut self, call: &PlannedCall, commands: &[String]) {
         let Some(first) = commands.first() else {
             return;
         };
         let place = call.host.as_deref().filter(|_| !first.starts_with("ssh "));
         if let Some(host) = place {
-            self.lines.push(format!("{}{}", " ".repeat(UNDER), self.view.paint.dim(&format!("# on {host}"))));
+            self.lines.push(format!("{}{}", " ".repeat(INDENT), self.view.paint.dim(&format!("# on {host}"))));
         }
         // Commands are copied: they are neither wrapped nor coloured.
         for line in commands.iter().flat_map(|command| command.lines()) {
-            self.lines.push(format!("{}{}", " ".repeat(UNDER), escape_controls(line)).trim_end().to_owned());
+            self.lines.push(format!("{}{}", " ".repeat(INDENT), escape_controls(line)).trim_end().to_owned());
         }
     }
 
-    fn hold(&mut self, plan: &Plan) {
+    fn add_holds(&mut self, plan: &Plan) {
         for hold in plan.holds() {
             if hold.acquire == self.index {
                 let also = match hold.release_when {
                     ReleaseWhen::Always => "also after a failure",
                     ReleaseWhen::OnSuccess => "but not after a failure",
                 };
-                self.under("temporary:", &format!("reverted by step {}, {also}", hold.release + 1));
+                self.add_detail("temporary:", &format!("reverted by step {}, {also}", hold.release + 1));
             } else if hold.release == self.index {
-                self.under("reverts:", &format!("step {}", hold.acquire + 1));
+                self.add_detail("reverts:", &format!("step {}", hold.acquire + 1));
             }
         }
     }
 
-    fn quorum(&mut self, step: &PlannedStep) {
+    fn add_quorum(&mut self, step: &PlannedStep) {
         if step.outage.is_some() {
             let label = self.view.paint.red("outage:");
-            self.under(&label, "the cluster stops serving requests");
+            self.add_detail(&label, "the cluster stops serving requests");
         }
         let (Some(before), Some(after)) = (&step.model_before, &step.model_after) else {
             return;
         };
         let before = before.forecast();
         let after = after.forecast();
-        let meanwhile = during(step, &before);
-        if voters(&meanwhile) != voters(&before) && voters(&meanwhile) != voters(&after) {
-            let text = strip(&meanwhile, self.view.paint);
-            self.under("meanwhile:", &text);
+        let meanwhile = predict_model_during(step, &before);
+        if format_voters(&meanwhile) != format_voters(&before) && format_voters(&meanwhile) != format_voters(&after) {
+            let text = render_quorum(&meanwhile, self.view.paint);
+            self.add_detail("meanwhile:", &text);
         }
-        if voters(&before) != voters(&after) {
-            let text = strip(&after, self.view.paint);
-            self.under("quorum:", &text);
+        if format_voters(&before) != format_voters(&after) {
+            let text = render_quorum(&after, self.view.paint);
+            self.add_detail("quorum:", &text);
         }
     }
 }
 
 /// ` (all at once)`, if there are several hosts.
-fn at_once(step: &PlannedStep) -> String {
+fn describe_concurrency(step: &PlannedStep) -> String {
     match (step.calls.len(), step.at_once) {
         (0 | 1, _) => String::new(),
         (_, None) => " (all at once)".to_owned(),
@@ -192,14 +198,14 @@ fn at_once(step: &PlannedStep) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::super::render as plan_view;
+    use super::super::render as render_plan;
     use super::*;
     use crate::ui::paint::Paint;
     use crate::ui::sample;
 
     #[test]
-    fn a_plan_at_80_columns() {
-        let text = plan_view(&sample::plan(), &View::new(80, Paint::PLAIN));
+    fn a_full_plan_has_all_sections_and_fits_in_80_columns() {
+        let text = render_plan(&sample::plan(), &View::new(80, Paint::PLAIN));
         assert_eq!(
             text,
             "\
@@ -253,7 +259,7 @@ Steps
         };
         let mut view = View::new(80, Paint::PLAIN);
         view.commands = Some(&commands);
-        let text = plan_view(&sample::plan(), &view);
+        let text = render_plan(&sample::plan(), &view);
         assert_eq!(text.matches(&long).count(), 3, "{text}");
         assert_eq!(text.matches("# on etcd-2").count(), 3, "{text}");
     }
@@ -265,7 +271,7 @@ Steps
         let calls = names.iter().map(|name| sample::call(Some(name), "file.put", "put the backup")).collect();
         let mut plan = sample::plan();
         plan.steps = vec![sample::step("prepared/upload", Risk::Change, calls)];
-        let text = plan_view(&plan, &View::new(80, Paint::PLAIN));
+        let text = render_plan(&plan, &View::new(80, Paint::PLAIN));
         for name in &names {
             assert_eq!(text.matches(name.as_str()).count(), 2, "{text}");
         }

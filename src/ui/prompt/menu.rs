@@ -8,8 +8,8 @@ use crate::base::sort::StableSort;
 use crate::ui::text;
 
 /// The width of the marker before a row, and one free column.
-const MARKER: usize = 3;
-const KEYS: &str = "(type to filter, Esc to cancel)";
+const MARKER_WIDTH: usize = 3;
+const KEY_HELP: &str = "(type to filter, Esc to cancel)";
 
 /// The options, the typed filter and the selection.
 pub(super) struct Menu {
@@ -26,37 +26,37 @@ pub(super) struct Menu {
 }
 
 impl Menu {
-    /// `options`: name and description. Rows are cut to `columns`, but names are not.
+    /// Each option is a name and a description. Rows are cut to `columns`, but names are not.
     pub(super) fn new(question: &str, options: &[(String, String)], columns: usize) -> Self {
         let names = options.iter().map(|(name, _)| text::escape_line(name).to_lowercase()).collect();
-        let rows = rows(options, columns.saturating_sub(MARKER));
+        let rows = render_rows(options, columns.saturating_sub(MARKER_WIDTH));
         let in_full =
-            |(option, row): (&(String, String), &String)| expand_row(option, row, columns.saturating_sub(MARKER));
+            |(option, row): (&(String, String), &String)| expand_row(option, row, columns.saturating_sub(MARKER_WIDTH));
         let selected_rows = options.iter().zip(&rows).map(in_full).collect();
         Self { question: question.to_owned(), columns, names, rows, selected_rows, typed: String::new(), selected: 0 }
     }
 
-    /// Returns the index of the chosen option. `None`: the menu was canceled.
+    /// Returns the index of the chosen option, unless the operator cancels.
     pub(super) fn interact(mut self, term: &Term) -> io::Result<Option<usize>> {
         term.hide_cursor()?;
         loop {
             let (height, width) = term.size();
-            let lines = self.lines(usize::from(height).saturating_sub(1));
+            let lines = self.render_lines(usize::from(height).saturating_sub(1));
             term.write_line(&lines.join("\n"))?;
             term.flush()?;
             let key = term.read_key()?;
-            let wrapped = |line: &String| text::width(line).div_ceil(usize::from(width).max(1)).max(1);
-            term.clear_last_lines(lines.iter().map(wrapped).sum())?;
-            match (&key, self.matches().get(self.selected)) {
+            let count_rows = |line: &String| text::width(line).div_ceil(usize::from(width).max(1)).max(1);
+            term.clear_last_lines(lines.iter().map(count_rows).sum())?;
+            match (&key, self.find_matches().get(self.selected)) {
                 (Key::Escape, _) => return Ok(None),
                 (Key::Enter, Some(index)) => return Ok(Some(*index)),
-                _ => self.press(&key),
+                _ => self.handle_key(&key),
             }
         }
     }
 
-    fn press(&mut self, key: &Key) {
-        let count = self.matches().len().max(1);
+    fn handle_key(&mut self, key: &Key) {
+        let count = self.find_matches().len().max(1);
         self.selected = match key {
             Key::ArrowDown | Key::Tab => (self.selected + 1) % count,
             Key::ArrowUp | Key::BackTab => (self.selected + count - 1) % count,
@@ -73,24 +73,24 @@ impl Menu {
     }
 
     /// The indexes of the options whose names contain every typed word, the best match first.
-    fn matches(&self) -> Vec<usize> {
+    fn find_matches(&self) -> Vec<usize> {
         let typed = self.typed.trim().to_lowercase();
         let contains = |index: &usize| typed.split_whitespace().all(|word| self.names[*index].contains(word));
         let mut found: Vec<usize> = (0..self.names.len()).filter(contains).collect();
         if !typed.is_empty() {
-            found.stable_sort_by_key(|index| Match::of(&self.names[*index], &typed));
+            found.stable_sort_by_key(|index| Match::classify(&self.names[*index], &typed));
         }
         found
     }
 
     /// The question, followed by the filter or by the usable keys.
-    fn head(&self) -> Vec<String> {
+    fn render_question(&self) -> Vec<String> {
         let columns = self.columns.saturating_sub(1);
         let head = if self.typed.is_empty() {
             let question = text::wrap("? ", &text::escape_line(&self.question), columns);
             let used = question.lines().last().map_or(0, text::width);
-            let gap = if used + 2 + KEYS.len() <= columns { "" } else { "\n" };
-            format!("{question}{gap}  {KEYS}")
+            let gap = if used + 2 + KEY_HELP.len() <= columns { "" } else { "\n" };
+            format!("{question}{gap}  {KEY_HELP}")
         } else {
             render_answer(&self.question, &format!("{}|", self.typed), columns)
         };
@@ -98,9 +98,9 @@ impl Menu {
     }
 
     /// The question and the rows that fit in `height` lines. The selected row is always among them.
-    fn lines(&self, height: usize) -> Vec<String> {
-        let mut lines = self.head();
-        let matches = self.matches();
+    fn render_lines(&self, height: usize) -> Vec<String> {
+        let mut lines = self.render_question();
+        let matches = self.find_matches();
         let Some(selected) = matches.get(self.selected).map(|index| &self.selected_rows[*index]) else {
             lines.push("  (no match)".to_owned());
             return lines;
@@ -153,7 +153,7 @@ enum Match {
 }
 
 impl Match {
-    fn of(name: &str, typed: &str) -> Self {
+    fn classify(name: &str, typed: &str) -> Self {
         let last_number = name.rsplit(|letter: char| !letter.is_ascii_digit()).next().unwrap_or_default();
         if name == typed {
             Self::Exact
@@ -172,7 +172,7 @@ impl Match {
 }
 
 /// The rows of a menu. Descriptions are cut so that a row fits in `max_width` columns.
-pub(in crate::ui) fn rows(options: &[(String, String)], max_width: usize) -> Vec<String> {
+pub(in crate::ui) fn render_rows(options: &[(String, String)], max_width: usize) -> Vec<String> {
     let names: Vec<String> = options.iter().map(|(name, _)| text::escape_line(name)).collect();
     let widest = names.iter().map(|name| text::width(name)).max().unwrap_or(0);
     let rows = names.iter().zip(options).map(|(name, (_, description))| {
@@ -188,11 +188,11 @@ pub(in crate::ui) fn rows(options: &[(String, String)], max_width: usize) -> Vec
 mod tests {
     use super::*;
 
-    /// A menu after typing. Every description contains all digits.
-    fn menu(names: &[&str], typed: &str) -> Menu {
+    /// Every description contains all digits.
+    fn type_into_menu(names: &[&str], typed: &str) -> Menu {
         let options: Vec<_> = names.iter().map(|name| ((*name).to_owned(), "1.2.3.4:567890".to_owned())).collect();
         let mut menu = Menu::new("Host", &options, 80);
-        typed.chars().for_each(|letter| menu.press(&Key::Char(letter)));
+        typed.chars().for_each(|letter| menu.handle_key(&Key::Char(letter)));
         menu
     }
 
@@ -210,19 +210,23 @@ mod tests {
             (&["etcdops start a", "etcdops stop a"], "stop a", Some("etcdops stop a")),
             (&["alpha", "beta"], "1", None),
         ] {
-            assert_eq!(menu(names, typed).matches().first().map(|index| names[*index]), expected, "{typed}");
+            assert_eq!(
+                type_into_menu(names, typed).find_matches().first().map(|index| names[*index]),
+                expected,
+                "{typed}"
+            );
         }
     }
 
     #[test]
     fn the_selection_wraps_around_and_stays_visible() {
-        let mut menu = menu(&["a", "b", "c"], "x");
-        menu.press(&Key::ArrowDown);
-        assert_eq!(menu.lines(3), ["? Host: x|", "  (no match)"]);
-        menu.press(&Key::Backspace);
-        menu.press(&Key::ArrowUp);
+        let mut menu = type_into_menu(&["a", "b", "c"], "x");
+        menu.handle_key(&Key::ArrowDown);
+        assert_eq!(menu.render_lines(3), ["? Host: x|", "  (no match)"]);
+        menu.handle_key(&Key::Backspace);
+        menu.handle_key(&Key::ArrowUp);
         assert_eq!(
-            menu.lines(3),
+            menu.render_lines(3),
             ["? Host  (type to filter, Esc to cancel)", "  b  1.2.3.4:567890", "> c  1.2.3.4:567890"]
         );
     }
@@ -230,9 +234,9 @@ mod tests {
     #[test]
     fn a_long_question_is_wrapped_and_the_answer_follows_it() {
         let question = "Which of the members of the cluster do you want to replace?";
-        let lines = Menu::new(question, &[("etcd-1".to_owned(), "healthy".repeat(9))], 40).lines(24);
+        let lines = Menu::new(question, &[("etcd-1".to_owned(), "healthy".repeat(9))], 40).render_lines(24);
         assert!(lines.iter().all(|line| text::width(line) < 40), "{lines:?}");
-        assert_eq!(lines[2], format!("  {KEYS}"));
+        assert_eq!(lines[2], format!("  {KEY_HELP}"));
         assert_eq!(render_answer("Member to replace", "etcd-3", 80), "? Member to replace: etcd-3");
         assert_eq!(render_answer("Which host?", "etcd-3", 80), "? Which host? etcd-3");
     }
@@ -243,20 +247,20 @@ mod tests {
         let options = ["Rebuild from control-plane-1 (force-new-cluster)", "Start"]
             .map(|name| (name.to_owned(), loss.to_owned()));
 
-        let lines = Menu::new("Recover how?", &options, 80).lines(24);
+        let lines = Menu::new("Recover how?", &options, 80).render_lines(24);
         assert_eq!(lines[1..3], [format!("> {}", options[0].0), format!("    {loss}")]);
         assert!(lines.len() == 4 && lines.iter().all(|line| text::width(line) < 80), "{lines:#?}");
-        assert_eq!(Menu::new("Recover how?", &options, 80).lines(3).len(), 3);
+        assert_eq!(Menu::new("Recover how?", &options, 80).render_lines(3).len(), 3);
     }
 
     #[test]
     fn descriptions_are_cut_and_names_are_not() {
         let long = "a".repeat(70);
         let options = [("start".to_owned(), "loses nothing".to_owned()), (long.clone(), "drops the tail".to_owned())];
-        let wide = rows(&options, 100);
+        let wide = render_rows(&options, 100);
         assert!(wide[0].starts_with("start  ") && wide[0].ends_with("  loses nothing"), "{wide:?}");
         assert_eq!(wide[1], format!("{long}  drops the tail"));
-        let narrow = rows(&options, 80);
+        let narrow = render_rows(&options, 80);
         assert!(narrow[1].starts_with(&long) && text::width(&narrow[1]) <= 80, "{narrow:?}");
     }
 }

@@ -12,7 +12,7 @@ use rustix::termios::{OptionalActions, QueueSelector, Termios, tcflush, tcgetatt
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::{MutexGuard, oneshot};
 
-use super::{NoTerminal, Typed};
+use super::{NoTerminal, Reply};
 
 /// The terminal itself, even if stdin is a pipe: a pipe cannot answer.
 pub(super) struct Terminal<'a> {
@@ -37,44 +37,47 @@ impl<'a> Terminal<'a> {
         &self,
         timeout: Duration,
         question: impl FnOnce(&Term) -> dialoguer::Result<T> + Send + 'static,
-    ) -> Typed<T> {
+    ) -> Reply<T> {
         // The handler is installed before the question is shown: Ctrl-C may come at any time after that.
         let (Ok(open), Ok(mut interrupts)) = (OpenQuestion::new(self), signal(SignalKind::interrupt())) else {
-            return Typed::End;
+            return Reply::Canceled;
         };
         let Ok(input) = self.file.try_clone() else {
-            return Typed::End;
+            return Reply::Canceled;
         };
 
         let writer = QuestionWriter { closed: Arc::clone(&open.closed), dumb: self.dumb };
-        let before = Arc::clone(&open.before);
+        let saved_modes = Arc::clone(&open.saved_modes);
         let (answer, answered) = oneshot::channel();
         std::thread::spawn(move || {
             let answered = question(&Term::read_write_pair(input, writer));
             if answer.send(answered).is_err() {
                 // The answer came too late. dialoguer has set the terminal back to the modes during the question.
-                before.restore();
+                saved_modes.restore();
             }
         });
 
         tokio::select! {
-            ended = within(timeout, answered) => ended,
-            _ = interrupts.recv() => Typed::End,
+            reply = wait_for_reply(timeout, answered) => reply,
+            _ = interrupts.recv() => Reply::Canceled,
         }
     }
 }
 
-pub(super) async fn within<T>(timeout: Duration, answered: oneshot::Receiver<dialoguer::Result<T>>) -> Typed<T> {
+pub(super) async fn wait_for_reply<T>(
+    timeout: Duration,
+    answered: oneshot::Receiver<dialoguer::Result<T>>,
+) -> Reply<T> {
     match tokio::time::timeout(timeout, answered).await {
-        Ok(Ok(Ok(answer))) => Typed::Answer(answer),
-        Ok(_) => Typed::End,
-        Err(_) => Typed::Late,
+        Ok(Ok(Ok(answer))) => Reply::Answer(answer),
+        Ok(_) => Reply::Canceled,
+        Err(_) => Reply::TimedOut,
     }
 }
 
 /// An open question. Input that was typed before it is discarded, and keys are not shown before dialoguer has read them.
 struct OpenQuestion {
-    before: Arc<SavedModes>,
+    saved_modes: Arc<SavedModes>,
     closed: Arc<AtomicBool>,
     dumb: bool,
 }
@@ -83,19 +86,23 @@ impl OpenQuestion {
     fn new(terminal: &Terminal<'_>) -> io::Result<Self> {
         let file = terminal.file.try_clone()?;
         let before = tcgetattr(&file)?;
-        let mut by_key = before.clone();
-        by_key.make_raw();
-        by_key.output_modes = before.output_modes;
+        let mut raw_modes = before.clone();
+        raw_modes.make_raw();
+        raw_modes.output_modes = before.output_modes;
         tcflush(&file, QueueSelector::IFlush)?;
-        tcsetattr(&file, OptionalActions::Now, &by_key)?;
-        Ok(Self { before: Arc::new(SavedModes { file, modes: before }), closed: Arc::default(), dumb: terminal.dumb })
+        tcsetattr(&file, OptionalActions::Now, &raw_modes)?;
+        Ok(Self {
+            saved_modes: Arc::new(SavedModes { file, modes: before }),
+            closed: Arc::default(),
+            dumb: terminal.dumb,
+        })
     }
 }
 
 impl Drop for OpenQuestion {
     fn drop(&mut self) {
         self.closed.store(true, Ordering::Relaxed);
-        self.before.restore();
+        self.saved_modes.restore();
         if !self.dumb {
             let _ = Term::stderr().show_cursor();
         }

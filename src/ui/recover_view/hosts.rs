@@ -19,20 +19,20 @@ pub(super) fn render(ui: &Ui, found: &Findings) -> Vec<String> {
     let mut table = Table::new(columns);
 
     let mut data_dirs: Vec<_> = found.data_dirs.iter().collect();
-    data_dirs.stable_sort_by_key(|(host, _)| natural_order(host));
+    data_dirs.stable_sort_by_key(|(host, _)| natural_sort_key(host));
     let mut lines = Vec::new();
     for (host, data_dir) in data_dirs {
         let host = text::escape_line(host);
         let mut row = vec![Cell::new(host.as_str())];
         match data_dir {
-            Ok(data_dir) => row.extend(cells(data_dir, verbose)),
+            Ok(data_dir) => row.extend(build_cells(data_dir, verbose)),
             Err(error) if error.is_removable_obstacle() => row.push(Cell::toned("unreadable", Tone::Bad)),
             Err(_) => row.push(Cell::toned("unreachable", Tone::Bad)),
         }
         table.row(row);
 
         let wrapped = |note: &String| text::wrap(&format!("{host}: "), note, ui.screen.prose_width());
-        lines.extend(notes(data_dir.as_ref(), verbose).iter().map(wrapped));
+        lines.extend(list_notes(data_dir.as_ref(), verbose).iter().map(wrapped));
     }
 
     let mut parts = vec![table.render(ui.paint(), ui.screen.data_columns)];
@@ -43,12 +43,12 @@ pub(super) fn render(ui: &Ui, found: &Findings) -> Vec<String> {
 }
 
 /// Sorts `etcd-2` before `etcd-10`.
-fn natural_order(host: &str) -> (&str, usize, &str) {
+fn natural_sort_key(host: &str) -> (&str, usize, &str) {
     let stem = host.trim_end_matches(|c: char| c.is_ascii_digit());
     (stem, host.len(), host)
 }
 
-fn cells(data_dir: &DataDirState, verbose: bool) -> Vec<Cell> {
+fn build_cells(data_dir: &DataDirState, verbose: bool) -> Vec<Cell> {
     let (state, tone) = match (data_dir.has_data, data_dir.is_intact()) {
         (false, _) => ("empty", Tone::Bad),
         (true, true) if data_dir.unread_reason.is_some() => ("unverified", Tone::Warning),
@@ -67,7 +67,7 @@ fn cells(data_dir: &DataDirState, verbose: bool) -> Vec<Cell> {
     let mut cells = vec![Cell::toned(labels.into_iter().flatten().collect::<Vec<_>>().join(", "), tone)];
 
     if data_dir.has_data {
-        cells.push(Cell::new(revision(data_dir)));
+        cells.push(Cell::new(format_revision(data_dir)));
     }
     if data_dir.has_data && verbose {
         cells.push(Cell::new(data_dir.member.map(|id| id.to_string()).unwrap_or_default()));
@@ -80,7 +80,7 @@ fn cells(data_dir: &DataDirState, verbose: bool) -> Vec<Cell> {
 }
 
 /// A range if the WAL has requests that the database lacks, because not every request creates a revision.
-fn revision(data_dir: &DataDirState) -> String {
+fn format_revision(data_dir: &DataDirState) -> String {
     match data_dir.store_revision().zip(data_dir.revision_after_start()) {
         None => "unknown".to_owned(),
         Some((stored, at_most)) if stored < at_most => format!("{stored}-{at_most}"),
@@ -88,7 +88,7 @@ fn revision(data_dir: &DataDirState) -> String {
     }
 }
 
-fn notes(data_dir: Result<&DataDirState, &CallError>, verbose: bool) -> Vec<String> {
+fn list_notes(data_dir: Result<&DataDirState, &CallError>, verbose: bool) -> Vec<String> {
     let data_dir = match data_dir {
         Ok(data_dir) => data_dir,
         Err(error) if verbose || error.is_removable_obstacle() => return vec![error.message.clone()],
@@ -107,21 +107,21 @@ fn notes(data_dir: Result<&DataDirState, &CallError>, verbose: bool) -> Vec<Stri
 
 #[cfg(test)]
 mod tests {
-    use super::{DataDirState, natural_order, revision};
+    use super::{DataDirState, format_revision, natural_sort_key};
 
     #[test]
     fn requests_in_the_wal_are_not_shown_as_revisions() {
         let unreadable = DataDirState { has_data: true, commit: 1010, unapplied: 1004, ..DataDirState::default() };
-        assert_eq!(revision(&unreadable), "unknown");
+        assert_eq!(format_revision(&unreadable), "unknown");
         let behind = DataDirState { revision: 616, consistent_index: 900, unapplied: 65, ..unreadable };
-        assert_eq!(revision(&behind), "616-681");
-        assert_eq!(revision(&DataDirState { unapplied: 0, ..behind }), "616");
+        assert_eq!(format_revision(&behind), "616-681");
+        assert_eq!(format_revision(&DataDirState { unapplied: 0, ..behind }), "616");
     }
 
     #[test]
     fn hosts_are_sorted_by_name_and_number() {
         let mut hosts = ["etcd-10", "db", "etcd-2", "etcd-1"];
-        hosts.sort_by_key(|host| natural_order(host));
+        hosts.sort_by_key(|host| natural_sort_key(host));
         assert_eq!(hosts, ["db", "etcd-1", "etcd-2", "etcd-10"]);
     }
 }

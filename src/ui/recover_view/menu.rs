@@ -36,7 +36,7 @@ pub fn question(choices: &Choices) -> &'static str {
 pub fn menu_rows(choices: &Choices) -> Vec<(String, String)> {
     let row = |choice: &Choice| {
         let label = choice.menu_label.as_ref().unwrap_or(&choice.label);
-        (label.clone(), choice.loss.headline() + mark(choices, choice))
+        (label.clone(), choice.loss.headline() + mark_if_recommended(choices, choice))
     };
     choices.offered().map(row).collect()
 }
@@ -49,11 +49,12 @@ pub fn render(ui: &Ui, found: &Findings, choices: &Choices, listing: Listing) ->
 
     let mut lines: Vec<String> = Vec::new();
     let is_advised = choices.better.is_some() && has_option && listing == Listing::Menu;
+    let with_full_reason = !has_option || ui.options.verbose > 0;
     for choice in choices.full.iter().chain(&choices.all) {
         match &choice.refused {
             // The advice below says which hosts are missing.
             Some(Obstacle::Start(StartObstacle::TooFew { .. })) if is_advised => {}
-            Some(obstacle) => lines.extend(impossible(choice, obstacle, !has_option || ui.options.verbose > 0, width)),
+            Some(obstacle) => lines.extend(render_refusal(choice, obstacle, with_full_reason, width)),
             None if listing == Listing::Menu => {
                 lines.extend(choice.detail.as_deref().map(wrap));
                 lines.extend(choice.failed.as_ref().map(|failed| wrap(&format!("{}: {failed}", choice.label))));
@@ -75,7 +76,7 @@ pub fn render(ui: &Ui, found: &Findings, choices: &Choices, listing: Listing) ->
     }
 
     if has_option {
-        let options = choices.offered().zip(1..).map(|(choice, number)| option(number, choice, choices, width));
+        let options = choices.offered().zip(1..).map(|(choice, number)| render_option(number, choice, choices, width));
         parts.push(format!("Options:\n{}", options.collect::<Vec<_>>().join("\n")));
     }
 
@@ -88,23 +89,27 @@ pub fn render(ui: &Ui, found: &Findings, choices: &Choices, listing: Listing) ->
     parts.join("\n\n")
 }
 
-fn mark(choices: &Choices, choice: &Choice) -> &'static str {
+fn mark_if_recommended(choices: &Choices, choice: &Choice) -> &'static str {
     if choices.preferred() == Some(choice) { " (recommended)" } else { "" }
 }
 
-/// One short line, or with `in_full` the whole reason. The command that overrides the refusal follows it.
-fn impossible(choice: &Choice, obstacle: &Obstacle, in_full: bool, width: usize) -> Vec<String> {
+/// Why an option is impossible, followed by the command that overrides the refusal.
+fn render_refusal(choice: &Choice, obstacle: &Obstacle, with_full_reason: bool, width: usize) -> Vec<String> {
     let mut letters = choice.label.chars();
     let action: String = letters.next().into_iter().flat_map(char::to_lowercase).chain(letters).collect();
-    let reason = if in_full { obstacle.to_string() } else { format!("{}.", obstacle.brief()) };
+    let reason = if with_full_reason { obstacle.to_string() } else { format!("{}.", obstacle.brief()) };
     let mut lines = vec![text::wrap("Cannot ", &format!("{action}: {reason}"), width)];
     lines.extend(choice.anyway.as_ref().map(|command| format!("  To use it anyway: {}", text::escape_line(command))));
     lines
 }
 
-fn option(number: usize, choice: &Choice, choices: &Choices, width: usize) -> String {
+fn render_option(number: usize, choice: &Choice, choices: &Choices, width: usize) -> String {
     let mut lines = vec![
-        text::wrap(&format!("  {number}. "), &format!("{}{}", choice.what, mark(choices, choice)), width),
+        text::wrap(
+            &format!("  {number}. "),
+            &format!("{}{}", choice.what, mark_if_recommended(choices, choice)),
+            width,
+        ),
         text::wrap("     loses: ", &choice.loss.to_string(), width),
     ];
     lines.extend(choice.failed.as_ref().map(|failed| text::wrap("     warning: ", failed, width)));

@@ -8,20 +8,26 @@ use jiff::Timestamp;
 use crate::base::sort::CollectMap;
 use crate::engine::event::{CallEnd, EventKind};
 use crate::engine::run::store::StoredRun;
-use crate::ui::step_description::{in_one_line, message};
+use crate::ui::step_description::{describe_step, find_message};
 
 pub(super) struct CallRow {
     /// The step's place in the plan, from 1.
     pub(super) number: usize,
-    pub(super) what: String,
+    pub(super) description: String,
     pub(super) host: Option<String>,
     pub(super) attempts: u32,
     pub(super) began: Timestamp,
     pub(super) took: Duration,
     /// `None`: no end is known.
     pub(super) end: Option<CallEnd>,
-    /// The start and the length of its bar, in percent of the whole run.
-    pub(super) bar: (f64, f64),
+    pub(super) bar: TimelineBar,
+}
+
+/// In percent of the whole run.
+#[derive(Default)]
+pub(super) struct TimelineBar {
+    pub(super) offset: f64,
+    pub(super) width: f64,
 }
 
 impl CallRow {
@@ -43,15 +49,14 @@ impl CallRow {
         matches!(self.end, Some(CallEnd::Done { already: true, .. }))
     }
 
-    /// The host, unless the description begins with it.
-    pub(super) fn unnamed_host(&self) -> Option<&String> {
-        self.host.as_ref().filter(|host| !self.what.starts_with(host.as_str()))
+    pub(super) fn host_unless_in_description(&self) -> Option<&String> {
+        self.host.as_ref().filter(|host| !self.description.starts_with(host.as_str()))
     }
 
     /// Its message, or why it failed.
     pub(super) fn output(&self) -> String {
         match &self.end {
-            Some(CallEnd::Done { output, .. }) => message(output).unwrap_or_default().to_owned(),
+            Some(CallEnd::Done { output, .. }) => find_message(output).unwrap_or_default().to_owned(),
             Some(CallEnd::Failed { why: reason, hint, .. }) => match hint {
                 Some(hint) => format!("{reason}\nhint: {hint}"),
                 None => reason.clone(),
@@ -63,13 +68,13 @@ impl CallRow {
 }
 
 /// All calls that were started or found done, in the order of their start.
-pub(super) fn calls(stored: &StoredRun) -> Vec<CallRow> {
+pub(super) fn list_calls(stored: &StoredRun) -> Vec<CallRow> {
     let plan = &stored.plan;
     let (Some(first), Some(last)) = (stored.events.first(), stored.events.last()) else {
         return Vec::new();
     };
 
-    let places: BTreeMap<&str, usize> =
+    let step_numbers: BTreeMap<&str, usize> =
         plan.steps.iter().zip(1..).map(|(step, at)| (step.path.as_str(), at)).collect_map();
     let mut found: Vec<CallRow> = Vec::new();
     let mut step_began = first.at;
@@ -80,27 +85,27 @@ pub(super) fn calls(stored: &StoredRun) -> Vec<CallRow> {
         let (EventKind::CallStarted { step, host, .. } | EventKind::CallEnded { step, host, .. }) = &event.kind else {
             continue;
         };
-        let Some(&number) = places.get(step.as_str()) else {
+        let Some(&number) = step_numbers.get(step.as_str()) else {
             continue;
         };
 
         let known = found.iter().position(|call| call.number == number && call.host == *host);
-        let place = known.unwrap_or_else(|| {
+        let index = known.unwrap_or_else(|| {
             found.push(CallRow {
                 number,
-                what: plan.replace_member_ids(&in_one_line(plan, &plan.steps[number - 1])),
+                description: plan.replace_member_ids(&describe_step(plan, &plan.steps[number - 1])),
                 host: host.clone(),
                 attempts: 0,
                 // Calls that change nothing have no record of their start.
                 began: if matches!(event.kind, EventKind::CallStarted { .. }) { event.at } else { step_began },
                 took: Duration::ZERO,
                 end: None,
-                bar: (0.0, 0.0),
+                bar: TimelineBar::default(),
             });
             found.len() - 1
         });
 
-        let call = &mut found[place];
+        let call = &mut found[index];
         match &event.kind {
             EventKind::CallStarted { .. } => {
                 call.attempts += 1;
@@ -109,19 +114,19 @@ pub(super) fn calls(stored: &StoredRun) -> Vec<CallRow> {
             EventKind::CallEnded { end, .. } => call.end = Some(end.clone()),
             _ => {}
         }
-        call.took = since(call.began, event.at);
+        call.took = time_between(call.began, event.at);
     }
 
-    let whole = since(first.at, last.at).as_secs_f64().max(0.001);
+    let whole = time_between(first.at, last.at).as_secs_f64().max(0.001);
     for call in &mut found {
-        let begin = (since(first.at, call.began).as_secs_f64() / whole * 100.0).min(99.5);
+        let offset = (time_between(first.at, call.began).as_secs_f64() / whole * 100.0).min(99.5);
         // Short calls stay visible.
-        let length = (call.took.as_secs_f64() / whole * 100.0).max(0.5);
-        call.bar = (begin, length.min(100.0 - begin));
+        let width = (call.took.as_secs_f64() / whole * 100.0).max(0.5);
+        call.bar = TimelineBar { offset, width: width.min(100.0 - offset) };
     }
     found
 }
 
-fn since(begin: Timestamp, end: Timestamp) -> Duration {
+fn time_between(begin: Timestamp, end: Timestamp) -> Duration {
     Duration::try_from(end.duration_since(begin)).unwrap_or_default()
 }
