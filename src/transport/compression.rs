@@ -14,7 +14,7 @@ pub(super) enum Codec {
     Identity,
 }
 
-/// The original bytes per second on a slow core.
+/// In uncompressed bytes per second, on a slow core.
 pub(super) struct CodecRates {
     pub(super) compress: u64,
     pub(super) decompress: u64,

@@ -18,13 +18,14 @@ mod notes;
 mod server_certificate;
 pub mod silent;
 
+pub use self::client::ClientRoute;
 use self::host_settings::HostSettings;
 pub use self::notes::{Notes, Reception, SharedNotes, Stage, timeout_error, with_notes};
 use self::silent::Silent;
 use super::Responsiveness;
 use super::host::{Forward, Hosts};
 use super::kubernetes::Forwards;
-use super::stream::{Sniffed, Socket, Stream, inner_tls};
+use super::stream::{SniffingSocket, Socket, Stream, TlsSession, find_tls_error};
 use super::target::{DialError, target_of};
 use super::tls::{self, Protocol, Tls};
 use crate::base::timeouts;
@@ -39,14 +40,14 @@ const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(8);
 /// With `Route::Auto`: the time limit of the direct connection before ssh is tried.
 const DIRECT_TIMEOUT: Duration = Duration::from_secs(2);
 /// The time that a port has to explain why it closed a connection.
-const LISTEN_TIMEOUT: Duration = Duration::from_secs(1);
+const CLOSE_REASON_TIMEOUT: Duration = Duration::from_secs(1);
 /// Head start of an address before the next one is tried in parallel.
-const NEXT_ADDRESS_AFTER: Duration = Duration::from_millis(250);
+const NEXT_ADDRESS_DELAY: Duration = Duration::from_millis(250);
 /// Without a buffer, rustls makes a system call for every 4 KiB of a snapshot.
 const TLS_READ_BYTES: usize = 128 << 10;
 
 /// The error of a plain connection to a port that requires TLS.
-pub fn tls_required() -> DialError {
+pub fn tls_required_error() -> DialError {
     DialError::new(Fault::Tls, "this port speaks TLS (use https://)").with_symptom(Symptom::TlsRequired)
 }
 
@@ -59,79 +60,96 @@ pub struct Dialer {
     pub forwards: Option<Forwards>,
     /// By `name:port`: settings of single hosts that differ from their cluster's.
     host_settings: HashMap<String, HostSettings>,
-    silent: Arc<Silent>,
+    silent_ports: Arc<Silent>,
     /// The timeout of a whole connection attempt, including an SSH login and the TLS handshake.
     dial_timeout: Duration,
 }
 
 impl Dialer {
     pub fn new(tls: Tls, route: Route, hosts: Option<Arc<Hosts>>) -> Self {
-        let silent = hosts.as_ref().map(|hosts| hosts.silent_ports.clone()).unwrap_or_default();
-        Self { tls, route, hosts, forwards: None, host_settings: HashMap::new(), silent, dial_timeout: ATTEMPT_TIMEOUT }
+        let silent_ports = hosts.as_ref().map(|hosts| hosts.silent_ports.clone()).unwrap_or_default();
+        Self {
+            tls,
+            route,
+            hosts,
+            forwards: None,
+            host_settings: HashMap::new(),
+            silent_ports,
+            dial_timeout: ATTEMPT_TIMEOUT,
+        }
     }
 
     /// How long this URL's port has not responded. Zero if ssh could be used instead: then a firewall may be the reason.
     pub fn silent_for(&self, url: &str) -> Duration {
         let target = target_of(url).ok();
         let target = target.filter(|target| self.route_to(target) == Route::Direct);
-        target.map_or(Duration::ZERO, |target| self.silent.silent_for(&target.host_and_port()))
+        target.map_or(Duration::ZERO, |target| self.silent_ports.silent_for(&target.host_and_port()))
     }
 
     pub fn responsiveness(&self, url: &str) -> Responsiveness {
-        target_of(url).map(|target| self.silent.responsiveness(&target.host_and_port())).unwrap_or_default()
+        target_of(url).map(|target| self.silent_ports.responsiveness(&target.host_and_port())).unwrap_or_default()
     }
 
     pub fn set_responsiveness(&self, url: &str, responsiveness: Responsiveness) {
         if let Ok(target) = target_of(url) {
-            self.silent.set_responsiveness(target.host_and_port(), responsiveness);
+            self.silent_ports.set_responsiveness(target.host_and_port(), responsiveness);
         }
     }
 
     /// The host through whose ssh a connection to this URL may go.
     pub fn ssh_host_for(&self, url: &str) -> Option<&str> {
         let target = target_of(url).ok().filter(|target| self.route_to(target) != Route::Direct)?;
-        Some(&self.hosts.as_ref()?.serving(&target.host, target.port)?.name)
+        Some(&self.hosts.as_ref()?.find_serving_host(&target.host, target.port)?.name)
     }
 
     /// Connects, with TLS if the URL requires it.
     pub async fn dial(&self, target: &Address, protocol: Protocol, notes: &SharedNotes) -> Result<Stream, DialError> {
-        with_notes(notes, Notes::reconnect);
-        let attempt = timeouts::timeout(self.dial_timeout, self.attempt(target, protocol, notes));
-        let ended = attempt.await.unwrap_or_else(|_| Err(timeout_error(notes, self.dial_timeout)));
-        if let Err(error) = &ended {
-            with_notes(notes, |notes| notes.broke = Some(error.clone()));
+        with_notes(notes, Notes::start_connection);
+
+        let attempt = timeouts::timeout(self.dial_timeout, self.open_stream(target, protocol, notes));
+        let result = attempt.await.unwrap_or_else(|_| Err(timeout_error(notes, self.dial_timeout)));
+        if let Err(error) = &result {
+            with_notes(notes, |notes| notes.failure = Some(error.clone()));
         }
-        ended
+        result
     }
 
-    /// Why a connection closed before it received anything, found out with a second one that only reads: a client that writes at once
-    /// loses the server's last message.
-    pub async fn refusal(&self, target: &Address, closed: Reception) -> Option<DialError> {
-        let looks_plain = !target.is_https && closed.stage == Stage::Accepted && closed.first_bytes.is_empty();
-        let looks_refused = target.is_https && closed.stage == Stage::Secured && !closed.served;
-        if !looks_plain && !looks_refused {
+    /// Finds out why a connection closed before it received anything. This takes a second connection that only reads,
+    /// because a client that writes at once loses the server's last message.
+    pub async fn diagnose_early_close(&self, target: &Address, closed: Reception) -> Option<DialError> {
+        let may_require_tls = !target.is_https && closed.stage == Stage::Accepted && closed.first_bytes.is_empty();
+        let may_reject_client = target.is_https && closed.stage == Stage::Secured && !closed.has_payload;
+        if !may_require_tls && !may_reject_client {
             return None;
         }
-        let secure = Address { is_https: true, ..target.clone() };
+
+        let tls_target = Address { is_https: true, ..target.clone() };
         let notes = SharedNotes::default();
-        // The response is in the notes; it does not matter here whether the certificate is trusted.
-        let _ = tokio::time::timeout(LISTEN_TIMEOUT, async {
-            let mut stream = self.dial(&secure, Protocol::Grpc, &notes).await?;
+        // The response is in the notes. It does not matter here whether the certificate is trusted.
+        let _ = tokio::time::timeout(CLOSE_REASON_TIMEOUT, async {
+            let mut stream = self.dial(&tls_target, Protocol::Grpc, &notes).await?;
             let _ = stream.read(&mut [0]).await;
             Ok::<(), DialError>(())
         })
         .await;
+
         with_notes(&notes, |notes| match notes.first_bytes.as_slice() {
-            [0x15 | 0x16, 0x03, ..] if looks_plain => Some(tls_required()),
-            _ if looks_refused => notes.broke.clone().filter(|broke| broke.fault == Fault::Tls),
-            _ => notes.broke.clone().filter(|broke| broke.fault == Fault::Connect && notes.stage == Stage::Accepted),
+            // A TLS alert or handshake record.
+            [0x15 | 0x16, 0x03, ..] if may_require_tls => Some(tls_required_error()),
+            _ if may_reject_client => notes.failure.clone().filter(|error| error.fault == Fault::Tls),
+            _ => notes.failure.clone().filter(|error| error.fault == Fault::Connect && notes.stage == Stage::Accepted),
         })
     }
 
-    async fn attempt(&self, target: &Address, protocol: Protocol, notes: &SharedNotes) -> Result<Stream, DialError> {
-        let (socket, forward) = self.socket(target, notes).await?;
+    async fn open_stream(
+        &self,
+        target: &Address,
+        protocol: Protocol,
+        notes: &SharedNotes,
+    ) -> Result<Stream, DialError> {
+        let OpenSocket { socket, forward } = self.open_socket(target, notes).await?;
         with_notes(notes, |notes| notes.stage = Stage::Accepted);
-        let plain = Sniffed::new(socket, notes.clone());
+        let plain = SniffingSocket::new(socket, notes.clone());
         if !target.is_https {
             return Ok(Stream::new(Box::new(plain), notes.clone(), None));
         }
@@ -145,32 +163,32 @@ impl Dialer {
         let stream = TlsConnector::from(config)
             .connect(name, BufReader::with_capacity(TLS_READ_BYTES, plain))
             .await
-            .map_err(|error| tls_failure(&error, target, notes, tls, forward.as_ref()))?;
+            .map_err(|error| explain_handshake_failure(&error, target, notes, tls, forward.as_ref()))?;
 
         let chain = stream.get_ref().1.peer_certificates().unwrap_or_default();
         let certificate = chain.first().and_then(|leaf| Certificate::from_der(leaf));
-        let trusted_ca = tls.trusted_ca(chain).map(Arc::new);
+        let trusted_ca = tls.find_trusted_ca(chain).map(Arc::new);
         with_notes(notes, |notes| {
             notes.stage = Stage::Secured;
             notes.certificate_not_after =
-                certificate.iter().chain(trusted_ca.as_deref()).map(|one| one.not_after).min();
+                certificate.iter().chain(trusted_ca.as_deref()).map(|certificate| certificate.not_after).min();
             notes.trusted_ca = trusted_ca;
         });
 
-        let tls = Some((target.host.clone(), tls.own()));
-        Ok(Stream::new(Box::new(stream), notes.clone(), tls))
+        let session = TlsSession { server_name: target.host.clone(), client_certificate: tls.client_certificate() };
+        Ok(Stream::new(Box::new(stream), notes.clone(), Some(session)))
     }
 
-    async fn socket(&self, target: &Address, notes: &SharedNotes) -> Result<Connected, DialError> {
+    async fn open_socket(&self, target: &Address, notes: &SharedNotes) -> Result<OpenSocket, DialError> {
         match (self.route_to(target), &self.hosts) {
             (Route::Ssh, Some(hosts)) => connect_through_ssh(hosts, target, notes).await,
             (Route::Auto, Some(hosts)) => {
-                match tokio::time::timeout(DIRECT_TIMEOUT, self.direct(target, notes)).await {
-                    Ok(Ok(socket)) => Ok((socket, None)),
+                match tokio::time::timeout(DIRECT_TIMEOUT, self.connect_directly(target, notes)).await {
+                    Ok(Ok(socket)) => Ok(socket),
                     _ => connect_through_ssh(hosts, target, notes).await,
                 }
             }
-            _ => Ok((self.direct(target, notes).await?, None)),
+            _ => self.connect_directly(target, notes).await,
         }
     }
 
@@ -179,32 +197,41 @@ impl Dialer {
             with_notes(notes, |notes| notes.stage = Stage::Forwarding);
             return Ok(vec![forwards.resolve(target).await?]);
         }
+
         with_notes(notes, |notes| notes.stage = Stage::Resolving);
-        let found = tokio::net::lookup_host((target.host.as_str(), target.port)).await;
-        let found = found.map_err(|error| DialError::new(Fault::Dns, name_problem(&target.host, &error)))?;
+        let addresses = tokio::net::lookup_host((target.host.as_str(), target.port))
+            .await
+            .map_err(|error| DialError::new(Fault::Dns, describe_lookup_error(&target.host, &error)))?;
         with_notes(notes, |notes| notes.stage = Stage::Connecting);
-        Ok(found.collect())
+        Ok(addresses.collect())
     }
 
-    async fn direct(&self, target: &Address, notes: &SharedNotes) -> Result<Box<dyn Socket>, DialError> {
+    async fn connect_directly(&self, target: &Address, notes: &SharedNotes) -> Result<OpenSocket, DialError> {
         let addresses = self.resolve(target, notes).await?;
         let authority = target.host_and_port();
-        let timeout = self.silent.timeout(&authority, ATTEMPT_TIMEOUT);
-        let attempt = tokio::time::timeout(timeout, connect(&addresses)).await;
-        let ended = attempt.unwrap_or_else(|_| Err(timeout_error(notes, timeout)));
-        match &ended {
-            Err(error) if error.symptom != Some(Symptom::ConnectionRefused) => self.silent.attempt_failed(&authority),
-            _ => self.silent.record_response(&authority),
+
+        let timeout = self.silent_ports.start_attempt(&authority, ATTEMPT_TIMEOUT);
+        let attempt = tokio::time::timeout(timeout, connect_to_any(&addresses)).await;
+        let result = attempt.unwrap_or_else(|_| Err(timeout_error(notes, timeout)));
+        match &result {
+            Err(error) if error.symptom != Some(Symptom::ConnectionRefused) => {
+                self.silent_ports.record_failure(&authority);
+            }
+            _ => self.silent_ports.record_response(&authority),
         }
-        let socket = ended?;
-        // Small requests are sent at once; a failure of this setting does no harm.
+
+        let socket = result?;
+        // This sends small requests at once. A failure does no harm.
         let _ = socket.set_nodelay(true);
-        Ok(Box::new(socket))
+        Ok(OpenSocket { socket: Box::new(socket), forward: None })
     }
 }
 
-/// A socket, and the forward that it belongs to if it leads through ssh.
-type Connected = (Box<dyn Socket>, Option<Forward>);
+struct OpenSocket {
+    socket: Box<dyn Socket>,
+    /// Set if the socket leads through ssh.
+    forward: Option<Forward>,
+}
 
 /// The local Unix socket that leads to the target through ssh.
 async fn forward_through_ssh(hosts: &Hosts, target: &Address, notes: &SharedNotes) -> Result<Forward, DialError> {
@@ -220,27 +247,27 @@ async fn forward_through_ssh(hosts: &Hosts, target: &Address, notes: &SharedNote
     })
 }
 
-async fn connect_through_ssh(hosts: &Hosts, target: &Address, notes: &SharedNotes) -> Result<Connected, DialError> {
+async fn connect_through_ssh(hosts: &Hosts, target: &Address, notes: &SharedNotes) -> Result<OpenSocket, DialError> {
     let forward = forward_through_ssh(hosts, target, notes).await?;
     let socket = UnixStream::connect(&forward.socket).await;
     let socket = socket.map_err(|error| DialError::new(Fault::Connect, format!("through ssh: {error}")))?;
-    Ok((Box::new(socket), Some(forward)))
+    Ok(OpenSocket { socket: Box::new(socket), forward: Some(forward) })
 }
 
-fn name_problem(name: &str, error: &io::Error) -> String {
+fn describe_lookup_error(name: &str, error: &io::Error) -> String {
     let text = error.to_string();
     let text = text.strip_prefix("failed to lookup address information: ").unwrap_or(&text);
     format!("the name {name} does not resolve: {text}")
 }
 
 /// Connects to the first address that accepts; each later attempt starts a little after the one before it.
-async fn connect(addresses: &[SocketAddr]) -> Result<TcpStream, DialError> {
-    let attempts = addresses.iter().zip(0_u32..).map(|(address, place)| {
+async fn connect_to_any(addresses: &[SocketAddr]) -> Result<TcpStream, DialError> {
+    let attempts = addresses.iter().zip(0_u32..).map(|(address, index)| {
         let address = *address;
         Box::pin(async move {
             // Even a zero sleep lasts until the timer's next tick.
-            if place > 0 {
-                tokio::time::sleep(NEXT_ADDRESS_AFTER * place).await;
+            if index > 0 {
+                tokio::time::sleep(NEXT_ADDRESS_DELAY * index).await;
             }
             TcpStream::connect(address).await.map_err(|error| connect_error(&address, &error))
         })
@@ -265,19 +292,20 @@ fn connect_error(address: &SocketAddr, error: &io::Error) -> DialError {
     DialError::new(Fault::Connect, message).with_symptom(is_refused.then_some(Symptom::ConnectionRefused))
 }
 
-fn tls_failure(
+fn explain_handshake_failure(
     error: &io::Error,
     target: &Address,
     notes: &SharedNotes,
     tls: &Tls,
     forward: Option<&Forward>,
 ) -> DialError {
-    if let Some(error) = inner_tls(error) {
-        return tls::explain(error, tls.server_name(&target.host), tls.own().as_deref());
+    if let Some(error) = find_tls_error(error) {
+        return tls::explain_error(error, tls.server_name(&target.host), tls.client_certificate().as_deref());
     }
-    let nothing_came = with_notes(notes, |notes| notes.first_bytes.is_empty());
-    if nothing_came {
-        if let Some(failure) = forward.and_then(Forward::failure) {
+
+    let has_received_nothing = with_notes(notes, |notes| notes.first_bytes.is_empty());
+    if has_received_nothing {
+        if let Some(failure) = forward.and_then(Forward::find_failure) {
             return failure;
         }
         return DialError::new(

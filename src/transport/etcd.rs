@@ -18,9 +18,9 @@ use std::time::Duration;
 
 use futures_util::future::select_ok;
 
-use self::link::Link;
-use self::rpc::carry_out;
-use self::stream_timeout::StallDetector;
+use self::link::{Link, LoginNumber};
+use self::rpc::perform_call;
+use self::stream_timeout::{StallDetector, Stalled};
 use super::dial::{Dialer, timeout_error, with_notes};
 use super::etcd2::{Etcd2, may_be_etcd2};
 use super::http::Http;
@@ -39,15 +39,15 @@ pub struct Etcd {
     credentials: Option<Guarded<Credentials>>,
     /// By endpoint.
     links: Links,
-    /// A stream has stalled if nothing comes for this long.
-    stall: Duration,
+    /// A stream has stalled if nothing arrives for this long.
+    stall_timeout: Duration,
     /// For endpoints that turn out to be etcd 2.
     http: Option<Arc<Http>>,
 }
 
 impl Etcd {
     pub fn new(dialer: Arc<Dialer>, credentials: Option<Guarded<Credentials>>) -> Self {
-        Self { dialer, credentials, links: Mutex::default(), stall: Duration::from_secs(30), http: None }
+        Self { dialer, credentials, links: Mutex::default(), stall_timeout: Duration::from_secs(30), http: None }
     }
 
     #[must_use]
@@ -64,45 +64,46 @@ impl Etcd {
         watch: &dyn ProgressSink,
     ) -> Result<EtcdResponse, CallError> {
         let what = op.description();
-        let link = self.link(endpoint).await.map_err(|error| error.in_call(what, endpoint))?;
-        let mut unanswered = Unanswered { links: &self.links, endpoint, armed: self.credentials.is_some() };
+        let link = self.find_or_open_link(endpoint).await.map_err(|error| error.in_call(what, endpoint))?;
+        let mut link_guard = DiscardLinkOnDrop { links: &self.links, endpoint, is_armed: self.credentials.is_some() };
 
         let detector = StallDetector::new(watch);
         let call = Box::pin(async {
             let was_etcd2 = lock(&link.etcd2_version).is_some();
-            if was_etcd2 && let Some(ended) = Box::pin(self.perform_on_etcd2(&link, op, timeout)).await {
-                return ended;
+            if was_etcd2 && let Some(result) = Box::pin(self.perform_if_etcd2(&link, op, timeout)).await {
+                return result;
             }
 
-            let ended = match &self.credentials {
-                Some(credentials) => Box::pin(self.as_user(&link, credentials, op, &detector)).await,
-                None => carry_out(&link, op, &detector).await,
+            let result = match &self.credentials {
+                Some(credentials) => Box::pin(self.perform_as_user(&link, credentials, op, &detector)).await,
+                None => perform_call(&link, op, &detector).await,
             };
-            let Err(error) = &ended else { return ended };
-            let closed = with_notes(&link.notes, |notes| notes.settled.clone());
+            let Err(error) = &result else { return result };
+
+            let closed = with_notes(&link.notes, |notes| notes.last_reception.clone());
             if may_be_etcd2(endpoint, op, error)
-                && let Some(ended) = Box::pin(self.perform_on_etcd2(&link, op, timeout)).await
+                && let Some(result) = Box::pin(self.perform_if_etcd2(&link, op, timeout)).await
             {
-                return ended;
+                return result;
             }
             if error.fault == Fault::ConnectionLost
-                && let Some(reason) = Box::pin(self.dialer.refusal(&link.target, closed)).await
+                && let Some(reason) = Box::pin(self.dialer.diagnose_early_close(&link.target, closed)).await
             {
                 return Err(reason.in_call(what, endpoint));
             }
-            ended
+            result
         });
 
-        let in_time = if matches!(op, EtcdOp::Snapshot { .. }) {
-            let ended = detector.run_until_stalled(self.stall, call).await;
-            ended.ok_or_else(|| detector.stall_error(&link.notes, self.stall))
+        let completed = if matches!(op, EtcdOp::Snapshot { .. }) {
+            let completed = detector.run_until_stalled(self.stall_timeout, call).await;
+            completed.map_err(|Stalled| detector.stall_error(&link.notes, self.stall_timeout))
         } else {
-            let ended = timeouts::timeout(timeout, call).await;
-            ended.map_err(|_| timeout_error(&link.notes, timeout))
+            let completed = timeouts::timeout(timeout, call).await;
+            completed.map_err(|_| timeout_error(&link.notes, timeout))
         };
-        let ended = in_time.map_err(|late| late.in_call(what, endpoint))?;
-        unanswered.armed = false;
-        ended
+        let result = completed.map_err(|error| error.in_call(what, endpoint))?;
+        link_guard.is_armed = false;
+        result
     }
 
     /// The version of an endpoint that was last found to be etcd 2.
@@ -111,8 +112,8 @@ impl Etcd {
         *lock(&link.etcd2_version)
     }
 
-    /// Performs the call through the HTTP API. `None`: the endpoint is not etcd 2, or no longer is.
-    async fn perform_on_etcd2(
+    /// Checks the version again each time, because the member may have been upgraded.
+    async fn perform_if_etcd2(
         &self,
         link: &Link,
         op: &EtcdOp,
@@ -123,7 +124,7 @@ impl Etcd {
         Some(member?.perform(op, &link.notes).await)
     }
 
-    async fn link(&self, endpoint: &str) -> Result<Arc<Link>, super::target::DialError> {
+    async fn find_or_open_link(&self, endpoint: &str) -> Result<Arc<Link>, super::target::DialError> {
         let known = lock(&self.links).get(endpoint).cloned();
         if let Some(link) = known {
             return Ok(link);
@@ -133,7 +134,7 @@ impl Etcd {
     }
 
     /// Performs the call after a login if needed, and logs in again if the token is no longer accepted (tokens last five minutes).
-    async fn as_user(
+    async fn perform_as_user(
         &self,
         link: &Link,
         credentials: &Guarded<Credentials>,
@@ -141,37 +142,42 @@ impl Etcd {
         watch: &dyn ProgressSink,
     ) -> Result<EtcdResponse, CallError> {
         if credentials.for_url(&link.endpoint).is_none() {
-            return carry_out(link, op, watch).await.map_err(errors::not_logged_in);
+            return perform_call(link, op, watch).await.map_err(errors::explain_withheld_password);
         }
 
         // A login goes through raft, so it fails without a quorum: requests that older versions answer without a login are sent without
         // one.
-        if !link.logged_in().await && matches!(op, EtcdOp::Status | EtcdOp::MemberList) {
-            match carry_out(link, op, watch).await {
+        if !link.is_logged_in().await && matches!(op, EtcdOp::Status | EtcdOp::MemberList) {
+            match perform_call(link, op, watch).await {
                 Err(error) if error.fault == Fault::Auth => {}
-                ended => return ended,
+                result => return result,
             }
         }
 
-        let token = self.log_in(link, credentials, op.description()).await?;
+        let login = self.log_in(link, credentials, op.description()).await?;
 
         // Authentication may have been enabled since.
         let has_no_token = link.is_auth_disabled().await;
-        match carry_out(link, op, watch).await {
-            Err(error) if errors::token_expired(&error) || has_no_token && error.fault == Fault::Auth => {
-                link.forget(token).await;
+        match perform_call(link, op, watch).await {
+            Err(error) if errors::is_token_expired(&error) || has_no_token && error.fault == Fault::Auth => {
+                link.invalidate_login(login).await;
                 self.log_in(link, credentials, op.description()).await?;
-                carry_out(link, op, watch).await
+                perform_call(link, op, watch).await
             }
-            ended => ended,
+            result => result,
         }
     }
 
-    /// Returns the number of the login. A learner accepts no login, but knows the tokens that voters issue.
-    async fn log_in(&self, link: &Link, credentials: &Guarded<Credentials>, what: &str) -> Result<u64, CallError> {
+    /// A learner accepts no login, but knows the tokens that voters issue.
+    async fn log_in(
+        &self,
+        link: &Link,
+        credentials: &Guarded<Credentials>,
+        what: &str,
+    ) -> Result<LoginNumber, CallError> {
         let mut error = match link.log_in(credentials, what).await {
-            Err(error) if errors::of_learner(&error) => error,
-            ended => return ended,
+            Err(error) if errors::is_from_learner(&error) => error,
+            result => return result,
         };
 
         let mut others: Vec<Arc<Link>> =
@@ -179,8 +185,8 @@ impl Etcd {
         while let Some(index) = log_in_to_any(&others, credentials, what).await {
             link.send_logins_to(&others.swap_remove(index));
             match link.log_in(credentials, what).await {
-                Err(again) => error = again,
-                ended => return ended,
+                Err(next_error) => error = next_error,
+                result => return result,
             }
         }
         Err(error)
@@ -202,15 +208,15 @@ async fn log_in_to_any(links: &[Arc<Link>], credentials: &Guarded<Credentials>, 
 
 /// Drops the connection and the login of a call that was cancelled or got no response: after a restore etcd does not refuse a token of
 /// the old cluster, but waits for the log to reach the token's index (measured with 3.5.35).
-struct Unanswered<'a> {
+struct DiscardLinkOnDrop<'a> {
     links: &'a Links,
     endpoint: &'a str,
-    armed: bool,
+    is_armed: bool,
 }
 
-impl Drop for Unanswered<'_> {
+impl Drop for DiscardLinkOnDrop<'_> {
     fn drop(&mut self) {
-        if self.armed {
+        if self.is_armed {
             lock(self.links).remove(self.endpoint);
         }
     }

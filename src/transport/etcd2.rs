@@ -76,12 +76,12 @@ pub(super) fn may_be_etcd2(endpoint: &str, op: &EtcdOp, error: &CallError) -> bo
         op,
         EtcdOp::Status | EtcdOp::MemberList | EtcdOp::LinearizableRead | EtcdOp::TestWrite | EtcdOp::AlarmList
     );
-    let is_cut_off = error.fault == Fault::ConnectionLost && endpoint.starts_with("https:");
-    error.symptom == Some(Symptom::NotEtcd) || is_cut_off && has_http_equivalent
+    let is_tls_connection_lost = error.fault == Fault::ConnectionLost && endpoint.starts_with("https:");
+    error.symptom == Some(Symptom::NotEtcd) || is_tls_connection_lost && has_http_equivalent
 }
 
 impl<'a> Etcd2<'a> {
-    /// Asks the endpoint for its version. `None`: it is not etcd 2.
+    /// Succeeds if the endpoint reports a version of etcd 2.
     pub(super) async fn detect(http: &'a Http, endpoint: &'a str, timeout: Duration) -> Option<Self> {
         // If this fails too, the error of the gRPC call describes the server.
         let response = http.perform(&HttpRequest::get(endpoint, "/version"), timeout).await.ok()?;
@@ -109,7 +109,7 @@ impl<'a> Etcd2<'a> {
 
     async fn query_status(&self, notes: &SharedNotes) -> Result<EtcdResponse, CallError> {
         // The statistics keep naming a leader that is gone. Only a successful read has the Raft position.
-        let (own, leader, root) = tokio::try_join!(
+        let (stats, leader, root) = tokio::try_join!(
             self.send("GET", "/v2/stats/self", &[200]),
             self.send("GET", "/v2/members/leader", &[200, 503]),
             self.send("HEAD", "/v2/keys/", &[200]),
@@ -118,7 +118,7 @@ impl<'a> Etcd2<'a> {
 
         Ok(EtcdResponse::Status(EndpointStatus {
             cluster_id: self.read_cluster_id(&root)?.0,
-            member_id: self.parse_body::<Identity>(&own)?.id.0,
+            member_id: self.parse_body::<Identity>(&stats)?.id.0,
             version: Some(self.version),
             leader: if has_leader { Some(self.parse_body::<Identity>(&leader)?.id) } else { None },
             raft_term: self.parse_header(&root, "X-Raft-Term")?,

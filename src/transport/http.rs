@@ -13,7 +13,7 @@ use tokio::io::AsyncReadExt;
 
 use self::kept::KeptClients;
 use super::compression::Codec;
-use super::dial::{Dialer, SharedNotes, timeout_error, with_notes};
+use super::dial::{ClientRoute, Dialer, SharedNotes, timeout_error, with_notes};
 use super::error_chain;
 use super::target::{DialError, target_of};
 use super::tls::Protocol;
@@ -24,21 +24,22 @@ use crate::cluster::metrics::parse_member_id;
 use crate::cluster::url_policy::Guarded;
 use crate::op::{CallError, Fault, HttpRequest, HttpResponse, RequestKind};
 
-/// Longer responses are cut off, in bytes.
-const LONGEST_BODY: usize = 64 * 1024;
+/// Longer responses are truncated.
+const MAX_BODY_BYTES: usize = 64 * 1024;
 /// The same for `/metrics`, which has about 200 kB and ends with the figures of the process.
-const LONGEST_METRICS: usize = 4 << 20;
+const MAX_METRICS_BYTES: usize = 4 << 20;
 /// A longer v2 listing is an error, because a part of it would look like the whole.
-const LONGEST_V2_LISTING: usize = 256 << 20;
+const MAX_V2_LISTING_BYTES: usize = 256 << 20;
 /// The time that a server has to explain why it closed a connection.
-const LISTEN_TIMEOUT: Duration = Duration::from_secs(1);
+const CLOSE_REASON_TIMEOUT: Duration = Duration::from_secs(1);
 /// A load balancer that chooses randomly among five members misses one of them this often in 1% of the cases.
 const MAX_ATTEMPTS_FOR_MEMBER: u32 = 20;
 
 /// HTTP for one cluster: with its certificates, or with the machine's CAs only.
 pub struct Http {
-    cluster: Arc<Dialer>,
-    world: Arc<Dialer>,
+    cluster_dialer: Arc<Dialer>,
+    /// For requests that do not use the cluster's TLS files.
+    external_dialer: Arc<Dialer>,
     credentials: Option<Guarded<Credentials>>,
     kept: KeptClients,
 }
@@ -61,9 +62,12 @@ struct SentRequest<'a> {
 }
 
 impl Http {
-    /// `world` is for requests that do not ask for the cluster's TLS files.
-    pub fn new(cluster: Arc<Dialer>, world: Arc<Dialer>, credentials: Option<Guarded<Credentials>>) -> Self {
-        Self { cluster, world, credentials, kept: KeptClients::default() }
+    pub fn new(
+        cluster_dialer: Arc<Dialer>,
+        external_dialer: Arc<Dialer>,
+        credentials: Option<Guarded<Credentials>>,
+    ) -> Self {
+        Self { cluster_dialer, external_dialer, credentials, kept: KeptClients::default() }
     }
 
     /// Sends the request. A response with any status is a success.
@@ -77,26 +81,26 @@ impl Http {
         timeout: Duration,
     ) -> Result<FullResponse, CallError> {
         let what = format!("{} request", request.method);
-        let error = |found: DialError| found.in_call(&what, &request.url);
+        let to_call_error = |error: DialError| error.in_call(&what, &request.url);
         let credentials =
             self.credentials.as_ref().filter(|_| matches!(request.kind, RequestKind::V2 | RequestKind::V2Data));
         let sent = SentRequest {
             credentials: credentials.and_then(|credentials| credentials.for_url(&request.url)),
             request,
-            target: target_of(&request.url).map_err(error)?,
-            dialer: if request.cluster_tls { &self.cluster } else { &self.world },
+            target: target_of(&request.url).map_err(to_call_error)?,
+            dialer: if request.cluster_tls { &self.cluster_dialer } else { &self.external_dialer },
             kept: &self.kept,
             notes: SharedNotes::default(),
         };
-        let ended = tokio::select! {
-            ended = sent.fetch_from_member() => ended,
-            late = sent.too_late(timeout) => Err(late),
+        let result = tokio::select! {
+            result = sent.fetch_from_member() => result,
+            error = sent.wait_for_timeout(timeout) => Err(error),
         };
 
-        let full = ended.map_err(error)?;
-        if full.response.body.len() > LONGEST_V2_LISTING {
-            let reason = format!("the v2 listing is larger than {} MiB", LONGEST_V2_LISTING >> 20);
-            return Err(error(DialError::new(Fault::Unsupported, reason)));
+        let full = result.map_err(to_call_error)?;
+        if full.response.body.len() > MAX_V2_LISTING_BYTES {
+            let reason = format!("the v2 listing is larger than {} MiB", MAX_V2_LISTING_BYTES >> 20);
+            return Err(to_call_error(DialError::new(Fault::Unsupported, reason)));
         }
         Ok(full)
     }
@@ -127,31 +131,33 @@ impl SentRequest<'_> {
         }
     }
 
-    /// Also returns the client that has the connection.
     async fn fetch_response(&self) -> Result<(FullResponse, reqwest::Client), DialError> {
         if !self.dialer.silent_for(&self.request.url).is_zero() {
             // The port did not respond before. The dialer knows how long to wait for such a port.
             self.dialer.dial(&self.target, Protocol::Http1, &self.notes).await?;
         }
+
         // If the kept connection fails, a new one finds the cause.
         if let Some(client) = self.kept.take(self.request)
             && let Ok(response) = self.exchange(&client).await
         {
             return Ok((response, client));
         }
+
         if self.dialer.tries_both_routes(&self.target)
-            && let Ok(direct) = self.dialer.client(&self.target, true, &self.notes).await
+            && let Ok(direct) = self.dialer.build_client(&self.target, ClientRoute::DirectBeforeSsh, &self.notes).await
         {
             match self.exchange(&direct).await {
                 Ok(response) => return Ok((response, direct)),
                 Err(error) if error.is_connect() => {}
-                Err(error) => return Err(self.cause(&error).await),
+                Err(error) => return Err(self.diagnose_failure(&error).await),
             }
         }
-        let client = self.dialer.client(&self.target, false, &self.notes).await?;
+
+        let client = self.dialer.build_client(&self.target, ClientRoute::Final, &self.notes).await?;
         match self.exchange(&client).await {
             Ok(response) => Ok((response, client)),
-            Err(error) => Err(self.cause(&error).await),
+            Err(error) => Err(self.diagnose_failure(&error).await),
         }
     }
 
@@ -168,61 +174,62 @@ impl SentRequest<'_> {
         }
 
         // A password overrides guest access and the client certificate, and may be valid only for v3.
-        let login = self
+        let authenticated = self
             .credentials
             .and_then(|login| Some(message.try_clone()?.basic_auth(&login.user, Some(login.password.expose()))));
         let mut response = message.send().await?;
-        if let Some(login) = login.filter(|_| response.status() == StatusCode::UNAUTHORIZED) {
-            response = login.send().await?;
+        if let Some(authenticated) = authenticated.filter(|_| response.status() == StatusCode::UNAUTHORIZED) {
+            response = authenticated.send().await?;
         }
 
         let mut body = Vec::new();
-        let longest = match self.request.kind {
-            RequestKind::V2Data => LONGEST_V2_LISTING + 1,
-            _ if is_metrics => LONGEST_METRICS,
-            _ => LONGEST_BODY,
+        let max_bytes = match self.request.kind {
+            RequestKind::V2Data => MAX_V2_LISTING_BYTES + 1,
+            _ if is_metrics => MAX_METRICS_BYTES,
+            _ => MAX_BODY_BYTES,
         };
-        while body.len() < longest
-            && let Some(more) = response.chunk().await?
+        while body.len() < max_bytes
+            && let Some(chunk) = response.chunk().await?
         {
-            body.extend_from_slice(&more);
+            body.extend_from_slice(&chunk);
         }
 
         if response.headers().get(CONTENT_ENCODING).is_some_and(|encoding| encoding == "gzip") {
-            body = Codec::Gzip.decompress(&body, longest as u64).unwrap_or(body);
+            body = Codec::Gzip.decompress(&body, max_bytes as u64).unwrap_or(body);
         }
-        body.truncate(longest);
+        body.truncate(max_bytes);
         let body =
             String::from_utf8(body).unwrap_or_else(|error| String::from_utf8_lossy(error.as_bytes()).into_owned());
         let status = response.status().as_u16();
         Ok(FullResponse { response: HttpResponse { status, body }, headers: std::mem::take(response.headers_mut()) })
     }
 
-    /// Why there is no response. The dialer finds the cause with a connection of its own, and has a description for each.
-    async fn cause(&self, broken: &reqwest::Error) -> DialError {
+    /// The dialer finds the cause with a connection of its own, and has a description for each.
+    async fn diagnose_failure(&self, error: &reqwest::Error) -> DialError {
         let listen = async {
             let mut stream = self.dialer.dial(&self.target, Protocol::Http1, &self.notes).await?;
             if self.target.is_https {
                 // With TLS 1.3 a server refuses a client certificate only after the handshake.
-                let _ = timeout(LISTEN_TIMEOUT, stream.read(&mut [0])).await;
+                let _ = timeout(CLOSE_REASON_TIMEOUT, stream.read(&mut [0])).await;
             }
             Ok(())
         };
         if let Err(cause) = listen.await {
             return cause;
         }
-        if let Some(cause) = with_notes(&self.notes, |notes| notes.broke.clone()) {
+        if let Some(cause) = with_notes(&self.notes, |notes| notes.failure.clone()) {
             return cause;
         }
-        let heard = with_notes(&self.notes, |notes| notes.reception(notes.settled.served));
-        if let Some(cause) = self.dialer.refusal(&self.target, heard).await {
+
+        let reception = with_notes(&self.notes, |notes| notes.reception(notes.last_reception.has_payload));
+        if let Some(cause) = self.dialer.diagnose_early_close(&self.target, reception).await {
             return cause;
         }
-        to_dial_error(&self.request.url, broken)
+        to_dial_error(&self.request.url, error)
     }
 
-    /// The error when the time is up. From half of the time on, the dialer looks for the cause.
-    async fn too_late(&self, time_limit: Duration) -> DialError {
+    /// After half of the time, the dialer opens a connection of its own to find the cause.
+    async fn wait_for_timeout(&self, time_limit: Duration) -> DialError {
         let query = async {
             sleep(time_limit / 2).await;
             let _open = self.dialer.dial(&self.target, Protocol::Http1, &self.notes).await;
@@ -329,8 +336,8 @@ mod tests {
         assert_eq!(balancer.send(&request).await, Some(Id(2)));
     }
 
-    /// The result of a request to a port that sends this text and closes; `None`: it sends nothing.
-    async fn asked(message: Option<&'static str>, scheme: &str) -> Result<HttpResponse, CallError> {
+    /// The server sends the message and closes the connection. Without a message, it stays silent.
+    async fn request_from_server(message: Option<&'static str>, scheme: &str) -> Result<HttpResponse, CallError> {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let url = format!("{scheme}://localhost:{}/a?b", listener.local_addr().unwrap().port());
         let server = tokio::spawn(async move {
@@ -338,9 +345,9 @@ mod tests {
                 let (mut socket, _) = listener.accept().await.unwrap();
                 tokio::spawn(async move {
                     let Some(message) = message else { return pending().await };
-                    let mut heard = [0; 1024];
-                    let count = socket.read(&mut heard).await.unwrap_or_default();
-                    let echoed = String::from_utf8_lossy(&heard[..count]).lines().next().unwrap_or("").to_owned();
+                    let mut received = [0; 1024];
+                    let count = socket.read(&mut received).await.unwrap_or_default();
+                    let echoed = String::from_utf8_lossy(&received[..count]).lines().next().unwrap_or("").to_owned();
                     let _ = socket.write_all(message.replace("ECHO", &echoed).as_bytes()).await;
                 });
             }
@@ -357,15 +364,15 @@ mod tests {
         let http = Http::new(dialer.clone(), dialer, None);
         // A response may take long on a busy machine.
         let timeout = Duration::from_secs(if message.is_some() { 30 } else { 2 });
-        let ended = http.perform(&request, timeout).await;
+        let result = http.perform(&request, timeout).await;
         server.abort();
-        ended
+        result
     }
 
     #[tokio::test]
     async fn any_status_is_returned_without_following_redirects() {
         let moved = "HTTP/1.1 302 Found\r\nlocation: http://localhost:1/\r\n\r\nECHO";
-        let response = asked(Some(moved), "http").await.unwrap();
+        let response = request_from_server(Some(moved), "http").await.unwrap();
         assert_eq!((response.status, response.body.as_str()), (302, "PUT /a?b HTTP/1.1"));
     }
 
@@ -383,8 +390,8 @@ mod tests {
 
         let dialer = Arc::new(Dialer::new(Tls::load(&TlsFiles::default()).unwrap(), Route::Direct, None));
         let request = HttpRequest { kind: RequestKind::V2Data, ..HttpRequest::get(&url, "/v2/keys") };
-        let ended = Http::new(dialer.clone(), dialer, None).perform(&request, Duration::from_secs(120)).await;
-        assert_eq!(ended.unwrap_err().message, "the v2 listing is larger than 256 MiB");
+        let result = Http::new(dialer.clone(), dialer, None).perform(&request, Duration::from_secs(120)).await;
+        assert_eq!(result.unwrap_err().message, "the v2 listing is larger than 256 MiB");
     }
 
     #[tokio::test]
@@ -397,7 +404,7 @@ mod tests {
             (None, "http", Fault::NoResponse, "accepted, but no response within 2 s"),
             (None, "https", Fault::NoResponse, "accepted, but no response within 2 s"),
         ] {
-            let error = asked(message, scheme).await.unwrap_err();
+            let error = request_from_server(message, scheme).await.unwrap_err();
             assert_eq!(error.fault, fault, "{message:?} {scheme}: {error:?}");
             assert!(error.message.contains(expected), "{message:?} {scheme}: {error:?}");
         }

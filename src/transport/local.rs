@@ -16,7 +16,9 @@ pub async fn run_command(command: &LocalCommand, timeout: Span) -> Result<RunOut
     let env = build_environment(command)?;
 
     match process::run_isolated(&argv, &env, timeout.0).await {
-        Ok(ended) => Ok(RunOutput { code: ended.code.unwrap_or(-1), stdout: ended.stdout, stderr: ended.stderr }),
+        Ok(finished) => {
+            Ok(RunOutput { code: finished.code.unwrap_or(-1), stdout: finished.stdout, stderr: finished.stderr })
+        }
         Err(error) if error.kind() == ErrorKind::TimedOut => Err(LocalCommand::timeout_error(timeout)),
         Err(error) => Err(LocalCommand::failure(error.to_string())),
     }

@@ -11,12 +11,12 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt};
 use tokio::process::{Child, ChildStdin, Command};
 
 /// The number of bytes kept of each output stream; the rest is read and dropped.
-const KEPT: usize = 1024 * 1024;
+const MAX_KEPT_BYTES: usize = 1024 * 1024;
 
-/// A process that has ended.
+/// A process that has exited.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Finished {
-    /// `None`: ended by a signal.
+    /// Missing if a signal has killed the process.
     pub code: Option<i32>,
     /// At most 1 MiB.
     pub stdout: String,
@@ -26,13 +26,13 @@ pub struct Finished {
 
 /// Runs a program to its end, without input. At the time limit it is killed, and the error is `TimedOut`.
 pub async fn run(argv: &[&str], env: &[(&str, &str)], timeout: Duration) -> io::Result<Finished> {
-    let mut command = command(argv)?;
+    let mut command = command_in_own_group(argv)?;
     command.envs(env.iter().copied()).stdin(Stdio::null());
     let mut child = command.spawn()?;
     let stdout = child.stdout.take();
     let stderr = child.stderr.take();
     let work = async {
-        let (stdout, stderr, status) = tokio::join!(read_all(stdout), read_all(stderr), child.wait());
+        let (stdout, stderr, status) = tokio::join!(read_truncated(stdout), read_truncated(stderr), child.wait());
         Ok(Finished { code: status?.code(), stdout: stdout?, stderr: stderr? })
     };
     tokio::time::timeout(timeout, work)
@@ -54,7 +54,7 @@ pub(super) async fn run_isolated(argv: &[&str], env: &[(&str, OsString)], timeou
     let stdout = child.stdout.take();
     let stderr = child.stderr.take();
     let work = async {
-        let (stdout, stderr) = tokio::try_join!(read_all(stdout), read_all(stderr))?;
+        let (stdout, stderr) = tokio::try_join!(read_truncated(stdout), read_truncated(stderr))?;
         Ok(Finished { code: child.wait().await?.code(), stdout, stderr })
     };
     if let Ok(finished) = tokio::time::timeout(timeout, work).await {
@@ -70,18 +70,18 @@ pub(super) async fn run_isolated(argv: &[&str], env: &[(&str, OsString)], timeou
 
 /// Starts a program with all three streams piped.
 pub(crate) fn spawn(argv: &[&str]) -> io::Result<Child> {
-    command(argv)?.stdin(Stdio::piped()).spawn()
+    command_in_own_group(argv)?.stdin(Stdio::piped()).spawn()
 }
 
 /// Passes one line of its input to the command. If the input ends before the command does, it kills its process group.
-const TETHER: &str = r#"IFS= read -r tether_input
+const TETHER_SCRIPT: &str = r#"IFS= read -r tether_input
 exec 3<&0
 { read -r _ <&3; kill -s KILL 0; } >/dev/null 2>&1 &
 printf '%s\n' "$tether_input" 2>/dev/null | "$@" 3<&-
 status=$?
 { kill -s KILL $!; wait; } 2>/dev/null
 exit $status"#;
-const TETHERED: [&str; 4] = ["/bin/sh", "-c", TETHER, "sh"];
+const TETHERED: [&str; 4] = ["/bin/sh", "-c", TETHER_SCRIPT, "sh"];
 
 /// A process that cannot outlive this value, even if etcdops is killed.
 pub(super) struct Tethered {
@@ -92,7 +92,7 @@ pub(super) struct Tethered {
 impl Tethered {
     /// `input` must be a single line.
     pub(super) async fn spawn(argv: &[&str], env: &[(&str, OsString)], input: &str) -> io::Result<Self> {
-        Self::start(command(&[&TETHERED, argv].concat())?, env, input).await
+        Self::start(command_in_own_group(&[&TETHERED, argv].concat())?, env, input).await
     }
 
     /// Starts the program in a new session. It then cannot open the terminal, which would suspend it.
@@ -111,7 +111,7 @@ impl Tethered {
 
     /// Waits for the exit. What the process has started, such as a browser for a login, keeps running. Fails at once if
     /// either stream has more than `limit` bytes.
-    pub(super) async fn finish(mut self, limit: u64) -> io::Result<Output> {
+    pub(super) async fn wait_with_output(mut self, limit: u64) -> io::Result<Output> {
         let stdout = self.child.stdout.take();
         let stderr = self.child.stderr.take();
         let (stdout, stderr, status) =
@@ -132,13 +132,21 @@ async fn read_limited<R: AsyncRead + Unpin>(stream: Option<R>, limit: u64) -> io
     Ok(bytes)
 }
 
+/// Where the standard streams of a child process lead.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Streams {
+    Inherited,
+    /// stderr is piped. stdin and stdout are `/dev/null`.
+    StderrOnly,
+}
+
 /// Starts this program again in the foreground, with another environment. It shares the terminal, and Ctrl-C reaches both.
 #[expect(clippy::disallowed_methods, reason = "this is the one place that starts processes")]
-pub fn again(arguments: &[String], environment: &[(String, String)], is_silent: bool) -> io::Result<Child> {
-    let mut command = Command::new(OWN);
+pub fn spawn_self(arguments: &[String], environment: &[(String, String)], streams: Streams) -> io::Result<Child> {
+    let mut command = Command::new(OWN_BINARY);
     command.arg0("etcdops").args(arguments).env_clear();
     command.envs(environment.iter().map(|(name, value)| (name, value)));
-    if is_silent {
+    if streams == Streams::StderrOnly {
         command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::piped());
     }
     command.kill_on_drop(true).spawn()
@@ -146,12 +154,12 @@ pub fn again(arguments: &[String], environment: &[(String, String)], is_silent: 
 
 /// Starts this program again in the background. It can outlive this process, and its input ends when this process does.
 pub fn watcher(arguments: &[&str]) -> io::Result<Child> {
-    let mut command = command(&[&[OWN], arguments].concat())?;
+    let mut command = command_in_own_group(&[&[OWN_BINARY], arguments].concat())?;
     command.arg0("etcdops").stdin(Stdio::piped()).kill_on_drop(false).spawn()
 }
 
 /// This path also works if the program's file has been replaced. Only `rehearse` and `playground` use it, which need Linux.
-const OWN: &str = "/proc/self/exe";
+const OWN_BINARY: &str = "/proc/self/exe";
 
 /// Raises the limit of open files and connections as far as allowed: a shell's default is lower.
 pub fn allow_many_files() {
@@ -167,16 +175,16 @@ pub fn allow_many_files() {
 /// `ProxyCommand`.
 ///
 /// The `AWS_*` variables are inherited on purpose. A `ProxyCommand` or a `Match exec` that calls the AWS CLI needs them.
-const SECRET: [&str; 4] = ["ETCDOPS_PASSWORD", "ETCDOPS_USER", "ETCDCTL_PASSWORD", "ETCDCTL_USER"];
+const SECRET_VARIABLES: [&str; 4] = ["ETCDOPS_PASSWORD", "ETCDOPS_USER", "ETCDCTL_PASSWORD", "ETCDCTL_USER"];
 
-/// The variables of etcdctl among them, for commands of the operator that call it.
+/// For commands of the operator that call etcdctl.
 pub(crate) fn of_etcdctl() -> Vec<(&'static str, String)> {
-    let own = SECRET.into_iter().filter(|name| name.starts_with("ETCDCTL_"));
-    own.filter_map(|name| Some((name, std::env::var(name).ok()?))).collect()
+    let names = SECRET_VARIABLES.into_iter().filter(|name| name.starts_with("ETCDCTL_"));
+    names.filter_map(|name| Some((name, std::env::var(name).ok()?))).collect()
 }
 
 /// A command without our secrets, and with its own process group, so that Ctrl-C at the terminal does not reach it.
-fn command(argv: &[&str]) -> io::Result<Command> {
+fn command_in_own_group(argv: &[&str]) -> io::Result<Command> {
     let mut command = command_without_secrets(argv)?;
     command.process_group(0);
     Ok(command)
@@ -195,13 +203,13 @@ fn command_without_secrets(argv: &[&str]) -> io::Result<Command> {
         argv.split_first().ok_or_else(|| io::Error::new(io::ErrorKind::InvalidInput, "no program to start"))?;
     let mut command = Command::new(program);
     command.args(arguments).stdout(Stdio::piped()).stderr(Stdio::piped()).kill_on_drop(true);
-    for name in SECRET {
+    for name in SECRET_VARIABLES {
         command.env_remove(name);
     }
     Ok(command)
 }
 
-async fn read_all<R: AsyncRead + Unpin>(stream: Option<R>) -> io::Result<String> {
+async fn read_truncated<R: AsyncRead + Unpin>(stream: Option<R>) -> io::Result<String> {
     let Some(mut stream) = stream else {
         return Ok(String::new());
     };
@@ -212,7 +220,7 @@ async fn read_all<R: AsyncRead + Unpin>(stream: Option<R>) -> io::Result<String>
         if count == 0 {
             return Ok(String::from_utf8_lossy(&kept).into_owned());
         }
-        let to_keep = KEPT.saturating_sub(kept.len()).min(count);
+        let to_keep = MAX_KEPT_BYTES.saturating_sub(kept.len()).min(count);
         kept.extend_from_slice(&buffer[..to_keep]);
     }
 }
@@ -222,7 +230,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn status_and_streams_come_back() {
+    async fn a_finished_process_has_its_exit_code_and_output() {
         let done = run(&["sh", "-c", "echo out; echo err >&2; exit $N"], &[("N", "7")], Duration::from_secs(10))
             .await
             .unwrap();

@@ -12,11 +12,11 @@ pub(crate) fn redact_response(response: &mut Result<Reply, CallError>) {
             redact(&mut error.message);
         }
         Ok(
-            Reply::CommandOutput(ran)
-            | Reply::Host(HostResponse::CommandOutput(ran) | HostResponse::Detached(DetachedState::Ended(ran))),
+            Reply::CommandOutput(output)
+            | Reply::Host(HostResponse::CommandOutput(output) | HostResponse::Detached(DetachedState::Ended(output))),
         ) => {
-            redact(&mut ran.stdout);
-            redact(&mut ran.stderr);
+            redact(&mut output.stdout);
+            redact(&mut output.stderr);
         }
         Ok(Reply::Host(HostResponse::Log(log))) => log.lines.iter_mut().for_each(redact),
         Ok(Reply::Host(HostResponse::Service(service))) => {
@@ -29,7 +29,7 @@ pub(crate) fn redact_response(response: &mut Result<Reply, CallError>) {
     }
 }
 
-/// Does the same with progress messages.
+/// Removes secrets from progress messages.
 pub(crate) struct Watched<'a>(pub(crate) &'a dyn ProgressSink);
 
 impl ProgressSink for Watched<'_> {
@@ -68,16 +68,16 @@ mod tests {
     #[test]
     fn responses_contain_no_secrets() {
         register(None, &Secret::new("hunter\"2".to_owned()));
-        let said = || "as root: hunter\"2, \"hunter\\\"2\"".to_owned();
-        let ran = || RunOutput { code: 0, stdout: said(), stderr: said() };
-        let ended = DetachedState::Ended(ran());
+        let text = || "as root: hunter\"2, \"hunter\\\"2\"".to_owned();
+        let output = || RunOutput { code: 0, stdout: text(), stderr: text() };
+        let ended = DetachedState::Ended(output());
         let responses = [
-            Ok(Reply::CommandOutput(ran())),
-            Ok(Reply::Host(HostResponse::CommandOutput(ran()))),
+            Ok(Reply::CommandOutput(output())),
+            Ok(Reply::Host(HostResponse::CommandOutput(output()))),
             Ok(Reply::Host(HostResponse::Detached(ended))),
-            Ok(Reply::Host(HostResponse::Log(LogState { lines: vec![said()], ..LogState::default() }))),
-            Ok(Reply::Http(HttpResponse { status: 200, body: said() })),
-            Err(CallError::new(Fault::Refused, said(), "h", said())),
+            Ok(Reply::Host(HostResponse::Log(LogState { lines: vec![text()], ..LogState::default() }))),
+            Ok(Reply::Http(HttpResponse { status: 200, body: text() })),
+            Err(CallError::new(Fault::Refused, text(), "h", text())),
         ];
         for mut message in responses {
             redact_response(&mut message);
@@ -85,7 +85,7 @@ mod tests {
             assert!(!shown.contains("hunter") && shown.contains("as root: ****"), "{shown}");
         }
         let lines = Lines::default();
-        Watched(&lines).line(&said());
+        Watched(&lines).line(&text());
         assert_eq!(*lines.0.lock().unwrap(), ["as root: ****, \"****\""]);
     }
 }

@@ -38,10 +38,10 @@ impl DialError {
     }
 }
 
-/// Where a URL leads. The name has no dot at its end, as in certificates.
+/// Drops a final dot from the host name, because certificates have none.
 pub fn target_of(url: &str) -> Result<Address, DialError> {
-    let wrong = |reason: &str| DialError::new(Fault::Refused, format!("`{url}` is not an endpoint: {reason}"));
-    url::Url::parse(url).map_err(|error| wrong(&error.to_string()))?;
-    let target = parse_url(url).ok_or_else(|| wrong("it must begin with http:// or https://"))?;
+    let invalid = |reason: &str| DialError::new(Fault::Refused, format!("`{url}` is not an endpoint: {reason}"));
+    url::Url::parse(url).map_err(|error| invalid(&error.to_string()))?;
+    let target = parse_url(url).ok_or_else(|| invalid("it must begin with http:// or https://"))?;
     Ok(Address { host: target.host.trim_end_matches('.').to_owned(), ..target })
 }

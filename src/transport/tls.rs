@@ -44,21 +44,21 @@ pub struct Tls {
     server_name: Option<String>,
     identity: Option<tls::Identity>,
     /// The certificate of the identity.
-    own: Option<Arc<OwnCertificate>>,
-    grpc: OnceLock<Arc<ClientConfig>>,
-    http: OnceLock<Arc<ClientConfig>>,
+    client_certificate: Option<Arc<ClientCertificate>>,
+    grpc_config: OnceLock<Arc<ClientConfig>>,
+    http_config: OnceLock<Arc<ClientConfig>>,
 }
 
 /// The client certificate, with the facts that explain why a server rejects it.
 #[derive(Debug)]
-pub struct OwnCertificate {
+pub struct ClientCertificate {
     certificate: Certificate,
     /// The CAs in the local bundle that it leads to.
     cas: Vec<Certificate>,
 }
 
-impl OwnCertificate {
-    fn of(identity: &tls::Identity, bundle: &[CertificateDer<'static>]) -> Option<Self> {
+impl ClientCertificate {
+    fn from_identity(identity: &tls::Identity, bundle: &[CertificateDer<'static>]) -> Option<Self> {
         let first = identity.chain.first()?;
         let chain = certificate::build_chain(first, &[identity.chain.as_slice(), bundle].concat());
         let cas = chain.iter().skip(1).filter(|ca| bundle.contains(ca)).filter_map(|ca| Certificate::from_der(ca));
@@ -92,9 +92,13 @@ impl Tls {
     pub fn load(files: &TlsFiles) -> Result<Self, TlsError> {
         install_provider();
         let material = tls::read(files)?;
-        let own = material.identity.as_ref().and_then(|own| OwnCertificate::of(own, &material.cas)).map(Arc::new);
+        let client_certificate = material
+            .identity
+            .as_ref()
+            .and_then(|identity| ClientCertificate::from_identity(identity, &material.cas))
+            .map(Arc::new);
         let verifier = match &files.ca {
-            Some(path) => OnceLock::from(Some(trusted(material.cas, path)?)),
+            Some(path) => OnceLock::from(Some(trust_ca_bundle(material.cas, path)?)),
             None => OnceLock::new(),
         };
         Ok(Self {
@@ -102,10 +106,10 @@ impl Tls {
             on_loopback: false,
             accepts_any_server: false,
             server_name: None,
-            own,
+            client_certificate,
             identity: material.identity,
-            grpc: OnceLock::new(),
-            http: OnceLock::new(),
+            grpc_config: OnceLock::new(),
+            http_config: OnceLock::new(),
         })
     }
 
@@ -133,39 +137,42 @@ impl Tls {
         self.server_name.as_deref().unwrap_or(host)
     }
 
-    /// Our certificate, for [`explain`].
-    pub fn own(&self) -> Option<Arc<OwnCertificate>> {
-        self.own.clone()
+    pub fn client_certificate(&self) -> Option<Arc<ClientCertificate>> {
+        self.client_certificate.clone()
     }
 
     /// The configuration for one protocol. It is built on first use, because reading the machine's CAs takes time.
     pub fn config(&self, protocol: Protocol) -> Result<Arc<ClientConfig>, TlsError> {
-        let place = match protocol {
-            Protocol::Grpc => &self.grpc,
-            Protocol::Http1 => &self.http,
+        let cached = match protocol {
+            Protocol::Grpc => &self.grpc_config,
+            Protocol::Http1 => &self.http_config,
         };
-        if let Some(config) = place.get() {
+        if let Some(config) = cached.get() {
             return Ok(config.clone());
         }
-        let mut config = self.build()?;
+
+        let mut config = self.build_config()?;
         config.alpn_protocols = match protocol {
             Protocol::Grpc => vec![b"h2".to_vec()],
             Protocol::Http1 => vec![b"http/1.1".to_vec()],
         };
-        Ok(place.get_or_init(|| Arc::new(config)).clone())
+        Ok(cached.get_or_init(|| Arc::new(config)).clone())
     }
 
-    /// A configuration that resumes no earlier session: a resumed one proves nothing about the server's present certificate.
-    pub fn forgetful(&self) -> Result<ClientConfig, TlsError> {
-        let mut config = self.build()?;
+    /// A resumed session says nothing about the server's current certificate.
+    pub fn config_without_resumption(&self) -> Result<ClientConfig, TlsError> {
+        let mut config = self.build_config()?;
         config.resumption = Resumption::disabled();
         Ok(config)
     }
 
     /// The first CA to expire on the verified chain of a server. The handshake does not check the dates of the root, so a root that is
     /// not valid now comes first.
-    pub fn trusted_ca(&self, chain: &[CertificateDer<'static>]) -> Option<Certificate> {
-        let ((leaf, intermediates), roots, now) = (chain.split_first()?, &self.verifier()?.roots, clock::now());
+    pub fn find_trusted_ca(&self, chain: &[CertificateDer<'static>]) -> Option<Certificate> {
+        let (leaf, intermediates) = chain.split_first()?;
+        let roots = &self.verifier()?.roots;
+        let now = clock::now();
+
         let root = path::verify_server(leaf, intermediates, roots, now).ok()??;
         if intermediates.is_empty() || root.validity_error(now).is_some() {
             return Some(root);
@@ -175,7 +182,7 @@ impl Tls {
     }
 
     fn verifier(&self) -> Option<&Verifier> {
-        self.verifier.get_or_init(|| Verifier::trusting(rustls_native_certs::load_native_certs().certs)).as_ref()
+        self.verifier.get_or_init(|| Verifier::from_roots(rustls_native_certs::load_native_certs().certs)).as_ref()
     }
 
     fn build_verifier(&self) -> Result<Arc<dyn ServerCertVerifier>, TlsError> {
@@ -188,48 +195,53 @@ impl Tls {
         Ok(Arc::new(verifier))
     }
 
-    fn build(&self) -> Result<ClientConfig, TlsError> {
+    fn build_config(&self) -> Result<ClientConfig, TlsError> {
         let builder = ClientConfig::builder().dangerous().with_custom_certificate_verifier(self.build_verifier()?);
         Ok(match &self.identity {
             // `with_client_auth_cert` would reject X.509 version 1. The key was compared with the certificate when it was read.
             Some(identity) => {
-                let own = CertifiedKey::new(identity.chain.clone(), identity.key.clone());
-                builder.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(own)))
+                let key = CertifiedKey::new(identity.chain.clone(), identity.key.clone());
+                builder.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(key)))
             }
             None => builder.with_no_client_auth(),
         })
     }
 }
 
-fn trusted(cas: Vec<CertificateDer<'static>>, path: &Path) -> Result<Verifier, TlsError> {
-    Verifier::trusting(cas).ok_or_else(|| TlsError::Ca { path: path.to_owned() })
+fn trust_ca_bundle(cas: Vec<CertificateDer<'static>>, path: &Path) -> Result<Verifier, TlsError> {
+    Verifier::from_roots(cas).ok_or_else(|| TlsError::Ca { path: path.to_owned() })
 }
 
-/// Which check failed, and what to do about it. `own`: the certificate that was sent.
-pub fn explain(error: &rustls::Error, name: &str, own: Option<&OwnCertificate>) -> DialError {
+/// Says which check failed, and what to do about it.
+pub fn explain_error(
+    error: &rustls::Error,
+    server_name: &str,
+    client_certificate: Option<&ClientCertificate>,
+) -> DialError {
     if let rustls::Error::AlertReceived(alert) = error
-        && (rejects_client(*alert) || *alert == AlertDescription::CertificateExpired)
-        && let Some(ca) = own.and_then(OwnCertificate::expired_ca)
+        && (is_client_rejection(*alert) || *alert == AlertDescription::CertificateExpired)
+        && let Some(ca) = client_certificate.and_then(ClientCertificate::expired_ca)
     {
         let subject = ca.subject.escape_debug();
         let end = clock::rfc3339(ca.not_after);
         let text = format!("server rejected the client certificate, whose CA `{subject}` has expired ({end})");
         return DialError::new(Fault::Tls, text).with_symptom(Symptom::CaExpired);
     }
-    let own = own.map(|own| &own.certificate);
+
+    let client_certificate = client_certificate.map(|client| &client.certificate);
     let text = match error {
-        rustls::Error::InvalidCertificate(certificate) => certificate_problem(certificate, name),
-        rustls::Error::AlertReceived(alert) => alert_problem(*alert, own),
+        rustls::Error::InvalidCertificate(certificate) => describe_certificate_error(certificate, server_name),
+        rustls::Error::AlertReceived(alert) => describe_alert(*alert, client_certificate),
         rustls::Error::InvalidMessage(_) | rustls::Error::InappropriateMessage { .. } => {
             "this port does not speak TLS (try http://)".to_owned()
         }
         rustls::Error::NoApplicationProtocol => "the server does not support HTTP/2, so it is not etcd".to_owned(),
         other => format!("TLS failed: {other}"),
     };
-    DialError::new(Fault::Tls, text).with_symptom(symptom(error, own))
+    DialError::new(Fault::Tls, text).with_symptom(classify_error(error, client_certificate))
 }
 
-fn symptom(error: &rustls::Error, own: Option<&Certificate>) -> Option<Symptom> {
+fn classify_error(error: &rustls::Error, client_certificate: Option<&Certificate>) -> Option<Symptom> {
     match error {
         rustls::Error::InvalidCertificate(error) => match error {
             CertificateError::Expired | CertificateError::ExpiredContext { .. } => Some(Symptom::CertificateExpired),
@@ -244,15 +256,15 @@ fn symptom(error: &rustls::Error, own: Option<&Certificate>) -> Option<Symptom> 
             _ => None,
         },
         rustls::Error::AlertReceived(AlertDescription::CertificateExpired) => {
-            let has_expired = own.is_some_and(|own| clock::now() > own.not_after);
+            let has_expired = client_certificate.is_some_and(|client| clock::now() > client.not_after);
             Some(if has_expired { Symptom::ClientCertificateExpired } else { Symptom::ClockSkew })
         }
-        rustls::Error::AlertReceived(alert) if rejects_client(*alert) => Some(Symptom::ClientCertificateRejected),
+        rustls::Error::AlertReceived(alert) if is_client_rejection(*alert) => Some(Symptom::ClientCertificateRejected),
         _ => None,
     }
 }
 
-fn certificate_problem(error: &CertificateError, name: &str) -> String {
+fn describe_certificate_error(error: &CertificateError, name: &str) -> String {
     match error {
         CertificateError::UnknownIssuer => {
             "server certificate is signed by an unknown authority (check --cacert)".to_owned()
@@ -264,7 +276,7 @@ fn certificate_problem(error: &CertificateError, name: &str) -> String {
             format!("server certificate is not valid for {name}, only for {}", presented.join(", "))
         }
         CertificateError::NotValidForName => format!("server certificate is not valid for {name}"),
-        CertificateError::ExpiredContext { not_after, .. } => match moment(not_after.as_secs()) {
+        CertificateError::ExpiredContext { not_after, .. } => match format_unix_time(not_after.as_secs()) {
             Some(when) => format!("server certificate has expired ({when})"),
             None => "server certificate has expired".to_owned(),
         },
@@ -280,13 +292,13 @@ fn certificate_problem(error: &CertificateError, name: &str) -> String {
     }
 }
 
-fn moment(seconds: u64) -> Option<String> {
-    let moment = jiff::Timestamp::from_second(i64::try_from(seconds).ok()?).ok()?;
-    Some(crate::base::clock::rfc3339(moment))
+fn format_unix_time(seconds: u64) -> Option<String> {
+    let time = jiff::Timestamp::from_second(i64::try_from(seconds).ok()?).ok()?;
+    Some(clock::rfc3339(time))
 }
 
 /// Whether the alert means that the client certificate is missing or not trusted.
-fn rejects_client(alert: AlertDescription) -> bool {
+fn is_client_rejection(alert: AlertDescription) -> bool {
     matches!(
         alert,
         AlertDescription::CertificateRequired
@@ -299,18 +311,20 @@ fn rejects_client(alert: AlertDescription) -> bool {
     )
 }
 
-fn alert_problem(alert: AlertDescription, own: Option<&Certificate>) -> String {
+fn describe_alert(alert: AlertDescription, client_certificate: Option<&Certificate>) -> String {
     match alert {
-        _ if rejects_client(alert) && own.is_none() => {
+        _ if is_client_rejection(alert) && client_certificate.is_none() => {
             "server requires a client certificate (use --cert and --key)".to_owned()
         }
-        _ if rejects_client(alert) => format!("server rejected the client certificate ({alert:?})"),
+        _ if is_client_rejection(alert) => format!("server rejected the client certificate ({alert:?})"),
         // etcd says the same of a certificate that is not valid yet.
-        AlertDescription::CertificateExpired => match own.and_then(|own| own.validity_error(clock::now())) {
-            Some(reason) => format!("server rejected the client certificate, which {reason}"),
-            None => "server rejected a valid client certificate as expired or not valid yet, so its clock differs"
-                .to_owned(),
-        },
+        AlertDescription::CertificateExpired => {
+            match client_certificate.and_then(|client| client.validity_error(clock::now())) {
+                Some(reason) => format!("server rejected the client certificate, which {reason}"),
+                None => "server rejected a valid client certificate as expired or not valid yet, so its clock differs"
+                    .to_owned(),
+            }
+        }
         AlertDescription::ProtocolVersion | AlertDescription::HandshakeFailure => {
             format!("no common TLS version or cipher ({alert:?})")
         }
@@ -328,18 +342,18 @@ mod tests {
             let mut params = rcgen::CertificateParams::new(["me".to_owned()]).unwrap();
             params.not_before = rcgen::date_time_ymd(from, 1, 1);
             params.not_after = rcgen::date_time_ymd(until, 1, 1);
-            let made = params.self_signed(&rcgen::KeyPair::generate().unwrap()).unwrap().pem();
+            let pem = params.self_signed(&rcgen::KeyPair::generate().unwrap()).unwrap().pem();
             let alert = rustls::Error::AlertReceived(AlertDescription::CertificateExpired);
-            let own = OwnCertificate { certificate: Certificate::first_from_pem(&made).unwrap(), cas: Vec::new() };
-            explain(&alert, "etcd-1", Some(&own))
+            let own = ClientCertificate { certificate: Certificate::first_from_pem(&pem).unwrap(), cas: Vec::new() };
+            explain_error(&alert, "etcd-1", Some(&own))
         };
-        let said = |from, until| explained(from, until).message;
+        let message = |from, until| explained(from, until).message;
         assert_eq!(explained(2020, 2021).symptom, Some(Symptom::ClientCertificateExpired));
         assert_eq!(explained(2090, 2091).symptom, Some(Symptom::ClockSkew));
         assert_eq!(explained(2020, 2090).symptom, Some(Symptom::ClockSkew));
-        assert!(said(2020, 2021).ends_with("the client certificate, which has expired (2021-01-01T00:00:00Z)"));
-        let early = said(2090, 2091);
+        assert!(message(2020, 2021).ends_with("the client certificate, which has expired (2021-01-01T00:00:00Z)"));
+        let early = message(2090, 2091);
         assert!(early.ends_with("which is valid only from 2090-01-01T00:00:00Z on: is a clock wrong?"), "{early}");
-        assert!(said(2020, 2090).ends_with("its clock differs"));
+        assert!(message(2020, 2090).ends_with("its clock differs"));
     }
 }

@@ -8,7 +8,7 @@ use crate::base::quote::{join, quote};
 use crate::playground::layout::{CLUSTER, inventory_path};
 use crate::session::Context;
 use crate::session::settings::{self, GlobalOptions};
-use crate::transport::process;
+use crate::transport::process::{self, Streams};
 use crate::ui::program_path;
 
 pub(super) struct Launcher<'a> {
@@ -29,12 +29,12 @@ impl<'a> Launcher<'a> {
 
     /// Runs the command on this terminal.
     pub(super) async fn run(&self, command: &str) -> io::Result<ExitStatus> {
-        process::again(&self.arguments(command), &self.environment(), false)?.wait().await
+        process::spawn_self(&self.arguments(command), &self.environment(), Streams::Inherited)?.wait().await
     }
 
     /// Returns the command's messages if it fails.
     pub(super) async fn run_silently(&self, command: &str) -> Result<(), String> {
-        let child = process::again(&self.arguments(command), &self.environment(), true);
+        let child = process::spawn_self(&self.arguments(command), &self.environment(), Streams::StderrOnly);
         let output = child.map_err(|error| error.to_string())?.wait_with_output().await;
         let output = output.map_err(|error| error.to_string())?;
 

@@ -15,7 +15,7 @@ use crate::procedures::backup::store::link_or_copy;
 use crate::session::Context;
 use crate::session::settings::{Environment, Settings};
 use crate::step::Effects;
-use crate::transport::process;
+use crate::transport::process::{self, Streams};
 
 /// Empty members are healthy in a second or two.
 const TIMEOUT: Duration = Duration::from_secs(60);
@@ -85,7 +85,8 @@ async fn recover(context: &Context, settings: &Settings, chosen: &Rehearsed, pla
     let is_silent = context.ui.is_json() || context.ui.options.quiet;
     let argv = arguments(settings, chosen, is_silent);
     let environment = environment(&context.process_env().environment, &chosen.binaries, place);
-    let child = process::again(&argv, &environment, is_silent).map_err(|error| error.to_string())?;
+    let streams = if is_silent { Streams::StderrOnly } else { Streams::Inherited };
+    let child = process::spawn_self(&argv, &environment, streams).map_err(|error| error.to_string())?;
     let ended = child.wait_with_output().await.map_err(|error| error.to_string())?;
     if ended.status.success() {
         return Ok(());

@@ -14,6 +14,15 @@ use crate::op::Fault;
 use crate::transport::target::DialError;
 use crate::transport::tls::{Protocol, no_tls};
 
+/// How an HTTP client connects.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ClientRoute {
+    /// Directly and with a short timeout, because ssh is tried next.
+    DirectBeforeSsh,
+    /// Through ssh if the route to the target allows it, and otherwise directly.
+    Final,
+}
+
 impl Dialer {
     /// Whether a direct connection is tried before ssh.
     pub fn tries_both_routes(&self, target: &Address) -> bool {
@@ -26,44 +35,56 @@ impl Dialer {
         if target.is_https && name.parse::<IpAddr>().is_err() { name } else { &target.host }
     }
 
-    /// The form of `url` that [`Self::client`] needs.
+    /// The form of `url` that [`Self::build_client`] needs.
     pub fn request_url(&self, url: &str, target: &Address) -> String {
         let host = self.request_host(target);
-        let rewrite = || {
-            let mut url = url::Url::parse(url).ok().filter(|_| host != target.host || self.forwards.is_some())?;
-            if self.forwards.is_some() {
-                // A port in the URL would override the local port of the forward.
-                url.set_port(None).ok()?;
-            }
-            url.set_host(Some(host)).ok()?;
-            Some(url.into())
-        };
-        rewrite().unwrap_or_else(|| url.to_owned())
+        if host == target.host && self.forwards.is_none() {
+            return url.to_owned();
+        }
+        self.replace_host(url, host).unwrap_or_else(|| url.to_owned())
     }
 
-    /// An HTTP client for this port only. Its connection stays open until it is dropped. `first`: for the direct
-    /// connection, if ssh is tried after it.
-    pub async fn client(&self, target: &Address, first: bool, notes: &SharedNotes) -> Result<Client, DialError> {
+    fn replace_host(&self, url: &str, host: &str) -> Option<String> {
+        let mut url = url::Url::parse(url).ok()?;
+        if self.forwards.is_some() {
+            // A port in the URL would override the local port of the forward.
+            url.set_port(None).ok()?;
+        }
+        url.set_host(Some(host)).ok()?;
+        Some(url.into())
+    }
+
+    /// Builds an HTTP client for this port only. Its connection stays open until it is dropped.
+    pub async fn build_client(
+        &self,
+        target: &Address,
+        route: ClientRoute,
+        notes: &SharedNotes,
+    ) -> Result<Client, DialError> {
+        let connect_timeout = match route {
+            ClientRoute::DirectBeforeSsh => DIRECT_TIMEOUT,
+            ClientRoute::Final => self.dial_timeout,
+        };
         let builder = Client::builder()
             .no_proxy()
             .http1_only()
             .redirect(Policy::none())
             .user_agent("etcdops")
-            .connect_timeout(if first { DIRECT_TIMEOUT } else { self.dial_timeout });
+            .connect_timeout(connect_timeout);
         let builder = match &self.hosts {
-            Some(hosts) if !first && self.route_to(target) != Route::Direct => {
+            Some(hosts) if route == ClientRoute::Final && self.route_to(target) != Route::Direct => {
                 builder.unix_socket(forward_through_ssh(hosts, target, notes).await?.socket)
             }
             _ => builder.resolve_to_addrs(self.request_host(target), &self.resolve(target, notes).await?),
         };
-        let unusable = |error: &dyn std::fmt::Display| DialError::new(Fault::Tls, error.to_string());
+
+        let tls_error = |error: &dyn std::fmt::Display| DialError::new(Fault::Tls, error.to_string());
         let config = if target.is_https {
             let config = self.tls_for(target).config(Protocol::Http1);
-            Arc::unwrap_or_clone(config.map_err(|error| unusable(&error))?)
+            Arc::unwrap_or_clone(config.map_err(|error| tls_error(&error))?)
         } else {
             no_tls()
         };
-        let client = builder.tls_backend_preconfigured(config).build();
-        client.map_err(|error| unusable(&error))
+        builder.tls_backend_preconfigured(config).build().map_err(|error| tls_error(&error))
     }
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::Dialer;
-use crate::cluster::host::{ClusterConfig, Route};
+use crate::cluster::host::{ClusterConfig, Host, Route};
 use crate::cluster::inventory::address::Address;
 use crate::transport::host::Hosts;
 use crate::transport::kubernetes::Forwards;
@@ -24,44 +24,60 @@ impl Dialer {
         dialer.forwards = Forwards::of_cluster(cluster);
         dialer.dial_timeout = dialer.dial_timeout.max(cluster.call_timeout.0);
 
-        let of_hosts = cluster.hosts.iter().flat_map(|host| [&host.client_url, &host.peer_url]).flatten();
-        for url in cluster.endpoints.iter().chain(of_hosts).collect::<BTreeSet<_>>() {
+        let host_urls = cluster.hosts.iter().flat_map(|host| [&host.client_url, &host.peer_url]).flatten();
+        for url in cluster.endpoints.iter().chain(host_urls).collect::<BTreeSet<_>>() {
             let Ok(target) = target_of(url) else { continue };
             let host = cluster.host_of_url(url);
-            let files = host.map_or(&cluster.tls, |host| cluster.tls_for(host));
-
-            // The URLs that members advertise have their own names.
-            let has_own_name = files.server_name != cluster.tls.server_name
-                && host.is_some_and(|host| host.client_url.as_ref() == Some(url));
-            let server_name = files.server_name.clone().filter(|_| has_own_name || cluster.endpoints.contains(url));
-            let on_loopback = dialer.forwards.is_some()
-                || host.is_some_and(|host| target.is_host_loopback() && cluster.route_to(host) == Route::Ssh);
-            let tls = if on_loopback || server_name.is_some() || host.is_some_and(|host| host.tls.is_some()) {
-                let mut tls = Tls::load(files)?.with_server_name(server_name);
-                // A configured CA always applies, so that an edit of the StatefulSet cannot turn verification off.
-                if files.ca.is_none() && cluster.statefulset.as_ref().is_some_and(|set| set.uses_auto_tls) {
-                    tls = tls.accept_any_server();
-                }
-                Some(Arc::new(if on_loopback { tls.on_loopback() } else { tls }))
-            } else {
-                None
-            };
-
+            let tls = dialer.load_host_tls(cluster, host, url, &target)?;
             let route = host.and_then(|host| host.route);
             dialer.host_settings.insert(target.host_and_port(), HostSettings { tls, route });
         }
         Ok(dialer)
     }
 
+    /// Loads the TLS settings for one URL, unless those of the cluster apply to it.
+    fn load_host_tls(
+        &self,
+        cluster: &ClusterConfig,
+        host: Option<&Host>,
+        url: &str,
+        target: &Address,
+    ) -> Result<Option<Arc<Tls>>, TlsError> {
+        let files = host.map_or(&cluster.tls, |host| cluster.tls_for(host));
+
+        // The URLs that members advertise have their own names.
+        let has_own_name = files.server_name != cluster.tls.server_name
+            && host.is_some_and(|host| host.client_url.as_deref() == Some(url));
+        let is_endpoint = cluster.endpoints.iter().any(|endpoint| endpoint == url);
+        let server_name = files.server_name.clone().filter(|_| has_own_name || is_endpoint);
+
+        let is_on_loopback = self.forwards.is_some()
+            || host.is_some_and(|host| target.is_host_loopback() && cluster.route_to(host) == Route::Ssh);
+        let has_own_files = host.is_some_and(|host| host.tls.is_some());
+        if !is_on_loopback && server_name.is_none() && !has_own_files {
+            return Ok(None);
+        }
+
+        let mut tls = Tls::load(files)?.with_server_name(server_name);
+        // A configured CA always applies, so that an edit of the StatefulSet cannot turn verification off.
+        if files.ca.is_none() && cluster.statefulset.as_ref().is_some_and(|set| set.uses_auto_tls) {
+            tls = tls.accept_any_server();
+        }
+        if is_on_loopback {
+            tls = tls.on_loopback();
+        }
+        Ok(Some(Arc::new(tls)))
+    }
+
     pub(super) fn tls_for(&self, target: &Address) -> &Tls {
-        let own = self.host_settings.get(&target.host_and_port());
-        own.and_then(|own| own.tls.as_deref()).unwrap_or(&self.tls)
+        let settings = self.host_settings.get(&target.host_and_port());
+        settings.and_then(|settings| settings.tls.as_deref()).unwrap_or(&self.tls)
     }
 
     /// Without a host that serves the port, ssh cannot lead there: the error of the direct connection then counts.
     pub(super) fn route_to(&self, target: &Address) -> Route {
-        let own = self.host_settings.get(&target.host_and_port());
-        match own.and_then(|own| own.route).unwrap_or(self.route) {
+        let settings = self.host_settings.get(&target.host_and_port());
+        match settings.and_then(|settings| settings.route).unwrap_or(self.route) {
             Route::Auto if !self.hosts.as_ref().is_some_and(|hosts| hosts.serves(target)) => Route::Direct,
             route => route,
         }
@@ -71,7 +87,7 @@ impl Dialer {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cluster::host::{Host, TlsFiles};
+    use crate::cluster::host::TlsFiles;
     use crate::cluster::inventory::ClusterEntry;
 
     #[test]

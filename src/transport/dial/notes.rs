@@ -13,14 +13,14 @@ use crate::transport::target::DialError;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Stage {
     #[default]
-    Nothing,
+    NotStarted,
     Resolving,
     /// kubectl is opening a port forward.
     Forwarding,
     Connecting,
     /// TCP is connected.
     Accepted,
-    /// TLS is agreed.
+    /// The TLS handshake is complete.
     Secured,
 }
 
@@ -33,10 +33,10 @@ pub struct Notes {
     pub certificate_not_after: Option<jiff::Timestamp>,
     pub trusted_ca: Option<Arc<Certificate>>,
     /// Why the connection was refused or closed, if TLS gives a reason.
-    pub broke: Option<DialError>,
+    pub failure: Option<DialError>,
     /// The last connection that received data or was closed. This is not always the newest: a parallel call can reconnect
     /// before a failed call has read the notes.
-    pub settled: Reception,
+    pub last_reception: Reception,
 }
 
 /// What one connection has received.
@@ -45,18 +45,22 @@ pub struct Reception {
     pub stage: Stage,
     pub first_bytes: Vec<u8>,
     /// The protocol above TLS has received data.
-    pub served: bool,
+    pub has_payload: bool,
 }
 
 impl Notes {
     /// Starts the notes of a new connection, and keeps what parallel calls on earlier connections may still read.
-    pub(super) fn reconnect(&mut self) {
-        *self = Self { broke: self.broke.take(), settled: std::mem::take(&mut self.settled), ..Self::default() };
+    pub(super) fn start_connection(&mut self) {
+        *self = Self {
+            failure: self.failure.take(),
+            last_reception: std::mem::take(&mut self.last_reception),
+            ..Self::default()
+        };
     }
 
     /// What the newest connection has received so far.
-    pub fn reception(&self, served: bool) -> Reception {
-        Reception { stage: self.stage, first_bytes: self.first_bytes.clone(), served }
+    pub fn reception(&self, has_payload: bool) -> Reception {
+        Reception { stage: self.stage, first_bytes: self.first_bytes.clone(), has_payload }
     }
 }
 
@@ -69,16 +73,20 @@ pub fn with_notes<T>(notes: &SharedNotes, change: impl FnOnce(&mut Notes) -> T) 
 
 /// The error of a call that got no response within `timeout`, depending on how far the connection came.
 pub fn timeout_error(notes: &SharedNotes, timeout: Duration) -> DialError {
-    let length = format_elapsed(timeout);
+    let elapsed = format_elapsed(timeout);
     with_notes(notes, |notes| match notes.stage {
-        Stage::Nothing | Stage::Resolving => DialError::new(Fault::Dns, format!("DNS lookup timed out after {length}")),
-        Stage::Forwarding => DialError::new(Fault::Timeout, format!("kubectl port-forward timed out after {length}")),
+        Stage::NotStarted | Stage::Resolving => {
+            DialError::new(Fault::Dns, format!("DNS lookup timed out after {elapsed}"))
+        }
+        Stage::Forwarding => DialError::new(Fault::Timeout, format!("kubectl port-forward timed out after {elapsed}")),
         Stage::Connecting => {
             DialError::new(Fault::Timeout, "connection timed out (host down or blocked by a firewall)")
         }
         Stage::Accepted | Stage::Secured if notes.first_bytes.is_empty() => {
-            DialError::new(Fault::NoResponse, format!("connection accepted, but no response within {length}"))
+            DialError::new(Fault::NoResponse, format!("connection accepted, but no response within {elapsed}"))
         }
-        Stage::Accepted | Stage::Secured => DialError::new(Fault::Timeout, format!("request timed out after {length}")),
+        Stage::Accepted | Stage::Secured => {
+            DialError::new(Fault::Timeout, format!("request timed out after {elapsed}"))
+        }
     })
 }

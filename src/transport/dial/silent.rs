@@ -11,21 +11,21 @@ use crate::transport::{Responsiveness, lock};
 const SILENCE_LIMITS: SilenceLimits =
     SilenceLimits { short: Duration::from_millis(1500), shortest: Duration::from_millis(300) };
 
-/// By `name:port`.
+/// What is known about the responsiveness of ports, by `name:port`.
 #[derive(Default)]
 pub struct Silent {
-    ports: Mutex<HashMap<String, Silence>>,
-    awaited: Mutex<HashMap<String, Responsiveness>>,
+    silences: Mutex<HashMap<String, Silence>>,
+    responsiveness: Mutex<HashMap<String, Responsiveness>>,
 }
 
 impl Silent {
-    /// The time limit for connecting to a port, `full` at most. From now on a response is expected from it.
-    pub(super) fn timeout(&self, authority: &str, full: Duration) -> Duration {
-        let mut all = lock(&self.ports);
-        let silence = all.entry(authority.to_owned()).or_default();
+    /// Records that a response is expected from the port. Returns the timeout for connecting, `full` at most.
+    pub(super) fn start_attempt(&self, authority: &str, full: Duration) -> Duration {
+        let mut silences = lock(&self.silences);
+        let silence = silences.entry(authority.to_owned()).or_default();
         let now = Instant::now();
         let timeout = silence.timeout(full, SILENCE_LIMITS, now);
-        silence.attempt_started(now);
+        silence.record_attempt(now);
 
         match self.responsiveness(authority) {
             Responsiveness::Awaited | Responsiveness::Slow => full,
@@ -34,25 +34,25 @@ impl Silent {
     }
 
     pub(super) fn responsiveness(&self, authority: &str) -> Responsiveness {
-        lock(&self.awaited).get(authority).copied().unwrap_or_default()
+        lock(&self.responsiveness).get(authority).copied().unwrap_or_default()
     }
 
     pub(super) fn set_responsiveness(&self, authority: String, responsiveness: Responsiveness) {
-        lock(&self.awaited).insert(authority, responsiveness);
+        lock(&self.responsiveness).insert(authority, responsiveness);
     }
 
     pub(super) fn record_response(&self, authority: &str) {
-        lock(&self.ports).remove(authority);
+        lock(&self.silences).remove(authority);
 
         // The host is back, so the report of its peers is outdated.
         if self.responsiveness(authority) == Responsiveness::LostByPeers {
-            lock(&self.awaited).remove(authority);
+            lock(&self.responsiveness).remove(authority);
         }
     }
 
-    pub(super) fn attempt_failed(&self, authority: &str) {
-        if let Some(silence) = lock(&self.ports).get_mut(authority) {
-            silence.attempt_failed(Instant::now());
+    pub(super) fn record_failure(&self, authority: &str) {
+        if let Some(silence) = lock(&self.silences).get_mut(authority) {
+            silence.record_failure(Instant::now());
         }
     }
 
@@ -62,7 +62,7 @@ impl Silent {
             return Duration::ZERO;
         }
 
-        let all = lock(&self.ports);
-        all.get(authority).map_or(Duration::ZERO, |silence| silence.silent_for(Instant::now()))
+        let silences = lock(&self.silences);
+        silences.get(authority).map_or(Duration::ZERO, |silence| silence.silent_for(Instant::now()))
     }
 }

@@ -9,30 +9,39 @@ use crate::op::EtcdResponse;
 use crate::op::etcd::EndpointStatus;
 use crate::transport::dial::{SharedNotes, with_notes};
 
-/// A count or size that etcd sends signed and that is never negative.
-pub(super) fn unsigned(number: i64) -> u64 {
+/// etcd sends counts and sizes as signed numbers, although they are never negative.
+pub(super) fn to_unsigned(number: i64) -> u64 {
     u64::try_from(number).unwrap_or(0)
 }
 
-pub(super) fn signed(number: u64) -> i64 {
+pub(super) fn to_signed(number: u64) -> i64 {
     i64::try_from(number).unwrap_or(i64::MAX)
 }
 
-pub(super) fn header(header: Option<&ResponseHeader>) -> (u64, u64, u64) {
-    header.map_or((0, 0, 0), |header| (header.cluster_id(), header.member_id(), unsigned(header.revision())))
+#[derive(Default)]
+pub(super) struct Header {
+    pub(super) cluster_id: u64,
+    pub(super) member_id: u64,
+    pub(super) revision: u64,
 }
 
-pub(super) fn status(response: &StatusResponse, notes: &SharedNotes) -> EtcdResponse {
-    let (cluster_id, member_id, revision) = header(response.header());
+/// All fields of a missing header are zero.
+pub(super) fn parse_header(header: Option<&ResponseHeader>) -> Header {
+    let Some(header) = header else { return Header::default() };
+    Header { cluster_id: header.cluster_id(), member_id: header.member_id(), revision: to_unsigned(header.revision()) }
+}
+
+pub(super) fn parse_status(response: &StatusResponse, notes: &SharedNotes) -> EtcdResponse {
+    let Header { cluster_id, member_id, revision } = parse_header(response.header());
     let version: Option<Version> = response.version().parse().ok();
     let is_detailed = version.is_some_and(Version::has_detailed_status);
     EtcdResponse::Status(EndpointStatus {
         cluster_id,
         member_id,
         version,
-        db_size: unsigned(response.db_size()),
-        db_size_in_use: is_detailed.then(|| unsigned(response.raft_used_db_size())),
-        db_quota: Some(unsigned(response.db_size_quota()))
+        db_size: to_unsigned(response.db_size()),
+        db_size_in_use: is_detailed.then(|| to_unsigned(response.raft_used_db_size())),
+        db_quota: Some(to_unsigned(response.db_size_quota()))
             .filter(|quota| version.is_some_and(Version::reports_quota) && *quota > 0),
         leader: Some(response.leader()).filter(|leader| *leader != 0).map(Id),
         raft_term: response.raft_term(),
@@ -50,38 +59,39 @@ pub(super) fn status(response: &StatusResponse, notes: &SharedNotes) -> EtcdResp
     })
 }
 
-fn member(member: &etcd_client::Member) -> Member {
-    let urls = |urls: &[String]| urls.iter().map(|url| escape_line(url)).collect();
+fn parse_member(member: &etcd_client::Member) -> Member {
+    let escape_urls = |urls: &[String]| urls.iter().map(|url| escape_line(url)).collect();
     Member {
         id: Id(member.id()),
         name: escape_line(member.name()),
-        peer_urls: urls(member.peer_urls()),
-        client_urls: urls(member.client_urls()),
+        peer_urls: escape_urls(member.peer_urls()),
+        client_urls: escape_urls(member.client_urls()),
         learner: member.is_learner(),
     }
 }
 
-pub(super) fn members(response: &MemberListResponse) -> EtcdResponse {
+pub(super) fn parse_member_list(response: &MemberListResponse) -> EtcdResponse {
     EtcdResponse::Members {
-        cluster_id: Id(header(response.header()).0),
-        members: response.members().iter().map(member).collect(),
+        cluster_id: Id(parse_header(response.header()).cluster_id),
+        members: response.members().iter().map(parse_member).collect(),
     }
 }
 
-pub(super) fn read(response: &GetResponse, auth_disabled: bool) -> EtcdResponse {
-    let (cluster_id, _, revision) = header(response.header());
+pub(super) fn parse_read(response: &GetResponse, auth_disabled: bool) -> EtcdResponse {
+    let Header { cluster_id, revision, .. } = parse_header(response.header());
     EtcdResponse::Read { cluster_id: Id(cluster_id), revision, auth_disabled }
 }
 
-pub(super) fn count(response: &GetResponse) -> EtcdResponse {
-    EtcdResponse::Counted { keys: unsigned(response.count()), revision: header(response.header()).2 }
+pub(super) fn parse_count(response: &GetResponse) -> EtcdResponse {
+    EtcdResponse::Counted { keys: to_unsigned(response.count()), revision: parse_header(response.header()).revision }
 }
 
-pub(super) fn hash(response: &HashKvResponse) -> EtcdResponse {
+pub(super) fn parse_hash(response: &HashKvResponse) -> EtcdResponse {
+    let header = parse_header(response.header());
     EtcdResponse::Hash {
-        member: Some(header(response.header()).1).filter(|id| *id != 0).map(Id),
+        member: Some(header.member_id).filter(|id| *id != 0).map(Id),
         hash: response.hash(),
-        revision: header(response.header()).2,
-        compacted: unsigned(response.compact_version()),
+        revision: header.revision,
+        compacted: to_unsigned(response.compact_version()),
     }
 }

@@ -8,7 +8,7 @@ use tonic::{Code, Status};
 use super::link::Link;
 use crate::cluster::observed::Symptom;
 use crate::op::{CallError, EtcdOp, EtcdResponse, Fault, Rejection};
-use crate::transport::dial::{Reception, SharedNotes, Stage, tls_required, with_notes};
+use crate::transport::dial::{Reception, SharedNotes, Stage, tls_required_error, with_notes};
 use crate::transport::target::DialError;
 use crate::transport::{error_chain, rejection};
 
@@ -19,7 +19,7 @@ const AUTH_CHANGED: &str = "users or roles changed after login";
 const UNKNOWN_USER: &str = "the client certificate's common name is not an etcd user";
 
 /// The first matching row counts. The explanation follows etcd's own message, unless it is empty.
-const TABLE: &[KnownError] = &[
+const KNOWN_ERRORS: &[KnownError] = &[
     // Up to 3.5 calls of the maintenance API return this with the code Unknown.
     KnownError(None, "invalid auth token", Fault::Auth, "the login has expired"),
     KnownError(None, "revision of auth store is old", Fault::Auth, AUTH_CHANGED),
@@ -61,13 +61,13 @@ const NOT_ETCD: [(&str, &str); 2] = [
     ("protocol error: received message with invalid compression flag", "this server is not etcd"),
 ];
 
-/// The error of a call, or a response if the message proves one: a read can be denied after it went through the quorum.
-pub(super) fn classify(error: &Error, op: &EtcdOp, what: &str, link: &Link) -> Result<EtcdResponse, CallError> {
-    let failure = failure(error, what, link);
-    if *op == EtcdOp::LinearizableRead && denied_after_quorum(error) {
+/// Some errors amount to a response. For example, a read can be denied after it went through the quorum.
+pub(super) fn interpret_error(error: &Error, op: &EtcdOp, what: &str, link: &Link) -> Result<EtcdResponse, CallError> {
+    let failure = to_call_error(error, what, link);
+    if *op == EtcdOp::LinearizableRead && is_denied_after_quorum(error) {
         return Ok(EtcdResponse::ReadDenied);
     }
-    if *op == EtcdOp::TestWrite && denied_after_quorum(error) {
+    if *op == EtcdOp::TestWrite && is_denied_after_quorum(error) {
         return Ok(EtcdResponse::Done);
     }
     // Another client, such as kube-apiserver, has compacted further since the revision was read.
@@ -80,12 +80,12 @@ pub(super) fn classify(error: &Error, op: &EtcdOp, what: &str, link: &Link) -> R
     Err(failure)
 }
 
-pub(super) fn failure(error: &Error, what: &str, link: &Link) -> CallError {
+pub(super) fn to_call_error(error: &Error, what: &str, link: &Link) -> CallError {
     rejection::classify(classify_error(error, &link.notes).in_call(what, &link.endpoint))
 }
 
 /// etcd takes a linearizable read or a proposal through the quorum before it checks permissions (tested with 3.3 to 3.7).
-fn denied_after_quorum(error: &Error) -> bool {
+fn is_denied_after_quorum(error: &Error) -> bool {
     let Error::GRpcStatus(status) = error else { return false };
     let denied = match status.code() {
         Code::PermissionDenied => status.message().contains("permission denied"),
@@ -95,23 +95,23 @@ fn denied_after_quorum(error: &Error) -> bool {
     denied && status.source().is_none()
 }
 
-pub(super) fn token_expired(error: &CallError) -> bool {
+pub(super) fn is_token_expired(error: &CallError) -> bool {
     let expired = ["invalid auth token", "revision of auth store is old", "revision in header is old"];
     error.fault == Fault::Auth && expired.iter().any(|fragment| error.message.contains(fragment))
 }
 
 /// The endpoint is a learner, which does not support the call.
-pub(super) fn of_learner(error: &CallError) -> bool {
+pub(super) fn is_from_learner(error: &CallError) -> bool {
     error.rejection == Some(Rejection::UnsupportedForLearner)
 }
 
 /// The cluster has authentication off, so no login is needed.
-pub(super) fn auth_is_off(error: &Error) -> bool {
+pub(super) fn is_auth_disabled(error: &Error) -> bool {
     matches!(error, Error::GRpcStatus(status) if status.message().contains("authentication is not enabled"))
 }
 
 /// Explains why no password was sent: without TLS it could be read on the network.
-pub(super) fn not_logged_in(mut error: CallError) -> CallError {
+pub(super) fn explain_withheld_password(mut error: CallError) -> CallError {
     if error.fault == Fault::Auth {
         error.message = format!(
             "{}; the password is not sent to a plain HTTP URL unless it is listed in the inventory or in --endpoints",
@@ -121,8 +121,8 @@ pub(super) fn not_logged_in(mut error: CallError) -> CallError {
     error
 }
 
-pub(super) fn login_failure(error: &Error, what: &str, link: &Link) -> CallError {
-    let error = failure(error, what, link);
+pub(super) fn to_login_error(error: &Error, what: &str, link: &Link) -> CallError {
+    let error = to_call_error(error, what, link);
     let message = if error.fault == Fault::Timeout {
         format!("login timed out ({}); password authentication requires quorum", error.message)
     } else {
@@ -135,49 +135,55 @@ pub(super) fn login_failure(error: &Error, what: &str, link: &Link) -> CallError
 
 fn classify_error(error: &Error, notes: &SharedNotes) -> DialError {
     match error {
-        Error::GRpcStatus(status) => status_meaning(status, notes),
-        Error::TransportError(error) => dial_error(error).unwrap_or_else(|| connection_error(&chain(error), notes)),
+        Error::GRpcStatus(status) => classify_status(status, notes),
+        Error::TransportError(error) => {
+            find_dial_error(error).unwrap_or_else(|| explain_broken_connection(&join_causes(error), notes))
+        }
         other => DialError::new(Fault::InvalidResponse, other.to_string()),
     }
 }
 
-fn status_meaning(status: &Status, notes: &SharedNotes) -> DialError {
-    if let Some(dial) = status.source().and_then(dial_error) {
+fn classify_status(status: &Status, notes: &SharedNotes) -> DialError {
+    if let Some(dial) = status.source().and_then(find_dial_error) {
         return dial;
     }
+
     let text = status.message();
     // In the middle of a stream tonic reports the details of its inner error as text.
     if status.source().is_some() || text.contains("hyper::Error") {
-        return connection_error(&chain(status), notes);
+        return explain_broken_connection(&join_causes(status), notes);
     }
     if let Some((_, reason)) = NOT_ETCD.iter().find(|(part, _)| text.contains(part)) {
-        return not_etcd(&format!("{text} ({reason})"));
+        return not_etcd_error(&format!("{text} ({reason})"));
     }
-    let row = TABLE
+
+    let row = KNOWN_ERRORS
         .iter()
         .find(|KnownError(code, part, ..)| code.is_none_or(|code| code == status.code()) && text.contains(part));
     match row {
-        Some(KnownError(_, _, fault, "")) => DialError::new(*fault, message_of(status)),
-        Some(KnownError(_, _, fault, reason)) => DialError::new(*fault, format!("{} ({reason})", message_of(status))),
-        None => DialError::new(Fault::Refused, message_of(status)),
+        Some(KnownError(_, _, fault, "")) => DialError::new(*fault, describe_status(status)),
+        Some(KnownError(_, _, fault, reason)) => {
+            DialError::new(*fault, format!("{} ({reason})", describe_status(status)))
+        }
+        None => DialError::new(Fault::Refused, describe_status(status)),
     }
 }
 
-fn not_etcd(message: &str) -> DialError {
+fn not_etcd_error(message: &str) -> DialError {
     DialError::new(Fault::InvalidResponse, message).with_symptom(Symptom::NotEtcd)
 }
 
 /// etcd's message, or the description of the code if there is none.
-fn message_of(status: &Status) -> String {
+fn describe_status(status: &Status) -> String {
     if status.message().is_empty() { status.code().description().to_owned() } else { status.message().to_owned() }
 }
 
-fn dial_error(error: &(dyn std::error::Error + 'static)) -> Option<DialError> {
+fn find_dial_error(error: &(dyn std::error::Error + 'static)) -> Option<DialError> {
     error_chain(error).find_map(|cause| cause.downcast_ref::<DialError>()).cloned()
 }
 
-/// The texts of the error and all its causes.
-fn chain(error: &(dyn std::error::Error + 'static)) -> String {
+/// Leaves out a cause whose text an earlier one includes.
+fn join_causes(error: &(dyn std::error::Error + 'static)) -> String {
     let mut texts: Vec<String> = Vec::new();
     for cause in error_chain(error) {
         let text = cause.to_string();
@@ -188,27 +194,26 @@ fn chain(error: &(dyn std::error::Error + 'static)) -> String {
     texts.join(": ")
 }
 
-/// The error of a connection that was made and then broke, explained by its notes.
-fn connection_error(text: &str, notes: &SharedNotes) -> DialError {
-    let (Reception { stage, first_bytes: first, .. }, broke) =
-        with_notes(notes, |notes| (notes.settled.clone(), notes.broke.clone()));
-    if let Some(broke) = broke {
-        return broke;
+fn explain_broken_connection(text: &str, notes: &SharedNotes) -> DialError {
+    let (Reception { stage, first_bytes, .. }, failure) =
+        with_notes(notes, |notes| (notes.last_reception.clone(), notes.failure.clone()));
+    if let Some(failure) = failure {
+        return failure;
     }
 
     if text.contains("KeepAliveTimedOut") || text.contains("keep-alive timed out") {
         return DialError::new(Fault::Timeout, "server stopped responding");
     }
     if stage == Stage::Accepted {
-        if first.is_empty() {
+        if first_bytes.is_empty() {
             return DialError::new(Fault::ConnectionLost, "server closed the connection without a response");
         }
-        if let Some(found) = other_protocol(&first) {
-            return found;
+        if let Some(error) = detect_wrong_protocol(&first_bytes) {
+            return error;
         }
     }
     if stage == Stage::Secured && text.contains("FRAME_SIZE") {
-        return not_etcd("this TLS server is not etcd");
+        return not_etcd_error("this TLS server is not etcd");
     }
     if text.contains("stream closed because of a broken pipe") {
         return DialError::new(Fault::ConnectionLost, "connection lost or stalled during the transfer");
@@ -217,16 +222,16 @@ fn connection_error(text: &str, notes: &SharedNotes) -> DialError {
 }
 
 /// The error if the first bytes of a plain connection are not HTTP/2.
-fn other_protocol(first: &[u8]) -> Option<DialError> {
-    match first {
+fn detect_wrong_protocol(first_bytes: &[u8]) -> Option<DialError> {
+    match first_bytes {
         // A TLS alert or handshake record.
-        [0x15 | 0x16, 0x03, ..] => Some(tls_required()),
+        [0x15 | 0x16, 0x03, ..] => Some(tls_required_error()),
         [b'H', b'T', b'T', b'P', b'/', b'1', ..] => {
-            Some(not_etcd("this HTTP/1 server is not etcd, or requires https://"))
+            Some(not_etcd_error("this HTTP/1 server is not etcd, or requires https://"))
         }
         // HTTP/2 begins with an empty or small SETTINGS frame.
         [0, 0, _, 4, ..] => None,
-        _ => Some(not_etcd("this server is not etcd")),
+        _ => Some(not_etcd_error("this server is not etcd")),
     }
 }
 
@@ -242,7 +247,7 @@ mod tests {
     use crate::transport::tls::{Protocol, Tls};
 
     /// The notes after a server has sent `greeting` and closed, and a parallel call has connected again.
-    async fn reconnected_after(greeting: &[u8]) -> SharedNotes {
+    async fn reconnect_after(greeting: &[u8]) -> SharedNotes {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let target = target_of(&format!("http://{}", listener.local_addr().unwrap())).unwrap();
         let dialer = Dialer::new(Tls::load(&TlsFiles::default()).unwrap(), Route::Direct, None);
@@ -256,14 +261,14 @@ mod tests {
 
     #[tokio::test]
     async fn a_parallel_reconnect_does_not_change_why_a_call_failed() {
-        let cause = async |greeting| connection_error("reset", &reconnected_after(greeting).await);
+        let cause = async |greeting| explain_broken_connection("reset", &reconnect_after(greeting).await);
         assert_eq!(cause(&[0x15, 3, 1]).await.symptom, Some(Symptom::TlsRequired));
         assert_eq!(cause(b"SSH-2.0-").await.symptom, Some(Symptom::NotEtcd));
         assert_eq!(cause(&[0, 0, 6, 4, 0]).await.message, "connection lost: reset");
     }
 
-    fn of(code: Code, text: &str) -> DialError {
-        status_meaning(&Status::new(code, text), &SharedNotes::default())
+    fn classify(code: Code, text: &str) -> DialError {
+        classify_status(&Status::new(code, text), &SharedNotes::default())
     }
 
     #[test]
@@ -283,9 +288,9 @@ mod tests {
             (Code::Unimplemented, "unknown method AuthStatus", Fault::Missing),
             (Code::Unavailable, "etcdserver: leader changed", Fault::ConnectionLost),
         ] {
-            assert_eq!(of(code, text).fault, fault, "{code:?} {text}");
+            assert_eq!(classify(code, text).fault, fault, "{code:?} {text}");
         }
-        assert!(of(Code::Unknown, "").message.contains("nknown"));
+        assert!(classify(Code::Unknown, "").message.contains("nknown"));
     }
 
     #[test]
@@ -296,14 +301,14 @@ mod tests {
             (Code::InvalidArgument, "etcdserver: revision of auth store is old", true),
             (Code::Unknown, "auth: permission denied", false),
         ] {
-            let error = of(code, text).in_call("hash the keys", "http://etcd-1:2379");
-            assert_eq!(token_expired(&error), expired, "{text}");
+            let error = classify(code, text).in_call("hash the keys", "http://etcd-1:2379");
+            assert_eq!(is_token_expired(&error), expired, "{text}");
         }
     }
 
     #[test]
     fn denied_read_verifies_quorum() {
-        let denied = |code, text: &str| denied_after_quorum(&Error::GRpcStatus(Status::new(code, text)));
+        let denied = |code, text: &str| is_denied_after_quorum(&Error::GRpcStatus(Status::new(code, text)));
         assert!(denied(Code::PermissionDenied, "etcdserver: permission denied"));
         assert!(denied(Code::InvalidArgument, "etcdserver: user name is empty"));
         assert!(!denied(Code::Unavailable, "etcdserver: request timed out"));
@@ -312,9 +317,9 @@ mod tests {
 
     #[test]
     fn first_bytes_identify_the_server() {
-        assert_eq!(other_protocol(&[0x15, 3, 1]).unwrap().fault, Fault::Tls);
-        assert_eq!(other_protocol(b"HTTP/1.0").unwrap().fault, Fault::InvalidResponse);
-        assert_eq!(other_protocol(b"SSH-2.0-").unwrap().fault, Fault::InvalidResponse);
-        assert!(other_protocol(&[0, 0, 6, 4, 0]).is_none());
+        assert_eq!(detect_wrong_protocol(&[0x15, 3, 1]).unwrap().fault, Fault::Tls);
+        assert_eq!(detect_wrong_protocol(b"HTTP/1.0").unwrap().fault, Fault::InvalidResponse);
+        assert_eq!(detect_wrong_protocol(b"SSH-2.0-").unwrap().fault, Fault::InvalidResponse);
+        assert!(detect_wrong_protocol(&[0, 0, 6, 4, 0]).is_none());
     }
 }

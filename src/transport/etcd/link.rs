@@ -28,10 +28,10 @@ use crate::transport::target::{DialError, target_of};
 use crate::transport::tls::Protocol;
 
 /// etcd disconnects clients that ping more often than every 5 s.
-const PING_EVERY: Duration = Duration::from_secs(10);
+const PING_INTERVAL: Duration = Duration::from_secs(10);
 const PING_TIMEOUT: Duration = Duration::from_secs(5);
-/// Shorter writes are combined into one packet, in bytes.
-const GATHERED: usize = 2048;
+/// Shorter writes are combined into one packet.
+const WRITE_BUFFER_BYTES: usize = 2048;
 /// A message of a snapshot fits into one HTTP/2 frame. The default size splits it into three.
 const MAX_FRAME_BYTES: u32 = 64 << 10;
 
@@ -47,15 +47,18 @@ pub(super) struct Link {
     pub(super) etcd2_version: std::sync::Mutex<Option<Version>>,
     channel: tonic::transport::Channel,
     /// Another member that gets the logins: a learner accepts none, but knows the tokens of voters.
-    elsewhere: Elsewhere,
-    /// Logins are counted, so that two callers with the same expired token log in only once.
+    login_channel: LoginChannel,
     login: Mutex<Login>,
 }
 
+/// Logins are numbered, so that two callers with the same expired token log in only once.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+pub(super) struct LoginNumber(u64);
+
 #[derive(Default)]
 struct Login {
-    count: u64,
-    valid: bool,
+    number: LoginNumber,
+    is_valid: bool,
     auth_disabled: bool,
 }
 
@@ -74,21 +77,21 @@ impl Link {
         let channel = Endpoint::from_shared(format!("http://{}", target.host_and_port()))
             .map_err(|error| invalid(&error))?
             .origin(origin)
-            .http2_keep_alive_interval(PING_EVERY)
+            .http2_keep_alive_interval(PING_INTERVAL)
             .keep_alive_timeout(PING_TIMEOUT)
             .max_frame_size(MAX_FRAME_BYTES)
             .connect_with_connector_lazy(GrpcConnector {
                 dialer,
                 target: target.clone(),
                 notes: notes.clone(),
-                failed: Arc::default(),
+                last_failure: Arc::default(),
             });
 
-        let elsewhere = Elsewhere::default();
+        let login_channel = LoginChannel::default();
         let compresses_snapshot = Arc::default();
         let router = Router {
-            own: channel.clone(),
-            elsewhere: Arc::clone(&elsewhere),
+            channel: channel.clone(),
+            login_channel: Arc::clone(&login_channel),
             compresses_snapshot: Arc::clone(&compresses_snapshot),
         };
         let client = Client::from_channel(Channel::Custom(BoxCloneSyncService::new(router)), None)
@@ -103,13 +106,13 @@ impl Link {
             compresses_snapshot,
             etcd2_version: std::sync::Mutex::default(),
             channel,
-            elsewhere,
+            login_channel,
             login: Mutex::default(),
         })
     }
 
-    pub(super) async fn logged_in(&self) -> bool {
-        self.login.lock().await.valid
+    pub(super) async fn is_logged_in(&self) -> bool {
+        self.login.lock().await.is_valid
     }
 
     /// Whether etcd replied to the last login that authentication is not enabled.
@@ -117,47 +120,52 @@ impl Link {
         self.login.lock().await.auth_disabled
     }
 
-    /// Logs in if necessary, and returns the number of the login. A cluster without authentication needs none.
+    /// Logs in if necessary. A cluster without authentication needs no login.
     ///
     /// This is the only code that sends the password. A token exists only on a link that has logged in.
-    pub(super) async fn log_in(&self, credentials: &Guarded<Credentials>, what: &str) -> Result<u64, CallError> {
+    pub(super) async fn log_in(
+        &self,
+        credentials: &Guarded<Credentials>,
+        what: &str,
+    ) -> Result<LoginNumber, CallError> {
         let Some(credentials) = credentials.for_url(&self.endpoint) else {
-            return Err(errors::not_logged_in(CallError::new(Fault::Auth, what, &self.endpoint, "cannot log in")));
+            let error = CallError::new(Fault::Auth, what, &self.endpoint, "cannot log in");
+            return Err(errors::explain_withheld_password(error));
         };
         let mut login = self.login.lock().await;
-        if !login.valid {
+        if !login.is_valid {
             let user = (credentials.user.clone(), credentials.password.expose().clone());
             let reply = self.client.clone().update_user(Some(user)).await;
-            login.auth_disabled = reply.as_ref().is_err_and(errors::auth_is_off);
+            login.auth_disabled = reply.as_ref().is_err_and(errors::is_auth_disabled);
             if let Err(error) = reply
                 && !login.auth_disabled
             {
                 // The other member may be gone by now, and this one a voter.
-                *lock(&self.elsewhere) = None;
-                return Err(errors::login_failure(&error, what, self));
+                *lock(&self.login_channel) = None;
+                return Err(errors::to_login_error(&error, what, self));
             }
-            login.valid = true;
-            login.count += 1;
+            login.is_valid = true;
+            login.number.0 += 1;
         }
-        Ok(login.count)
+        Ok(login.number)
     }
 
     /// Sends logins to this other endpoint from now on. It must have logged in itself, which shows that it is allowed the password.
     pub(super) fn send_logins_to(&self, other: &Self) {
-        *lock(&self.elsewhere) = Some(other.channel.clone());
+        *lock(&self.login_channel) = Some(other.channel.clone());
     }
 
-    /// The token of this login is no longer accepted.
-    pub(super) async fn forget(&self, count: u64) {
+    /// Has no effect if a later login has replaced this one.
+    pub(super) async fn invalidate_login(&self, number: LoginNumber) {
         let mut login = self.login.lock().await;
-        if login.count == count {
-            login.valid = false;
+        if login.number == number {
+            login.is_valid = false;
         }
     }
 }
 
-/// The channel of another endpoint, if one is needed.
-type Elsewhere = Arc<std::sync::Mutex<Option<tonic::transport::Channel>>>;
+/// The channel of another endpoint, if logins have to go there.
+type LoginChannel = Arc<std::sync::Mutex<Option<tonic::transport::Channel>>>;
 
 const AUTHENTICATE: &str = "/etcdserverpb.Auth/Authenticate";
 const SNAPSHOT: &str = "/etcdserverpb.Maintenance/Snapshot";
@@ -165,8 +173,8 @@ const SNAPSHOT: &str = "/etcdserverpb.Maintenance/Snapshot";
 /// Sends all calls to one endpoint, and logins to another one if there is one.
 #[derive(Clone)]
 struct Router {
-    own: tonic::transport::Channel,
-    elsewhere: Elsewhere,
+    channel: tonic::transport::Channel,
+    login_channel: LoginChannel,
     compresses_snapshot: Arc<AtomicBool>,
 }
 
@@ -180,16 +188,16 @@ impl Service<GrpcRequest> for Router {
     type Future = Pin<Box<dyn Future<Output = GrpcResult> + Send>>;
 
     fn poll_ready(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), BoxError>> {
-        self.own.poll_ready(cx).map_err(Into::into)
+        self.channel.poll_ready(cx).map_err(Into::into)
     }
 
     fn call(&mut self, mut request: GrpcRequest) -> Self::Future {
         if request.uri().path() == SNAPSHOT && self.compresses_snapshot.swap(false, Ordering::Relaxed) {
             gzip::request_compression(&mut request);
         }
-        let other = lock(&self.elsewhere).clone();
+        let other = lock(&self.login_channel).clone();
         let Some(mut other) = other.filter(|_| request.uri().path() == AUTHENTICATE) else {
-            let response = self.own.call(request);
+            let response = self.channel.call(request);
             return Box::pin(async move { response.await.map(gzip::decompress_response).map_err(Into::into) });
         };
         Box::pin(async move {
@@ -200,15 +208,20 @@ impl Service<GrpcRequest> for Router {
 }
 
 /// Callers that have waited for a failed attempt get its error, too: otherwise each would make one more, one after another.
-const SAME_ATTEMPT: Duration = Duration::from_millis(20);
+const REUSE_FAILURE_FOR: Duration = Duration::from_millis(20);
 
 /// Gives tonic our connections.
 struct GrpcConnector {
     dialer: Arc<Dialer>,
     target: Address,
     notes: SharedNotes,
-    /// The last failed attempt.
-    failed: Arc<std::sync::Mutex<Option<(Instant, DialError)>>>,
+    last_failure: Arc<std::sync::Mutex<Option<FailedDial>>>,
+}
+
+#[derive(Clone)]
+struct FailedDial {
+    error: DialError,
+    at: Instant,
 }
 
 impl Service<http::Uri> for GrpcConnector {
@@ -224,18 +237,22 @@ impl Service<http::Uri> for GrpcConnector {
         let dialer = self.dialer.clone();
         let target = self.target.clone();
         let notes = self.notes.clone();
-        let failed = Arc::clone(&self.failed);
+        let last_failure = Arc::clone(&self.last_failure);
         Box::pin(async move {
-            let last = lock(&failed).clone();
-            if let Some((_, error)) = last.filter(|(at, _)| at.elapsed() < SAME_ATTEMPT) {
-                return Err(error);
+            let failure = lock(&last_failure).clone();
+            if let Some(failure) = failure
+                && failure.at.elapsed() < REUSE_FAILURE_FOR
+            {
+                return Err(failure.error);
             }
-            let ended = dialer.dial(&target, Protocol::Grpc, &notes).await;
-            if let Err(error) = &ended {
-                *lock(&failed) = Some((Instant::now(), error.clone()));
+
+            let result = dialer.dial(&target, Protocol::Grpc, &notes).await;
+            if let Err(error) = &result {
+                *lock(&last_failure) = Some(FailedDial { error: error.clone(), at: Instant::now() });
             }
+
             // HTTP/2 begins with several short writes before the first flush: they become one packet.
-            ended.map(|stream| TokioIo::new(BufWriter::with_capacity(GATHERED, stream)))
+            result.map(|stream| TokioIo::new(BufWriter::with_capacity(WRITE_BUFFER_BYTES, stream)))
         })
     }
 }

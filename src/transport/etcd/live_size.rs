@@ -2,12 +2,12 @@
 
 use etcd_client::{Client, Error, GetOptions};
 
-use super::convert::signed;
+use super::convert::to_signed;
 use crate::op::EtcdResponse;
 
-const PAGE: u64 = 4096;
+const PAGE_BYTES: u64 = 4096;
 /// A defragmentation fills pages to 90%.
-const FILLED_PAGE: u64 = PAGE * 9 / 10;
+const FILLED_PAGE_BYTES: u64 = PAGE_BYTES * 9 / 10;
 /// The bytes that a key takes besides its name and value: its revisions, its lease, and bbolt's header.
 const ENTRY_OVERHEAD: u64 = 64;
 
@@ -27,7 +27,7 @@ struct Leaves {
 impl Leaves {
     fn add(&mut self, bytes: u64) {
         // A leaf has at least two entries, and takes several pages if they are large.
-        if self.last_entries >= 2 && self.last_bytes + bytes > FILLED_PAGE {
+        if self.last_entries >= 2 && self.last_bytes + bytes > FILLED_PAGE_BYTES {
             *self = Self { finished_bytes: self.total_bytes(), ..Self::default() };
         }
         self.last_bytes += bytes;
@@ -35,7 +35,7 @@ impl Leaves {
     }
 
     fn total_bytes(&self) -> u64 {
-        self.finished_bytes + self.last_bytes.next_multiple_of(PAGE)
+        self.finished_bytes + self.last_bytes.next_multiple_of(PAGE_BYTES)
     }
 }
 
@@ -47,7 +47,7 @@ pub(super) async fn measure(client: &Client) -> Result<EtcdResponse, Error> {
     let mut limit = MIN_KEYS;
 
     loop {
-        let options = GetOptions::new().with_from_key().with_serializable().with_limit(signed(limit));
+        let options = GetOptions::new().with_from_key().with_serializable().with_limit(to_signed(limit));
         let response = client.get(from, Some(options)).await?;
 
         let mut largest = ENTRY_OVERHEAD;
@@ -76,7 +76,7 @@ mod tests {
             for _ in 0..1000 {
                 leaves.add(entry);
             }
-            assert_eq!(leaves.total_bytes() / PAGE, pages, "{entry}");
+            assert_eq!(leaves.total_bytes() / PAGE_BYTES, pages, "{entry}");
         }
     }
 }

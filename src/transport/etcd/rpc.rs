@@ -7,7 +7,7 @@ use etcd_client::{
     GetOptions, Member, MemberAddOptions, StatusResponse, Txn, TxnOp,
 };
 
-use super::convert::{self, signed, unsigned};
+use super::convert::{self, to_signed, to_unsigned};
 use super::link::Link;
 use super::{errors, keys, snapshot};
 use crate::cluster::member::Id;
@@ -32,9 +32,13 @@ impl From<Error> for RpcError {
     }
 }
 
-pub(super) async fn carry_out(link: &Link, op: &EtcdOp, watch: &dyn ProgressSink) -> Result<EtcdResponse, CallError> {
+pub(super) async fn perform_call(
+    link: &Link,
+    op: &EtcdOp,
+    watch: &dyn ProgressSink,
+) -> Result<EtcdResponse, CallError> {
     send(link, op, watch).await.or_else(|error| match error {
-        RpcError::Client(error) => errors::classify(&error, op, op.description(), link),
+        RpcError::Client(error) => errors::interpret_error(&error, op, op.description(), link),
         RpcError::Call(error) => Err(error),
     })
 }
@@ -43,19 +47,19 @@ pub(super) async fn carry_out(link: &Link, op: &EtcdOp, watch: &dyn ProgressSink
 async fn send(link: &Link, op: &EtcdOp, watch: &dyn ProgressSink) -> Result<EtcdResponse, RpcError> {
     let client = &mut link.client.clone();
     Ok(match op {
-        EtcdOp::Status => convert::status(&client.status().await?, &link.notes),
-        EtcdOp::MemberList => convert::members(&client.member_list().await?),
+        EtcdOp::Status => convert::parse_status(&client.status().await?, &link.notes),
+        EtcdOp::MemberList => convert::parse_member_list(&client.member_list().await?),
         EtcdOp::LinearizableRead => {
             let options = GetOptions::new().with_limit(1).with_keys_only();
-            convert::read(&client.get(PROBE_KEY, Some(options)).await?, link.is_auth_disabled().await)
+            convert::parse_read(&client.get(PROBE_KEY, Some(options)).await?, link.is_auth_disabled().await)
         }
-        EtcdOp::HashKv { revision } => convert::hash(&client.hash_kv(signed(*revision)).await?),
+        EtcdOp::HashKv { revision } => convert::parse_hash(&client.hash_kv(to_signed(*revision)).await?),
         EtcdOp::CheckRootRole => Box::pin(check_root_role(client)).await?,
         EtcdOp::CountKeys { revision } => {
             let options = GetOptions::new().with_all_keys().with_count_only().with_serializable();
-            convert::count(&client.get(vec![], Some(options.with_revision(signed(*revision)))).await?)
+            convert::parse_count(&client.get(vec![], Some(options.with_revision(to_signed(*revision)))).await?)
         }
-        EtcdOp::CountLeasedKeys => Box::pin(super::leases::count(client)).await?,
+        EtcdOp::CountLeasedKeys => Box::pin(super::leases::count_leased_keys(client)).await?,
         EtcdOp::MeasureKeys => Box::pin(super::live_size::measure(client)).await?,
         EtcdOp::ListKeys { from, below, revision, limit } => {
             Box::pin(keys::list(client, from, below, *revision, *limit)).await?
@@ -63,7 +67,7 @@ async fn send(link: &Link, op: &EtcdOp, watch: &dyn ProgressSink) -> Result<Etcd
         EtcdOp::ReadKeys { keys, revision, values } => Box::pin(keys::read(client, keys, *revision, *values)).await?,
         EtcdOp::WriteKeys(writes) => Box::pin(keys::write(client, writes)).await?,
         EtcdOp::GrantLease { seconds } => {
-            EtcdResponse::LeaseGranted(client.lease_grant(signed(*seconds), None).await?.id())
+            EtcdResponse::LeaseGranted(client.lease_grant(to_signed(*seconds), None).await?.id())
         }
         EtcdOp::SampleWrites { length } => Box::pin(super::writes::sample(client, *length)).await?,
         EtcdOp::MemberAdd { peer_urls, learner } => {
@@ -74,26 +78,26 @@ async fn send(link: &Link, op: &EtcdOp, watch: &dyn ProgressSink) -> Result<Etcd
         EtcdOp::MemberUpdate { id, peer_urls } => done(client.member_update(id.0, peer_urls.as_slice()).await?),
         EtcdOp::MemberPromote { id } => done(client.member_promote(id.0).await?),
         EtcdOp::MoveLeader { to } => done(client.move_leader(to.0).await?),
-        EtcdOp::AlarmList => Box::pin(alarms(client)).await?,
+        EtcdOp::AlarmList => Box::pin(list_alarms(client)).await?,
         EtcdOp::AlarmDisarm { member, alarm } => {
-            let alarm = alarm_type(alarm).ok_or_else(|| {
+            let alarm = parse_alarm_type(alarm).ok_or_else(|| {
                 let reason = format!("`{alarm}` is not an alarm of etcd (NOSPACE, CORRUPT)");
                 RpcError::Call(CallError::new(Fault::Unsupported, op.description(), &link.endpoint, reason))
             })?;
-            Box::pin(disarm(client, alarm, *member)).await?
+            Box::pin(disarm_alarm(client, alarm, *member)).await?
         }
         EtcdOp::Defragment { member } => Box::pin(defragment(link, *member, op.description())).await?,
         EtcdOp::Compact { revision } => {
-            done(client.compact(signed(*revision), Some(CompactionOptions::new().with_physical())).await?)
+            done(client.compact(to_signed(*revision), Some(CompactionOptions::new().with_physical())).await?)
         }
         EtcdOp::TestWrite => Box::pin(send_test_write(client)).await?,
         EtcdOp::VerifyWrite => {
-            Box::pin(log_entry(client)).await?;
+            Box::pin(append_log_entry(client)).await?;
             done(client.get(PROBE_KEY, None).await?)
         }
         EtcdOp::LogEntries { count } => {
             for _ in 0..*count {
-                Box::pin(log_entry(client)).await?;
+                Box::pin(append_log_entry(client)).await?;
             }
             EtcdResponse::Done
         }
@@ -120,18 +124,18 @@ async fn check_root_role(client: &mut Client) -> Result<EtcdResponse, Error> {
     }
 }
 
-async fn alarms(client: &mut Client) -> Result<EtcdResponse, Error> {
+async fn list_alarms(client: &mut Client) -> Result<EtcdResponse, Error> {
     let raised = client.alarm(AlarmAction::Get, AlarmType::None, None).await?;
-    let alarms = raised.alarms().iter().map(|one| (Id(one.member_id()), one.alarm().as_str_name().to_owned()));
+    let alarms = raised.alarms().iter().map(|entry| (Id(entry.member_id()), entry.alarm().as_str_name().to_owned()));
     Ok(EtcdResponse::Alarms(alarms.collect()))
 }
 
-async fn disarm(client: &mut Client, alarm: AlarmType, member: Option<Id>) -> Result<EtcdResponse, Error> {
+async fn disarm_alarm(client: &mut Client, alarm: AlarmType, member: Option<Id>) -> Result<EtcdResponse, Error> {
     let raised = client.alarm(AlarmAction::Get, AlarmType::None, None).await?;
-    for one in raised.alarms().iter().filter(|one| one.alarm() == alarm) {
-        if member.is_none_or(|member| member.0 == one.member_id()) {
+    for entry in raised.alarms().iter().filter(|entry| entry.alarm() == alarm) {
+        if member.is_none_or(|member| member.0 == entry.member_id()) {
             let mut options = AlarmOptions::new();
-            options.with_member(one.member_id());
+            options.with_member(entry.member_id());
             client.alarm(AlarmAction::Deactivate, alarm, Some(options)).await?;
         }
     }
@@ -141,12 +145,12 @@ async fn disarm(client: &mut Client, alarm: AlarmType, member: Option<Id>) -> Re
 /// etcd's response has no header, so the status before and after it identifies the member.
 async fn defragment(link: &Link, member: Option<Id>, what: &str) -> Result<EtcdResponse, RpcError> {
     let read_size = |status: StatusResponse| {
-        let found = Id(convert::header(status.header()).1);
+        let found = Id(convert::parse_header(status.header()).member_id);
         match member.filter(|expected| *expected != found) {
             Some(expected) => {
                 Err(RpcError::Call(DialError::wrong_member(expected, found).in_call(what, &link.endpoint)))
             }
-            None => Ok(unsigned(status.db_size())),
+            None => Ok(to_unsigned(status.db_size())),
         }
     };
     let mut client = link.client.clone();
@@ -159,8 +163,8 @@ async fn downgrade(client: &Client, options: DowngradeOptions) -> Result<EtcdRes
     client.maintenance_client().downgrade(options).await.map(done)
 }
 
-/// Adds an entry to the log with a transaction whose condition never holds.
-async fn log_entry(client: &mut Client) -> Result<(), Error> {
+/// Uses a transaction whose condition never holds, so that no key changes.
+async fn append_log_entry(client: &mut Client) -> Result<(), Error> {
     // No key has a negative version.
     let never = Compare::version(PROBE_KEY, CompareOp::Less, 0);
     let write = TxnOp::put(PROBE_KEY, "", None);
@@ -192,7 +196,7 @@ async fn lacks_nested_transactions(client: &mut Client) -> Result<bool, Error> {
     Ok(client.status().await?.version().parse().is_ok_and(|version: Version| !version.has_nested_transactions()))
 }
 
-fn alarm_type(alarm: &str) -> Option<AlarmType> {
+fn parse_alarm_type(alarm: &str) -> Option<AlarmType> {
     match alarm {
         "NOSPACE" => Some(AlarmType::Nospace),
         "CORRUPT" => Some(AlarmType::Corrupt),

@@ -12,17 +12,21 @@ use crate::op::{Fault, ProgressSink};
 use crate::transport::dial::{SharedNotes, timeout_error};
 use crate::transport::target::DialError;
 
+/// No data has arrived within the time limit.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct Stalled;
+
 /// Notices incoming data, and passes the progress on.
 pub(super) struct StallDetector<'a> {
     watch: &'a dyn ProgressSink,
-    came: Notify,
-    begun: AtomicBool,
+    data_arrived: Notify,
+    has_started: AtomicBool,
 }
 
 impl ProgressSink for StallDetector<'_> {
     fn bytes(&self, done: u64, total: Option<u64>) {
-        self.begun.store(true, Ordering::Relaxed);
-        self.came.notify_one();
+        self.has_started.store(true, Ordering::Relaxed);
+        self.data_arrived.notify_one();
         self.watch.bytes(done, total);
     }
 
@@ -33,24 +37,26 @@ impl ProgressSink for StallDetector<'_> {
 
 impl<'a> StallDetector<'a> {
     pub(super) fn new(watch: &'a dyn ProgressSink) -> Self {
-        Self { watch, came: Notify::new(), begun: AtomicBool::new(false) }
+        Self { watch, data_arrived: Notify::new(), has_started: AtomicBool::new(false) }
     }
 
-    /// Runs the call. `None`: nothing came for as long as `limit`.
-    pub(super) async fn run_until_stalled<T>(&self, limit: Duration, call: impl Future<Output = T>) -> Option<T> {
+    pub(super) async fn run_until_stalled<T>(
+        &self,
+        limit: Duration,
+        call: impl Future<Output = T>,
+    ) -> Result<T, Stalled> {
         let mut call = pin!(call);
         loop {
             tokio::select! {
                 biased;
-                ended = &mut call => return Some(ended),
-                moves = timeout(limit, self.came.notified()) => moves.ok()?,
+                output = &mut call => return Ok(output),
+                arrival = timeout(limit, self.data_arrived.notified()) => arrival.map_err(|_| Stalled)?,
             }
         }
     }
 
-    /// The error of a call that was given up.
     pub(super) fn stall_error(&self, notes: &SharedNotes, limit: Duration) -> DialError {
-        if self.begun.load(Ordering::Relaxed) {
+        if self.has_started.load(Ordering::Relaxed) {
             let text = format!("the stream stalled: nothing came for {}", format_elapsed(limit));
             return DialError::new(Fault::Timeout, text);
         }
@@ -75,11 +81,11 @@ mod tests {
     const LIMIT: Duration = Duration::from_secs(2);
 
     #[tokio::test]
-    async fn a_snapshot_that_never_begins_is_given_up() {
+    async fn a_snapshot_that_never_begins_times_out() {
         let silent = TcpListener::bind("127.0.0.1:0").unwrap();
         let endpoint = format!("http://{}", silent.local_addr().unwrap());
         let dialer = Dialer::new(Tls::load(&TlsFiles::default()).unwrap(), Route::Direct, None);
-        let etcd = Etcd { stall: LIMIT, ..Etcd::new(Arc::new(dialer), None) };
+        let etcd = Etcd { stall_timeout: LIMIT, ..Etcd::new(Arc::new(dialer), None) };
         let dir = tempfile::tempdir().unwrap();
         let file = dir.path().join("snapshot.db");
         let op = EtcdOp::Snapshot { path: file.display().to_string() };
@@ -98,12 +104,12 @@ mod tests {
                 tokio::time::sleep(LIMIT / 10).await;
             }
         };
-        assert_eq!(detector.run_until_stalled(LIMIT, steady).await, Some(()));
+        assert_eq!(detector.run_until_stalled(LIMIT, steady).await, Ok(()));
         let stalled = async {
             detector.bytes(12, None);
             pending::<()>().await;
         };
-        assert_eq!(detector.run_until_stalled(LIMIT, stalled).await, None);
+        assert_eq!(detector.run_until_stalled(LIMIT, stalled).await, Err(Stalled));
         let reason = detector.stall_error(&SharedNotes::default(), LIMIT);
         assert!(reason.message.starts_with("the stream stalled"), "{reason:?}");
     }

@@ -14,11 +14,11 @@ const MAX_WRITES: usize = 10_000;
 pub(super) async fn sample(client: &Client, length: Duration) -> Result<EtcdResponse, Error> {
     let mut watcher = client.watch_client().max_decoding_message_size(4 * MAX_BYTES);
     let mut stream = watcher.watch("", Some(WatchOptions::new().with_all_keys())).await?;
-    let end = tokio::time::Instant::now() + length;
+    let deadline = tokio::time::Instant::now() + length;
     let mut writes = Vec::new();
     let mut bytes = 0;
     while bytes < MAX_BYTES && writes.len() < MAX_WRITES {
-        let Ok(message) = tokio::time::timeout_at(end, stream.message()).await else { break };
+        let Ok(message) = tokio::time::timeout_at(deadline, stream.message()).await else { break };
         // etcd cancels the watch of a user who may not read all keys.
         let Some(response) = message?.filter(|response| !response.canceled()) else { break };
         for written in response.events().iter().filter_map(etcd_client::Event::kv) {

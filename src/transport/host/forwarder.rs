@@ -8,36 +8,36 @@ use crate::op::{CallError, Fault};
 use crate::transport::target::target_of;
 
 /// The time limit for opening a forward; the call that needs it has its own limit as well.
-const OPENING: Span = Span::seconds(20);
+const OPEN_TIMEOUT: Span = Span::seconds(20);
 
 impl Hosts {
     /// A Unix socket that leads to `port` of the machine that URLs call `name`. Only our user can use it: a port of this machine would
     /// be open to all its users.
     pub async fn forward_to(&self, name: &str, port: u16) -> Result<Forward, CallError> {
-        let host = self.serving(name, port).ok_or_else(|| {
+        let host = self.find_serving_host(name, port).ok_or_else(|| {
             let reason = "no host in the inventory has this name or URL, so there is no ssh connection to use";
             CallError::new(Fault::Missing, format!("reach {name}:{port} through ssh"), name, reason)
         })?;
         // Not every resolver knows the names under `localhost`.
         let target = if name.ends_with(HOST_LOOPBACK) { "localhost" } else { name };
-        self.forward(&host.name, target, port, OPENING.0).await
+        self.forward(&host.name, target, port, OPEN_TIMEOUT.0).await
     }
 
     pub fn serves(&self, target: &Address) -> bool {
-        self.serving(&target.host, target.port).is_some()
+        self.find_serving_host(&target.host, target.port).is_some()
     }
 
     /// The host with this URL, or else the one with this name or ssh destination.
-    pub(in crate::transport) fn serving(&self, name: &str, port: u16) -> Option<&Host> {
+    pub(in crate::transport) fn find_serving_host(&self, name: &str, port: u16) -> Option<&Host> {
         let hosts = &self.cluster.hosts;
         let has_url = |host: &&Host| {
             let urls = [&host.client_url, &host.peer_url].into_iter().flatten();
             urls.filter_map(|url| target_of(url).ok()).any(|target| target.host == name && target.port == port)
         };
-        let is_called = |host: &&Host| {
+        let has_name = |host: &&Host| {
             host.name == name || matches!(&host.shell, Shell::Ssh { destination, .. } if destination == name)
         };
-        hosts.iter().find(has_url).or_else(|| hosts.iter().find(is_called))
+        hosts.iter().find(has_url).or_else(|| hosts.iter().find(has_name))
     }
 }
 
@@ -59,7 +59,7 @@ mod tests {
             with_url("d", "https://[2001:db8::4]:2379"),
         ];
         let hosts = Hosts::new(Arc::new(cluster), crate::transport::host::login::Logins::default());
-        let found = |name: &str, port: u16| hosts.serving(name, port).map(|host| host.name.as_str());
+        let found = |name: &str, port: u16| hosts.find_serving_host(name, port).map(|host| host.name.as_str());
         assert_eq!(found("x", 12379), Some("b"));
         assert_eq!(found("x", 2379), Some("a"));
         assert_eq!(found("c", 2380), Some("c"));

@@ -33,7 +33,7 @@ impl From<LoginError> for StartError {
 impl Launcher {
     pub(super) async fn start(&self, command_line: &str, tty: Tty) -> Result<Pipes, StartError> {
         match self {
-            Self::Local => Ok(local::open(command_line)?),
+            Self::Local => Ok(local::spawn_shell(command_line)?),
             Self::Ssh { server, master } => server.start_session(master, command_line, tty).await,
         }
     }

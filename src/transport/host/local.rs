@@ -15,14 +15,13 @@ pub(super) fn is_powered_off(host: &Host) -> bool {
     dir.is_some_and(|dir| dir.join(POWERED_OFF_FILE).exists())
 }
 
-/// Starts the command line with `sh` here.
-pub(super) fn open(command_line: &str) -> Result<Pipes, LoginError> {
-    let refused = |reason: String| LoginError::new(Fault::Missing, reason);
-    machine::require_linux("a local host").map_err(|error| refused(error.to_string()))?;
-    let mut child = process::spawn(&["sh", "-c", command_line]).map_err(|error| refused(error.to_string()))?;
+pub(super) fn spawn_shell(command_line: &str) -> Result<Pipes, LoginError> {
+    let start_error = |reason: String| LoginError::new(Fault::Missing, reason);
+    machine::require_linux("a local host").map_err(|error| start_error(error.to_string()))?;
+    let mut child = process::spawn(&["sh", "-c", command_line]).map_err(|error| start_error(error.to_string()))?;
     let (Some(stdin), Some(stdout), Some(stderr)) = (child.stdin.take(), child.stdout.take(), child.stderr.take())
     else {
-        return Err(refused("the shell has no streams".to_owned()));
+        return Err(start_error("the shell has no streams".to_owned()));
     };
     Ok(Pipes {
         stdin: Box::new(stdin),

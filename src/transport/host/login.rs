@@ -42,7 +42,7 @@ struct State {
     operator: Operator,
     servers: Mutex<HashMap<SshTarget, Arc<Server>>>,
     local_root_shells: Arc<Shells>,
-    control: ControlDir,
+    control_dir: ControlDir,
     retries_rejected_keys: AtomicBool,
 }
 
@@ -76,11 +76,11 @@ impl Logins {
 
         // The ssh processes of this command end with it in any case.
         let _ = tokio::time::timeout(CLOSE_TIMEOUT, closing).await;
-        self.0.control.remove();
+        self.0.control_dir.remove();
     }
 
     /// `name` is what questions call a server that is not known yet.
-    pub(super) fn server(&self, name: &str, target: SshTarget) -> Arc<Server> {
+    pub(super) fn find_or_add_server(&self, name: &str, target: SshTarget) -> Arc<Server> {
         let mut servers = lock(&self.0.servers);
         let new_server = |target: &SshTarget| Arc::new(Server::new(name, target.clone()));
         let server = servers.entry(target).or_insert_with_key(new_server).clone();
@@ -95,7 +95,7 @@ impl Logins {
     }
 
     pub(super) fn control_dir(&self) -> &ControlDir {
-        &self.0.control
+        &self.0.control_dir
     }
 
     pub(super) fn start_conversation<'a>(&'a self, host: &'a str, target: SshTarget) -> Conversation<'a> {

@@ -160,7 +160,7 @@ async fn write_messages(mut outgoing: mpsc::UnboundedReceiver<Vec<u8>>, stdin: &
     Ok(())
 }
 
-/// Returns `None` at the end of the stream, or at anything that breaks the protocol.
+/// Runs until the stream ends, or until anything breaks the protocol.
 async fn read_messages(stdout: &mut (dyn AsyncRead + Send + Unpin), inboxes: &Inboxes) -> Option<()> {
     let mut stdout = BufReader::new(stdout);
     loop {
@@ -203,7 +203,7 @@ mod tests {
     const TIMEOUT: Duration = Duration::from_mins(2);
 
     fn start() -> Multiplexer {
-        let pipes = local::open(&bootstrap_command("1")).unwrap();
+        let pipes = local::spawn_shell(&bootstrap_command("1")).unwrap();
         Multiplexer::start(RunningShell { pipes, nonce: "1".to_owned(), responded_at: None })
     }
 

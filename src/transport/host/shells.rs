@@ -25,13 +25,18 @@ const SESSION_RETRY_DELAY: Duration = Duration::from_millis(50);
 /// A call without a session fails this long before its timeout, so that the error names the limit of sshd.
 const SESSION_MARGIN: Duration = Duration::from_millis(300);
 
-/// The result of a sudo login, and when it was known.
-type SudoLogin = Shared<BoxFuture<'static, (Result<(), StartError>, Instant)>>;
+type SudoLogin = Shared<BoxFuture<'static, SudoCompletion>>;
+
+#[derive(Clone)]
+struct SudoCompletion {
+    result: Result<(), StartError>,
+    at: Instant,
+}
 
 #[derive(Default)]
 pub(super) struct Shells {
     state: Mutex<State>,
-    returned: Notify,
+    became_idle: Notify,
 }
 
 #[derive(Default)]
@@ -47,7 +52,7 @@ struct State {
 
 impl Shells {
     /// The shell that was used last. It may have ended since, which the next script reveals.
-    fn take(&self) -> Option<RunningShell> {
+    fn take_idle(&self) -> Option<RunningShell> {
         let mut state = lock(&self.state);
         if state.multiplexer.take_if(|multiplexer| !multiplexer.is_running()).is_some() {
             state.idle.clear();
@@ -61,7 +66,7 @@ impl Shells {
 
     pub(super) fn keep(&self, shell: RunningShell) {
         lock(&self.state).idle.push(shell);
-        self.returned.notify_waiters();
+        self.became_idle.notify_waiters();
     }
 
     /// Makes the next shell find out again whether sudo asks questions.
@@ -75,9 +80,9 @@ impl Shells {
     /// Whether starting over could ask the operator again, or repeat a rejected password.
     pub(super) fn is_worth_keeping(&self) -> bool {
         let state = lock(&self.state);
-        let result = state.login.as_ref().and_then(Shared::peek);
+        let result = state.login.as_ref().and_then(Shared::peek).map(|completion| &completion.result);
         state.needs_multiplexer
-            || matches!(result, Some((Err(StartError::Failed(error)), _)) if error.retry != Retry::Allowed)
+            || matches!(result, Some(Err(StartError::Failed(error))) if error.retry != Retry::Allowed)
     }
 
     /// Waits for a sudo that may be at its prompt, because PAM would count the end of its input as a failure.
@@ -102,15 +107,19 @@ impl Shells {
         if let Some(login) = &state.login {
             match login.peek() {
                 None => return login.clone(),
-                Some((Err(StartError::Failed(error)), at)) if !logins.may_retry(error, *at) => return login.clone(),
+                Some(SudoCompletion { result: Err(StartError::Failed(error)), at })
+                    if !logins.may_retry(error, *at) =>
+                {
+                    return login.clone();
+                }
                 // It has ended just after the caller looked for a shell.
-                Some((Ok(()), _)) if state.multiplexer.is_some() => return login.clone(),
+                Some(SudoCompletion { result: Ok(()), .. }) if state.multiplexer.is_some() => return login.clone(),
                 Some(_) => {}
             }
         }
 
         let result = self.clone().add_root_shell(launcher.clone(), logins.clone(), host.to_owned());
-        let login = result.map(|result| (result, Instant::now())).boxed().shared();
+        let login = result.map(|result| SudoCompletion { result, at: Instant::now() }).boxed().shared();
         tokio::spawn(login.clone().map(drop));
         state.login.insert(login).clone()
     }
@@ -151,7 +160,7 @@ impl HostCall<'_> {
         let mut has_reconnected = false;
 
         loop {
-            if let Some(shell) = shells.take() {
+            if let Some(shell) = shells.take_idle() {
                 return Ok(shell);
             }
 
@@ -198,8 +207,8 @@ impl HostCall<'_> {
     /// Returns `None` if a shell may have become idle instead.
     async fn start_shell(&self, launcher: &Launcher) -> Result<Option<RunningShell>, StartError> {
         let shells = &self.state.shells;
-        let returned = shells.returned.notified();
-        if let Some(shell) = shells.take() {
+        let became_idle = shells.became_idle.notified();
+        if let Some(shell) = shells.take_idle() {
             return Ok(Some(shell));
         }
 
@@ -211,8 +220,8 @@ impl HostCall<'_> {
             (Become::Sudo, SudoMode::Unknown | SudoMode::Asking(_)) => {
                 let login = shells.log_in(launcher, self.logins, &self.state.host.name);
                 return tokio::select! {
-                    (result, _) = login => result.map(|()| None),
-                    () = returned => Ok(None),
+                    completion = login => completion.result.map(|()| None),
+                    () = became_idle => Ok(None),
                 };
             }
         };

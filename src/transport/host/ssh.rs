@@ -27,12 +27,13 @@ use tokio::sync::Mutex;
 
 pub use self::aliases::SshAliases;
 pub use self::askpass::run_as_askpass;
-use self::availability::{Availability, FRESH};
+use self::availability::{Availability, RESULT_LIFETIME};
 pub(super) use self::control::ControlDir;
 use self::effective::SshSettings;
 pub use self::forwards::Forward;
 use self::login::Failure;
 pub(super) use self::master::Master;
+use self::port_probe::SshPort;
 pub(super) use self::server::Server;
 pub(super) use self::target::SshTarget;
 pub(super) use self::transcript::is_instruction;
@@ -43,11 +44,11 @@ use crate::transport::dial::silent::Silent;
 use crate::transport::lock;
 
 /// The time to wait for a host that does not respond, unless the operator has set a longer timeout.
-const CONTACT: Duration = Duration::from_secs(10);
+const LOGIN_TIMEOUT: Duration = Duration::from_secs(10);
 /// The least time that a login through a jump host or a proxy command may take. A caller with a longer limit gets up to three times as much.
-const PROXIED_CONTACT: Duration = Duration::from_secs(20);
+const PROXIED_LOGIN_TIMEOUT: Duration = Duration::from_secs(20);
 /// How often a caller that waits for a host checks whether the host is completely silent.
-const GLANCE: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The port of etcd on the same host.
 pub(super) struct EtcdPort {
@@ -77,17 +78,17 @@ impl Connection {
         call_timeout: Duration,
     ) -> Self {
         Self {
-            server: logins.server(name, target),
+            server: logins.find_or_add_server(name, target),
             logins: logins.clone(),
             etcd,
-            login_timeout: CONTACT.max(call_timeout),
+            login_timeout: LOGIN_TIMEOUT.max(call_timeout),
             availability: std::sync::Mutex::default(),
             probing: Mutex::default(),
         }
     }
 
     pub(super) async fn connect(&self, timeout: Duration) -> Result<Arc<Master>, LoginError> {
-        self.server.target.checked().map_err(|reason| LoginError::new(Fault::Unsupported, reason))?;
+        self.server.target.validate().map_err(|reason| LoginError::new(Fault::Unsupported, reason))?;
 
         if self.is_proxied().await {
             self.connect_through_proxy(timeout).await
@@ -118,16 +119,16 @@ impl Connection {
     }
 
     async fn connect_through_proxy(&self, timeout: Duration) -> Result<Arc<Master>, LoginError> {
-        let limit = timeout.clamp(PROXIED_CONTACT, self.login_timeout.max(PROXIED_CONTACT * 3));
+        let limit = timeout.clamp(PROXIED_LOGIN_TIMEOUT, self.login_timeout.max(PROXIED_LOGIN_TIMEOUT * 3));
         let login = self.server.current_login(&self.logins, Vec::new(), limit);
 
         // This error is more helpful than the caller's own timeout, so it comes a moment earlier.
-        match login.wait_for_proxy(timeout.saturating_sub(GLANCE)).await {
+        match login.wait_for_proxy(timeout.saturating_sub(POLL_INTERVAL)).await {
             Some(Ok(master)) => Ok(master),
             Some(Err(Failure::Error(error))) => Err(error),
             Some(Err(Failure::Abandoned)) | None => {
-                let late = "ssh: Connection timed out during the login. If the jump host is slow, raise --timeout";
-                Err(self.find_obstacle().unwrap_or_else(|| LoginError::new(Fault::Timeout, late)))
+                let message = "ssh: Connection timed out during the login. If the jump host is slow, raise --timeout";
+                Err(self.find_obstacle().unwrap_or_else(|| LoginError::new(Fault::Timeout, message)))
             }
         }
     }
@@ -136,31 +137,35 @@ impl Connection {
     async fn connect_directly(&self, timeout: Duration) -> Result<Arc<Master>, LoginError> {
         let last = self.server.last_login();
         let is_awaited = last.as_ref().is_some_and(login::Login::is_awaited);
-        let timeout = self.availability().timeout(timeout.min(self.login_timeout), is_awaited);
+        let mut timeout = timeout.min(self.login_timeout);
+        // An attempt that is still running may be about to succeed, so earlier failures do not shorten the wait for it.
+        if !is_awaited {
+            timeout = self.availability().shorten_if_silent(timeout);
+        }
         let is_repeated_error = last.is_some_and(|login| login.has_just_failed());
 
-        let begun = Instant::now();
-        self.availability().attempt_started();
+        let started = Instant::now();
+        self.availability().record_attempt();
         let login = self.server.connect(&self.logins, &[], self.login_timeout);
-        let ended = tokio::select! {
+        let result = tokio::select! {
             biased;
-            ended = timeouts::timeout(timeout, login) => ended.ok(),
-            () = self.found_unreachable() => None,
+            result = timeouts::timeout(timeout, login) => result.ok(),
+            () = self.wait_until_unreachable() => None,
         };
 
         // A quick refusal is a response, too.
-        let is_quick = begun.elapsed() < FRESH && !is_awaited && !is_repeated_error;
-        match &ended {
+        let is_quick = started.elapsed() < RESULT_LIFETIME && !is_awaited && !is_repeated_error;
+        match &result {
             Some(Ok(_)) => self.availability().record_response(),
             Some(Err(error)) if is_quick || error.symptom.is_some() || error.retry != Retry::Allowed => {
                 self.availability().record_response();
             }
-            _ => self.availability().attempt_failed(),
+            _ => self.availability().record_failure(),
         }
 
         // No duration: the limit depends on earlier attempts, and one dead host must always read the same.
         let timed_out = || LoginError::new(Fault::Timeout, messages::TIMED_OUT);
-        ended.unwrap_or_else(|| Err(self.find_obstacle().unwrap_or_else(timed_out)))
+        result.unwrap_or_else(|| Err(self.find_obstacle().unwrap_or_else(timed_out)))
     }
 
     /// What a running login waits for, if that is not the host or its network.
@@ -177,8 +182,8 @@ impl Connection {
         self.availability().is_unreachable(self.etcd_silence())
     }
 
-    fn probe_time(&self) -> Option<Duration> {
-        self.availability().probe_time(self.etcd_silence())
+    fn needed_probe_time(&self) -> Option<Duration> {
+        self.availability().needed_probe_time(self.etcd_silence())
     }
 
     /// Gives the next login its whole timeout.
@@ -191,19 +196,19 @@ impl Connection {
         lock(&self.availability)
     }
 
-    /// Returns when neither ssh nor etcd of the host responds: such a host is given up sooner than one whose login is slow.
-    async fn found_unreachable(&self) {
+    /// A host on which neither ssh nor etcd responds is abandoned sooner than one whose login is slow.
+    async fn wait_until_unreachable(&self) {
         while !self.is_unreachable() {
-            if self.probe_time().is_some() {
+            if self.needed_probe_time().is_some() {
                 // One probe is enough for all callers that wait.
                 let _probing = self.probing.lock().await;
-                let ssh_port = port_probe::ssh_port(self.server.settings().await);
-                if let Some(within) = self.probe_time() {
-                    let answered = port_probe::responds(&ssh_port, within).await;
-                    self.availability().probed(answered);
+                let ssh_port = SshPort::from_settings(self.server.settings().await);
+                if let Some(timeout) = self.needed_probe_time() {
+                    let has_responded = port_probe::may_be_reachable(&ssh_port, timeout).await;
+                    self.availability().record_probe(has_responded);
                 }
             } else {
-                tokio::time::sleep(GLANCE).await;
+                tokio::time::sleep(POLL_INTERVAL).await;
             }
         }
     }
@@ -221,7 +226,7 @@ mod tests {
     #[tokio::test]
     async fn a_name_that_is_an_option_is_refused() {
         let target = SshTarget { destination: "-oProxyCommand=touch /tmp/x".to_owned(), ..SshTarget::default() };
-        let connection = Connection::new("x", target, &Logins::default(), None, CONTACT);
+        let connection = Connection::new("x", target, &Logins::default(), None, LOGIN_TIMEOUT);
         let error = connection.connect(Duration::from_secs(5)).await.err().unwrap();
         assert_eq!(error.fault, Fault::Unsupported);
         assert!(error.message.contains("not a host name"), "{error:?}");

@@ -118,12 +118,12 @@ impl Dialog<'_, '_> {
                     let shell = RunningShell { pipes: self.pipes, nonce: self.nonce, responded_at };
                     return Ok(Elevation::Started { shell, mode });
                 }
-                Event::Exited => return self.explain_exit().await,
+                Event::Exited => return self.handle_exit().await,
                 Event::Prompt(prompt) => {
                     self.answer(&prompt).await?;
                     last_answer = Instant::now();
                 }
-                Event::Silence if last_answer.elapsed() < self.timeout => self.wait_if_instructed(),
+                Event::Silence if last_answer.elapsed() < self.timeout => self.extend_timeout_if_instructed(),
                 Event::Silence => {
                     self.cancel().await;
                     return Err(self.explain_timeout());
@@ -142,7 +142,7 @@ impl Dialog<'_, '_> {
     }
 
     /// A PAM module may send a push instead of asking.
-    fn wait_if_instructed(&mut self) {
+    fn extend_timeout_if_instructed(&mut self) {
         let lines = self.output.lines();
         let is_authenticating = matches!(self.mode, SudoMode::Asking(_));
         if is_authenticating && self.conversation.is_attended() && lines.iter().any(|line| is_instruction(line)) {
@@ -190,7 +190,7 @@ impl Dialog<'_, '_> {
         let _best_effort = tokio::time::timeout(CANCEL_TIMEOUT, kill).await;
     }
 
-    async fn explain_exit(self) -> Result<Elevation, LoginError> {
+    async fn handle_exit(self) -> Result<Elevation, LoginError> {
         let message = self.output.error_text();
         let has_answered = self.last_question.is_some();
 

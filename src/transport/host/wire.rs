@@ -23,15 +23,15 @@ use crate::op::Fault;
 
 /// The longest reply of a script, in bytes.
 const MAX_RESPONSE_BYTES: usize = 64 * 1024 * 1024;
-const LONGEST_ERROR: usize = 64 * 1024;
+const MAX_STDERR_BYTES: usize = 64 * 1024;
 /// How long the last error output and the exit code may follow the end of the output.
 const EXIT_TIMEOUT: Duration = Duration::from_millis(500);
 /// A response of this age shows that a shell runs about as well as a confirmation would. Most changes follow the copy
 /// of the journal within this time.
 const RECENT_RESPONSE: Duration = Duration::from_millis(200);
 
-/// Decodes its first argument, which `portable` has encoded, and runs it with the other arguments.
-const DECODE: &str = r#"b=$1; shift; eval "$(printf %b "$b")""#;
+/// Decodes its first argument, which `encode_for_login_shell` has encoded, and runs it with the other arguments.
+const DECODE_SCRIPT: &str = r#"b=$1; shift; eval "$(printf %b "$b")""#;
 
 /// The three streams of a shell, and its process.
 pub(super) struct Pipes {
@@ -105,9 +105,15 @@ pub(super) enum ExchangeError {
     Incomplete(String),
 }
 
+struct Response {
+    frame: Frame,
+    /// Nothing has followed the end of the reply, so the shell waits for another script.
+    is_shell_idle: bool,
+}
+
 /// The command line for the host's login shell.
 pub(super) fn bootstrap_command(nonce: &str) -> String {
-    join(["sh", "-c", DECODE, "etcdops", &portable(BOOTSTRAP), nonce])
+    join(["sh", "-c", DECODE_SCRIPT, "etcdops", &encode_for_login_shell(BOOTSTRAP), nonce])
 }
 
 /// What the bootstrap prints first.
@@ -135,29 +141,29 @@ pub(super) fn explain_missing_shell(output: String) -> LoginError {
 }
 
 /// Encodes what login shells treat differently inside quotes: csh allows no line break there and replaces `!`, fish halves backslashes.
-fn portable(script: &str) -> String {
-    let letter = |c: char| match c {
+fn encode_for_login_shell(script: &str) -> String {
+    let encode = |c: char| match c {
         '\n' | '!' | '\'' | '\\' => format!("\\0{:03o}", u32::from(c)),
         c => c.to_string(),
     };
-    script.chars().map(letter).collect()
+    script.chars().map(encode).collect()
 }
 
 impl Exchange<'_> {
     /// No other script can follow one that reads its input to the end. Nor one that writes a flow: if it writes too little, only the end of
     /// the shell shows that.
-    fn is_last(&self) -> bool {
+    fn is_last_script(&self) -> bool {
         !matches!(self.flow, Flow::Nothing)
     }
 
-    /// The first line of the request: nonce, lengths of the script's parts, what follows it, time limit.
-    fn head(&self) -> [String; 4] {
-        let follows = match &self.script.feed {
-            _ if self.is_last() => "rest".to_owned(),
+    /// The first line of the request, as `bootstrap.sh` reads it.
+    fn format_header(&self, shell_nonce: &str) -> String {
+        let input = match &self.script.feed {
+            _ if self.is_last_script() => "rest".to_owned(),
             Feed::Bytes(bytes) => bytes.len().to_string(),
             Feed::Lifeline => "look".to_owned(),
         };
-        [self.nonce.clone(), self.encoded.lengths.clone(), follows, self.limit.to_string()]
+        format!("{shell_nonce} {} {} {input} {}\n", self.nonce, self.encoded.lengths, self.limit)
     }
 
     /// Sends the script and reads the reply. Also returns the shell if it waits for another script.
@@ -167,16 +173,16 @@ impl Exchange<'_> {
         let has_just_responded = responded_at.is_some_and(|at| at.elapsed() < RECENT_RESPONSE);
         let must_run_once = has_responded && !self.script.is_repeatable;
 
-        let (ready, is_ready) = watch::channel(false);
-        let mut message = Vec::new();
+        let (started_sender, has_started) = watch::channel(false);
+        let mut error_output = Vec::new();
         let mut stdin = Some(pipes.stdin);
 
         let result = {
-            let confirmation = (must_run_once && !has_just_responded).then_some(is_ready);
+            let confirmation = (must_run_once && !has_just_responded).then_some(has_started);
             let send = self.send(&mut stdin, &nonce, confirmation);
-            let writing = async { tokio::join!(send, read_errors(&mut pipes.stderr, &mut message)) };
+            let writing = async { tokio::join!(send, read_errors(&mut pipes.stderr, &mut error_output)) };
             tokio::pin!(writing);
-            let response = self.read_response(&mut pipes.stdout, &nonce, &ready);
+            let response = self.read_response(&mut pipes.stdout, &nonce, &started_sender);
             tokio::pin!(response);
 
             tokio::select! {
@@ -194,38 +200,38 @@ impl Exchange<'_> {
         };
 
         match (result, stdin) {
-            (Ok((frame, true)), Some(stdin)) if !self.is_last() => {
+            (Ok(Response { frame, is_shell_idle: true }), Some(stdin)) if !self.is_last_script() => {
                 let responded_at = Some(Instant::now());
                 (Ok(frame), Some(RunningShell { pipes: Pipes { stdin, ..pipes }, nonce, responded_at }))
             }
-            (Ok((frame, _)), _) => (Ok(frame), None),
+            (Ok(Response { frame, .. }), _) => (Ok(frame), None),
             // The script was sent without a confirmation and may have run, so it must not be sent to another shell.
             (Err(ExchangeError::NotStarted(_)), _) if must_run_once && has_just_responded => {
                 (Err(ExchangeError::Disconnected), None)
             }
             (Err(error @ ExchangeError::NotStarted(_)), _) if has_responded => (Err(error), None),
-            (Err(ExchangeError::NotStarted(printed)), _) if printed.is_empty() && message.is_empty() => {
+            (Err(ExchangeError::NotStarted(printed)), _) if printed.is_empty() && error_output.is_empty() => {
                 (Err(ExchangeError::NotStarted(describe_exit(pipes.exit_code).await)), None)
             }
-            (Err(error), _) => (Err(add_error_output(error, String::from_utf8_lossy(&message).trim())), None),
+            (Err(error), _) => (Err(add_error_output(error, String::from_utf8_lossy(&error_output).trim())), None),
         }
     }
 
     /// With `confirmation`, the shell must first show that it still runs, which costs a round trip.
     async fn send(
         &self,
-        open: &mut Option<Box<Input>>,
+        open_stdin: &mut Option<Box<Input>>,
         shell_nonce: &str,
         confirmation: Option<watch::Receiver<bool>>,
     ) {
-        let Some(stdin) = open.as_mut() else { return };
+        let Some(stdin) = open_stdin.as_mut() else { return };
 
-        let mut request = format!("{shell_nonce} {}\n", self.head().join(" ")).into_bytes();
-        if let Some(mut is_ready) = confirmation {
+        let mut request = self.format_header(shell_nonce).into_bytes();
+        if let Some(mut has_started) = confirmation {
             if stdin.write_all(&std::mem::take(&mut request)).await.is_err() || stdin.flush().await.is_err() {
                 return;
             }
-            if is_ready.wait_for(|is_ready| *is_ready).await.is_err() {
+            if has_started.wait_for(|has_started| *has_started).await.is_err() {
                 return;
             }
         }
@@ -238,7 +244,7 @@ impl Exchange<'_> {
         }
         // If the shell is gone, `read_response` notices it.
         let is_gone = stdin.write_all(&request).await.is_err() || stdin.flush().await.is_err();
-        if is_gone || self.script.feed == Feed::Lifeline || !self.is_last() {
+        if is_gone || self.script.feed == Feed::Lifeline || !self.is_last_script() {
             return;
         }
 
@@ -254,59 +260,58 @@ impl Exchange<'_> {
 
         let _ = stdin.flush().await;
         // The pipe is closed only when it is dropped.
-        *open = None;
+        *open_stdin = None;
     }
 
-    /// Reads the reply; the second value: whether the shell is ready for another script.
     async fn read_response(
         &self,
         stdout: &mut (dyn AsyncRead + Send + Unpin),
         shell_nonce: &str,
-        is_ready: &watch::Sender<bool>,
-    ) -> Result<(Frame, bool), ExchangeError> {
+        started_sender: &watch::Sender<bool>,
+    ) -> Result<Response, ExchangeError> {
         let hello = hello_line(shell_nonce);
         let ready = format!("\nready {}\n", self.nonce);
-        let end = format!("\nend {} ", self.nonce);
+        let end_marker = format!("\nend {} ", self.nonce);
 
         let mut output: Vec<u8> = b"\n".to_vec();
-        let mut begun = false;
-        let mut start = None;
-        let mut stream = Outflow::BeforeHeader;
+        let mut has_shell_started = false;
+        let mut reply_start = None;
+        let mut outflow = Outflow::BeforeHeader;
         let mut buffer = vec![0; 64 * 1024];
 
         loop {
             let count = stdout.read(&mut buffer).await.unwrap_or(0);
+            let is_eof = count == 0;
             output.extend_from_slice(&buffer[..count]);
 
-            if start.is_none() {
-                start = memmem::find(&output, ready.as_bytes()).map(|place| place + ready.len());
+            if reply_start.is_none() {
+                reply_start = memmem::find(&output, ready.as_bytes()).map(|offset| offset + ready.len());
             }
-            if !begun && (start.is_some() || memmem::find(&output, hello.as_bytes()).is_some()) {
-                begun = true;
-                is_ready.send_replace(true);
+            if !has_shell_started && (reply_start.is_some() || memmem::find(&output, hello.as_bytes()).is_some()) {
+                has_shell_started = true;
+                started_sender.send_replace(true);
             }
 
-            if let (Flow::Out(to) | Flow::Both(_, to), Some(start)) = (self.flow, start) {
-                stream.extract(&mut output, start, to).await?;
+            if let (Flow::Out(sender) | Flow::Both(_, sender), Some(start)) = (self.flow, reply_start) {
+                outflow.extract(&mut output, start, sender).await?;
             }
-            if matches!(stream, Outflow::Open { .. }) {
-                if count == 0 {
+            if matches!(outflow, Outflow::Open { .. }) {
+                if is_eof {
                     return Err(ExchangeError::Incomplete("the stream ended early".to_owned()));
                 }
                 continue;
             }
 
-            if let Some(start) = start {
-                let from = output.len().saturating_sub(count + end.len() + 8).max(start.saturating_sub(1));
-                let last =
-                    memmem::find(&output[from..], end.as_bytes()).map(|place| &output[from + place + end.len()..]);
-                let ended = last.and_then(|last| Some((last, memchr::memchr(b'\n', last)?)));
-                if ended.is_some() || count == 0 {
-                    let waits = ended.is_some_and(|(last, end)| end + 1 == last.len());
+            if let Some(start) = reply_start {
+                // Only the new bytes can complete the last line, which may begin shortly before them.
+                let search_from =
+                    output.len().saturating_sub(count + end_marker.len() + 8).max(start.saturating_sub(1));
+                let trailing = find_bytes_after_line(&output[search_from..], &end_marker);
+                if trailing.is_some() || is_eof {
                     return match Frame::parse(&output[start..], &self.nonce) {
-                        Ok(frame) => Ok((frame, waits)),
+                        Ok(frame) => Ok(Response { frame, is_shell_idle: trailing.is_some_and(<[u8]>::is_empty) }),
                         // The script has ended, so the connection did not break.
-                        Err(FrameError::Truncated) if ended.is_some() => {
+                        Err(FrameError::Truncated) if trailing.is_some() => {
                             Err(ExchangeError::Incomplete("not all of it could be read".to_owned()))
                         }
                         Err(FrameError::Truncated) => Err(ExchangeError::Disconnected),
@@ -315,12 +320,11 @@ impl Exchange<'_> {
                 }
             }
 
-            if count == 0 {
-                return Err(if begun {
-                    ExchangeError::Disconnected
-                } else {
-                    ExchangeError::NotStarted(last_line(&output))
-                });
+            if is_eof && has_shell_started {
+                return Err(ExchangeError::Disconnected);
+            }
+            if is_eof {
+                return Err(ExchangeError::NotStarted(last_line(&output)));
             }
             if output.len() > MAX_RESPONSE_BYTES {
                 return Err(ExchangeError::Malformed("the response is too long".to_owned()));
@@ -329,11 +333,18 @@ impl Exchange<'_> {
     }
 }
 
-async fn read_errors(stderr: &mut (dyn AsyncRead + Send + Unpin), message: &mut Vec<u8>) {
+/// Returns what follows the first line with this marker, once that line is complete.
+fn find_bytes_after_line<'a>(output: &'a [u8], marker: &str) -> Option<&'a [u8]> {
+    let after_marker = &output[memmem::find(output, marker.as_bytes())? + marker.len()..];
+    let line_end = memchr::memchr(b'\n', after_marker)?;
+    Some(&after_marker[line_end + 1..])
+}
+
+async fn read_errors(stderr: &mut (dyn AsyncRead + Send + Unpin), error_output: &mut Vec<u8>) {
     let mut buffer = vec![0; 4096];
     while let Ok(count @ 1..) = stderr.read(&mut buffer).await {
-        let to_keep = LONGEST_ERROR.saturating_sub(message.len()).min(count);
-        message.extend_from_slice(&buffer[..to_keep]);
+        let to_keep = MAX_STDERR_BYTES.saturating_sub(error_output.len()).min(count);
+        error_output.extend_from_slice(&buffer[..to_keep]);
     }
 }
 
@@ -402,9 +413,9 @@ mod tests {
     /// csh, tcsh and fish do not read quotes as `sh` does.
     #[test]
     fn every_login_shell_passes_the_bootstrap_on_unchanged() {
-        for script in [DECODE, &portable(BOOTSTRAP)] {
+        for script in [DECODE_SCRIPT, &encode_for_login_shell(BOOTSTRAP)] {
             assert!(!script.contains(['\n', '!', '\'']) && !script.contains(r"\\"), "{script}");
         }
-        assert_eq!(portable("a\n! '\\n"), r"a\0012\0041 \0047\0134n");
+        assert_eq!(encode_for_login_shell("a\n! '\\n"), r"a\0012\0041 \0047\0134n");
     }
 }

@@ -13,7 +13,7 @@ use tokio::io::{AsyncBufReadExt, AsyncReadExt, BufReader};
 use tokio::sync::watch;
 
 use super::Kubectl;
-use super::kubectl::MAX_OUTPUT;
+use super::kubectl::MAX_OUTPUT_BYTES;
 use crate::cluster::host::{ClusterConfig, Host};
 use crate::cluster::inventory::address::{Address, parse_url};
 use crate::cluster::observed::Symptom;
@@ -28,11 +28,16 @@ const REOPEN_DELAY: Duration = Duration::from_secs(1);
 /// The time between the end of a local connection and the exit of kubectl.
 const EXIT_DELAY: Duration = Duration::from_millis(500);
 
+#[derive(Clone, Copy)]
+struct PortMapping {
+    local: u16,
+    in_pod: u16,
+}
+
 #[derive(Clone)]
 enum State {
     Opening,
-    /// Each local port with its port in the pod.
-    Open(Vec<(u16, u16)>),
+    Open(Vec<PortMapping>),
     /// A forward that has worked has ended.
     Lost,
     /// Another attempt would probably fail in the same way.
@@ -66,10 +71,10 @@ impl Forwards {
                 format!("no pod of {} has the address {}", self.kubectl.set, target.host_and_port()),
             )
         };
-        let ports = self.open(self.find(target).ok_or_else(unknown)?).await;
+        let ports = self.open(self.find_pod(target).ok_or_else(unknown)?).await;
         let ports = ports.map_err(|error| DialError::new(Fault::Connect, error.message).with_symptom(error.symptom))?;
-        let (local, _) = ports.into_iter().find(|(_, remote)| *remote == target.port).ok_or_else(unknown)?;
-        Ok((Ipv4Addr::LOCALHOST, local).into())
+        let mapping = ports.into_iter().find(|mapping| mapping.in_pod == target.port).ok_or_else(unknown)?;
+        Ok((Ipv4Addr::LOCALHOST, mapping.local).into())
     }
 
     /// Starts all forwards, and waits until the first is open. Fails if this account cannot open any.
@@ -78,25 +83,27 @@ impl Forwards {
         let mut denied = None;
         while let Some(result) = opening.next().await {
             let Err(error) = result else { return Ok(()) };
-            denied = denied.or(Some(error).filter(CallError::is_kubectl_access));
+            if denied.is_none() && error.is_kubectl_access() {
+                denied = Some(error);
+            }
         }
         denied.map_or(Ok(()), Err)
     }
 
     /// Call this before a request. If the request fails, the future tells whether its forward has ended.
     pub fn watch_for_exit(&self, target: &Address) -> Option<impl Future<Output = bool> + Send + use<>> {
-        let mut state = self.subscribe(self.find(target)?);
+        let mut state = self.subscribe(self.find_pod(target)?);
         Some(async move {
             let exit = state.wait_for(|state| matches!(state, State::Lost | State::Failed(..)));
             tokio::time::timeout(EXIT_DELAY, exit).await.is_ok()
         })
     }
 
-    fn find(&self, target: &Address) -> Option<&PodForward> {
+    fn find_pod(&self, target: &Address) -> Option<&PodForward> {
         self.pods.iter().find(|forward| forward.pod.is_pod_at(&target.host))
     }
 
-    async fn open(&self, forward: &PodForward) -> Result<Vec<(u16, u16)>, CallError> {
+    async fn open(&self, forward: &PodForward) -> Result<Vec<PortMapping>, CallError> {
         let mut state = self.subscribe(forward);
         let state = state.wait_for(|state| !matches!(state, State::Opening)).await.map(|state| state.clone());
         match state {
@@ -106,7 +113,7 @@ impl Forwards {
         }
     }
 
-    /// Starts kubectl if necessary. It runs in its own task, so that a slow start outlasts the request that began it.
+    /// Starts kubectl if necessary.
     fn subscribe(&self, forward: &PodForward) -> watch::Receiver<State> {
         let mut current = lock(&forward.state);
         current.take_if(|state| match &*state.borrow() {
@@ -114,21 +121,26 @@ impl Forwards {
             State::Lost => true,
             State::Failed(_, at) => at.elapsed() >= REOPEN_DELAY,
         });
-        let start = || {
-            let (sender, receiver) = watch::channel(State::Opening);
-            let kubectl = self.kubectl.clone();
-            let pod = forward.pod.clone();
-            tokio::spawn(async move {
-                tokio::select! {
-                    () = sender.closed() => {}
-                    end = run_forward(&kubectl, &pod, &sender) => {
-                        sender.send_replace(end.map_or_else(|error| State::Failed(error, Instant::now()), |()| State::Lost));
-                    }
+        current.get_or_insert_with(|| self.spawn_forward(&forward.pod)).clone()
+    }
+
+    /// kubectl runs in its own task, so that a slow start outlasts the request that began it.
+    fn spawn_forward(&self, pod: &Host) -> watch::Receiver<State> {
+        let (sender, receiver) = watch::channel(State::Opening);
+        let kubectl = self.kubectl.clone();
+        let pod = pod.clone();
+        tokio::spawn(async move {
+            tokio::select! {
+                () = sender.closed() => {}
+                result = run_forward(&kubectl, &pod, &sender) => {
+                    sender.send_replace(match result {
+                        Ok(()) => State::Lost,
+                        Err(error) => State::Failed(error, Instant::now()),
+                    });
                 }
-            });
-            receiver
-        };
-        current.get_or_insert_with(start).clone()
+            }
+        });
+        receiver
     }
 }
 
@@ -145,8 +157,8 @@ async fn run_forward(kubectl: &Kubectl, pod: &Host, state: &watch::Sender<State>
     let (Some(stdout), Some(stderr)) = (process.child.stdout.take(), process.child.stderr.take()) else {
         return Ok(());
     };
-    let mut stdout = BufReader::new(stdout.take(MAX_OUTPUT)).lines();
-    let mut stderr = BufReader::new(stderr.take(MAX_OUTPUT)).lines();
+    let mut stdout = BufReader::new(stdout.take(MAX_OUTPUT_BYTES)).lines();
+    let mut stderr = BufReader::new(stderr.take(MAX_OUTPUT_BYTES)).lines();
 
     let client_port = format!(":{}:", port_of(&pod.client_url).unwrap_or_default());
     let refused = |message: &str| kubectl.error(Fault::Connect, message).with_symptom(Symptom::ConnectionRefused);
@@ -158,11 +170,11 @@ async fn run_forward(kubectl: &Kubectl, pod: &Host, state: &watch::Sender<State>
         let is_open = ports.len() == wanted.len();
         if stdout.get_mut().get_ref().limit() == 0 || stderr.get_mut().get_ref().limit() == 0 {
             // kubectl prints a line for each connection, so a forward that works is only started again.
-            return if is_open { Ok(()) } else { Err(kubectl.too_large_error(MAX_OUTPUT)) };
+            return if is_open { Ok(()) } else { Err(kubectl.too_large_error(MAX_OUTPUT_BYTES)) };
         }
         tokio::select! {
             Ok(Some(line)) = stdout.next_line() => {
-                ports.extend(parse_ports(&line));
+                ports.extend(parse_port_mapping(&line));
                 if !is_open && ports.len() == wanted.len() {
                     state.send_replace(State::Open(ports.clone()));
                 }
@@ -188,7 +200,7 @@ async fn run_forward(kubectl: &Kubectl, pod: &Host, state: &watch::Sender<State>
 }
 
 /// Parses `Forwarding from 127.0.0.1:40123 -> 2379`.
-fn parse_ports(line: &str) -> Option<(u16, u16)> {
-    let (local, remote) = line.strip_prefix("Forwarding from 127.0.0.1:")?.split_once(" -> ")?;
-    Some((local.parse().ok()?, remote.trim().parse().ok()?))
+fn parse_port_mapping(line: &str) -> Option<PortMapping> {
+    let (local, in_pod) = line.strip_prefix("Forwarding from 127.0.0.1:")?.split_once(" -> ")?;
+    Some(PortMapping { local: local.parse().ok()?, in_pod: in_pod.trim().parse().ok()? })
 }

@@ -16,12 +16,12 @@ use crate::transport::process::Tethered;
 const COMMAND_NOT_FOUND: i32 = 127;
 
 /// The limit for each stream of one kubectl process. kubelet rotates a log at 10 MiB by default.
-pub(super) const MAX_OUTPUT: u64 = 64 << 20;
+pub(super) const MAX_OUTPUT_BYTES: u64 = 64 << 20;
 /// The limit for JSON, which takes many times its size in memory. Kubernetes stores no object above 1.5 MiB by default.
-const MAX_JSON: u64 = 16 << 20;
+const MAX_JSON_BYTES: u64 = 16 << 20;
 
 /// Parts of kubectl's messages in lower case. The first match counts.
-const ERRORS: [(&str, Fault, Option<Symptom>); 9] = [
+const KNOWN_ERRORS: [(&str, Fault, Option<Symptom>); 9] = [
     ("unauthorized", Fault::Connect, Some(Symptom::KubectlLoginFailed)),
     ("must be logged in", Fault::Connect, Some(Symptom::KubectlLoginFailed)),
     ("getting credentials", Fault::Connect, Some(Symptom::KubectlLoginFailed)),
@@ -72,8 +72,8 @@ impl Kubectl {
     }
 
     pub(super) fn parse_object(&self, output: &str) -> Result<Value, CallError> {
-        if output.len() as u64 > MAX_JSON {
-            return Err(self.too_large_error(MAX_JSON));
+        if output.len() as u64 > MAX_JSON_BYTES {
+            return Err(self.too_large_error(MAX_JSON_BYTES));
         }
         let object = serde_json::from_str(output).ok().filter(|object: &Value| object["metadata"].is_object());
         object.ok_or_else(|| self.error(Fault::InvalidResponse, "the output of kubectl is not a Kubernetes object"))
@@ -81,9 +81,9 @@ impl Kubectl {
 
     /// Returns the output. `input` must be a single line.
     pub(super) async fn run(&self, arguments: &[&str], input: &str) -> Result<String, CallError> {
-        let output = self.spawn(arguments, input).await?.finish(MAX_OUTPUT).await;
+        let output = self.spawn(arguments, input).await?.wait_with_output(MAX_OUTPUT_BYTES).await;
         let output = output.map_err(|error| match error.kind() {
-            std::io::ErrorKind::FileTooLarge => self.too_large_error(MAX_OUTPUT),
+            std::io::ErrorKind::FileTooLarge => self.too_large_error(MAX_OUTPUT_BYTES),
             _ => self.error(Fault::ConnectionLost, error.to_string()),
         })?;
         if output.status.success() {
@@ -107,10 +107,11 @@ impl Kubectl {
         if status == Some(COMMAND_NOT_FOUND) {
             return self.error(Fault::Connect, "kubectl not found").with_symptom(Symptom::KubectlMissing);
         }
+
         // The error follows kubectl's log lines, and advice may follow the error.
         let lines = || stderr.lines().map(str::trim).filter(|line| !line.is_empty()).rev();
         let known = lines().find_map(|line| {
-            let (_, fault, symptom) = ERRORS.iter().find(|(part, ..)| line.to_lowercase().contains(part))?;
+            let (_, fault, symptom) = KNOWN_ERRORS.iter().find(|(part, ..)| line.to_lowercase().contains(part))?;
             Some((line, *fault, *symptom))
         });
         let last = lines().next().unwrap_or("exited without a message");

@@ -37,6 +37,7 @@ pub(super) struct Record {
     marker: Option<String>,
     /// The newest is last.
     summaries: Vec<String>,
+    /// The journal of the last run.
     journal: Option<(RunId, String)>,
 }
 
@@ -46,12 +47,12 @@ impl Record {
     }
 
     /// The holder, unless it is this process of the run. Without `attempt`, any process of the run matches.
-    fn other_holder(&self, run: &RunId, attempt: Option<&RunAttempt>) -> Result<Option<Marker>, String> {
+    fn find_other_holder(&self, run: &RunId, attempt: Option<&RunAttempt>) -> Result<Option<Marker>, String> {
         Ok(self.holder()?.filter(|holder| holder.run != *run || attempt.is_some_and(|own| *own != holder.attempt())))
     }
 
     fn refuse_other_holder(&self, run: &RunId, attempt: Option<&RunAttempt>) -> Result<(), String> {
-        let other = self.other_holder(run, attempt)?;
+        let other = self.find_other_holder(run, attempt)?;
         other.map_or(Ok(()), |other| Err(format!("run {} of {} holds the Lease", other.run, other.who)))
     }
 
@@ -62,7 +63,7 @@ impl Record {
     }
 
     pub(super) fn clear_marker(&mut self, op: &op::ClearMarker) -> Result<(), String> {
-        if self.other_holder(&op.run, op.attempt.as_ref())?.is_none() {
+        if self.find_other_holder(&op.run, op.attempt.as_ref())?.is_none() {
             self.marker = None;
         }
         Ok(())
@@ -73,14 +74,16 @@ impl Record {
         if op.requires_marker && self.marker.is_none() {
             return Err("the run's marker is gone".to_owned());
         }
+
         self.summaries.retain(|text| RunSummary::parse(text).is_none_or(|summary| summary.run != op.run));
         self.summaries.push(serde_json::to_string(&*op.summary).map_err(|error| error.to_string())?);
         self.summaries.drain(..self.summaries.len().saturating_sub(MAX_SUMMARIES));
-        let own = self.journal.as_ref().filter(|(run, _)| *run == op.run).map_or("", |(_, text)| text);
-        let kept = usize::try_from(op.from_seq.saturating_sub(1)).unwrap_or(usize::MAX);
+
+        let stored = self.journal.as_ref().filter(|(run, _)| *run == op.run).map_or("", |(_, text)| text);
+        let kept_lines = usize::try_from(op.from_seq.saturating_sub(1)).unwrap_or(usize::MAX);
         // The start of a journal is missing if it has outgrown the Lease.
-        if own.lines().count() >= kept {
-            let text = own.lines().take(kept).chain(op.text.lines()).flat_map(|line| [line, "\n"]).collect();
+        if stored.lines().count() >= kept_lines {
+            let text = stored.lines().take(kept_lines).chain(op.text.lines()).flat_map(|line| [line, "\n"]).collect();
             self.journal = Some((op.run.clone(), text));
         }
         Ok(())
@@ -93,6 +96,7 @@ impl Record {
             let holder = lease["spec"]["holderIdentity"].as_str().filter(|holder| !holder.is_empty());
             return holder.map_or_else(|| Ok(Self::default()), |_| Err("another application holds it".to_owned()));
         };
+
         parse_format_version(annotations[SCHEMA_KEY].as_str(), FORMAT, None)?;
         let json =
             STANDARD.decode(encoded).ok().and_then(|bytes| Codec::Gzip.decompress(&bytes, MAX_DECODED_BYTES).ok());
@@ -107,26 +111,36 @@ impl Record {
         if encoded.len() > MAX_ENCODED_BYTES && self.journal.take().is_some() {
             return self.encode(lease);
         }
+
         let mut annotations = lease["metadata"]["annotations"].as_object().cloned().unwrap_or_default();
         annotations.insert(SCHEMA_KEY.to_owned(), format!("etcdops/lease/v{FORMAT}").into());
         annotations.insert(RECORD_KEY.to_owned(), encoded.into());
         // `kubectl replace` would copy the record into this annotation.
         annotations.remove("kubectl.kubernetes.io/last-applied-configuration");
         lease["metadata"]["annotations"] = annotations.into();
+
         let holder = self.holder()?.map(|holder| format!("{} (run {})", holder.who, holder.run));
         lease["spec"] = json!({ "holderIdentity": holder });
         Ok(())
     }
 }
 
-/// The last response, and when it arrived.
-type Cached = Option<(Value, Instant)>;
+struct CachedLease {
+    object: Value,
+    received_at: Instant,
+}
+
+impl CachedLease {
+    fn new(object: Value) -> Self {
+        Self { object, received_at: Instant::now() }
+    }
+}
 
 pub(super) struct Lease {
     kubectl: Kubectl,
     name: String,
     /// Held during a request, so that the requests of this process do not conflict.
-    cached: Mutex<Cached>,
+    cached: Mutex<Option<CachedLease>>,
 }
 
 impl Lease {
@@ -147,7 +161,7 @@ impl Lease {
 
     pub(super) async fn read_journal(&self, run: &RunId) -> Result<Option<String>, CallError> {
         let (_, record) = self.read(&mut *self.cached.lock().await).await?;
-        Ok(record.journal.filter(|(own, _)| own == run).map(|(_, text)| text))
+        Ok(record.journal.filter(|(owner, _)| owner == run).map(|(_, text)| text))
     }
 
     pub(super) async fn update(
@@ -172,7 +186,7 @@ impl Lease {
             let arguments = [verb, "--validate=false", "--output=json", "--filename=-"];
             match self.kubectl.run(&arguments, &lease.to_string()).await {
                 Ok(output) => {
-                    *cached = Some((self.kubectl.parse_object(&output)?, Instant::now()));
+                    *cached = Some(CachedLease::new(self.kubectl.parse_object(&output)?));
                     return Ok(HostResponse::Done);
                 }
                 Err(error) if error.fault == Fault::Refused && conflicts < MAX_CONFLICTS => conflicts += 1,
@@ -182,14 +196,15 @@ impl Lease {
     }
 
     /// A Lease that does not exist is returned as an empty one without a version.
-    async fn read(&self, cached: &mut Cached) -> Result<(Value, Record), CallError> {
-        let (lease, _) = match cached.take().filter(|(_, at)| at.elapsed() < REUSE_FOR) {
+    async fn read(&self, cached: &mut Option<CachedLease>) -> Result<(Value, Record), CallError> {
+        let recent = cached.take().filter(|last| last.received_at.elapsed() < REUSE_FOR);
+        let CachedLease { object: lease, .. } = match recent {
             Some(recent) => cached.insert(recent),
             None => {
                 let empty =
                     json!({"apiVersion": "coordination.k8s.io/v1", "kind": "Lease", "metadata": {"name": self.name}});
                 let lease = self.kubectl.get("leases.coordination.k8s.io", &self.name).await?;
-                cached.insert((lease.unwrap_or(empty), Instant::now()))
+                cached.insert(CachedLease::new(lease.unwrap_or(empty)))
             }
         };
         Ok((lease.clone(), Record::decode(lease).map_err(|reason| self.unreadable_error(&reason))?))

@@ -13,13 +13,24 @@ use crate::op::{self, CallError};
 const EXIT_LINES: u32 = 500;
 const EVENT_LINES: u32 = 50_000;
 
-/// The newest lines of one container, each with its time.
-async fn fetch_lines(
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Container {
+    Current,
+    Previous,
+}
+
+struct LogLine {
+    time: Timestamp,
+    text: String,
+}
+
+async fn fetch_newest_lines(
     kubectl: &Kubectl,
     pod: &str,
     query: &op::Log,
-    is_previous: bool,
-) -> Result<Vec<(Timestamp, String)>, CallError> {
+    container: Container,
+) -> Result<Vec<LogLine>, CallError> {
+    let is_previous = container == Container::Previous;
     let options = [
         format!("--container={}", kubectl.container()),
         format!("--tail={}", query.lines),
@@ -29,30 +40,34 @@ async fn fetch_lines(
     let mut arguments = vec!["logs", pod, "--timestamps"];
     arguments.extend(options.iter().map(String::as_str));
     let output = kubectl.run(&arguments, "").await?;
+
     let lines = output.lines().filter_map(|line| {
         let (time, text) = line.split_once(' ')?;
-        Some((time.parse().ok()?, text.to_owned()))
+        Some(LogLine { time: time.parse().ok()?, text: text.to_owned() })
     });
     Ok(lines.collect())
 }
 
-async fn fetch_both(kubectl: &Kubectl, pod: &str, query: &op::Log) -> Result<Vec<(Timestamp, String)>, CallError> {
-    let (previous, current) =
-        tokio::join!(fetch_lines(kubectl, pod, query, true), fetch_lines(kubectl, pod, query, false));
+async fn fetch_from_both_containers(kubectl: &Kubectl, pod: &str, query: &op::Log) -> Result<Vec<LogLine>, CallError> {
+    let (previous, current) = tokio::join!(
+        fetch_newest_lines(kubectl, pod, query, Container::Previous),
+        fetch_newest_lines(kubectl, pod, query, Container::Current)
+    );
+
     // Most pods have no previous container. During a back-off, both logs are the same.
     let mut lines = previous.unwrap_or_default();
     let current = current?;
-    lines.retain(|(time, _)| current.first().is_none_or(|(start, _)| time < start));
+    lines.retain(|line| current.first().is_none_or(|first| line.time < first.time));
     lines.extend(current);
     Ok(lines.split_off(lines.len().saturating_sub(query.lines as usize)))
 }
 
 pub(super) async fn read_log(kubectl: &Kubectl, pod: &str, query: &op::Log) -> Result<LogState, CallError> {
-    let lines = fetch_both(kubectl, pod, query).await?;
-    let matching = lines.iter().filter(|(_, text)| query.contains.as_ref().is_none_or(|part| text.contains(part)));
+    let lines = fetch_from_both_containers(kubectl, pod, query).await?;
+    let matching = lines.iter().filter(|line| query.contains.as_ref().is_none_or(|part| line.text.contains(part)));
     Ok(LogState {
-        lines: matching.map(|(time, text)| format!("{time:.6} {text}")).collect(),
-        from: lines.first().map(|(time, _)| *time),
+        lines: matching.map(|LogLine { time, text }| format!("{time:.6} {text}")).collect(),
+        from: lines.first().map(|line| line.time),
         truncated: lines.len() >= query.lines as usize,
         detected_kind: None,
     })
@@ -64,11 +79,13 @@ pub(super) async fn search_events(
     query: &op::SearchEvents,
 ) -> Result<RecentLog, CallError> {
     let log = op::Log { since: Some(Span::seconds(query.within)), lines: EVENT_LINES, contains: None };
-    let lines = fetch_both(kubectl, pod, &log).await?.into_iter();
+    let lines = fetch_from_both_containers(kubectl, pod, &log).await?.into_iter();
     let now = clock::now();
-    let events = lines.filter(|(_, text)| query.texts.iter().any(|part| text.contains(part)));
-    let events =
-        events.map(|(time, text)| RecentLine { age: now.duration_since(time).as_secs().try_into().unwrap_or(0), text });
+    let events = lines.filter(|line| query.texts.iter().any(|part| line.text.contains(part)));
+    let events = events.map(|LogLine { time, text }| RecentLine {
+        age: now.duration_since(time).as_secs().try_into().unwrap_or(0),
+        text,
+    });
     Ok(RecentLog { lines: events.collect() })
 }
 
@@ -79,5 +96,7 @@ pub(super) async fn read_last_exit(
     has_restarted: bool,
 ) -> Result<Vec<String>, CallError> {
     let query = op::Log { since: None, lines: EXIT_LINES, contains: None };
-    Ok(fetch_lines(kubectl, pod, &query, has_restarted).await?.into_iter().map(|(_, text)| text).collect())
+    let container = if has_restarted { Container::Previous } else { Container::Current };
+    let lines = fetch_newest_lines(kubectl, pod, &query, container).await?;
+    Ok(lines.into_iter().map(|line| line.text).collect())
 }

@@ -26,8 +26,8 @@ pub(super) struct Verifier {
 }
 
 impl Verifier {
-    /// `None` if none of the certificates is usable.
-    pub(super) fn trusting(roots: Vec<CertificateDer<'static>>) -> Option<Self> {
+    /// Needs at least one usable certificate.
+    pub(super) fn from_roots(roots: Vec<CertificateDer<'static>>) -> Option<Self> {
         let mut store = RootCertStore::empty();
         store.add_parsable_certificates(roots.iter().cloned());
         let web = WebPkiServerVerifier::builder(Arc::new(store)).build().ok()?;
@@ -36,17 +36,17 @@ impl Verifier {
 
     fn check_name(&self, certificate: &CertificateDer<'_>, name: &ServerName<'_>) -> Result<(), Error> {
         let name = self.server_name.as_ref().unwrap_or(name);
-        let is_local = || self.on_loopback && LOOPBACK_NAMES.iter().any(|own| path::is_valid_for(certificate, own));
+        let is_local = || self.on_loopback && LOOPBACK_NAMES.iter().any(|local| path::is_valid_for(certificate, local));
         if path::is_valid_for(certificate, &name.to_str()) || is_local() {
             return Ok(());
         }
-        let names = Certificate::from_der(certificate).map(|read| read.names).unwrap_or_default();
-        let presented = names.iter().map(|one| one.escape_debug().to_string()).collect();
+        let names = Certificate::from_der(certificate).map(|parsed| parsed.names).unwrap_or_default();
+        let presented = names.iter().map(|name| name.escape_debug().to_string()).collect();
         Err(CertificateError::NotValidForNameContext { expected: name.to_owned(), presented }.into())
     }
 }
 
-fn rejection(error: PathError) -> Error {
+fn to_tls_error(error: PathError) -> Error {
     Error::InvalidCertificate(match error {
         PathError::Expired => CertificateError::Expired,
         PathError::NotValidYet => CertificateError::NotValidYet,
@@ -57,7 +57,7 @@ fn rejection(error: PathError) -> Error {
 }
 
 /// The error for an expired certificate, with its date.
-fn expired(certificate: &CertificateDer<'_>, time: UnixTime) -> Option<Error> {
+fn expiry_error(certificate: &CertificateDer<'_>, time: UnixTime) -> Option<Error> {
     let not_after =
         UnixTime::since_unix_epoch(Certificate::from_der(certificate)?.not_after.as_duration().try_into().ok()?);
     Some(CertificateError::ExpiredContext { time, not_after }.into())
@@ -73,14 +73,16 @@ impl ServerCertVerifier for Verifier {
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
         if let Err(error @ PathError::UnsupportedKey(_)) = path::check_key(certificate) {
-            return Err(rejection(error));
+            return Err(to_tls_error(error));
         }
         let time = i64::try_from(now.as_secs()).ok().and_then(|seconds| jiff::Timestamp::from_second(seconds).ok());
         let time = time.ok_or(Error::FailedToGetCurrentTime)?;
         match path::verify_server(certificate, intermediates, &self.roots, time) {
             Ok(_) => self.check_name(certificate, name).map(|()| ServerCertVerified::assertion()),
-            Err(error @ PathError::Expired) => Err(expired(certificate, now).unwrap_or_else(|| rejection(error))),
-            Err(error) => Err(rejection(error)),
+            Err(error @ PathError::Expired) => {
+                Err(expiry_error(certificate, now).unwrap_or_else(|| to_tls_error(error)))
+            }
+            Err(error) => Err(to_tls_error(error)),
         }
     }
 
@@ -94,10 +96,10 @@ impl ServerCertVerifier for Verifier {
             return self.web.verify_tls12_signature(message, certificate, signed);
         }
         let mapping = algorithms::supported().mapping;
-        let is_right = mapping.iter().any(|(scheme, allowed)| {
+        let is_valid = mapping.iter().any(|(scheme, allowed)| {
             *scheme == signed.scheme && path::has_signed(certificate, allowed, message, signed.signature())
         });
-        if is_right { Ok(HandshakeSignatureValid::assertion()) } else { Err(CertificateError::BadSignature.into()) }
+        if is_valid { Ok(HandshakeSignatureValid::assertion()) } else { Err(CertificateError::BadSignature.into()) }
     }
 
     fn verify_tls13_signature(

@@ -31,14 +31,17 @@ impl Throughput {
             self.waited += waited;
         }
         self.received_bytes += blob.len() as u64;
+
         let Some(measured) = self.waited.checked_sub(WARM_UP) else { return false };
         self.measured_bytes += blob.len() as u64;
+
         let transfer_ms = |bytes: u128| bytes * measured.as_millis() / u128::from(self.measured_bytes.max(1));
         let total = u128::from(self.received_bytes) + u128::from(remaining_bytes);
         let limit_ms = (transfer_ms(remaining_bytes.into()) * 3 / 4).saturating_sub(RESTART_MS);
         if measured < MIN_MEASUREMENT || total / GZIP_RATE >= limit_ms {
             return false;
         }
+
         self.estimate.add(blob);
         self.estimate.sampled_bytes >= MIN_SAMPLED_BYTES
             && transfer_ms(total * u128::from(self.estimate.percent()) / 100) < limit_ms

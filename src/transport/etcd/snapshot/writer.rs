@@ -11,7 +11,7 @@ use crate::base::directory;
 use crate::base::hash::{Sha256, hex};
 
 /// Length of the digest that ends each snapshot.
-const TRAILER: usize = 32;
+const TRAILER_BYTES: usize = 32;
 /// The file is synced in the background after this many bytes, which leaves little for the final sync.
 const SYNC_INTERVAL_BYTES: u64 = 16 << 20;
 
@@ -33,7 +33,7 @@ impl SnapshotWriter {
 
     pub(super) async fn write(&mut self, blob: &[u8]) -> io::Result<()> {
         self.file.write_all(blob)?;
-        self.digests.take(blob);
+        self.digests.update(blob);
         if self.digests.bytes >= self.next_sync && self.syncing.as_ref().is_none_or(JoinHandle::is_finished) {
             self.wait_for_sync().await?;
             let file = self.file.try_clone()?;
@@ -61,19 +61,26 @@ pub(super) struct StreamDigests {
     pub(super) bytes: u64,
 }
 
+/// The digests of a whole file, in hex.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct FileDigests {
+    pub(super) sha256: String,
+    pub(super) blake3: String,
+}
+
 impl StreamDigests {
-    fn take(&mut self, blob: &[u8]) {
+    fn update(&mut self, blob: &[u8]) {
         self.bytes += blob.len() as u64;
         self.blake3.update(blob);
         self.held_back.extend_from_slice(blob);
-        let sure = self.held_back.len().saturating_sub(TRAILER);
-        self.body.update(&self.held_back[..sure]);
-        self.held_back.drain(..sure);
+        let body_bytes = self.held_back.len().saturating_sub(TRAILER_BYTES);
+        self.body.update(&self.held_back[..body_bytes]);
+        self.held_back.drain(..body_bytes);
     }
 
-    /// SHA-256 and BLAKE3 of the whole file, as hex, if it ends with the digest of the bytes before.
-    pub(super) fn finish(self) -> Result<(String, String), String> {
-        if self.bytes % 512 != TRAILER as u64 {
+    /// Fails unless the stream ends with the digest of the bytes before.
+    pub(super) fn finish(self) -> Result<FileDigests, String> {
+        if self.bytes % 512 != TRAILER_BYTES as u64 {
             return Err(format!("{} bytes arrived, which is not a whole snapshot", self.bytes));
         }
         let mut whole = self.body.clone();
@@ -81,7 +88,7 @@ impl StreamDigests {
             return Err("the digest at its end does not match its content".to_owned());
         }
         whole.update(&self.held_back);
-        Ok((hex(&whole.finish()), hex(self.blake3.finalize().as_bytes())))
+        Ok(FileDigests { sha256: hex(&whole.finish()), blake3: hex(self.blake3.finalize().as_bytes()) })
     }
 }
 
@@ -89,12 +96,12 @@ impl StreamDigests {
 mod tests {
     use super::*;
 
-    fn digests(content: &[u8], trailer: &[u8], step: usize) -> Result<(String, String), String> {
+    fn digest_in_chunks(content: &[u8], trailer: &[u8], step: usize) -> Result<FileDigests, String> {
         let mut all = content.to_vec();
         all.extend_from_slice(trailer);
         let mut digests = StreamDigests::default();
         for blob in all.chunks(step) {
-            digests.take(blob);
+            digests.update(blob);
         }
         digests.finish()
     }
@@ -105,11 +112,12 @@ mod tests {
         let trailer = Sha256::digest(&content);
         for step in [1, 31, 33, 512, 5000] {
             let whole = [content.as_slice(), &trailer].concat();
-            let expected = (hex(&Sha256::digest(&whole)), blake3::hash(&whole).to_hex().to_string());
-            assert_eq!(digests(&content, &trailer, step).unwrap(), expected);
+            let expected =
+                FileDigests { sha256: hex(&Sha256::digest(&whole)), blake3: blake3::hash(&whole).to_hex().to_string() };
+            assert_eq!(digest_in_chunks(&content, &trailer, step).unwrap(), expected);
         }
-        assert!(digests(&content, &[0; 32], 100).unwrap_err().contains("does not match"));
-        assert!(digests(&content, &trailer[..31], 100).unwrap_err().contains("not a whole"));
-        assert!(digests(&[], &[], 1).is_err());
+        assert!(digest_in_chunks(&content, &[0; 32], 100).unwrap_err().contains("does not match"));
+        assert!(digest_in_chunks(&content, &trailer[..31], 100).unwrap_err().contains("not a whole"));
+        assert!(digest_in_chunks(&[], &[], 1).is_err());
     }
 }

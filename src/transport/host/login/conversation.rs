@@ -73,7 +73,7 @@ pub(in crate::transport::host) struct Conversation<'a> {
     rejection_count: u32,
     needs_person: bool,
     turn: Option<Turn<'a>>,
-    stop: Option<timeouts::Stop<'static>>,
+    stopped_clock: Option<timeouts::Stop<'static>>,
 }
 
 impl<'a> Conversation<'a> {
@@ -86,7 +86,7 @@ impl<'a> Conversation<'a> {
             rejection_count: 0,
             needs_person: false,
             turn: None,
-            stop: None,
+            stopped_clock: None,
         }
     }
 
@@ -197,7 +197,7 @@ impl<'a> Conversation<'a> {
 
     /// Stops the timeouts for the rest of this login, because the operator may be acting outside the terminal.
     pub(crate) fn wait_for_person(&mut self) {
-        self.stop.get_or_insert_with(timeouts::stop);
+        self.stopped_clock.get_or_insert_with(timeouts::stop);
     }
 
     /// Records that the login has waited for a touch or an approval.
@@ -228,7 +228,7 @@ impl<'a> Conversation<'a> {
     pub(crate) fn discard_answers(&mut self) {
         for SentAnswer { question, answer } in self.pending.drain(..) {
             if let QuestionKind::Reusable(credential) = question.kind {
-                self.operator.credentials().doubt(credential, &answer);
+                self.operator.credentials().withdraw_if_unconfirmed(credential, &answer);
             }
         }
     }

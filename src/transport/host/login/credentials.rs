@@ -22,10 +22,10 @@ pub(in crate::transport::host) enum Credential {
 }
 
 #[derive(Default)]
-pub(super) struct Credentials(HashMap<Credential, Known>);
+pub(super) struct Credentials(HashMap<Credential, KnownAnswers>);
 
 #[derive(Default)]
-struct Known {
+struct KnownAnswers {
     /// The answer to try on a host that has not accepted one yet.
     shared: Option<Secret<String>>,
     accepted_by: HashMap<SshTarget, Secret<String>>,
@@ -38,7 +38,7 @@ struct Known {
 impl Credentials {
     /// Has no effect once anything is known about the credential.
     pub(super) fn offer(&mut self, credential: Credential, answer: Secret<String>) {
-        self.0.entry(credential).or_insert_with(|| Known { shared: Some(answer), ..Known::default() });
+        self.0.entry(credential).or_insert_with(|| KnownAnswers { shared: Some(answer), ..KnownAnswers::default() });
     }
 
     pub(super) fn was_given(&self, credential: &Credential) -> bool {
@@ -70,12 +70,12 @@ impl Credentials {
         known.shared.take_if(|shared| shared == answer);
 
         if known.accepted_by.get(host) == Some(answer) {
-            *known = Known { is_single_use: true, ..Known::default() };
+            *known = KnownAnswers { is_single_use: true, ..KnownAnswers::default() };
         }
     }
 
     /// After a login with an unknown result, an answer is used again only if some host has accepted it.
-    pub(super) fn doubt(&mut self, credential: Credential, answer: &Secret<String>) {
+    pub(super) fn withdraw_if_unconfirmed(&mut self, credential: Credential, answer: &Secret<String>) {
         let known = self.0.entry(credential).or_default();
         if !known.accepted_by.values().any(|accepted| accepted == answer) {
             known.shared.take_if(|shared| shared == answer);

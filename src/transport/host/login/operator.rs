@@ -45,7 +45,7 @@ pub(super) struct Operator {
 /// it knows its result, so that a mistyped password reaches only one host.
 pub(super) struct Turn<'a> {
     _lock: tokio::sync::MutexGuard<'a, ()>,
-    _stop: timeouts::Stop<'static>,
+    _stopped_clock: timeouts::Stop<'static>,
 }
 
 impl Operator {
@@ -59,7 +59,7 @@ impl Operator {
 
     pub(super) async fn take_turn(&self) -> Turn<'_> {
         let stop = timeouts::stop();
-        Turn { _lock: self.turn.lock().await, _stop: stop }
+        Turn { _lock: self.turn.lock().await, _stopped_clock: stop }
     }
 
     pub(super) fn show(&self, host: &str, text: &str) {

@@ -7,54 +7,58 @@ use super::effective::SshSettings;
 use crate::base::files::{MAX_TEXT_FILE_SIZE, read_limited};
 
 /// OpenSSH has the same limit for nested includes.
-const DEEPEST: usize = 16;
+const MAX_INCLUDE_DEPTH: usize = 16;
 
 /// The `Host` blocks that have a `HostName`.
 pub struct SshAliases {
     config: Option<PathBuf>,
-    /// Each alias with its host name.
-    listed: Vec<(String, String)>,
+    listed: Vec<Alias>,
+}
+
+struct Alias {
+    name: String,
+    host_name: String,
 }
 
 impl SshAliases {
     /// Reads this configuration file, or the default ones.
     pub fn read(config: Option<&Path>) -> Self {
-        let own = std::env::home_dir().unwrap_or_default().join(".ssh");
+        let user_dir = std::env::home_dir().unwrap_or_default().join(".ssh");
         let mut listed = Vec::new();
-        read_file(config.unwrap_or(&own.join("config")), &own, 0, &mut listed);
+        collect_aliases(config.unwrap_or(&user_dir.join("config")), &user_dir, 0, &mut listed);
         if config.is_none() {
-            read_file(Path::new("/etc/ssh/ssh_config"), Path::new("/etc/ssh"), 0, &mut listed);
+            collect_aliases(Path::new("/etc/ssh/ssh_config"), Path::new("/etc/ssh"), 0, &mut listed);
         }
         Self { config: config.map(Path::to_owned), listed }
     }
 
     /// An alias for one of these addresses. Private addresses repeat across networks, so it must have the same jump host or proxy
-    /// command as the host `like`. Without that host it must have none.
-    pub async fn find(&self, addresses: &[String], like: Option<&str>) -> Option<String> {
+    /// command as `known_host`. Without that host it must have none.
+    pub async fn find(&self, addresses: &[String], known_host: Option<&str>) -> Option<String> {
         let is_wanted = |name: &str| addresses.iter().any(|address| address.eq_ignore_ascii_case(name));
-        for (alias, _) in self.listed.iter().filter(|(_, name)| is_wanted(name)) {
-            let Some(settings) = self.settings(alias).await else { continue };
-            let is_same_route = match like {
-                Some(like) => self.settings(like).await.is_some_and(|other| other.proxy() == settings.proxy()),
+        for alias in self.listed.iter().filter(|alias| is_wanted(&alias.host_name)) {
+            let Some(settings) = self.query_settings(&alias.name).await else { continue };
+            let is_same_route = match known_host {
+                Some(host) => self.query_settings(host).await.is_some_and(|other| other.proxy() == settings.proxy()),
                 None => !settings.is_proxied(),
             };
             // An earlier block may set another host name.
             if is_same_route && settings.get("hostname").is_some_and(is_wanted) {
-                return Some(alias.clone());
+                return Some(alias.name.clone());
             }
         }
         None
     }
 
-    async fn settings(&self, name: &str) -> Option<SshSettings> {
+    async fn query_settings(&self, name: &str) -> Option<SshSettings> {
         let target = SshTarget { destination: name.to_owned(), config: self.config.clone(), ..SshTarget::default() };
-        target.checked().ok()?;
-        SshSettings::of(&target.arguments()).await
+        target.validate().ok()?;
+        SshSettings::query(&target.arguments()).await
     }
 }
 
 /// Relative includes start at `base`.
-fn read_file(path: &Path, base: &Path, depth: usize, listed: &mut Vec<(String, String)>) {
+fn collect_aliases(path: &Path, base: &Path, depth: usize, listed: &mut Vec<Alias>) {
     let bytes = read_limited(path, MAX_TEXT_FILE_SIZE).unwrap_or_default();
     let text = String::from_utf8_lossy(&bytes);
     let mut aliases: Vec<&str> = Vec::new();
@@ -66,11 +70,13 @@ fn read_file(path: &Path, base: &Path, depth: usize, listed: &mut Vec<(String, S
             "match" => aliases.clear(),
             "hostname" => {
                 let name = words.next().unwrap_or_default();
-                listed.extend(aliases.iter().map(|alias| ((*alias).to_owned(), name.replace("%h", alias))));
+                for alias in &aliases {
+                    listed.push(Alias { name: (*alias).to_owned(), host_name: name.replace("%h", alias) });
+                }
             }
-            "include" if depth < DEEPEST => {
-                for file in words.flat_map(|pattern| files(pattern, base)) {
-                    read_file(&file, base, depth + 1, listed);
+            "include" if depth < MAX_INCLUDE_DEPTH => {
+                for file in words.flat_map(|pattern| expand_include(pattern, base)) {
+                    collect_aliases(&file, base, depth + 1, listed);
                 }
             }
             _ => {}
@@ -78,14 +84,15 @@ fn read_file(path: &Path, base: &Path, depth: usize, listed: &mut Vec<(String, S
     }
 }
 
-/// The files of an `Include`. One `*` in the file name is expanded.
-fn files(pattern: &str, base: &Path) -> Vec<PathBuf> {
+/// Only one `*` in the file name is expanded.
+fn expand_include(pattern: &str, base: &Path) -> Vec<PathBuf> {
     let path = match pattern.strip_prefix("~/") {
         Some(rest) => std::env::home_dir().unwrap_or_default().join(rest),
         None => base.join(pattern),
     };
     let name = path.file_name().unwrap_or_default().to_string_lossy();
     let Some(((start, end), directory)) = name.split_once('*').zip(path.parent()) else { return vec![path.clone()] };
+
     let matches = |entry: &std::fs::DirEntry| {
         entry.file_name().to_string_lossy().strip_prefix(start).is_some_and(|rest| rest.ends_with(end))
     };

@@ -59,7 +59,7 @@ impl Attempt<'_, '_> {
     pub(super) async fn run(mut self) -> Result<(), AttemptError> {
         let mut timers = Timers::start(self.timeout);
         let mut passed_steps = 0;
-        let mut locked_key = None;
+        let mut locked_key_error = None;
 
         loop {
             let mut question = None;
@@ -80,7 +80,7 @@ impl Attempt<'_, '_> {
             self.read_output(&mut passed_steps, question.is_some())?;
 
             if has_exited {
-                return Err(locked_key.unwrap_or(AttemptError::Failed));
+                return Err(locked_key_error.unwrap_or(AttemptError::Failed));
             }
             if is_logged_in {
                 self.conversation.accept_answers();
@@ -89,7 +89,7 @@ impl Attempt<'_, '_> {
 
             match question {
                 Some(stream) => {
-                    self.answer(stream, &mut locked_key).await?;
+                    self.answer(stream, &mut locked_key_error).await?;
                     timers = Timers::start(self.timeout);
                 }
                 None => self.check_timers(&mut timers)?,
@@ -118,8 +118,12 @@ impl Attempt<'_, '_> {
         Ok(())
     }
 
-    /// Sets `locked_key` to the error to report if no other key works.
-    async fn answer(&mut self, stream: UnixStream, locked_key: &mut Option<AttemptError>) -> Result<(), AttemptError> {
+    /// A passphrase that is not given sets `locked_key_error`, which is reported only if no other key works.
+    async fn answer(
+        &mut self,
+        stream: UnixStream,
+        locked_key_error: &mut Option<AttemptError>,
+    ) -> Result<(), AttemptError> {
         // ssh ends the program that shows a notice as soon as the key is touched.
         let Ok(request) = AskpassRequest::read(stream).await else { return Ok(()) };
         if request.purpose == Purpose::Notice {
@@ -136,10 +140,10 @@ impl Attempt<'_, '_> {
         match self.conversation.answer(&question, &context).await {
             Ok(answer) => request.reply(&answer).await,
             Err(reason) if matches!(question.kind, QuestionKind::Reusable(Credential::Passphrase { .. })) => {
-                *locked_key = Some(AttemptError::Unanswered(question, reason));
+                *locked_key_error = Some(AttemptError::Unanswered(question, reason));
                 request.reply_with_nothing().await;
             }
-            Err(reason) => return Err(locked_key.take().unwrap_or(AttemptError::Unanswered(question, reason))),
+            Err(reason) => return Err(locked_key_error.take().unwrap_or(AttemptError::Unanswered(question, reason))),
         }
         Ok(())
     }

@@ -5,19 +5,27 @@ use tokio::sync::OnceCell;
 
 use super::effective::SshSettings;
 
-const FAST: &str = "aes128-gcm@openssh.com";
+const FAST_CIPHER: &str = "aes128-gcm@openssh.com";
 
-/// ssh's default ciphers, the fast one first. `None`: the user has configured ciphers, or nothing would be gained.
-pub(super) async fn preferred(settings: Option<&SshSettings>) -> Option<String> {
-    static OWN: OnceCell<Option<String>> = OnceCell::const_new();
-    let ciphers = |settings: Option<SshSettings>| settings?.get("ciphers").map(str::to_owned);
-    let own = OWN.get_or_init(async || {
-        let without_configuration = ["-F", "/dev/null", "any"].map(str::to_owned);
-        if has_aes_instructions() { ciphers(SshSettings::of(&without_configuration).await) } else { None }
-    });
-    let own = own.await.as_deref()?;
+/// Returns ssh's default ciphers with the fast one first, unless the user has configured ciphers or nothing is gained.
+pub(super) async fn choose_ciphers(settings: Option<&SshSettings>) -> Option<String> {
+    static DEFAULT_CIPHERS: OnceCell<Option<String>> = OnceCell::const_new();
+
+    if !has_aes_instructions() {
+        return None;
+    }
+
+    let defaults = DEFAULT_CIPHERS.get_or_init(query_default_ciphers).await.as_deref()?;
     let configured = settings?.get("ciphers")?;
-    (configured == own).then(|| reordered(own)).flatten()
+    if configured != defaults {
+        return None;
+    }
+    move_fast_cipher_first(defaults)
+}
+
+async fn query_default_ciphers() -> Option<String> {
+    let without_configuration = ["-F", "/dev/null", "any"].map(str::to_owned);
+    SshSettings::query(&without_configuration).await?.get("ciphers").map(str::to_owned)
 }
 
 fn has_aes_instructions() -> bool {
@@ -28,8 +36,8 @@ fn has_aes_instructions() -> bool {
     }
 }
 
-fn reordered(own: &str) -> Option<String> {
-    let (fast, others): (Vec<&str>, Vec<&str>) = own.split(',').partition(|cipher| *cipher == FAST);
+fn move_fast_cipher_first(ciphers: &str) -> Option<String> {
+    let (fast, others): (Vec<&str>, Vec<&str>) = ciphers.split(',').partition(|cipher| *cipher == FAST_CIPHER);
     (!fast.is_empty()).then(|| [fast, others].concat().join(","))
 }
 
@@ -38,27 +46,27 @@ mod tests {
     use super::*;
     use crate::base::files::write_private;
 
-    async fn preferred_with(config: &std::path::Path) -> Option<String> {
+    async fn choose_with_config(config: &std::path::Path) -> Option<String> {
         let arguments = ["-F".to_owned(), config.display().to_string(), "somewhere".to_owned()];
-        preferred(SshSettings::of(&arguments).await.as_ref()).await
+        choose_ciphers(SshSettings::query(&arguments).await.as_ref()).await
     }
 
     #[test]
     fn no_cipher_is_lost_and_none_is_added() {
-        let own = "chacha20-poly1305@openssh.com,aes128-ctr,aes128-gcm@openssh.com";
+        let defaults = "chacha20-poly1305@openssh.com,aes128-ctr,aes128-gcm@openssh.com";
         let expected = "aes128-gcm@openssh.com,chacha20-poly1305@openssh.com,aes128-ctr";
-        assert_eq!(reordered(own).as_deref(), Some(expected));
-        assert_eq!(reordered("aes128-ctr"), None);
+        assert_eq!(move_fast_cipher_first(defaults).as_deref(), Some(expected));
+        assert_eq!(move_fast_cipher_first("aes128-ctr"), None);
     }
 
     #[tokio::test]
-    async fn what_the_user_has_configured_stays() {
+    async fn configured_ciphers_are_not_overridden() {
         let dir = tempfile::tempdir().unwrap();
         let config = dir.path().join("config");
         write_private(&config, b"Ciphers aes256-ctr\n").unwrap();
-        assert_eq!(preferred_with(&config).await, None);
+        assert_eq!(choose_with_config(&config).await, None);
         write_private(&config, b"User ops\n").unwrap();
-        let preferred = preferred_with(&config).await;
-        assert!(preferred.is_none_or(|list| list.starts_with(FAST)));
+        let preferred = choose_with_config(&config).await;
+        assert!(preferred.is_none_or(|list| list.starts_with(FAST_CIPHER)));
     }
 }

@@ -5,11 +5,11 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use super::attempt::{Attempt, AttemptError};
-use super::availability::FRESH;
+use super::availability::RESULT_LIFETIME;
 use super::effective::SshSettings;
 use super::login::{Failure, Progress};
-use super::master::Master;
-use super::port_probe::{accepts_connection, ssh_port};
+use super::master::{HostRole, Master};
+use super::port_probe::{SshPort, accepts_connection};
 use super::process::{KeepAlive, SOCKET, SshCommand};
 use super::transcript::{Stage, Transcript};
 use super::{Server, SshTarget, messages};
@@ -25,12 +25,12 @@ pub(super) struct Connector {
     pub(super) server: Arc<Server>,
     pub(super) logins: Logins,
     /// The hosts that wait for this one as their jump host.
-    pub(super) behind: Vec<SshTarget>,
+    pub(super) hosts_behind: Vec<SshTarget>,
     pub(super) timeout: Duration,
     pub(super) progress: Arc<Progress>,
 }
 
-struct Jump {
+struct JumpHost {
     server: Arc<Server>,
     master: Arc<Master>,
 }
@@ -42,9 +42,10 @@ struct FailedAttempt {
 
 impl Connector {
     pub(super) async fn connect(self) -> Result<Master, Failure> {
+        let role = if self.hosts_behind.is_empty() { HostRole::Destination } else { HostRole::JumpHost };
         if let Some(settings) = self.server.settings().await
             && let Some(socket) = settings.control_path()
-            && let Some(master) = Master::borrow(socket, self.create_dir()?, settings, !self.behind.is_empty()).await
+            && let Some(master) = Master::borrow(socket, self.create_dir()?, settings, role).await
         {
             return Ok(master);
         }
@@ -62,7 +63,7 @@ impl Connector {
         let mut is_restarted = false;
 
         let failed = loop {
-            let failed = match self.attempt(jump.as_ref(), keep_alive, &mut conversation).await? {
+            let failed = match self.try_login(jump.as_ref(), keep_alive, &mut conversation).await? {
                 Ok(master) => return Ok(master),
                 Err(failed) => failed,
             };
@@ -71,13 +72,13 @@ impl Connector {
                 conversation.discard_answers();
                 conversation.show("The connection ended during the login. Logging in again.");
                 is_restarted = true;
-                if messages::is_timeout(&messages::join(&failed.transcript.messages)) {
+                if messages::is_timeout(&messages::join_lines(&failed.transcript.messages)) {
                     keep_alive = KeepAlive::Slow;
                 }
             } else if !is_restarted && is_closed_during_login(&failed) && !conversation.has_pending_answers() {
                 is_restarted = true;
-                tokio::time::sleep(FRESH).await;
-            } else if self.may_be_throttled(&failed) && started.elapsed() + RETRY_AFTER < FRESH {
+                tokio::time::sleep(RESULT_LIFETIME).await;
+            } else if self.may_be_throttled(&failed) && started.elapsed() + RETRY_AFTER < RESULT_LIFETIME {
                 tokio::time::sleep(RETRY_AFTER).await;
             } else {
                 break failed;
@@ -85,39 +86,40 @@ impl Connector {
         };
 
         if let Some(jump) = &jump
-            && messages::is_session_refused(&messages::join(&failed.transcript.messages))
+            && messages::is_session_refused(&messages::join_lines(&failed.transcript.messages))
         {
             let reasons = jump.master.forward_failures_since(refusals_before).unwrap_or_default();
             return Err(messages::explain_jump_refusal(&jump.server.name, &reasons).into());
         }
-        Err(self.explain(failed, &mut conversation).await)
+        Err(self.conclude_failure(failed, &mut conversation).await)
     }
 
     /// All hosts share one connection to their jump host, so that it asks once, and sees a rejected key once.
-    async fn connect_to_jump_host(&self) -> Result<Option<Jump>, LoginError> {
+    async fn connect_to_jump_host(&self) -> Result<Option<JumpHost>, LoginError> {
         let own = &self.server.target;
         let route = self.server.settings().await.and_then(SshSettings::jump_hosts);
-        let Some(target) = route.and_then(|route| own.last_jump_host(route)) else { return Ok(None) };
+        let Some(target) = route.and_then(|route| own.parse_last_jump_host(route)) else { return Ok(None) };
 
-        let behind = [&self.behind[..], std::slice::from_ref(own)].concat();
-        if behind.contains(&target) {
+        let hosts_behind = [&self.hosts_behind[..], std::slice::from_ref(own)].concat();
+        if hosts_behind.contains(&target) {
             let message = format!("ssh: the ProxyJump settings of {} form a loop", target.destination);
             return Err(LoginError::new(Fault::Connect, message).with_symptom(Symptom::ProxyFailed));
         }
 
-        let server = self.logins.server(&target.destination, target.clone());
+        let server = self.logins.find_or_add_server(&target.destination, target.clone());
         let timeout = LoginError::new(Fault::Timeout, messages::TIMED_OUT);
         self.progress.set_obstacle(Some(messages::blame_jump_host(&server.name, timeout)));
 
-        let master = server.connect_as_jump_host(&self.logins, behind, self.timeout).await;
+        let master = server.connect_as_jump_host(&self.logins, hosts_behind, self.timeout).await;
         let master = master.map_err(|error| messages::blame_jump_host(&server.name, error))?;
         self.progress.set_obstacle(None);
-        Ok(Some(Jump { server, master }))
+        Ok(Some(JumpHost { server, master }))
     }
 
-    async fn attempt(
+    /// The outer error is a local one, which another attempt would not fix.
+    async fn try_login(
         &self,
-        jump: Option<&Jump>,
+        jump: Option<&JumpHost>,
         keep_alive: KeepAlive,
         conversation: &mut Conversation<'_>,
     ) -> Result<Result<Master, FailedAttempt>, LoginError> {
@@ -151,18 +153,18 @@ impl Connector {
             conversation.show_output(&warnings);
         }
         let jump_host = jump.map(|jump| jump.server.clone());
-        Ok(Ok(Master::own(ssh, dir, settings, jump_host, conversation.needs_person())))
+        Ok(Ok(Master::from_process(ssh, dir, settings, jump_host, conversation.needs_person())))
     }
 
     fn create_dir(&self) -> Result<tempfile::TempDir, LoginError> {
-        let parent = self.logins.control_dir().path();
+        let parent = self.logins.control_dir().get_or_create();
         let dir = parent.and_then(|parent| tempfile::Builder::new().prefix("").tempdir_in(parent));
         dir.map_err(|error| explain_local_error(&error))
     }
 
     fn password_credential(&self, settings: Option<&SshSettings>) -> Credential {
         let user = settings.and_then(|settings| settings.get("user")).unwrap_or_default();
-        if self.behind.is_empty() {
+        if self.hosts_behind.is_empty() {
             Credential::SshPassword { user: user.to_owned() }
         } else {
             Credential::JumpPassword { account: format!("{user}@{}", self.server.target.destination) }
@@ -172,7 +174,7 @@ impl Connector {
     /// Beyond its `MaxStartups`, sshd drops new connections at random, before it has seen a credential.
     fn may_be_throttled(&self, failed: &FailedAttempt) -> bool {
         let FailedAttempt { error, transcript } = failed;
-        let message = messages::join(&transcript.messages);
+        let message = messages::join_lines(&transcript.messages);
 
         matches!(error, AttemptError::Failed)
             && transcript.stage == Stage::Connecting
@@ -181,7 +183,8 @@ impl Connector {
             && messages::explain_failure(transcript, &self.server.target).retry == Retry::Allowed
     }
 
-    async fn explain(&self, failed: FailedAttempt, conversation: &mut Conversation<'_>) -> Failure {
+    /// Explains the failure, decides whether the login may be repeated, and records rejected answers.
+    async fn conclude_failure(&self, failed: FailedAttempt, conversation: &mut Conversation<'_>) -> Failure {
         let is_refused_account = is_closed_during_login(&failed);
         let has_exited = matches!(failed.error, AttemptError::Failed);
         let FailedAttempt { error, transcript } = failed;
@@ -212,7 +215,7 @@ impl Connector {
         let is_unexplained = error.fault == Fault::Connect && error.symptom.is_none();
         if is_unexplained
             && messages::is_unrecognized(&error.message)
-            && accepts_connection(&ssh_port(self.server.settings().await), self.timeout / 2).await
+            && accepts_connection(&SshPort::from_settings(self.server.settings().await), self.timeout / 2).await
         {
             error.message.push_str("; the SSH port is open");
             error.symptom = Some(Symptom::SshRestricted);
@@ -223,7 +226,7 @@ impl Connector {
 
 /// sshd's `LoginGraceTime` and ssh's keep-alive also run while the operator is busy with another host.
 fn has_expired_while_waiting(failed: &FailedAttempt, conversation: &Conversation<'_>) -> bool {
-    let message = messages::join(&failed.transcript.messages);
+    let message = messages::join_lines(&failed.transcript.messages);
     let is_cut_off =
         messages::is_dropped(&message) || messages::is_timeout(&message) || message.contains("Broken pipe");
 
@@ -242,7 +245,7 @@ fn is_closed_during_login(failed: &FailedAttempt) -> bool {
     matches!(error, AttemptError::Failed)
         && transcript.stage != Stage::Connecting
         && !transcript.is_rebooting
-        && messages::is_dropped(&messages::join(&transcript.messages))
+        && messages::is_dropped(&messages::join_lines(&transcript.messages))
 }
 
 fn explain_local_error(error: &io::Error) -> LoginError {

@@ -6,18 +6,18 @@ use std::time::Duration;
 use crate::transport::process;
 
 /// `ssh -G` only reads files, unless the user's configuration has it run a command.
-const READING: Duration = Duration::from_secs(5);
+const QUERY_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The settings of `ssh` with these arguments.
+/// The output of `ssh -G`.
 #[derive(Clone)]
 pub(super) struct SshSettings(String);
 
 impl SshSettings {
-    pub(super) async fn of(arguments: &[String]) -> Option<Self> {
+    pub(super) async fn query(arguments: &[String]) -> Option<Self> {
         let mut argv = vec!["ssh", "-G"];
         argv.extend(arguments.iter().map(String::as_str));
-        let told = process::run(&argv, &[], READING).await.ok()?;
-        (told.code == Some(0)).then_some(Self(told.stdout))
+        let finished = process::run(&argv, &[], QUERY_TIMEOUT).await.ok()?;
+        (finished.code == Some(0)).then_some(Self(finished.stdout))
     }
 
     /// Whether ssh connects through a jump host or a command.

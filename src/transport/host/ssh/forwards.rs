@@ -16,7 +16,7 @@ use crate::transport::target::DialError;
 /// A Unix socket that leads to a port through ssh.
 pub struct Forward {
     pub socket: PathBuf,
-    place: String,
+    destination: String,
     master: Arc<Master>,
     /// The number of failures before the caller connected.
     earlier_failures: usize,
@@ -25,33 +25,34 @@ pub struct Forward {
 impl Forward {
     /// Why a connection to the socket was closed without any data. ssh accepts every connection, and only its log tells that the host did
     /// not pass it on.
-    pub fn failure(&self) -> Option<DialError> {
+    pub fn find_failure(&self) -> Option<DialError> {
         let Some(reasons) = self.master.forward_failures_since(self.earlier_failures) else {
-            let message = format!("through ssh: nothing listens on {}, or sshd does not allow forwarding", self.place);
+            let message =
+                format!("through ssh: nothing listens on {}, or sshd does not allow forwarding", self.destination);
             return Some(DialError::new(Fault::Connect, message));
         };
-        Some(explain_forward_failure(reasons.first()?, &self.place))
+        Some(explain_forward_failure(reasons.first()?, &self.destination))
     }
 }
 
 /// The forwards of one connection.
 #[derive(Default)]
-pub(super) struct Forwards(Mutex<Vec<Route>>);
+pub(super) struct Forwards(Mutex<Vec<Tunnel>>);
 
-struct Route {
+struct Tunnel {
     socket: PathBuf,
     host: String,
     port: u16,
-    /// False if the request was canceled before its response.
+    /// A request that is canceled before its response leaves the tunnel closed.
     is_open: bool,
 }
 
-impl Route {
-    fn near_end(&self) -> Socket<'_> {
+impl Tunnel {
+    fn local_end(&self) -> Socket<'_> {
         Socket::UnixSocket { path: Cow::Borrowed(&self.socket) }
     }
 
-    fn far_end(&self) -> Socket<'_> {
+    fn remote_end(&self) -> Socket<'_> {
         Socket::TcpSocket { host: self.host.trim_matches(['[', ']']).into(), port: self.port.into() }
     }
 }
@@ -59,23 +60,24 @@ impl Route {
 impl Master {
     /// A socket that leads to `host:port` as the far host sees it; the same one as long as the connection lasts.
     pub(super) async fn forward(self: &Arc<Self>, host: &str, port: u16) -> Result<Forward, Error> {
-        let mut routes = self.forwards.0.lock().await;
-        let index = routes.iter().position(|route| route.host == host && route.port == port).unwrap_or(routes.len());
-        if index == routes.len() {
+        let mut tunnels = self.forwards.0.lock().await;
+        let index =
+            tunnels.iter().position(|tunnel| tunnel.host == host && tunnel.port == port).unwrap_or(tunnels.len());
+        if index == tunnels.len() {
             let socket = self.dir.path().join(index.to_string());
-            routes.push(Route { socket, host: host.to_owned(), port, is_open: false });
+            tunnels.push(Tunnel { socket, host: host.to_owned(), port, is_open: false });
         }
 
-        let route = &mut routes[index];
-        if !route.is_open {
+        let tunnel = &mut tunnels[index];
+        if !tunnel.is_open {
             let mut connection = Connection::connect(self.socket()).await?;
-            connection.request_port_forward(ForwardType::Local, &route.near_end(), &route.far_end()).await?;
-            route.is_open = true;
+            connection.request_port_forward(ForwardType::Local, &tunnel.local_end(), &tunnel.remote_end()).await?;
+            tunnel.is_open = true;
         }
 
         Ok(Forward {
-            socket: route.socket.clone(),
-            place: format!("{host}:{port}"),
+            socket: tunnel.socket.clone(),
+            destination: format!("{host}:{port}"),
             master: self.clone(),
             earlier_failures: self.count_forward_failures(),
         })
@@ -83,9 +85,9 @@ impl Master {
 
     pub(super) async fn cancel_forwards(&self) {
         let Ok(mut connection) = Connection::connect(self.socket()).await else { return };
-        for route in self.forwards.0.lock().await.drain(..) {
+        for tunnel in self.forwards.0.lock().await.drain(..) {
             // A forward that remains cannot be used, because its socket is deleted.
-            let _ = connection.close_port_forward(ForwardType::Local, &route.near_end(), &route.far_end()).await;
+            let _ = connection.close_port_forward(ForwardType::Local, &tunnel.local_end(), &tunnel.remote_end()).await;
         }
     }
 }

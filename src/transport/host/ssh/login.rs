@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use futures_util::FutureExt;
 use futures_util::future::{BoxFuture, Shared};
 
-use super::availability::FRESH;
+use super::availability::RESULT_LIFETIME;
 use super::messages::explain_wait;
 use super::transcript::{Stage, Transcript};
 use crate::base::timeouts;
@@ -60,10 +60,20 @@ impl Progress {
     }
 }
 
+struct Completion<S> {
+    outcome: Outcome<S>,
+    at: Instant,
+}
+
+impl<S> Clone for Completion<S> {
+    fn clone(&self) -> Self {
+        Self { outcome: self.outcome.clone(), at: self.at }
+    }
+}
+
 /// One login. Any number of callers can wait for it.
 pub(super) struct Login<S> {
-    /// The outcome, and when it was known.
-    ended: Shared<BoxFuture<'static, (Outcome<S>, Instant)>>,
+    completion: Shared<BoxFuture<'static, Completion<S>>>,
     started: Instant,
     progress: Arc<Progress>,
     /// The error of the login before this one, if that took long to fail.
@@ -73,7 +83,7 @@ pub(super) struct Login<S> {
 impl<S> Clone for Login<S> {
     fn clone(&self) -> Self {
         Self {
-            ended: self.ended.clone(),
+            completion: self.completion.clone(),
             started: self.started,
             progress: self.progress.clone(),
             earlier_failure: self.earlier_failure.clone(),
@@ -82,17 +92,23 @@ impl<S> Clone for Login<S> {
 }
 
 impl<S: Send + Sync + 'static> Login<S> {
-    /// The login to wait for. That is `last`, unless it has failed a while ago and may be repeated.
-    pub(super) fn current<F>(last: Option<Self>, logins: &Logins, log_in: impl FnOnce(Arc<Progress>) -> F) -> Self
+    /// Reuses `last`, unless it was abandoned, or has failed a while ago and may be repeated.
+    pub(super) fn reuse_or_start<F>(
+        last: Option<Self>,
+        logins: &Logins,
+        log_in: impl FnOnce(Arc<Progress>) -> F,
+    ) -> Self
     where
         F: Future<Output = Result<S, Failure>> + Send + 'static,
     {
         let mut earlier_failure = None;
         if let Some(last) = last {
-            match last.ended.peek() {
-                Some((Err(Failure::Abandoned), _)) => {}
-                Some((Err(Failure::Error(error)), at)) if at.elapsed() >= FRESH && logins.may_retry(error, *at) => {
-                    earlier_failure = (*at - last.started >= FRESH).then(|| error.clone());
+            match last.completion.peek() {
+                Some(Completion { outcome: Err(Failure::Abandoned), .. }) => {}
+                Some(Completion { outcome: Err(Failure::Error(error)), at })
+                    if at.elapsed() >= RESULT_LIFETIME && logins.may_retry(error, *at) =>
+                {
+                    earlier_failure = (*at - last.started >= RESULT_LIFETIME).then(|| error.clone());
                 }
                 _ => return last,
             }
@@ -100,13 +116,16 @@ impl<S: Send + Sync + 'static> Login<S> {
 
         // The login has a task of its own, so that it does not depend on a caller being polled.
         let progress = Arc::<Progress>::default();
-        let ended = log_in(progress.clone()).map(|outcome| (outcome.map(Arc::new), Instant::now())).boxed().shared();
-        tokio::spawn(ended.clone().map(drop));
-        Self { ended, started: Instant::now(), progress, earlier_failure }
+        let completion = log_in(progress.clone())
+            .map(|result| Completion { outcome: result.map(Arc::new), at: Instant::now() })
+            .boxed()
+            .shared();
+        tokio::spawn(completion.clone().map(drop));
+        Self { completion, started: Instant::now(), progress, earlier_failure }
     }
 
     pub(super) fn is_running(&self) -> bool {
-        self.ended.peek().is_none()
+        self.completion.peek().is_none()
     }
 
     /// Whether the login is running, and either has reached the host or has another caller.
@@ -115,17 +134,18 @@ impl<S: Send + Sync + 'static> Login<S> {
     }
 
     pub(super) fn has_just_failed(&self) -> bool {
-        matches!(self.ended.peek(), Some((Err(Failure::Error(_)), at)) if at.elapsed() < FRESH)
+        let Some(Completion { outcome, at }) = self.completion.peek() else { return false };
+        matches!(outcome, Err(Failure::Error(_))) && at.elapsed() < RESULT_LIFETIME
     }
 
     /// The connection, if the login has already succeeded.
     pub(super) fn connection(&self) -> Option<Arc<S>> {
-        self.ended.peek()?.0.clone().ok()
+        self.completion.peek()?.outcome.clone().ok()
     }
 
     pub(super) fn error(&self) -> Option<&LoginError> {
-        match self.ended.peek()? {
-            (Err(Failure::Error(error)), _) => Some(error),
+        match &self.completion.peek()?.outcome {
+            Err(Failure::Error(error)) => Some(error),
             _ => None,
         }
     }
@@ -139,15 +159,15 @@ impl<S: Send + Sync + 'static> Login<S> {
     pub(super) async fn wait(&self) -> Outcome<S> {
         let _caller = self.progress.callers.clone();
         self.progress.ends_without_callers.store(true, Ordering::Relaxed);
-        self.ended.clone().await.0
+        self.completion.clone().await.outcome
     }
 
     /// Returns `None` if the login is still running. It continues then, because nothing tells a slow proxy from a dead
     /// host behind it. A dead host delays its callers only once: during later logins they get the earlier error.
     pub(super) async fn wait_for_proxy(&self, timeout: Duration) -> Option<Outcome<S>> {
         let timeout = if self.earlier_failure.is_some() { timeout.min(WAIT_AFTER_FAILURE) } else { timeout };
-        match timeouts::timeout(timeout, self.ended.clone()).await {
-            Ok((outcome, _)) => Some(outcome),
+        match timeouts::timeout(timeout, self.completion.clone()).await {
+            Ok(completion) => Some(completion.outcome),
             Err(_) => Some(Err(self.earlier_failure.clone()?.into())),
         }
     }
@@ -168,23 +188,23 @@ mod tests {
         LoginError::new(Fault::Connect, "No route to host").into()
     }
 
-    /// A login that took `took` seconds and failed two seconds ago.
-    async fn failed(took: u64, failure: Failure) -> Login<u8> {
+    /// The login has failed two seconds ago.
+    async fn failed_login(duration_secs: u64, failure: Failure) -> Login<u8> {
         let at = Instant::now().checked_sub(Duration::from_secs(2)).unwrap();
-        let ended = async move { (Err(failure), at) }.boxed().shared();
-        let _outcome = ended.clone().await;
-        let started = at.checked_sub(Duration::from_secs(took)).unwrap();
-        Login { ended, started, progress: Arc::default(), earlier_failure: None }
+        let completion = async move { Completion { outcome: Err(failure), at } }.boxed().shared();
+        let _outcome = completion.clone().await;
+        let started = at.checked_sub(Duration::from_secs(duration_secs)).unwrap();
+        Login { completion, started, progress: Arc::default(), earlier_failure: None }
     }
 
     #[tokio::test]
     async fn a_login_outlives_a_caller_that_stops_waiting() {
         let logins = Logins::default();
         let (finish, finished) = oneshot::channel();
-        let login = Login::current(None, &logins, |_| async { Ok(finished.await.unwrap()) });
+        let login = Login::reuse_or_start(None, &logins, |_| async { Ok(finished.await.unwrap()) });
         assert_eq!(login.wait_for_proxy(Duration::from_millis(1)).await, None);
 
-        let again = Login::current(Some(login), &logins, |_| pending());
+        let again = Login::reuse_or_start(Some(login), &logins, |_| pending());
         finish.send(7_u8).unwrap();
         assert_eq!(again.wait_for_proxy(LONG).await, Some(Ok(Arc::new(7))));
     }
@@ -192,18 +212,21 @@ mod tests {
     #[tokio::test]
     async fn a_slow_failure_is_reported_again_while_the_next_login_runs() {
         let logins = Logins::default();
-        let next = Login::current(Some(failed(20, no_route()).await), &logins, |_| pending());
+        let next = Login::reuse_or_start(Some(failed_login(20, no_route()).await), &logins, |_| pending());
         assert_eq!(next.wait_for_proxy(LONG).await, Some(Err(no_route())));
-        let next = Login::current(Some(failed(20, no_route()).await), &logins, |_| async { Ok(7) });
+        let next = Login::reuse_or_start(Some(failed_login(20, no_route()).await), &logins, |_| async { Ok(7) });
         assert_eq!(next.wait_for_proxy(LONG).await, Some(Ok(Arc::new(7))), "the host is back");
-        let next = Login::current(Some(failed(0, no_route()).await), &logins, |_| pending());
+        let next = Login::reuse_or_start(Some(failed_login(0, no_route()).await), &logins, |_| pending());
         assert_eq!(next.wait_for_proxy(Duration::from_millis(1)).await, None, "a quick failure is not remembered");
     }
 
     #[tokio::test]
     async fn a_rejected_login_is_not_repeated() {
         let rejection = Failure::from(LoginError::denied("Permission denied"));
-        let next = Login::current(Some(failed(0, rejection.clone()).await), &Logins::default(), |_| async { Ok(7) });
+        let next =
+            Login::reuse_or_start(Some(failed_login(0, rejection.clone()).await), &Logins::default(), |_| async {
+                Ok(7)
+            });
         assert_eq!(next.wait().await, Err(rejection));
     }
 }

@@ -25,6 +25,12 @@ const BORROW_TIMEOUT: Duration = Duration::from_secs(3);
 #[cfg(target_os = "linux")]
 const PIPE_SIZE: usize = 1024 * 1024;
 
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum HostRole {
+    Destination,
+    JumpHost,
+}
+
 pub(in crate::transport::host) struct Master {
     socket: PathBuf,
     /// `None` for the operator's connection, which therefore cannot be closed.
@@ -52,7 +58,7 @@ impl Master {
         }
     }
 
-    pub(super) fn own(
+    pub(super) fn from_process(
         ssh: SshProcess,
         dir: TempDir,
         settings: Option<&SshSettings>,
@@ -69,16 +75,12 @@ impl Master {
 
     /// Returns the operator's connection if the host responds on it. A jump host need not allow a session, whereas
     /// another host must have one left.
-    pub(super) async fn borrow(
-        socket: &Path,
-        dir: TempDir,
-        settings: &SshSettings,
-        is_jump_host: bool,
-    ) -> Option<Self> {
+    pub(super) async fn borrow(socket: &Path, dir: TempDir, settings: &SshSettings, role: HostRole) -> Option<Self> {
         let master = Self::new(socket.to_owned(), dir, Some(settings));
         let session = tokio::time::timeout(BORROW_TIMEOUT, master.start_session("true", Tty::No)).await.ok()?;
 
-        let is_usable = session.err().is_none_or(|error| is_jump_host && is_session_refused(&error.to_string()));
+        let is_usable =
+            session.err().is_none_or(|error| role == HostRole::JumpHost && is_session_refused(&error.to_string()));
         is_usable.then_some(master)
     }
 
@@ -105,17 +107,17 @@ impl Master {
     }
 
     pub(super) async fn start_session(&self, command_line: &str, tty: Tty) -> Result<Pipes, Error> {
-        let (stdin, far_stdin) = pipe()?;
-        let (far_stdout, stdout) = pipe()?;
-        let (far_stderr, stderr) = pipe()?;
-        let far_ends = [far_stdin.into_blocking_fd()?, far_stdout.into_blocking_fd()?, far_stderr.into_blocking_fd()?];
+        let (stdin, ssh_stdin) = pipe()?;
+        let (ssh_stdout, stdout) = pipe()?;
+        let (ssh_stderr, stderr) = pipe()?;
+        let ssh_ends = [ssh_stdin.into_blocking_fd()?, ssh_stdout.into_blocking_fd()?, ssh_stderr.into_blocking_fd()?];
         #[cfg(target_os = "linux")]
         let _ = rustix::pipe::fcntl_setpipe_size(&stdin, PIPE_SIZE);
 
         let command = Cow::Owned(NonZeroByteVec::from_bytes_remove_nul(command_line.into()));
         let request = Session::builder().cmd(command).agent(self.forwards_agent).tty(tty == Tty::Yes).build();
         let connection = Connection::connect(&self.socket).await?;
-        let session = connection.open_new_session(&request, &far_ends.each_ref().map(AsRawFd::as_raw_fd)).await?;
+        let session = connection.open_new_session(&request, &ssh_ends.each_ref().map(AsRawFd::as_raw_fd)).await?;
 
         Ok(Pipes {
             stdin: Box::new(stdin),

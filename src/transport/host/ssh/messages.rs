@@ -12,20 +12,20 @@ pub(super) const TIMED_OUT: &str = "ssh: Connection timed out";
 /// The most lines of a proxy that an error quotes. The operator has seen all of them.
 const QUOTED_LINES: usize = 3;
 
-/// The lines as one message.
-pub(super) fn join(lines: &[String]) -> String {
+pub(super) fn join_lines(lines: &[String]) -> String {
     lines.join("; ").trim_start_matches("ssh: ").to_owned()
 }
 
 /// Shortens ssh's long warning about a changed key to the two keys; other messages only lose their final period.
-fn shortened(message: &str) -> String {
+fn shorten_message(message: &str) -> String {
     if !message.contains("HOST IDENTIFICATION HAS CHANGED") {
         return message.replace(".; ", ". ").trim_end_matches('.').to_owned();
     }
-    let telling = |line: &&str| line.starts_with("SHA256:") || line.starts_with("Offending");
+
+    let names_key = |line: &&str| line.starts_with("SHA256:") || line.starts_with("Offending");
     let mut sent = String::new();
     let mut known = String::new();
-    for line in message.split("; ").filter(telling) {
+    for line in message.split("; ").filter(names_key) {
         let line = line.trim_end_matches('.');
         match line.strip_prefix("Offending ") {
             Some(offending) => known = format!(", not the known {offending}"),
@@ -41,10 +41,10 @@ fn contains_any(message: &str, fragments: &[&str]) -> bool {
 
 /// Why ssh has exited before the login was complete.
 pub(super) fn explain_failure(transcript: &Transcript, target: &SshTarget) -> LoginError {
-    let message = join(&transcript.messages);
+    let message = join_lines(&transcript.messages);
     let has = |fragments: &[&str]| contains_any(&message, fragments);
-    let error = |fault, advice: &str| LoginError::new(fault, format!("ssh: {}{advice}", shortened(&message)));
-    let ssh = target.command(&[]);
+    let error = |fault, advice: &str| LoginError::new(fault, format!("ssh: {}{advice}", shorten_message(&message)));
+    let ssh = target.format_command();
 
     if has(&["HOST IDENTIFICATION HAS CHANGED", "Offending"]) {
         return error(Fault::HostKey, ". Find out why the host key changed before you connect")
@@ -92,7 +92,7 @@ pub(super) fn explain_failure(transcript: &Transcript, target: &SshTarget) -> Lo
 
 /// Only a proxy that names a network error says anything about the host.
 fn explain_proxy_failure(output: &[String]) -> LoginError {
-    const NETWORK: [&str; 8] = [
+    const NETWORK_ERRORS: [&str; 8] = [
         "no route to host",
         "unreachable",
         "connection timed out",
@@ -103,7 +103,7 @@ fn explain_proxy_failure(output: &[String]) -> LoginError {
         "not connected",
     ];
     // The output may also be a banner, so a word such as "unauthorized" proves nothing.
-    const LOGIN: [&str; 7] = [
+    const LOGIN_ERRORS: [&str; 7] = [
         "expired",
         "access denied",
         "not logged in",
@@ -116,9 +116,9 @@ fn explain_proxy_failure(output: &[String]) -> LoginError {
     let quoted = quote_output(output);
     let message = format!("ssh: the proxy failed: {quoted}");
     let quoted = quoted.to_lowercase();
-    if contains_any(&quoted, &NETWORK) {
+    if contains_any(&quoted, &NETWORK_ERRORS) {
         LoginError::new(Fault::Connect, message)
-    } else if contains_any(&quoted, &LOGIN) {
+    } else if contains_any(&quoted, &LOGIN_ERRORS) {
         LoginError::denied(message).with_retry(Retry::WhileWatching)
     } else {
         LoginError::new(Fault::Connect, message).with_symptom(Symptom::ProxyFailed)
@@ -126,7 +126,7 @@ fn explain_proxy_failure(output: &[String]) -> LoginError {
 }
 
 fn quote_output(lines: &[String]) -> String {
-    shortened(&join(&lines[lines.len().saturating_sub(QUOTED_LINES)..]))
+    shorten_message(&join_lines(&lines[lines.len().saturating_sub(QUOTED_LINES)..]))
 }
 
 /// The error of a login that times out now, if it waits for a person.
@@ -160,7 +160,7 @@ pub(super) fn explain_unanswered(question: &Question, reason: Unanswered, target
     match question.kind {
         QuestionKind::Confirmation => {
             let advice =
-                format!("Connect once with `{}` and verify the fingerprint of the host key", target.command(&[]));
+                format!("Connect once with `{}` and verify the fingerprint of the host key", target.format_command());
             LoginError::new(Fault::HostKey, format!("{message}. {advice}")).with_retry(Retry::WhileWatching)
         }
         QuestionKind::Reusable(Credential::Passphrase { .. }) => {
@@ -259,12 +259,12 @@ mod tests {
                     The fingerprint for the ED25519 key sent by the remote host is; SHA256:v5kd.; Offending ED25519 key in /s/known_hosts:2; \
                     Host key verification failed.";
         assert_eq!(
-            shortened(message),
+            shorten_message(message),
             "Host key verification failed: the host sent the key SHA256:v5kd, not the known ED25519 key in /s/known_hosts:2"
         );
         assert_eq!(explain(message).fault, Fault::HostKey);
-        assert_eq!(shortened("Connection refused"), "Connection refused");
-        assert_eq!(shortened("No key is known.; Verification failed."), "No key is known. Verification failed");
+        assert_eq!(shorten_message("Connection refused"), "Connection refused");
+        assert_eq!(shorten_message("No key is known.; Verification failed."), "No key is known. Verification failed");
     }
 
     #[test]

@@ -10,7 +10,7 @@ use tokio::time::timeout;
 use super::effective::SshSettings;
 
 /// The interval of attempts. TCP alone tries again only after a second, and a lost packet must not make a host look dead.
-const BETWEEN: Duration = Duration::from_millis(150);
+const ATTEMPT_INTERVAL: Duration = Duration::from_millis(150);
 
 /// The address of a host's ssh port.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -20,8 +20,17 @@ pub(super) enum SshPort {
     Indirect,
 }
 
-/// Whether the port responds within this time. Also true if it cannot be probed.
-pub(super) async fn responds(ssh_port: &SshPort, within: Duration) -> bool {
+impl SshPort {
+    pub(super) fn from_settings(settings: Option<&SshSettings>) -> Self {
+        match settings.and_then(find_direct_address) {
+            Some((name, port)) => Self::Direct(name, port),
+            None => Self::Indirect,
+        }
+    }
+}
+
+/// Whether the port responds in time, or cannot be probed.
+pub(super) async fn may_be_reachable(ssh_port: &SshPort, within: Duration) -> bool {
     let SshPort::Direct(name, port) = ssh_port else {
         return true;
     };
@@ -30,7 +39,7 @@ pub(super) async fn responds(ssh_port: &SshPort, within: Duration) -> bool {
         loop {
             attempts.push(TcpStream::connect((name.as_str(), *port)));
             // A refusal is a response, too.
-            if timeout(BETWEEN, attempts.next()).await.is_ok() {
+            if timeout(ATTEMPT_INTERVAL, attempts.next()).await.is_ok() {
                 return;
             }
         }
@@ -44,14 +53,7 @@ pub(super) async fn accepts_connection(ssh_port: &SshPort, within: Duration) -> 
     matches!(timeout(within, TcpStream::connect((name.as_str(), *port))).await, Ok(Ok(_)))
 }
 
-/// The address to which ssh connects.
-pub(super) fn ssh_port(settings: Option<&SshSettings>) -> SshPort {
-    let ssh_port = settings.and_then(destination);
-    ssh_port.map_or(SshPort::Indirect, |(name, port)| SshPort::Direct(name, port))
-}
-
-/// `None`: ssh does not connect directly.
-fn destination(settings: &SshSettings) -> Option<(String, u16)> {
+fn find_direct_address(settings: &SshSettings) -> Option<(String, u16)> {
     if settings.is_proxied() {
         return None;
     }
@@ -65,15 +67,15 @@ mod tests {
 
     #[test]
     fn only_direct_destinations_are_probed() {
-        let read = |told: &str| destination(&SshSettings::from(told));
-        let told = "user ops\nhostname 10.0.0.7\nport 2222\nproxyusefdpass no\n";
-        assert_eq!(read(told), Some(("10.0.0.7".to_owned(), 2222)));
+        let parse = |output: &str| find_direct_address(&SshSettings::from(output));
+        let output = "user ops\nhostname 10.0.0.7\nport 2222\nproxyusefdpass no\n";
+        assert_eq!(parse(output), Some(("10.0.0.7".to_owned(), 2222)));
         for route in ["proxyjump bastion", "proxycommand nc %h %p"] {
-            assert_eq!(read(&format!("{told}{route}\n")), None, "{route}");
+            assert_eq!(parse(&format!("{output}{route}\n")), None, "{route}");
         }
-        assert_eq!(read(&format!("{told}proxyjump none\n")), Some(("10.0.0.7".to_owned(), 2222)));
+        assert_eq!(parse(&format!("{output}proxyjump none\n")), Some(("10.0.0.7".to_owned(), 2222)));
         for text in ["", "hostname x\n", "hostname x\nport many\n"] {
-            assert_eq!(read(text), None, "{text:?}");
+            assert_eq!(parse(text), None, "{text:?}");
         }
     }
 
@@ -88,12 +90,12 @@ mod tests {
             port: Some(listener.local_addr().unwrap().port()),
             config: Some("/dev/null".into()),
         };
-        let ssh_port = ssh_port(SshSettings::of(&target.arguments()).await.as_ref());
+        let ssh_port = SshPort::from_settings(SshSettings::query(&target.arguments()).await.as_ref());
         assert_eq!(ssh_port, SshPort::Direct("127.0.0.1".to_owned(), listener.local_addr().unwrap().port()));
-        assert!(responds(&ssh_port, within).await);
+        assert!(may_be_reachable(&ssh_port, within).await);
         drop(listener);
-        assert!(responds(&ssh_port, within).await);
-        assert!(responds(&SshPort::Indirect, Duration::ZERO).await);
+        assert!(may_be_reachable(&ssh_port, within).await);
+        assert!(may_be_reachable(&SshPort::Indirect, Duration::ZERO).await);
     }
 
     #[tokio::test]
@@ -102,10 +104,11 @@ mod tests {
         let socket = socket_with_a_queue_of_one();
         let address = socket.local_addr().unwrap();
         let queued: Vec<_> = (0..3).map(|_| TcpStream::connect(address)).collect();
-        let queued = futures_util::future::join_all(queued.into_iter().map(|one| timeout(BETWEEN, one))).await;
+        let queued =
+            futures_util::future::join_all(queued.into_iter().map(|attempt| timeout(ATTEMPT_INTERVAL, attempt))).await;
         assert!(queued.iter().any(Result::is_err), "the queue is full");
         let ssh_port = SshPort::Direct("127.0.0.1".to_owned(), address.port());
-        assert!(!responds(&ssh_port, BETWEEN * 2).await);
+        assert!(!may_be_reachable(&ssh_port, ATTEMPT_INTERVAL * 2).await);
     }
 
     fn socket_with_a_queue_of_one() -> std::net::TcpListener {

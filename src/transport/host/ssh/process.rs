@@ -96,7 +96,7 @@ impl SshCommand<'_> {
         if self.setting("forkafterauthentication").is_some() {
             options.push("ForkAfterAuthentication=no".to_owned());
         }
-        if let Some(ciphers) = cipher::preferred(self.settings).await {
+        if let Some(ciphers) = cipher::choose_ciphers(self.settings).await {
             options.push(format!("Ciphers={ciphers}"));
         }
         if let Some(socket) = self.jump_socket {
@@ -129,8 +129,8 @@ impl Output {
         let followed = output.clone();
         tokio::spawn(async move {
             while followed.pipe.readable().await.is_ok() {
-                let read = followed.pipe.try_io(|| followed.read_to_end(&mut lock(&followed.transcript)));
-                if !read.is_err_and(|error| error.kind() == io::ErrorKind::WouldBlock) {
+                let result = followed.pipe.try_io(|| followed.read_to_end(&mut lock(&followed.transcript)));
+                if !result.is_err_and(|error| error.kind() == io::ErrorKind::WouldBlock) {
                     return;
                 }
             }

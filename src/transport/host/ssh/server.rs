@@ -11,8 +11,8 @@ use super::effective::SshSettings;
 use super::login::{Failure, Login};
 use super::master::Master;
 use super::messages::is_session_refused;
-use super::sessions::Sessions;
-use super::{PROXIED_CONTACT, SshTarget};
+use super::sessions::{Refusal, Sessions};
+use super::{PROXIED_LOGIN_TIMEOUT, SshTarget};
 use crate::transport::host::MAX_CONCURRENT_CALLS;
 use crate::transport::host::launcher::StartError;
 use crate::transport::host::login::{LoginError, Logins, Retry};
@@ -29,7 +29,7 @@ pub(in crate::transport::host) struct Server {
     settings: OnceCell<Option<SshSettings>>,
     login: Mutex<Option<Login<Master>>>,
     /// The login for one more connection, while the others have no free session.
-    further_login: Mutex<Option<Login<Master>>>,
+    extra_login: Mutex<Option<Login<Master>>>,
     sessions: Mutex<Sessions<Master>>,
 }
 
@@ -42,16 +42,16 @@ impl Server {
             user_shells: Arc::default(),
             settings: OnceCell::new(),
             login: Mutex::default(),
-            further_login: Mutex::default(),
+            extra_login: Mutex::default(),
             sessions: Mutex::default(),
         }
     }
 
-    /// The settings of ssh for this host. `None`: ssh does not show them.
+    /// The settings of ssh for this host, if `ssh -G` reports them.
     pub(super) async fn settings(&self) -> Option<&SshSettings> {
         let read = async || {
-            self.target.checked().ok()?;
-            SshSettings::of(&self.target.arguments()).await
+            self.target.validate().ok()?;
+            SshSettings::query(&self.target.arguments()).await
         };
         self.settings.get_or_init(read).await.as_ref()
     }
@@ -73,12 +73,12 @@ impl Server {
     pub(super) fn current_login(
         self: &Arc<Self>,
         logins: &Logins,
-        behind: Vec<SshTarget>,
+        hosts_behind: Vec<SshTarget>,
         timeout: Duration,
     ) -> Login<Master> {
         let mut last = lock(&self.login);
-        let login = Login::current(last.take(), logins, |progress| {
-            Connector { server: self.clone(), logins: logins.clone(), behind, timeout, progress }.connect()
+        let login = Login::reuse_or_start(last.take(), logins, |progress| {
+            Connector { server: self.clone(), logins: logins.clone(), hosts_behind, timeout, progress }.connect()
         });
         last.insert(login).clone()
     }
@@ -86,11 +86,11 @@ impl Server {
     pub(super) async fn connect(
         self: &Arc<Self>,
         logins: &Logins,
-        behind: &[SshTarget],
+        hosts_behind: &[SshTarget],
         timeout: Duration,
     ) -> Result<Arc<Master>, LoginError> {
         loop {
-            match self.current_login(logins, behind.to_vec(), timeout).wait().await {
+            match self.current_login(logins, hosts_behind.to_vec(), timeout).wait().await {
                 Ok(master) => return Ok(master),
                 Err(Failure::Error(error)) => return Err(error),
                 Err(Failure::Abandoned) => {}
@@ -102,12 +102,12 @@ impl Server {
     pub(super) fn connect_as_jump_host<'a>(
         self: &'a Arc<Self>,
         logins: &'a Logins,
-        behind: Vec<SshTarget>,
+        hosts_behind: Vec<SshTarget>,
         timeout: Duration,
     ) -> BoxFuture<'a, Result<Arc<Master>, LoginError>> {
         Box::pin(async move {
             self.forget_if_exited().await;
-            self.connect(logins, &behind, timeout).await
+            self.connect(logins, &hosts_behind, timeout).await
         })
     }
 
@@ -115,11 +115,11 @@ impl Server {
         if let Some(master) = self.last_login().and_then(|login| login.connection())
             && !master.is_running().await
         {
-            self.forget(&master);
+            self.forget_connection(&master);
         }
     }
 
-    fn forget(&self, lost: &Arc<Master>) {
+    fn forget_connection(&self, lost: &Arc<Master>) {
         let is_lost = |login: &mut Login<Master>| login.connection().is_some_and(|master| Arc::ptr_eq(&master, lost));
         lock(&self.login).take_if(is_lost);
         lock(&self.sessions).remove(lost);
@@ -140,23 +140,24 @@ impl Server {
         let slot = {
             let mut sessions = lock(&self.sessions);
             sessions.add(first);
-            sessions.take().ok_or(StartError::SessionsInUse)?
+            sessions.take_free_slot().ok_or(StartError::SessionsInUse)?
         };
 
         let pipes = match slot.connection.start_session(command_line, tty).await {
             Ok(pipes) => pipes,
             Err(error) if is_session_refused(&error.to_string()) => {
+                let refusal = lock(&self.sessions).record_refusal(&slot);
                 // A session has tested the operator's connection.
-                let allows_some = lock(&self.sessions).refused(&slot) || first.is_borrowed();
+                let allows_some = refusal == Refusal::LimitReached || first.is_borrowed();
                 return Err(if allows_some { StartError::SessionRefused } else { StartError::NoSessionAllowed });
             }
             Err(error) => {
-                self.forget(&slot.connection);
+                self.forget_connection(&slot.connection);
                 return Err(StartError::ConnectionLost(error.to_string()));
             }
         };
 
-        lock(&self.sessions).opened();
+        lock(&self.sessions).record_opened();
         let exit_code = Box::pin(async move {
             let code = pipes.exit_code.await;
             drop(slot);
@@ -168,15 +169,21 @@ impl Server {
     /// Logs in once more in the background, and adds the connection of the last such login if it is ready.
     pub(crate) fn add_connection(self: &Arc<Self>, logins: &Logins) {
         let mut sessions = lock(&self.sessions);
-        let mut login = lock(&self.further_login);
+        let mut login = lock(&self.extra_login);
         if let Some(connection) = login.as_ref().and_then(Login::connection) {
             sessions.add(&connection);
             *login = None;
-        } else if sessions.connections() < MAX_CONCURRENT_CALLS {
-            *login = Some(Login::current(login.take(), logins, |progress| {
+        } else if sessions.connection_count() < MAX_CONCURRENT_CALLS {
+            *login = Some(Login::reuse_or_start(login.take(), logins, |progress| {
                 let server = self.clone();
-                Connector { server, logins: logins.clone(), behind: Vec::new(), timeout: PROXIED_CONTACT, progress }
-                    .log_in()
+                Connector {
+                    server,
+                    logins: logins.clone(),
+                    hosts_behind: Vec::new(),
+                    timeout: PROXIED_LOGIN_TIMEOUT,
+                    progress,
+                }
+                .log_in()
             }));
         }
     }

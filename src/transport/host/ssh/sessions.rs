@@ -10,6 +10,13 @@ pub(super) struct Sessions<S> {
     has_opened_one: bool,
 }
 
+/// What it means that sshd has refused a session.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Refusal {
+    LimitReached,
+    NoneAllowed,
+}
+
 /// The place of one session on a connection. Dropping it frees the place.
 pub(super) struct Slot<S> {
     pub(super) connection: Arc<S>,
@@ -19,7 +26,7 @@ pub(super) struct Slot<S> {
 
 impl<S> Slot<S> {
     /// The number of sessions on the connection. The entry in `Sessions` is not one.
-    fn sessions(&self) -> usize {
+    fn session_count(&self) -> usize {
         Arc::strong_count(&self.users) - 1
     }
 }
@@ -38,25 +45,25 @@ impl<S> Sessions<S> {
         }
     }
 
-    /// A place for one more session. `None`: all connections are full.
-    pub(super) fn take(&self) -> Option<Slot<S>> {
-        let has_capacity = |known: &&Slot<S>| self.limit.is_none_or(|limit| known.sessions() < limit);
+    /// Reserves a place on the first connection that is not full.
+    pub(super) fn take_free_slot(&self) -> Option<Slot<S>> {
+        let has_capacity = |known: &&Slot<S>| self.limit.is_none_or(|limit| known.session_count() < limit);
         let free = self.connections.iter().find(has_capacity)?;
         Some(Slot { connection: free.connection.clone(), users: free.users.clone() })
     }
 
-    pub(super) fn opened(&mut self) {
+    pub(super) fn record_opened(&mut self) {
         self.has_opened_one = true;
     }
 
-    /// Lowers the limit after sshd has refused the session of this slot. Returns whether sshd may allow any session at all.
-    pub(super) fn refused(&mut self, slot: &Slot<S>) -> bool {
-        let others = slot.sessions().saturating_sub(1);
+    /// Lowers the limit after sshd has refused the session of this slot.
+    pub(super) fn record_refusal(&mut self, slot: &Slot<S>) -> Refusal {
+        let others = slot.session_count().saturating_sub(1);
         self.limit = Some(others.clamp(1, self.limit.unwrap_or(usize::MAX)));
-        self.has_opened_one || others > 0
+        if self.has_opened_one || others > 0 { Refusal::LimitReached } else { Refusal::NoneAllowed }
     }
 
-    pub(super) fn connections(&self) -> usize {
+    pub(super) fn connection_count(&self) -> usize {
         self.connections.len()
     }
 
@@ -74,26 +81,26 @@ mod tests {
     fn sessions_beyond_the_limit_need_another_connection() {
         let mut sessions = Sessions::default();
         sessions.add(&Arc::new("first"));
-        let mut open: Vec<_> = (0..5).map(|_| sessions.take().unwrap()).collect();
+        let mut open: Vec<_> = (0..5).map(|_| sessions.take_free_slot().unwrap()).collect();
         while open.len() > 2 {
-            assert!(sessions.refused(&open.pop().unwrap()));
+            assert_eq!(sessions.record_refusal(&open.pop().unwrap()), Refusal::LimitReached);
         }
-        assert!(sessions.take().is_none());
+        assert!(sessions.take_free_slot().is_none());
 
         sessions.add(&Arc::new("second"));
-        let more = [sessions.take().unwrap(), sessions.take().unwrap()];
-        assert!(more.iter().all(|slot| *slot.connection == "second") && sessions.take().is_none());
+        let more = [sessions.take_free_slot().unwrap(), sessions.take_free_slot().unwrap()];
+        assert!(more.iter().all(|slot| *slot.connection == "second") && sessions.take_free_slot().is_none());
         open.pop();
-        assert_eq!(*sessions.take().unwrap().connection, "first");
+        assert_eq!(*sessions.take_free_slot().unwrap().connection, "first");
     }
 
     #[test]
     fn a_refused_first_session_means_that_none_is_allowed() {
         let mut sessions = Sessions::default();
         sessions.add(&Arc::new(()));
-        let slot = sessions.take().unwrap();
-        assert!(!sessions.refused(&slot));
-        sessions.opened();
-        assert!(sessions.refused(&slot), "the last session may still be closing");
+        let slot = sessions.take_free_slot().unwrap();
+        assert_eq!(sessions.record_refusal(&slot), Refusal::NoneAllowed);
+        sessions.record_opened();
+        assert_eq!(sessions.record_refusal(&slot), Refusal::LimitReached, "the last session may still be closing");
     }
 }

@@ -16,14 +16,14 @@ pub(in crate::transport::host) struct SshTarget {
 
 impl SshTarget {
     /// Refuses values that ssh would read as an option.
-    pub(super) fn checked(&self) -> Result<(), String> {
+    pub(super) fn validate(&self) -> Result<(), String> {
         let destination = &self.destination;
-        let odd = |c: char| c.is_whitespace() || c.is_control();
-        if destination.is_empty() || destination.starts_with('-') || destination.contains(odd) {
+        let is_forbidden = |c: char| c.is_whitespace() || c.is_control();
+        if destination.is_empty() || destination.starts_with('-') || destination.contains(is_forbidden) {
             return Err(format!("`{destination}` is not a host name"));
         }
         match &self.user {
-            Some(user) if user.starts_with('-') || user.contains(odd) => {
+            Some(user) if user.starts_with('-') || user.contains(is_forbidden) => {
                 Err("the ssh user is not a user name".to_owned())
             }
             _ => Ok(()),
@@ -33,25 +33,31 @@ impl SshTarget {
     /// The arguments with which `ssh` connects there.
     pub(super) fn arguments(&self) -> Vec<String> {
         let mut argv = Vec::new();
-        let config = self.config.as_ref().map(|config| config.to_string_lossy().into_owned());
-        let port = self.port.map(|port| port.to_string());
-        for (flag, value) in [("-F", config), ("-l", self.user.clone()), ("-p", port), ("-J", self.jump_hosts.clone())]
-        {
-            argv.extend(value.into_iter().flat_map(|value| [flag.to_owned(), value]));
+        if let Some(config) = &self.config {
+            argv.extend(["-F".to_owned(), config.to_string_lossy().into_owned()]);
+        }
+        if let Some(user) = &self.user {
+            argv.extend(["-l".to_owned(), user.clone()]);
+        }
+        if let Some(port) = self.port {
+            argv.extend(["-p".to_owned(), port.to_string()]);
+        }
+        if let Some(jump_hosts) = &self.jump_hosts {
+            argv.extend(["-J".to_owned(), jump_hosts.clone()]);
         }
         argv.extend(["--".to_owned(), self.destination.clone()]);
         argv
     }
 
     /// The command with which the operator can log in there.
-    pub(super) fn command(&self, flags: &[&str]) -> String {
+    pub(super) fn format_command(&self) -> String {
         let arguments = self.arguments();
         let arguments = arguments.iter().map(String::as_str).filter(|word| *word != "--");
-        format!("ssh {}", quote::join(flags.iter().copied().chain(arguments)))
+        format!("ssh {}", quote::join(arguments))
     }
 
     /// The last host of a `ProxyJump`, as `ssh -G` prints it. Returns `None` for a form that is left to ssh.
-    pub(super) fn last_jump_host(&self, route: &str) -> Option<Self> {
+    pub(super) fn parse_last_jump_host(&self, route: &str) -> Option<Self> {
         if route.contains(['%', '/']) {
             return None;
         }
@@ -65,7 +71,7 @@ impl SshTarget {
 
         let destination = host.trim_matches(['[', ']']).to_owned();
         let target = Self { destination, user, port, config: self.config.clone(), jump_hosts };
-        target.checked().is_ok().then_some(target)
+        target.validate().is_ok().then_some(target)
     }
 }
 
@@ -96,9 +102,9 @@ mod tests {
                 jump_hosts: Some(configured.to_owned()),
                 ..SshTarget::default()
             };
-            let settings = SshSettings::of(&target.arguments()).await.unwrap();
-            let jump_host = target.last_jump_host(settings.jump_hosts().unwrap());
-            assert_eq!(jump_host.map(|host| host.command(&[])).as_deref(), expected, "{configured}");
+            let settings = SshSettings::query(&target.arguments()).await.unwrap();
+            let jump_host = target.parse_last_jump_host(settings.jump_hosts().unwrap());
+            assert_eq!(jump_host.map(|host| host.format_command()).as_deref(), expected, "{configured}");
         }
     }
 }

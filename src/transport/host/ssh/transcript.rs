@@ -65,12 +65,12 @@ impl Transcript {
         let line = String::from_utf8_lossy(&bytes);
 
         if let Some((before, message)) = line.split_once("debug1: ") {
-            self.add_foreign_line(before.trim());
+            self.add_other_line(before.trim());
             self.add_debug_line(message);
         } else if line.ends_with("\r\n") {
             self.add_ssh_line(line.trim());
         } else {
-            self.add_foreign_line(line.trim());
+            self.add_other_line(line.trim());
         }
     }
 
@@ -79,11 +79,11 @@ impl Transcript {
             self.has_proxy = true;
         } else if message.starts_with("Remote protocol version") {
             self.passed_steps += 1;
-            self.enter(Stage::Negotiating);
+            self.enter_stage(Stage::Negotiating);
         } else if message.starts_with("Server accepts key") && may_need_touch(message) {
-            self.enter(Stage::Signing);
+            self.enter_stage(Stage::Signing);
         } else if let Some(method) = message.strip_prefix("Next authentication method: ") {
-            self.enter(if method.starts_with("keyboard-interactive") {
+            self.enter_stage(if method.starts_with("keyboard-interactive") {
                 Stage::Interactive
             } else {
                 Stage::Negotiating
@@ -91,7 +91,7 @@ impl Transcript {
         }
     }
 
-    fn enter(&mut self, stage: Stage) {
+    fn enter_stage(&mut self, stage: Stage) {
         self.stage = stage;
         self.has_instruction = false;
     }
@@ -115,7 +115,8 @@ impl Transcript {
         push_line(&mut self.context, line);
     }
 
-    fn add_foreign_line(&mut self, line: &str) {
+    /// The line is from a proxy, the host's banner or a wrapper of ssh.
+    fn add_other_line(&mut self, line: &str) {
         if line.is_empty() {
             return;
         }

@@ -6,7 +6,7 @@ use crate::cluster::observed::Symptom;
 use crate::op::Fault;
 use crate::transport::host::login::{LoginError, Question, QuestionKind, Retry, Unanswered};
 
-/// `follows_password`: sudo has received the password, and has not rejected it.
+/// A prompt that follows a password, without a rejection in between, is never the one for the password.
 pub(super) fn parse_prompt(prompt: &str, follows_password: bool) -> Question {
     // sudo-rs puts its own prompt in brackets before that of PAM.
     let prompt = prompt.strip_prefix("[sudo: ").and_then(|rest| rest.split_once("] ")).map_or(prompt, |(_, pam)| pam);
@@ -51,23 +51,23 @@ pub(super) fn has_prompt_expired(message: &str) -> bool {
 
 /// Returns `None` if the message is from another program.
 pub(in crate::transport::host) fn explain_refusal(message: &str) -> Option<LoginError> {
-    let refusal = refusal(message)?;
-    let message = match hint(&refusal) {
+    let refusal = extract_refusal(message)?;
+    let message = match find_hint(&refusal) {
         Some(hint) => format!("{refusal}; {hint}"),
         None => refusal,
     };
     Some(LoginError::new(Fault::Sudo, message))
 }
 
-/// sudo's message without the refused command, which is a whole script. `None`: the text is from another program.
-fn refusal(message: &str) -> Option<String> {
-    if let Some((whom, _)) = message.split_once(" is not allowed to execute ") {
-        return Some(format!("{whom} is not allowed to execute `sh`"));
+/// Leaves out the refused command, which is a whole script.
+fn extract_refusal(message: &str) -> Option<String> {
+    if let Some((user, _)) = message.split_once(" is not allowed to execute ") {
+        return Some(format!("{user} is not allowed to execute `sh`"));
     }
     message.contains("sudo").then(|| message.to_owned())
 }
 
-fn hint(message: &str) -> Option<&'static str> {
+fn find_hint(message: &str) -> Option<&'static str> {
     if message.contains("sudo: not found") {
         Some("install sudo on the host, or set `ssh: {become: none}` in the inventory")
     } else if needs_tty(message) {
@@ -96,7 +96,7 @@ mod tests {
 
     #[test]
     fn each_refusal_has_its_own_advice() {
-        for (message, told, remedy) in [
+        for (message, expected, remedy) in [
             (
                 "sudo: sorry, you must have a tty to run sudo",
                 "sudo: sorry, you must have a tty to run sudo",
@@ -116,9 +116,9 @@ mod tests {
             ),
             ("sh: 1: exec: sudo: not found", "sh: 1: exec: sudo: not found", "install sudo"),
         ] {
-            assert_eq!(refusal(message).as_deref(), Some(told));
-            assert!(hint(message).unwrap().contains(remedy), "{message}");
+            assert_eq!(extract_refusal(message).as_deref(), Some(expected));
+            assert!(find_hint(message).unwrap().contains(remedy), "{message}");
         }
-        assert_eq!(refusal("sh: not found"), None);
+        assert_eq!(extract_refusal("sh: not found"), None);
     }
 }

@@ -98,7 +98,7 @@ impl SudoOutput {
 
     /// Also drops what the user's profile has printed.
     fn read_pid(&mut self) {
-        let text = self.prompts().text();
+        let text = self.prompt_stream().text();
         let Some((pid, rest)) = text.split_once(&self.pid_label).and_then(|(_, rest)| rest.split_once('\n')) else {
             return;
         };
@@ -108,12 +108,12 @@ impl SudoOutput {
         prompts.bytes = rest.into();
     }
 
-    fn prompts(&self) -> &Stream {
+    fn prompt_stream(&self) -> &Stream {
         if self.tty == Tty::Yes { &self.stdout } else { &self.stderr }
     }
 
     fn incomplete_line(&self) -> Option<String> {
-        let text = self.prompts().text();
+        let text = self.prompt_stream().text();
         let line = text.rsplit('\n').next()?.trim();
 
         // sudo writes each of its warnings in several parts.
@@ -126,7 +126,7 @@ impl SudoOutput {
             return Vec::new();
         }
 
-        let text = self.prompts().text();
+        let text = self.prompt_stream().text();
         let complete = text.rsplit_once('\n').map_or("", |(complete, _)| complete);
         complete.lines().map(str::trim).filter(|line| !line.is_empty()).map(str::to_owned).collect()
     }
@@ -137,7 +137,7 @@ impl SudoOutput {
     }
 
     pub(super) fn error_text(&self) -> String {
-        self.prompts().text().trim().to_owned()
+        self.prompt_stream().text().trim().to_owned()
     }
 
     pub(super) fn last_printed_line(&self) -> String {

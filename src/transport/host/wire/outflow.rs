@@ -25,7 +25,7 @@ impl Outflow {
         &mut self,
         output: &mut Vec<u8>,
         start: usize,
-        to: &mpsc::Sender<Portion>,
+        sender: &mpsc::Sender<Portion>,
     ) -> Result<(), ExchangeError> {
         if matches!(self, Self::BeforeHeader) {
             // A script may write empty lines to find out whether the connection is still open.
@@ -38,8 +38,8 @@ impl Outflow {
         {
             *self = Self::Closed;
             if let Some(header) = output[start..start + end].strip_prefix(PREFIX) {
-                *self =
-                    Self::parse(header).ok_or_else(|| ExchangeError::Malformed("invalid stream header".to_owned()))?;
+                *self = Self::parse_header(header)
+                    .ok_or_else(|| ExchangeError::Malformed("invalid stream header".to_owned()))?;
                 output.drain(start..=start + end);
             }
         }
@@ -56,10 +56,10 @@ impl Outflow {
         }
 
         // A receiver that stops reading has given the reason.
-        to.send((portion, size)).await.map_err(|_| ExchangeError::Disconnected)
+        sender.send((portion, size)).await.map_err(|_| ExchangeError::Disconnected)
     }
 
-    fn parse(header: &[u8]) -> Option<Self> {
+    fn parse_header(header: &[u8]) -> Option<Self> {
         let (size, boundary) = std::str::from_utf8(header).ok()?.split_once(' ')?;
         Some(Self::Open { size: size.parse().ok()?, boundary: boundary.to_owned() })
     }
