@@ -31,11 +31,11 @@ pub struct ArchiveFile {
 
 /// Whether the file is a tar archive, by its first header.
 pub fn is_archive<S: ReadAt + ?Sized>(source: &S) -> bool {
-    let mut mark = [0; 5];
-    source.read_at(257, &mut mark).is_ok() && mark == *b"ustar"
+    let mut magic = [0; 5];
+    source.read_at(257, &mut magic).is_ok() && magic == *b"ustar"
 }
 
-/// The regular files, in the archive's order. Damage is reported with its place.
+/// Lists the regular files in the archive's order. A sparse file is an error, because it cannot be read in place.
 pub fn entries<S: ReadAt + ?Sized>(source: &S) -> Result<Vec<ArchiveFile>, Damage> {
     let found = files(source)?;
     match found.iter().find(|entry| entry.sparse) {
@@ -47,15 +47,14 @@ pub fn entries<S: ReadAt + ?Sized>(source: &S) -> Result<Vec<ArchiveFile>, Damag
     }
 }
 
-/// Like `entries`, but also accepts sparse files.
 pub fn files<S: ReadAt + ?Sized>(source: &S) -> Result<Vec<ArchiveFile>, Damage> {
-    Ok(list(source)?.files)
+    Ok(scan_archive(source)?.files)
 }
 
 /// Accepts only regular files and directories that are safe to unpack with any tool: relative paths without `..`, no duplicates, and no
 /// setuid or setgid files.
 pub fn check_safe<S: ReadAt + ?Sized>(source: &S) -> Result<(), Damage> {
-    list(source)?.first_unsafe.map_or(Ok(()), |entry| {
+    scan_archive(source)?.first_unsafe.map_or(Ok(()), |entry| {
         Err(Damage::file(format!(
             "the archive is unsafe: {entry}. A backup may contain only regular files and directories. Repack it without that entry"
         )))
@@ -70,8 +69,7 @@ struct Listing {
     first_unsafe: Option<String>,
 }
 
-/// Why an entry is unsafe to unpack.
-fn hazard(header: &Header, path: &str) -> Option<&'static str> {
+fn find_unpack_hazard(header: &Header, path: &str) -> Option<&'static str> {
     const SETUID_OR_SETGID: u32 = 0o6000;
     /// A directory in an incremental archive of GNU tar.
     const DUMPED_DIRECTORY: u8 = b'D';
@@ -89,22 +87,25 @@ fn hazard(header: &Header, path: &str) -> Option<&'static str> {
     }
 }
 
-fn list<S: ReadAt + ?Sized>(source: &S) -> Result<Listing, Damage> {
-    let at = |offset: u64, reason: &str| Damage::file(format!("archive, byte {offset}: {reason}"));
-    let unread = |offset: u64, error: &io::Error| match error.kind() {
-        io::ErrorKind::UnexpectedEof => at(offset, "it is cut off"),
-        io::ErrorKind::Other | io::ErrorKind::InvalidData => at(offset, &format!("no file begins there ({error})")),
+fn scan_archive<S: ReadAt + ?Sized>(source: &S) -> Result<Listing, Damage> {
+    let corrupt_at = |offset: u64, reason: &str| Damage::file(format!("archive, byte {offset}: {reason}"));
+    let read_error_at = |offset: u64, error: &io::Error| match error.kind() {
+        io::ErrorKind::UnexpectedEof => corrupt_at(offset, "it is cut off"),
+        io::ErrorKind::Other | io::ErrorKind::InvalidData => {
+            corrupt_at(offset, &format!("no file begins there ({error})"))
+        }
         _ => Damage::reading(None, error),
     };
 
-    let mut found = Listing::default();
+    let mut listing = Listing::default();
     let mut names = BTreeSet::new();
     let mut end = 0;
     let mut archive = tar::Archive::new(ArchiveReader::new(source));
-    let files = archive.entries_with_seek().map_err(|error| unread(end, &error))?;
+    let files = archive.entries_with_seek().map_err(|error| read_error_at(end, &error))?;
     for file in files {
-        let file = file.map_err(|error| unread(end, &error))?;
-        let path = String::from_utf8(file.path_bytes().into_owned()).map_err(|_| at(end, "a file without a name"))?;
+        let file = file.map_err(|error| read_error_at(end, &error))?;
+        let path =
+            String::from_utf8(file.path_bytes().into_owned()).map_err(|_| corrupt_at(end, "a file without a name"))?;
         let kind = file.header().entry_type();
         let size = file.size();
         let offset = file.raw_file_position();
@@ -114,18 +115,18 @@ fn list<S: ReadAt + ?Sized>(source: &S) -> Result<Listing, Damage> {
             .checked_next_multiple_of(BLOCK)
             .and_then(|size| offset.checked_add(size))
             .filter(|next| *next <= source.size())
-            .ok_or_else(|| at(end, &format!("it is cut off in {path}")))?;
+            .ok_or_else(|| corrupt_at(end, &format!("it is cut off in {path}")))?;
 
         let name = path.trim_start_matches("./");
         let is_file = kind.is_file() || sparse;
         let is_duplicate = is_file && !names.insert(name.to_owned());
-        if let Some(reason) = hazard(file.header(), &path) {
-            found.first_unsafe.get_or_insert_with(|| format!("{} {reason}", path.escape_debug()));
+        if let Some(reason) = find_unpack_hazard(file.header(), &path) {
+            listing.first_unsafe.get_or_insert_with(|| format!("{} {reason}", path.escape_debug()));
         } else if is_duplicate {
-            found.first_unsafe.get_or_insert_with(|| format!("{} occurs more than once", path.escape_debug()));
+            listing.first_unsafe.get_or_insert_with(|| format!("{} occurs more than once", path.escape_debug()));
         }
         if is_file {
-            found.files.push(ArchiveFile {
+            listing.files.push(ArchiveFile {
                 path: name.to_owned(),
                 offset,
                 size,
@@ -137,61 +138,63 @@ fn list<S: ReadAt + ?Sized>(source: &S) -> Result<Listing, Damage> {
 
     // A complete archive ends with a block of zeros.
     let mut last = [0; 512];
-    source.read_at(end, &mut last).map_err(|error| unread(end, &error))?;
-    Ok(found)
+    source.read_at(end, &mut last).map_err(|error| read_error_at(end, &error))?;
+    Ok(listing)
 }
 
-/// The header of a file, or of a directory if there is no size. `None`: the name is too long.
+/// Encodes the header of a file, or of a directory if there is no size. The path must fit into 99 bytes.
 pub fn head(path: &str, size: Option<u64>, modified: u64) -> Option<[u8; 512]> {
-    let mut head = Header::new_gnu();
+    let mut header = Header::new_gnu();
     // `set_path` would drop the `./`, which hosts need when they unpack.
-    head.as_old_mut().name[..99].get_mut(..path.len())?.copy_from_slice(path.as_bytes());
-    head.set_entry_type(if size.is_some() { EntryType::Regular } else { EntryType::Directory });
-    head.set_mode(if size.is_some() { 0o600 } else { 0o700 });
-    head.set_uid(0);
-    head.set_gid(0);
-    head.set_size(size.unwrap_or_default());
-    head.set_mtime(modified);
-    head.set_cksum();
-    Some(*head.as_bytes())
+    header.as_old_mut().name[..99].get_mut(..path.len())?.copy_from_slice(path.as_bytes());
+    header.set_entry_type(if size.is_some() { EntryType::Regular } else { EntryType::Directory });
+    header.set_mode(if size.is_some() { 0o600 } else { 0o700 });
+    header.set_uid(0);
+    header.set_gid(0);
+    header.set_size(size.unwrap_or_default());
+    header.set_mtime(modified);
+    header.set_cksum();
+    Some(*header.as_bytes())
 }
 
 /// Reads the descriptions of an archive's files and seeks over their contents.
 struct ArchiveReader<'s, S: ?Sized> {
     source: &'s S,
-    place: u64,
+    position: u64,
     /// The number of bytes that may still be read before the next file is skipped.
-    left: u64,
+    read_budget: u64,
 }
 
 impl<'s, S: ReadAt + ?Sized> ArchiveReader<'s, S> {
     fn new(source: &'s S) -> Self {
-        Self { source, place: 0, left: MAX_DESCRIPTION }
+        Self { source, position: 0, read_budget: MAX_DESCRIPTION }
     }
 }
 
 impl<S: ReadAt + ?Sized> Read for ArchiveReader<'_, S> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        let there = self.source.size().saturating_sub(self.place);
-        let count = usize::try_from(there).unwrap_or(usize::MAX).min(buffer.len());
-        self.left =
-            self.left.checked_sub(count as u64).ok_or_else(|| io::Error::other("what describes it is too long"))?;
-        self.source.read_at(self.place, &mut buffer[..count])?;
-        self.place += count as u64;
+        let remaining = self.source.size().saturating_sub(self.position);
+        let count = usize::try_from(remaining).unwrap_or(usize::MAX).min(buffer.len());
+        self.read_budget = self
+            .read_budget
+            .checked_sub(count as u64)
+            .ok_or_else(|| io::Error::other("what describes it is too long"))?;
+        self.source.read_at(self.position, &mut buffer[..count])?;
+        self.position += count as u64;
         Ok(count)
     }
 }
 
 impl<S: ReadAt + ?Sized> Seek for ArchiveReader<'_, S> {
     fn seek(&mut self, to: SeekFrom) -> io::Result<u64> {
-        let place = match to {
-            SeekFrom::Start(place) => Some(place),
-            SeekFrom::Current(by) => self.place.checked_add_signed(by),
+        let position = match to {
+            SeekFrom::Start(position) => Some(position),
+            SeekFrom::Current(by) => self.position.checked_add_signed(by),
             SeekFrom::End(by) => self.source.size().checked_add_signed(by),
         };
-        self.place = place.ok_or(io::ErrorKind::InvalidInput)?;
-        self.left = MAX_DESCRIPTION;
-        Ok(self.place)
+        self.position = position.ok_or(io::ErrorKind::InvalidInput)?;
+        self.read_budget = MAX_DESCRIPTION;
+        Ok(self.position)
     }
 }
 
@@ -264,7 +267,7 @@ mod tests {
     }
 
     #[test]
-    fn long_files_have_their_length() {
+    fn a_header_holds_a_size_above_8_gib_but_no_name_of_100_bytes() {
         let head = head("x", Some(9 << 30), 0).unwrap();
         assert_eq!(Header::from_byte_slice(&head).entry_size().unwrap(), 9 << 30);
         assert!(super::head(&"x".repeat(100), None, 0).is_none());

@@ -3,7 +3,7 @@
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use super::manifest::Manifest;
+use super::manifest::{Extracted, Manifest};
 use crate::base::id::RunId;
 use crate::cluster::member::Id;
 
@@ -60,29 +60,26 @@ impl BackupList {
         self.backups.iter().filter(|backup| backup.manifest.is_regular())
     }
 
-    /// The database that was extracted from this backup, if there is one.
+    /// The database that was extracted from this backup.
     pub fn extracted_from(&self, name: &str) -> Option<&StoredBackup> {
-        self.made_from(name, false)
+        self.find_good_copy(name, |extracted| !extracted.logical && extracted.rewound.is_none())
     }
 
-    /// The copy of this backup that was rewritten for every version of etcd, if there is one.
+    /// The copy of this backup that was rewritten for every version of etcd.
     pub fn rewritten_from(&self, name: &str) -> Option<&StoredBackup> {
-        self.made_from(name, true)
+        self.find_good_copy(name, |extracted| extracted.logical)
     }
 
-    /// The copy of this backup with authentication disabled, if there is one.
+    /// The copy of this backup with authentication disabled.
     pub fn without_auth_from(&self, name: &str) -> Option<&StoredBackup> {
-        self.backups.iter().find(|backup| {
-            let extracted = backup.manifest.extracted.as_ref();
-            backup.manifest.is_good() && extracted.is_some_and(|made| made.auth_disabled && made.from == name)
-        })
+        self.find_good_copy(name, |extracted| extracted.auth_disabled)
     }
 
-    fn made_from(&self, name: &str, logical: bool) -> Option<&StoredBackup> {
+    fn find_good_copy(&self, source_name: &str, is_wanted: impl Fn(&Extracted) -> bool) -> Option<&StoredBackup> {
         self.backups.iter().find(|backup| {
             let extracted = backup.manifest.extracted.as_ref();
-            let is_from = extracted.is_some_and(|extracted| extracted.from == name && extracted.logical == logical);
-            is_from && backup.manifest.is_good() && (logical || backup.manifest.rewound().is_none())
+            let is_copy = extracted.is_some_and(|extracted| extracted.from == source_name && is_wanted(extracted));
+            is_copy && backup.manifest.is_good()
         })
     }
 }

@@ -59,20 +59,20 @@ pub(super) struct ClientDataReader {
 }
 
 impl ClientDataReader {
-    /// `hash` identifies the key. The entry of a deletion has no value.
-    pub(super) fn add(&mut self, hash: u64, entry: &KeyValue<'_>) {
+    /// The entry of a deletion has no value.
+    pub(super) fn add(&mut self, key_hash: u64, entry: &KeyValue<'_>) {
         self.kubernetes |= entry.key.starts_with(KUBERNETES);
         if entry.key == ROOT_CA {
-            self.kubernetes_ca = certificates(entry.value).map(sha256_hex);
+            self.kubernetes_ca = find_pem_certificates(entry.value).map(sha256_hex);
         }
         self.leased |= entry.lease != 0 || entry.key.ends_with(b"/initialize");
-        match Encryption::of(entry.value).and_then(|key| self.number_of(key)) {
-            Some(number) => self.encrypted.insert(hash, number),
-            None => self.encrypted.remove(&hash),
+        match Encryption::of(entry.value).and_then(|key| self.register_encryption_key(key)) {
+            Some(number) => self.encrypted.insert(key_hash, number),
+            None => self.encrypted.remove(&key_hash),
         };
     }
 
-    fn number_of(&mut self, key: Encryption) -> Option<usize> {
+    fn register_encryption_key(&mut self, key: Encryption) -> Option<usize> {
         let next = self.encryption_keys.len();
         if next == MAX_ENCRYPTION_KEYS {
             return self.encryption_keys.get(&key).copied();
@@ -92,8 +92,7 @@ impl ClientDataReader {
     }
 }
 
-/// The PEM certificates inside an encoded object.
-fn certificates(object: &[u8]) -> Option<&[u8]> {
+fn find_pem_certificates(object: &[u8]) -> Option<&[u8]> {
     const END: &[u8] = b"-----END CERTIFICATE-----\n";
     object.get(memmem::find(object, b"-----BEGIN CERTIFICATE-----")?..memmem::rfind(object, END)? + END.len())
 }

@@ -8,12 +8,11 @@ pub(super) use plain::append;
 /// An implementation without crates, for the reader that runs on hosts.
 #[cfg(any(test, etcdops_reader))]
 mod plain {
-    /// The number of bytes that are processed at a time.
-    const AT_ONCE: usize = 16;
-    const TABLES: [[u32; 256]; AT_ONCE] = tables();
+    const CHUNK_SIZE: usize = 16;
+    const TABLES: [[u32; 256]; CHUNK_SIZE] = build_tables();
 
-    const fn tables() -> [[u32; 256]; AT_ONCE] {
-        let mut tables = [[0; 256]; AT_ONCE];
+    const fn build_tables() -> [[u32; 256]; CHUNK_SIZE] {
+        let mut tables = [[0; 256]; CHUNK_SIZE];
         let mut byte: u32 = 0;
         while byte < 256 {
             let mut value = byte;
@@ -27,7 +26,7 @@ mod plain {
         }
 
         let mut number = 1;
-        while number < AT_ONCE {
+        while number < CHUNK_SIZE {
             let mut byte = 0;
             while byte < 256 {
                 let before = tables[number - 1][byte];
@@ -42,13 +41,13 @@ mod plain {
     /// Continues the checksum `crc` with more bytes.
     pub(in super::super) fn append(crc: u32, bytes: &[u8]) -> u32 {
         let mut crc = !crc;
-        let (parts, rest) = bytes.as_chunks::<AT_ONCE>();
+        let (parts, rest) = bytes.as_chunks::<CHUNK_SIZE>();
         for part in parts {
             let first = crc.to_le_bytes();
             let mut next = 0;
-            for (place, byte) in part.iter().enumerate() {
-                let byte = if place < 4 { byte ^ first[place] } else { *byte };
-                next ^= TABLES[AT_ONCE - 1 - place][usize::from(byte)];
+            for (index, byte) in part.iter().enumerate() {
+                let byte = if index < 4 { byte ^ first[index] } else { *byte };
+                next ^= TABLES[CHUNK_SIZE - 1 - index][usize::from(byte)];
             }
             crc = next;
         }

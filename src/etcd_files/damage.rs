@@ -1,4 +1,4 @@
-//! A fault in a file, with its place.
+//! A fault in a file, with its location.
 
 use std::fmt;
 use std::io;
@@ -31,7 +31,7 @@ impl Damage {
         Self { page: Some(page), reason: reason.into(), unreadable: false }
     }
 
-    /// Names the file, if there are several.
+    /// Prefixes the reason with the file, for when there are several.
     #[must_use]
     pub fn within(self, path: &str) -> Self {
         Self { page: None, reason: format!("{path}: {self}"), unreadable: self.unreadable }

@@ -17,7 +17,7 @@ use crate::cluster::version::Version;
 pub const DATABASE: &str = "member/snap/db";
 
 /// The number of bytes of the log that are read at a time.
-const STRIDE: usize = 1 << 20;
+const CHUNK_SIZE: usize = 1 << 20;
 /// The largest raft snapshot that is accepted, in bytes.
 const MAX_SNAP: u64 = 512 << 20;
 
@@ -36,30 +36,31 @@ pub struct DataDir {
     pub unapplied: Unapplied,
 }
 
-/// Reads the data directory whose paths begin with `prefix`. Damage names the file and the place in it.
+/// Reads the data directory whose paths begin with `prefix`. Damage names the file and the position in it.
 pub fn read<S: ReadAt + ?Sized>(source: &S, entries: &[ArchiveFile], prefix: &str) -> Result<DataDir, Damage> {
-    let reading = DirReading { source, entries, prefix };
-    let mut snap = reading.snap()?;
-    let content = reading.database()?;
+    let reader = DataDirReader { source, entries, prefix };
+    let mut snap = reader.read_newest_snap()?;
+    let content = reader.read_database()?;
     let applied = content.as_ref().map_or(0, |content| content.applied_index);
 
-    let has_usable_file = snap.as_ref().is_some_and(|snap| reading.select_segments(Some(snap.at.index)).is_ok());
+    let has_usable_file =
+        snap.as_ref().is_some_and(|snap| reader.select_segments(WalStart::AfterSnapshot(snap.at.index)).is_ok());
     let log = if !has_usable_file && content.as_ref().is_some_and(has_snapshot_in_wal) {
-        let mut log = reading.log(None, applied)?;
+        let mut log = reader.read_wal(WalStart::FirstSegment, applied)?;
         snap = Snap::take_from_log(&mut log);
         log
     } else {
-        reading.log(Some(snap.as_ref().map_or(0, |snap| snap.at.index)), applied)?
+        reader.read_wal(WalStart::AfterSnapshot(snap.as_ref().map_or(0, |snap| snap.at.index)), applied)?
     };
-    let from = snap.as_ref().map_or(0, |snap| snap.at.index);
-    reading.select_segments(Some(from))?;
+    let snapshot_index = snap.as_ref().map_or(0, |snap| snap.at.index);
+    reader.select_segments(WalStart::AfterSnapshot(snapshot_index))?;
 
     // Entries between the database and the raft snapshot, which the log may no longer have.
-    let between = match (&snap, &content) {
+    let behind_snapshot = match (&snap, &content) {
         (Some(snap), Some(_)) if applied > 0 => snap.at.index.saturating_sub(applied),
         _ => 0,
     };
-    if let Some(snap) = snap.as_ref().filter(|_| between > 0)
+    if let Some(snap) = snap.as_ref().filter(|_| behind_snapshot > 0)
         && !entries.iter().any(|entry| entry.path.ends_with(".snap.db"))
     {
         return Err(Damage::file(format!(
@@ -74,9 +75,9 @@ pub fn read<S: ReadAt + ?Sized>(source: &S, entries: &[ArchiveFile], prefix: &st
         content,
         member: member.map(Id),
         cluster: cluster.map(Id),
-        log_end: log.last.filter(|last| last.index >= from).or(snap.as_ref().map(|snap| snap.at)),
+        log_end: log.last.filter(|last| last.index >= snapshot_index).or(snap.as_ref().map(|snap| snap.at)),
         v2_data: !V2OnDisk::new(snap.as_ref().map(|snap| &snap.v2), &log.v2_changes).names.is_empty(),
-        unapplied: Unapplied { committed: unapplied.committed + between, ..unapplied },
+        unapplied: Unapplied { committed: unapplied.committed + behind_snapshot, ..unapplied },
     })
 }
 
@@ -86,34 +87,44 @@ fn has_snapshot_in_wal(content: &BackupContent) -> bool {
     written_by.and_then(|text| text.parse::<Version>().ok()).is_some_and(|version| !version.needs_snap_files())
 }
 
-struct DirReading<'a, S: ?Sized> {
+/// Where etcd begins to read the WAL.
+#[derive(Clone, Copy)]
+enum WalStart {
+    /// The index of the raft snapshot, or 0 without one.
+    AfterSnapshot(u64),
+    /// The WAL itself records the position of the raft snapshot.
+    FirstSegment,
+}
+
+struct DataDirReader<'a, S: ?Sized> {
     source: &'a S,
     entries: &'a [ArchiveFile],
     prefix: &'a str,
 }
 
-impl<'a, S: ReadAt + ?Sized> DirReading<'a, S> {
+impl<'a, S: ReadAt + ?Sized> DataDirReader<'a, S> {
     /// The files of a directory, by name.
-    fn dir(&self, name: &str) -> impl Iterator<Item = (&'a str, &'a ArchiveFile)> {
+    fn list_dir(&self, name: &str) -> impl Iterator<Item = (&'a str, &'a ArchiveFile)> {
         let start = format!("{}{name}/", self.prefix);
         let entries: &'a [ArchiveFile] = self.entries;
         entries.iter().filter_map(move |entry| Some((entry.path.strip_prefix(start.as_str())?, entry)))
     }
 
-    fn part(&self, entry: &ArchiveFile) -> SourcePart<&'a S> {
+    fn open_file(&self, entry: &ArchiveFile) -> SourcePart<&'a S> {
         SourcePart::of(self.source, entry.offset, entry.size)
     }
 
     /// The newest valid raft snapshot. Like etcd, this skips one that was not completely written when the power failed.
-    fn snap(&self) -> Result<Option<Snap>, Damage> {
-        let named = self.dir("member/snap").filter_map(|(name, entry)| Some((name.parse::<SnapName>().ok()?, entry)));
+    fn read_newest_snap(&self) -> Result<Option<Snap>, Damage> {
+        let named =
+            self.list_dir("member/snap").filter_map(|(name, entry)| Some((name.parse::<SnapName>().ok()?, entry)));
         let mut named: Vec<_> = named.collect();
         named.stable_sort_by_key(|(name, _)| Reverse(*name));
         for (_, entry) in named {
             let size = usize::try_from(entry.size).ok().filter(|_| entry.size <= MAX_SNAP);
             let too_long = || Damage::file(format!("{}: longer than any raft snapshot", entry.path));
             let mut bytes = vec![0; size.ok_or_else(too_long)?];
-            self.part(entry).read_at(0, &mut bytes)?;
+            self.open_file(entry).read_at(0, &mut bytes)?;
             if let Ok(snap) = wal::read_snap(&bytes) {
                 return Ok(Some(snap));
             }
@@ -122,59 +133,64 @@ impl<'a, S: ReadAt + ?Sized> DirReading<'a, S> {
     }
 
     fn list_segments(&self) -> Vec<(SegmentName, &'a ArchiveFile)> {
-        self.dir("member/wal").filter_map(|(name, entry)| Some((name.parse().ok()?, entry))).collect()
+        self.list_dir("member/wal").filter_map(|(name, entry)| Some((name.parse().ok()?, entry))).collect()
     }
 
-    /// The segments that etcd reads after a raft snapshot at `from`. `None`: the log itself has that position.
-    fn select_segments(&self, from: Option<u64>) -> Result<Vec<SegmentName>, Damage> {
+    /// The segments that etcd reads at its start.
+    fn select_segments(&self, start: WalStart) -> Result<Vec<SegmentName>, Damage> {
         let mut names = self.list_segments().into_iter().map(|(name, _)| name).collect();
-        let selected = match from {
-            Some(index) => wal::needed(&mut names, index),
-            None => wal::needed_without_snap(&mut names),
+        let selected = match start {
+            WalStart::AfterSnapshot(index) => wal::needed(&mut names, index),
+            WalStart::FirstSegment => wal::needed_without_snap(&mut names),
         };
         selected.map_err(|reason| Damage::file(format!("{}member/wal: {reason}", self.prefix)))?;
         Ok(names)
     }
 
     /// Reads the log from where etcd would start, and counts the requests to the store after `applied`.
-    fn log(&self, from: Option<u64>, applied: u64) -> Result<ReplayedLog, Damage> {
+    fn read_wal(&self, start: WalStart, applied: u64) -> Result<ReplayedLog, Damage> {
         let segments = self.list_segments();
-        let names = self.select_segments(from)?;
-        let mut reader = wal::SegmentReader::new(from.unwrap_or(0), applied);
-        for (place, name) in names.iter().enumerate() {
+        let names = self.select_segments(start)?;
+        let covered = match start {
+            WalStart::AfterSnapshot(index) => index,
+            WalStart::FirstSegment => 0,
+        };
+
+        let mut reader = wal::SegmentReader::new(covered, applied);
+        for (number, name) in names.iter().enumerate() {
             let Some((_, entry)) = segments.iter().find(|(other, _)| other == name) else {
                 continue;
             };
-            reader.open(*name, entry.size, place + 1 == names.len());
-            self.segment(&mut reader, entry)?;
+            reader.open(*name, entry.size, number + 1 == names.len());
+            self.feed_segment(&mut reader, entry)?;
         }
         Ok(reader.finish())
     }
 
-    fn segment(&self, reader: &mut wal::SegmentReader, entry: &ArchiveFile) -> Result<(), Damage> {
+    fn feed_segment(&self, reader: &mut wal::SegmentReader, entry: &ArchiveFile) -> Result<(), Damage> {
         let broken = |error: wal::Broken| Damage::file(format!("{}member/wal/{error}", self.prefix));
-        let part = self.part(entry);
-        let mut buffer = vec![0; STRIDE];
+        let part = self.open_file(entry);
+        let mut buffer = vec![0; CHUNK_SIZE];
         let mut done = 0;
         while done < entry.size {
-            let stride = usize::try_from(entry.size - done).unwrap_or(STRIDE).min(STRIDE);
-            part.read_at(done, &mut buffer[..stride])?;
-            if reader.feed(&buffer[..stride]).map_err(broken)? == Demand::Ended {
+            let length = usize::try_from(entry.size - done).unwrap_or(CHUNK_SIZE).min(CHUNK_SIZE);
+            part.read_at(done, &mut buffer[..length])?;
+            if reader.feed(&buffer[..length]).map_err(broken)? == Demand::Ended {
                 return Ok(());
             }
-            done += stride as u64;
+            done += length as u64;
         }
         reader.close().map_err(broken)
     }
 
-    fn database(&self) -> Result<Option<BackupContent>, Damage> {
+    fn read_database(&self) -> Result<Option<BackupContent>, Damage> {
         let path = format!("{}{DATABASE}", self.prefix);
         let Some(entry) = self.entries.iter().find(|entry| entry.path == path) else {
             return Ok(None);
         };
-        let part = self.part(entry);
-        let needed = if self.prefix == V2_DIR { content::V2_ONLY } else { content::ALL };
-        let read = Database::open(&part).and_then(|database| content::read(&database, needed));
+        let part = self.open_file(entry);
+        let required = if self.prefix == V2_DIR { content::V2_BACKUP_BUCKETS } else { content::REQUIRED_BUCKETS };
+        let read = Database::open(&part).and_then(|database| content::read_content(&database, required));
         read.map(Some).map_err(|damage| damage.within(&path))
     }
 }

@@ -5,7 +5,7 @@ use std::io;
 
 use super::bolt::{Database, Writer};
 use super::damage::Damage;
-use super::salvage::with_digest;
+use super::salvage::append_digest;
 use super::source::ReadAt;
 
 /// Writes a snapshot into the empty file `to`. It differs from `source` in the one value that `etcdctl auth disable` clears.
@@ -14,17 +14,17 @@ use super::source::ReadAt;
 /// `source` is corrupt, or `to` cannot be written.
 pub fn disable_auth<S: ReadAt + ?Sized>(source: &S, to: File) -> Result<File, Damage> {
     let database = Database::open(source)?;
-    let mut visited = database.nothing_visited();
-    let buckets = database.buckets(&mut visited)?;
+    let mut visited = database.new_visited_set();
+    let buckets = database.read_buckets(&mut visited)?;
     let mut writer = Writer::new(to).map_err(|error| write_error(&error))?;
     for bucket in &buckets {
-        database.each(bucket, &mut visited, |_, key, value| {
+        database.walk_bucket(bucket, &mut visited, |_, key, value| {
             let is_switch = bucket.name == b"auth" && key == b"authEnabled";
             writer.put(key, if is_switch { &[0] } else { value }).map_err(|error| write_error(&error))
         })?;
         writer.end_bucket(&bucket.name).map_err(|error| write_error(&error))?;
     }
-    writer.finish().and_then(with_digest).map_err(|error| write_error(&error))
+    writer.finish().and_then(append_digest).map_err(|error| write_error(&error))
 }
 
 fn write_error(error: &io::Error) -> Damage {

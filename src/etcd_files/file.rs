@@ -8,7 +8,7 @@ use super::content;
 use super::damage::Damage;
 use super::data_dir::V2_DIR;
 use super::data_dir::{self, DATABASE};
-use super::digests::{self, Sha, WantedDigests};
+use super::digests::{self, FileSha256, WantedDigests};
 use super::manifest::{BackupContent, Forced, Form};
 use super::source::{FileSource, ReadAt, SourcePart};
 use super::wal::Unapplied;
@@ -74,18 +74,18 @@ pub fn inspect_any(file: File) -> Result<Inspected, Damage> {
 
 /// Reads and checks a whole snapshot or database: the digests on other threads, the pages on this one. Files are never written to.
 pub fn inspect(file: File, wanted: WantedDigests) -> Result<Inspected, Damage> {
-    let copy = file.try_clone()?;
+    let file_to_hash = file.try_clone()?;
     let source = FileSource::new(file)?;
     let size = source.size();
     let form = form_of(size)?;
 
     let body = if form == Form::Snapshot { size - TRAILER } else { size };
     let read = || content_of(&SourcePart::of(&source, 0, body));
-    let (digests, content) = digests::hash_while(&copy, body, size, wanted, read)?;
+    let (digests, content) = digests::hash_while(&file_to_hash, body, size, wanted, read)?;
 
     // Damage of the content is reported first, because it names the page.
     let content = content?;
-    let trailer_is_wrong = |sha: &Sha| form == Form::Snapshot && !sha.is_trailer_valid;
+    let trailer_is_wrong = |sha: &FileSha256| form == Form::Snapshot && !sha.is_trailer_valid;
     if digests.sha256.as_ref().is_some_and(trailer_is_wrong) {
         // Pages have no checksums: a changed value looks like any other.
         return Err(Damage::file("the digest at its end does not match: bytes were changed, perhaps within values"));
@@ -94,7 +94,7 @@ pub fn inspect(file: File, wanted: WantedDigests) -> Result<Inspected, Damage> {
     Ok(Inspected {
         form,
         size,
-        sha256: digests.sha256.map(|sha| sha.whole),
+        sha256: digests.sha256.map(|sha| sha.hex),
         blake3: digests.blake3,
         content,
         identity: None,
@@ -104,7 +104,7 @@ pub fn inspect(file: File, wanted: WantedDigests) -> Result<Inspected, Damage> {
     })
 }
 
-/// Computes only the BLAKE3 of a file, in hex.
+/// Returns the digest in hex.
 pub fn blake3_of(file: &File) -> Result<String, Damage> {
     let size = file.metadata()?.len();
     let (digests, ()) = digests::hash_while(file, size, size, WantedDigests::Blake3, || ())?;
@@ -113,11 +113,11 @@ pub fn blake3_of(file: &File) -> Result<String, Damage> {
 
 /// Reads and checks the data directories in an archive.
 pub fn inspect_archive(file: File, wanted: WantedDigests) -> Result<Inspected, Damage> {
-    let copy = file.try_clone()?;
+    let file_to_hash = file.try_clone()?;
     let source = FileSource::new(file)?;
     let size = source.size();
-    let (digests, found) = digests::hash_while(&copy, size, size, wanted, || read_data_dirs(&source))?;
-    Ok(Inspected { sha256: digests.sha256.map(|sha| sha.whole), blake3: digests.blake3, ..found? })
+    let (digests, found) = digests::hash_while(&file_to_hash, size, size, wanted, || read_data_dirs(&source))?;
+    Ok(Inspected { sha256: digests.sha256.map(|sha| sha.hex), blake3: digests.blake3, ..found? })
 }
 
 /// Reads a data directory, the output of `etcdctl backup` under `v2/`, or both. The digests are not computed here.
@@ -130,9 +130,11 @@ fn read_data_dirs(source: &FileSource) -> Result<Inspected, Damage> {
     let own = read("member/", "")?;
     let v2 = read(V2_DIR, V2_DIR)?;
 
-    let main = own.as_ref().or(v2.as_ref()).cloned();
-    let main = main.filter(|main| v2.is_some() || main.content.is_some());
-    let main = main.ok_or_else(|| Damage::file(format!("the archive has no {DATABASE}")))?;
+    let main = match (&own, &v2) {
+        (Some(own), _) if own.content.is_some() || v2.is_some() => own.clone(),
+        (None, Some(v2)) => v2.clone(),
+        _ => return Err(Damage::file(format!("the archive has no {DATABASE}"))),
+    };
 
     let mut content = main.content.unwrap_or_default();
     content.term = content.term.or(main.log_end.map(|last| last.term));
@@ -152,7 +154,6 @@ fn read_data_dirs(source: &FileSource) -> Result<Inspected, Damage> {
     })
 }
 
-/// The content of a database.
 pub fn content_of<S: ReadAt + ?Sized>(source: &S) -> Result<BackupContent, Damage> {
-    content::read(&Database::open(source)?, content::ALL)
+    content::read_content(&Database::open(source)?, content::REQUIRED_BUCKETS)
 }

@@ -23,7 +23,7 @@ pub fn detect_form(source: &FileSource) -> Result<Form, UnknownForm> {
     let unknown = |reason: &str| Err(UnknownForm(reason.to_owned()));
 
     if archive::is_archive(source) {
-        return archive::entries(source).map_or(Ok(Form::DataDir), |entries| detect_archive(source, &entries));
+        return archive::entries(source).map_or(Ok(Form::DataDir), |entries| detect_archive_form(source, &entries));
     }
     if let Some(kind) = Foreign::of(source) {
         return unknown(&format!("it is {}, which etcdops does not read", kind.what));
@@ -36,14 +36,14 @@ pub fn detect_form(source: &FileSource) -> Result<Form, UnknownForm> {
         Ok([only]) if only == "meta" => {
             unknown("it is the empty database of `etcdctl backup`. Name the directory that contains it instead")
         }
-        Ok(names) if !names.iter().any(|name| content::ALL.contains(&name.as_str())) => {
+        Ok(names) if !names.iter().any(|name| content::REQUIRED_BUCKETS.contains(&name.as_str())) => {
             unknown("it is a bbolt database, but not of etcd")
         }
         _ => Ok(form_of(source.size()).unwrap_or(Form::Database)),
     }
 }
 
-fn detect_archive(source: &FileSource, entries: &[ArchiveFile]) -> Result<Form, UnknownForm> {
+fn detect_archive_form(source: &FileSource, entries: &[ArchiveFile]) -> Result<Form, UnknownForm> {
     if entries.iter().any(|entry| entry.path.starts_with(V2_DIR)) {
         return Ok(Form::V2Backup);
     }
@@ -63,7 +63,7 @@ fn detect_archive(source: &FileSource, entries: &[ArchiveFile]) -> Result<Form, 
 
 fn list_buckets<S: ReadAt + ?Sized>(source: &S) -> Result<Vec<String>, Damage> {
     let database = Database::open(source)?;
-    let buckets = database.buckets(&mut database.nothing_visited())?;
+    let buckets = database.read_buckets(&mut database.new_visited_set())?;
     Ok(buckets.iter().map(|bucket| String::from_utf8_lossy(&bucket.name).into_owned()).collect())
 }
 
@@ -71,14 +71,14 @@ fn list_buckets<S: ReadAt + ?Sized>(source: &S) -> Result<Vec<String>, Damage> {
 /// at every start. In 3.5 it replaces the members with a placeholder.
 fn has_stripped_membership<S: ReadAt + ?Sized>(source: &S) -> Result<bool, Damage> {
     let database = Database::open(source)?;
-    let mut visited = database.nothing_visited();
-    let buckets = database.buckets(&mut visited)?;
+    let mut visited = database.new_visited_set();
+    let buckets = database.read_buckets(&mut visited)?;
     let Some(members) = buckets.iter().find(|bucket| bucket.name == b"members") else {
         return Ok(buckets.iter().any(|bucket| bucket.name == b"meta"));
     };
 
     let mut names = Vec::new();
-    database.each(members, &mut visited, |_, _, value| {
+    database.walk_bucket(members, &mut visited, |_, _, value| {
         names.push(Member::from_json(value).map(|member| member.name).unwrap_or_default());
         Ok(())
     })?;

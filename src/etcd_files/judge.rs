@@ -1,6 +1,6 @@
 //! Checks a data directory in place: reads all pages of its database and its log, and reports only a summary.
 //!
-//! This file and those that it uses need only the standard library, because `reader/main.rs` compiles them into the program that runs on
+//! This file and those that it uses need only the standard library, because `reader/main.rs` compiles them into the binary that runs on
 //! hosts.
 
 use std::fmt::Display;
@@ -21,9 +21,9 @@ use super::wal::{
 };
 
 /// The number of bytes of a file that are read at a time.
-const STRIDE: usize = 1 << 20;
+const CHUNK_SIZE: usize = 1 << 20;
 /// The number of attempts to read a database that etcd may be changing.
-const TRIES: usize = 4;
+const MAX_ATTEMPTS: usize = 4;
 
 /// The files to read.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -89,28 +89,33 @@ impl Task {
     pub fn run(&self) -> Judged {
         let mut found = Judged::default();
         if !self.database.is_empty() {
-            match self.pages() {
+            match self.check_database() {
                 Ok(summary) => found.database = Some(summary),
                 Err(reason) => found.database_damage = Some(reason),
             }
         }
+
         let applied = found.database.as_ref().map_or(0, |summary| summary.applied_index);
         let mut reader = SegmentReader::new(self.covered, applied).with_lookup(self.indexes.clone());
-        let failed =
-            self.segments.iter().find_map(|name| Some((name.clone(), self.read_segment(&mut reader, name).err()?)));
-        (found.damaged_segment, found.log_damage) = failed.unzip();
+        for name in &self.segments {
+            if let Err(reason) = self.read_segment(&mut reader, name) {
+                found.damaged_segment = Some(name.clone());
+                found.log_damage = Some(reason);
+                break;
+            }
+        }
         found.log = reader.finish();
         found
     }
 
-    fn pages(&self) -> Result<Summary, String> {
+    fn check_database(&self) -> Result<Summary, String> {
         let path = Path::new(&self.database);
         let until = Instant::now() + Duration::from_secs(self.seconds);
-        let wanted = AtomicBool::new(true);
+        let is_reading = AtomicBool::new(true);
         thread::scope(|scope| {
-            scope.spawn(|| read_ahead(path, until, &wanted));
+            scope.spawn(|| read_ahead(path, until, &is_reading));
             let found = self.read_database(path, until);
-            wanted.store(false, Ordering::Relaxed);
+            is_reading.store(false, Ordering::Relaxed);
             found
         })
     }
@@ -123,17 +128,18 @@ impl Task {
         if !self.live {
             return read(ReadingDepth::All(until));
         }
-        let transaction = || Some(read(ReadingDepth::Few).ok()?.transaction);
-        let before = transaction();
+
+        let read_transaction = || Some(read(ReadingDepth::Few).ok()?.transaction);
+        let before = read_transaction();
         let mut found = read(ReadingDepth::All(until));
-        for _ in 1..TRIES {
+        for _ in 1..MAX_ATTEMPTS {
             if found.is_ok() {
                 return found;
             }
             found = read(ReadingDepth::All(until));
         }
         // A file that keeps changing cannot be read consistently.
-        if found.is_err() && transaction() != before {
+        if found.is_err() && read_transaction() != before {
             return read(ReadingDepth::Sample);
         }
         found
@@ -146,7 +152,7 @@ impl Task {
         let mut file = File::open(&path).map_err(unreadable)?;
         let size = file.metadata().map_err(unreadable)?.len();
         reader.open(parsed, size, self.segments.last().is_some_and(|last| last == name));
-        segment(reader, &mut file, unreadable)
+        feed_segment(reader, &mut file, unreadable)
     }
 }
 
@@ -172,18 +178,18 @@ impl Lookup {
 
     /// Returns the samples as JSON, or `null` if the database cannot be read.
     pub fn run(&self) -> String {
-        let samples =
-            (0..TRIES).find_map(|_| summary::read_samples(&File::open(&self.database).ok()?, &self.revisions).ok());
-        optional(samples, |samples| list(&samples, sample_json))
+        let samples = (0..MAX_ATTEMPTS)
+            .find_map(|_| summary::read_samples(&File::open(&self.database).ok()?, &self.revisions).ok());
+        option_json(samples, |samples| array_json(&samples, sample_json))
     }
 }
 
-fn segment(
+fn feed_segment(
     reader: &mut SegmentReader,
     file: &mut File,
     unreadable: impl Fn(io::Error) -> String,
 ) -> Result<(), String> {
-    let mut buffer = vec![0; STRIDE];
+    let mut buffer = vec![0; CHUNK_SIZE];
     loop {
         let count = file.read(&mut buffer).map_err(&unreadable)?;
         if count == 0 {
@@ -196,20 +202,21 @@ fn segment(
 }
 
 /// Reads the file sequentially, which is many times faster on a disk, so that its pages are in memory when the tree refers to them.
-fn read_ahead(path: &Path, until: Instant, wanted: &AtomicBool) {
+fn read_ahead(path: &Path, until: Instant, is_reading: &AtomicBool) {
     let Ok(mut file) = File::open(path) else { return };
-    let mut buffer = vec![0; STRIDE];
-    let is_wanted = || wanted.load(Ordering::Relaxed) && Instant::now() < until;
+    let mut buffer = vec![0; CHUNK_SIZE];
+    let is_wanted = || is_reading.load(Ordering::Relaxed) && Instant::now() < until;
     while is_wanted() && file.read(&mut buffer).is_ok_and(|count| count > 0) {}
 }
 
-/// A JSON object, written without a crate.
-fn object(fields: &[(&str, &dyn Display)]) -> String {
+// The reader has no crates, so it writes its JSON by hand.
+
+fn object_json(fields: &[(&str, &dyn Display)]) -> String {
     let fields: Vec<String> = fields.iter().map(|(name, value)| format!("\"{name}\":{value}")).collect();
     format!("{{{}}}", fields.join(","))
 }
 
-fn quoted(text: &str) -> String {
+fn string_json(text: &str) -> String {
     let mut quoted = String::from("\"");
     for letter in text.chars() {
         match letter {
@@ -222,43 +229,43 @@ fn quoted(text: &str) -> String {
     quoted
 }
 
-fn optional<T>(value: Option<T>, text: impl Fn(T) -> String) -> String {
-    value.map_or_else(|| "null".to_owned(), text)
+fn option_json<T>(value: Option<T>, to_json: impl Fn(T) -> String) -> String {
+    value.map_or_else(|| "null".to_owned(), to_json)
 }
 
-fn list<'a, T: 'a>(values: impl IntoIterator<Item = &'a T>, text: impl Fn(&T) -> String) -> String {
-    let values: Vec<String> = values.into_iter().map(text).collect();
+fn array_json<'a, T: 'a>(values: impl IntoIterator<Item = &'a T>, to_json: impl Fn(&T) -> String) -> String {
+    let values: Vec<String> = values.into_iter().map(to_json).collect();
     format!("[{}]", values.join(","))
 }
 
 impl Judged {
     /// One line of JSON, which serde can read.
     pub fn json(&self) -> String {
-        object(&[
-            ("database", &optional(self.database.as_ref(), summary_json)),
-            ("database_damage", &optional(self.database_damage.as_deref(), quoted)),
+        object_json(&[
+            ("database", &option_json(self.database.as_ref(), summary_json)),
+            ("database_damage", &option_json(self.database_damage.as_deref(), string_json)),
             ("log", &log_json(&self.log)),
-            ("log_damage", &optional(self.log_damage.as_deref(), quoted)),
-            ("damaged_segment", &optional(self.damaged_segment.as_deref(), quoted)),
+            ("log_damage", &option_json(self.log_damage.as_deref(), string_json)),
+            ("damaged_segment", &option_json(self.damaged_segment.as_deref(), string_json)),
         ])
     }
 }
 
 fn summary_json(summary: &Summary) -> String {
-    object(&[
+    object_json(&[
         ("applied_index", &summary.applied_index),
         ("revision", &summary.revision),
         ("size", &summary.size),
         ("transaction", &summary.transaction),
-        ("members", &list(&summary.members, |member| quoted(member))),
-        ("removed", &list(&summary.removed, u64::to_string)),
-        ("alarms", &list(&summary.alarms, |alarm| quoted(alarm))),
+        ("members", &array_json(&summary.members, |member| string_json(member))),
+        ("removed", &array_json(&summary.removed, u64::to_string)),
+        ("alarms", &array_json(&summary.alarms, |alarm| string_json(alarm))),
         ("auth", &summary.auth),
-        ("cluster_version", &quoted(&summary.cluster_version)),
+        ("cluster_version", &string_json(&summary.cluster_version)),
         ("whole", &summary.fully_verified),
         ("kubernetes", &summary.kubernetes),
         ("leased", &leased_json(&summary.leased)),
-        ("sample", &optional(summary.sample.as_ref(), sample_json)),
+        ("sample", &option_json(summary.sample.as_ref(), sample_json)),
     ])
 }
 
@@ -267,27 +274,27 @@ fn sample_json(sample: &KeySample) -> String {
     let write = |WriteDigest { revision, sub, key, created, version, checksum }: &WriteDigest| {
         format!("[{revision},{sub},{key},{created},{version},{checksum}]")
     };
-    object(&[
+    object_json(&[
         ("revision", &sample.revision),
         ("compacted", &sample.compacted),
         ("complete_after", &sample.complete_after),
-        ("writes", &list(&sample.writes, write)),
+        ("writes", &array_json(&sample.writes, write)),
     ])
 }
 
 fn pair_json((text, number): &(String, u64)) -> String {
-    format!("[{},{number}]", quoted(text))
+    format!("[{},{number}]", string_json(text))
 }
 
 fn leased_json(leased: &Leased) -> String {
-    object(&[
+    object_json(&[
         ("unread", &leased.unread),
-        ("leases", &list(&leased.leases, u64::to_string)),
-        ("locks", &list(&leased.locks, lock_json)),
-        ("patroni", &list(&leased.patroni, patroni_json)),
+        ("leases", &array_json(&leased.leases, u64::to_string)),
+        ("locks", &array_json(&leased.locks, lock_json)),
+        ("patroni", &array_json(&leased.patroni, patroni_json)),
         ("with_locks", &key_list_json(&leased.with_locks)),
         ("others", &key_list_json(&leased.others)),
-        ("alarms", &list(&leased.alarms, alarm_json)),
+        ("alarms", &array_json(&leased.alarms, alarm_json)),
     ])
 }
 
@@ -296,71 +303,80 @@ fn alarm_json((member, kind): &(u64, u64)) -> String {
 }
 
 fn lock_json(Lock { key, lease, holder }: &Lock) -> String {
-    object(&[("key", &quoted(key)), ("lease", lease), ("holder", &quoted(holder))])
+    object_json(&[("key", &string_json(key)), ("lease", lease), ("holder", &string_json(holder))])
 }
 
 fn patroni_json(Patroni { prefix, system, optime, ttl, values, .. }: &Patroni) -> String {
-    let values: Vec<String> = values.iter().map(|(name, value)| format!("\"{name}\":{}", quoted(value))).collect();
+    let values: Vec<String> = values.iter().map(|(name, value)| format!("\"{name}\":{}", string_json(value))).collect();
     let values = format!("{{{}}}", values.join(","));
-    object(&[("prefix", &quoted(prefix)), ("system", system), ("optime", optime), ("ttl", ttl), ("values", &values)])
+    object_json(&[
+        ("prefix", &string_json(prefix)),
+        ("system", system),
+        ("optime", optime),
+        ("ttl", ttl),
+        ("values", &values),
+    ])
 }
 
 fn key_list_json(KeyList { count, names }: &KeyList) -> String {
-    object(&[("count", count), ("names", &list(names, pair_json))])
+    object_json(&[("count", count), ("names", &array_json(names, pair_json))])
 }
 
 fn log_json(log: &ReplayedLog) -> String {
-    let position = |at: Position| object(&[("term", &at.term), ("index", &at.index)]);
+    let position = |at: Position| object_json(&[("term", &at.term), ("index", &at.index)]);
     let state = log.state;
     let unapplied = log.unapplied;
-    object(&[
-        ("identity", &optional(log.identity, |(member, cluster)| format!("[{member},{cluster}]"))),
-        ("state", &object(&[("term", &state.term), ("vote", &state.vote), ("commit", &state.commit)])),
-        ("last", &optional(log.last, position)),
-        ("term_starts", &list(&log.term_starts, |start| position(*start))),
-        ("first", &optional(log.first, |first| first.to_string())),
-        ("snapshot", &optional(log.snapshot, position)),
-        ("committed_snapshot", &optional(log.committed_snapshot.as_ref(), snapshot_json)),
+    object_json(&[
+        ("identity", &option_json(log.identity, |(member, cluster)| format!("[{member},{cluster}]"))),
+        ("state", &object_json(&[("term", &state.term), ("vote", &state.vote), ("commit", &state.commit)])),
+        ("last", &option_json(log.last, position)),
+        ("term_starts", &array_json(&log.term_starts, |start| position(*start))),
+        ("first", &option_json(log.first, |first| first.to_string())),
+        ("snapshot", &option_json(log.snapshot, position)),
+        ("committed_snapshot", &option_json(log.committed_snapshot.as_ref(), snapshot_json)),
         ("is_restored", &log.is_restored),
-        ("v2_changes", &list(&log.v2_changes, v2_change_json)),
+        ("v2_changes", &array_json(&log.v2_changes, v2_change_json)),
         ("read", &log.read),
-        ("leased", &list(&log.leased, pair_json)),
-        ("alarms", &list(&log.alarms, alarm_json)),
+        ("leased", &array_json(&log.leased, pair_json)),
+        ("alarms", &array_json(&log.alarms, alarm_json)),
         ("last_request", &log.last_request),
         ("sample", &wal_sample_json(&log.sample)),
         ("end", &pair_json(&log.end)),
         ("crc", &log.crc),
-        ("span", &optional(log.span.as_ref(), span_json)),
-        ("changes", &list(&log.changes, member_change_json)),
-        ("unapplied", &object(&[("committed", &unapplied.committed), ("uncertain", &unapplied.uncertain)])),
-        ("torn", &optional(log.torn.as_ref(), pair_json)),
+        ("span", &option_json(log.span.as_ref(), span_json)),
+        ("changes", &array_json(&log.changes, member_change_json)),
+        ("unapplied", &object_json(&[("committed", &unapplied.committed), ("uncertain", &unapplied.uncertain)])),
+        ("torn", &option_json(log.torn.as_ref(), pair_json)),
     ])
 }
 
 fn snapshot_json(SnapshotRecord { at, voters, learners }: &SnapshotRecord) -> String {
-    object(&[
+    object_json(&[
         ("at", &format!("[{},{}]", at.term, at.index)),
-        ("voters", &list(voters, u64::to_string)),
-        ("learners", &list(learners, u64::to_string)),
+        ("voters", &array_json(voters, u64::to_string)),
+        ("learners", &array_json(learners, u64::to_string)),
     ])
 }
 
 fn wal_sample_json(WalSample { entries, last_request }: &WalSample) -> String {
     let entry = |EntryId { term, index, request }: &EntryId| format!("[{term},{index},{request}]");
-    object(&[("entries", &list(entries, entry)), ("last_request", &optional(last_request.as_ref(), entry))])
+    object_json(&[
+        ("entries", &array_json(entries, entry)),
+        ("last_request", &option_json(last_request.as_ref(), entry)),
+    ])
 }
 
 fn member_change_json(MemberChange { index, kind, member, context }: &MemberChange) -> String {
-    object(&[("index", index), ("kind", kind), ("member", member), ("context", &quoted(context))])
+    object_json(&[("index", index), ("kind", kind), ("member", member), ("context", &string_json(context))])
 }
 
 fn span_json(WalSpan { after, writes }: &WalSpan) -> String {
-    object(&[("after", after), ("writes", &list(writes, |(first, last)| format!("[{first},{last}]")))])
+    object_json(&[("after", after), ("writes", &array_json(writes, |(first, last)| format!("[{first},{last}]")))])
 }
 
 fn v2_change_json(V2Change { path, is_written, deletes_key, deletes_directory }: &V2Change) -> String {
-    object(&[
-        ("path", &list(path, u8::to_string)),
+    object_json(&[
+        ("path", &array_json(path, u8::to_string)),
         ("is_written", is_written),
         ("deletes_key", deletes_key),
         ("deletes_directory", deletes_directory),

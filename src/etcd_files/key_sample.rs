@@ -7,7 +7,7 @@ use std::ops::ControlFlow;
 use super::bolt::{Bucket, Database};
 use super::crc;
 use super::damage::Damage;
-use super::key_value::{KeyValue, Revision};
+use super::key_value::{KeyValue, Revision, RevisionKey};
 use super::source::ReadAt;
 
 pub const MAX_KEYS: usize = 1024;
@@ -71,8 +71,10 @@ impl KeySample {
         let mut scanned = 0;
 
         let end = Revision::first_of(revision.saturating_add(1)).written();
-        database.each_before(keys, &end, &mut |position, entry| {
-            let (Some((at, _)), Some(stored)) = (Revision::read(position), KeyValue::read(entry)) else {
+        database.walk_bucket_backwards(keys, &end, &mut |position, entry| {
+            let (Some(RevisionKey { revision: at, .. }), Some(stored)) =
+                (RevisionKey::parse(position), KeyValue::decode(entry))
+            else {
                 return Err(Damage::file("the bucket `key` has an invalid entry"));
             };
             if sample.writes.len() == MAX_KEYS || scanned > MAX_SCANNED_BYTES {
@@ -136,7 +138,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn a_sample_says_where_a_limit_has_ended_it() {
+    fn a_sample_that_hits_a_limit_records_the_revision() {
         let limit = MAX_KEYS as u64;
         assert_eq!(sample(limit, limit, b"x", limit + 1).complete_after, 0);
         assert_eq!(sample(limit + 1, limit + 1, b"x", limit + 2).complete_after, 2);

@@ -1,12 +1,12 @@
 //! A client's key and value as etcd stores them. The bucket `key` has one entry for each revision.
 
 use super::proto::{FieldValue, fields};
-use super::summary::big_endian;
+use super::summary::parse_u64_be;
 
 /// Entries have the key `MAIN_SUB`, and a mark behind it if they are deletions.
-const LENGTH: usize = 17;
-const SUB: usize = 9;
-const DELETED: u8 = b't';
+const REVISION_SIZE: usize = 17;
+const SUB_OFFSET: usize = 9;
+const TOMBSTONE_MARK: u8 = b't';
 
 /// The store's counter for every write; `sub` numbers the writes of one transaction.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -21,23 +21,44 @@ impl Revision {
         Self { main, sub: 0 }
     }
 
-    /// Reads a key of the bucket `key`; `true`: the entry is a deletion. `None`: this is not such a key.
-    pub fn read(key: &[u8]) -> Option<(Self, bool)> {
-        let (stem, mark) = key.split_at_checked(LENGTH)?;
-        let deleted = match mark {
-            [] => false,
-            [DELETED] => true,
-            _ => return None,
-        };
-        let main = big_endian(&stem[..8]).filter(|_| stem[8] == b'_')?;
-        let sub = big_endian(&stem[SUB..])?;
-        Some((Self { main, sub }, deleted))
-    }
-
-    /// The key of its entry in the bucket.
+    /// The key of its entry in the bucket, without a tombstone mark.
     pub fn written(self) -> Vec<u8> {
         [&self.main.to_be_bytes()[..], b"_", &self.sub.to_be_bytes()].concat()
     }
+}
+
+/// A key of the bucket `key`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct RevisionKey {
+    pub revision: Revision,
+    pub deleted: bool,
+}
+
+impl RevisionKey {
+    pub fn parse(key: &[u8]) -> Option<Self> {
+        let (stem, mark) = key.split_at_checked(REVISION_SIZE)?;
+        let deleted = match mark {
+            [] => false,
+            [TOMBSTONE_MARK] => true,
+            _ => return None,
+        };
+        let main = parse_u64_be(&stem[..8]).filter(|_| stem[8] == b'_')?;
+        let sub = parse_u64_be(&stem[SUB_OFFSET..])?;
+        Some(Self { revision: Revision { main, sub }, deleted })
+    }
+
+    pub fn encode(self) -> Vec<u8> {
+        let mut key = self.revision.written();
+        if self.deleted {
+            key.push(TOMBSTONE_MARK);
+        }
+        key
+    }
+}
+
+/// Bytes that are not a revision count as revision 0.
+pub(super) fn parse_main_revision(key: &[u8]) -> u64 {
+    RevisionKey::parse(key).map_or(0, |parsed| parsed.revision.main)
 }
 
 /// The value stored under a revision. A deletion has only the key.
@@ -56,8 +77,8 @@ pub struct KeyValue<'b> {
 }
 
 impl<'b> KeyValue<'b> {
-    /// `None`: etcd has not written this.
-    pub fn read(message: &'b [u8]) -> Option<Self> {
+    /// Rejects any field that etcd does not write.
+    pub fn decode(message: &'b [u8]) -> Option<Self> {
         let mut found = Self::default();
         for field in fields(message) {
             match field? {
@@ -75,31 +96,32 @@ impl<'b> KeyValue<'b> {
 
     pub fn written(&self) -> Vec<u8> {
         let mut message = Vec::with_capacity(self.key.len() + self.value.len() + 48);
-        let bytes = |message: &mut Vec<u8>, tag: u8, bytes: &[u8]| {
-            if !bytes.is_empty() {
-                message.push(tag);
-                varint(message, bytes.len() as u64);
-                message.extend_from_slice(bytes);
-            }
-        };
-        bytes(&mut message, 0x0a, self.key);
-        for (tag, number) in [(0x10, self.created), (0x18, self.modified), (0x20, self.version)] {
-            number_field(&mut message, tag, number);
-        }
-        bytes(&mut message, 0x2a, self.value);
-        number_field(&mut message, 0x30, self.lease);
+        push_bytes_field(&mut message, 0x0a, self.key);
+        push_number_field(&mut message, 0x10, self.created);
+        push_number_field(&mut message, 0x18, self.modified);
+        push_number_field(&mut message, 0x20, self.version);
+        push_bytes_field(&mut message, 0x2a, self.value);
+        push_number_field(&mut message, 0x30, self.lease);
         message
     }
 }
 
-fn number_field(message: &mut Vec<u8>, tag: u8, number: u64) {
-    if number > 0 {
+fn push_bytes_field(message: &mut Vec<u8>, tag: u8, bytes: &[u8]) {
+    if !bytes.is_empty() {
         message.push(tag);
-        varint(message, number);
+        push_varint(message, bytes.len() as u64);
+        message.extend_from_slice(bytes);
     }
 }
 
-pub(super) fn varint(message: &mut Vec<u8>, mut number: u64) {
+fn push_number_field(message: &mut Vec<u8>, tag: u8, number: u64) {
+    if number > 0 {
+        message.push(tag);
+        push_varint(message, number);
+    }
+}
+
+pub(super) fn push_varint(message: &mut Vec<u8>, mut number: u64) {
     while number > 0x7f {
         message.push(number.to_le_bytes()[0] | 0x80);
         number >>= 7;
@@ -115,10 +137,10 @@ mod tests {
     fn a_revision_and_a_value_are_read_as_they_are_written() {
         let revision = Revision { main: 300, sub: 2 };
         let mut key = revision.written();
-        assert_eq!(Revision::read(&key), Some((revision, false)));
+        assert_eq!(RevisionKey::parse(&key), Some(RevisionKey { revision, deleted: false }));
         key.push(b't');
-        assert_eq!(Revision::read(&key), Some((revision, true)));
-        assert_eq!(Revision::read(b"consistent_index"), None);
+        assert_eq!(RevisionKey::parse(&key), Some(RevisionKey { revision, deleted: true }));
+        assert_eq!(RevisionKey::parse(b"consistent_index"), None);
         let stored = KeyValue {
             key: b"/registry/pods/a",
             created: 1,
@@ -127,7 +149,7 @@ mod tests {
             value: &[0; 200],
             lease: u64::MAX,
         };
-        assert_eq!(KeyValue::read(&stored.written()), Some(stored));
-        assert_eq!(KeyValue::read(&stored.written()[1..]), None);
+        assert_eq!(KeyValue::decode(&stored.written()), Some(stored));
+        assert_eq!(KeyValue::decode(&stored.written()[1..]), None);
     }
 }

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::bolt::{Bucket, Database};
 use super::damage::Damage;
-use super::key_value::{KeyValue, Revision};
+use super::key_value::{KeyValue, Revision, RevisionKey};
 use super::proto;
 use super::source::ReadAt;
 
@@ -80,7 +80,7 @@ pub struct Patroni {
 }
 
 /// The prefix of the cluster, if this can be one of the keys in [`Patroni::values`].
-pub(super) fn rule_prefix(key: &[u8]) -> Option<&[u8]> {
+pub(super) fn find_patroni_prefix(key: &[u8]) -> Option<&[u8]> {
     RULE_KEYS.iter().find_map(|name| key.strip_suffix(name.as_bytes())).filter(|prefix| prefix.ends_with(b"/"))
 }
 
@@ -88,11 +88,11 @@ impl Leased {
     /// Reads a whole database. The locks are in the order of their keys.
     pub fn read<S: ReadAt + ?Sized>(source: &S) -> Result<Self, Damage> {
         let database = Database::open(source)?;
-        let mut visited = database.nothing_visited();
+        let mut visited = database.new_visited_set();
         let mut scan = LeaseScan::default();
-        let buckets = database.buckets(&mut visited)?;
+        let buckets = database.read_buckets(&mut visited)?;
         for bucket in &buckets {
-            database.each(bucket, &mut visited, |_, key, value| {
+            database.walk_bucket(bucket, &mut visited, |_, key, value| {
                 scan.add(&bucket.name, key, value);
                 Ok(())
             })?;
@@ -119,16 +119,16 @@ impl Leased {
         for (key, lease) in requests {
             if *lease == 0 {
                 for cluster in &mut self.patroni {
-                    cluster.unsettled |= rule_prefix(key.as_bytes()) == Some(cluster.prefix.as_bytes());
+                    cluster.unsettled |= find_patroni_prefix(key.as_bytes()) == Some(cluster.prefix.as_bytes());
                 }
                 continue;
             }
             if known.insert(*lease) {
                 self.leases.push(*lease);
             }
-            let leads = self.patroni.iter().any(|cluster| key.strip_prefix(&cluster.prefix) == Some("leader"));
+            let is_leader_key = self.patroni.iter().any(|cluster| key.strip_prefix(&cluster.prefix) == Some("leader"));
             let is_known = self.locks.iter().any(|lock| lock.lease == *lease && lock.key == *key);
-            if (leads || is_concurrency_key(key, *lease)) && !is_known {
+            if (is_leader_key || is_concurrency_key(key, *lease)) && !is_known {
                 self.locks.push(Lock { key: key.clone(), lease: *lease, holder: String::new() });
             }
         }
@@ -170,17 +170,17 @@ impl LeaseScan {
     pub fn add(&mut self, bucket: &[u8], key: &[u8], value: &[u8]) {
         match bucket {
             b"key" => {
-                if let (Some((revision, deleted)), Some(entry)) = (Revision::read(key), KeyValue::read(value)) {
-                    self.add_key(&entry, revision, deleted);
+                if let (Some(revision_key), Some(entry)) = (RevisionKey::parse(key), KeyValue::decode(value)) {
+                    self.add_key(&entry, revision_key);
                 }
             }
-            b"lease" => self.ttls.extend(proto::numbers::<2>(value).map(|[id, ttl]| (id, ttl))),
-            b"alarm" => self.alarms.extend(proto::numbers::<2>(key).map(|[member, kind]| (member, kind))),
+            b"lease" => self.ttls.extend(proto::read_numbers::<2>(value).map(|[id, ttl]| (id, ttl))),
+            b"alarm" => self.alarms.extend(proto::read_numbers::<2>(key).map(|[member, kind]| (member, kind))),
             _ => {}
         }
     }
 
-    fn add_key(&mut self, entry: &KeyValue<'_>, revision: Revision, deleted: bool) {
+    fn add_key(&mut self, entry: &KeyValue<'_>, RevisionKey { revision, deleted }: RevisionKey) {
         let KeyValue { key, value, lease, .. } = *entry;
         self.keys.remove(key);
         self.numbers.remove(key);
@@ -188,27 +188,28 @@ impl LeaseScan {
         if deleted {
             return;
         }
-        if rule_prefix(key).is_some() {
+        if find_patroni_prefix(key).is_some() {
             self.rules.insert(key.to_vec(), revision);
         }
         if lease != 0 {
             let leader = key.ends_with(b"/leader").then(|| String::from_utf8_lossy(value).chars().take(64).collect());
-            let is_node = after(key, b"/members/").is_some() && after(value, b"\"conn_url\"").is_some();
+            let is_node =
+                find_bytes_after(key, b"/members/").is_some() && find_bytes_after(value, b"\"conn_url\"").is_some();
             self.keys.insert(key.to_vec(), LeasedKey { lease, leader, is_node });
-        } else if let Some(number) = patroni_number(key, value) {
+        } else if let Some(number) = parse_patroni_number(key, value) {
             self.numbers.insert(key.to_vec(), number);
         }
     }
 
     /// `database` and `buckets` are the source of the entries.
     pub fn finish<S: ReadAt + ?Sized>(self, database: &Database<'_, S>, buckets: &[Bucket]) -> Result<Leased, Damage> {
-        let mut leased = self.recognize();
+        let mut leased = self.classify_keys();
         let Some(bucket) = buckets.iter().find(|bucket| bucket.name == b"key") else { return Ok(leased) };
         for cluster in &mut leased.patroni {
             for name in RULE_KEYS {
                 let Some(revision) = self.rules.get(format!("{}{name}", cluster.prefix).as_bytes()) else { continue };
                 let stored = database.get(bucket, &revision.written())?;
-                let entry = stored.as_deref().and_then(KeyValue::read);
+                let entry = stored.as_deref().and_then(KeyValue::decode);
                 let entry = entry.ok_or_else(|| Damage::file(format!("revision {} was not found", revision.main)))?;
                 cluster.values.insert(name.to_owned(), String::from_utf8_lossy(entry.value).into_owned());
             }
@@ -216,19 +217,19 @@ impl LeaseScan {
         Ok(leased)
     }
 
-    fn recognize(&self) -> Leased {
+    fn classify_keys(&self) -> Leased {
         // A cluster whose nodes are all down has no leased key.
         let prefixes = self.numbers.keys().filter_map(|key| std::str::from_utf8(key).ok()?.strip_suffix("initialize"));
         let mut clusters: BTreeMap<&str, u64> =
-            prefixes.filter(|prefix| self.position(prefix).is_some()).map(|prefix| (prefix, 0)).collect();
+            prefixes.filter(|prefix| self.find_wal_position(prefix).is_some()).map(|prefix| (prefix, 0)).collect();
 
         let mut locks: Vec<Lock> = Vec::new();
         for (key, leased) in &self.keys {
             let Ok(key) = std::str::from_utf8(key) else { continue };
             let node_of = key.rfind("/members/").filter(|_| leased.is_node).map(|at| &key[..=at]);
-            let leader_of = key.strip_suffix("leader").filter(|prefix| self.is_patroni(prefix, leased));
+            let leader_of = key.strip_suffix("leader").filter(|prefix| self.is_patroni_leader(prefix, leased));
             // More than the leader key changes for a cluster, so its name alone is not enough evidence.
-            let initialized = leader_of.filter(|prefix| self.number(prefix, "initialize").is_some());
+            let initialized = leader_of.filter(|prefix| self.find_number(prefix, "initialize").is_some());
             if let Some(prefix) = node_of.or(initialized) {
                 clusters.insert(prefix, leased.lease);
             }
@@ -238,61 +239,62 @@ impl LeaseScan {
             }
         }
 
-        let of_locks: BTreeSet<u64> = locks.iter().map(|lock| lock.lease).collect();
+        let lock_leases: BTreeSet<u64> = locks.iter().map(|lock| lock.lease).collect();
         let is_lock = |key: &[u8]| locks.binary_search_by(|lock| lock.key.as_bytes().cmp(key)).is_ok();
         let rest = self.keys.keys().map(Vec::as_slice).filter(|key| !is_lock(key));
         let (with_locks, others): (Vec<&[u8]>, Vec<&[u8]>) =
-            rest.partition(|key| of_locks.contains(&self.keys[*key].lease));
+            rest.partition(|key| lock_leases.contains(&self.keys[*key].lease));
 
         Leased {
             unread: false,
             leases: self.ttls.keys().copied().collect(),
-            patroni: clusters.into_iter().map(|(prefix, lease)| self.patroni(prefix, lease)).collect(),
-            with_locks: listed(&with_locks),
+            patroni: clusters.into_iter().map(|(prefix, lease)| self.describe_cluster(prefix, lease)).collect(),
+            with_locks: summarize_keys(&with_locks),
             locks,
-            others: listed(&others),
+            others: summarize_keys(&others),
             alarms: self.alarms.clone(),
         }
     }
 
     /// Whether a key named `leader` under this prefix is Patroni's. Other applications use that name too.
-    fn is_patroni(&self, prefix: &str, leased: &LeasedKey) -> bool {
+    fn is_patroni_leader(&self, prefix: &str, leased: &LeasedKey) -> bool {
         let Some(holder) = &leased.leader else { return false };
         let members = format!("{prefix}members/").into_bytes();
         let mut nodes = self.keys.range(members.clone()..).take_while(|(key, _)| key.starts_with(&members));
         let has_node = nodes.any(|(key, node)| node.is_node || key[members.len()..] == *holder.as_bytes());
-        prefix.starts_with(DEFAULT_NAMESPACE) || self.number(prefix, "initialize").is_some() || has_node
+        prefix.starts_with(DEFAULT_NAMESPACE) || self.find_number(prefix, "initialize").is_some() || has_node
     }
 
-    fn patroni(&self, prefix: &str, lease: u64) -> Patroni {
+    fn describe_cluster(&self, prefix: &str, lease: u64) -> Patroni {
         Patroni {
             prefix: prefix.to_owned(),
-            system: self.number(prefix, "initialize").unwrap_or(0),
-            optime: self.position(prefix).unwrap_or(0),
+            system: self.find_number(prefix, "initialize").unwrap_or(0),
+            optime: self.find_wal_position(prefix).unwrap_or(0),
             ttl: self.ttls.get(&lease).copied().unwrap_or(DEFAULT_TTL),
             ..Patroni::default()
         }
     }
 
-    fn position(&self, prefix: &str) -> Option<u64> {
-        self.number(prefix, "status").filter(|at| *at != UNREACHED).or_else(|| self.number(prefix, "optime/leader"))
+    fn find_wal_position(&self, prefix: &str) -> Option<u64> {
+        self.find_number(prefix, "status")
+            .filter(|at| *at != UNREACHED)
+            .or_else(|| self.find_number(prefix, "optime/leader"))
     }
 
-    fn number(&self, prefix: &str, name: &str) -> Option<u64> {
+    fn find_number(&self, prefix: &str, name: &str) -> Option<u64> {
         self.numbers.get(format!("{prefix}{name}").as_bytes()).copied()
     }
 }
 
-/// The bytes that follow the first occurrence of `mark`.
-fn after<'b>(bytes: &'b [u8], mark: &[u8]) -> Option<&'b [u8]> {
+fn find_bytes_after<'b>(bytes: &'b [u8], mark: &[u8]) -> Option<&'b [u8]> {
     let at = bytes.windows(mark.len()).position(|window| window == mark)?;
     bytes.get(at + mark.len()..)
 }
 
 /// The system identifier or WAL position, if this can be a key in which Patroni stores one.
-fn patroni_number(key: &[u8], value: &[u8]) -> Option<u64> {
+fn parse_patroni_number(key: &[u8], value: &[u8]) -> Option<u64> {
     let digits = if key.ends_with(b"/status") {
-        let rest = after(value, b"\"optime\":")?.trim_ascii_start();
+        let rest = find_bytes_after(value, b"\"optime\":")?.trim_ascii_start();
         rest.split(|byte| !byte.is_ascii_digit()).next()?
     } else if key.ends_with(b"/initialize") || key.ends_with(b"/optime/leader") {
         value
@@ -303,17 +305,26 @@ fn patroni_number(key: &[u8], value: &[u8]) -> Option<u64> {
 }
 
 /// The keys if they are few. Otherwise the largest groups by their first two path segments.
-fn listed(keys: &[&[u8]]) -> KeyList {
-    let mut groups: BTreeMap<&[u8], (&[u8], u64)> = BTreeMap::new();
+fn summarize_keys(keys: &[&[u8]]) -> KeyList {
+    struct Group<'k> {
+        first_key: &'k [u8],
+        count: u64,
+    }
+
+    let mut groups: BTreeMap<&[u8], Group<'_>> = BTreeMap::new();
     for &key in keys {
         let slashes = key.iter().enumerate().skip(1).filter(|(_, byte)| **byte == b'/');
-        let end = slashes.take(2).last().filter(|_| keys.len() > MAX_LISTED);
-        groups.entry(end.map_or(key, |(at, _)| &key[..=at])).or_insert((key, 0)).1 += 1;
+        let prefix = match slashes.take(2).last() {
+            Some((end, _)) if keys.len() > MAX_LISTED => &key[..=end],
+            _ => key,
+        };
+        groups.entry(prefix).or_insert(Group { first_key: key, count: 0 }).count += 1;
     }
+
     let mut groups: Vec<_> = groups.into_iter().collect();
-    groups.sort_by_key(|(_, (_, count))| Reverse(*count));
-    let names = groups.into_iter().take(MAX_LISTED).map(|(prefix, (first, count))| {
-        let name = String::from_utf8_lossy(if count == 1 { first } else { prefix });
+    groups.sort_by_key(|(_, group)| Reverse(group.count));
+    let names = groups.into_iter().take(MAX_LISTED).map(|(prefix, Group { first_key, count })| {
+        let name = String::from_utf8_lossy(if count == 1 { first_key } else { prefix });
         (name.chars().take(100).collect(), count)
     });
     KeyList { count: keys.len() as u64, names: names.collect() }
@@ -335,7 +346,7 @@ mod tests {
             scan.add(b"key", &revision, &entry.written());
         }
         scan.add(b"lease", b"", &[0x08, 1, 0x10, 20]);
-        scan.recognize()
+        scan.classify_keys()
     }
 
     fn locks(found: &Leased) -> Vec<(&str, &str)> {

@@ -17,7 +17,7 @@ pub trait ClusterFilter: Copy {
         false
     }
 
-    /// Whether the operator has given up the last writes of this backup.
+    /// Whether the operator has abandoned the last writes of this backup.
     fn has_abandoned(self, _backup: &Manifest) -> bool {
         false
     }

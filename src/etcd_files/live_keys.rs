@@ -9,7 +9,7 @@ use super::key_value::Revision;
 use super::keys::{Mark, Sorter, sort_error};
 
 /// The most hashes that are kept in memory. They take 38 MB.
-const IN_MEMORY: usize = 3_000_000;
+const MAX_IN_MEMORY: usize = 3_000_000;
 
 /// Takes the entries of the bucket `key` in the order of their revisions.
 pub(super) struct LiveKeys {
@@ -37,23 +37,25 @@ impl Hasher for IdentityHasher {
 
 impl Default for LiveKeys {
     fn default() -> Self {
-        Self { limit: IN_MEMORY, hashes: HashSet::default(), overflow: None }
+        Self { limit: MAX_IN_MEMORY, hashes: HashSet::default(), overflow: None }
     }
 }
 
 impl LiveKeys {
-    /// `hash` identifies the key.
-    pub(super) fn add(&mut self, hash: u64, revision: Revision, deleted: bool) {
-        if deleted && self.hashes.remove(&hash) {
+    pub(super) fn add(&mut self, key_hash: u64, revision: Revision, deleted: bool) {
+        if deleted && self.hashes.remove(&key_hash) {
             return;
         }
         match &mut self.overflow {
             None if !deleted => {
-                self.hashes.insert(hash);
-                self.overflow = (self.hashes.len() >= self.limit).then(|| Ok(Sorter::default()));
+                self.hashes.insert(key_hash);
+                if self.hashes.len() >= self.limit {
+                    self.overflow = Some(Ok(Sorter::default()));
+                }
             }
-            Some(Ok(sorter)) if !self.hashes.contains(&hash) => {
-                if let Err(error) = sorter.push(&hash.to_be_bytes(), Mark { revision, deleted, ..Mark::default() }) {
+            Some(Ok(sorter)) if !self.hashes.contains(&key_hash) => {
+                if let Err(error) = sorter.push(&key_hash.to_be_bytes(), Mark { revision, deleted, ..Mark::default() })
+                {
                     self.overflow = Some(Err(error));
                 }
             }
@@ -82,7 +84,7 @@ mod tests {
 
     #[test]
     fn the_count_does_not_depend_on_the_memory_limit() {
-        for limit in [1, 7, 40, IN_MEMORY] {
+        for limit in [1, 7, 40, MAX_IN_MEMORY] {
             let (mut keys, mut expected) = (LiveKeys { limit, ..LiveKeys::default() }, HashSet::new());
             for main in 0..1000_u64 {
                 let (hash, deleted) = (main * 31 % 101, main % 7 < 3);

@@ -50,9 +50,9 @@ impl Manifest {
     }
 
     /// Whether it is complete and has the right keys, but may be outdated or of another cluster.
-    fn is_unproven(&self) -> bool {
-        let lacks_proof = self.suspect_reason() == Some(Suspicion::Behind) || self.source.cluster_id.is_none();
-        lacks_proof && !self.may_have_wrong_data() && !self.is_incomplete()
+    fn lacks_evidence(&self) -> bool {
+        let is_in_doubt = self.suspect_reason() == Some(Suspicion::Behind) || self.source.cluster_id.is_none();
+        is_in_doubt && !self.may_have_wrong_data() && !self.is_incomplete()
     }
 
     /// Whether it has holes, no history, no authentication, or only earlier revisions.
@@ -73,32 +73,33 @@ fn collect_superseded<'b>(backups: impl Iterator<Item = &'b StoredBackup>) -> BT
 
 impl BackupList {
     /// The backup that a restore uses if none is named.
-    pub fn default_for_restore(&self, whose: impl ClusterFilter, now: Timestamp) -> Option<&StoredBackup> {
-        let newest = self.newest(whose, now, |manifest| manifest.restores_as_snapshot() || manifest.is_v2_backup())?;
+    pub fn default_for_restore(&self, clusters: impl ClusterFilter, now: Timestamp) -> Option<&StoredBackup> {
+        let newest =
+            self.select_newest(clusters, now, |manifest| manifest.restores_as_snapshot() || manifest.is_v2_backup())?;
 
         // An extracted database has the date of its archive, but not the v2 data.
-        let archive = self.newest_v2(whose, now).filter(|archive| archive.manifest.taken == newest.manifest.taken);
+        let archive = self.newest_v2(clusters, now).filter(|archive| archive.manifest.taken == newest.manifest.taken);
         archive.or(Some(newest))
     }
 
     /// The newest verified snapshot or database of this cluster, or of any cluster if the ID is unknown.
-    pub fn newest_verified(&self, whose: impl ClusterFilter, now: Timestamp) -> Option<&StoredBackup> {
-        self.newest(whose, now, Manifest::is_restorable)
+    pub fn newest_verified(&self, clusters: impl ClusterFilter, now: Timestamp) -> Option<&StoredBackup> {
+        self.select_newest(clusters, now, Manifest::is_restorable)
     }
 
     /// Like `newest_verified`, but includes data directories without v2 data.
-    pub fn newest_of_any_form(&self, whose: impl ClusterFilter, now: Timestamp) -> Option<&StoredBackup> {
-        self.newest(whose, now, Manifest::restores_as_snapshot)
+    pub fn newest_of_any_form(&self, clusters: impl ClusterFilter, now: Timestamp) -> Option<&StoredBackup> {
+        self.select_newest(clusters, now, Manifest::restores_as_snapshot)
     }
 
     /// The newest verified backup of this cluster with v2 data, which snapshots do not have.
-    pub fn newest_v2(&self, whose: impl ClusterFilter, now: Timestamp) -> Option<&StoredBackup> {
-        self.newest(whose, now, Manifest::is_v2_backup)
+    pub fn newest_v2(&self, clusters: impl ClusterFilter, now: Timestamp) -> Option<&StoredBackup> {
+        self.select_newest(clusters, now, Manifest::is_v2_backup)
     }
 
     /// The backup whose age a monitor reports. Only dates count, because no other backup has a known age that is lower.
-    pub fn newest_for_monitoring(&self, whose: impl ClusterFilter, now: Timestamp) -> Option<&StoredBackup> {
-        let candidates = keep_least_flawed(&self.list_usable(whose, |_| true)).into_iter();
+    pub fn newest_for_monitoring(&self, clusters: impl ClusterFilter, now: Timestamp) -> Option<&StoredBackup> {
+        let candidates = keep_least_flawed(&self.list_usable(clusters, |_| true)).into_iter();
         candidates.min_by_key(|backup| (backup.manifest.is_ahead(now), backup.manifest.source.cluster_id.is_none()))
     }
 
@@ -110,9 +111,9 @@ impl BackupList {
 
     /// The verified backup of this cluster with the highest revision that is dated before `time`. A cluster that is
     /// bootstrapped again with the same settings gets the same ID, so the newest backup may be empty.
-    pub fn furthest(&self, whose: impl ClusterFilter, time: Timestamp) -> Option<&StoredBackup> {
+    pub fn furthest(&self, clusters: impl ClusterFilter, time: Timestamp) -> Option<&StoredBackup> {
         let fits = |manifest: &Manifest| manifest.taken < time && manifest.restores_as_snapshot();
-        let newest = self.newest(whose, time, fits)?;
+        let newest = self.select_newest(clusters, time, fits)?;
         let id = newest.manifest.source.cluster_id;
         let is_intact = |manifest: &Manifest| {
             manifest.is_good() && !manifest.is_incomplete() && manifest.suspect_reason().is_none()
@@ -123,25 +124,25 @@ impl BackupList {
         std::iter::once(newest).chain(others).rev().max_by_key(|backup| backup.manifest.content.store_revision())
     }
 
-    fn newest(
+    fn select_newest(
         &self,
-        whose: impl ClusterFilter,
+        clusters: impl ClusterFilter,
         now: Timestamp,
         fits: impl Fn(&Manifest) -> bool,
     ) -> Option<&StoredBackup> {
-        let usable = self.list_usable(whose, fits);
-        let best = find_latest(keep_least_flawed(&usable), whose, now)?;
+        let usable = self.list_usable(clusters, fits);
+        let best = find_latest(keep_least_flawed(&usable), clusters, now)?;
 
         let later_states = usable.into_iter().filter(|StoredBackup { manifest, .. }| {
-            manifest.is_unproven() && manifest.continues(&best.manifest) && !whose.has_abandoned(manifest)
+            manifest.lacks_evidence() && manifest.continues(&best.manifest) && !clusters.has_abandoned(manifest)
         });
         later_states.rev().max_by_key(|backup| backup.manifest.content.store_revision()).or(Some(best))
     }
 
     /// The verified backups of this cluster that fit, and that may be chosen by default.
-    fn list_usable(&self, whose: impl ClusterFilter, fits: impl Fn(&Manifest) -> bool) -> Vec<&StoredBackup> {
+    fn list_usable(&self, clusters: impl ClusterFilter, fits: impl Fn(&Manifest) -> bool) -> Vec<&StoredBackup> {
         let usable = self.regular().filter(|StoredBackup { manifest, .. }| {
-            let is_own = manifest.source.cluster_id.is_none_or(|id| whose.includes(id));
+            let is_own = manifest.source.cluster_id.is_none_or(|id| clusters.includes(id));
             // A restore that opens the cluster to all clients must name its backup.
             is_own && manifest.is_good() && fits(manifest) && !manifest.has_auth_disabled()
         });
@@ -159,7 +160,7 @@ fn keep_least_flawed<'b>(backups: &[&'b StoredBackup]) -> Vec<&'b StoredBackup> 
 }
 
 /// The backup with the latest date, unless there is evidence that a clock was wrong.
-fn find_latest(backups: Vec<&StoredBackup>, whose: impl ClusterFilter, now: Timestamp) -> Option<&StoredBackup> {
+fn find_latest(backups: Vec<&StoredBackup>, clusters: impl ClusterFilter, now: Timestamp) -> Option<&StoredBackup> {
     let superseded = collect_superseded(backups.iter().copied());
     let is_superseded = |manifest: &Manifest| superseded.contains(&manifest.taken);
 
@@ -171,7 +172,7 @@ fn find_latest(backups: Vec<&StoredBackup>, whose: impl ClusterFilter, now: Time
     // A higher revision alone proves nothing. It counts if the cluster was seen there, or if the date is later too.
     let further = backups.into_iter().filter(|StoredBackup { manifest, .. }| {
         let is_dated_later = manifest.is_ahead(now) && !is_superseded(manifest);
-        manifest.goes_beyond(&by_date.manifest) && (whose.has_reached(manifest) || is_dated_later)
+        manifest.goes_beyond(&by_date.manifest) && (clusters.has_reached(manifest) || is_dated_later)
     });
     further.rev().max_by_key(|backup| backup.manifest.content.store_revision()).or(Some(by_date))
 }

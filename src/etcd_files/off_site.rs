@@ -48,8 +48,8 @@ pub struct Failed {
 
 impl SentTo {
     /// The state after a successful attempt.
-    pub fn of(there: &[StoredBackup]) -> Self {
-        let intact = || there.iter().filter(|backup| backup.manifest.damage.is_none());
+    pub fn of(copies: &[StoredBackup]) -> Self {
+        let intact = || copies.iter().filter(|backup| backup.manifest.damage.is_none());
         Self {
             backups: intact().map(|backup| backup.manifest.name.clone()).collect(),
             newest: intact().map(|backup| backup.manifest.taken).max(),

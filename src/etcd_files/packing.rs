@@ -21,14 +21,14 @@ pub enum Packing {
 }
 
 impl Packing {
-    /// Recognises the form by the first bytes, not by the file's name. `None`: it is none of these forms.
+    /// Recognises the form by the first bytes, not by the file's name.
     pub fn of<S: ReadAt + ?Sized>(source: &S) -> Option<Self> {
-        match first_bytes(source)?.as_slice() {
+        match read_magic(source)?.as_slice() {
             [0x1f, 0x8b, _, _, ..] => Some(Self::Gzip),
             [0x28, 0xb5, 0x2f, 0xfd, ..] => Some(Self::Zstd),
             [0x78, 0x01 | 0x9c | 0xda, ..] => Some(Self::Zlib),
             [b'P', b'K', 3, 4, ..] | [b'P', b'K', 5, 6, ..] => Some(Self::Zip),
-            begin if AGE.iter().any(|mark| begin.starts_with(mark)) => Some(Self::Age),
+            start if AGE_MAGIC.iter().any(|magic| start.starts_with(magic)) => Some(Self::Age),
             _ => archive::is_archive(source).then_some(Self::Tar),
         }
     }
@@ -45,32 +45,32 @@ impl Packing {
     }
 }
 
-/// The beginnings of files that age has encrypted.
-const AGE: [&[u8]; 2] = [b"age-encryption.org/", b"-----BEGIN AGE ENCRYPTED FILE-----"];
+const AGE_MAGIC: [&[u8]; 2] = [b"age-encryption.org/", b"-----BEGIN AGE ENCRYPTED FILE-----"];
 
-/// The first bytes of a file: more than the longest known beginning has, or all of them.
-fn first_bytes<S: ReadAt + ?Sized>(source: &S) -> Option<Vec<u8>> {
-    let mut begin = vec![0; usize::try_from(source.size().min(40)).ok()?];
-    source.read_at(0, &mut begin).ok()?;
-    Some(begin)
+/// The first bytes of a file: more than the longest known magic number has, or all of them.
+fn read_magic<S: ReadAt + ?Sized>(source: &S) -> Option<Vec<u8>> {
+    let mut start = vec![0; usize::try_from(source.size().min(40)).ok()?];
+    source.read_at(0, &mut start).ok()?;
+    Some(start)
 }
 
 /// A kind of file that etcdops does not open.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Foreign {
-    begin: &'static [u8],
+    magic: &'static [u8],
     /// Its name, with an article.
     pub what: &'static str,
-    /// The command that writes the content of the file in its last argument to the standard output. `None`: the file cannot contain a backup.
-    program: Option<&'static str>,
+    /// The command that writes the content of the file in its last argument to the standard output. Only files that may
+    /// contain a backup have one.
+    unpack_command: Option<&'static str>,
 }
 
-const fn packed(begin: &'static [u8], what: &'static str, program: &'static str) -> Foreign {
-    Foreign { begin, what, program: Some(program) }
+const fn packed(magic: &'static [u8], what: &'static str, unpack_command: &'static str) -> Foreign {
+    Foreign { magic, what, unpack_command: Some(unpack_command) }
 }
 
-const fn other(begin: &'static [u8], what: &'static str) -> Foreign {
-    Foreign { begin, what, program: None }
+const fn non_backup(magic: &'static [u8], what: &'static str) -> Foreign {
+    Foreign { magic, what, unpack_command: None }
 }
 
 const FOREIGN: &[Foreign] = &[
@@ -83,31 +83,31 @@ const FOREIGN: &[Foreign] = &[
     packed(b"Rar!", "a rar archive", "unrar p -inul"),
     packed(b"-----BEGIN PGP MESSAGE-----", "encrypted by PGP", "gpg -d"),
     packed(b"Salted__", "encrypted by `openssl enc`", "openssl enc -d -aes-256-cbc -pbkdf2 -in"),
-    other(b"SQLite format 3\0", "a SQLite database, which k3s keeps when it runs without etcd"),
-    other(b"{", "a text file (JSON)"),
-    other(b"apiVersion:", "a text file (YAML of Kubernetes)"),
+    non_backup(b"SQLite format 3\0", "a SQLite database, which k3s keeps when it runs without etcd"),
+    non_backup(b"{", "a text file (JSON)"),
+    non_backup(b"apiVersion:", "a text file (YAML of Kubernetes)"),
 ];
 
 impl Foreign {
     pub fn of<S: ReadAt + ?Sized>(source: &S) -> Option<Self> {
-        let begin = first_bytes(source)?;
-        FOREIGN.iter().find(|kind| begin.starts_with(kind.begin)).copied()
+        let start = read_magic(source)?;
+        FOREIGN.iter().find(|kind| start.starts_with(kind.magic)).copied()
     }
 
     pub fn may_contain_backup(self) -> bool {
-        self.program.is_some()
+        self.unpack_command.is_some()
     }
 }
 
-/// The commands that unpack a file that etcdops cannot open, and continue with `then` and the new file.
-pub fn unpack_hint(file: &Path, then: &str) -> Option<String> {
+/// The commands that unpack a file that etcdops cannot open, and continue with `next_command` and the new file.
+pub fn unpack_hint(file: &Path, next_command: &str) -> Option<String> {
     let source = FileSource::new(File::open(file).ok()?).ok()?;
-    let program = Foreign::of(&source)?.program?;
+    let unpack_command = Foreign::of(&source)?.unpack_command?;
     let stem = file.file_stem().unwrap_or_default().to_string_lossy();
     let name = if Path::new(stem.as_ref()).extension().is_some() { stem.into_owned() } else { format!("{stem}.db") };
     let from = quote(&file.display().to_string());
     let to = quote(&name);
-    Some(format!("{program} {from} >{to} && {then} {to}"))
+    Some(format!("{unpack_command} {from} >{to} && {next_command} {to}"))
 }
 
 #[cfg(test)]
@@ -129,7 +129,7 @@ mod tests {
     }
 
     #[test]
-    fn the_command_that_opens_it_can_be_pasted() {
+    fn the_unpack_hint_quotes_its_paths() {
         let dir = tempfile::tempdir().unwrap();
         let file = dir.path().join("my snap.db.xz");
         crate::base::files::write_private(&file, b"\xfd7zXZ\0").unwrap();

@@ -12,8 +12,7 @@ use super::manifest::{How, Manifest};
 use crate::base::sort::StableSort;
 
 impl Manifest {
-    /// Whether it has writes that `chosen` lacks.
-    fn has_more_than(&self, chosen: &Self) -> bool {
+    fn has_writes_missing_from(&self, chosen: &Self) -> bool {
         // The restore of an archive applies its WAL, so it gets the same result as an earlier extraction.
         if self.extracted.as_ref().is_some_and(|extracted| extracted.from == chosen.name) {
             return false;
@@ -30,10 +29,10 @@ impl Manifest {
     }
 
     /// Why a restore uses `chosen` instead of this backup.
-    pub fn explain_skip(&self, chosen: Option<&Self>, whose: impl ClusterFilter, now: Timestamp) -> &'static str {
+    pub fn explain_skip(&self, chosen: Option<&Self>, clusters: impl ClusterFilter, now: Timestamp) -> &'static str {
         match self.suspect_reason() {
             _ if self.damage.is_some() => "damaged",
-            _ if self.source.cluster_id.is_some_and(|id| !whose.includes(id)) => "of another cluster",
+            _ if self.source.cluster_id.is_some_and(|id| !clusters.includes(id)) => "of another cluster",
             _ if self.source.diverges_from.is_some() => "with another history",
             Some(reason) if self.may_have_wrong_data() => reason.label(),
             _ if !self.is_good() => "not verified",
@@ -52,15 +51,15 @@ impl Manifest {
 
 impl BackupList {
     /// The verified backups of this cluster with writes that `chosen` lacks, from the highest revision down. Writes that
-    /// the operator has given up do not count.
-    pub fn list_further(&self, chosen: Option<&Manifest>, whose: impl ClusterFilter) -> Vec<&StoredBackup> {
+    /// the operator has abandoned do not count.
+    pub fn list_further(&self, chosen: Option<&Manifest>, clusters: impl ClusterFilter) -> Vec<&StoredBackup> {
         let mut further = Vec::new();
         for backup in &self.backups {
             let manifest = &backup.manifest;
-            let is_own = manifest.source.cluster_id.is_none_or(|id| whose.includes(id));
+            let is_own = manifest.source.cluster_id.is_none_or(|id| clusters.includes(id));
             let is_restorable = manifest.is_good() && (manifest.restores_as_snapshot() || manifest.is_v2_backup());
-            let has_more = chosen.is_none_or(|chosen| manifest.has_more_than(chosen));
-            if is_own && is_restorable && has_more && !whose.has_abandoned(manifest) {
+            let has_more = chosen.is_none_or(|chosen| manifest.has_writes_missing_from(chosen));
+            if is_own && is_restorable && has_more && !clusters.has_abandoned(manifest) {
                 further.push(backup);
             }
         }
@@ -75,13 +74,13 @@ impl BackupList {
     pub fn newer_than(
         &self,
         chosen: &Manifest,
-        whose: impl ClusterFilter,
+        clusters: impl ClusterFilter,
         now: Timestamp,
     ) -> BTreeMap<&'static str, Vec<&str>> {
         let mut found: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
         for StoredBackup { manifest, .. } in &self.backups {
-            if manifest.is_newer_than(chosen) && (manifest.is_regular() || manifest.has_more_than(chosen)) {
-                found.entry(manifest.explain_skip(Some(chosen), whose, now)).or_default().push(&manifest.name);
+            if manifest.is_newer_than(chosen) && (manifest.is_regular() || manifest.has_writes_missing_from(chosen)) {
+                found.entry(manifest.explain_skip(Some(chosen), clusters, now)).or_default().push(&manifest.name);
             }
         }
         for (name, _) in &self.broken {

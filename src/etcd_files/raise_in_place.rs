@@ -9,14 +9,14 @@ use super::key_value::Revision;
 use super::source::ReadAt;
 use super::summary::{self, ReadingDepth};
 
-/// The transaction after which etcd starts at `revision`. `None`: it already starts there or later.
+/// The transaction after which etcd starts at `revision`, unless it already starts there or later.
 pub fn patch<S: ReadAt + ?Sized>(source: &S, revision: u64) -> Result<Option<Patch>, Damage> {
     if summary::read(source, ReadingDepth::Few)?.revision >= revision {
         return Ok(None);
     }
     let compacted = Revision::first_of(revision).written();
     let entries = ["finishedCompactRev", "scheduledCompactRev"].map(|key| (key.as_bytes(), compacted.as_slice()));
-    Database::open(source)?.patch(b"meta", &entries).map(Some)
+    Database::open(source)?.patch_keys(b"meta", &entries).map(Some)
 }
 
 #[cfg(test)]

@@ -10,7 +10,7 @@ use super::source::ReadAt;
 pub struct Ranges {
     size: u64,
     parts: Vec<(u64, Vec<u8>)>,
-    wanted: Cell<Option<(u64, u64)>>,
+    missing: Cell<Option<(u64, u64)>>,
 }
 
 impl Ranges {
@@ -27,10 +27,9 @@ impl Ranges {
 
     /// Offset and length of the part that the last read lacked, if any.
     pub fn wanted(&self) -> Option<(u64, u64)> {
-        self.wanted.take()
+        self.missing.take()
     }
 
-    /// The number of fetched bytes.
     pub fn held(&self) -> u64 {
         self.parts.iter().map(|(_, bytes)| bytes.len() as u64).sum()
     }
@@ -54,7 +53,7 @@ impl ReadAt for Ranges {
                 return Ok(());
             }
         }
-        self.wanted.set(Some((offset, length)));
+        self.missing.set(Some((offset, length)));
         Err(io::ErrorKind::WouldBlock.into())
     }
 }

@@ -55,9 +55,13 @@ impl Patroni {
 impl Rules {
     /// The keys that must be written to the recovered data, with their values.
     pub fn writes(&self, recovered: Option<&Patroni>) -> Vec<(&str, String)> {
-        let changed =
-            self.keys.iter().filter(|&(name, value)| recovered.and_then(|it| it.values.get(name)) != Some(value));
-        let mut writes: Vec<_> = changed.map(|(name, value)| (name.as_str(), value.clone())).collect();
+        let mut writes = Vec::new();
+        for (name, value) in &self.keys {
+            if recovered.and_then(|cluster| cluster.values.get(name)) != Some(value) {
+                writes.push((name.as_str(), value.clone()));
+            }
+        }
+
         let Some(old) = recovered.and_then(Patroni::config) else { return writes };
         let mut config = old.clone();
         for (name, value) in &self.settings {
@@ -69,6 +73,7 @@ impl Rules {
         if self.manual {
             config.insert("pause".to_owned(), Value::Bool(true));
         }
+
         if config != old {
             writes.push(("config", Value::Object(config).to_string()));
         }
@@ -91,11 +96,11 @@ impl Revocation {
             .leases
             .iter()
             .map(|&id| Request { revoke: Some(Numbers { first: id, ..Numbers::default() }), ..Request::default() });
-        let reset = self
-            .patroni
-            .iter()
-            .zip(base + 1..)
-            .flat_map(|(cluster, lease)| reset_election(cluster, recovered.patroni_at(&cluster.prefix), lease));
+        let reset =
+            self.patroni.iter().zip(base + 1..).flat_map(|(cluster, lease)| {
+                build_election_reset(cluster, recovered.patroni_at(&cluster.prefix), lease)
+            });
+
         let all = disarm.chain(revoke).chain(reset).zip(base + 1..);
         // With authentication enabled, etcd checks the user when it applies a request. `root` exists then, and a request
         // is rejected only if its auth revision is older than the store's.
@@ -111,16 +116,18 @@ impl Revocation {
 /// primary that is restarting because it lost etcd. So `status` gets an unreachable position on a lease. A running
 /// primary skips that check, takes the lock and overwrites the key. Otherwise the key expires, Patroni falls back to
 /// `optime/leader`, and all nodes have had time to register and to report their positions.
-fn reset_election(cluster: &Election, recovered: Option<&Patroni>, lease: u64) -> Vec<Request> {
+fn build_election_reset(cluster: &Election, recovered: Option<&Patroni>, lease: u64) -> Vec<Request> {
     let entry = |name: &str, value: String, lease| KeyValue { key: format!("{}{name}", cluster.prefix), value, lease };
     let delete = |name: &str| Request { delete: Some(entry(name, String::new(), 0)), ..Request::default() };
     let put = |name: &str, value, lease| Request { put: Some(entry(name, value, lease)), ..Request::default() };
+
     let mut requests = vec![delete("leader"), delete("failover")];
     match &cluster.rules {
         Some(rules) => requests.extend(rules.writes(recovered).into_iter().map(|(name, value)| put(name, value, 0))),
         // Other members may have this entry already, and all WALs must agree.
         None => requests.push(delete("sync")),
     }
+
     let unreached = format!("{{\"optime\":{UNREACHED}}}");
     if cluster.rules.as_ref().is_some_and(|rules| rules.manual) && recovered.and_then(Patroni::config).is_none() {
         // A `config` with only `pause` would erase all other settings. This blocks replicas until there is a primary.

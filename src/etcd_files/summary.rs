@@ -62,8 +62,8 @@ type KeyVisitor<'t> = &'t mut dyn FnMut(&[u8], &[u8]) -> Result<(), String>;
 /// Reads a summary, and checks as many pages as `depth` says.
 pub fn read<S: ReadAt + ?Sized>(source: &S, depth: ReadingDepth) -> Result<Summary, Damage> {
     let database = Database::open(source)?;
-    let mut visited = database.nothing_visited();
-    let buckets = database.buckets(&mut visited)?;
+    let mut visited = database.new_visited_set();
+    let buckets = database.read_buckets(&mut visited)?;
     let find = |name: &str| buckets.iter().find(|bucket| bucket.name == name.as_bytes());
 
     let mut found =
@@ -73,7 +73,7 @@ pub fn read<S: ReadAt + ?Sized>(source: &S, depth: ReadingDepth) -> Result<Summa
     let compacted = read_compact_revision(&database, meta)?;
     found.applied_index = parse_leading_number(database.get(meta, b"consistent_index")?);
     // A compaction may have dropped the last entry. Like etcd at its start, this uses the highest of these revisions.
-    found.revision = parse_leading_number(database.last_key(keys)?).max(compacted);
+    found.revision = parse_leading_number(database.find_last_key(keys)?).max(compacted);
     if depth != ReadingDepth::Few {
         // This comes first, because a running etcd soon reuses the newest pages. The full read reports any damage.
         found.sample = KeySample::read(&database, keys, found.revision, compacted).ok();
@@ -87,28 +87,28 @@ pub fn read<S: ReadAt + ?Sized>(source: &S, depth: ReadingDepth) -> Result<Summa
         found.cluster_version = String::from_utf8_lossy(&version).into_owned();
     }
     if let Some(leases) = find("lease") {
-        found.leased.unread = database.last_key(leases)?.is_some();
+        found.leased.unread = database.find_last_key(leases)?.is_some();
     }
 
     let mut scan = LeaseScan::default();
-    let mut each = |name: &str, take: KeyVisitor<'_>| {
+    let mut walk = |name: &str, visit: KeyVisitor<'_>| {
         let Some(bucket) = find(name) else { return Ok(()) };
-        database.each(bucket, &mut visited, |page, key, value| {
-            take(key, value).map_err(|reason| Damage::page(page, format!("bucket {name}: {reason}")))
+        database.walk_bucket(bucket, &mut visited, |page, key, value| {
+            visit(key, value).map_err(|reason| Damage::page(page, format!("bucket {name}: {reason}")))
         })
     };
-    each("members", &mut |_, value| {
+    walk("members", &mut |_, value| {
         let text = std::str::from_utf8(value).map_err(|error| error.to_string())?;
         found.members.push(text.to_owned());
         Ok(())
     })?;
-    each("members_removed", &mut |key, _| {
+    walk("members_removed", &mut |key, _| {
         let id = std::str::from_utf8(key).ok().and_then(|text| u64::from_str_radix(text, 16).ok());
         found.removed.extend(id);
         Ok(())
     })?;
-    each("alarm", &mut |key, _| {
-        found.alarms.extend(alarm(key)?);
+    walk("alarm", &mut |key, _| {
+        found.alarms.extend(parse_alarm_key(key)?);
         scan.add(b"alarm", key, &[]);
         Ok(())
     })?;
@@ -116,7 +116,8 @@ pub fn read<S: ReadAt + ?Sized>(source: &S, depth: ReadingDepth) -> Result<Summa
     if let ReadingDepth::All(until) = depth {
         let read = ["members", "members_removed", "alarm"].map(str::as_bytes);
         let rest = buckets.iter().filter(|bucket| !read.contains(&bucket.name.as_slice()));
-        found.fully_verified = read_rest(&database, rest, &mut visited, until, &mut found, &mut scan)?;
+        let end = verify_buckets(&database, rest, &mut visited, until, &mut found, &mut scan)?;
+        found.fully_verified = end == ScanEnd::Complete;
         if found.fully_verified {
             database.check_freelist(&mut visited)?;
             found.leased = scan.finish(&database, &buckets)?;
@@ -129,7 +130,7 @@ pub fn read<S: ReadAt + ?Sized>(source: &S, depth: ReadingDepth) -> Result<Summa
 pub fn is_unused<S: ReadAt + ?Sized>(source: &S) -> Result<bool, Damage> {
     let database = Database::open(source)?;
 
-    for bucket in database.buckets(&mut database.nothing_visited())? {
+    for bucket in database.read_buckets(&mut database.new_visited_set())? {
         let is_used = match bucket.name.as_slice() {
             b"meta" => parse_leading_number(database.get(&bucket, b"consistent_index")?) > 0,
             b"cluster" | b"members" | b"members_removed" => false,
@@ -145,7 +146,7 @@ pub fn is_unused<S: ReadAt + ?Sized>(source: &S) -> Result<bool, Damage> {
 /// Takes a sample at each of these revisions.
 pub fn read_samples<S: ReadAt + ?Sized>(source: &S, revisions: &[u64]) -> Result<Vec<KeySample>, Damage> {
     let database = Database::open(source)?;
-    let buckets = database.buckets(&mut database.nothing_visited())?;
+    let buckets = database.read_buckets(&mut database.new_visited_set())?;
     let keys = require_bucket(&buckets, "key")?;
     let compacted = read_compact_revision(&database, require_bucket(&buckets, "meta")?)?;
 
@@ -163,23 +164,28 @@ fn read_compact_revision<S: ReadAt + ?Sized>(database: &Database<'_, S>, meta: &
 }
 
 fn parse_leading_number(bytes: Option<Vec<u8>>) -> u64 {
-    bytes.unwrap_or_default().get(..8).and_then(big_endian).unwrap_or_default()
+    bytes.unwrap_or_default().get(..8).and_then(parse_u64_be).unwrap_or_default()
 }
 
-/// Reads and checks these buckets; `false`: there was not enough time.
-fn read_rest<'b, S: ReadAt + ?Sized>(
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum ScanEnd {
+    Complete,
+    TimedOut,
+}
+
+fn verify_buckets<'b, S: ReadAt + ?Sized>(
     database: &Database<'_, S>,
     buckets: impl Iterator<Item = &'b Bucket>,
     visited: &mut Visited,
     until: Instant,
     found: &mut Summary,
     scan: &mut LeaseScan,
-) -> Result<bool, Damage> {
+) -> Result<ScanEnd, Damage> {
     let mut is_late = false;
     let mut last_page = 0;
     for bucket in buckets {
         let is_key_bucket = bucket.name == b"key";
-        let read = database.each(bucket, visited, |page, key, value| {
+        let read = database.walk_bucket(bucket, visited, |page, key, value| {
             if page != last_page {
                 last_page = page;
                 is_late = Instant::now() > until;
@@ -195,26 +201,26 @@ fn read_rest<'b, S: ReadAt + ?Sized>(
             if key.len() < 17 || key[8] != b'_' {
                 return Err(Damage::page(page, format!("a key of {} bytes is not a revision", key.len())));
             }
-            let user_key = proto::first_bytes(value, 1)
+            let user_key = proto::read_bytes(value, 1)
                 .ok_or_else(|| Damage::page(page, "a value that is not a key of a client"))?;
             found.kubernetes |= user_key.starts_with(KUBERNETES);
             Ok(())
         });
         if is_late {
-            return Ok(false);
+            return Ok(ScanEnd::TimedOut);
         }
         read?;
     }
-    Ok(true)
+    Ok(ScanEnd::Complete)
 }
 
-pub(super) fn big_endian(bytes: &[u8]) -> Option<u64> {
+pub(super) fn parse_u64_be(bytes: &[u8]) -> Option<u64> {
     Some(u64::from_be_bytes(bytes.try_into().ok()?))
 }
 
 /// The name of an alarm. It is stored as a key without value, which has the member and the kind.
-pub(super) fn alarm(key: &[u8]) -> Result<Option<String>, String> {
-    Ok(alarm_name(proto::number(key, 2).ok_or("a key that is not an alarm")?))
+pub(super) fn parse_alarm_key(key: &[u8]) -> Result<Option<String>, String> {
+    Ok(alarm_name(proto::read_number(key, 2).ok_or("a key that is not an alarm")?))
 }
 
 /// The name of a kind of alarm. The kind 0 means no alarm.

@@ -77,7 +77,7 @@ impl Manifest {
         })
     }
 
-    /// Whether it may have keys that the cluster never had, or that the operator has given up.
+    /// Whether it may have keys that the cluster never had, or that the operator has abandoned.
     pub fn may_have_wrong_data(&self) -> bool {
         self.suspect_reason().is_some_and(|reason| reason != Suspicion::Behind)
     }

@@ -38,7 +38,7 @@ const REMOVE: u64 = 1;
 const ADD_LEARNER: u64 = 3;
 
 impl Voters {
-    fn change(&mut self, change: &MemberChange) {
+    fn apply_change(&mut self, change: &MemberChange) {
         // An update of URLs does not change the role.
         if !matches!(change.kind, ADD_VOTER | REMOVE | ADD_LEARNER) {
             return;
@@ -52,7 +52,7 @@ impl Voters {
         }
     }
 
-    fn has(&self, member: u64) -> bool {
+    fn contains(&self, member: u64) -> bool {
         self.voters.contains(&member) || self.learners.contains(&member)
     }
 
@@ -65,14 +65,14 @@ impl Voters {
             return None;
         }
 
-        let within = |from: u64, to: u64| {
+        let changes_between = |from: u64, to: u64| {
             let changes = log.changes.iter();
             changes.filter(move |change| change.index > from && change.index <= to)
         };
         let mut found = base.clone();
         let observed = applied.index.clamp(from, commit.max(from));
-        for change in within(from, observed) {
-            found.change(change);
+        for change in changes_between(from, observed) {
+            found.apply_change(change);
         }
 
         let known: BTreeSet<u64> = applied.members.iter().map(|member| member.id.0).collect();
@@ -86,12 +86,12 @@ impl Voters {
         let mut urls: BTreeMap<u64, Vec<String>> =
             applied.members.iter().map(|member| (member.id.0, member.peer_urls.clone())).collect_map();
         let mut removed: BTreeSet<u64> = applied.removed.iter().copied().collect();
-        for change in within(observed, commit) {
+        for change in changes_between(observed, commit) {
             let context: ChangeContext = serde_json::from_str(&change.context).unwrap_or_default();
             let new_urls = context.peer_urls.unwrap_or_default();
-            let is_member = found.has(change.member);
+            let is_member = found.contains(change.member);
             let is_url_taken = urls.iter().any(|(id, urls)| {
-                *id != change.member && found.has(*id) && urls.iter().any(|url| new_urls.contains(url))
+                *id != change.member && found.contains(*id) && urls.iter().any(|url| new_urls.contains(url))
             });
             let is_accepted = match change.kind {
                 _ if removed.contains(&change.member) => false,
@@ -104,7 +104,7 @@ impl Voters {
                 continue;
             }
 
-            found.change(change);
+            found.apply_change(change);
             if change.kind == REMOVE {
                 removed.insert(change.member);
             } else if !new_urls.is_empty() {

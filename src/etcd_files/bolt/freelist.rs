@@ -2,13 +2,13 @@
 
 use super::super::damage::Damage;
 use super::super::source::ReadAt;
-use super::page::{FREELIST, HEAD, run_length};
+use super::page::{FREELIST, HEADER_SIZE, read_node_size};
 use super::{Database, Visited, u16_at, u64_at};
 
 /// The page number with which a meta page says that there is no freelist. bbolt then finds the free pages when it opens the file.
 pub(super) const NO_FREELIST: u64 = u64::MAX;
 /// The count in the header of a long list, whose first number is then the real count.
-const LONG: u16 = u16::MAX;
+const LONG_LIST: u16 = u16::MAX;
 
 impl<S: ReadAt + ?Sized> Database<'_, S> {
     /// `visited` must have the pages of all trees.
@@ -29,22 +29,22 @@ impl<S: ReadAt + ?Sized> Database<'_, S> {
                 .map(|()| bytes)
                 .map_err(|error| Damage::reading(Some(id), &error))
         };
-        let head = read(HEAD)?;
-        if u64_at(&head, 0) != id || u16_at(&head, 8) != FREELIST {
+        let header = read(HEADER_SIZE)?;
+        if u64_at(&header, 0) != id || u16_at(&header, 8) != FREELIST {
             return Err(invalid("the page has another type or number".to_owned()));
         }
 
-        let bytes = read(run_length(id, &head, &self.meta)?)?;
-        let numbers = bytes[HEAD..].as_chunks::<8>().0;
-        let (count, numbers) = match (u16_at(&head, 10), numbers) {
-            (LONG, [count, rest @ ..]) => (u64::from_le_bytes(*count), rest),
+        let bytes = read(read_node_size(id, &header, &self.meta)?)?;
+        let numbers = bytes[HEADER_SIZE..].as_chunks::<8>().0;
+        let (count, numbers) = match (u16_at(&header, 10), numbers) {
+            (LONG_LIST, [count, rest @ ..]) => (u64::from_le_bytes(*count), rest),
             (count, _) => (u64::from(count), numbers),
         };
         let listed = usize::try_from(count).ok().and_then(|count| numbers.get(..count));
         let listed = listed.ok_or_else(|| invalid(format!("it cannot hold {count} pages")))?;
 
-        let own = id..id + bytes.len() as u64 / size;
-        for page in own.chain(listed.iter().map(|number| u64::from_le_bytes(*number))) {
+        let own_pages = id..id + bytes.len() as u64 / size;
+        for page in own_pages.chain(listed.iter().map(|number| u64::from_le_bytes(*number))) {
             self.check_id(page).map_err(|_| invalid(format!("page {page} is outside the database")))?;
             visited.mark(page).map_err(|_| invalid(format!("page {page} is in use or listed twice")))?;
         }

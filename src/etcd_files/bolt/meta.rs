@@ -2,17 +2,16 @@
 
 use super::super::damage::Damage;
 use super::super::source::ReadAt;
+use super::page::HEADER_SIZE;
 use super::{u32_at, u64_at};
 
 const MAGIC: u32 = 0xED0C_DAED;
 const VERSION: u32 = 2;
-/// Bytes of a page's header.
-const HEAD: usize = 16;
 /// Bytes of the meta data, with their checksum.
-const BODY: usize = 64;
+const BODY_SIZE: usize = 64;
 /// bbolt uses the page size of the operating system: from 1 KiB (tests) to 64 KiB (arm64, ppc64).
-const SMALLEST: u32 = 1 << 10;
-const LARGEST: u32 = 1 << 16;
+const MIN_PAGE_SIZE: u32 = 1 << 10;
+const MAX_PAGE_SIZE: u32 = 1 << 16;
 
 /// The content of a meta page.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -36,7 +35,7 @@ impl Meta {
     }
 }
 
-pub(super) fn read<S: ReadAt + ?Sized>(source: &S) -> Result<Meta, Damage> {
+pub(super) fn read_newest<S: ReadAt + ?Sized>(source: &S) -> Result<Meta, Damage> {
     let first = read_page(source, 0, 0);
     // The second meta page follows the first. Without the first, the page size is unknown and all sizes are tried.
     let second = match &first {
@@ -58,7 +57,7 @@ pub(super) fn read<S: ReadAt + ?Sized>(source: &S) -> Result<Meta, Damage> {
 }
 
 /// All valid meta pages of a file that may be damaged, the newer one first.
-pub(super) fn all<S: ReadAt + ?Sized>(source: &S) -> Vec<Meta> {
+pub(super) fn read_all_valid<S: ReadAt + ?Sized>(source: &S) -> Vec<Meta> {
     let second = page_sizes().find_map(|size| read_page(source, size, 1).ok());
     let mut found: Vec<Meta> = read_page(source, 0, 0).ok().into_iter().chain(second).collect();
     found.sort_by_key(|meta| std::cmp::Reverse(meta.transaction));
@@ -66,7 +65,7 @@ pub(super) fn all<S: ReadAt + ?Sized>(source: &S) -> Vec<Meta> {
 }
 
 fn page_sizes() -> impl Iterator<Item = u32> {
-    (SMALLEST.ilog2()..=LARGEST.ilog2()).map(|power| 1 << power)
+    (MIN_PAGE_SIZE.ilog2()..=MAX_PAGE_SIZE.ilog2()).map(|power| 1 << power)
 }
 
 /// The page size of a file without meta pages: the one with which most pages have their own numbers in their headers.
@@ -84,20 +83,20 @@ pub(super) fn guess_page_size<S: ReadAt + ?Sized>(source: &S) -> u32 {
 
 fn read_page<S: ReadAt + ?Sized>(source: &S, offset: u32, number: u64) -> Result<Meta, Damage> {
     let offset = u64::from(offset);
-    let mut bytes = [0; HEAD + BODY];
+    let mut bytes = [0; HEADER_SIZE + BODY_SIZE];
     source.read_at(offset, &mut bytes).map_err(|error| Damage::reading(Some(number), &error))?;
     parse(&bytes, offset, number).map_err(|reason| Damage::page(number, reason))
 }
 
-fn parse(bytes: &[u8; HEAD + BODY], offset: u64, number: u64) -> Result<Meta, String> {
-    let body = &bytes[HEAD..];
+fn parse(bytes: &[u8; HEADER_SIZE + BODY_SIZE], offset: u64, number: u64) -> Result<Meta, String> {
+    let body = &bytes[HEADER_SIZE..];
     if u32_at(body, 0) != MAGIC {
         return Err("another magic number".to_owned());
     }
     if u32_at(body, 4) != VERSION {
         return Err(format!("version {}, not {VERSION}", u32_at(body, 4)));
     }
-    if u64_at(body, 56) != fnv(&body[..56]) {
+    if u64_at(body, 56) != hash_fnv1a(&body[..56]) {
         return Err("wrong checksum".to_owned());
     }
 
@@ -108,43 +107,43 @@ fn parse(bytes: &[u8; HEAD + BODY], offset: u64, number: u64) -> Result<Meta, St
         high_water: u64_at(body, 40),
         transaction: u64_at(body, 48),
     };
-    let sound = meta.page_size.is_power_of_two()
-        && (SMALLEST..=LARGEST).contains(&meta.page_size)
+    let is_plausible = meta.page_size.is_power_of_two()
+        && (MIN_PAGE_SIZE..=MAX_PAGE_SIZE).contains(&meta.page_size)
         && u64_at(bytes, 0) == number
         && offset == number * u64::from(meta.page_size)
         && meta.high_water > 2
-        && meta.high_water < u64::MAX / u64::from(LARGEST);
-    if sound { Ok(meta) } else { Err("senseless values".to_owned()) }
+        && meta.high_water < u64::MAX / u64::from(MAX_PAGE_SIZE);
+    if is_plausible { Ok(meta) } else { Err("senseless values".to_owned()) }
 }
 
 /// The meta page of a new database, without its header. `freelist` is the page that lists the free pages.
 #[cfg(not(etcdops_reader))]
-pub(super) fn encode(number: u64, page_size: usize, freelist: u64, root: u64, high_water: u64) -> Vec<u8> {
+pub(super) fn encode(transaction: u64, page_size: usize, freelist: u64, root: u64, high_water: u64) -> Vec<u8> {
     let mut body = Vec::new();
-    let page_size = u32::try_from(page_size).unwrap_or(LARGEST);
+    let page_size = u32::try_from(page_size).unwrap_or(MAX_PAGE_SIZE);
     for word in [MAGIC, VERSION, page_size, 0] {
         body.extend_from_slice(&word.to_le_bytes());
     }
-    for word in [root, 0, freelist, high_water, number] {
+    for word in [root, 0, freelist, high_water, transaction] {
         body.extend_from_slice(&word.to_le_bytes());
     }
-    let checksum = fnv(&body);
+    let checksum = hash_fnv1a(&body);
     body.extend_from_slice(&checksum.to_le_bytes());
     body
 }
 
 /// FNV-1a, 64 bits.
-fn fnv(bytes: &[u8]) -> u64 {
+fn hash_fnv1a(bytes: &[u8]) -> u64 {
     bytes.iter().fold(0xcbf2_9ce4_8422_2325, |hash, byte| (hash ^ u64::from(*byte)).wrapping_mul(0x0100_0000_01b3))
 }
 
 #[cfg(test)]
 mod tests {
-    use super::fnv;
+    use super::hash_fnv1a;
 
     #[test]
-    fn agrees_with_the_published_vectors() {
-        assert_eq!(fnv(b""), 0xcbf2_9ce4_8422_2325);
-        assert_eq!(fnv(b"foobar"), 0x8594_4171_f739_67e8);
+    fn fnv1a_agrees_with_the_published_vectors() {
+        assert_eq!(hash_fnv1a(b""), 0xcbf2_9ce4_8422_2325);
+        assert_eq!(hash_fnv1a(b"foobar"), 0x8594_4171_f739_67e8);
     }
 }

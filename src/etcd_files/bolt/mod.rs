@@ -21,7 +21,7 @@ use super::damage::Damage;
 use super::source::ReadAt;
 
 #[cfg(not(etcdops_reader))]
-pub use damaged::{DamagedDatabase, Gap, Item};
+pub use damaged::{DamagedDatabase, Gap, Item, ValueCheck};
 pub use meta::Meta;
 use page::{Page, PageKind};
 #[cfg(not(etcdops_reader))]
@@ -49,25 +49,25 @@ pub struct Bucket {
     /// 0: the bucket is inline.
     root: u64,
     inline: Vec<u8>,
-    /// The page that contains the bucket's entry, at `index`.
+    /// The page that contains the bucket's entry, at the byte `offset`.
     page: u64,
-    index: usize,
+    offset: usize,
 }
 
 impl<'a, S: ReadAt + ?Sized> Database<'a, S> {
     /// Whether the file has a valid meta page, even if other parts are missing.
     pub fn has_valid_meta(source: &'a S) -> bool {
-        meta::read(source).is_ok()
+        meta::read_newest(source).is_ok()
     }
 
     /// The file size in bytes according to the meta page. Also works on a truncated file.
     pub fn declared_size(source: &'a S) -> Option<u64> {
-        meta::read(source).ok().map(|meta| meta.size())
+        meta::read_newest(source).ok().map(|meta| meta.size())
     }
 
     /// Reads the meta pages.
     pub fn open(source: &'a S) -> Result<Self, Damage> {
-        let meta = meta::read(source)?;
+        let meta = meta::read_newest(source)?;
         let needed = meta.size();
         if source.size() < needed {
             return Err(Damage::file(format!(
@@ -100,8 +100,8 @@ impl<'a, S: ReadAt + ?Sized> Database<'a, S> {
         Err(Damage::page(id, "the tree is deeper than any"))
     }
 
-    /// The last key of a bucket; `None`: the bucket is empty. Reads only one path of the tree.
-    pub fn last_key(&self, bucket: &Bucket) -> Result<Option<Vec<u8>>, Damage> {
+    /// Reads only one path of the tree.
+    pub fn find_last_key(&self, bucket: &Bucket) -> Result<Option<Vec<u8>>, Damage> {
         let last = |page: &Page<'_>| -> Result<Option<Vec<u8>>, Damage> {
             let leaf = page.leaves().last().transpose()?;
             Ok(leaf.map(|leaf| leaf.key.to_vec()))
@@ -112,7 +112,7 @@ impl<'a, S: ReadAt + ?Sized> Database<'a, S> {
         let mut id = bucket.root;
         let mut buffer = Vec::new();
         for _ in 0..MAX_DEPTH {
-            if let Some(key) = self.last_key_of_overflowing_leaf(id)? {
+            if let Some(key) = self.read_last_key_of_overflowing_leaf(id)? {
                 return Ok(Some(key));
             }
             let page = self.read_page(id, &mut buffer)?;
@@ -127,21 +127,22 @@ impl<'a, S: ReadAt + ?Sized> Database<'a, S> {
 
     /// Reads the last key of a leaf with overflow pages, skipping the values before it. Returns `None` if the caller
     /// must read the whole page.
-    fn last_key_of_overflowing_leaf(&self, id: u64) -> Result<Option<Vec<u8>>, Damage> {
+    fn read_last_key_of_overflowing_leaf(&self, id: u64) -> Result<Option<Vec<u8>>, Damage> {
         let size = u64::from(self.meta.page_size);
-        let mut head = vec![0; usize::try_from(size).unwrap_or_default()];
+        let mut first_page = vec![0; usize::try_from(size).unwrap_or_default()];
         let read = |offset: u64, part: &mut [u8]| {
             let read = self.source.read_at(id * size + offset, part);
             read.map_err(|error| Damage::reading(Some(id), &error))
         };
         self.check_id(id)?;
-        read(0, &mut head)?;
-        let run = page::run_length(id, &head, &self.meta)?;
-        let Some((offset, length)) = page::last_key(id, &head, run) else {
+        read(0, &mut first_page)?;
+        let node_size = page::read_node_size(id, &first_page, &self.meta)?;
+        let Some(location) = page::locate_last_key(id, &first_page, node_size) else {
             return Ok(None);
         };
-        let mut key = vec![0; length];
-        read(offset as u64, &mut key)?;
+
+        let mut key = vec![0; location.length];
+        read(location.offset as u64, &mut key)?;
         Ok(Some(key))
     }
 
@@ -156,12 +157,12 @@ impl<'a, S: ReadAt + ?Sized> Database<'a, S> {
             self.source.read_at(offset, part).map_err(|error| Damage::reading(Some(id), &error))
         };
         read(id * size, &mut buffer[..first])?;
-        let run = page::run_length(id, &buffer[..first], &self.meta)?;
-        if run > first {
-            buffer.resize(buffer.len().max(run), 0);
-            read(id * size + size, &mut buffer[first..run])?;
+        let node_size = page::read_node_size(id, &buffer[..first], &self.meta)?;
+        if node_size > first {
+            buffer.resize(buffer.len().max(node_size), 0);
+            read(id * size + size, &mut buffer[first..node_size])?;
         }
-        Page::parse(id, &buffer[..run])
+        Page::parse(id, &buffer[..node_size])
     }
 
     fn check_id(&self, id: u64) -> Result<(), Damage> {

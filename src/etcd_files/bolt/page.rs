@@ -3,8 +3,8 @@
 use super::super::damage::Damage;
 use super::{MAX_NODE_BYTES, Meta, u16_at, u32_at, u64_at};
 
-pub(super) const HEAD: usize = 16;
-pub(super) const ELEMENT: usize = 16;
+pub(super) const HEADER_SIZE: usize = 16;
+pub(super) const ELEMENT_SIZE: usize = 16;
 pub(super) const BRANCH: u16 = 0x01;
 pub(super) const LEAF: u16 = 0x02;
 pub(super) const FREELIST: u16 = 0x10;
@@ -34,53 +34,64 @@ pub(super) struct LeafElement<'b> {
     pub(super) value: &'b [u8],
     pub(super) is_bucket: bool,
     /// The start of the key, in bytes from the start of the page.
-    pub(super) at: usize,
+    pub(super) key_offset: usize,
     /// The rest of the page after the value.
     pub(super) after: &'b [u8],
 }
 
 /// The number of bytes of a page with its overflow pages, according to its header.
-pub(super) fn run_length(id: u64, head: &[u8], meta: &Meta) -> Result<usize, Damage> {
-    let more = u64::from(u32_at(head, 12));
-    if id + more >= meta.high_water {
+pub(super) fn read_node_size(id: u64, header: &[u8], meta: &Meta) -> Result<usize, Damage> {
+    let overflow = u64::from(u32_at(header, 12));
+    if id + overflow >= meta.high_water {
         let last = meta.high_water - 1;
-        return Err(Damage::page(id, format!("continues for {more} pages, past the last one, {last}")));
+        return Err(Damage::page(id, format!("continues for {overflow} pages, past the last one, {last}")));
     }
-    let run = (more + 1) * u64::from(meta.page_size);
-    if run > MAX_NODE_BYTES {
-        return Err(Damage::page(id, format!("takes {run} bytes; more than {MAX_NODE_BYTES} are not believed")));
+
+    let size = (overflow + 1) * u64::from(meta.page_size);
+    if size > MAX_NODE_BYTES {
+        return Err(Damage::page(id, format!("takes {size} bytes; more than {MAX_NODE_BYTES} are not believed")));
     }
-    Ok(usize::try_from(run).unwrap_or_default())
+    Ok(usize::try_from(size).unwrap_or_default())
 }
 
-/// The position and length of the last key of a leaf with `run` bytes, found in its first bytes, `head`. `None`: the whole page is needed,
-/// perhaps to report its fault.
-pub(super) fn last_key(id: u64, head: &[u8], run: usize) -> Option<(usize, usize)> {
-    let count = usize::from(u16_at(head, 10));
-    let mut past = HEAD + count * ELEMENT;
-    if u64_at(head, 0) != id || u16_at(head, 8) != LEAF || run <= head.len() || past > head.len() {
+/// The bytes of a key, counted from the start of its page.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct KeyLocation {
+    pub(super) offset: usize,
+    pub(super) length: usize,
+}
+
+/// Locates the last key of a leaf with overflow pages. Anything unusual is left to the reader of the whole node, which
+/// reports its fault.
+pub(super) fn locate_last_key(id: u64, first_page: &[u8], node_size: usize) -> Option<KeyLocation> {
+    let count = usize::from(u16_at(first_page, 10));
+    let elements_end = HEADER_SIZE + count * ELEMENT_SIZE;
+    let is_leaf = u64_at(first_page, 0) == id && u16_at(first_page, 8) == LEAF;
+    if !is_leaf || node_size <= first_page.len() || elements_end > first_page.len() {
         return None;
     }
+
+    let mut previous_end = elements_end;
     let mut last = None;
-    for at in (HEAD..past).step_by(ELEMENT) {
-        let [offset, key, value] = [4, 8, 12].map(|field| u32_at(head, at + field) as usize);
-        let start = at + offset;
-        if start < past || start + key + value > run {
+    for element in (HEADER_SIZE..elements_end).step_by(ELEMENT_SIZE) {
+        let [offset, key_size, value_size] = [4, 8, 12].map(|field| u32_at(first_page, element + field) as usize);
+        let start = element + offset;
+        if start < previous_end || start + key_size + value_size > node_size {
             return None;
         }
-        past = start + key + value;
-        last = Some((start, key));
+        previous_end = start + key_size + value_size;
+        last = Some(KeyLocation { offset: start, length: key_size });
     }
     last
 }
 
 impl<'b> Page<'b> {
     pub(super) fn parse(id: u64, bytes: &'b [u8]) -> Result<Self, Damage> {
-        let own = u64_at(bytes, 0);
-        if own != id {
-            return Err(Damage::page(id, format!("calls itself page {own}")));
+        let stored_id = u64_at(bytes, 0);
+        if stored_id != id {
+            return Err(Damage::page(id, format!("calls itself page {stored_id}")));
         }
-        Self::elements(id, bytes)
+        Self::parse_header(id, bytes)
     }
 
     pub(super) fn length(&self) -> usize {
@@ -89,17 +100,17 @@ impl<'b> Page<'b> {
 
     /// A small bucket in its parent's leaf, page `id`.
     pub(super) fn inline(id: u64, bytes: &'b [u8]) -> Result<Self, Damage> {
-        if bytes.len() < HEAD {
+        if bytes.len() < HEADER_SIZE {
             return Err(Damage::page(id, "holds a bucket that is cut off"));
         }
-        let page = Self::elements(id, bytes)?;
+        let page = Self::parse_header(id, bytes)?;
         match page.kind {
             PageKind::Leaf => Ok(page),
             PageKind::Branch => Err(Damage::page(id, "holds a bucket that is not a leaf")),
         }
     }
 
-    fn elements(id: u64, bytes: &'b [u8]) -> Result<Self, Damage> {
+    fn parse_header(id: u64, bytes: &'b [u8]) -> Result<Self, Damage> {
         let kind = match u16_at(bytes, 8) {
             BRANCH => PageKind::Branch,
             LEAF => PageKind::Leaf,
@@ -108,7 +119,7 @@ impl<'b> Page<'b> {
             }
         };
         let count = usize::from(u16_at(bytes, 10));
-        if HEAD + count * ELEMENT > bytes.len() {
+        if HEADER_SIZE + count * ELEMENT_SIZE > bytes.len() {
             return Err(Damage::page(id, format!("cannot hold {count} elements")));
         }
         if kind == PageKind::Branch && count == 0 {
@@ -117,14 +128,19 @@ impl<'b> Page<'b> {
         Ok(Self { id, kind, count, bytes })
     }
 
-    /// The bytes of an element. Each must begin after the one before, so that no byte is read twice.
-    fn part(&self, number: usize, sizes: [u32; 2], pos: u32, past: &mut usize) -> Result<&'b [u8], Damage> {
-        let start = HEAD + number * ELEMENT + pos as usize;
-        let length = sizes[0] as usize + sizes[1] as usize;
+    /// Each element must begin after the one before, so that no byte is read twice.
+    fn read_element(
+        &self,
+        number: usize,
+        offset: u32,
+        length: usize,
+        previous_end: &mut usize,
+    ) -> Result<&'b [u8], Damage> {
+        let start = HEADER_SIZE + number * ELEMENT_SIZE + offset as usize;
         let end = start.checked_add(length).filter(|end| *end <= self.bytes.len());
         match end {
-            Some(end) if start >= *past => {
-                *past = end;
+            Some(end) if start >= *previous_end => {
+                *previous_end = end;
                 Ok(&self.bytes[start..end])
             }
             _ => Err(Damage::page(self.id, format!("element {number} is outside its page"))),
@@ -132,24 +148,30 @@ impl<'b> Page<'b> {
     }
 
     pub(super) fn branches(&self) -> impl Iterator<Item = Result<BranchElement<'b>, Damage>> + use<'b, '_> {
-        let mut past = HEAD + self.count * ELEMENT;
+        let mut previous_end = HEADER_SIZE + self.count * ELEMENT_SIZE;
         (0..self.count).map(move |number| {
-            let head = &self.bytes[HEAD + number * ELEMENT..];
-            let key = self.part(number, [u32_at(head, 4), 0], u32_at(head, 0), &mut past)?;
-            Ok(BranchElement { key, child: u64_at(head, 8) })
+            let header = &self.bytes[HEADER_SIZE + number * ELEMENT_SIZE..];
+            let key = self.read_element(number, u32_at(header, 0), u32_at(header, 4) as usize, &mut previous_end)?;
+            Ok(BranchElement { key, child: u64_at(header, 8) })
         })
     }
 
     pub(super) fn leaves(&self) -> impl Iterator<Item = Result<LeafElement<'b>, Damage>> + use<'b, '_> {
-        let mut past = HEAD + self.count * ELEMENT;
+        let mut previous_end = HEADER_SIZE + self.count * ELEMENT_SIZE;
         (0..self.count).map(move |number| {
-            let head = &self.bytes[HEAD + number * ELEMENT..];
-            let key_size = u32_at(head, 8);
-            let value_size = u32_at(head, 12);
-            let both = self.part(number, [key_size, value_size], u32_at(head, 4), &mut past)?;
-            let (key, value) = both.split_at(key_size as usize);
-            let is_bucket = u32_at(head, 0) & IS_BUCKET != 0;
-            Ok(LeafElement { key, value, is_bucket, at: past - both.len(), after: &self.bytes[past..] })
+            let header = &self.bytes[HEADER_SIZE + number * ELEMENT_SIZE..];
+            let key_size = u32_at(header, 8) as usize;
+            let length = key_size + u32_at(header, 12) as usize;
+            let (key, value) =
+                self.read_element(number, u32_at(header, 4), length, &mut previous_end)?.split_at(key_size);
+            let is_bucket = u32_at(header, 0) & IS_BUCKET != 0;
+            Ok(LeafElement {
+                key,
+                value,
+                is_bucket,
+                key_offset: previous_end - length,
+                after: &self.bytes[previous_end..],
+            })
         })
     }
 }
@@ -171,15 +193,15 @@ mod tests {
         }
         put(48, b"abc");
         put(5051, b"xyz!");
-        let found = last_key(9, &page[..4096], page.len());
-        assert_eq!(found, Some((5051, 3)));
+        let found = locate_last_key(9, &page[..4096], page.len());
+        assert_eq!(found, Some(KeyLocation { offset: 5051, length: 3 }));
         let leaf = Page::parse(9, &page).unwrap().leaves().last().unwrap().unwrap();
         assert_eq!((leaf.key, leaf.value), (b"xyz".as_slice(), b"!".as_slice()));
 
         // A key after the end, inside of another value or on another page is reported by the reader of the whole page.
-        assert_eq!(last_key(9, &page[..4096], 5052), None);
+        assert_eq!(locate_last_key(9, &page[..4096], 5052), None);
         page[36..40].copy_from_slice(&5018_u32.to_le_bytes());
-        assert_eq!(last_key(9, &page[..4096], page.len()), None);
-        assert_eq!(last_key(8, &page[..4096], page.len()), None);
+        assert_eq!(locate_last_key(9, &page[..4096], page.len()), None);
+        assert_eq!(locate_last_key(8, &page[..4096], page.len()), None);
     }
 }

@@ -46,21 +46,21 @@ fn copy_range<S: ReadAt + ?Sized>(source: &S, start: u64, end: u64, out: &mut dy
 
 impl<S: ReadAt + ?Sized> Database<'_, S> {
     /// The transaction that sets these keys in a bucket. It rewrites the whole bucket and the list of buckets.
-    pub fn patch(&self, name: &[u8], entries: &[(&[u8], &[u8])]) -> Result<Patch, Damage> {
+    pub fn patch_keys(&self, name: &[u8], entries: &[(&[u8], &[u8])]) -> Result<Patch, Damage> {
         let mut content = self.read_bucket(name)?;
         content.extend(entries.iter().map(|(key, value)| (key.to_vec(), value.to_vec())));
-        self.edit(&BTreeMap::from([(name, Edit::Replace(content))]))
+        self.patch_buckets(&BTreeMap::from([(name, Edit::Replace(content))]))
     }
 
     /// Reads a small bucket into memory.
     pub fn read_bucket(&self, name: &[u8]) -> Result<Entries, Damage> {
-        let mut visited = self.nothing_visited();
-        let buckets = self.buckets(&mut visited)?;
+        let mut visited = self.new_visited_set();
+        let buckets = self.read_buckets(&mut visited)?;
         let bucket = buckets.iter().find(|bucket| bucket.name == name);
         let bucket = bucket.ok_or_else(|| Damage::file(format!("it has no bucket `{}`", name.escape_ascii())))?;
 
         let mut content = Entries::new();
-        self.each(bucket, &mut visited, |_, key, value| {
+        self.walk_bucket(bucket, &mut visited, |_, key, value| {
             content.insert(key.to_vec(), value.to_vec());
             Ok(())
         })?;

@@ -18,14 +18,14 @@ struct ReverseWalk<'w> {
 
 impl<S: ReadAt + ?Sized> Database<'_, S> {
     /// Visits the keys below `end` with their values, the highest first, until `visit` breaks.
-    pub fn each_before(&self, bucket: &Bucket, end: &[u8], visit: Visit<'_>) -> Result<(), Damage> {
+    pub fn walk_bucket_backwards(&self, bucket: &Bucket, end: &[u8], visit: Visit<'_>) -> Result<(), Damage> {
         let mut buffer = Vec::new();
         let root = match bucket.root {
             0 => Page::inline(bucket.page, &bucket.inline)?,
             id => self.read_page(id, &mut buffer)?,
         };
 
-        let mut walk = ReverseWalk { end, visited: self.nothing_visited(), visit };
+        let mut walk = ReverseWalk { end, visited: self.new_visited_set(), visit };
         self.walk_back(&mut walk, &root, Bounds::ALL, 0).map(drop)
     }
 

@@ -11,8 +11,7 @@ use super::{Bucket, Database, MAX_DEPTH, u64_at};
 pub struct Visited(Vec<u64>);
 
 impl Visited {
-    /// Whether something refers to the page.
-    pub(super) fn has(&self, id: u64) -> bool {
+    pub(super) fn contains(&self, id: u64) -> bool {
         let word = usize::try_from(id / 64).unwrap_or(usize::MAX);
         self.0.get(word).is_some_and(|word| word & (1 << (id % 64)) != 0)
     }
@@ -38,8 +37,7 @@ struct Walk<'w> {
     visited: &'w mut Visited,
     /// One for each level, reused for each page.
     buffers: Vec<Vec<u8>>,
-    /// The previous key, if any.
-    before: Option<Vec<u8>>,
+    previous_key: Option<Vec<u8>>,
     visit: Visit<'w>,
 }
 
@@ -59,27 +57,26 @@ impl Bounds<'_> {
 }
 
 impl<S: ReadAt + ?Sized> Database<'_, S> {
-    /// The start of a walk: no page has been visited.
-    pub fn nothing_visited(&self) -> Visited {
+    pub fn new_visited_set(&self) -> Visited {
         let words = usize::try_from(self.meta.high_water / 64 + 1).unwrap_or(usize::MAX);
         Visited(vec![0; words])
     }
 
     /// The buckets, in the order of their names.
-    pub fn buckets(&self, visited: &mut Visited) -> Result<Vec<Bucket>, Damage> {
+    pub fn read_buckets(&self, visited: &mut Visited) -> Result<Vec<Bucket>, Damage> {
         let mut found = Vec::new();
-        self.tree(self.meta.root, visited, &mut |page, leaf| {
+        self.walk_tree(self.meta.root, visited, &mut |page, leaf| {
             if !leaf.is_bucket {
                 return Err(Damage::page(page, "holds a key among the buckets"));
             }
-            found.push(bucket(page, leaf)?);
+            found.push(parse_bucket(page, leaf)?);
             Ok(())
         })?;
         Ok(found)
     }
 
     /// Visits each page number, key and value of a bucket, in the order of the keys.
-    pub fn each(
+    pub fn walk_bucket(
         &self,
         bucket: &Bucket,
         visited: &mut Visited,
@@ -92,14 +89,14 @@ impl<S: ReadAt + ?Sized> Database<'_, S> {
             visit(page, leaf.key, leaf.value)
         };
         if bucket.root != 0 {
-            return self.tree(bucket.root, visited, &mut visit);
+            return self.walk_tree(bucket.root, visited, &mut visit);
         }
-        let mut walk = Walk { visited, buffers: Vec::new(), before: None, visit: &mut visit };
-        walk.leaf(&Page::inline(bucket.page, &bucket.inline)?, Bounds::ALL)
+        let mut walk = Walk { visited, buffers: Vec::new(), previous_key: None, visit: &mut visit };
+        walk.visit_leaf(&Page::inline(bucket.page, &bucket.inline)?, Bounds::ALL)
     }
 
-    fn tree(&self, root: u64, visited: &mut Visited, visit: Visit<'_>) -> Result<(), Damage> {
-        let mut walk = Walk { visited, buffers: vec![Vec::new(); MAX_DEPTH], before: None, visit };
+    fn walk_tree(&self, root: u64, visited: &mut Visited, visit: Visit<'_>) -> Result<(), Damage> {
+        let mut walk = Walk { visited, buffers: vec![Vec::new(); MAX_DEPTH], previous_key: None, visit };
         self.descend(&mut walk, root, 0, Bounds::ALL)
     }
 
@@ -108,12 +105,12 @@ impl<S: ReadAt + ?Sized> Database<'_, S> {
             return Err(Damage::page(id, "the tree is deeper than any"));
         };
         let mut buffer = mem::take(buffer);
-        let ended = self.node(walk, &mut buffer, id, depth, bounds);
+        let result = self.walk_node(walk, &mut buffer, id, depth, bounds);
         walk.buffers[depth] = buffer;
-        ended
+        result
     }
 
-    fn node(
+    fn walk_node(
         &self,
         walk: &mut Walk<'_>,
         buffer: &mut Vec<u8>,
@@ -126,7 +123,7 @@ impl<S: ReadAt + ?Sized> Database<'_, S> {
             walk.visited.mark(id)?;
         }
         if page.kind == PageKind::Leaf {
-            return walk.leaf(&page, bounds);
+            return walk.visit_leaf(&page, bounds);
         }
 
         let mut children = page.branches().peekable();
@@ -155,22 +152,22 @@ pub(super) fn page_count(page: &Page<'_>, page_size: u32) -> u64 {
 }
 
 impl Walk<'_> {
-    fn leaf(&mut self, page: &Page<'_>, bounds: Bounds<'_>) -> Result<(), Damage> {
+    fn visit_leaf(&mut self, page: &Page<'_>, bounds: Bounds<'_>) -> Result<(), Damage> {
         let mut last: Option<&[u8]> = None;
         for leaf in page.leaves() {
             let leaf = leaf?;
-            let after = match last {
+            let is_ascending = match last {
                 Some(last) => leaf.key > last,
-                None => self.before.as_deref().is_none_or(|before| leaf.key > before),
+                None => self.previous_key.as_deref().is_none_or(|before| leaf.key > before),
             };
-            if !bounds.contains(leaf.key) || !after {
+            if !bounds.contains(leaf.key) || !is_ascending {
                 return Err(Damage::page(page.id, "its keys are out of order"));
             }
             last = Some(leaf.key);
             (self.visit)(page.id, &leaf)?;
         }
         if let Some(last) = last {
-            let before = self.before.get_or_insert_default();
+            let before = self.previous_key.get_or_insert_default();
             before.clear();
             before.extend_from_slice(last);
         }
@@ -179,12 +176,12 @@ impl Walk<'_> {
 }
 
 /// Reads a bucket from its entry: the root page of its tree, then a sequence. A small bucket has its tree right behind them.
-pub(super) fn bucket(page: u64, leaf: &LeafElement<'_>) -> Result<Bucket, Damage> {
-    const HEAD: usize = 16;
-    if leaf.value.len() < HEAD {
+pub(super) fn parse_bucket(page: u64, leaf: &LeafElement<'_>) -> Result<Bucket, Damage> {
+    const BUCKET_HEADER_SIZE: usize = 16;
+    if leaf.value.len() < BUCKET_HEADER_SIZE {
         return Err(Damage::page(page, "holds a bucket that is cut off"));
     }
     let root = u64_at(leaf.value, 0);
-    let inline = if root == 0 { leaf.value[HEAD..].to_vec() } else { Vec::new() };
-    Ok(Bucket { name: leaf.key.to_vec(), root, inline, page, index: leaf.at })
+    let inline = if root == 0 { leaf.value[BUCKET_HEADER_SIZE..].to_vec() } else { Vec::new() };
+    Ok(Bucket { name: leaf.key.to_vec(), root, inline, page, offset: leaf.key_offset })
 }

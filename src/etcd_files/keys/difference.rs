@@ -15,12 +15,12 @@ pub enum KeyDifference {
     Removed,
 }
 
-/// Passes on every changed key, in order. Compares values, not revisions: a key that was written again with the same value has not changed.
+/// Visits every changed key, in order. Compares values, not revisions: a key that was written again with the same value has not changed.
 pub fn difference<A: ReadAt + ?Sized, B: ReadAt + ?Sized>(
     from: &A,
     to: &B,
     selection: &Selection,
-    mut take: impl FnMut(KeyDifference, &[u8]) -> Result<(), Damage>,
+    mut visit: impl FnMut(KeyDifference, &[u8]) -> Result<(), Damage>,
 ) -> Result<(), Damage> {
     let hasher = RandomState::new();
     let mut before = Keys::read_with_hashes(from, selection, &hasher)?;
@@ -36,10 +36,10 @@ pub fn difference<A: ReadAt + ?Sized, B: ReadAt + ?Sized>(
             (Some((old, _)), Some((new, _))) => old.cmp(new),
         };
         match (order, &old, &new) {
-            (Ordering::Less, Some((key, _)), _) => take(KeyDifference::Removed, key)?,
-            (Ordering::Greater, _, Some((key, _))) => take(KeyDifference::Added, key)?,
+            (Ordering::Less, Some((key, _)), _) => visit(KeyDifference::Removed, key)?,
+            (Ordering::Greater, _, Some((key, _))) => visit(KeyDifference::Added, key)?,
             (Ordering::Equal, Some((key, old)), Some((_, new))) if old.value != new.value => {
-                take(KeyDifference::Changed, key)?;
+                visit(KeyDifference::Changed, key)?;
             }
             _ => {}
         }

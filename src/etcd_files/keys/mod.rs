@@ -21,7 +21,7 @@ use std::io;
 
 use super::bolt::{Bucket, Database};
 use super::damage::Damage;
-use super::key_value::{KeyValue, Revision};
+use super::key_value::{KeyValue, Revision, RevisionKey};
 use super::source::ReadAt;
 
 pub use difference::{KeyDifference, difference};
@@ -68,11 +68,11 @@ impl Keys {
         fingerprint: impl Fn(&KeyValue<'_>) -> u64,
     ) -> Result<Self, Damage> {
         let mut sorter = Sorter::default();
-        for_each_entry(source, |revision, deleted, stored, bytes| {
+        for_each_entry(source, |DatabaseEntry { revision, deleted, stored, bytes }| {
             if !selection.has(stored.key) {
                 return Ok(());
             }
-            let mark = Mark { revision, deleted, leased: stored.lease != 0, bytes, value: fingerprint(stored) };
+            let mark = Mark { revision, deleted, leased: stored.lease != 0, bytes, value: fingerprint(&stored) };
             sorter.push(stored.key, mark).map_err(|error| sort_error(&error))
         })?;
         sorter.sorted().map(Self).map_err(|error| sort_error(&error))
@@ -94,28 +94,32 @@ impl Iterator for Keys {
     type Item = Result<KeyHistory, Damage>;
 
     fn next(&mut self) -> Option<Self::Item> {
-        let mut next = || {
-            let Some((key, mut last)) = self.0.next().transpose()? else {
-                return Ok(None);
-            };
-            let mut history = KeyHistory { key, ..KeyHistory::default() };
-            while self.0.peek() == Some(history.key.as_slice())
-                && let Some((_, later)) = self.0.next().transpose()?
-            {
-                history.old_entries += 1;
-                history.old_bytes += last.bytes;
-                last = later;
-            }
-            if last.deleted {
-                history.old_entries += 1;
-                history.old_bytes += last.bytes;
-            } else {
-                history.latest = Some(last);
-            }
-            Ok(Some(history))
-        };
-        next().map_err(|error| sort_error(&error)).transpose()
+        read_next_history(&mut self.0).map_err(|error| sort_error(&error)).transpose()
     }
+}
+
+/// Combines all entries of the next key.
+fn read_next_history(entries: &mut Sorted) -> io::Result<Option<KeyHistory>> {
+    let Some((key, mut last)) = entries.next().transpose()? else {
+        return Ok(None);
+    };
+
+    let mut history = KeyHistory { key, ..KeyHistory::default() };
+    while entries.peek() == Some(history.key.as_slice())
+        && let Some((_, later)) = entries.next().transpose()?
+    {
+        history.old_entries += 1;
+        history.old_bytes += last.bytes;
+        last = later;
+    }
+
+    if last.deleted {
+        history.old_entries += 1;
+        history.old_bytes += last.bytes;
+    } else {
+        history.latest = Some(last);
+    }
+    Ok(Some(history))
 }
 
 /// Converts an I/O error on the sorter's temporary file.
@@ -126,7 +130,7 @@ pub fn sort_error(error: &io::Error) -> Damage {
 /// Reads the latest value of `key`.
 pub fn read_value<S: ReadAt + ?Sized>(source: &S, key: &[u8]) -> Result<Option<Vec<u8>>, Damage> {
     let mut found = None;
-    for_each_entry(source, |_, deleted, stored, _| {
+    for_each_entry(source, |DatabaseEntry { deleted, stored, .. }| {
         if stored.key == key {
             found = (!deleted).then(|| stored.value.to_vec());
         }
@@ -139,29 +143,38 @@ pub fn read_value<S: ReadAt + ?Sized>(source: &S, key: &[u8]) -> Result<Option<V
 pub(super) fn find_key_bucket<S: ReadAt + ?Sized>(
     database: &Database<'_, S>,
 ) -> Result<(Bucket, super::bolt::Visited), Damage> {
-    let mut visited = database.nothing_visited();
-    let mut buckets = database.buckets(&mut visited)?.into_iter();
+    let mut visited = database.new_visited_set();
+    let mut buckets = database.read_buckets(&mut visited)?.into_iter();
     let found = buckets.find(|bucket| bucket.name == b"key");
     let missing = || Damage::file("it has no bucket `key`, and so no data of the v3 API");
     Ok((found.ok_or_else(missing)?, visited))
 }
 
-/// Calls `visit` for each entry of the bucket `key`, in revision order. The arguments are the revision, whether the
-/// entry is a tombstone, the entry, and its size in bytes.
+/// One entry of the bucket `key`.
+#[derive(Clone, Copy)]
+pub struct DatabaseEntry<'b> {
+    pub revision: Revision,
+    pub deleted: bool,
+    pub stored: KeyValue<'b>,
+    /// The space that it takes in the bucket.
+    pub bytes: u64,
+}
+
+/// Visits the entries in revision order.
 pub fn for_each_entry<S: ReadAt + ?Sized>(
     source: &S,
-    mut visit: impl FnMut(Revision, bool, &KeyValue<'_>, u64) -> Result<(), Damage>,
+    mut visit: impl FnMut(DatabaseEntry<'_>) -> Result<(), Damage>,
 ) -> Result<(), Damage> {
     let database = Database::open(source)?;
     let (bucket, mut visited) = find_key_bucket(&database)?;
-    database.each(&bucket, &mut visited, |page, key, value| {
+    database.walk_bucket(&bucket, &mut visited, |page, key, value| {
         let invalid_entry = || Damage::page(page, "holds an entry that is not a key of a client");
-        let (revision, deleted) = Revision::read(key).ok_or_else(invalid_entry)?;
-        let stored = KeyValue::read(value).ok_or_else(invalid_entry)?;
+        let RevisionKey { revision, deleted } = RevisionKey::parse(key).ok_or_else(invalid_entry)?;
+        let stored = KeyValue::decode(value).ok_or_else(invalid_entry)?;
         // `snapshot restore --bump-revision` leaves an entry without a key.
         if stored.key.is_empty() {
             return Ok(());
         }
-        visit(revision, deleted, &stored, (key.len() + value.len()) as u64)
+        visit(DatabaseEntry { revision, deleted, stored, bytes: (key.len() + value.len()) as u64 })
     })
 }

@@ -4,19 +4,19 @@ use std::ops::RangeInclusive;
 
 use crate::etcd_files::bolt::Database;
 use crate::etcd_files::damage::Damage;
-use crate::etcd_files::key_value::Revision;
+use crate::etcd_files::key_value::parse_main_revision;
 use crate::etcd_files::manifest::Manifest;
 use crate::etcd_files::source::ReadAt;
 
-/// The revisions for which etcd would answer a read: from the compacted one to the last one.
+/// The revisions for which etcd would serve a read: from the compacted one to the last one.
 pub fn revisions<S: ReadAt + ?Sized>(source: &S) -> Result<RangeInclusive<u64>, Damage> {
     let database = Database::open(source)?;
-    let main = |written: Option<Vec<u8>>| written.as_deref().and_then(Revision::read).map_or(0, |(at, _)| at.main);
+    let main = |key: Option<Vec<u8>>| key.as_deref().map_or(0, parse_main_revision);
     let mut oldest = 1;
     let mut newest = 1;
-    for bucket in &database.buckets(&mut database.nothing_visited())? {
+    for bucket in &database.read_buckets(&mut database.new_visited_set())? {
         if bucket.name == b"key" {
-            newest = main(database.last_key(bucket)?);
+            newest = main(database.find_last_key(bucket)?);
         } else if bucket.name == b"meta" {
             // A compaction takes effect when it is scheduled.
             for name in ["scheduledCompactRev", "finishedCompactRev"] {

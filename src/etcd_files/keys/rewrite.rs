@@ -9,28 +9,28 @@ use std::io;
 use super::{Keys, Mark, Selection, Sorted, Sorter, sort_error};
 use crate::etcd_files::bolt::{Database, Writer};
 use crate::etcd_files::damage::Damage;
-use crate::etcd_files::key_value::Revision;
-use crate::etcd_files::salvage::{BUCKETS, with_digest};
+use crate::etcd_files::key_value::{Revision, parse_main_revision};
+use crate::etcd_files::salvage::{BUCKETS, append_digest};
 use crate::etcd_files::source::ReadAt;
 
 /// The small buckets that are kept. A restore replaces the members; here they show to which cluster the backup belongs.
-const KEPT: [&[u8]; 5] = [b"auth", b"authRoles", b"authUsers", b"lease", b"members"];
+const KEPT_BUCKETS: [&[u8]; 5] = [b"auth", b"authRoles", b"authUsers", b"lease", b"members"];
 
 /// Writes a snapshot into the empty file `to`.
 pub fn rewrite<S: ReadAt + ?Sized>(source: &S, to: File) -> Result<File, Damage> {
     let database = Database::open(source)?;
-    let mut visited = database.nothing_visited();
-    let buckets = database.buckets(&mut visited)?;
+    let mut visited = database.new_visited_set();
+    let buckets = database.read_buckets(&mut visited)?;
     let find = |name: &[u8]| buckets.iter().find(|bucket| bucket.name == name);
     let keys = find(b"key").ok_or_else(|| Damage::file("it has no data of the v3 API"))?;
-    let last = database.last_key(keys)?.unwrap_or_default();
-    let mut latest = latest(source)?;
+    let last = database.find_last_key(keys)?.unwrap_or_default();
+    let mut latest = collect_latest_revisions(source)?;
 
     let mut writer = Writer::new(to).map_err(|error| write_error(&error))?;
     for name in BUCKETS {
         match find(name) {
             Some(bucket) if *name == b"key" => {
-                database.each(bucket, &mut visited, |_, key, value| {
+                database.walk_bucket(bucket, &mut visited, |_, key, value| {
                     let is_latest = latest.peek() == Some(key);
                     if is_latest {
                         latest.next().transpose().map_err(|error| sort_error(&error))?;
@@ -41,9 +41,11 @@ pub fn rewrite<S: ReadAt + ?Sized>(source: &S, to: File) -> Result<File, Damage>
                     Ok(())
                 })?;
             }
-            Some(bucket) if KEPT.contains(name) => database.each(bucket, &mut visited, |_, key, value| {
-                writer.put(key, value).map_err(|error| write_error(&error))
-            })?,
+            Some(bucket) if KEPT_BUCKETS.contains(name) => {
+                database.walk_bucket(bucket, &mut visited, |_, key, value| {
+                    writer.put(key, value).map_err(|error| write_error(&error))
+                })?
+            }
             _ if *name == b"meta" => {
                 let before = find(b"meta").map(|meta| database.get(meta, b"finishedCompactRev")).transpose()?;
                 let before = before.flatten().unwrap_or_default();
@@ -54,11 +56,11 @@ pub fn rewrite<S: ReadAt + ?Sized>(source: &S, to: File) -> Result<File, Damage>
         writer.end_bucket(name).map_err(|error| write_error(&error))?;
     }
 
-    writer.finish().and_then(with_digest).map_err(|error| write_error(&error))
+    writer.finish().and_then(append_digest).map_err(|error| write_error(&error))
 }
 
 /// The revisions of the last values, in order.
-fn latest<S: ReadAt + ?Sized>(source: &S) -> Result<Sorted, Damage> {
+fn collect_latest_revisions<S: ReadAt + ?Sized>(source: &S) -> Result<Sorted, Damage> {
     let mut keys = Keys::read(source, &Selection::default())?;
     let mut revisions = Sorter::default();
     while let Some((_, mark)) = keys.next_present()? {
@@ -70,9 +72,9 @@ fn latest<S: ReadAt + ?Sized>(source: &S) -> Result<Sorted, Damage> {
 
 /// Marks the history as compacted, so that clients that watch from an earlier revision read everything again. If a compaction has dropped the last
 /// entry, its revision is the highest.
-fn mark_compacted(writer: &mut Writer, last: &[u8], before: &[u8]) -> io::Result<()> {
-    let main = |revision: &[u8]| Revision::read(revision).map_or(0, |(revision, _)| revision.main);
-    let compacted = Revision::first_of(main(last).saturating_sub(1).max(main(before)));
+fn mark_compacted(writer: &mut Writer, last_key: &[u8], old_compaction: &[u8]) -> io::Result<()> {
+    let before_last = parse_main_revision(last_key).saturating_sub(1);
+    let compacted = Revision::first_of(before_last.max(parse_main_revision(old_compaction)));
     writer.put(b"finishedCompactRev", &compacted.written())?;
     writer.put(b"scheduledCompactRev", &compacted.written())
 }

@@ -20,7 +20,8 @@ impl Selection {
         self.prefix.as_ref().is_none_or(|prefix| key.starts_with(&unescape_key(prefix)))
             && self.key.as_ref().is_none_or(|only| *key == *unescape_key(only))
             && self.namespace.as_ref().is_none_or(|name| {
-                key.strip_prefix(NAMESPACES) == Some(name.as_bytes()) || namespace_of(key) == Some(name.as_bytes())
+                key.strip_prefix(NAMESPACES_PREFIX) == Some(name.as_bytes())
+                    || namespace_of(key) == Some(name.as_bytes())
             })
     }
 
@@ -33,8 +34,8 @@ impl Selection {
         }
         let begin = match (&self.prefix, &self.namespace) {
             (Some(prefix), None) => prefix.as_str(),
-            (Some(prefix), Some(_)) if prefix.starts_with(OBJECTS) => prefix,
-            (_, Some(_)) => OBJECTS,
+            (Some(prefix), Some(_)) if prefix.starts_with(REGISTRY_PREFIX) => prefix,
+            (_, Some(_)) => REGISTRY_PREFIX,
             (None, None) => "",
         };
         let begin = unescape_key(begin).into_owned();
@@ -50,13 +51,13 @@ impl Selection {
     }
 }
 
-const OBJECTS: &str = "/registry/";
-const NAMESPACES: &[u8] = b"/registry/namespaces/";
+const REGISTRY_PREFIX: &str = "/registry/";
+const NAMESPACES_PREFIX: &[u8] = b"/registry/namespaces/";
 
 /// The namespace in the key of a Kubernetes object, `/registry/KIND/NAMESPACE/OBJECT`. KIND has two parts for services and for kinds with a group,
 /// whose name has a dot.
 pub fn namespace_of(key: &[u8]) -> Option<&[u8]> {
-    let rest = key.strip_prefix(OBJECTS.as_bytes())?;
+    let rest = key.strip_prefix(REGISTRY_PREFIX.as_bytes())?;
     let parts: Vec<&[u8]> = rest.split(|byte| *byte == b'/').collect();
     match parts.as_slice() {
         [b"services", _, name, _] => Some(name),

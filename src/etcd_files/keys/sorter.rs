@@ -4,6 +4,7 @@ use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 use std::fs::File;
 use std::io::{self, BufReader, BufWriter, Read, Write};
+use std::ops::Range;
 use std::os::unix::fs::FileExt;
 use std::sync::Arc;
 
@@ -13,7 +14,7 @@ use crate::etcd_files::key_value::Revision;
 /// Bytes that are sorted in memory at a time.
 const MEMORY_LIMIT: usize = 16 << 20;
 /// Bytes that are read ahead from each sorted part of the file.
-const AHEAD: usize = 64 << 10;
+const BUFFER_SIZE: usize = 64 << 10;
 
 /// One entry of a key, without its value.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -29,26 +30,26 @@ pub struct Mark {
 }
 
 /// Bytes of a mark in the temporary file.
-const MARK: usize = 33;
+const MARK_SIZE: usize = 33;
 
 impl Mark {
-    fn written(&self) -> [u8; MARK] {
-        let mut bytes = [0; MARK];
+    fn encode(&self) -> [u8; MARK_SIZE] {
+        let mut bytes = [0; MARK_SIZE];
         let numbers = [self.revision.main, self.revision.sub, self.bytes, self.value];
-        for (place, number) in numbers.iter().enumerate() {
-            bytes[place * 8..][..8].copy_from_slice(&number.to_le_bytes());
+        for (index, number) in numbers.iter().enumerate() {
+            bytes[index * 8..][..8].copy_from_slice(&number.to_le_bytes());
         }
-        bytes[MARK - 1] = u8::from(self.deleted) | u8::from(self.leased) << 1;
+        bytes[MARK_SIZE - 1] = u8::from(self.deleted) | u8::from(self.leased) << 1;
         bytes
     }
 
-    fn read(bytes: &[u8; MARK]) -> Self {
-        let number = |place: usize| {
+    fn decode(bytes: &[u8; MARK_SIZE]) -> Self {
+        let number = |index: usize| {
             let mut number = [0; 8];
-            number.copy_from_slice(&bytes[place * 8..][..8]);
+            number.copy_from_slice(&bytes[index * 8..][..8]);
             u64::from_le_bytes(number)
         };
-        let flags = bytes[MARK - 1];
+        let flags = bytes[MARK_SIZE - 1];
         Self {
             revision: Revision { main: number(0), sub: number(1) },
             bytes: number(2),
@@ -63,8 +64,14 @@ impl Mark {
 pub struct Sorter {
     memory_limit: usize,
     names: Vec<u8>,
-    entries: Vec<(usize, usize, Mark)>,
+    entries: Vec<BufferedEntry>,
     spilled: Option<Spilled>,
+}
+
+struct BufferedEntry {
+    /// The bytes of its key in `names`.
+    key: Range<usize>,
+    mark: Mark,
 }
 
 /// The sorted parts that no longer fit into memory.
@@ -86,19 +93,19 @@ impl Sorter {
     }
 
     pub fn push(&mut self, key: &[u8], mark: Mark) -> io::Result<()> {
-        let held = self.names.len() + self.entries.len() * size_of::<(usize, usize, Mark)>();
-        if held + key.len() > self.memory_limit && !self.entries.is_empty() {
+        let used = self.names.len() + self.entries.len() * size_of::<BufferedEntry>();
+        if used + key.len() > self.memory_limit && !self.entries.is_empty() {
             self.spill()?;
         }
         let begin = self.names.len();
         self.names.extend_from_slice(key);
-        self.entries.push((begin, self.names.len(), mark));
+        self.entries.push(BufferedEntry { key: begin..self.names.len(), mark });
         Ok(())
     }
 
     fn sort(&mut self) {
         let names = &self.names;
-        let order = |(begin, end, mark): &(usize, usize, Mark)| (&names[*begin..*end], *mark);
+        let order = |entry: &BufferedEntry| (&names[entry.key.clone()], entry.mark);
         self.entries.sort_unstable_by(|one, other| order(one).cmp(&order(other)));
     }
 
@@ -108,15 +115,15 @@ impl Sorter {
             Some(spilled) => spilled,
             none => none.insert(Spilled { file: Arc::new(tempfile::tempfile_in(scratch_dir())?), ends: Vec::new() }),
         };
-        let mut out = BufWriter::with_capacity(AHEAD, &*spilled.file);
+        let mut out = BufWriter::with_capacity(BUFFER_SIZE, &*spilled.file);
         let mut end = spilled.ends.last().copied().unwrap_or_default();
-        for (begin, ends, mark) in self.entries.drain(..) {
-            let key = &self.names[begin..ends];
+        for BufferedEntry { key, mark } in self.entries.drain(..) {
+            let key = &self.names[key];
             let length = u32::try_from(key.len()).map_err(io::Error::other)?;
             out.write_all(&length.to_le_bytes())?;
-            out.write_all(&mark.written())?;
+            out.write_all(&mark.encode())?;
             out.write_all(key)?;
-            end += (size_of::<u32>() + MARK + key.len()) as u64;
+            end += (size_of::<u32>() + MARK_SIZE + key.len()) as u64;
         }
         out.flush()?;
         drop(out);
@@ -133,7 +140,7 @@ impl Sorter {
             let mut begin = 0;
             for end in spilled.ends {
                 let window = Window { file: Arc::clone(&spilled.file), at: begin, end };
-                parts.push(SortedPart::File(BufReader::with_capacity(AHEAD, window)));
+                parts.push(SortedPart::File(BufReader::with_capacity(BUFFER_SIZE, window)));
                 begin = end;
             }
         }
@@ -165,7 +172,7 @@ impl Read for Window {
 
 enum SortedPart {
     File(BufReader<Window>),
-    Memory { names: Vec<u8>, entries: std::vec::IntoIter<(usize, usize, Mark)> },
+    Memory { names: Vec<u8>, entries: std::vec::IntoIter<BufferedEntry> },
 }
 
 impl SortedPart {
@@ -173,19 +180,19 @@ impl SortedPart {
         match self {
             Self::Memory { names, entries } => {
                 let next = entries.next();
-                Ok(next.map(|(begin, end, mark)| (names[begin..end].to_vec(), mark)))
+                Ok(next.map(|entry| (names[entry.key].to_vec(), entry.mark)))
             }
             Self::File(file) => {
                 if file.buffer().is_empty() && file.get_ref().at == file.get_ref().end {
                     return Ok(None);
                 }
                 let mut length = [0; 4];
-                let mut mark = [0; MARK];
+                let mut mark = [0; MARK_SIZE];
                 file.read_exact(&mut length)?;
                 file.read_exact(&mut mark)?;
                 let mut key = vec![0; usize::try_from(u32::from_le_bytes(length)).map_err(io::Error::other)?];
                 file.read_exact(&mut key)?;
-                Ok(Some((key, Mark::read(&mark))))
+                Ok(Some((key, Mark::decode(&mark))))
             }
         }
     }

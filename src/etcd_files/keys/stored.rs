@@ -35,7 +35,7 @@ impl ReadAt for DatabasePart {
 }
 
 impl DatabasePart {
-    fn of(file: FileSource, offset: u64, size: u64) -> Self {
+    fn new(file: FileSource, offset: u64, size: u64) -> Self {
         Self { part: SourcePart::of(file, offset, size), patch: None }
     }
 
@@ -49,7 +49,7 @@ impl DatabasePart {
             return Err(Damage::file(format!("it has the revisions {oldest} to {newest}, but not {revision}")));
         }
         let end = Edit::Truncate(Revision::first_of(revision.saturating_add(1)).written());
-        let patch = Database::open(&self.part)?.edit(&BTreeMap::from([(&b"key"[..], end)]))?;
+        let patch = Database::open(&self.part)?.patch_buckets(&BTreeMap::from([(&b"key"[..], end)]))?;
         Ok(Self { patch: Some(patch), ..self })
     }
 
@@ -58,11 +58,11 @@ impl DatabasePart {
         let file = FileSource::new(directory::open(path)?)?;
         if !is_archive(&file) {
             let size = file.size();
-            return Ok(Self::of(file, 0, size));
+            return Ok(Self::new(file, 0, size));
         }
 
         let entries = entries(&file)?;
         let database = find_database(&entries).ok_or_else(|| Damage::file("the archive has no database"))?;
-        Ok(Self::of(file, database.offset, database.size))
+        Ok(Self::new(file, database.offset, database.size))
     }
 }

@@ -5,7 +5,7 @@ use super::super::source::FileSource;
 use super::*;
 
 /// Each entry is a key with its value; no value: it is deleted.
-fn database(entries: &[(&str, Option<&str>)]) -> FileSource {
+fn build_database(entries: &[(&str, Option<&str>)]) -> FileSource {
     let mut writer = Writer::new(tempfile::tempfile().unwrap()).unwrap();
     for (main, (key, value)) in (2..).zip(entries) {
         let mut revision = Revision { main, sub: 0 }.written();
@@ -26,7 +26,7 @@ fn database(entries: &[(&str, Option<&str>)]) -> FileSource {
     FileSource::new(writer.finish().unwrap()).unwrap()
 }
 
-fn listed(source: &FileSource) -> Vec<String> {
+fn list_keys(source: &FileSource) -> Vec<String> {
     let mut keys = Keys::read(source, &Selection::default()).unwrap();
     let values = KeyValues::open(source).unwrap();
     let mut found = Vec::new();
@@ -59,8 +59,8 @@ const NEW: &[(&str, Option<&str>)] = &[
 
 #[test]
 fn only_the_last_revision_of_a_key_counts() {
-    let new = database(NEW);
-    assert_eq!(listed(&new), ["/a/again=3", "/a/changed=2", "/a/same=1", "/b/other=2"]);
+    let new = build_database(NEW);
+    assert_eq!(list_keys(&new), ["/a/again=3", "/a/changed=2", "/a/same=1", "/b/other=2"]);
     let value = |key: &str| read_value(&new, key.as_bytes()).unwrap();
     assert_eq!((value("/a/changed"), value("/a/gone")), (Some(b"2".to_vec()), None));
 }
@@ -92,7 +92,7 @@ fn a_database_is_read_and_copied_as_of_any_revision() {
         let copy = write_rewound(&as_of(count).unwrap(), tempfile::tempfile().unwrap()).unwrap();
         assert_eq!(revisions(&copy).unwrap(), 1..=count);
         let database = Database::open(&copy).unwrap();
-        let leases = database.buckets(&mut database.nothing_visited()).unwrap().remove(1);
+        let leases = database.read_buckets(&mut database.new_visited_set()).unwrap().remove(1);
         let record = |lease: u64| database.get(&leases, &lease.to_be_bytes()).unwrap();
         assert_eq!((record(2), record(3)), (Some(b"kept".to_vec()), Some(vec![0x08, 3, 0x10, 60])));
         assert!((2..=count).all(|lease| record(lease).is_some()));
@@ -104,7 +104,7 @@ fn a_database_is_read_and_copied_as_of_any_revision() {
 fn a_difference_compares_values_not_revisions() {
     let selection = Selection { prefix: Some("/a/".to_owned()), ..Selection::default() };
     let mut found = Vec::new();
-    difference(&database(OLD), &database(NEW), &selection, |change, key| {
+    difference(&build_database(OLD), &build_database(NEW), &selection, |change, key| {
         let sign = match change {
             KeyDifference::Added => '+',
             KeyDifference::Changed => '~',
@@ -119,7 +119,7 @@ fn a_difference_compares_values_not_revisions() {
 
 #[test]
 fn the_size_of_a_prefix_includes_its_history() {
-    let weights = weigh(&database(OLD), &Selection::default(), 1).unwrap().prefixes;
+    let weights = weigh(&build_database(OLD), &Selection::default(), 1).unwrap().prefixes;
     let below = weights[&b"/a/"[..]];
     assert_eq!((below.keys, below.old, weights[&b"/b/"[..]].keys), (3, 2, 1));
     assert!(below.bytes > 3 * 17 && below.old_bytes > 0);

@@ -17,10 +17,10 @@ impl<'a, S: ReadAt + ?Sized> KeyValues<'a, S> {
         Ok(Self { database, bucket })
     }
 
-    /// The value that this key got at this revision. It is an error if the revision has another key: then the file was replaced.
+    /// Reads the value that this key got at this revision. It is an error if the revision has another key: then the file was replaced.
     pub fn at(&self, revision: Revision, key: &[u8]) -> Result<Vec<u8>, Damage> {
         let found = self.database.get(&self.bucket, &revision.written())?;
-        let stored = found.as_deref().and_then(KeyValue::read);
+        let stored = found.as_deref().and_then(KeyValue::decode);
         match stored.filter(|stored| stored.key == key) {
             Some(stored) => Ok(stored.value.to_vec()),
             None => Err(Damage::file(format!("it has no longer the key that it had at revision {}", revision.main))),

@@ -11,8 +11,7 @@ use crate::etcd_files::source::ReadAt;
 
 /// The most prefixes that are counted separately. Further ones are counted together.
 const MAX_PREFIXES: usize = 100_000;
-/// The number of single keys that are kept.
-const LARGEST: usize = 10;
+const LARGEST_KEYS_COUNT: usize = 10;
 
 /// The size of one prefix or key.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -51,20 +50,20 @@ pub struct SpaceUsage {
     pub largest_keys: Vec<(Vec<u8>, Weight)>,
 }
 
-/// Adds up the entries of a database. `depth`: the number of parts of a key, each ended by `/`, that are its prefix.
-pub fn weigh<S: ReadAt + ?Sized>(source: &S, selection: &Selection, depth: usize) -> Result<SpaceUsage, Damage> {
+/// Adds up the entries of a database. A prefix consists of up to `prefix_depth` parts of a key, each ended by `/`.
+pub fn weigh<S: ReadAt + ?Sized>(source: &S, selection: &Selection, prefix_depth: usize) -> Result<SpaceUsage, Damage> {
     let mut weights = Weights::new();
     let mut largest_keys: Vec<(Vec<u8>, Weight)> = Vec::new();
-    for known in Keys::read(source, selection)? {
-        let known = known?;
+    for history in Keys::read(source, selection)? {
+        let history = history?;
         let new = Weight {
-            keys: u64::from(known.latest.is_some()),
-            bytes: known.latest.map_or(0, |latest| latest.bytes),
-            old: known.old_entries,
-            old_bytes: known.old_bytes,
+            keys: u64::from(history.latest.is_some()),
+            bytes: history.latest.map_or(0, |latest| latest.bytes),
+            old: history.old_entries,
+            old_bytes: history.old_bytes,
         };
 
-        let prefix = prefix(&known.key, depth);
+        let prefix = cut_prefix(&history.key, prefix_depth);
         match weights.get_mut(prefix) {
             Some(weight) => *weight += new,
             None => {
@@ -73,30 +72,30 @@ pub fn weigh<S: ReadAt + ?Sized>(source: &S, selection: &Selection, depth: usize
             }
         }
 
-        if largest_keys.get(LARGEST - 1).is_none_or(|(_, smallest)| smallest.total() < new.total()) {
-            largest_keys.push((known.key, new));
+        if largest_keys.get(LARGEST_KEYS_COUNT - 1).is_none_or(|(_, smallest)| smallest.total() < new.total()) {
+            largest_keys.push((history.key, new));
             largest_keys.stable_sort_by_key(|(_, weight)| Reverse(weight.total()));
-            largest_keys.truncate(LARGEST);
+            largest_keys.truncate(LARGEST_KEYS_COUNT);
         }
     }
     Ok(SpaceUsage { prefixes: weights, largest_keys })
 }
 
 /// A slash at the beginning does not end a part.
-fn prefix(key: &[u8], depth: usize) -> &[u8] {
+fn cut_prefix(key: &[u8], depth: usize) -> &[u8] {
     let ends = (1..key.len()).filter(|at| key[*at] == b'/');
     ends.take(depth).last().map_or(&[], |end| &key[..=end])
 }
 
 #[cfg(test)]
 mod tests {
-    use super::prefix;
+    use super::cut_prefix;
 
     #[test]
     fn a_prefix_has_the_requested_number_of_parts() {
-        assert_eq!(prefix(b"/registry/pods/shop/web", 2), b"/registry/pods/");
-        assert_eq!(prefix(b"/registry/pods", 2), b"/registry/");
-        assert_eq!(prefix(b"app/a/b", 1), b"app/");
-        assert_eq!(prefix(b"plain", 2), b"");
+        assert_eq!(cut_prefix(b"/registry/pods/shop/web", 2), b"/registry/pods/");
+        assert_eq!(cut_prefix(b"/registry/pods", 2), b"/registry/");
+        assert_eq!(cut_prefix(b"app/a/b", 1), b"app/");
+        assert_eq!(cut_prefix(b"plain", 2), b"");
     }
 }

@@ -3,7 +3,7 @@
 use serde_json::Value as Json;
 
 use super::object::{ClaimReference, MAGIC, Object};
-use crate::etcd_files::key_value::varint as push_varint;
+use crate::etcd_files::key_value::push_varint;
 use crate::etcd_files::proto;
 
 /// The numbers of the fields `raw`, `metadata` and `ownerReferences`, each inside the previous one.
@@ -17,10 +17,10 @@ impl Object {
     }
 }
 
-/// The stored value of an object without its owner references. `None`: the value is not a readable object.
+/// The stored value of an object without its owner references. The value must be a readable object.
 pub fn without_owners(value: &[u8]) -> Option<Vec<u8>> {
     if let Some(envelope) = value.strip_prefix(MAGIC) {
-        return Some([MAGIC, without_field(envelope, &OWNER_REFERENCES)?.as_slice()].concat());
+        return Some([MAGIC, remove_field(envelope, &OWNER_REFERENCES)?.as_slice()].concat());
     }
     let mut json: Json = serde_json::from_slice(value).ok()?;
     json.get_mut("metadata")?.as_object_mut()?.remove("ownerReferences");
@@ -28,17 +28,17 @@ pub fn without_owners(value: &[u8]) -> Option<Vec<u8>> {
 }
 
 /// Removes a nested field from a protobuf message. All other fields keep their bytes.
-fn without_field(message: &[u8], path: &[u64]) -> Option<Vec<u8>> {
+fn remove_field(message: &[u8], path: &[u64]) -> Option<Vec<u8>> {
     let (wanted, inner) = path.split_first()?;
     let mut rest = message;
     let mut kept = Vec::with_capacity(message.len());
     while !rest.is_empty() {
         let start = rest;
-        let tag = proto::varint(&mut rest)?;
+        let tag = proto::take_varint(&mut rest)?;
         let length = match tag & 7 {
-            0 => proto::varint(&mut rest).map(|_| 0)?,
+            0 => proto::take_varint(&mut rest).map(|_| 0)?,
             1 => 8,
-            2 => usize::try_from(proto::varint(&mut rest)?).ok()?,
+            2 => usize::try_from(proto::take_varint(&mut rest)?).ok()?,
             5 => 4,
             _ => return None,
         };
@@ -48,7 +48,7 @@ fn without_field(message: &[u8], path: &[u64]) -> Option<Vec<u8>> {
         if tag != (wanted << 3) | 2 {
             kept.extend_from_slice(&start[..start.len() - rest.len()]);
         } else if !inner.is_empty() {
-            let content = without_field(content, inner)?;
+            let content = remove_field(content, inner)?;
             push_varint(&mut kept, tag);
             push_varint(&mut kept, content.len() as u64);
             kept.extend(content);

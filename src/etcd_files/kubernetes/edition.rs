@@ -11,7 +11,7 @@ use crate::etcd_files::proto::{self, FieldValue};
 const METADATA: u64 = 1;
 const STATUS: u64 = 3;
 /// The built-in kinds that have a status but may have no generation. In other such kinds, that field number has data.
-const WITH_STATUS: [&str; 10] = [
+const KINDS_WITH_STATUS: [&str; 10] = [
     "CertificateSigningRequest",
     "HorizontalPodAutoscaler",
     "Namespace",
@@ -24,9 +24,9 @@ const WITH_STATUS: [&str; 10] = [
     "VolumeAttachment",
 ];
 /// The Deployment controller writes this annotation together with the status.
-const ROLLOUT: &str = "deployment.kubernetes.io/revision";
+const ROLLOUT_ANNOTATION: &str = "deployment.kubernetes.io/revision";
 /// The beginnings of the field managers of the control plane.
-const CONTROL_PLANE: [&str; 6] =
+const CONTROL_PLANE_MANAGERS: [&str; 6] =
     ["api-priority-and-fairness", "clusterrole-aggregation", "k3s", "kube-apiserver", "kube-controller", "kubelet"];
 
 /// The digests by which two values of one key are compared.
@@ -60,14 +60,14 @@ impl Edition {
     pub fn of_object(object: &Object) -> Self {
         let metadata = object.body.message().get((METADATA, "metadata"));
         let mut edition =
-            Self { content: content(object, metadata), identity: digest(&object.metadata.uid), ..Self::default() };
+            Self { content: hash_content(object, metadata), identity: digest(&object.metadata.uid), ..Self::default() };
         let is_controlled = object.metadata.owner_references.iter().any(|owner| owner.controller);
         for entry in metadata.map(|metadata| metadata.list((17, "managedFields"))).unwrap_or_default() {
             let manager = entry.text((1, "manager"));
             let is_user = if is_controlled {
                 manager.starts_with("kubectl")
             } else {
-                !CONTROL_PLANE.iter().any(|name| manager.starts_with(name))
+                !CONTROL_PLANE_MANAGERS.iter().any(|name| manager.starts_with(name))
             };
             if entry.text((8, "subresource")) != "status" {
                 // The API server reorders the entries, which does not change a sum.
@@ -100,14 +100,14 @@ impl Edition {
 
 /// A 64-bit hash that is the same in every process.
 pub fn digest(bytes: impl AsRef<[u8]>) -> u64 {
-    first_bytes(&blake3::hash(bytes.as_ref()))
+    truncate_hash(&blake3::hash(bytes.as_ref()))
 }
 
-fn first_bytes(hash: &blake3::Hash) -> u64 {
+fn truncate_hash(hash: &blake3::Hash) -> u64 {
     hash.as_bytes().first_chunk().map_or(0, |bytes| u64::from_le_bytes(*bytes))
 }
 
-fn content(object: &Object, metadata: Option<Message<'_>>) -> u64 {
+fn hash_content(object: &Object, metadata: Option<Message<'_>>) -> u64 {
     let mut hasher = blake3::Hasher::new();
     let mut add = |name: &[u8], value: &[u8]| {
         for part in [name, value] {
@@ -117,7 +117,7 @@ fn content(object: &Object, metadata: Option<Message<'_>>) -> u64 {
 
     add(b"uid", object.metadata.uid.as_bytes());
     for (name, value) in object.metadata.labels.iter().chain(&object.metadata.annotations) {
-        if name != ROLLOUT {
+        if name != ROLLOUT_ANNOTATION {
             add(name.as_bytes(), value.as_bytes());
         }
     }
@@ -132,7 +132,7 @@ fn content(object: &Object, metadata: Option<Message<'_>>) -> u64 {
         Body::Protobuf(bytes) => {
             let generation = metadata.map_or(0, |metadata| metadata.number((7, "generation")));
             add(b"generation", &generation.to_le_bytes());
-            let has_status = generation > 0 || WITH_STATUS.contains(&object.kind.as_str());
+            let has_status = generation > 0 || KINDS_WITH_STATUS.contains(&object.kind.as_str());
             for (number, value) in proto::fields(bytes).map_while(|field| field) {
                 match value {
                     _ if number == METADATA || (number == STATUS && has_status) => {}
@@ -143,5 +143,5 @@ fn content(object: &Object, metadata: Option<Message<'_>>) -> u64 {
             }
         }
     }
-    first_bytes(&hasher.finalize())
+    truncate_hash(&hasher.finalize())
 }

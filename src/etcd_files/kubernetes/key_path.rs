@@ -25,7 +25,6 @@ pub struct KeyPath<'k> {
 }
 
 impl<'k> KeyPath<'k> {
-    /// `None`: this is not the key of an object.
     pub fn parse(key: &'k [u8]) -> Option<Self> {
         let path = std::str::from_utf8(key).ok()?.strip_prefix(REGISTRY)?;
         if path.split('/').any(str::is_empty) {

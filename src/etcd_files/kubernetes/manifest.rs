@@ -26,20 +26,21 @@ impl Object {
                 let kept = all.filter(|(name, _)| !["apiVersion", "kind", "metadata", "status"].contains(name));
                 kept.map(|(name, value)| (name, value.clone())).collect()
             }
-            Body::Protobuf(_) if self.is("", "Secret") => secret(message),
-            Body::Protobuf(_) if self.is("", "ConfigMap") => config_map(message),
+            Body::Protobuf(_) if self.is("", "Secret") => convert_secret(message),
+            Body::Protobuf(_) if self.is("", "ConfigMap") => convert_config_map(message),
             Body::Protobuf(_) => return None,
         };
+
         let mut annotations = self.metadata.annotations.clone();
         annotations.remove(LAST_APPLIED);
-        let metadata = object(without_empty([
+        let metadata = to_json_object(drop_empty_fields([
             ("name", json!(self.metadata.name)),
             ("namespace", json!(self.metadata.namespace)),
             ("labels", json!(self.metadata.labels)),
             ("annotations", json!(annotations)),
         ]));
         let head = [("apiVersion", json!(self.api_version)), ("kind", json!(self.kind)), ("metadata", metadata)];
-        Some(object(head.into_iter().chain(fields)))
+        Some(to_json_object(head.into_iter().chain(fields)))
     }
 
     /// The keys of a Secret or ConfigMap, each with the size of its value in bytes.
@@ -61,17 +62,17 @@ impl Object {
     }
 }
 
-fn secret(message: Message<'_>) -> Vec<(&'static str, Json)> {
-    without_empty([
+fn convert_secret(message: Message<'_>) -> Vec<(&'static str, Json)> {
+    drop_empty_fields([
         ("type", json!(message.text((3, "type")))),
         ("immutable", json!(message.flag((5, "immutable")))),
-        ("data", Json::Object(encoded(message, DATA))),
+        ("data", Json::Object(encode_entries(message, DATA))),
     ])
 }
 
-fn config_map(message: Message<'_>) -> Vec<(&'static str, Json)> {
+fn convert_config_map(message: Message<'_>) -> Vec<(&'static str, Json)> {
     let mut data = Map::new();
-    let mut binary_data = encoded(message, BINARY_DATA);
+    let mut binary_data = encode_entries(message, BINARY_DATA);
     for (key, value) in message.entries(DATA) {
         // A protobuf client can store any bytes in `data`, but YAML cannot.
         match std::str::from_utf8(value) {
@@ -79,22 +80,22 @@ fn config_map(message: Message<'_>) -> Vec<(&'static str, Json)> {
             Err(_) => binary_data.insert(key, json!(encode_base64(value))),
         };
     }
-    without_empty([
+    drop_empty_fields([
         ("immutable", json!(message.flag((4, "immutable")))),
         ("data", Json::Object(data)),
         ("binaryData", Json::Object(binary_data)),
     ])
 }
 
-fn encoded(message: Message<'_>, field: Field) -> Map<String, Json> {
+fn encode_entries(message: Message<'_>, field: Field) -> Map<String, Json> {
     message.entries(field).into_iter().map(|(key, value)| (key, json!(encode_base64(value)))).collect()
 }
 
-fn without_empty<const N: usize>(fields: [(&'static str, Json); N]) -> Vec<(&'static str, Json)> {
+fn drop_empty_fields<const N: usize>(fields: [(&'static str, Json); N]) -> Vec<(&'static str, Json)> {
     let empty = [Json::Null, json!(false), json!(""), json!({})];
     fields.into_iter().filter(|(_, value)| !empty.contains(value)).collect()
 }
 
-fn object<'f>(fields: impl IntoIterator<Item = (&'f str, Json)>) -> Json {
+fn to_json_object<'f>(fields: impl IntoIterator<Item = (&'f str, Json)>) -> Json {
     Json::Object(fields.into_iter().map(|(name, value)| (name.to_owned(), value)).collect())
 }

@@ -70,7 +70,7 @@ impl<'m> Message<'m> {
 
     pub(super) fn number(self, (number, name): Field) -> u64 {
         let found = match self {
-            Self::Protobuf(bytes) => proto::number(bytes, number),
+            Self::Protobuf(bytes) => proto::read_number(bytes, number),
             Self::Json(json) => json[name].as_u64(),
         };
         found.unwrap_or_default()
@@ -87,7 +87,7 @@ impl<'m> Message<'m> {
         match self.get(field)? {
             // A time that is not set is an empty message.
             Self::Protobuf([]) => None,
-            Self::Protobuf(bytes) => Timestamp::from_second(proto::number(bytes, 1)?.cast_signed()).ok(),
+            Self::Protobuf(bytes) => Timestamp::from_second(proto::read_number(bytes, 1)?.cast_signed()).ok(),
             Self::Json(json) => json.as_str()?.parse().ok(),
         }
     }

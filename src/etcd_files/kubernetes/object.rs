@@ -111,7 +111,8 @@ impl Object {
     /// The node ports of a Service, sorted and each once. The health check node port is not among them.
     pub fn node_ports(&self) -> Vec<u16> {
         let ports = self.spec_of("", "Service").map(|spec| spec.list((1, "ports"))).unwrap_or_default();
-        let mut found: Vec<u16> = ports.into_iter().filter_map(|item| port(item.number((5, "nodePort")))).collect();
+        let mut found: Vec<u16> =
+            ports.into_iter().filter_map(|item| parse_port(item.number((5, "nodePort")))).collect();
         found.sort_unstable();
         found.dedup();
         found
@@ -119,7 +120,7 @@ impl Object {
 
     /// The health check node port of a Service. It comes from the same range as the node ports.
     pub fn health_check_node_port(&self) -> Option<u16> {
-        port(self.spec_of("", "Service")?.number((12, "healthCheckNodePort")))
+        parse_port(self.spec_of("", "Service")?.number((12, "healthCheckNodePort")))
     }
 
     /// The PersistentVolume of a PersistentVolumeClaim.
@@ -155,6 +156,6 @@ impl Object {
 }
 
 /// 0 stands for no port.
-fn port(number: u64) -> Option<u16> {
+fn parse_port(number: u64) -> Option<u16> {
     u16::try_from(number).ok().filter(|port| *port != 0)
 }

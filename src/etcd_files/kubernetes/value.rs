@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use super::object::Object;
 
 /// Encrypted values start with `k8s:enc:PROVIDER:VERSION:KEY_NAME:`.
-const ENCRYPTED: &[u8] = b"k8s:enc:";
+const ENCRYPTED_PREFIX: &[u8] = b"k8s:enc:";
 /// The number of bytes in which the rest of that prefix must end.
 const MAX_PREFIX: usize = 512;
 /// k3s and rke2 end the names of rotated keys with a time, which has colons. `0` stands for any digit.
@@ -40,9 +40,9 @@ pub struct Encryption {
 }
 
 impl Encryption {
-    /// Reads only the first bytes. `None`: the value is not encrypted.
+    /// Reads only the prefix of an encrypted value.
     pub fn of(value: &[u8]) -> Option<Self> {
-        let rest = value.strip_prefix(ENCRYPTED)?;
+        let rest = value.strip_prefix(ENCRYPTED_PREFIX)?;
         let mut parts = rest[..rest.len().min(MAX_PREFIX)].splitn(3, |byte| *byte == b':');
         let provider = parts.next()?;
         let version = parts.next()?;
@@ -50,7 +50,7 @@ impl Encryption {
         let provider = if version == b"v1" { provider.to_vec() } else { [provider, version].concat() };
         Some(Self {
             provider: String::from_utf8_lossy(&provider).into_owned(),
-            key_name: String::from_utf8_lossy(key_name(rest)?).into_owned(),
+            key_name: String::from_utf8_lossy(find_key_name(rest)?).into_owned(),
         })
     }
 }
@@ -63,7 +63,7 @@ impl fmt::Display for Encryption {
 }
 
 /// The name before the ciphertext.
-fn key_name(rest: &[u8]) -> Option<&[u8]> {
+fn find_key_name(rest: &[u8]) -> Option<&[u8]> {
     let colon = rest.iter().position(|byte| *byte == b':')?;
     let time = colon.saturating_sub("T00".len());
     let shape: Vec<u8> =

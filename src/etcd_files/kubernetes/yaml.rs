@@ -14,38 +14,39 @@ const INDENT: &str = "  ";
 
 /// The document in block style. It contains no control characters other than line feeds.
 pub fn to_yaml(document: &Json) -> String {
-    let lines = block(document).unwrap_or_else(|| scalar(document));
-    lines.join("\n") + "\n"
+    render_value(document).join("\n") + "\n"
 }
 
-/// The lines of a map or list. `None`: the value is a scalar, or is empty.
-fn block(value: &Json) -> Option<Vec<String>> {
+fn render_value(value: &Json) -> Vec<String> {
+    try_render_block(value).unwrap_or_else(|| render_scalar(value))
+}
+
+/// Only a map or list that is not empty has a block form.
+fn try_render_block(value: &Json) -> Option<Vec<String>> {
     let lines: Vec<String> = match value {
-        Json::Object(map) => map.iter().flat_map(|(key, value)| entry(key, value)).collect(),
-        Json::Array(items) => {
-            items.iter().flat_map(|item| hanging("- ", block(item).unwrap_or_else(|| scalar(item)))).collect()
-        }
+        Json::Object(map) => map.iter().flat_map(|(key, value)| render_entry(key, value)).collect(),
+        Json::Array(items) => items.iter().flat_map(|item| indent_after("- ", render_value(item))).collect(),
         _ => return None,
     };
     Some(lines).filter(|lines| !lines.is_empty())
 }
 
-fn entry(key: &str, value: &Json) -> Vec<String> {
-    let key = string(key);
+fn render_entry(key: &str, value: &Json) -> Vec<String> {
+    let key = quote_if_needed(key);
     let (mut lines, head) = if key.len() > LONGEST_SIMPLE_KEY {
         (vec![format!("? {key}")], ":".to_owned())
     } else {
         (Vec::new(), format!("{key}:"))
     };
-    lines.extend(match block(value) {
-        Some(nested) => hanging(&head, std::iter::once(String::new()).chain(nested)),
-        None => hanging(&format!("{head} "), scalar(value)),
+    lines.extend(match try_render_block(value) {
+        Some(nested) => indent_after(&head, std::iter::once(String::new()).chain(nested)),
+        None => indent_after(&format!("{head} "), render_scalar(value)),
     });
     lines
 }
 
 /// Puts `head` before the first line, and indents the others.
-fn hanging(head: &str, lines: impl IntoIterator<Item = String>) -> Vec<String> {
+fn indent_after(head: &str, lines: impl IntoIterator<Item = String>) -> Vec<String> {
     let placed = |(number, line): (usize, String)| match number {
         0 => format!("{head}{line}"),
         _ if line.is_empty() => line,
@@ -54,15 +55,15 @@ fn hanging(head: &str, lines: impl IntoIterator<Item = String>) -> Vec<String> {
     lines.into_iter().enumerate().map(placed).collect()
 }
 
-fn scalar(value: &Json) -> Vec<String> {
+fn render_scalar(value: &Json) -> Vec<String> {
     match value {
-        Json::String(text) => literal(text).unwrap_or_else(|| vec![string(text)]),
+        Json::String(text) => try_render_literal(text).unwrap_or_else(|| vec![quote_if_needed(text)]),
         other => vec![other.to_string()],
     }
 }
 
-/// Several lines as a literal block. `None`: it is one line, or has white space or characters that need quotes.
-fn literal(text: &str) -> Option<Vec<String>> {
+/// A literal block needs several lines, without white space or characters that need quotes.
+fn try_render_literal(text: &str) -> Option<Vec<String>> {
     let (header, body) = text.strip_suffix('\n').map_or(("|-", text), |body| ("|", body));
     let is_exact = text.contains('\n')
         && !text.starts_with([' ', '\n'])
@@ -72,7 +73,7 @@ fn literal(text: &str) -> Option<Vec<String>> {
 }
 
 /// A string on one line. Only simple words go without quotes.
-fn string(text: &str) -> String {
+fn quote_if_needed(text: &str) -> String {
     let is_word = text.starts_with(|letter: char| letter.is_ascii_alphabetic())
         && text.chars().all(|letter| letter.is_ascii_alphanumeric() || "-_./+=".contains(letter))
         && !KEYWORDS.iter().any(|keyword| text.eq_ignore_ascii_case(keyword));

@@ -73,16 +73,16 @@ fn entries_that_a_database_lacks_are_described() {
         });
         backup.manifest.lacks()
     };
-    let told = |entries: &str| {
+    let warning = |entries: &str| {
         Some(format!(
             "{entries} in the log of backup x had not reached its database: what was written there is missing. With the data directory that x \
              was made from, `etcdops backups salvage DIRECTORY` also reads the log"
         ))
     };
     assert_eq!(lacks(0, 0), None);
-    assert_eq!(lacks(1, 0), told("1 committed entry"));
-    assert_eq!(lacks(0, 1), told("1 entry, possibly acknowledged,"));
-    assert_eq!(lacks(1204, 2), told("1,204 committed entries and 2 more, possibly acknowledged,"));
+    assert_eq!(lacks(1, 0), warning("1 committed entry"));
+    assert_eq!(lacks(0, 1), warning("1 entry, possibly acknowledged,"));
+    assert_eq!(lacks(1204, 2), warning("1,204 committed entries and 2 more, possibly acknowledged,"));
 }
 
 /// Earlier versions did not apply the log.

@@ -67,9 +67,9 @@ fn a_backup_without_cluster_id_is_the_last_choice() {
     assert_eq!(found(&backup_list, Some(Id(0x1a))).as_deref(), Some("foreign"));
 }
 
-/// The data disk was not mounted, and etcd founded its cluster again, with the same ID.
+/// The data disk was not mounted, and etcd bootstrapped its cluster again, with the same ID.
 #[test]
-fn the_backup_from_before_a_cluster_began_again_is_found() {
+fn the_backup_from_before_a_second_bootstrap_is_found() {
     let at = |second| Timestamp::from_second(second).unwrap();
     let reaching = |name: &str, second: i64, revision: u64| {
         let mut backup = sample(name, at(second));
@@ -130,7 +130,7 @@ fn seen_at(revision: u64) -> LastKnownState {
     LastKnownState { cluster_id: Some(Id(0x1a)), revision, ..LastKnownState::default() }
 }
 
-fn default_of(backups: &[StoredBackup], known: &LastKnownState, now: i64) -> String {
+fn select_default(backups: &[StoredBackup], known: &LastKnownState, now: i64) -> String {
     let store = BackupList { backups: backups.to_vec(), broken: Vec::new() };
     let lineage = Lineage::of(&store, &ClusterEntry::empty("c").config, known);
     store.default_for_restore(&lineage, hour(now)).unwrap().manifest.name.clone()
@@ -141,11 +141,11 @@ fn an_offline_backup_is_judged_by_its_content() {
     for v2_data in [false, true] {
         let backup = offline(9, 10, v2_data);
         assert_eq!((backup.manifest.is_v2_backup(), backup.manifest.is_cold()), (v2_data, !v2_data));
-        assert_eq!(default_of(&[backup, snapshot("live", 8, 3)], &seen_at(10), 20), "offline");
+        assert_eq!(select_default(&[backup, snapshot("live", 8, 3)], &seen_at(10), 20), "offline");
     }
 
     let extracted_first = [snapshot("offline-db", 9, 10), offline(9, 10, true)];
-    assert_eq!(default_of(&extracted_first, &seen_at(10), 20), "offline");
+    assert_eq!(select_default(&extracted_first, &seen_at(10), 20), "offline");
 }
 
 #[test]
@@ -153,7 +153,7 @@ fn a_backup_from_a_slow_clock_is_the_newest_if_it_recorded_the_order() {
     let mut slow = snapshot("slow", 2, 140);
     slow.manifest.taken_after = vec![hour(9)];
     let backups = [snapshot("before", 9, 9), slow, snapshot("first", 1, 5)];
-    assert_eq!(default_of(&backups, &seen_at(0), 20), "slow");
+    assert_eq!(select_default(&backups, &seen_at(0), 20), "slow");
 
     let store = BackupList { backups: backups.into(), broken: Vec::new() };
     assert_eq!(store.last_taken(), store.find("slow"));
@@ -164,22 +164,22 @@ fn a_backup_from_a_slow_clock_is_the_newest_if_it_recorded_the_order() {
 #[test]
 fn a_higher_revision_counts_only_if_the_cluster_was_seen_there() {
     let backups = [snapshot("later", 9, 9), snapshot("further", 2, 140)];
-    assert_eq!(default_of(&backups, &seen_at(140), 20), "further");
-    assert_eq!(default_of(&backups, &seen_at(20), 20), "later", "the cluster may have been rolled back");
+    assert_eq!(select_default(&backups, &seen_at(140), 20), "further");
+    assert_eq!(select_default(&backups, &seen_at(20), 20), "later", "the cluster may have been rolled back");
 
     let accepted = Some(AcceptedState { cluster_id: Id(0x1a), at: hour(5), revision: 3 });
-    assert_eq!(default_of(&backups, &LastKnownState { accepted, ..seen_at(500) }, 20), "later");
+    assert_eq!(select_default(&backups, &LastKnownState { accepted, ..seen_at(500) }, 20), "later");
 }
 
 #[test]
 fn a_slow_clock_during_the_restore_hides_no_backup() {
     let mut backups = [snapshot("last", 9, 140), snapshot("first", 1, 9)];
-    assert_eq!(default_of(&backups, &seen_at(0), 2), "last");
+    assert_eq!(select_default(&backups, &seen_at(0), 2), "last");
 
     // Instead, the clock was fast during `last`, and the cluster was rolled back before `first`.
     backups[1].manifest.taken_after = vec![hour(9)];
     for now in [2, 20] {
-        assert_eq!(default_of(&backups, &seen_at(9), now), "first");
+        assert_eq!(select_default(&backups, &seen_at(9), now), "first");
     }
 }
 
@@ -201,7 +201,7 @@ fn without_quorum(name: &str, taken: i64, revision: u64, index: u64) -> StoredBa
 #[test]
 fn a_backup_without_quorum_wins_only_if_it_continues_the_next_best() {
     let good = at_index(snapshot("good", 5, 10), 20);
-    let choose = |backup: StoredBackup| default_of(&[backup, good.clone()], &seen_at(0), 20);
+    let choose = |backup: StoredBackup| select_default(&[backup, good.clone()], &seen_at(0), 20);
     assert_eq!(choose(without_quorum("survivor", 9, 19, 29)), "survivor");
 
     let mut forked = without_quorum("forked", 9, 19, 29);
@@ -217,16 +217,16 @@ fn a_backup_without_quorum_wins_only_if_it_continues_the_next_best() {
 }
 
 #[test]
-fn of_two_survivors_the_further_one_wins_unless_its_writes_were_given_up() {
+fn of_two_survivors_the_further_one_wins_unless_its_writes_were_abandoned() {
     let backups = [
         without_quorum("later", 9, 12, 22),
         without_quorum("further", 8, 19, 29),
         at_index(snapshot("good", 5, 10), 20),
     ];
-    assert_eq!(default_of(&backups, &seen_at(0), 20), "further");
+    assert_eq!(select_default(&backups, &seen_at(0), 20), "further");
 
     let accepted = Some(AcceptedState { cluster_id: Id(0x1a), at: hour(9), revision: 12 });
-    assert_eq!(default_of(&backups, &LastKnownState { accepted, ..seen_at(0) }, 20), "later");
+    assert_eq!(select_default(&backups, &LastKnownState { accepted, ..seen_at(0) }, 20), "later");
 }
 
 #[test]
@@ -234,7 +234,7 @@ fn a_survivor_continues_the_backup_that_its_cluster_was_restored_from() {
     let mut restored = snapshot("restored", 5, 10);
     restored.manifest.source.cluster_id = Some(Id(0x2b));
     restored.manifest.restored_as = vec![Id(0x1a)];
-    assert_eq!(default_of(&[without_quorum("survivor", 9, 12, 7), restored], &seen_at(0), 20), "survivor");
+    assert_eq!(select_default(&[without_quorum("survivor", 9, 12, 7), restored], &seen_at(0), 20), "survivor");
 }
 
 #[test]
@@ -242,8 +242,8 @@ fn a_file_of_another_tool_wins_if_it_has_the_same_members_and_later_data() {
     let own = at_index(snapshot("own", 5, 10), 20);
     let mut imported = at_index(snapshot("imported", 9, 19), 29);
     imported.manifest.source.cluster_id = None;
-    assert_eq!(default_of(&[imported.clone(), own.clone()], &seen_at(0), 20), "imported");
+    assert_eq!(select_default(&[imported.clone(), own.clone()], &seen_at(0), 20), "imported");
 
     imported.manifest.content.members[0].id = Id(77);
-    assert_eq!(default_of(&[imported, own], &seen_at(0), 20), "own");
+    assert_eq!(select_default(&[imported, own], &seen_at(0), 20), "own");
 }

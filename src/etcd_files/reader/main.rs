@@ -1,4 +1,4 @@
-//! The program that checks a data directory on its host. `build.rs` compiles it separately, without crates and without libraries that the host
+//! The binary that checks a data directory on its host. `build.rs` compiles it separately, without crates and without libraries that the host
 //! would need. It is sent to the host for one query and then removed.
 
 #![allow(dead_code, unreachable_pub, reason = "the modules serve etcdops as well")]
@@ -33,7 +33,7 @@ fn main() {
 
     match judge::Task::from_argv(std::env::args().skip(1)) {
         Some(task) => println!("{}", task.run().json()),
-        // This call only checks that the program runs here.
+        // This call only checks that the binary runs here.
         None => println!("ready"),
     }
 }

@@ -8,16 +8,20 @@ use super::members::NewMember;
 use crate::base::sort::CollectMap;
 use crate::etcd_files::bolt::{Database, Edit, Entries, Patch};
 use crate::etcd_files::damage::Damage;
-use crate::etcd_files::key_value::Revision;
+use crate::etcd_files::key_value::{Revision, parse_main_revision};
 use crate::etcd_files::source::ReadAt;
 use crate::etcd_files::wal::FIRST_TERM;
 
 const SCHEDULED_COMPACTION: &[u8] = b"scheduledCompactRev";
 
-pub(super) fn patch<S: ReadAt + ?Sized>(source: &S, members: &[NewMember], bump: u64) -> Result<Patch, Damage> {
+pub(super) fn build_restore_patch<S: ReadAt + ?Sized>(
+    source: &S,
+    members: &[NewMember],
+    bump: u64,
+) -> Result<Patch, Damage> {
     let database = Database::open(source)?;
-    let mut visited = database.nothing_visited();
-    let buckets = database.buckets(&mut visited)?;
+    let mut visited = database.new_visited_set();
+    let buckets = database.read_buckets(&mut visited)?;
     let find = |name: &str| {
         let found = buckets.iter().find(|bucket| bucket.name == name.as_bytes());
         found.ok_or_else(|| Damage::file(format!("the database has no bucket `{name}`")))
@@ -28,7 +32,7 @@ pub(super) fn patch<S: ReadAt + ?Sized>(source: &S, members: &[NewMember], bump:
 
     let mut edits: BTreeMap<&[u8], Edit> = BTreeMap::new();
     if bump > 0 {
-        let last = database.last_key(find("key")?)?.map_or(0, |key| main_revision(&key));
+        let last = database.find_last_key(find("key")?)?.map_or(0, |key| parse_main_revision(&key));
         let raised = last.saturating_add(bump);
         if i64::try_from(raised).is_err() {
             return Err(Damage::file(format!("revision {last} raised by {bump} is too large for etcd")));
@@ -37,18 +41,14 @@ pub(super) fn patch<S: ReadAt + ?Sized>(source: &S, members: &[NewMember], bump:
         edits.insert(b"key", Edit::Append(Entries::from([(Revision::first_of(raised).written(), Vec::new())])));
         // etcdutl compacts one revision more, but older versions of etcd compute no hash at the compacted revision.
         let scheduled = meta.entry(SCHEDULED_COMPACTION.to_vec()).or_default();
-        *scheduled = Revision::first_of(main_revision(scheduled).max(raised - 1)).written();
+        *scheduled = Revision::first_of(parse_main_revision(scheduled).max(raised - 1)).written();
     }
 
-    let stored = members.iter().map(|member| (format!("{:x}", member.id).into_bytes(), member.json().into_bytes()));
+    let stored = members.iter().map(|member| (format!("{:x}", member.id).into_bytes(), member.to_json().into_bytes()));
     edits.insert(b"members", Edit::Replace(stored.collect_map()));
     edits.insert(b"members_removed", Edit::Replace(Entries::new()));
     edits.insert(b"meta", Edit::Replace(meta));
-    database.edit(&edits)
-}
-
-fn main_revision(written: &[u8]) -> u64 {
-    Revision::read(written).map_or(0, |(revision, _)| revision.main)
+    database.patch_buckets(&edits)
 }
 
 /// Marks the entries that add the members as applied. `term` and `confState` are not added, because etcd 3.3 and 3.4 would never update them.
@@ -89,10 +89,11 @@ mod tests {
     fn a_bump_raises_the_last_revision_and_never_lowers_the_compacted_one() {
         let file = snapshot();
         for (bump, wanted) in [(0, (7, 9)), (1, (8, 9)), (100, (107, 106))] {
-            let patched = patch(file.as_slice(), &[], bump).unwrap().applied(&file);
-            let found = content::read(&Database::open(patched.as_slice()).unwrap(), content::ALL).unwrap();
+            let patched = build_restore_patch(file.as_slice(), &[], bump).unwrap().apply_to(&file);
+            let found =
+                content::read_content(&Database::open(patched.as_slice()).unwrap(), content::REQUIRED_BUCKETS).unwrap();
             assert_eq!((found.revision, found.compacted.unwrap()), wanted, "{bump}");
         }
-        assert!(patch(file.as_slice(), &[], u64::MAX / 2).is_err());
+        assert!(build_restore_patch(file.as_slice(), &[], u64::MAX / 2).is_err());
     }
 }

@@ -29,15 +29,15 @@ pub struct RestoreSpec<'a> {
 /// Instead of `snap/db` it contains a patch, which is the same for all members: `db.pages`, `db.meta` and `db.at`.
 /// `db.at` holds the page size and the page numbers at which to write the other two files.
 pub fn build_data_dir_archive<S: ReadAt + ?Sized>(backup: &S, spec: &RestoreSpec<'_>) -> Result<Vec<u8>, String> {
-    let members = members::members(spec.members, spec.token)?;
+    let members = members::derive_members(spec.members, spec.token)?;
     let own = members.iter().find(|member| member.name == spec.name);
     let own = own.ok_or_else(|| format!("the new cluster has no member named {}", spec.name))?;
-    let patch = database::patch(backup, &members, spec.bump).map_err(|damage| damage.to_string())?;
-    let voters: Vec<(u64, String)> = members.iter().map(|member| (member.id, member.json())).collect();
-    let raft = Bootstrap { cluster: members::cluster_id(&members), member: own.id, voters: &voters };
+    let patch = database::build_restore_patch(backup, &members, spec.bump).map_err(|damage| damage.to_string())?;
+    let voters: Vec<(u64, String)> = members.iter().map(|member| (member.id, member.to_json())).collect();
+    let raft = Bootstrap { cluster: members::derive_cluster_id(&members), member: own.id, voters: &voters };
     let files = [
-        (format!("wal/{}", Bootstrap::SEGMENT_NAME), raft.segment()),
-        (format!("snap/{}", raft.snapshot_name()), raft.snapshot(members::v2_store(&members).as_bytes())),
+        (format!("wal/{}", Bootstrap::SEGMENT_NAME), raft.encode_segment()),
+        (format!("snap/{}", raft.snapshot_name()), raft.encode_snapshot(members::encode_v2_store(&members).as_bytes())),
         (
             "snap/db.at".to_owned(),
             format!("{} {} {}\n", patch.page_size, patch.first_page, patch.meta_page).into_bytes(),
@@ -50,20 +50,20 @@ pub fn build_data_dir_archive<S: ReadAt + ?Sized>(backup: &S, spec: &RestoreSpec
 
 /// The ID of a cluster that is restored with these members and this token, by etcdops or by etcd's own tools.
 pub fn cluster_id(members: &[(String, Vec<String>)], token: &str) -> Result<u64, String> {
-    Ok(members::cluster_id(&members::members(members, token)?))
+    Ok(members::derive_cluster_id(&members::derive_members(members, token)?))
 }
 
 fn build_tar(files: &[(String, Vec<u8>)]) -> io::Result<Vec<u8>> {
     let mut archive = tar::Builder::new(Vec::new());
     for (name, content) in files {
-        let mut header = file_header();
+        let mut header = new_file_header();
         header.set_size(content.len() as u64);
         archive.append_data(&mut header, format!("member/{name}"), content.as_slice())?;
     }
     archive.into_inner()
 }
 
-fn file_header() -> tar::Header {
+fn new_file_header() -> tar::Header {
     let mut header = tar::Header::new_gnu();
     header.set_entry_type(tar::EntryType::Regular);
     header.set_mode(0o600);

@@ -9,13 +9,13 @@ use std::fs::File;
 use std::io::{self, BufWriter, Write};
 
 use super::members::{self, NewMember};
-use super::{database, file_header};
+use super::{database, new_file_header};
 use crate::base::sort::CollectMap;
 use crate::etcd_files::bolt::{Database, Edit, Entries as BucketEntries, Writer};
 use crate::etcd_files::damage::Damage;
 use crate::etcd_files::data_dir::DATABASE;
 use crate::etcd_files::salvage::read_checks::keep_read_checks;
-use crate::etcd_files::salvage::{BUCKETS, with_digest};
+use crate::etcd_files::salvage::{BUCKETS, append_digest};
 use crate::etcd_files::source::FileSource;
 use crate::etcd_files::summary::{self, ReadingDepth};
 use crate::etcd_files::voters::added_members;
@@ -41,17 +41,22 @@ impl<'a> WalReplay<'a> {
         }
 
         let peers = PEERS.map(|(name, url)| (name.to_owned(), vec![url.to_owned()]));
-        Ok(Self { wal, base, applied_index, members: members::members(&peers, "replay").map_err(io::Error::other)? })
+        Ok(Self {
+            wal,
+            base,
+            applied_index,
+            members: members::derive_members(&peers, "replay").map_err(io::Error::other)?,
+        })
     }
 
     pub fn has_requests(&self) -> bool {
         let mut found = false;
-        self.each_request(|_| found = true);
+        self.for_each_request(|_| found = true);
         found
     }
 
-    fn each_request(&self, mut visit: impl FnMut(&[u8])) {
-        self.wal.each(self.applied_index.saturating_add(1), |_, request| {
+    fn for_each_request(&self, mut visit: impl FnMut(&[u8])) {
+        self.wal.for_each_request(self.applied_index.saturating_add(1), |_, request| {
             if is_store_request(request) {
                 visit(request);
             }
@@ -60,20 +65,23 @@ impl<'a> WalReplay<'a> {
 
     /// Writes the data directory as a tar archive.
     pub fn write_data_dir(&self, to: &File) -> io::Result<()> {
-        let voters: Vec<(u64, String)> = self.members.iter().map(|member| (member.id, member.json())).collect();
-        let raft =
-            Bootstrap { cluster: members::cluster_id(&self.members), member: self.members[0].id, voters: &voters };
+        let voters: Vec<(u64, String)> = self.members.iter().map(|member| (member.id, member.to_json())).collect();
+        let raft = Bootstrap {
+            cluster: members::derive_cluster_id(&self.members),
+            member: self.members[0].id,
+            voters: &voters,
+        };
         let mut archive = tar::Builder::new(BufWriter::new(to));
         let mut add = |path: &str, write: &dyn Fn(&mut dyn Write) -> io::Result<()>| {
-            let mut header = file_header();
+            let mut header = new_file_header();
             let mut entry = archive.append_writer(&mut header, path)?;
             write(&mut entry)?;
             entry.finish()
         };
 
-        let patch = database::patch(self.base, &self.members, 0).map_err(invalid_data)?;
+        let patch = database::build_restore_patch(self.base, &self.members, 0).map_err(invalid_data)?;
         add(DATABASE, &|out| patch.write_patched(self.base, out))?;
-        let snapshot = raft.snapshot(members::v2_store(&self.members).as_bytes());
+        let snapshot = raft.encode_snapshot(members::encode_v2_store(&self.members).as_bytes());
         add(&format!("member/snap/{}", raft.snapshot_name()), &|out| out.write_all(&snapshot))?;
         add(&format!("member/wal/{}", Bootstrap::SEGMENT_NAME), &|out| self.write_segment(&raft, out))?;
 
@@ -84,7 +92,7 @@ impl<'a> WalReplay<'a> {
         let mut segment = SegmentWriter::begin(raft, out)?;
         let (member, _) = self.wal.identity.unwrap_or_default();
         let mut written = Ok(());
-        self.each_request(|request| {
+        self.for_each_request(|request| {
             if written.is_ok() {
                 written = segment.push_request(&keep_read_checks(request, member));
             }
@@ -113,8 +121,8 @@ impl<'a> WalReplay<'a> {
         for name in [b"members".as_slice(), b"members_removed"] {
             edits.insert(name, Edit::Replace(base.read_bucket(name).map_err(invalid_data)?));
         }
-        applied.edit(&edits).map_err(invalid_data)?.write_patched(result, &mut to)?;
-        with_digest(to)
+        applied.patch_buckets(&edits).map_err(invalid_data)?.write_patched(result, &mut to)?;
+        append_digest(to)
     }
 }
 

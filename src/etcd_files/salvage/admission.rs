@@ -5,9 +5,9 @@ use std::collections::{BTreeSet, HashMap};
 
 use prost::Message;
 
-use super::super::proto::numbers;
+use super::super::proto::read_numbers;
 use super::super::source::FileSource;
-use super::super::summary::big_endian;
+use super::super::summary::parse_u64_be;
 use super::super::wal::{DISARM_ALARM, Entries, RAISE_ALARM};
 use super::replica::Replica;
 use super::request::{AlarmRequest, Grant, RaftRequest, Txn};
@@ -59,29 +59,31 @@ impl Admission {
         }
     }
 
-    /// `None`: one of the buckets is damaged.
-    pub(super) fn read(replica: &Replica<'_>) -> Option<Self> {
-        let read_bucket = |name: &[u8]| match replica.small.get(name) {
+    pub(super) fn read_if_intact(replica: &Replica<'_>) -> Option<Self> {
+        let read_bucket = |name: &[u8]| match replica.small_buckets.get(name) {
             Some(bucket) => bucket.complete.then(|| bucket.entries.clone()),
-            None => replica.listed.then(Default::default),
+            None => replica.lists_all_buckets.then(Default::default),
         };
         let auth = read_bucket(b"auth")?;
-        let leases = read_bucket(b"lease")?.into_keys().filter_map(|id| big_endian(&id));
+        let leases = read_bucket(b"lease")?.into_keys().filter_map(|id| parse_u64_be(&id));
 
         Some(Self {
             has_auth: Some(auth.get(b"authEnabled".as_slice()).is_some_and(|flag| *flag == [1])),
-            auth_revision: auth.get(b"authRevision".as_slice()).and_then(|bytes| big_endian(bytes)).unwrap_or_default(),
-            alarms: read_bucket(b"alarm")?.keys().map(|key| numbers::<2>(key).map(Into::into)).collect(),
+            auth_revision: auth
+                .get(b"authRevision".as_slice())
+                .and_then(|bytes| parse_u64_be(bytes))
+                .unwrap_or_default(),
+            alarms: read_bucket(b"alarm")?.keys().map(|key| read_numbers::<2>(key).map(Into::into)).collect(),
             leases: leases.map(|id| (id.cast_signed(), Some(true))).collect(),
             lists_all_leases: true,
         })
     }
 
     /// The state before the first entry of a WAL. What no entry changes is taken from a `later` state.
-    pub(super) fn before(wal: &Entries<'_, FileSource>, later: Option<&Self>) -> Self {
+    pub(super) fn at_wal_start(wal: &Entries<'_, FileSource>, later: Option<&Self>) -> Self {
         let mut state =
             Self { auth_revision: 0, lists_all_leases: false, ..later.cloned().unwrap_or_else(Self::at_bootstrap) };
-        wal.each(0, |_, message| {
+        wal.for_each_request(0, |_, message| {
             let request = RaftRequest::decode(message).unwrap_or_default();
             if request.enable_auth.is_some()
                 || request.disable_auth.is_some()
@@ -143,7 +145,7 @@ impl Admission {
     }
 
     /// Returns whether the grant may have created a lease.
-    pub(super) fn grant_lease(&mut self, grant: Grant, verdict: Verdict) -> bool {
+    pub(super) fn try_grant_lease(&mut self, grant: Grant, verdict: Verdict) -> bool {
         if grant.seconds > MAX_LEASE_SECONDS || self.has_lease(grant.id) == Some(true) {
             return false;
         }

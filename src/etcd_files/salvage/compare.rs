@@ -15,7 +15,7 @@ pub(super) enum Holds {
 }
 
 impl Holds {
-    fn of(known: Option<bool>) -> Self {
+    fn from_known(known: Option<bool>) -> Self {
         match known {
             Some(true) => Self::Yes,
             Some(false) => Self::No,
@@ -26,7 +26,7 @@ impl Holds {
 
 /// Like [`compare_leniently`], but assumes nothing about the revisions that clients name.
 pub(super) fn compare_strictly(state: &KeyState, compare: &Compare) -> Holds {
-    let is_certain = !state.is_doubtful() && by_state(state, compare).is_some();
+    let is_certain = !state.is_doubtful() && evaluate_on_state(state, compare).is_some();
     match compare_leniently(state, compare) {
         Holds::Yes if !is_certain => Holds::Probably,
         Holds::No if !is_certain => Holds::ProbablyNot,
@@ -49,8 +49,8 @@ pub(super) fn compare_leniently(state: &KeyState, compare: &Compare) -> Holds {
     let is_equality = compare.result == result::EQUAL;
     let found = match compare.target {
         target::VERSION if is_equality && compare.version > 0 && state.version.is_none() => Holds::Probably,
-        target::MODIFIED if state.modified.is_none() => by_revision(state, compare.result, read),
-        _ => Holds::of(by_state(state, compare)),
+        target::MODIFIED if state.modified.is_none() => evaluate_on_named_revision(state, compare.result, read),
+        _ => Holds::from_known(evaluate_on_state(state, compare)),
     };
     if !state.is_doubtful() {
         return found;
@@ -65,7 +65,7 @@ pub(super) fn compare_leniently(state: &KeyState, compare: &Compare) -> Holds {
     }
 }
 
-fn by_state(state: &KeyState, compare: &Compare) -> Option<bool> {
+fn evaluate_on_state(state: &KeyState, compare: &Compare) -> Option<bool> {
     use std::cmp::Ordering::{Equal, Greater, Less};
     let number = |number: i64| u64::try_from(number).unwrap_or_default();
     let ordering = match compare.target {
@@ -97,13 +97,13 @@ fn by_state(state: &KeyState, compare: &Compare) -> Option<bool> {
 
 /// Compares if the revision of the last change is unknown. The client names a revision of the key that it has read: if that is later than the change
 /// before the last one, it is the last one.
-fn by_revision(state: &KeyState, operator: i32, read: u64) -> Holds {
+fn evaluate_on_named_revision(state: &KeyState, operator: i32, read: u64) -> Holds {
     match (operator, read) {
-        (result::EQUAL, 0) => Holds::of(state.exists.map(|exists| !exists)),
+        (result::EQUAL, 0) => Holds::from_known(state.exists.map(|exists| !exists)),
         (result::EQUAL, read) if read <= state.after => Holds::No,
         (result::EQUAL, read) if state.earlier.is_some_and(|earlier| earlier < read) => Holds::Yes,
         (result::EQUAL, _) => Holds::Probably,
-        (result::GREATER, 0) => Holds::of(state.exists),
+        (result::GREATER, 0) => Holds::from_known(state.exists),
         _ => Holds::Unknown,
     }
 }

@@ -7,15 +7,16 @@ use std::time::{Duration, Instant};
 use prost::Message;
 
 use super::super::source::FileSource;
-use super::super::summary::{self, ReadingDepth, big_endian};
+use super::super::summary::{self, ReadingDepth, parse_u64_be};
 use super::super::wal::Entries;
 use super::admission::Admission;
-use super::log::nothing_known;
-use super::replay::{Base, Replay, Stored};
-use super::replica::{AllEntries, Replica, digest};
+use super::log::lookup_nothing;
+use super::replay::{Base, Replay, StoreContent};
+use super::replica::{AllEntries, Replica, hash_value};
 use super::request::{Put, RaftRequest, Txn};
 
-/// The last entry that a database has applied. `None`: it is corrupt, or has an alarm, which may have made etcd refuse later entries.
+/// The last entry that a database has applied. It must be intact and have no alarm, which may have made etcd refuse
+/// later entries.
 pub fn applied_index(database: &FileSource) -> Option<u64> {
     let found = summary::read(database, ReadingDepth::All(Instant::now() + Duration::from_hours(1))).ok()?;
     found.alarms.is_empty().then_some(found.applied_index)
@@ -25,12 +26,12 @@ pub fn applied_index(database: &FileSource) -> Option<u64> {
 pub fn continues(wal: &Entries<'_, FileSource>, database: &FileSource) -> bool {
     let mut found = AllEntries::default();
     let replica = Replica::read(database, 0, &mut found);
-    let Some(begins) = wal.begins() else { return false };
+    let Some(first_index) = wal.begins() else { return false };
 
-    let stored = |bucket: &str, key: &str| replica.small.get(bucket.as_bytes())?.entries.get(key.as_bytes());
+    let stored = |bucket: &str, key: &str| replica.small_buckets.get(bucket.as_bytes())?.entries.get(key.as_bytes());
     // etcd stores the term from 3.5 on.
-    let term = stored("meta", "term").and_then(|term| big_endian(term)).filter(|term| *term > 0);
-    let reaches_database = (begins.saturating_sub(1).max(1)..=wal.last.1).contains(&replica.applied);
+    let term = stored("meta", "term").and_then(|term| parse_u64_be(term)).filter(|term| *term > 0);
+    let reaches_database = (first_index.saturating_sub(1).max(1)..=wal.last.1).contains(&replica.applied);
     if !reaches_database || term.zip(wal.term_of(replica.applied)).is_some_and(|(stored, logged)| stored != logged) {
         return false;
     }
@@ -39,15 +40,18 @@ pub fn continues(wal: &Entries<'_, FileSource>, database: &FileSource) -> bool {
     let newest = found.latest.iter().max_by_key(|(_, latest)| latest.revision);
     let is_newest = |put: &Put| {
         newest.is_some_and(|(key, latest)| {
-            **key == *put.key && (put.keep_value || digest(&put.value, latest.lease) == latest.digest)
+            **key == *put.key && (put.keep_value || hash_value(&put.value, latest.lease) == latest.digest)
         })
     };
     let mut has_newest = newest.is_none();
 
     let mut replay =
-        Replay::new(wal.has_whole_history(), Base { applied: u64::MAX, revision: None, known: &nothing_known })
-            .with_state(wal, Stored { admission: Admission::read(&replica), ..Stored::default() });
-    wal.each(begins, |index, request| {
+        Replay::new(wal.has_whole_history(), Base { applied: u64::MAX, revision: None, known: &lookup_nothing })
+            .with_state(
+                wal,
+                StoreContent { admission: Admission::read_if_intact(&replica), ..StoreContent::default() },
+            );
+    wal.for_each_request(first_index, |index, request| {
         if index <= replica.applied {
             replay.apply(index, request);
             let RaftRequest { put, txn, .. } = RaftRequest::decode(request).unwrap_or_default();
@@ -59,7 +63,7 @@ pub fn continues(wal: &Entries<'_, FileSource>, database: &FileSource) -> bool {
     let differs = certain.clone().any(|(key, state)| {
         let latest = found.latest.get(key.as_slice());
         match (state.exists, &state.value, state.lease) {
-            (Some(true), Some(value), Some(0)) => latest.is_none_or(|latest| latest.digest != digest(value, 0)),
+            (Some(true), Some(value), Some(0)) => latest.is_none_or(|latest| latest.digest != hash_value(value, 0)),
             (Some(false), ..) => latest.is_some(),
             _ => false,
         }

@@ -8,28 +8,28 @@ const MIN_TEXT: usize = 256;
 /// Foreign data in text must have a byte that is not text within this many bytes.
 const MAX_DETECTION: usize = 24;
 
-/// Whether whole sectors of these bytes were overwritten. `at`: their position on the page.
-pub(super) fn has_hole(bytes: &[u8], at: usize) -> bool {
-    bytes.len() >= SECTOR && (is_filled(bytes, at) || breaks_off(bytes, at))
+/// Whether whole sectors of these bytes were overwritten.
+pub(super) fn has_hole(bytes: &[u8], page_offset: usize) -> bool {
+    bytes.len() >= SECTOR && (has_filled_sectors(bytes, page_offset) || text_breaks_at_sector(bytes, page_offset))
 }
 
-/// Whether these bytes end in a sector of one byte that continues after them. `after`: what follows on the page. A single byte does not count:
+/// Whether these bytes end in a sector of one byte that continues after them. A single byte does not count:
 /// many values end in a zero, and free space may follow.
-pub(super) fn ends_in_hole(bytes: &[u8], at: usize, after: [&[u8]; 2]) -> bool {
-    let within = (at + bytes.len()) % SECTOR;
+pub(super) fn ends_in_hole(bytes: &[u8], page_offset: usize, rest_of_page: [&[u8]; 2]) -> bool {
+    let within = (page_offset + bytes.len()) % SECTOR;
     if within < 2 || within >= bytes.len() {
         return false;
     }
     let (before, end) = bytes.split_at(bytes.len() - within);
-    let rest = || after.into_iter().flatten().take(SECTOR - within);
+    let rest = || rest_of_page.into_iter().flatten().take(SECTOR - within);
     before.last() != end.first()
         && rest().count() == SECTOR - within
         && end.iter().chain(rest()).all(|byte| *byte == end[0])
 }
 
 /// Whole sectors of one byte, with another byte right before them, and right after them unless the value ends.
-fn is_filled(bytes: &[u8], at: usize) -> bool {
-    let mut sector = at.next_multiple_of(SECTOR) - at;
+fn has_filled_sectors(bytes: &[u8], page_offset: usize) -> bool {
+    let mut sector = page_offset.next_multiple_of(SECTOR) - page_offset;
     while sector + SECTOR <= bytes.len() {
         let first = bytes[sector];
         let begins = sector > 0 && bytes[sector - 1] != first;
@@ -39,23 +39,23 @@ fn is_filled(bytes: &[u8], at: usize) -> bool {
         }
         let same = bytes[sector..].iter().take_while(|byte| **byte == first).count();
         let end = sector + same;
-        if (at + end).is_multiple_of(SECTOR) || end == bytes.len() && first == 0 {
+        if (page_offset + end).is_multiple_of(SECTOR) || end == bytes.len() && first == 0 {
             return true;
         }
-        sector = (at + end).next_multiple_of(SECTOR) - at;
+        sector = (page_offset + end).next_multiple_of(SECTOR) - page_offset;
     }
     false
 }
 
 /// Text up to the beginning of a sector, and something else from there on.
-fn breaks_off(bytes: &[u8], at: usize) -> bool {
+fn text_breaks_at_sector(bytes: &[u8], page_offset: usize) -> bool {
     let text = match std::str::from_utf8(bytes) {
         Ok(text) => text,
         Err(error) => std::str::from_utf8(&bytes[..error.valid_up_to()]).unwrap_or_default(),
     };
-    let odd = |letter: char| letter.is_control() && !letter.is_whitespace();
-    let end = text.find(odd).unwrap_or(text.len());
-    let sector = ((at + end) / SECTOR * SECTOR).saturating_sub(at);
+    let is_binary = |letter: char| letter.is_control() && !letter.is_whitespace();
+    let end = text.find(is_binary).unwrap_or(text.len());
+    let sector = ((page_offset + end) / SECTOR * SECTOR).saturating_sub(page_offset);
     end < bytes.len() && sector >= MIN_TEXT && end - sector < MAX_DETECTION
 }
 

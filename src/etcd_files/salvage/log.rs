@@ -7,8 +7,8 @@ use super::super::source::FileSource;
 use super::super::voters::added_members;
 use super::super::wal::Entries;
 use super::admission::Admission;
-use super::replay::{Base, KeyLookup, Replay, Stored};
-use super::replica::{AllEntries, AppliedIndex, Latest, Replica, digest};
+use super::replay::{Base, KeyLookup, Replay, StoreContent};
+use super::replica::{AllEntries, AppliedIndex, Latest, Replica, hash_value};
 use super::request::Delete;
 use super::spans::{RevisionRange, merge};
 use super::state::KeyState;
@@ -16,7 +16,7 @@ use crate::base::sort::{CollectMap, StableSort};
 
 /// A key that the log adds.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct Added {
+pub(super) struct ReplayedKey {
     pub(super) key: Vec<u8>,
     pub(super) value: Vec<u8>,
     pub(super) lease: u64,
@@ -27,11 +27,11 @@ pub(super) struct Added {
 }
 
 #[derive(Debug, Default)]
-pub(super) struct FromLog {
+pub(super) struct WalChanges {
     /// In the order in which they were written, each with the index of its log entry.
-    pub(super) added: Vec<(u64, Added)>,
+    pub(super) added: Vec<(u64, ReplayedKey)>,
     /// Keys that the log mentions, but whose state it does not determine.
-    pub(super) open: Vec<Vec<u8>>,
+    pub(super) undetermined: Vec<Vec<u8>>,
     /// Keys with the most probable state.
     pub(super) uncertain: Vec<Vec<u8>>,
     /// The log has everything after this revision.
@@ -51,9 +51,9 @@ pub(super) struct FromLog {
     pub(super) members: Option<BTreeMap<u64, String>>,
 }
 
-impl FromLog {
+impl WalChanges {
     /// The lost revisions that the log does not have either.
-    pub(super) fn still_lost(&self, lost: Vec<RevisionRange>) -> Vec<RevisionRange> {
+    pub(super) fn subtract_covered(&self, lost: Vec<RevisionRange>) -> Vec<RevisionRange> {
         match self.covered_from {
             Some(covered) => merge(lost.into_iter().map(|span| span.up_to(covered)).collect()),
             None => lost,
@@ -71,7 +71,7 @@ struct CertainStates<'a> {
 }
 
 impl<'a> CertainStates<'a> {
-    fn at(
+    fn new(
         databases: AppliedIndex,
         has_gap: bool,
         replicas: &'a [Replica<'a>],
@@ -83,22 +83,22 @@ impl<'a> CertainStates<'a> {
             lost = lost.into_iter().map(|span| span.up_to(revision)).collect();
         }
         if has_gap {
-            lost.push(RevisionRange::after(found.top.0));
+            lost.push(RevisionRange::after(found.highest.revision));
         }
         Self { replicas, found, lost: merge(lost), revision: databases.revision }
     }
 
-    fn of(&self, key: &[u8]) -> Option<KeyState> {
+    fn find_state(&self, key: &[u8]) -> Option<KeyState> {
         let Some(latest) = self.found.latest.get(key) else {
             return self.lost.is_empty().then(KeyState::absent);
         };
-        if !self.is_last(latest) || self.revision.is_some_and(|revision| revision < latest.revision.main) {
+        if !self.is_certainly_latest(latest) || self.revision.is_some_and(|revision| revision < latest.revision.main) {
             return None;
         }
         if latest.deleted {
             return Some(KeyState::absent());
         }
-        self.read(latest, |stored| KeyState {
+        self.reread_entry(latest, |stored| KeyState {
             exists: Some(true),
             modified: Some(stored.modified),
             after: stored.modified,
@@ -110,24 +110,22 @@ impl<'a> CertainStates<'a> {
         })
     }
 
-    /// `applied`: the entry from which the log continues the databases, if it does.
-    fn describe_store(&self, applied: Option<u64>) -> Stored<'a> {
+    fn describe_store(&self, wal_continues_from: Option<u64>) -> StoreContent<'a> {
         let keys = self.found.latest.iter().map(|(key, latest)| (&**key, latest.lease.cast_signed()));
-        let mut current = self.replicas.iter().filter(|replica| Some(replica.applied) == applied);
-        Stored {
+        let mut current = self.replicas.iter().filter(|replica| Some(replica.applied) == wal_continues_from);
+        StoreContent {
             keys: keys.collect_map(),
             lists_all_keys: self.lost.is_empty(),
-            admission: current.find_map(Admission::read),
+            admission: current.find_map(Admission::read_if_intact),
         }
     }
 
-    /// Reads an entry again.
-    fn read<T>(&self, latest: &Latest, read: impl Fn(&KeyValue<'_>) -> T) -> Option<T> {
+    fn reread_entry<T>(&self, latest: &Latest, read: impl Fn(&KeyValue<'_>) -> T) -> Option<T> {
         let mut found = None;
-        let database = &self.replicas[latest.place.replica].database;
-        database.read_leaf(latest.place.page, &mut Vec::new(), |item| {
-            if item.number == latest.place.number
-                && let Some(stored) = KeyValue::read(item.value)
+        let database = &self.replicas[latest.position.replica].database;
+        database.read_leaf(latest.position.page, &mut Vec::new(), |item| {
+            if item.number == latest.position.number
+                && let Some(stored) = KeyValue::decode(item.value)
             {
                 found = Some(read(&stored));
             }
@@ -136,34 +134,34 @@ impl<'a> CertainStates<'a> {
     }
 
     /// Creation and version of the key in the database, even if they are outdated.
-    fn created_and_version(&self, latest: Option<&Latest>) -> (u64, u64) {
+    fn read_created_and_version(&self, latest: Option<&Latest>) -> (u64, u64) {
         let latest = latest.filter(|latest| !latest.deleted);
-        let found = latest.and_then(|latest| self.read(latest, |stored| (stored.created, stored.version)));
+        let found = latest.and_then(|latest| self.reread_entry(latest, |stored| (stored.created, stored.version)));
         found.unwrap_or_default()
     }
 
-    fn is_last(&self, latest: &Latest) -> bool {
+    fn is_certainly_latest(&self, latest: &Latest) -> bool {
         let before = |span: &RevisionRange| span.below.is_some_and(|below| below <= latest.revision);
         self.lost.iter().all(before)
     }
 }
 
 /// Replays the log, and removes the keys from `found` that it deletes or replaces.
-pub(super) fn from_log(
+pub(super) fn collect_wal_changes(
     entries: &Entries<'_, FileSource>,
     replicas: &[Replica<'_>],
     lost: &[RevisionRange],
     found: &mut AllEntries,
-) -> FromLog {
-    let begins = entries.begins().unwrap_or_default();
-    let mut databases = AppliedIndex::of(replicas, begins);
-    let has_gap = databases.index.is_none_or(|index| index + 1 < begins);
+) -> WalChanges {
+    let first_index = entries.begins().unwrap_or_default();
+    let mut databases = AppliedIndex::from_replicas(replicas, first_index);
+    let has_gap = databases.index.is_none_or(|index| index + 1 < first_index);
     databases.revision = databases.revision.filter(|_| !has_gap);
-    let certain = CertainStates::at(databases, has_gap, replicas, lost, found);
+    let certain = CertainStates::new(databases, has_gap, replicas, lost, found);
 
-    let known = |key: &[u8]| certain.of(key);
+    let known = |key: &[u8]| certain.find_state(key);
     let stored = certain.describe_store(databases.index.filter(|_| !has_gap));
-    let mut replay = replay_log(entries, databases, found.top.0.main, &known, &stored);
+    let mut replay = replay_log(entries, databases, found.highest.revision.main, &known, &stored);
     drop(stored);
 
     let applied = replay.base.applied;
@@ -171,17 +169,17 @@ pub(super) fn from_log(
     let furthest = if applied == u64::MAX { applied } else { furthest };
     let reaches_databases = furthest <= entries.last.1;
 
-    let mut result = FromLog { has_gap: has_gap && !replay.has_full_history, ..FromLog::default() };
-    let mut gone = Vec::new();
+    let mut result = WalChanges { has_gap: has_gap && !replay.has_full_history, ..WalChanges::default() };
+    let mut deleted_keys = Vec::new();
     // Only the revision of these keys is uncertain, so they are listed last.
     let mut renumbered = Vec::new();
     // An entry raises the revision by one at most.
-    let unread = entries.last.1 - databases.index.unwrap_or_default().min(begins.saturating_sub(1));
-    let highest = found.top.0.main.max(1).saturating_add(unread).max(replay.ceiling.unwrap_or_default());
+    let unread = entries.last.1 - databases.index.unwrap_or_default().min(first_index.saturating_sub(1));
+    let highest = found.highest.revision.main.max(1).saturating_add(unread).max(replay.ceiling.unwrap_or_default());
 
     for (key, state) in &replay.keys {
         let latest = found.latest.get(key.as_slice());
-        let is_stored = latest.map_or(certain.lost.is_empty(), |latest| certain.is_last(latest));
+        let is_stored = latest.map_or(certain.lost.is_empty(), |latest| certain.is_certainly_latest(latest));
         // A log that ends before the databases may lack later changes.
         let is_older = !reaches_databases && latest.is_some_and(|latest| latest.revision.main > state.after);
         if (state.index <= applied && is_stored) || is_older {
@@ -189,15 +187,15 @@ pub(super) fn from_log(
         }
 
         match (state.exists, &state.value) {
-            (Some(false), _) => gone.push(key.clone()),
-            (Some(true), Some(_)) if latest.is_some_and(|latest| is_same(latest, state)) => {
+            (Some(false), _) => deleted_keys.push(key.clone()),
+            (Some(true), Some(_)) if latest.is_some_and(|latest| is_same_write(latest, state)) => {
                 if state.index <= applied {
                     continue;
                 }
             }
             (Some(true), Some(value)) => {
-                let (created, version) = certain.created_and_version(latest);
-                let mut added = build_added(key, value, state, created, version);
+                let (created, version) = certain.read_created_and_version(latest);
+                let mut added = build_replayed_key(key, value, state, created, version);
                 // A client can name any revision in a comparison.
                 if added.modified > highest {
                     added.modified = 0;
@@ -209,7 +207,7 @@ pub(super) fn from_log(
                 continue;
             }
             _ => {
-                result.open.push(key.clone());
+                result.undetermined.push(key.clone());
                 continue;
             }
         }
@@ -221,9 +219,10 @@ pub(super) fn from_log(
         }
     }
 
-    let (deleted, uncertain) = without_request(&replay, &certain);
-    gone.extend(deleted);
-    result.uncertain.extend(uncertain.into_iter().chain(renumbered));
+    let indirect = find_indirect_deletions(&replay, &certain);
+    deleted_keys.extend(indirect.certain);
+    result.uncertain.extend(indirect.possible);
+    result.uncertain.extend(renumbered);
 
     if reaches_databases {
         let before_log = databases.revision.map(|revision| revision.saturating_sub(replay.changes));
@@ -236,10 +235,10 @@ pub(super) fn from_log(
     result.user_changes = replay.user_changes;
     result.replayed = replay.replayed;
     let end = if reaches_databases { replay.ceiling.or(Some(highest)) } else { replay.revision };
-    result.end = end.map(|end| (end, gone.first().cloned().unwrap_or_default()));
+    result.end = end.map(|end| (end, deleted_keys.first().cloned().unwrap_or_default()));
 
     drop(replay);
-    for key in gone {
+    for key in deleted_keys {
         found.latest.remove(key.as_slice());
     }
     for (_, added) in &result.added {
@@ -248,71 +247,88 @@ pub(super) fn from_log(
     result
 }
 
-/// The keys that no request of the log names, but that are deleted with a range or a lease, for certain or perhaps.
-fn without_request(replay: &Replay<'_>, certain: &CertainStates<'_>) -> (Vec<Vec<u8>>, Vec<Vec<u8>>) {
-    let mut gone = Vec::new();
-    let mut uncertain = Vec::new();
-    for (key, latest) in certain.found.latest.iter().filter(|(key, _)| !replay.keys.contains_key(&***key)) {
-        let is_later = |index: &u64| *index > replay.base.applied || !certain.is_last(latest);
-        let has = |deletes: &[(u64, Delete)]| deletes.iter().any(|(index, delete)| delete.has(key) && is_later(index));
-        let revoked = replay.revoked.get(&latest.lease.cast_signed()).filter(|_| latest.lease != 0);
-        if revoked.is_some_and(is_later) || has(&replay.deletes) {
-            gone.push(key.to_vec());
-        } else if has(&replay.possible_deletes) {
-            uncertain.push(key.to_vec());
-        }
-    }
-    (gone, uncertain)
+/// The keys that no request of the WAL names, but that are deleted with a range or a lease.
+#[derive(Default)]
+struct IndirectDeletions {
+    certain: Vec<Vec<u8>>,
+    possible: Vec<Vec<u8>>,
 }
 
-/// Replays a log that seems to be complete as such, unless it does not lead to the revision of the databases. `top`: their highest one.
+fn find_indirect_deletions(replay: &Replay<'_>, states: &CertainStates<'_>) -> IndirectDeletions {
+    let mut deletions = IndirectDeletions::default();
+    for (key, latest) in states.found.latest.iter().filter(|(key, _)| !replay.keys.contains_key(&***key)) {
+        let is_later = |index: &u64| *index > replay.base.applied || !states.is_certainly_latest(latest);
+        let is_deleted_by =
+            |deletes: &[(u64, Delete)]| deletes.iter().any(|(index, delete)| delete.covers(key) && is_later(index));
+        let revoked = replay.revoked.get(&latest.lease.cast_signed()).filter(|_| latest.lease != 0);
+        if revoked.is_some_and(is_later) || is_deleted_by(&replay.deletes) {
+            deletions.certain.push(key.to_vec());
+        } else if is_deleted_by(&replay.possible_deletes) {
+            deletions.possible.push(key.to_vec());
+        }
+    }
+    deletions
+}
+
+/// Replays a WAL that seems to have the full history as such, unless it does not lead to the revision of the databases.
 fn replay_log<'k>(
     entries: &Entries<'_, FileSource>,
     databases: AppliedIndex,
-    top: u64,
+    highest_stored_revision: u64,
     known: KeyLookup<'k>,
-    stored: &Stored<'k>,
+    stored: &StoreContent<'k>,
 ) -> Replay<'k> {
-    let run = |whole: bool| {
+    let run = |has_full_history: bool| {
         let base = match databases.index {
             Some(applied) => Base { applied, revision: databases.revision, known },
             // A complete log needs no database. An incomplete one must not replace what is certain there.
-            None => Base { applied: if whole { 0 } else { u64::MAX }, revision: None, known: &nothing_known },
+            None => {
+                Base { applied: if has_full_history { 0 } else { u64::MAX }, revision: None, known: &lookup_nothing }
+            }
         };
-        let mut replay = Replay::new(whole, base)
-            .with_state(entries, if databases.index.is_some() { stored.clone() } else { Stored::default() });
-        entries.each(entries.begins().unwrap_or_default(), |index, request| replay.apply(index, request));
+        let stored = if databases.index.is_some() { stored.clone() } else { StoreContent::default() };
+        let mut replay = Replay::new(has_full_history, base).with_state(entries, stored);
+
+        entries.for_each_request(entries.begins().unwrap_or_default(), |index, request| replay.apply(index, request));
         if base.applied <= entries.last.1 {
             replay.pass_databases();
         }
         replay
     };
 
-    let leads_there = |replay: &Replay<'_>| match (databases.index, replay.revision) {
+    let matches_databases = |replay: &Replay<'_>| match (databases.index, replay.revision) {
         _ if replay.contradicted => false,
         (Some(applied), _) if entries.last.1 < applied => true,
         (index, None) => index.is_some(),
-        (_, Some(revision)) => top <= revision,
+        (_, Some(revision)) => highest_stored_revision <= revision,
     };
 
-    let whole = entries.has_whole_history().then(|| run(true));
-    whole.filter(leads_there).unwrap_or_else(|| run(false))
+    if entries.has_whole_history() {
+        let replay = run(true);
+        if matches_databases(&replay) {
+            return replay;
+        }
+    }
+    run(false)
 }
 
-pub(super) fn nothing_known(_: &[u8]) -> Option<KeyState> {
+pub(super) fn lookup_nothing(_: &[u8]) -> Option<KeyState> {
     None
 }
 
-fn is_same(latest: &Latest, state: &KeyState) -> bool {
+fn is_same_write(latest: &Latest, state: &KeyState) -> bool {
     let lease = state.lease.unwrap_or_default().cast_unsigned();
     let value = state.value.as_deref();
     // The same value may have been written again later.
-    let is_this = state.modified.or(state.at_most).is_none_or(|modified| modified == latest.revision.main);
-    is_this && state.index > 0 && !latest.deleted && value.is_some_and(|value| digest(value, lease) == latest.digest)
+    let has_same_revision = state.modified.or(state.at_most).is_none_or(|modified| modified == latest.revision.main);
+    has_same_revision
+        && state.index > 0
+        && !latest.deleted
+        && value.is_some_and(|value| hash_value(value, lease) == latest.digest)
 }
 
-fn build_added(key: &[u8], value: &[u8], state: &KeyState, created: u64, version: u64) -> Added {
-    Added {
+fn build_replayed_key(key: &[u8], value: &[u8], state: &KeyState, created: u64, version: u64) -> ReplayedKey {
+    ReplayedKey {
         key: key.to_vec(),
         value: value.to_vec(),
         lease: state.lease.unwrap_or_default().cast_unsigned(),

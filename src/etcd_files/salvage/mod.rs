@@ -30,7 +30,7 @@ use super::archive::{self, ArchiveFile};
 use super::data_dir::{find_database, find_root};
 use super::source::FileSource;
 use super::wal::{Entries, SegmentName};
-use log::from_log;
+use log::collect_wal_changes;
 use replica::{AllEntries, Replica};
 use report::{MAX_LISTED, USER_CHANGES, list_names};
 use spans::{RevisionRange, intersect, merge, subtract};
@@ -40,7 +40,7 @@ use crate::base::sort::CollectMap;
 
 pub use history::{applied_index, continues};
 pub use report::Salvaged;
-pub(super) use write::{BUCKETS, with_digest};
+pub(super) use write::{BUCKETS, append_digest};
 
 /// The database and WAL of one member.
 #[derive(Debug)]
@@ -95,43 +95,43 @@ pub fn salvage(inputs: &[DamagedReplica], to: File) -> io::Result<SalvagedBackup
         databases.enumerate().map(|(number, source)| Replica::read(source, number, &mut found)).collect();
 
     let mut lost = find_lost_revisions(&replicas);
-    let mut keys = drop_deleted(&replicas, &lost, &mut found);
+    let mut affected_keys = drop_compacted_entries(&replicas, &lost, &mut found);
     if !lost.is_empty() {
         let unreferenced = add_unreferenced(&replicas, &lost, &mut found);
         lost = subtract(&lost, &unreferenced.known);
-        keys.extend(unreferenced.mentioned);
+        affected_keys.extend(unreferenced.mentioned);
     }
 
     let logs = inputs.iter().map(|input| Entries::read(input.log.iter().collect()));
     let log = logs.max_by_key(|entries| entries.last);
     let is_truncated = log.as_ref().is_some_and(|entries| !entries.complete);
     let entries = log.filter(|entries| entries.begins().is_some());
-    let replayed = entries.as_ref().map(|entries| from_log(entries, &replicas, &lost, &mut found));
+    let replayed = entries.as_ref().map(|entries| collect_wal_changes(entries, &replicas, &lost, &mut found));
     let replayed = replayed.unwrap_or_default();
-    lost = replayed.still_lost(lost);
+    lost = replayed.subtract_covered(lost);
     if is_truncated || replayed.has_gap {
-        lost.push(RevisionRange::after(found.top.0));
+        lost.push(RevisionRange::after(found.highest.revision));
         lost = merge(lost);
     }
 
-    keys.extend(replayed.open.iter().cloned());
+    affected_keys.extend(replayed.undetermined.iter().cloned());
     let settled: HashSet<&[u8]> = replayed.added.iter().map(|(_, added)| added.key.as_slice()).collect();
-    keys.retain(|key| !settled.contains(key.as_slice()));
+    affected_keys.retain(|key| !settled.contains(key.as_slice()));
     let disputed = found.latest.iter().filter(|(_, latest)| latest.is_disputed());
-    keys.extend(disputed.map(|(key, _)| key.to_vec()));
+    affected_keys.extend(disputed.map(|(key, _)| key.to_vec()));
     // `snapshot restore --bump-revision` leaves an entry without a key.
-    keys.retain(|key| !key.is_empty());
-    keys.sort();
-    keys.dedup();
+    affected_keys.retain(|key| !key.is_empty());
+    affected_keys.sort();
+    affected_keys.dedup();
 
-    let (counted, estimated) = count_lost_keys(&replicas, &lost, found.top.0.main);
+    let lost_keys = count_lost_keys(&replicas, &lost, found.highest.revision.main);
     let mut salvaged = Salvaged {
         from: inputs.iter().map(|input| input.name.clone()).collect(),
-        pages: replicas.iter().map(|replica| replica.damaged).sum(),
-        missing: counted.max(keys.len() as u64),
-        estimated,
-        revisions: lost.iter().take(MAX_LISTED).map(RevisionRange::ends).collect(),
-        keys: list_names(&keys),
+        pages: replicas.iter().map(|replica| replica.damaged_pages).sum(),
+        missing: lost_keys.count.max(affected_keys.len() as u64),
+        estimated: lost_keys.is_estimate,
+        revisions: lost.iter().take(MAX_LISTED).map(RevisionRange::first_and_last).collect(),
+        keys: list_names(&affected_keys),
         uncertain: replayed.uncertain.len() as u64,
         uncertain_keys: list_names(&replayed.uncertain),
         from_log: replayed.added.len() as u64,
@@ -140,7 +140,7 @@ pub fn salvage(inputs: &[DamagedReplica], to: File) -> io::Result<SalvagedBackup
         parts: if replayed.user_changes > 0 { vec![USER_CHANGES.to_owned()] } else { Vec::new() },
     };
 
-    let file = write::write(&replicas, &found, &replayed, to, &mut salvaged.parts)?;
+    let file = write::write_database(&replicas, &found, &replayed, to, &mut salvaged.parts)?;
     let identity = entries.and_then(|entries| entries.identity);
     Ok(SalvagedBackup { file, salvaged, identity })
 }
@@ -159,33 +159,41 @@ fn find_lost_revisions(replicas: &[Replica<'_>]) -> Vec<RevisionRange> {
 }
 
 /// Removes superseded entries that another replica has compacted. Returns the keys whose latest change may be lost.
-fn drop_deleted(replicas: &[Replica<'_>], lost: &[RevisionRange], found: &mut AllEntries) -> Vec<Vec<u8>> {
-    let mut uncertain_keys = Vec::new();
-    if replicas.len() > 1 {
-        found.latest.retain(|key, latest| {
-            let droppers = replicas.iter().filter(|replica| replica.has_dropped(latest.revision));
-            // The later change that made it outdated was compacted as well.
-            let Some(compacted) = droppers.map(|replica| replica.compacted).max() else { return true };
-            let may_have_it = |span: &RevisionRange| {
-                span.from.main <= compacted && span.below.is_none_or(|below| below > latest.revision)
-            };
-            if !latest.deleted && lost.iter().any(may_have_it) {
-                uncertain_keys.push(key.to_vec());
-            }
-            false
-        });
+fn drop_compacted_entries(replicas: &[Replica<'_>], lost: &[RevisionRange], found: &mut AllEntries) -> Vec<Vec<u8>> {
+    if replicas.len() <= 1 {
+        return Vec::new();
     }
+
+    let mut uncertain_keys = Vec::new();
+    found.latest.retain(|key, latest| {
+        let compacted_replicas = replicas.iter().filter(|replica| replica.has_dropped(latest.revision));
+        // The later change that made it outdated was compacted as well.
+        let Some(compacted) = compacted_replicas.map(|replica| replica.compacted).max() else { return true };
+        let may_have_later_change = |span: &RevisionRange| {
+            span.from.main <= compacted && span.below.is_none_or(|below| below > latest.revision)
+        };
+        if !latest.deleted && lost.iter().any(may_have_later_change) {
+            uncertain_keys.push(key.to_vec());
+        }
+        false
+    });
     uncertain_keys
 }
 
-/// Counts the keys in the lost revisions up to `max_revision`. Also returns whether the count is an estimate.
-fn count_lost_keys(replicas: &[Replica<'_>], lost: &[RevisionRange], max_revision: u64) -> (u64, bool) {
+#[derive(Default)]
+struct LostKeys {
+    count: u64,
+    is_estimate: bool,
+}
+
+/// Counts the keys in the lost revisions up to `max_revision`.
+fn count_lost_keys(replicas: &[Replica<'_>], lost: &[RevisionRange], max_revision: u64) -> LostKeys {
     let Some(replica) = replicas.iter().max_by_key(|replica| replica.revisions.len()) else {
-        return (0, false);
+        return LostKeys::default();
     };
     let compacted = replicas.iter().map(|replica| replica.compacted).max().unwrap_or_default();
-    let mut keys = 0_u64;
-    let mut estimated = false;
+
+    let mut lost_keys = LostKeys::default();
     for span in lost.iter().filter(|span| span.from.main <= max_revision) {
         let Some(length) = span.length() else { continue };
         // The end of a gap comes from a damaged page, and may be any number.
@@ -194,10 +202,10 @@ fn count_lost_keys(replicas: &[Replica<'_>], lost: &[RevisionRange], max_revisio
         let by_revisions = if is_compacted { estimate_uncompacted(replica, span, length) } else { length };
         // A restore that bumped the revision has skipped revisions, usually a billion, that never had a key.
         let is_bumped = by_revisions > replica.capacity();
-        keys += if is_bumped { replica.estimate_from_pages(*span) } else { by_revisions };
-        estimated |= is_compacted || is_bumped;
+        lost_keys.count += if is_bumped { replica.estimate_from_pages(*span) } else { by_revisions };
+        lost_keys.is_estimate |= is_compacted || is_bumped;
     }
-    (keys, estimated)
+    lost_keys
 }
 
 /// Estimates how many of the `length` revisions in a gap a compaction has left, from the revisions around the gap.

@@ -31,11 +31,19 @@ pub(super) struct Base<'k> {
 
 /// What the databases contain besides the state of single keys.
 #[derive(Clone, Default)]
-pub(super) struct Stored<'k> {
+pub(super) struct StoreContent<'k> {
     /// Each key with its lease.
     pub(super) keys: BTreeMap<&'k [u8], i64>,
     pub(super) lists_all_keys: bool,
     pub(super) admission: Option<Admission>,
+}
+
+/// Whether a request has changed any key. Of several effects, the greatest applies.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Effect {
+    Unchanged,
+    Unknown,
+    Changed,
 }
 
 /// The effects of all requests so far.
@@ -57,7 +65,7 @@ pub(super) struct Replay<'k> {
     /// The store's revision, until the effect of a request is unknown.
     pub(super) revision: Option<u64>,
     /// All further changes get a higher revision than this.
-    floor: u64,
+    revision_floor: u64,
     /// The number of revisions that the applied part of the log has certainly made.
     pub(super) changes: u64,
     /// Changes of users and roles that the databases have not applied. They are not replayed.
@@ -67,11 +75,11 @@ pub(super) struct Replay<'k> {
     /// An upper bound of the store's revision, if it was known at any entry.
     pub(super) ceiling: Option<u64>,
     admission: Admission,
-    stored: Stored<'k>,
+    stored: StoreContent<'k>,
     /// About the request that is being replayed.
     doubt: UncertainEffect,
     /// The replay has passed the last entry that the databases have applied.
-    is_past: bool,
+    is_past_databases: bool,
     /// The databases had another revision there than a complete log leads to.
     pub(super) contradicted: bool,
 }
@@ -88,37 +96,37 @@ impl<'k> Replay<'k> {
             base,
             has_full_history,
             revision: has_full_history.then_some(1),
-            floor: 0,
+            revision_floor: 0,
             changes: 0,
             user_changes: 0,
             replayed: 0,
             ceiling: has_full_history.then_some(1),
             admission: Admission::at_bootstrap(),
-            stored: Stored::default(),
+            stored: StoreContent::default(),
             doubt: UncertainEffect::None,
-            is_past: false,
+            is_past_databases: false,
             contradicted: false,
         }
     }
 
     /// Adds what is known about the start of this WAL, and about the databases.
-    pub(super) fn with_state(mut self, wal: &Entries<'_, FileSource>, stored: Stored<'k>) -> Self {
+    pub(super) fn with_state(mut self, wal: &Entries<'_, FileSource>, stored: StoreContent<'k>) -> Self {
         if !self.has_full_history {
-            self.admission = Admission::before(wal, stored.admission.as_ref());
+            self.admission = Admission::at_wal_start(wal, stored.admission.as_ref());
         }
         Self { stored, ..self }
     }
 
     /// Continues with the revision of the databases. Called after the last entry that they have applied.
     pub(super) fn pass_databases(&mut self) {
-        if std::mem::replace(&mut self.is_past, true) {
+        if std::mem::replace(&mut self.is_past_databases, true) {
             return;
         }
         if let Some(revision) = self.base.revision {
             self.contradicted = self.has_full_history && self.revision.is_some_and(|own| own != revision);
             self.revision = Some(revision);
             self.ceiling = Some(revision);
-            self.floor = revision;
+            self.revision_floor = revision;
         }
 
         if let Some(admission) = self.stored.admission.take() {
@@ -136,7 +144,7 @@ impl<'k> Replay<'k> {
             self.pass_databases();
         }
         let Ok(request) = RaftRequest::decode(message) else { return };
-        if request.old.is_some() {
+        if request.v2_request.is_some() {
             return;
         }
 
@@ -148,24 +156,27 @@ impl<'k> Replay<'k> {
             return;
         }
 
-        let changed = self.execute(index, request, verdict);
-        let may_have_changed = u64::from(changed != Some(false));
-        self.changes += u64::from(is_applied && changed == Some(true));
+        let effect = self.execute(index, request, verdict);
+        let may_have_changed = u64::from(effect != Effect::Unchanged);
+        self.changes += u64::from(is_applied && effect == Effect::Changed);
         self.replayed += if is_applied { 0 } else { may_have_changed };
-        self.revision = self.revision.zip(changed).map(|(revision, changed)| revision + u64::from(changed));
+        self.revision = match effect {
+            Effect::Unchanged => self.revision,
+            Effect::Unknown => None,
+            Effect::Changed => self.revision.map(|revision| revision + 1),
+        };
         self.ceiling = self.ceiling.map(|ceiling| ceiling + may_have_changed);
-        self.floor = self.floor.max(self.revision.unwrap_or_default());
+        self.revision_floor = self.revision_floor.max(self.revision.unwrap_or_default());
     }
 
-    /// Returns whether a key was changed, as do the functions for each kind of request. `None`: that is unknown.
-    fn execute(&mut self, index: u64, request: RaftRequest, verdict: Verdict) -> Option<bool> {
+    fn execute(&mut self, index: u64, request: RaftRequest, verdict: Verdict) -> Effect {
         if let Some(grant) = request.grant
-            && self.admission.grant_lease(grant, verdict)
+            && self.admission.try_grant_lease(grant, verdict)
         {
             self.granted.insert(grant.id, grant.seconds);
         }
         if let Some(revoke) = request.revoke {
-            return self.revoke(index, revoke.id, verdict);
+            return self.apply_revoke(index, revoke.id, verdict);
         }
 
         let single = TxnStep { put: request.put, delete: request.delete, ..TxnStep::default() };
@@ -180,11 +191,11 @@ impl<'k> Replay<'k> {
     }
 
     /// The state of a key before the request `index`.
-    fn before(&self, index: u64, key: &[u8]) -> KeyState {
+    fn state_before(&self, index: u64, key: &[u8]) -> KeyState {
         let replayed = self.keys.get(key);
         if index > self.base.applied
             && replayed.is_none_or(|state| state.index <= self.base.applied)
-            && let Some(state) = self.stored(key)
+            && let Some(state) = self.find_stored_state(key)
         {
             return state;
         }
@@ -194,28 +205,29 @@ impl<'k> Replay<'k> {
         if self.has_full_history {
             return KeyState { earlier: Some(0), ..KeyState::absent() };
         }
-        if self.deletes.iter().any(|(_, delete)| delete.has(key)) { KeyState::absent() } else { KeyState::default() }
+        if self.deletes.iter().any(|(_, delete)| delete.covers(key)) { KeyState::absent() } else { KeyState::default() }
     }
 
     /// The state of a key that no single request has changed since the databases ended, if it is certain.
-    fn stored(&self, key: &[u8]) -> Option<KeyState> {
+    fn find_stored_state(&self, key: &[u8]) -> Option<KeyState> {
         let state = (self.base.known)(key)?;
         let is_later = |index: &u64| *index > self.base.applied;
-        let has = |deletes: &[(u64, Delete)]| deletes.iter().any(|(index, delete)| is_later(index) && delete.has(key));
+        let is_deleted_by =
+            |deletes: &[(u64, Delete)]| deletes.iter().any(|(index, delete)| is_later(index) && delete.covers(key));
         let lease = state.lease.filter(|lease| *lease != 0);
         let revoked = lease.and_then(|lease| self.revoked.get(&lease)).is_some_and(is_later);
-        if revoked || has(&self.deletes) {
-            return Some(KeyState { earlier: state.last(), ..KeyState::absent() });
+        if revoked || is_deleted_by(&self.deletes) {
+            return Some(KeyState { earlier: state.unchanged_since(), ..KeyState::absent() });
         }
-        if has(&self.possible_deletes) && state.exists != Some(false) {
+        if is_deleted_by(&self.possible_deletes) && state.exists != Some(false) {
             return Some(KeyState { doubt: UncertainEffect::Condition, ..state });
         }
         // A client may still name a revision from before the key was deleted.
         Some(KeyState { earlier: state.earlier.or(self.base.revision), ..state })
     }
 
-    fn put(&mut self, index: u64, put: Put) {
-        let before = self.before(index, &put.key);
+    fn apply_put(&mut self, index: u64, put: Put) {
+        let before = self.state_before(index, &put.key);
         let revision = self.revision.map(|revision| revision + 1);
         let (created, version) = match before.exists {
             _ if before.is_doubtful() && self.doubt == UncertainEffect::None => (None, None),
@@ -228,8 +240,8 @@ impl<'k> Replay<'k> {
             exists: Some(true),
             modified: revision,
             at_most: self.ceiling.filter(|_| revision.is_none()).map(|ceiling| ceiling + 1),
-            after: self.floor,
-            earlier: self.earlier(&before),
+            after: self.revision_floor,
+            earlier: self.compute_earlier_bound(&before),
             created,
             version,
             value: if put.keep_value { before.value } else { Some(put.value) },
@@ -244,33 +256,38 @@ impl<'k> Replay<'k> {
     }
 
     /// The bound for `KeyState::earlier` after a change.
-    fn earlier(&self, before: &KeyState) -> Option<u64> {
+    fn compute_earlier_bound(&self, before: &KeyState) -> Option<u64> {
         let is_certain = !before.is_doubtful() || self.doubt != UncertainEffect::None;
-        before.last().filter(|_| is_certain)
+        before.unchanged_since().filter(|_| is_certain)
     }
 
-    fn delete(&mut self, index: u64, delete: Delete) -> Option<bool> {
+    fn apply_delete(&mut self, index: u64, delete: Delete) -> Effect {
         let is_range = !delete.end.is_empty();
         // In doubt, the data is kept. The exception is one key that a client has probably just read.
         if self.doubt == UncertainEffect::Refusal || is_range && self.doubt != UncertainEffect::None {
             self.mark_deletion_doubtful(index, delete);
-            return None;
+            return Effect::Unknown;
         }
 
-        let mut changed = (!is_range || self.knows_all_keys()).then_some(false);
+        let mut effect = if !is_range || self.knows_all_keys() { Effect::Unchanged } else { Effect::Unknown };
         for key in self.list_keys_in(&delete) {
-            let before = self.before(index, &key);
-            changed = either(changed, before.exists.filter(|_| !before.is_doubtful()));
-            self.remove(index, key);
+            let before = self.state_before(index, &key);
+            let on_key = match before.exists {
+                Some(true) if !before.is_doubtful() => Effect::Changed,
+                Some(false) if !before.is_doubtful() => Effect::Unchanged,
+                _ => Effect::Unknown,
+            };
+            effect = effect.max(on_key);
+            self.remove_key(index, key);
         }
         if is_range {
             self.deletes.push((index, delete));
         }
-        changed
+        effect
     }
 
     fn knows_all_keys(&self) -> bool {
-        self.has_full_history || self.is_past && self.stored.lists_all_keys
+        self.has_full_history || self.is_past_databases && self.stored.lists_all_keys
     }
 
     fn list_keys_in(&self, delete: &Delete) -> BTreeSet<Vec<u8>> {
@@ -278,27 +295,30 @@ impl<'k> Replay<'k> {
             return BTreeSet::from([delete.key.clone()]);
         }
         let logged =
-            self.keys.range(delete.key.clone()..).map(|(key, _)| key.as_slice()).take_while(|key| delete.has(key));
+            self.keys.range(delete.key.clone()..).map(|(key, _)| key.as_slice()).take_while(|key| delete.covers(key));
         let stored = self.stored.keys.range(delete.key.as_slice()..).map(|(key, _)| *key);
-        logged.chain(stored.take_while(|key| self.is_past && delete.has(key))).map(<[u8]>::to_vec).collect()
+        logged
+            .chain(stored.take_while(|key| self.is_past_databases && delete.covers(key)))
+            .map(<[u8]>::to_vec)
+            .collect()
     }
 
-    fn remove(&mut self, index: u64, key: Vec<u8>) {
-        let earlier = self.earlier(&self.before(index, &key));
-        let state = KeyState { index, after: self.floor, earlier, doubt: self.doubt, ..KeyState::absent() };
+    fn remove_key(&mut self, index: u64, key: Vec<u8>) {
+        let earlier = self.compute_earlier_bound(&self.state_before(index, &key));
+        let state = KeyState { index, after: self.revision_floor, earlier, doubt: self.doubt, ..KeyState::absent() };
         self.keys.insert(key, state);
     }
 
     /// Keeps the state of a key that the request may have changed.
     fn mark_doubtful(&mut self, index: u64, key: Vec<u8>) {
-        let before = self.before(index, &key);
+        let before = self.state_before(index, &key);
         let state = KeyState { index, after: before.changed_after(), doubt: UncertainEffect::Condition, ..before };
         self.keys.insert(key, state);
     }
 
     fn mark_deletion_doubtful(&mut self, index: u64, delete: Delete) {
         for key in self.list_keys_in(&delete) {
-            if self.before(index, &key).exists != Some(false) {
+            if self.state_before(index, &key).exists != Some(false) {
                 self.mark_doubtful(index, key);
             }
         }
@@ -307,26 +327,26 @@ impl<'k> Replay<'k> {
         }
     }
 
-    fn revoke(&mut self, index: u64, lease: i64, verdict: Verdict) -> Option<bool> {
+    fn apply_revoke(&mut self, index: u64, lease: i64, verdict: Verdict) -> Effect {
         if self.admission.has_lease(lease) == Some(false) {
-            return Some(false);
+            return Effect::Unchanged;
         }
 
-        let mut changed = self.knows_all_keys().then_some(false);
+        let mut effect = if self.knows_all_keys() { Effect::Unchanged } else { Effect::Unknown };
         for key in self.attached.get(&lease).cloned().unwrap_or_default() {
-            let before = self.before(index, &key);
+            let before = self.state_before(index, &key);
             let is_attached = before.exists != Some(false) && before.lease.is_none_or(|own| own == lease);
             if before.is_doubtful() || is_attached && (verdict != Verdict::Accepted || before.lease.is_none()) {
-                changed = either(changed, None);
+                effect = effect.max(Effect::Unknown);
                 self.doubt = UncertainEffect::Condition;
             } else if is_attached {
-                changed = Some(true);
+                effect = Effect::Changed;
                 self.doubt = UncertainEffect::None;
             }
 
             match verdict {
                 _ if !is_attached => {}
-                Verdict::Accepted => self.remove(index, key),
+                Verdict::Accepted => self.remove_key(index, key),
                 Verdict::Doubtful | Verdict::Refused => self.mark_doubtful(index, key),
             }
         }
@@ -337,7 +357,7 @@ impl<'k> Replay<'k> {
             self.granted.remove(&lease);
             self.attached.remove(&lease);
         }
-        changed
+        effect
     }
 }
 
@@ -345,15 +365,6 @@ impl<'k> Replay<'k> {
 fn changes_users(message: &[u8]) -> bool {
     let mut numbers = fields(message).map_while(|field| field.map(|(number, _)| number));
     numbers.any(|number| (1000..1300).contains(&number) && !AUTH_READS.contains(&number))
-}
-
-/// Whether one of them is true; `None`: unknown.
-fn either(one: Option<bool>, other: Option<bool>) -> Option<bool> {
-    match (one, other) {
-        (Some(true), _) | (_, Some(true)) => Some(true),
-        (Some(false), Some(false)) => Some(false),
-        _ => None,
-    }
 }
 
 #[cfg(test)]

@@ -2,10 +2,10 @@
 
 use std::collections::{BTreeMap, HashMap};
 
-use super::super::bolt::{DamagedDatabase, Item, Visited};
-use super::super::key_value::{KeyValue, Revision};
+use super::super::bolt::{DamagedDatabase, Gap, Item, ValueCheck, Visited};
+use super::super::key_value::{KeyValue, Revision, RevisionKey};
 use super::super::source::FileSource;
-use super::super::summary::big_endian;
+use super::super::summary::parse_u64_be;
 use super::holes::{ends_in_hole, has_hole};
 use super::spans::{RevisionRange, intersect, merge};
 
@@ -30,18 +30,19 @@ pub(super) struct KeyEntry<'b> {
 }
 
 impl<'b> KeyEntry<'b> {
-    /// `None`: this is not such an entry, or it was overwritten.
-    pub(super) fn read(item: &Item<'b>) -> Option<Self> {
-        let (revision, deleted) = Revision::read(item.key)?;
-        let stored = KeyValue::read(item.value)?;
+    pub(super) fn parse_if_intact(item: &Item<'b>) -> Option<Self> {
+        let RevisionKey { revision, deleted } = RevisionKey::parse(item.key)?;
+        let stored = KeyValue::decode(item.value)?;
         // `snapshot restore --bump-revision` leaves an empty entry.
-        let is_right = item.value.is_empty()
+        let is_plausible = item.value.is_empty()
             || deleted
             || stored.modified == revision.main && (1..=revision.main).contains(&stored.created) && stored.version > 0;
-        let before = stored.value.as_ptr().addr().saturating_sub(item.value.as_ptr().addr());
-        let rest = item.value.get(before + stored.value.len()..).unwrap_or_default();
-        let at = item.at + before;
-        let is_intact = is_right && !has_hole(stored.value, at) && !ends_in_hole(stored.value, at, [rest, item.after]);
+        let offset_in_entry = stored.value.as_ptr().addr().saturating_sub(item.value.as_ptr().addr());
+        let rest = item.value.get(offset_in_entry + stored.value.len()..).unwrap_or_default();
+        let page_offset = item.value_offset + offset_in_entry;
+        let is_intact = is_plausible
+            && !has_hole(stored.value, page_offset)
+            && !ends_in_hole(stored.value, page_offset, [rest, item.after]);
         is_intact.then_some(Self { revision, deleted, stored })
     }
 }
@@ -51,13 +52,20 @@ impl<'b> KeyEntry<'b> {
 pub(super) struct Latest {
     pub(super) revision: Revision,
     pub(super) deleted: bool,
-    pub(super) place: EntryPosition,
+    pub(super) position: EntryPosition,
     pub(super) digest: u64,
     pub(super) lease: u64,
     /// The number of replicas with this value.
     votes: usize,
-    /// Other values under the same revision: place, digest and number of replicas.
-    rivals: Vec<(EntryPosition, u64, usize)>,
+    rivals: Vec<Rival>,
+}
+
+/// Another value that replicas have under the same revision.
+#[derive(Clone, Debug)]
+struct Rival {
+    position: EntryPosition,
+    digest: u64,
+    votes: usize,
 }
 
 /// The entries of all replicas.
@@ -65,34 +73,40 @@ pub(super) struct Latest {
 pub(super) struct AllEntries {
     /// By key.
     pub(super) latest: HashMap<Box<[u8]>, Latest>,
-    /// The highest revision, and its key. The store has counted up to there, even if the entry itself is not used.
-    pub(super) top: (Revision, Vec<u8>),
+    pub(super) highest: HighestEntry,
+}
+
+/// The store has counted up to this revision, even if the entry itself is not used.
+#[derive(Default)]
+pub(super) struct HighestEntry {
+    pub(super) revision: Revision,
+    pub(super) key: Vec<u8>,
 }
 
 /// Distinguishes values without keeping them.
-pub(super) fn digest(value: &[u8], lease: u64) -> u64 {
+pub(super) fn hash_value(value: &[u8], lease: u64) -> u64 {
     let crc = crc32c::crc32c_append(crc32c::crc32c(value), &lease.to_be_bytes());
     u64::from(crc) << 32 | (value.len() as u64 & 0xffff_ffff)
 }
 
 impl AllEntries {
     /// Keeps the entry if it has the latest revision of its key. If replicas have different values for a revision, the most frequent one is kept.
-    pub(super) fn add(&mut self, entry: &KeyEntry<'_>, place: EntryPosition) {
-        if self.top.0 < entry.revision {
-            self.top.0 = entry.revision;
-            self.top.1.clear();
-            self.top.1.extend_from_slice(entry.stored.key);
+    pub(super) fn add(&mut self, entry: &KeyEntry<'_>, position: EntryPosition) {
+        if self.highest.revision < entry.revision {
+            self.highest.revision = entry.revision;
+            self.highest.key.clear();
+            self.highest.key.extend_from_slice(entry.stored.key);
         }
 
         if entry.stored.key.is_empty() {
             return;
         }
 
-        let digest = digest(entry.stored.value, entry.stored.lease);
+        let digest = hash_value(entry.stored.value, entry.stored.lease);
         let new = Latest {
             revision: entry.revision,
             deleted: entry.deleted,
-            place,
+            position,
             digest,
             lease: entry.stored.lease,
             votes: 1,
@@ -105,36 +119,37 @@ impl AllEntries {
         if known.revision < new.revision {
             *known = new;
         } else if known.revision == new.revision {
-            known.add_vote(place, digest);
+            known.add_vote(position, digest);
         }
     }
 }
 
 impl Latest {
-    fn add_vote(&mut self, place: EntryPosition, digest: u64) {
+    fn add_vote(&mut self, position: EntryPosition, digest: u64) {
         if digest == self.digest {
             self.votes += 1;
             return;
         }
-        let at = match self.rivals.iter().position(|(_, rival, _)| *rival == digest) {
-            Some(at) => at,
+        let index = match self.rivals.iter().position(|rival| rival.digest == digest) {
+            Some(index) => index,
             None => {
-                self.rivals.push((place, digest, 0));
+                self.rivals.push(Rival { position, digest, votes: 0 });
                 self.rivals.len() - 1
             }
         };
-        let rival = &mut self.rivals[at];
-        rival.2 += 1;
-        if rival.2 > self.votes {
-            std::mem::swap(&mut rival.0, &mut self.place);
-            std::mem::swap(&mut rival.1, &mut self.digest);
-            std::mem::swap(&mut rival.2, &mut self.votes);
+
+        let rival = &mut self.rivals[index];
+        rival.votes += 1;
+        if rival.votes > self.votes {
+            std::mem::swap(&mut rival.position, &mut self.position);
+            std::mem::swap(&mut rival.digest, &mut self.digest);
+            std::mem::swap(&mut rival.votes, &mut self.votes);
         }
     }
 
     /// Whether another value is as frequent as this one.
     pub(super) fn is_disputed(&self) -> bool {
-        self.rivals.iter().any(|(_, _, votes)| *votes >= self.votes)
+        self.rivals.iter().any(|rival| rival.votes >= self.votes)
     }
 }
 
@@ -156,11 +171,10 @@ pub(super) struct AppliedIndex {
 }
 
 impl AppliedIndex {
-    /// By the most advanced replica whose end was read and that the log continues. If there is none, by the most advanced of all. `begins`: the first
-    /// entry of the log.
-    pub(super) fn of(replicas: &[Replica<'_>], begins: u64) -> Self {
+    /// By the most advanced replica whose end was read and that the log continues. If there is none, by the most advanced of all.
+    pub(super) fn from_replicas(replicas: &[Replica<'_>], first_wal_index: u64) -> Self {
         let known = replicas.iter().filter(|replica| replica.applied > 0);
-        let continues = |replica: &Replica<'_>| replica.has_end() && begins <= replica.applied + 1;
+        let continues = |replica: &Replica<'_>| replica.has_end() && first_wal_index <= replica.applied + 1;
         let Some(best) = known.max_by_key(|replica| (continues(replica), replica.applied)) else {
             let is_empty = replicas.iter().all(|replica| replica.revisions.is_empty());
             return Self { index: is_empty.then_some(0), revision: None };
@@ -184,77 +198,75 @@ pub(super) struct Replica<'a> {
     pub(super) revisions: Vec<Revision>,
     pub(super) gaps: Vec<RevisionRange>,
     /// The gaps below a lost branch.
-    pub(super) branches: Vec<RevisionRange>,
+    pub(super) branch_gaps: Vec<RevisionRange>,
     /// The gaps of damaged leaves, before they were merged.
     leaf_gaps: Vec<RevisionRange>,
     /// The number of leaves with readable revisions.
     leaves: u64,
     /// Its gaps, and everything after its last entry.
     pub(super) unknown: Vec<RevisionRange>,
-    /// The list of its buckets is complete.
-    pub(super) listed: bool,
-    /// The number of damaged pages, of all buckets.
-    pub(super) damaged: u64,
+    pub(super) lists_all_buckets: bool,
+    pub(super) damaged_pages: u64,
     /// The revision up to which its history was dropped.
     pub(super) compacted: u64,
     /// The same of a compaction that may not be finished.
     scheduled: u64,
     /// The last entry of the log that it has applied; 0: not known.
     pub(super) applied: u64,
-    pub(super) small: BTreeMap<Vec<u8>, SmallBucket>,
+    pub(super) small_buckets: BTreeMap<Vec<u8>, SmallBucket>,
 }
 
 impl<'a> Replica<'a> {
     /// Reads the tree of the last transaction. Buckets that are lost there are read from the tree of the transaction before.
     pub(super) fn read(source: &'a FileSource, number: usize, found: &mut AllEntries) -> Self {
-        let database = DamagedDatabase::of(source);
+        let database = DamagedDatabase::open(source);
         let mut replica = Self {
-            visited: database.nothing_visited(),
+            visited: database.new_visited_set(),
             database,
             revisions: Vec::new(),
             gaps: vec![RevisionRange::ALL],
-            branches: vec![RevisionRange::ALL],
+            branch_gaps: vec![RevisionRange::ALL],
             leaf_gaps: Vec::new(),
             leaves: 0,
             unknown: Vec::new(),
-            listed: false,
-            damaged: 0,
+            lists_all_buckets: false,
+            damaged_pages: 0,
             compacted: 0,
             scheduled: 0,
             applied: 0,
-            small: BTreeMap::new(),
+            small_buckets: BTreeMap::new(),
         };
 
         let mut has_keys = false;
         let mut meta_age = 0;
         let mut keys_age = 0;
         for (age, tree) in replica.database.trees.iter().enumerate() {
-            let mut visited = replica.database.nothing_visited();
-            let (buckets, gaps) = tree.readable_buckets(&mut visited);
+            let mut visited = replica.database.new_visited_set();
+            let (buckets, gaps) = tree.salvage_buckets(&mut visited);
             if age == 0 {
-                replica.damaged += gaps.len() as u64;
+                replica.damaged_pages += gaps.len() as u64;
             }
-            replica.listed |= gaps.is_empty();
+            replica.lists_all_buckets |= gaps.is_empty();
 
             for bucket in &buckets {
-                let is_known = replica.small.get(&bucket.name).is_some_and(|small| small.complete);
+                let is_known = replica.small_buckets.get(&bucket.name).is_some_and(|small| small.complete);
                 if bucket.name == KEYS || age > 0 && is_known {
                     continue;
                 }
                 let mut entries = BTreeMap::new();
-                let gaps = tree.readable_keys(bucket, &mut visited, &mut |item| {
+                let gaps = tree.salvage_keys(bucket, &mut visited, &mut |item| {
                     entries.insert(item.key.to_vec(), item.value.to_vec());
-                    true
+                    ValueCheck::Plausible
                 });
                 if age == 0 {
-                    replica.damaged += gaps.len() as u64;
+                    replica.damaged_pages += gaps.len() as u64;
                 }
                 let complete = gaps.is_empty();
-                if complete || !replica.small.contains_key(&bucket.name) {
+                if complete || !replica.small_buckets.contains_key(&bucket.name) {
                     if bucket.name == b"meta" {
                         meta_age = age;
                     }
-                    replica.small.insert(bucket.name.clone(), SmallBucket { entries, complete });
+                    replica.small_buckets.insert(bucket.name.clone(), SmallBucket { entries, complete });
                 }
             }
 
@@ -264,31 +276,31 @@ impl<'a> Replica<'a> {
             has_keys = true;
             keys_age = age;
             let mut last_leaf = None;
-            let gaps = tree.readable_keys(keys, &mut visited, &mut |item| {
-                let Some(entry) = KeyEntry::read(&item) else { return false };
+            let gaps = tree.salvage_keys(keys, &mut visited, &mut |item| {
+                let Some(entry) = KeyEntry::parse_if_intact(&item) else { return ValueCheck::Corrupt };
                 replica.leaves += u64::from(last_leaf.replace(item.page) != Some(item.page));
-                let place = EntryPosition { replica: number, page: item.page, number: item.number };
+                let position = EntryPosition { replica: number, page: item.page, number: item.number };
                 replica.revisions.push(entry.revision);
-                found.add(&entry, place);
-                true
+                found.add(&entry, position);
+                ValueCheck::Plausible
             });
-            replica.damaged += gaps.len() as u64;
+            replica.damaged_pages += gaps.len() as u64;
 
             // An overwritten key at the end of the tree may be any number, because no later key limits it.
             let end = replica
                 .revisions
                 .last()
                 .map_or(RevisionRange::ALL.from, |last| Revision { sub: last.sub.saturating_add(1), ..*last });
-            let spans = || gaps.iter().map(|gap| (gap.branch, RevisionRange::of(gap).open_from(end)));
+            let to_range = |gap: &Gap| RevisionRange::from_gap(gap).open_from(end);
             // The earlier tree lacks the entries of the last transaction.
-            let added = (age > 0).then_some(RevisionRange::after(end));
-            replica.leaf_gaps = spans().filter(|(branch, _)| !*branch).map(|(_, span)| span).collect();
-            replica.gaps = merge(spans().map(|(_, span)| span).chain(added).collect());
-            replica.branches = merge(spans().filter(|(branch, _)| *branch).map(|(_, span)| span).collect());
+            let last_transaction = (age > 0).then_some(RevisionRange::after(end));
+            replica.leaf_gaps = gaps.iter().filter(|gap| !gap.is_branch).map(to_range).collect();
+            replica.gaps = merge(gaps.iter().map(to_range).chain(last_transaction).collect());
+            replica.branch_gaps = merge(gaps.iter().filter(|gap| gap.is_branch).map(to_range).collect());
             replica.visited = visited;
         }
 
-        replica.damaged += u64::from(!has_keys);
+        replica.damaged_pages += u64::from(!has_keys);
         replica.read_meta();
         if meta_age > keys_age {
             // The keys are newer than this index.
@@ -302,8 +314,8 @@ impl<'a> Replica<'a> {
 
     fn read_meta(&mut self) {
         let number = |name: &[u8]| {
-            let meta = self.small.get(&b"meta"[..])?;
-            meta.entries.get(name)?.get(..8).and_then(big_endian)
+            let meta = self.small_buckets.get(&b"meta"[..])?;
+            meta.entries.get(name)?.get(..8).and_then(parse_u64_be)
         };
         self.compacted = number(b"finishedCompactRev").unwrap_or_default();
         self.scheduled = number(b"scheduledCompactRev").unwrap_or_default();
@@ -331,6 +343,6 @@ impl<'a> Replica<'a> {
     pub(super) fn has_dropped(&self, revision: Revision) -> bool {
         revision.main <= self.compacted
             && self.revisions.binary_search(&revision).is_err()
-            && !self.unknown.iter().any(|span| span.has(revision))
+            && !self.unknown.iter().any(|span| span.contains(revision))
     }
 }

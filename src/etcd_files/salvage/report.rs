@@ -80,10 +80,10 @@ impl Salvaged {
     /// A sentence for the question before it is restored.
     pub fn describe(&self) -> String {
         let mut text = format!("it was salvaged from damaged data ({}): {}", self.from.join(", "), self.short());
-        let ranges: Vec<String> = self.revisions.iter().take(SHOWN).map(range).collect();
+        let ranges: Vec<String> = self.revisions.iter().take(SHOWN).map(format_range).collect();
         if !ranges.is_empty() {
             text.push_str(&format!("; unreadable: {}", ranges.join(", ")));
-            text.push_str(&more(self.revisions.len()));
+            text.push_str(&format_omitted_count(self.revisions.len()));
         }
 
         let uncertain = usize::try_from(self.uncertain).unwrap_or(usize::MAX);
@@ -93,7 +93,7 @@ impl Salvaged {
             let names: Vec<String> = keys.iter().take(SHOWN).map(|key| escape_line(key)).collect();
             if !names.is_empty() {
                 text.push_str(&format!("; {what}: {}", names.join(", ")));
-                text.push_str(&more(count));
+                text.push_str(&format_omitted_count(count));
             }
         }
 
@@ -123,7 +123,7 @@ pub(super) fn list_names(keys: &[Vec<u8>]) -> Vec<String> {
         .collect()
 }
 
-fn range((first, last): &(u64, Option<u64>)) -> String {
+fn format_range((first, last): &(u64, Option<u64>)) -> String {
     match last {
         Some(last) if last == first => format!("revision {first}"),
         Some(last) => format!("revisions {first} to {last}"),
@@ -131,8 +131,8 @@ fn range((first, last): &(u64, Option<u64>)) -> String {
     }
 }
 
-fn more(all: usize) -> String {
-    match all.saturating_sub(SHOWN) {
+fn format_omitted_count(total: usize) -> String {
+    match total.saturating_sub(SHOWN) {
         0 => String::new(),
         more => format!(" and {} more", format_thousands(more as u64)),
     }

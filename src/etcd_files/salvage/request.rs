@@ -3,9 +3,8 @@
 /// A request to a member. At most one field is set.
 #[derive(Clone, PartialEq, prost::Message)]
 pub(super) struct RaftRequest {
-    /// A request of the v2 API.
     #[prost(bytes = "vec", optional, tag = "2")]
-    pub(super) old: Option<Vec<u8>>,
+    pub(super) v2_request: Option<Vec<u8>>,
     #[prost(message, optional, tag = "4")]
     pub(super) put: Option<Put>,
     #[prost(message, optional, tag = "5")]
@@ -64,7 +63,7 @@ pub(super) struct Delete {
 
 impl Delete {
     /// Whether the request deletes the key. An end of one zero byte means that the range has no end.
-    pub(super) fn has(&self, key: &[u8]) -> bool {
+    pub(super) fn covers(&self, key: &[u8]) -> bool {
         match self.end.as_slice() {
             [] => key == self.key,
             [0] => key >= self.key.as_slice(),

@@ -15,8 +15,8 @@ impl RevisionRange {
     /// The first write of a store has the revision 2.
     pub(super) const ALL: Self = Self { from: Revision::first_of(2), below: None };
 
-    pub(super) fn of(gap: &Gap) -> Self {
-        Self { from: bound(&gap.from).max(Self::ALL.from), below: gap.below.as_deref().map(bound) }
+    pub(super) fn from_gap(gap: &Gap) -> Self {
+        Self { from: parse_gap_bound(&gap.from).max(Self::ALL.from), below: gap.below.as_deref().map(parse_gap_bound) }
     }
 
     /// Everything after this transaction.
@@ -39,7 +39,7 @@ impl RevisionRange {
         Self { from, ..self }
     }
 
-    pub(super) fn has(&self, revision: Revision) -> bool {
+    pub(super) fn contains(&self, revision: Revision) -> bool {
         self.from <= revision && self.below.is_none_or(|below| revision < below)
     }
 
@@ -58,8 +58,7 @@ impl RevisionRange {
         Some(end.saturating_sub(first))
     }
 
-    /// The first and the last revision in it.
-    pub(super) fn ends(&self) -> (u64, Option<u64>) {
+    pub(super) fn first_and_last(&self) -> (u64, Option<u64>) {
         let inside = self.from.sub > 0 && self.length() != Some(1);
         let first = self.from.main.saturating_add(u64::from(inside));
         let last = self.below.map(|below| below.main.saturating_sub(u64::from(below.sub == 0)));
@@ -68,7 +67,7 @@ impl RevisionRange {
 }
 
 /// The revision at which a gap begins or ends. A key with one more zero byte means the revision after it.
-fn bound(key: &[u8]) -> Revision {
+fn parse_gap_bound(key: &[u8]) -> Revision {
     let number = |from: usize| {
         let mut bytes = [0; 8];
         let part = key.get(from..).unwrap_or_default();
@@ -116,7 +115,7 @@ pub(super) fn subtract(spans: &[RevisionRange], known: &[(Revision, Revision)]) 
     let mut found = Vec::new();
     for span in spans {
         let mut from = span.from;
-        for (first, last) in known.iter().filter(|(first, _)| span.has(*first)) {
+        for (first, last) in known.iter().filter(|(first, _)| span.contains(*first)) {
             found.push(RevisionRange { from, below: Some(*first) });
             from = from.max(Revision::first_of(last.main + 1));
         }
@@ -156,12 +155,12 @@ mod tests {
             from: key.clone(),
             below: Some([&key[..], &[0]].concat()),
             reason: String::new(),
-            branch: false,
+            is_branch: false,
         };
-        let one = RevisionRange::of(&gap);
-        assert_eq!((one.length(), one.ends()), (Some(1), (7, Some(7))));
-        assert!(one.has(at(7)) && !one.has(at(8)));
-        assert_eq!((span(5, 10).length(), span(5, 10).ends()), (Some(5), (5, Some(9))));
-        assert_eq!((span(5, 0).length(), span(5, 0).ends()), (None, (5, None)));
+        let one = RevisionRange::from_gap(&gap);
+        assert_eq!((one.length(), one.first_and_last()), (Some(1), (7, Some(7))));
+        assert!(one.contains(at(7)) && !one.contains(at(8)));
+        assert_eq!((span(5, 10).length(), span(5, 10).first_and_last()), (Some(5), (5, Some(9))));
+        assert_eq!((span(5, 0).length(), span(5, 0).first_and_last()), (None, (5, None)));
     }
 }

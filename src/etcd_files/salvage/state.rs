@@ -42,7 +42,7 @@ impl KeyState {
     }
 
     /// The revision after which there was certainly no change.
-    pub(super) fn last(&self) -> Option<u64> {
+    pub(super) fn unchanged_since(&self) -> Option<u64> {
         match self.modified {
             Some(0) => self.earlier,
             modified => modified,

@@ -5,7 +5,7 @@ use std::io::{Read, Seek, SeekFrom, Write};
 
 use super::super::bolt::{Database, Writer};
 use super::super::file::content_of;
-use super::super::key_value::{KeyValue, Revision};
+use super::super::key_value::{KeyValue, Revision, RevisionKey};
 use super::*;
 use crate::base::printable::escape_invalid_utf8;
 
@@ -53,32 +53,32 @@ pub(super) fn source(bytes: &[u8]) -> FileSource {
     FileSource::new(file).unwrap()
 }
 
-fn salvaged(databases: &[Vec<u8>]) -> (Values, Salvaged) {
-    let wrecks: Vec<DamagedReplica> = databases
+fn salvage_databases(databases: &[Vec<u8>]) -> (Values, Salvaged) {
+    let replicas: Vec<DamagedReplica> = databases
         .iter()
         .map(|bytes| DamagedReplica { name: "here".to_owned(), database: Some(source(bytes)), log: Vec::new() })
         .collect();
-    let (found, _, salvaged) = salvaged_with_logs(&wrecks);
+    let (found, _, salvaged) = salvage_and_read(&replicas);
     (found.into_iter().map(|(key, (value, _))| (key, value)).collect(), salvaged)
 }
 
 /// The new backup's keys with their values and revisions, its revision, and what it lacks.
-pub(super) fn salvaged_with_logs(wrecks: &[DamagedReplica]) -> (BTreeMap<String, (String, u64)>, u64, Salvaged) {
-    let made = salvage(wrecks, tempfile::tempfile().unwrap()).unwrap();
+pub(super) fn salvage_and_read(replicas: &[DamagedReplica]) -> (BTreeMap<String, (String, u64)>, u64, Salvaged) {
+    let made = salvage(replicas, tempfile::tempfile().unwrap()).unwrap();
     let bytes = read(made.file);
     let body = &bytes[..bytes.len() - 32];
     assert_eq!(crate::base::hash::Sha256::digest(body), bytes[bytes.len() - 32..]);
     let content = content_of(body).unwrap();
     let database = Database::open(body).unwrap();
-    let mut visited = database.nothing_visited();
-    let buckets = database.buckets(&mut visited).unwrap();
+    let mut visited = database.new_visited_set();
+    let buckets = database.read_buckets(&mut visited).unwrap();
     let keys = buckets.iter().find(|bucket| bucket.name == b"key").unwrap();
     let mut found = BTreeMap::new();
     database
-        .each(keys, &mut visited, |_, key, value| {
-            let stored = KeyValue::read(value).unwrap();
-            let (revision, is_deletion) = Revision::read(key).unwrap();
-            if !is_deletion {
+        .walk_bucket(keys, &mut visited, |_, key, value| {
+            let stored = KeyValue::decode(value).unwrap();
+            let RevisionKey { revision, deleted } = RevisionKey::parse(key).unwrap();
+            if !deleted {
                 found.insert(escape_invalid_utf8(stored.key), (escape_invalid_utf8(stored.value), revision.main));
             }
             Ok(())
@@ -89,7 +89,7 @@ pub(super) fn salvaged_with_logs(wrecks: &[DamagedReplica]) -> (BTreeMap<String,
 }
 
 /// Every key is right, or within what is reported as unreadable.
-pub(super) fn agree(known: &Values, found: &Values, salvaged: &Salvaged, what: &str) {
+pub(super) fn assert_losses_are_reported(known: &Values, found: &Values, salvaged: &Salvaged, what: &str) {
     let mut missing = 0;
     for (number, (key, value)) in (2..).zip(known) {
         if let Some(own) = found.get(key) {
@@ -97,8 +97,9 @@ pub(super) fn agree(known: &Values, found: &Values, salvaged: &Salvaged, what: &
             continue;
         }
         missing += 1;
-        let told = |(first, last): &(u64, Option<u64>)| *first <= number && last.is_none_or(|last| number <= last);
-        assert!(salvaged.revisions.iter().any(told), "{what}: {key} is missing: {salvaged:?}");
+        let covers_key =
+            |(first, last): &(u64, Option<u64>)| *first <= number && last.is_none_or(|last| number <= last);
+        assert!(salvaged.revisions.iter().any(covers_key), "{what}: {key} is missing: {salvaged:?}");
     }
     assert!(found.keys().all(|key| known.contains_key(key)), "{what}");
     if !salvaged.has_open_end() && !salvaged.estimated {
@@ -109,7 +110,7 @@ pub(super) fn agree(known: &Values, found: &Values, salvaged: &Salvaged, what: &
 #[test]
 fn an_intact_database_is_salvaged_completely() {
     let known = values(700);
-    let (found, salvaged) = salvaged(&[database(&known, 9)]);
+    let (found, salvaged) = salvage_databases(&[database(&known, 9)]);
     assert!(found == known);
     assert_eq!((salvaged.short().as_str(), salvaged.pages), ("no key missing", 0));
 }
@@ -124,8 +125,8 @@ fn the_loss_of_a_page_does_not_affect_others() {
         for fill in [0, 0xff] {
             let mut broken = intact.clone();
             broken[page * PAGE..(page + 1) * PAGE].fill(fill);
-            let (found, salvaged) = salvaged(&[broken]);
-            agree(&known, &found, &salvaged, &format!("page {page} of {pages} with {fill}"));
+            let (found, salvaged) = salvage_databases(&[broken]);
+            assert_losses_are_reported(&known, &found, &salvaged, &format!("page {page} of {pages} with {fill}"));
             // Leaves stay readable if a branch is lost.
             assert!(found.len() + 60 > known.len(), "page {page}: {} keys", found.len());
         }
@@ -145,8 +146,13 @@ fn keys_that_are_overwritten_are_reported() {
             for (byte, length) in [(0xff, key.len()), (0, key.len()), (0xff, 8), (0x55, 4)] {
                 let mut broken = intact.clone();
                 broken[at..at + length].fill(byte);
-                let (found, salvaged) = salvaged(&[broken]);
-                agree(&known, &found, &salvaged, &format!("{length} bytes of key {main} at {at}: {byte:x}"));
+                let (found, salvaged) = salvage_databases(&[broken]);
+                assert_losses_are_reported(
+                    &known,
+                    &found,
+                    &salvaged,
+                    &format!("{length} bytes of key {main} at {at}: {byte:x}"),
+                );
             }
         }
     }
@@ -158,8 +164,8 @@ fn the_rest_of_a_truncated_file_is_salvaged() {
     let intact = database(&known, 9);
     for part in [2, 3, 10] {
         let cut = intact.len() - intact.len() / part;
-        let (found, salvaged) = salvaged(&[intact[..cut].to_vec()]);
-        agree(&known, &found, &salvaged, &format!("1/{part} is gone"));
+        let (found, salvaged) = salvage_databases(&[intact[..cut].to_vec()]);
+        assert_losses_are_reported(&known, &found, &salvaged, &format!("1/{part} is gone"));
         assert!(found.len() * part > known.len() * (part - 1) / 2, "{part}: {}", found.len());
         assert!(salvaged.has_open_end(), "{salvaged:?}");
     }
@@ -173,7 +179,7 @@ fn damaged_replicas_complete_each_other() {
     for page in 3..pages {
         replicas[page / 30 % 3][page * PAGE..(page + 1) * PAGE].fill(0);
     }
-    let (found, salvaged) = salvaged(&replicas);
+    let (found, salvaged) = salvage_databases(&replicas);
     assert!(found == known, "{} of {}: {salvaged:?}", found.len(), known.len());
     assert_eq!(salvaged.missing, 0);
 }
@@ -208,7 +214,7 @@ fn bumped_revisions_are_not_counted_as_missing_keys() {
     for page in 2..intact.len() / PAGE {
         let mut broken = intact.clone();
         broken[page * PAGE..(page + 1) * PAGE].fill(0);
-        let (found, salvaged) = salvaged(&[broken]);
+        let (found, salvaged) = salvage_databases(&[broken]);
         let lost = 400 - found.len() as u64;
         assert!(salvaged.missing <= lost + 40, "page {page}: {lost} keys are lost: {salvaged:?}");
         assert!(salvaged.missing >= lost / 2 || salvaged.has_open_end(), "page {page}: {lost} keys: {salvaged:?}");
@@ -226,7 +232,7 @@ fn the_empty_entry_of_a_bump_is_not_listed_as_a_missing_key() {
         let mut broken = intact.clone();
         broken.copy_within(page * PAGE + 8..(page + 1) * PAGE, other * PAGE + 8);
         broken[page * PAGE..(page + 1) * PAGE].fill(0);
-        let (_, salvaged) = salvaged(&[broken]);
+        let (_, salvaged) = salvage_databases(&[broken]);
         assert!(!salvaged.keys.contains(&String::new()), "page {page}: {salvaged:?}");
         named += salvaged.keys.len();
     }
@@ -248,8 +254,8 @@ fn random_damage_does_not_panic() {
             let place = next(broken.len());
             broken[place] = u8::try_from(next(256)).unwrap();
         }
-        salvaged(&[broken]);
+        salvage_databases(&[broken]);
     }
-    salvaged(&[vec![0; 50_000]]);
-    salvaged(&[b"no database".to_vec()]);
+    salvage_databases(&[vec![0; 50_000]]);
+    salvage_databases(&[b"no database".to_vec()]);
 }

@@ -12,7 +12,7 @@ struct LeafEntry {
     key: Box<[u8]>,
     revision: Revision,
     deleted: bool,
-    place: EntryPosition,
+    position: EntryPosition,
 }
 
 /// What is known from unreferenced leaves.
@@ -31,19 +31,19 @@ pub(super) fn add_unreferenced(
     found: &mut AllEntries,
 ) -> Unreferenced {
     let mut result = Unreferenced::default();
-    let inside = |revision: Revision| lost.iter().any(|span| span.has(revision));
+    let is_lost = |revision: Revision| lost.iter().any(|span| span.contains(revision));
     for (number, replica) in replicas.iter().enumerate() {
         let mut pages: Vec<Vec<LeafEntry>> = Vec::new();
-        replica.database.unreferenced_leaves(&replica.visited, |items| {
-            let entries: Option<Vec<KeyEntry<'_>>> = items.iter().map(KeyEntry::read).collect();
-            let Some(entries) = entries.filter(|entries| entries.iter().any(|entry| inside(entry.revision))) else {
+        replica.database.for_each_unreferenced_leaf(&replica.visited, |items| {
+            let entries: Option<Vec<KeyEntry<'_>>> = items.iter().map(KeyEntry::parse_if_intact).collect();
+            let Some(entries) = entries.filter(|entries| entries.iter().any(|entry| is_lost(entry.revision))) else {
                 return;
             };
             let kept = entries.iter().zip(items).map(|(entry, item)| LeafEntry {
                 key: entry.stored.key.into(),
                 revision: entry.revision,
                 deleted: entry.deleted,
-                place: EntryPosition { replica: number, page: item.page, number: item.number },
+                position: EntryPosition { replica: number, page: item.page, number: item.number },
             });
             pages.push(kept.collect());
         });
@@ -52,13 +52,13 @@ pub(super) fn add_unreferenced(
         let mut taken = Vec::new();
         for page in &pages {
             let current = checker.is_current(page, found);
-            let entries = page.iter().filter(|entry| inside(entry.revision));
-            let (good, old): (Vec<&LeafEntry>, Vec<&LeafEntry>) = entries
+            let entries = page.iter().filter(|entry| is_lost(entry.revision));
+            let (valid, stale): (Vec<&LeafEntry>, Vec<&LeafEntry>) = entries
                 .partition(|entry| entry.revision.main > replica.compacted || current && checker.is_still_valid(entry));
-            result.known.extend(known_ranges(&good, replica.compacted));
-            let mentioned = old.iter().filter(|entry| !entry.deleted && !checker.is_outdated(entry, found));
+            result.known.extend(list_covered_ranges(&valid, replica.compacted));
+            let mentioned = stale.iter().filter(|entry| !entry.deleted && !checker.is_outdated(entry, found));
             result.mentioned.extend(mentioned.map(|entry| entry.key.to_vec()));
-            taken.extend(good.iter().map(|entry| entry.place));
+            taken.extend(valid.iter().map(|entry| entry.position));
         }
         add_entries(replica, &taken, found);
     }
@@ -90,8 +90,8 @@ impl<'a> LeafChecker<'a> {
         }
         // Leaves outside of the lost part may also have later changes of a key.
         if !last.is_empty() {
-            replica.database.unreferenced_leaves(&replica.visited, |items| {
-                for entry in items.iter().filter_map(KeyEntry::read) {
+            replica.database.for_each_unreferenced_leaf(&replica.visited, |items| {
+                for entry in items.iter().filter_map(KeyEntry::parse_if_intact) {
                     if let Some(known) = last.get_mut(entry.stored.key) {
                         *known = (*known).max(entry.revision);
                     }
@@ -123,27 +123,27 @@ impl<'a> LeafChecker<'a> {
         let revision = entry.revision;
         let begun = self.firsts.partition_point(|first| *first <= revision);
         let versions = begun - self.lasts.partition_point(|last| *last < revision);
-        let has_branch = self.replica.branches.iter().any(|span| span.has(revision));
+        let has_branch = self.replica.branch_gaps.iter().any(|span| span.contains(revision));
         has_branch && self.counts.get(&revision).is_some_and(|counts| *counts >= versions)
     }
 }
 
 /// The ranges of revisions that a leaf accounts for: up to the compaction everything between its first and last entry, after it only the entries
 /// themselves.
-fn known_ranges(entries: &[&LeafEntry], compacted: u64) -> Vec<(Revision, Revision)> {
+fn list_covered_ranges(entries: &[&LeafEntry], compacted: u64) -> Vec<(Revision, Revision)> {
     let revisions = entries.iter().map(|entry| entry.revision);
     let (old, new): (Vec<Revision>, Vec<Revision>) = revisions.partition(|revision| revision.main <= compacted);
     let old = old.first().copied().zip(old.last().copied());
     old.into_iter().chain(new.into_iter().map(|one| (one, one))).collect()
 }
 
-fn add_entries(replica: &Replica<'_>, places: &[EntryPosition], found: &mut AllEntries) {
+fn add_entries(replica: &Replica<'_>, positions: &[EntryPosition], found: &mut AllEntries) {
     let mut buffer = Vec::new();
-    for page in places.chunk_by(|one, other| one.page == other.page) {
+    for page in positions.chunk_by(|one, other| one.page == other.page) {
         replica.database.read_leaf(page[0].page, &mut buffer, |item| {
-            let place = page.iter().find(|place| place.number == item.number);
-            if let (Some(place), Some(entry)) = (place, KeyEntry::read(&item)) {
-                found.add(&entry, *place);
+            let position = page.iter().find(|position| position.number == item.number);
+            if let (Some(position), Some(entry)) = (position, KeyEntry::parse_if_intact(&item)) {
+                found.add(&entry, *position);
             }
         });
     }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::super::proto::{first_bytes, numbers};
+use super::super::proto::{read_bytes, read_numbers};
 
 /// The field of a request that concerns alarms.
 pub(super) const ALARM_FIELD: u64 = 10;
@@ -27,7 +27,7 @@ pub struct AlarmRequests(Vec<AlarmChange>);
 impl AlarmRequests {
     /// Records the entry if it concerns an alarm.
     pub(super) fn apply(&mut self, index: u64, request: &[u8]) {
-        if let Some([action, member, kind]) = first_bytes(request, ALARM_FIELD).and_then(numbers) {
+        if let Some([action, member, kind]) = read_bytes(request, ALARM_FIELD).and_then(read_numbers) {
             self.0.push(AlarmChange { index, action, alarm: (member, kind) });
         }
     }

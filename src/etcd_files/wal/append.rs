@@ -8,6 +8,8 @@ use super::super::crc;
 use super::bootstrap::{Bootstrap, FIRST_TERM};
 use super::message::{ENTRY_CONF_CHANGE, HardState, kind};
 
+/// `raftpb.EntryNormal`.
+const ENTRY_NORMAL: u64 = 0;
 /// `raftpb.ConfChangeRemoveNode`.
 const REMOVE_NODE: u64 = 1;
 
@@ -28,13 +30,15 @@ impl Appendix {
     /// The frames that follow a record with the checksum `crc`.
     pub fn frames(&self, mut crc: u32) -> Vec<u8> {
         let HardState { term, vote, commit } = self.state;
-        let removals = self.removed.iter().map(|&id| (ENTRY_CONF_CHANGE, fields(0, REMOVE_NODE, id, Vec::new())));
-        let entries = removals.chain(self.requests.iter().map(|request| (0, request.clone()))).zip(self.first..);
-        let records = entries.map(|((of_type, data), index)| (kind::ENTRY, fields(of_type, term, index, data)));
+        let removals =
+            self.removed.iter().map(|&id| (ENTRY_CONF_CHANGE, encode_fields(0, REMOVE_NODE, id, Vec::new())));
+        let requests = self.requests.iter().map(|request| (ENTRY_NORMAL, request.clone()));
+
         let mut frames = Vec::new();
-        for (kind, data) in records.chain([(kind::STATE, fields(term, vote, commit, Vec::new()))]) {
-            push_frame(&mut frames, &mut crc, kind, data);
+        for ((entry_type, data), index) in removals.chain(requests).zip(self.first..) {
+            push_frame(&mut frames, &mut crc, kind::ENTRY, encode_fields(entry_type, term, index, data));
         }
+        push_frame(&mut frames, &mut crc, kind::STATE, encode_fields(term, vote, commit, Vec::new()));
         frames
     }
 }
@@ -48,15 +52,20 @@ pub struct SegmentWriter<'w> {
 
 impl<'w> SegmentWriter<'w> {
     pub fn begin(raft: &Bootstrap<'_>, out: &'w mut dyn Write) -> io::Result<Self> {
-        let (frames, crc) = raft.segment_with_checksum();
+        let (frames, crc) = raft.encode_segment_with_checksum();
         out.write_all(&frames)?;
-        Ok(Self { out, crc, last_index: raft.index() })
+        Ok(Self { out, crc, last_index: raft.last_index() })
     }
 
     pub fn push_request(&mut self, request: &[u8]) -> io::Result<()> {
         self.last_index += 1;
         let mut frame = Vec::new();
-        push_frame(&mut frame, &mut self.crc, kind::ENTRY, fields(0, FIRST_TERM, self.last_index, request.to_vec()));
+        push_frame(
+            &mut frame,
+            &mut self.crc,
+            kind::ENTRY,
+            encode_fields(ENTRY_NORMAL, FIRST_TERM, self.last_index, request.to_vec()),
+        );
         self.out.write_all(&frame)
     }
 
@@ -104,6 +113,6 @@ struct Fields {
     data: Vec<u8>,
 }
 
-fn fields(first: u64, second: u64, third: u64, data: Vec<u8>) -> Vec<u8> {
+fn encode_fields(first: u64, second: u64, third: u64, data: Vec<u8>) -> Vec<u8> {
     Fields { first, second, third, data }.encode_to_vec()
 }

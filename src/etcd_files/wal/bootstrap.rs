@@ -19,21 +19,21 @@ pub struct Bootstrap<'a> {
 impl Bootstrap<'_> {
     pub const SEGMENT_NAME: &'static str = "0000000000000000-0000000000000000.wal";
 
-    /// The index of the last entry. There is one entry for each member.
-    pub fn index(&self) -> u64 {
+    /// There is one entry for each member.
+    pub fn last_index(&self) -> u64 {
         self.voters.len() as u64
     }
 
     pub fn snapshot_name(&self) -> String {
-        format!("{FIRST_TERM:016x}-{:016x}.snap", self.index())
+        format!("{FIRST_TERM:016x}-{:016x}.snap", self.last_index())
     }
 
     /// The segment without its preallocated space.
-    pub fn segment(&self) -> Vec<u8> {
-        self.segment_with_checksum().0
+    pub fn encode_segment(&self) -> Vec<u8> {
+        self.encode_segment_with_checksum().0
     }
 
-    pub(super) fn segment_with_checksum(&self) -> (Vec<u8>, u32) {
+    pub(super) fn encode_segment_with_checksum(&self) -> (Vec<u8>, u32) {
         let mut frames = Vec::new();
         let mut crc = 0;
         let mut record = |kind: u64, data: Proto| push_frame(&mut frames, &mut crc, kind, data.0);
@@ -46,20 +46,21 @@ impl Bootstrap<'_> {
             record(kind::ENTRY, entry.bytes(4, &add_node.0));
         }
         let vote = self.voters.first().map_or(0, |(id, _)| *id);
-        record(kind::STATE, Proto::default().number(1, FIRST_TERM).number(2, vote).number(3, self.index()));
-        let snapshot = Proto::default().number(1, self.index()).number(2, FIRST_TERM);
-        record(kind::SNAPSHOT, snapshot.bytes(3, &self.conf_state().0));
+        record(kind::STATE, Proto::default().number(1, FIRST_TERM).number(2, vote).number(3, self.last_index()));
+        let snapshot = Proto::default().number(1, self.last_index()).number(2, FIRST_TERM);
+        record(kind::SNAPSHOT, snapshot.bytes(3, &self.encode_conf_state().0));
         (frames, crc)
     }
 
     /// The `.snap` file with this v2 store.
-    pub fn snapshot(&self, v2_store: &[u8]) -> Vec<u8> {
-        let metadata = Proto::default().bytes(1, &self.conf_state().0).number(2, self.index()).number(3, FIRST_TERM);
+    pub fn encode_snapshot(&self, v2_store: &[u8]) -> Vec<u8> {
+        let metadata =
+            Proto::default().bytes(1, &self.encode_conf_state().0).number(2, self.last_index()).number(3, FIRST_TERM);
         let snapshot = Proto::default().bytes(1, v2_store).bytes(2, &metadata.0);
         Proto::default().number(1, crc32c::crc32c(&snapshot.0).into()).bytes(2, &snapshot.0).0
     }
 
-    fn conf_state(&self) -> Proto {
+    fn encode_conf_state(&self) -> Proto {
         self.voters.iter().fold(Proto::default(), |state, (id, _)| state.number(1, *id))
     }
 }

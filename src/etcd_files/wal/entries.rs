@@ -5,17 +5,16 @@ use std::fmt::Display;
 use std::io;
 
 use super::super::crc;
-use super::super::proto::numbers;
+use super::super::proto::read_numbers;
 use super::super::source::ReadAt;
-use super::message::{ENTRY_CONF_CHANGE, HardState, LogEntry, LogRecord, MemberChange, frame_size, kind};
-use super::reader::{has_other_length, is_torn};
+use super::message::{ENTRY_CONF_CHANGE, FrameSize, HardState, LogEntry, LogRecord, MemberChange, kind};
+use super::reader::{contradicts_frame_length, has_unwritten_sector};
 
-/// Bytes that hold a frame's length.
-const HEAD: usize = 8;
+const FRAME_HEADER_SIZE: usize = 8;
 /// The largest record that is accepted, in bytes.
 const MAX_RECORD: u64 = 256 << 20;
 /// The number of bytes that are read at a time to find the end of a log.
-const STRIDE: usize = 1 << 20;
+const CHUNK_SIZE: usize = 1 << 20;
 /// etcd starts a new segment after 64 MB. Only a damaged file system or another file has one above this size.
 const MAX_SEGMENT: u64 = 1 << 30;
 
@@ -31,19 +30,20 @@ pub fn check_segment_size(name: impl Display, size: u64) -> io::Result<()> {
     Err(io::Error::new(io::ErrorKind::InvalidData, reason))
 }
 
-/// The position of an entry's record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Spot {
+struct RecordLocation {
     segment: usize,
     offset: u64,
     length: usize,
     term: u64,
 }
 
+struct CorruptSegment;
+
 /// The entries of a log. If an index was written several times, the last entry is used.
 pub struct Entries<'a, S> {
     segments: Vec<&'a S>,
-    found: BTreeMap<u64, Spot>,
+    locations: BTreeMap<u64, RecordLocation>,
     /// Member and cluster.
     pub identity: Option<(u64, u64)>,
     /// The last index that the log marks as committed.
@@ -62,7 +62,7 @@ impl<'a, S: ReadAt> Entries<'a, S> {
     /// Reads segments in their order.
     pub fn read(segments: Vec<&'a S>) -> Self {
         let mut entries = Self {
-            found: BTreeMap::new(),
+            locations: BTreeMap::new(),
             identity: None,
             committed: 0,
             last: (0, 0),
@@ -73,71 +73,70 @@ impl<'a, S: ReadAt> Entries<'a, S> {
         };
         for number in 0..entries.segments.len() {
             // Each segment begins with its own checksum, so that it can be read even if the one before it is damaged.
-            entries.complete = entries.segment(number).is_some();
+            entries.complete = entries.scan_segment(number).is_ok();
         }
         entries
     }
 
-    /// `None`: the segment is damaged.
-    fn segment(&mut self, number: usize) -> Option<()> {
+    fn scan_segment(&mut self, number: usize) -> Result<(), CorruptSegment> {
         let source = self.segments[number];
-        let mut at = 0;
-        let mut sum = 0;
-        while let Some((length, next)) = frame(source, at) {
-            let offset = at + HEAD as u64;
-            let bytes = part(source, offset, length)?;
-            let is_right =
-                |record: &LogRecord<'_>| record.kind == kind::CRC || crc::append(sum, record.data) == record.crc;
-            let Some(record) = LogRecord::read(&bytes).filter(is_right) else {
-                let is_torn = is_torn(&bytes, offset) && !has_other_length(&bytes, offset, length as u64);
-                return (is_torn && is_blank(source, next)).then_some(());
+        let mut frame_start = 0;
+        let mut checksum = 0;
+        while let Some(Frame { offset, length, end }) = read_frame(source, frame_start) {
+            let bytes = read_range(source, offset, length).ok_or(CorruptSegment)?;
+            let has_valid_crc =
+                |record: &LogRecord<'_>| record.kind == kind::CRC || crc::append(checksum, record.data) == record.crc;
+            let Some(record) = LogRecord::decode(&bytes).filter(has_valid_crc) else {
+                let is_torn =
+                    has_unwritten_sector(&bytes, offset) && !contradicts_frame_length(&bytes, offset, length as u64);
+                return if is_torn && has_only_zeros_from(source, end) { Ok(()) } else { Err(CorruptSegment) };
             };
-            at = next;
-            sum = record.crc;
-            self.take(&record, Spot { segment: number, offset, length, term: 0 })?;
+
+            frame_start = end;
+            checksum = record.crc;
+            self.add_record(&record, RecordLocation { segment: number, offset, length, term: 0 })?;
         }
-        is_blank(source, at).then_some(())
+        if has_only_zeros_from(source, frame_start) { Ok(()) } else { Err(CorruptSegment) }
     }
 
-    /// `None`: the record cannot be read.
-    fn take(&mut self, record: &LogRecord<'_>, spot: Spot) -> Option<()> {
+    fn add_record(&mut self, record: &LogRecord<'_>, location: RecordLocation) -> Result<(), CorruptSegment> {
         match record.kind {
             kind::METADATA => {
-                let [member, cluster] = numbers(record.data)?;
+                let [member, cluster] = read_numbers(record.data).ok_or(CorruptSegment)?;
                 self.identity = Some((member, cluster));
             }
-            kind::STATE => self.committed = HardState::read(record.data)?.commit,
+            kind::STATE => self.committed = HardState::decode(record.data).ok_or(CorruptSegment)?.commit,
             kind::ENTRY => {
-                let entry = LogEntry::read(record.data)?;
+                let entry = LogEntry::decode(record.data).ok_or(CorruptSegment)?;
                 self.changes.retain(|change| change.index < entry.index);
                 if entry.kind == ENTRY_CONF_CHANGE {
-                    self.changes.extend(MemberChange::read(entry.index, entry.data));
+                    self.changes.extend(MemberChange::decode(entry.index, entry.data));
                 } else {
                     self.began_with_snapshot = self.began_with_snapshot.or(Some(false));
                 }
                 // An entry replaces an earlier one with its index, and all after it.
-                drop(self.found.split_off(&entry.index));
-                self.found.insert(entry.index, Spot { term: entry.term, ..spot });
+                drop(self.locations.split_off(&entry.index));
+                self.locations.insert(entry.index, RecordLocation { term: entry.term, ..location });
                 self.last = (entry.term, entry.index);
             }
             kind::SNAPSHOT => {
-                let [index, term] = numbers(record.data)?;
-                self.snapshot(index, term);
+                let [index, term] = read_numbers(record.data).ok_or(CorruptSegment)?;
+                self.add_snapshot(index, term);
             }
             _ => {}
         }
-        Some(())
+        Ok(())
     }
 
     /// Each log begins with a record of the snapshot 0, which does not exist.
-    fn snapshot(&mut self, index: u64, term: u64) {
+    fn add_snapshot(&mut self, index: u64, term: u64) {
         if index == 0 {
             return;
         }
         self.began_with_snapshot = self.began_with_snapshot.or(Some(true));
         // A member writes snapshots of its own entries. One with another term came from the leader, and replaces entries that were never committed.
-        if self.found.get(&index).is_some_and(|spot| spot.term != term) {
-            self.found.clear();
+        if self.locations.get(&index).is_some_and(|location| location.term != term) {
+            self.locations.clear();
             self.last = (0, 0);
         }
     }
@@ -150,7 +149,7 @@ impl<'a, S: ReadAt> Entries<'a, S> {
 
     /// The first index after which no entry is missing. `None`: there are no entries.
     pub fn begins(&self) -> Option<u64> {
-        let mut indices = self.found.keys().rev().copied();
+        let mut indices = self.locations.keys().rev().copied();
         let mut first = indices.next()?;
         for index in indices {
             if index + 1 != first {
@@ -162,37 +161,48 @@ impl<'a, S: ReadAt> Entries<'a, S> {
     }
 
     pub fn term_of(&self, index: u64) -> Option<u64> {
-        self.found.get(&index).map(|spot| spot.term)
+        self.locations.get(&index).map(|location| location.term)
     }
 
-    /// Passes on all requests from the index `from` on, each with its index.
-    pub fn each(&self, from: u64, mut take: impl FnMut(u64, &[u8])) {
-        for (index, spot) in self.found.range(from..) {
-            let bytes = part(self.segments[spot.segment], spot.offset, spot.length);
-            let record = bytes.as_deref().and_then(LogRecord::read);
-            let entry = record.and_then(|record| LogEntry::read(record.data));
+    /// Visits all requests from the index `from` on, each with its index.
+    pub fn for_each_request(&self, from: u64, mut visit: impl FnMut(u64, &[u8])) {
+        for (index, location) in self.locations.range(from..) {
+            let bytes = read_range(self.segments[location.segment], location.offset, location.length);
+            let record = bytes.as_deref().and_then(LogRecord::decode);
+            let entry = record.and_then(|record| LogEntry::decode(record.data));
             if let Some(entry) = entry.filter(|entry| entry.kind != ENTRY_CONF_CHANGE && !entry.data.is_empty()) {
-                take(*index, entry.data);
+                visit(*index, entry.data);
             }
         }
     }
 }
 
-/// The length of the record in the frame at `at`, and the start of the next frame.
-fn frame<S: ReadAt>(source: &S, at: u64) -> Option<(usize, u64)> {
-    let mut head = [0; HEAD];
-    source.read_at(at, &mut head).ok()?;
-    let (length, padding) = frame_size(head);
-    let next = at + HEAD as u64 + length + padding;
-    let fits = length > 0 && length <= MAX_RECORD && next <= source.size();
-    fits.then_some((usize::try_from(length).ok()?, next))
+struct Frame {
+    /// The position and the length of its record.
+    offset: u64,
+    length: usize,
+    /// The start of the next frame.
+    end: u64,
 }
 
-/// Whether there are only zeros from here on. etcd writes them in advance.
-fn is_blank<S: ReadAt>(source: &S, mut at: u64) -> bool {
-    let mut buffer = vec![0; STRIDE];
+fn read_frame<S: ReadAt>(source: &S, start: u64) -> Option<Frame> {
+    let mut header = [0; FRAME_HEADER_SIZE];
+    source.read_at(start, &mut header).ok()?;
+
+    let FrameSize { length, padding } = FrameSize::decode(header);
+    let offset = start + FRAME_HEADER_SIZE as u64;
+    let end = offset + length + padding;
+    if length == 0 || length > MAX_RECORD || end > source.size() {
+        return None;
+    }
+    Some(Frame { offset, length: usize::try_from(length).ok()?, end })
+}
+
+/// etcd preallocates a segment with zeros.
+fn has_only_zeros_from<S: ReadAt>(source: &S, mut at: u64) -> bool {
+    let mut buffer = vec![0; CHUNK_SIZE];
     while at < source.size() {
-        let length = usize::try_from(source.size() - at).unwrap_or(STRIDE).min(STRIDE);
+        let length = usize::try_from(source.size() - at).unwrap_or(CHUNK_SIZE).min(CHUNK_SIZE);
         let read = source.read_at(at, &mut buffer[..length]);
         if read.is_err() || buffer[..length].iter().any(|byte| *byte != 0) {
             return false;
@@ -202,7 +212,7 @@ fn is_blank<S: ReadAt>(source: &S, mut at: u64) -> bool {
     true
 }
 
-fn part<S: ReadAt>(source: &S, offset: u64, length: usize) -> Option<Vec<u8>> {
+fn read_range<S: ReadAt>(source: &S, offset: u64, length: usize) -> Option<Vec<u8>> {
     let mut bytes = vec![0; length];
     source.read_at(offset, &mut bytes).ok()?;
     Some(bytes)

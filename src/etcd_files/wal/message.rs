@@ -1,12 +1,19 @@
 //! The messages in a log (etcd's `walpb`, `raftpb`, `etcdserverpb`), with the fields that are needed here.
 
-use super::super::proto::{FieldValue, fields, numbers};
+use super::super::proto::{FieldValue, fields, read_numbers, take_varint};
 
-/// The length of the record and of its padding, from the first bytes of a frame.
-pub(super) fn frame_size(head: [u8; 8]) -> (u64, u64) {
-    let field = u64::from_le_bytes(head);
-    let padding = if field >> 63 == 1 { (field >> 56) & 7 } else { 0 };
-    (field & 0x00ff_ffff_ffff_ffff, padding)
+pub(super) struct FrameSize {
+    /// Bytes of the record.
+    pub(super) length: u64,
+    pub(super) padding: u64,
+}
+
+impl FrameSize {
+    pub(super) fn decode(header: [u8; 8]) -> Self {
+        let field = u64::from_le_bytes(header);
+        let padding = if field >> 63 == 1 { (field >> 56) & 7 } else { 0 };
+        Self { length: field & 0x00ff_ffff_ffff_ffff, padding }
+    }
 }
 
 /// One record of the log.
@@ -18,7 +25,7 @@ pub(super) struct LogRecord<'b> {
 }
 
 impl<'b> LogRecord<'b> {
-    pub(super) fn read(message: &'b [u8]) -> Option<Self> {
+    pub(super) fn decode(message: &'b [u8]) -> Option<Self> {
         let mut found = Self::default();
         for field in fields(message) {
             match field? {
@@ -32,14 +39,14 @@ impl<'b> LogRecord<'b> {
         Some(found)
     }
 
-    /// The length of the whole record according to its first fields. `None`: `head` does not have all of them.
-    pub(super) fn length(mut head: &[u8]) -> Option<u64> {
+    /// The length of the whole record according to its first fields. `head` must have all of them.
+    pub(super) fn read_declared_length(mut head: &[u8]) -> Option<u64> {
         const TAGS: [u8; 3] = [1 << 3, 2 << 3, 3 << 3 | 2];
         let all = head.len();
         let mut value = 0;
         for tag in TAGS {
             head = head.strip_prefix(&[tag])?;
-            value = super::super::proto::varint(&mut head)?;
+            value = take_varint(&mut head)?;
         }
         value.checked_add((all - head.len()) as u64)
     }
@@ -63,8 +70,8 @@ pub struct HardState {
 }
 
 impl HardState {
-    pub(super) fn read(message: &[u8]) -> Option<Self> {
-        let [term, vote, commit] = numbers(message)?;
+    pub(super) fn decode(message: &[u8]) -> Option<Self> {
+        let [term, vote, commit] = read_numbers(message)?;
         Some(Self { term, vote, commit })
     }
 }
@@ -78,7 +85,7 @@ pub(super) struct LogEntry<'b> {
 }
 
 impl<'b> LogEntry<'b> {
-    pub(super) fn read(message: &'b [u8]) -> Option<Self> {
+    pub(super) fn decode(message: &'b [u8]) -> Option<Self> {
         let mut found = Self::default();
         for field in fields(message) {
             match field? {
@@ -110,7 +117,7 @@ pub struct MemberChange {
 }
 
 impl MemberChange {
-    pub(super) fn read(index: u64, message: &[u8]) -> Option<Self> {
+    pub(super) fn decode(index: u64, message: &[u8]) -> Option<Self> {
         let mut found = Self { index, ..Self::default() };
         for field in fields(message) {
             match field? {
@@ -127,7 +134,7 @@ impl MemberChange {
 
 /// A request of the v2 API, either inside a request of 3.x or as the whole entry.
 #[derive(Clone, Copy, Default)]
-pub(super) struct OldRequest<'b> {
+pub(super) struct V2Request<'b> {
     pub(super) method: &'b [u8],
     pub(super) path: &'b [u8],
     pub(super) directory: bool,
@@ -136,8 +143,8 @@ pub(super) struct OldRequest<'b> {
     pub(super) recursive: bool,
 }
 
-impl<'b> OldRequest<'b> {
-    pub(super) fn read(message: &'b [u8]) -> Option<Self> {
+impl<'b> V2Request<'b> {
+    pub(super) fn decode(message: &'b [u8]) -> Option<Self> {
         let mut found = Self::default();
         for field in fields(message) {
             match field? {
@@ -154,12 +161,12 @@ impl<'b> OldRequest<'b> {
         Some(found)
     }
 
-    /// The v2 request inside a request of 3.x, if it has one. An error: this is not a request.
-    pub(super) fn within(message: &'b [u8]) -> Result<Option<Self>, String> {
+    /// The v2 request inside a request of 3.x, if it has one.
+    pub(super) fn decode_wrapped(message: &'b [u8]) -> Result<Option<Self>, String> {
         let mut found = None;
         for field in fields(message) {
             match field.ok_or("not a request")? {
-                (2, FieldValue::Bytes(old)) => found = Some(Self::read(old).ok_or("not a request")?),
+                (2, FieldValue::Bytes(bytes)) => found = Some(Self::decode(bytes).ok_or("not a request")?),
                 (2, _) => return Err("not a request".to_owned()),
                 _ => {}
             }

@@ -21,7 +21,7 @@ impl FromStr for SegmentName {
     type Err = ();
 
     fn from_str(text: &str) -> Result<Self, ()> {
-        let (seq, index) = pair(text.strip_suffix(".wal").ok_or(())?)?;
+        let (seq, index) = parse_hex_pair(text.strip_suffix(".wal").ok_or(())?)?;
         Ok(Self { seq, index })
     }
 }
@@ -30,7 +30,7 @@ impl FromStr for SnapName {
     type Err = ();
 
     fn from_str(text: &str) -> Result<Self, ()> {
-        let (term, index) = pair(text.strip_suffix(".snap").ok_or(())?)?;
+        let (term, index) = parse_hex_pair(text.strip_suffix(".snap").ok_or(())?)?;
         Ok(Self { index, term })
     }
 }
@@ -47,7 +47,7 @@ impl std::fmt::Display for SnapName {
     }
 }
 
-fn pair(stem: &str) -> Result<(u64, u64), ()> {
+fn parse_hex_pair(stem: &str) -> Result<(u64, u64), ()> {
     let (first, second) = stem.split_once('-').ok_or(())?;
     let number = |text: &str| {
         let plain = text.len() == 16 && text.bytes().all(|byte| byte.is_ascii_hexdigit());
@@ -76,7 +76,7 @@ pub fn needed(names: &mut Vec<SegmentName>, index: u64) -> Result<(), String> {
     }
 }
 
-/// Like [`needed`], if the position of the raft snapshot is in the log itself. etcd then reads every segment.
+/// Like [`retain_needed_segments`], if the position of the raft snapshot is in the log itself. etcd then reads every segment.
 pub fn needed_without_snap(names: &mut Vec<SegmentName>) -> Result<(), String> {
     let first = names.iter().min().map_or(0, |name| name.index);
     needed(names, first)

@@ -4,7 +4,7 @@ use std::fmt;
 
 use super::super::crc;
 use super::entry_ids::WalSampler;
-use super::message::{LogRecord, frame_size, kind};
+use super::message::{FrameSize, LogRecord, kind};
 use super::name::SegmentName;
 use super::replay::ReplayedLog;
 use super::span::WalSpan;
@@ -37,7 +37,7 @@ pub enum Demand {
 /// The unit that a disk writes completely or not at all. etcd assumes the same size.
 const SECTOR: u64 = 512;
 /// More bytes than the kind, the checksum and the length of a record take.
-const HEADER: usize = 32;
+const MAX_RECORD_HEADER: usize = 32;
 /// The largest record that is accepted, in bytes. etcd's own segments have 64 MB.
 const MAX_RECORD: u64 = 256 << 20;
 
@@ -48,10 +48,10 @@ pub struct SegmentReader {
     crc: u32,
     segment: String,
     size: u64,
-    last: bool,
+    is_last_segment: bool,
     buffer: Vec<u8>,
     /// The position in the segment of the first byte that was not processed yet.
-    at: u64,
+    offset: u64,
     ended: bool,
 }
 
@@ -77,16 +77,16 @@ impl SegmentReader {
         self
     }
 
-    /// Begins a segment of `size` bytes. `last`: it is the last segment, so its end may be torn.
-    pub fn open(&mut self, name: SegmentName, size: u64, last: bool) {
+    /// Begins a segment of `size` bytes. Only the last segment may have a torn end.
+    pub fn open(&mut self, name: SegmentName, size: u64, is_last_segment: bool) {
         if self.log.identity.is_none() {
             self.log.begins = name.index;
         }
         self.segment = name.to_string();
         self.size = size;
-        self.last = last;
+        self.is_last_segment = is_last_segment;
         self.buffer.clear();
-        self.at = 0;
+        self.offset = 0;
         self.ended = false;
     }
 
@@ -98,9 +98,9 @@ impl SegmentReader {
         let mut buffer = std::mem::take(&mut self.buffer);
         buffer.extend_from_slice(bytes);
         let mut done = 0;
-        while let Some(length) = self.frame(&buffer[done..])? {
+        while let Some(length) = self.consume_frame(&buffer[done..])? {
             done += length;
-            self.at += length as u64;
+            self.offset += length as u64;
         }
         if self.ended {
             return Ok(Demand::Ended);
@@ -124,61 +124,65 @@ impl SegmentReader {
         self.log.settle_v2_keys();
         self.log.settle_alarms();
         self.log.sample = std::mem::take(&mut self.log.sampler).finish();
-        self.log.end = (self.segment, self.at);
+        self.log.end = (self.segment, self.offset);
         self.log.crc = self.crc;
         self.log
     }
 
-    /// Takes the frame at the buffer's start, and returns its length; `None`: more bytes are needed, or the end is reached.
-    fn frame(&mut self, buffer: &[u8]) -> Result<Option<usize>, Broken> {
-        let Some(head) = buffer.first_chunk::<8>() else {
+    /// Returns the length of the frame at the buffer's start, unless more bytes are needed or the WAL ends there.
+    fn consume_frame(&mut self, buffer: &[u8]) -> Result<Option<usize>, Broken> {
+        let Some(header) = buffer.first_chunk::<8>() else {
             return Ok(None);
         };
-        if *head == [0; 8] {
+        if *header == [0; 8] {
             // At a power cut, a disk may have written later sectors but not this one. etcd also ends here.
             if buffer.iter().any(|byte| *byte != 0) {
-                self.log.torn = Some((self.segment.clone(), self.at));
+                self.log.torn = Some((self.segment.clone(), self.offset));
             }
             self.ended = true;
             return Ok(None);
         }
 
-        let (length, padding) = frame_size(*head);
-        if length.saturating_add(padding) > self.size.saturating_sub(self.at + 8) {
+        let FrameSize { length, padding } = FrameSize::decode(*header);
+        if length.saturating_add(padding) > self.size.saturating_sub(self.offset + 8) {
             let rest = &buffer[8..];
-            if rest.len() < HEADER && ((8 + rest.len()) as u64) < self.size.saturating_sub(self.at) {
+            if rest.len() < MAX_RECORD_HEADER && ((8 + rest.len()) as u64) < self.size.saturating_sub(self.offset) {
                 return Ok(None);
             }
-            if has_other_length(rest, self.at + 8, length) {
-                return Err(self.broken(format!("its record is not as long as the {length} bytes of its frame")));
+            if contradicts_frame_length(rest, self.offset + 8, length) {
+                return Err(self.error_here(format!("its record is not as long as the {length} bytes of its frame")));
             }
             self.end_torn(&format!("a record of {length} bytes would go beyond the segment's end"))?;
             return Ok(None);
         }
 
-        let Some(record) = usize::try_from(length).ok().filter(|_| length <= MAX_RECORD) else {
-            return Err(self.broken(format!("a record of {length} bytes, longer than any that is read")));
+        let Some(record_size) = usize::try_from(length).ok().filter(|_| length <= MAX_RECORD) else {
+            return Err(self.error_here(format!("a record of {length} bytes, longer than any that is read")));
         };
-        let whole = 8 + record + usize::try_from(padding).unwrap_or_default();
-        let Some(frame) = buffer.get(8..whole) else {
+        let frame_size = 8 + record_size + usize::try_from(padding).unwrap_or_default();
+        let Some(frame) = buffer.get(8..frame_size) else {
             return Ok(None);
         };
 
-        match self.record(&frame[..record]) {
+        match self.apply_record(&frame[..record_size]) {
             Ok(()) => {
-                self.log.read += whole as u64;
-                Ok(Some(whole))
+                self.log.read += frame_size as u64;
+                Ok(Some(frame_size))
             }
-            Err(_) if self.last && is_torn(frame, self.at + 8) && !has_other_length(frame, self.at + 8, length) => {
+            Err(_)
+                if self.is_last_segment
+                    && has_unwritten_sector(frame, self.offset + 8)
+                    && !contradicts_frame_length(frame, self.offset + 8, length) =>
+            {
                 self.end_torn("")?;
                 Ok(None)
             }
-            Err(reason) => Err(self.broken(reason)),
+            Err(reason) => Err(self.error_here(reason)),
         }
     }
 
-    fn record(&mut self, data: &[u8]) -> Result<(), String> {
-        let record = LogRecord::read(data).ok_or("no record")?;
+    fn apply_record(&mut self, data: &[u8]) -> Result<(), String> {
+        let record = LogRecord::decode(data).ok_or("no record")?;
         if record.kind == kind::CRC {
             if self.crc != 0 && record.crc != self.crc {
                 return Err(format!(
@@ -200,28 +204,28 @@ impl SegmentReader {
 
     /// Ends the log at a torn record. This is normal after a crash at the end of the last segment, and an error anywhere else.
     fn end_torn(&mut self, reason: &str) -> Result<(), Broken> {
-        if !self.last {
-            return Err(self.broken(reason.to_owned()));
+        if !self.is_last_segment {
+            return Err(self.error_here(reason.to_owned()));
         }
-        self.log.torn = Some((self.segment.clone(), self.at));
+        self.log.torn = Some((self.segment.clone(), self.offset));
         self.ended = true;
         Ok(())
     }
 
-    fn broken(&self, reason: String) -> Broken {
-        Broken { segment: self.segment.clone(), offset: self.at, reason }
+    fn error_here(&self, reason: String) -> Broken {
+        Broken { segment: self.segment.clone(), offset: self.offset, reason }
     }
 }
 
 /// Whether the record was written at least partly and contradicts the length in its frame. Then it is damaged, not torn.
-pub(super) fn has_other_length(data: &[u8], offset: u64, length: u64) -> bool {
+pub(super) fn contradicts_frame_length(data: &[u8], offset: u64, length: u64) -> bool {
     let written = usize::try_from(SECTOR - offset % SECTOR).unwrap_or_default();
     let head = data.get(..written).unwrap_or(data);
-    LogRecord::length(head).is_some_and(|whole| whole != length)
+    LogRecord::read_declared_length(head).is_some_and(|declared| declared != length)
 }
 
-/// Whether a whole sector of the record was never written.
-pub(super) fn is_torn(data: &[u8], offset: u64) -> bool {
+/// A sector of zeros shows that a write was torn.
+pub(super) fn has_unwritten_sector(data: &[u8], offset: u64) -> bool {
     let mut at = 0;
     while at < data.len() {
         let to_end = SECTOR - (offset + at as u64) % SECTOR;

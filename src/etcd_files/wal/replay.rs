@@ -2,11 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use super::super::proto::{number, numbers};
+use super::super::proto::{read_number, read_numbers};
 use super::alarms::{ALARM_FIELD, AlarmRequests, LIST_ALARMS};
 use super::entry_ids::{EntryId, WalSample, WalSampler};
 use super::leases;
-use super::message::{ENTRY_CONF_CHANGE, HardState, LogEntry, MemberChange, OldRequest, kind};
+use super::message::{ENTRY_CONF_CHANGE, HardState, LogEntry, MemberChange, V2Request, kind};
 use super::snapshot_record::SnapshotRecord;
 use super::span::WalSpan;
 use super::v2_keys::{V2Change, V2Requests};
@@ -121,15 +121,15 @@ impl ReplayedLog {
 
         match kind {
             kind::METADATA => {
-                let [node, cluster] = numbers(data).ok_or_else(|| unreadable("the member's identity"))?;
-                let found = (node, cluster);
+                let [member, cluster] = read_numbers(data).ok_or_else(|| unreadable("the member's identity"))?;
+                let found = (member, cluster);
                 if self.identity.is_some_and(|known| known != found) {
                     return Err("it names another member or cluster than the records before".to_owned());
                 }
                 self.identity = Some(found);
             }
             kind::STATE => {
-                let state = HardState::read(data).ok_or_else(|| unreadable("raft's state"))?;
+                let state = HardState::decode(data).ok_or_else(|| unreadable("raft's state"))?;
                 if state.term < self.state.term {
                     return Err(format!("raft's term {} follows term {}", state.term, self.state.term));
                 }
@@ -137,32 +137,38 @@ impl ReplayedLog {
                 self.sampler.commit(state.commit);
                 self.commit_snapshots();
             }
-            kind::ENTRY => self.entry(&LogEntry::read(data).ok_or_else(|| unreadable("an entry"))?)?,
+            kind::ENTRY => self.apply_entry(&LogEntry::decode(data).ok_or_else(|| unreadable("an entry"))?)?,
             kind::SNAPSHOT => {
-                let record = SnapshotRecord::read(data).ok_or_else(|| unreadable("a snapshot's record"))?;
-                let found @ Position { term, index } = record.at;
-                if found.index > 0 {
-                    self.snapshot = Some(found);
-                    self.is_restored |= term == 1;
-                    self.pending_snapshots.push(record);
-                    self.commit_snapshots();
-                }
-                let is_ahead = self.last.is_none_or(|last| last.index < found.index) && found.index > 0;
-                // The data came from a leader or, in term 1, from a restore.
-                if let Some(span) = self.span.as_mut().filter(|_| is_ahead || term == 1) {
-                    span.after = span.after.max(index);
-                }
-                if is_ahead || self.has_other_term_at(found) {
-                    self.sampler.forget_entries();
-                }
-                if is_ahead {
-                    self.last = Some(found);
-                    self.term_starts = vec![found];
-                }
+                self.apply_snapshot(SnapshotRecord::decode(data).ok_or_else(|| unreadable("a snapshot's record"))?);
             }
             other => return Err(format!("a record of unknown kind {other}")),
         }
         Ok(())
+    }
+
+    fn apply_snapshot(&mut self, record: SnapshotRecord) {
+        let position = record.at;
+        if position.index > 0 {
+            self.snapshot = Some(position);
+            self.is_restored |= position.term == 1;
+            self.pending_snapshots.push(record);
+            self.commit_snapshots();
+        }
+
+        let is_ahead = self.last.is_none_or(|last| last.index < position.index) && position.index > 0;
+        // The data came from a leader or, in term 1, from a restore.
+        if let Some(span) = &mut self.span
+            && (is_ahead || position.term == 1)
+        {
+            span.after = span.after.max(position.index);
+        }
+        if is_ahead || self.has_other_term_at(position) {
+            self.sampler.forget_entries();
+        }
+        if is_ahead {
+            self.last = Some(position);
+            self.term_starts = vec![position];
+        }
     }
 
     fn commit_snapshots(&mut self) {
@@ -178,7 +184,7 @@ impl ReplayedLog {
         start.is_some_and(|start| start.term != snapshot.term)
     }
 
-    fn entry(&mut self, entry: &LogEntry<'_>) -> Result<(), String> {
+    fn apply_entry(&mut self, entry: &LogEntry<'_>) -> Result<(), String> {
         // etcd writes no other kinds.
         if entry.kind > ENTRY_CONF_CHANGE {
             return Err(format!("entry {} is of the unknown kind {}", entry.index, entry.kind));
@@ -223,7 +229,7 @@ impl ReplayedLog {
             self.term_starts.push(position);
         }
         self.last = Some(position);
-        self.last_request = leases::request_id(entry.data);
+        self.last_request = leases::read_request_id(entry.data);
 
         if entry.index > next {
             self.sampler.forget_entries();
@@ -231,7 +237,8 @@ impl ReplayedLog {
         self.sampler.push(EntryId { term: entry.term, index: entry.index, request: self.last_request });
 
         if entry.kind == ENTRY_CONF_CHANGE {
-            let change = MemberChange::read(entry.index, entry.data).ok_or("a change of membership cannot be read")?;
+            let change =
+                MemberChange::decode(entry.index, entry.data).ok_or("a change of membership cannot be read")?;
             self.changes.push(change);
             return Ok(());
         }
@@ -241,7 +248,7 @@ impl ReplayedLog {
         }
         if entry.index > self.applied && is_v3_request(entry.data) && !is_read_only(entry.data) {
             self.requests.push(entry.index);
-            leases::collect(entry.data, &mut self.leased);
+            leases::collect_leases(entry.data, &mut self.leased);
             self.alarm_requests.apply(entry.index, entry.data);
         }
         Ok(())
@@ -251,18 +258,18 @@ impl ReplayedLog {
 /// Whether the entry is a request to the v3 store. Others are requests of the v2 API, which members up to 3.4 also use internally, and the empty
 /// entry of a new leader.
 fn is_v3_request(data: &[u8]) -> bool {
-    !data.is_empty() && OldRequest::within(data).is_ok_and(|old| old.is_none())
+    !data.is_empty() && V2Request::decode_wrapped(data).is_ok_and(|v2_request| v2_request.is_none())
 }
 
 /// Whether the entry concerns keys, leases, alarms, users or roles, as opposed to members, versions or the v2 store.
 pub fn is_store_request(data: &[u8]) -> bool {
-    is_v3_request(data) && leases::messages(data).any(|(field, _)| matches!(field, 4..=11 | 1000..1300))
+    is_v3_request(data) && leases::nested_messages(data).any(|(field, _)| matches!(field, 4..=11 | 1000..1300))
 }
 
 /// Whether the entry is a put, a deletion, a transaction that writes, or the revocation of a lease.
 fn may_create_revision(data: &[u8]) -> bool {
     is_v3_request(data)
-        && leases::messages(data).any(|(field, _)| matches!(field, 4..=6 | 9))
+        && leases::nested_messages(data).any(|(field, _)| matches!(field, 4..=6 | 9))
         && !is_read_only_transaction(data)
 }
 
@@ -275,17 +282,18 @@ fn is_read_only(request: &[u8]) -> bool {
     const ALARM_ACTION: u64 = 1;
 
     let is_query = |(field, message): (u64, &[u8])| {
-        AUTH_READS.contains(&field) || field == ALARM_FIELD && number(message, ALARM_ACTION) == Some(LIST_ALARMS)
+        AUTH_READS.contains(&field) || field == ALARM_FIELD && read_number(message, ALARM_ACTION) == Some(LIST_ALARMS)
     };
-    leases::messages(request).any(is_query) || is_read_only_transaction(request)
+    leases::nested_messages(request).any(is_query) || is_read_only_transaction(request)
 }
 
 fn is_read_only_transaction(request: &[u8]) -> bool {
     fn only_reads(transaction: &[u8], depth: u8) -> bool {
-        let branches = leases::messages(transaction).filter(|(field, _)| matches!(field, 2 | 3));
+        let branches = leases::nested_messages(transaction).filter(|(field, _)| matches!(field, 2 | 3));
         // The operation 1 is a range, and 4 is a nested transaction.
-        let mut operations = branches.flat_map(|(_, operation)| leases::messages(operation));
+        let mut operations = branches.flat_map(|(_, operation)| leases::nested_messages(operation));
         operations.all(|(field, inner)| field == 1 || field == 4 && depth > 0 && only_reads(inner, depth - 1))
     }
-    leases::messages(request).any(|(field, transaction)| field == 6 && only_reads(transaction, leases::MAX_DEPTH))
+    leases::nested_messages(request)
+        .any(|(field, transaction)| field == 6 && only_reads(transaction, leases::MAX_DEPTH))
 }

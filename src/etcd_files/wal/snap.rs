@@ -2,7 +2,7 @@
 
 use prost::Message;
 
-use super::super::proto::{first_bytes, number};
+use super::super::proto::{read_bytes, read_number};
 use super::super::voters::Voters;
 use super::replay::{Position, ReplayedLog};
 use super::v2_names::{V2Paths, scan_snapshot};
@@ -56,7 +56,7 @@ impl Snap {
 pub fn read_snap(bytes: &[u8]) -> Result<Snap, String> {
     // The v2 store can be large, so the outer messages are read without copying.
     const INVALID: &str = "it is not a raft snapshot";
-    let (crc, snapshot) = number(bytes, 1).zip(first_bytes(bytes, 2)).ok_or(INVALID)?;
+    let (crc, snapshot) = read_number(bytes, 1).zip(read_bytes(bytes, 2)).ok_or(INVALID)?;
     if snapshot.is_empty() || crc == 0 {
         return Err("it is empty".to_owned());
     }
@@ -64,7 +64,7 @@ pub fn read_snap(bytes: &[u8]) -> Result<Snap, String> {
     if found != crc {
         return Err(format!("its checksum is {found:08x}, and it says {crc:08x}"));
     }
-    let (store, metadata) = first_bytes(snapshot, 1).zip(first_bytes(snapshot, 2)).ok_or(INVALID)?;
+    let (store, metadata) = read_bytes(snapshot, 1).zip(read_bytes(snapshot, 2)).ok_or(INVALID)?;
     let metadata = RaftSnapshotMetadata::decode(metadata).map_err(|error| format!("{INVALID}: {error}"))?;
     Ok(Snap {
         at: Position { term: metadata.term, index: metadata.index },

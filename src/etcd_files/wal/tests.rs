@@ -39,7 +39,7 @@ fn read_from(index: u64, segments: &[Vec<u8>], piece: usize) -> Result<ReplayedL
     Ok(reader.finish())
 }
 
-fn ordinary() -> Writer {
+fn write_ordinary_wal() -> Writer {
     let mut writer = Writer::begin(0);
     writer.conf(1, 1, 0, 0xa1);
     writer.conf(1, 2, 0, 0xb1);
@@ -54,7 +54,7 @@ fn ordinary() -> Writer {
 #[test]
 fn a_log_has_identity_state_and_last_entry() {
     for piece in [1, 7, 512, 1 << 20] {
-        let log = read(&[ordinary().with_tail(4096)], piece).unwrap();
+        let log = read(&[write_ordinary_wal().with_tail(4096)], piece).unwrap();
         assert_eq!(log.identity, Some((0xa1, 0xc1)));
         assert_eq!((log.state.term, log.state.commit), (2, 4));
         assert_eq!(log.last, Some(Position { term: 2, index: 5 }));
@@ -67,7 +67,7 @@ fn a_log_has_identity_state_and_last_entry() {
 
 #[test]
 fn a_higher_term_without_an_entry_does_not_change_the_last_entry() {
-    let mut writer = ordinary();
+    let mut writer = write_ordinary_wal();
     for term in 3..22 {
         writer.state(term, 4);
     }
@@ -77,7 +77,7 @@ fn a_higher_term_without_an_entry_does_not_change_the_last_entry() {
 
 #[test]
 fn a_rewritten_entry_replaces_the_earlier_one() {
-    let mut writer = ordinary();
+    let mut writer = write_ordinary_wal();
     writer.conf(2, 6, 1, 0xb1);
     writer.entry(2, 7, b"x");
     writer.entry(3, 6, b"y");
@@ -215,7 +215,7 @@ fn only_a_log_that_began_without_a_database_has_the_whole_history() {
 
 #[test]
 fn a_crash_may_tear_the_last_entry_but_not_an_earlier_one() {
-    let mut writer = ordinary();
+    let mut writer = write_ordinary_wal();
     let before = writer.bytes.len();
     writer.entry(2, 6, &[7; 4000]);
     let after = writer.bytes.len();
@@ -237,7 +237,7 @@ fn a_crash_may_tear_the_last_entry_but_not_an_earlier_one() {
 
 #[test]
 fn a_raft_snapshot_replaces_entries() {
-    let mut writer = ordinary();
+    let mut writer = write_ordinary_wal();
     writer.snapshot(4, 900);
     let log = read(&[writer.with_tail(0)], 100).unwrap();
     assert_eq!(log.last, Some(Position { term: 4, index: 900 }));
@@ -270,7 +270,7 @@ fn entries_before_the_raft_snapshot_may_be_missing() {
 
 #[test]
 fn the_chain_of_checksums_continues_across_segments() {
-    let first = ordinary();
+    let first = write_ordinary_wal();
     let mut second = Writer::begin(first.crc);
     second.entry(2, 6, b"");
     let log = read(&[first.bytes.clone(), second.bytes.clone()], 100).unwrap();
@@ -291,7 +291,7 @@ fn the_chain_of_checksums_continues_across_segments() {
 
 #[test]
 fn a_torn_end_is_accepted_and_a_changed_byte_is_not() {
-    let intact = ordinary();
+    let intact = write_ordinary_wal();
     let before = intact.bytes.len();
     let mut writer = intact;
     writer.entry(2, 6, &[7; 4000]);
@@ -302,7 +302,7 @@ fn a_torn_end_is_accepted_and_a_changed_byte_is_not() {
     assert_eq!(log.last.unwrap().index, 5);
     assert_eq!(log.torn, Some(("0000000000000000-0000000000000000.wal".to_owned(), before as u64)));
 
-    let mut bytes = ordinary().with_tail(4096);
+    let mut bytes = write_ordinary_wal().with_tail(4096);
     let place = before - 700;
     bytes[place] ^= 1;
     let broken = read(&[bytes], 1000).unwrap_err();
@@ -327,11 +327,11 @@ fn a_changed_length_is_reported_as_damage() {
 }
 
 #[test]
-fn keys_of_the_old_api_are_noticed_in_both_forms() {
+fn v2_writes_are_noticed_in_bare_and_wrapped_requests() {
     let request = |method: &str, path: &str| OldRequest { method: method.to_owned(), path: path.to_owned() };
     let wrapped = |old| NewRequest { old: Some(old) }.encode_to_vec();
     let holds = |data: &[u8]| {
-        let mut writer = ordinary();
+        let mut writer = write_ordinary_wal();
         writer.entry(2, 6, data);
         read(&[writer.with_tail(0)], 100).unwrap().v2_changes.iter().any(|change| change.is_written)
     };
@@ -389,7 +389,7 @@ fn a_raft_snapshot_is_checked_and_read() {
 /// The power failed while etcd wrote the newest one.
 #[test]
 fn a_torn_raft_snapshot_is_skipped_if_the_log_goes_back_far_enough() {
-    let (log, intact) = (ordinary().with_tail(64), raft_snapshot(FULL));
+    let (log, intact) = (write_ordinary_wal().with_tail(64), raft_snapshot(FULL));
     let found = |segment: &str, snap: &[u8]| {
         let (mut bytes, mut entries) = (Vec::new(), Vec::new());
         for (name, content) in [
@@ -425,8 +425,8 @@ proptest! {
 
 #[test]
 fn no_changed_bit_goes_unnoticed() {
-    let intact = read(&[ordinary().with_tail(0)], 333).unwrap();
-    let bytes = ordinary().bytes;
+    let intact = read(&[write_ordinary_wal().with_tail(0)], 333).unwrap();
+    let bytes = write_ordinary_wal().bytes;
     for bit in 0..bytes.len() * 8 {
         let mut bytes = bytes.clone();
         bytes[bit / 8] ^= 1 << (bit % 8);

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use super::message::OldRequest;
+use super::message::V2Request;
 
 /// The directories of the v2 store that have client data. `/0` has the members.
 pub(super) const KEYS: &[u8] = b"/1/";
@@ -51,9 +51,9 @@ struct PathHistory {
 
 impl V2Requests {
     pub(super) fn apply(&mut self, index: u64, data: &[u8]) {
-        let wrapped = OldRequest::within(data).ok().flatten();
+        let wrapped = V2Request::decode_wrapped(data).ok().flatten();
         // A bare request can also be parsed as a wrapped one with an empty path.
-        let Some(request) = wrapped.filter(|request| !request.path.is_empty()).or_else(|| OldRequest::read(data))
+        let Some(request) = wrapped.filter(|request| !request.path.is_empty()).or_else(|| V2Request::decode(data))
         else {
             return;
         };
@@ -64,7 +64,8 @@ impl V2Requests {
             b"PUT" | b"POST" => {
                 let ends = (1..=path.len()).filter(|end| path.get(*end).is_none_or(|byte| *byte == b'/'));
                 for end in ends.filter(|end| is_tracked(&path[..*end])) {
-                    self.add_write(&path[..end], end < path.len() || request.directory || request.method == b"POST");
+                    let is_directory = end < path.len() || request.directory || request.method == b"POST";
+                    self.add_write(&path[..end], is_directory);
                 }
             }
             b"DELETE" if !request.conditional && is_tracked(path) => {
@@ -83,7 +84,8 @@ impl V2Requests {
     fn add_write(&mut self, path: &[u8], is_directory: bool) {
         let known = self.0.entry(path.to_vec()).or_default();
         known.may_be_directory |= is_directory;
-        (known.is_written, known.deleted_at) = (true, None);
+        known.is_written = true;
+        known.deleted_at = None;
     }
 
     /// Forgets the deletions from this index on, because a new leader has replaced their entries.
@@ -122,7 +124,7 @@ mod tests {
 
     type Request = (&'static str, &'static str, &'static [u8]);
 
-    fn after(requests: &[Request]) -> V2Requests {
+    fn apply_requests(requests: &[Request]) -> V2Requests {
         let mut names = V2Requests::default();
         for (index, (method, path, flags)) in (1..).zip(requests) {
             let field = |number: u8, text: &str| {
@@ -155,7 +157,7 @@ mod tests {
             (&[("PUT", "/1/_a/b/_c/d", PLAIN)], "/_a, /d, /k&, user u, /_a, /_a/b/_c, /d/_h"),
         ];
         for (requests, expected) in cases {
-            let found = V2OnDisk::new(Some(&snapshot), &after(requests).into_changes(9));
+            let found = V2OnDisk::new(Some(&snapshot), &apply_requests(requests).into_changes(9));
             let names: Vec<String> = found.names.iter().chain(&found.hidden).map(ToString::to_string).collect();
             assert_eq!(names.join(", "), expected, "{requests:?}");
         }
@@ -177,13 +179,13 @@ mod tests {
             (&[("PUT", "/1/a", PLAIN), ("DELETE", "/1/a", IF_INDEX)], true),
         ];
         for (requests, left) in cases {
-            assert_eq!(any_left(&after(requests), 9), left, "{requests:?}");
+            assert_eq!(any_left(&apply_requests(requests), 9), left, "{requests:?}");
         }
     }
 
     #[test]
     fn a_deletion_that_was_not_committed_does_not_count() {
-        let mut names = after(&[("PUT", "/1/a", PLAIN), ("DELETE", "/1/a", PLAIN)]);
+        let mut names = apply_requests(&[("PUT", "/1/a", PLAIN), ("DELETE", "/1/a", PLAIN)]);
         assert!(any_left(&names, 1));
         names.truncate(3);
         assert!(!any_left(&names, 9));

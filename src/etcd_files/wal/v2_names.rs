@@ -74,14 +74,21 @@ impl fmt::Display for V2Name {
     }
 }
 
-/// The tracked paths of a Raft snapshot, and whether each is a directory.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum NodeKind {
+    Key,
+    /// Also a node whose kind is unknown, because a directory is harder to delete.
+    Directory,
+}
+
+/// The tracked paths of a Raft snapshot.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct V2Paths(BTreeMap<Vec<u8>, bool>);
+pub struct V2Paths(BTreeMap<Vec<u8>, NodeKind>);
 
 impl V2Paths {
     /// For a snapshot that is too large to read. Only v2 keys make a snapshot large.
     pub fn unread() -> Self {
-        Self([(KEYS.to_vec(), true)].into())
+        Self([(KEYS.to_vec(), NodeKind::Directory)].into())
     }
 }
 
@@ -102,11 +109,13 @@ impl V2OnDisk {
         let has_traces = !paths.is_empty() || !changes.is_empty();
         for change in changes {
             if change.is_written {
-                paths.insert(change.path.clone(), true);
-            } else if change.deletes_directory || change.deletes_key && paths.get(&change.path) == Some(&false) {
+                paths.insert(change.path.clone(), NodeKind::Directory);
+            } else if change.deletes_directory || change.deletes_key && paths.get(&change.path) == Some(&NodeKind::Key)
+            {
                 paths.remove(&change.path);
             }
         }
+
         let all = || paths.keys().filter_map(|path| V2Name::from_store_path(path));
         let names: BTreeSet<V2Name> = all().filter(|name| *name == name.top_level()).collect();
         let hidden =
@@ -131,7 +140,8 @@ pub(super) fn scan_snapshot(store: &[u8]) -> V2Paths {
     let tracked = find_json_strings(store, "Path").filter(|(_, path)| is_tracked(path.as_bytes()));
     let paths = tracked.map(|(at, path)| {
         let children = memmem::find(&store[at..], CHILDREN).map(|offset| &store[at + offset + CHILDREN.len()..]);
-        (path.into_bytes(), children.is_none_or(|children| !children.starts_with(b"null")))
+        let is_key = children.is_some_and(|children| children.starts_with(b"null"));
+        (path.into_bytes(), if is_key { NodeKind::Key } else { NodeKind::Directory })
     });
     V2Paths(paths.collect())
 }

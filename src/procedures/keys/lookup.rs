@@ -2,7 +2,7 @@
 
 use crate::base::printable::unescape_key;
 use crate::etcd_files::Damage;
-use crate::etcd_files::keys::{DatabasePart, Keys, Selection, for_each_entry};
+use crate::etcd_files::keys::{DatabaseEntry, DatabasePart, Keys, Selection, for_each_entry};
 use crate::etcd_files::kubernetes::{KeyPath, Likeness, ObjectName, REGISTRY};
 
 /// The most keys that are suggested.
@@ -50,7 +50,7 @@ pub fn find(source: &DatabasePart, text: &str, namespace: Option<&str>, among: A
 
 fn exists(source: &DatabasePart, key: &[u8], among: Among) -> Result<bool, Damage> {
     let mut found = false;
-    for_each_entry(source, |_, deleted, stored, _| {
+    for_each_entry(source, |DatabaseEntry { deleted, stored, .. }| {
         if stored.key == key {
             found = !deleted || among == Among::History;
         }

@@ -6,7 +6,7 @@ use std::io;
 use super::super::freelist::NO_FREELIST;
 use super::super::page::{IS_BUCKET, Page, PageKind};
 use super::super::{Bucket, Database, MAX_DEPTH, Patch, meta};
-use super::{Children, META, Writer, bucket_header, head};
+use super::{Children, META, Writer, encode_bucket_header, encode_page_header};
 use crate::etcd_files::damage::Damage;
 use crate::etcd_files::source::ReadAt;
 
@@ -24,43 +24,47 @@ pub enum Edit {
 
 impl<S: ReadAt + ?Sized> Database<'_, S> {
     /// The patch that applies these edits, by bucket name. Only one path of each tree is read.
-    pub fn edit(&self, edits: &BTreeMap<&[u8], Edit>) -> Result<Patch, Damage> {
+    pub fn patch_buckets(&self, edits: &BTreeMap<&[u8], Edit>) -> Result<Patch, Damage> {
         let page_size = self.meta.page_size as usize;
-        let buckets = self.buckets(&mut self.nothing_visited())?;
+        let buckets = self.read_buckets(&mut self.new_visited_set())?;
         let names: BTreeSet<&[u8]> =
             buckets.iter().map(|bucket| bucket.name.as_slice()).chain(edits.keys().copied()).collect();
 
-        let mut writer = Writer::at(Vec::new(), page_size, self.meta.high_water);
+        let mut writer = Writer::starting_at(Vec::new(), page_size, self.meta.high_water);
         let mut headers = Vec::new();
         let nothing = Entries::new();
         for name in names {
             let old = buckets.iter().find(|bucket| bucket.name == name);
             let (entries, path) = match (edits.get(name), old) {
-                (Some(Edit::Append(entries)), Some(old)) => (entries, self.reopen(old, None, &mut writer)?),
-                (Some(Edit::Truncate(end)), Some(old)) => (&nothing, self.reopen(old, Some(end), &mut writer)?),
+                (Some(Edit::Append(entries)), Some(old)) => (entries, self.reopen_last_leaf(old, None, &mut writer)?),
+                (Some(Edit::Truncate(end)), Some(old)) => {
+                    (&nothing, self.reopen_last_leaf(old, Some(end), &mut writer)?)
+                }
                 (Some(Edit::Truncate(_)), None) => (&nothing, Vec::new()),
                 (Some(Edit::Append(entries) | Edit::Replace(entries)), _) => (entries, Vec::new()),
-                (None, old) => {
-                    headers.extend(old.map(|old| (name, [bucket_header(old.root), old.inline.clone()].concat())));
+                (None, Some(old)) => {
+                    headers.push((name, [encode_bucket_header(old.root), old.inline.clone()].concat()));
                     continue;
                 }
+                (None, None) => continue,
             };
             for (key, value) in entries {
-                writer.put(key, value).map_err(|error| too_large(&error))?;
+                writer.put(key, value).map_err(|error| to_overflow_error(&error))?;
             }
-            headers.push((name, bucket_header(writer.end_tree(path).map_err(|error| too_large(&error))?)));
+            headers
+                .push((name, encode_bucket_header(writer.end_tree(path).map_err(|error| to_overflow_error(&error))?)));
         }
 
         for (name, header) in headers {
-            writer.add(IS_BUCKET, name, &header).map_err(|error| too_large(&error))?;
+            writer.add_element(IS_BUCKET, name, &header).map_err(|error| to_overflow_error(&error))?;
         }
-        let root = writer.end_tree(Vec::new()).map_err(|error| too_large(&error))?;
+        let root = writer.end_tree(Vec::new()).map_err(|error| to_overflow_error(&error))?;
 
         // bbolt writes a transaction to the meta page of the same parity.
         let transaction = self.meta.transaction.saturating_add(1);
         let meta_page = transaction % 2;
-        let mut page = head(meta_page, META, 0, 0);
-        page.extend(meta::encode(transaction, page_size, NO_FREELIST, root, writer.next));
+        let mut page = encode_page_header(meta_page, META, 0, 0);
+        page.extend(meta::encode(transaction, page_size, NO_FREELIST, root, writer.next_page));
         page.resize(page_size, 0);
 
         let page_size = u64::from(self.meta.page_size);
@@ -70,7 +74,7 @@ impl<S: ReadAt + ?Sized> Database<'_, S> {
 
     /// Puts the entries of the bucket's last leaf into the writer. Returns the other children of each branch above that leaf, the root first.
     /// Keys from `end` on are left out.
-    fn reopen(
+    fn reopen_last_leaf(
         &self,
         bucket: &Bucket,
         end: Option<&[u8]>,
@@ -88,7 +92,7 @@ impl<S: ReadAt + ?Sized> Database<'_, S> {
                 for leaf in page.leaves() {
                     let leaf = leaf?;
                     if is_kept(leaf.key) {
-                        writer.put(leaf.key, leaf.value).map_err(|error| too_large(&error))?;
+                        writer.put(leaf.key, leaf.value).map_err(|error| to_overflow_error(&error))?;
                     }
                 }
                 return Ok(path);
@@ -101,7 +105,7 @@ impl<S: ReadAt + ?Sized> Database<'_, S> {
                 return Ok(path);
             }
             // The leaf needs this key even if it keeps no entry.
-            (writer.leaf.first, id) = children.pop().unwrap_or_default();
+            (writer.leaf.first_key, id) = children.pop().unwrap_or_default();
             path.push(children);
         }
         Err(Damage::page(id, "the tree is deeper than any"))
@@ -109,14 +113,13 @@ impl<S: ReadAt + ?Sized> Database<'_, S> {
 }
 
 /// Writing to memory fails only if a number does not fit its field.
-fn too_large(error: &io::Error) -> Damage {
+fn to_overflow_error(error: &io::Error) -> Damage {
     Damage::file(format!("an entry does not fit into a page: {error}"))
 }
 
 #[cfg(test)]
 impl Patch {
-    /// The patched file.
-    pub(in crate::etcd_files) fn applied(&self, file: &[u8]) -> Vec<u8> {
+    pub(in crate::etcd_files) fn apply_to(&self, file: &[u8]) -> Vec<u8> {
         let mut patched = Vec::new();
         self.write_patched(file, &mut patched).unwrap();
         patched
@@ -133,13 +136,13 @@ mod tests {
         numbers.map(|number| (number.to_be_bytes().to_vec(), vec![b'v'; 1000])).collect()
     }
 
-    fn content(file: &[u8]) -> Vec<(Vec<u8>, Entries)> {
+    fn read_content(file: &[u8]) -> Vec<(Vec<u8>, Entries)> {
         let database = Database::open(file).unwrap();
-        let mut visited = database.nothing_visited();
+        let mut visited = database.new_visited_set();
         let mut all = Vec::new();
-        for bucket in database.buckets(&mut visited).unwrap() {
+        for bucket in database.read_buckets(&mut visited).unwrap() {
             let mut entries = Entries::new();
-            let read = database.each(&bucket, &mut visited, |_, key, value| {
+            let read = database.walk_bucket(&bucket, &mut visited, |_, key, value| {
                 entries.insert(key.to_vec(), value.to_vec());
                 Ok(())
             });
@@ -169,10 +172,10 @@ mod tests {
                 (&b"members"[..], Edit::Replace(numbered(0..1))),
                 (&b"meta"[..], Edit::Replace(numbered(4..6))),
             ]);
-            let patch = Database::open(bytes.as_slice()).unwrap().edit(&edits).unwrap();
+            let patch = Database::open(bytes.as_slice()).unwrap().patch_buckets(&edits).unwrap();
             let wanted = [("kept", 0..9), ("key", 0..before + added), ("members", 0..1), ("meta", 4..6)];
             let wanted = wanted.map(|(name, numbers)| (name.as_bytes().to_vec(), numbered(numbers)));
-            assert!(content(&patch.applied(&bytes)) == wanted, "{before} and {added}");
+            assert!(read_content(&patch.apply_to(&bytes)) == wanted, "{before} and {added}");
             assert!(added > 5 || patch.pages.len() <= 10 * 4096, "{} bytes for {added} keys", patch.pages.len());
         }
     }

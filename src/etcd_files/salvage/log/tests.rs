@@ -1,10 +1,10 @@
-//! Logs of members with different histories, next to whole, damaged and lost databases.
+//! Logs of members with different histories, next to intact, damaged and lost databases.
 
 use prost::Message;
 
 use super::super::DamagedReplica;
 use super::super::request::{Compare, Delete, Put, RaftRequest, Txn, TxnStep};
-use super::super::tests::{agree, database, salvaged_with_logs, source, values};
+use super::super::tests::{assert_losses_are_reported, database, salvage_and_read, source, values};
 use crate::etcd_files::wal::tests::written::Writer;
 
 const PAGE: usize = 4096;
@@ -61,12 +61,11 @@ fn updated(key: &str, read: i64, value: &str) -> RaftRequest {
 }
 
 #[test]
-fn what_only_the_log_of_a_restored_member_has_is_applied_at_its_revision() {
+fn writes_that_only_the_wal_of_a_restored_member_has_keep_their_revisions() {
     // Revisions 2 to 4.
     let intact = database(&values(3), 2);
     let requests = [written("pod", "1"), updated("pod", 5, "2"), updated("pod", 5, "refused")];
-    let (found, revision, salvaged) =
-        salvaged_with_logs(&make_replica(Some(&intact), &log(Began::Restored, &requests)));
+    let (found, revision, salvaged) = salvage_and_read(&make_replica(Some(&intact), &log(Began::Restored, &requests)));
     assert_eq!((&found["pod"], revision), (&("2".to_owned(), 6), 6));
     assert_eq!(found.len(), 4);
     assert!(salvaged.is_complete(), "{salvaged:?}");
@@ -77,15 +76,14 @@ fn a_deletion_at_the_end_of_the_log_keeps_the_revision() {
     let intact = database(&values(3), 2);
     let delete = Delete { key: "key-00002".into(), end: Vec::new() };
     let requests = [RaftRequest { delete: Some(delete), ..RaftRequest::default() }];
-    let (found, revision, salvaged) =
-        salvaged_with_logs(&make_replica(Some(&intact), &log(Began::Restored, &requests)));
+    let (found, revision, salvaged) = salvage_and_read(&make_replica(Some(&intact), &log(Began::Restored, &requests)));
     assert_eq!((found.len(), revision), (2, 5));
     assert!(salvaged.is_complete(), "{salvaged:?}");
 }
 
 /// The log has only the last two keys.
 #[test]
-fn what_a_restored_member_had_before_its_log_is_reported_if_it_is_lost() {
+fn lost_keys_from_before_the_wal_of_a_restored_member_are_reported() {
     let known = values(700);
     let intact = database(&known, 4);
     let requests: Vec<RaftRequest> = known.iter().skip(698).map(|(key, value)| written(key, value)).collect();
@@ -93,12 +91,12 @@ fn what_a_restored_member_had_before_its_log_is_reported_if_it_is_lost() {
     for page in [20, intact.len() / PAGE / 2] {
         let mut broken = intact.clone();
         broken[page * PAGE..(page + 2) * PAGE].fill(0);
-        let (found, _, salvaged) = salvaged_with_logs(&make_replica(Some(&broken), &log));
+        let (found, _, salvaged) = salvage_and_read(&make_replica(Some(&broken), &log));
         assert!(found.len() < known.len() && salvaged.missing > 0, "{salvaged:?}");
         let found = found.into_iter().map(|(key, (value, _))| (key, value)).collect();
-        agree(&known, &found, &salvaged, &format!("page {page}"));
+        assert_losses_are_reported(&known, &found, &salvaged, &format!("page {page}"));
     }
-    let (found, _, salvaged) = salvaged_with_logs(&make_replica(None, &log));
+    let (found, _, salvaged) = salvage_and_read(&make_replica(None, &log));
     // An entry without a key raises the revision.
     let named = found.keys().filter(|key| !key.is_empty());
     assert_eq!((named.count(), salvaged.revisions.as_slice()), (2, &[(2, None)][..]));
@@ -109,7 +107,7 @@ fn what_a_restored_member_had_before_its_log_is_reported_if_it_is_lost() {
 fn the_log_of_a_member_that_began_empty_replaces_a_lost_database() {
     let known = values(30);
     let requests: Vec<RaftRequest> = known.iter().map(|(key, value)| written(key, value)).collect();
-    let (found, revision, salvaged) = salvaged_with_logs(&make_replica(None, &log(Began::Empty, &requests)));
+    let (found, revision, salvaged) = salvage_and_read(&make_replica(None, &log(Began::Empty, &requests)));
     assert_eq!((found.len(), revision, salvaged.short().as_str()), (30, 31, "no key missing"));
     assert_eq!(found["key-00031"].1, 31);
 }
@@ -119,7 +117,7 @@ fn the_log_of_a_member_that_began_empty_replaces_a_lost_database() {
 fn a_log_that_does_not_lead_to_the_database_is_not_complete() {
     let intact = database(&values(3), 3);
     let requests = [written("key-00004", "value 4 "), updated("key-00004", 4, "2")];
-    let (found, ..) = salvaged_with_logs(&make_replica(Some(&intact), &log(Began::Empty, &requests)));
+    let (found, ..) = salvage_and_read(&make_replica(Some(&intact), &log(Began::Empty, &requests)));
     assert_eq!(found["key-00004"], ("2".to_owned(), 5));
 }
 
@@ -127,7 +125,7 @@ fn a_log_that_does_not_lead_to_the_database_is_not_complete() {
 fn partial_wal_extends_an_intact_database() {
     let intact = database(&values(3), 90);
     let requests = [written("pod", "1"), updated("pod", 5, "2")];
-    let salvaged = |first| salvaged_with_logs(&make_replica(Some(&intact), &log(Began::Before(first), &requests)));
+    let salvaged = |first| salvage_and_read(&make_replica(Some(&intact), &log(Began::Before(first), &requests)));
     let (found, revision, complete) = salvaged(91);
     assert_eq!((&found["pod"], revision), (&("2".to_owned(), 6), 6));
     assert!(complete.is_complete(), "{complete:?}");
@@ -143,7 +141,7 @@ fn a_damaged_end_of_the_log_is_reported() {
     let mut log = log(Began::Restored, &[written("a", "1"), written("b", "1")]);
     let at = log.windows(3).rposition(|part| part == b"b\x12\x01").unwrap();
     log[at] = b'c';
-    let (found, _, salvaged) = salvaged_with_logs(&make_replica(Some(&intact), &log));
+    let (found, _, salvaged) = salvage_and_read(&make_replica(Some(&intact), &log));
     assert!(found.contains_key("a") && !found.contains_key("b") && !found.contains_key("c"));
     assert!(salvaged.has_open_end(), "{salvaged:?}");
 }

@@ -6,7 +6,7 @@ fn put(key: &str, value: &str) -> Put {
 }
 
 /// As Kubernetes writes: only if the key is still as it was read.
-fn guarded(key: &str, read: i64, value: &str) -> RaftRequest {
+fn guarded_put(key: &str, read: i64, value: &str) -> RaftRequest {
     let compare = Compare { target: 2, key: key.into(), modified: read, ..Compare::default() };
     let step = TxnStep { put: Some(put(key, value)), ..TxnStep::default() };
     RaftRequest {
@@ -15,11 +15,16 @@ fn guarded(key: &str, read: i64, value: &str) -> RaftRequest {
     }
 }
 
-fn replayed<'k>(has_full_history: bool, applied: u64, known: KeyLookup<'k>, requests: &[RaftRequest]) -> Replay<'k> {
-    replayed_on(has_full_history, Base { applied, revision: None, known }, requests)
+fn replay_requests<'k>(
+    has_full_history: bool,
+    applied: u64,
+    known: KeyLookup<'k>,
+    requests: &[RaftRequest],
+) -> Replay<'k> {
+    replay_on_base(has_full_history, Base { applied, revision: None, known }, requests)
 }
 
-fn replayed_on<'k>(has_full_history: bool, base: Base<'k>, requests: &[RaftRequest]) -> Replay<'k> {
+fn replay_on_base<'k>(has_full_history: bool, base: Base<'k>, requests: &[RaftRequest]) -> Replay<'k> {
     let mut replay = Replay::new(has_full_history, base);
     for (index, request) in (1..).zip(requests) {
         replay.apply(index, &request.encode_to_vec());
@@ -35,19 +40,19 @@ fn value(replay: &Replay<'_>, key: &str) -> Option<String> {
 #[test]
 fn a_complete_log_determines_every_result() {
     let requests = [
-        guarded("a", 0, "1"), // revision 2
-        guarded("a", 0, "refused"),
-        guarded("a", 2, "2"), // 3
-        guarded("a", 2, "refused"),
+        guarded_put("a", 0, "1"), // revision 2
+        guarded_put("a", 0, "refused"),
+        guarded_put("a", 2, "2"), // 3
+        guarded_put("a", 2, "refused"),
         RaftRequest {
             put: Some(put("b", "1")), // 4
             ..RaftRequest::default()
         },
         RaftRequest { delete: Some(Delete { key: "b".into(), end: Vec::new() }), ..RaftRequest::default() },
-        guarded("b", 4, "refused"),
-        guarded("b", 0, "2"), // 6
+        guarded_put("b", 4, "refused"),
+        guarded_put("b", 0, "2"), // 6
     ];
-    let replay = replayed(true, 0, &|_| None, &requests);
+    let replay = replay_requests(true, 0, &|_| None, &requests);
     assert_eq!((value(&replay, "a"), value(&replay, "b")), (Some("2".into()), Some("2".into())));
     assert_eq!(replay.revision, Some(6));
     assert_eq!(replay.keys[&b"a"[..]].version, Some(2));
@@ -57,13 +62,13 @@ fn a_complete_log_determines_every_result() {
 fn an_incomplete_log_marks_what_is_not_certain() {
     let requests = [
         // Its earlier existence is unknown.
-        guarded("created", 0, "1"),
+        guarded_put("created", 0, "1"),
         // The client has read it at 90 and at 95.
-        guarded("changed", 90, "1"),
-        guarded("changed", 95, "2"),
-        guarded("changed", 90, "refused"),
+        guarded_put("changed", 90, "1"),
+        guarded_put("changed", 95, "2"),
+        guarded_put("changed", 90, "refused"),
     ];
-    let replay = replayed(false, 0, &|_| None, &requests);
+    let replay = replay_requests(false, 0, &|_| None, &requests);
     assert_eq!(value(&replay, "changed"), Some("2".into()));
     assert_eq!(
         replay.keys[&b"changed"[..]].doubt,
@@ -77,9 +82,9 @@ fn an_incomplete_log_marks_what_is_not_certain() {
 #[test]
 fn a_comparison_with_an_earlier_revision_is_not_taken_for_certain() {
     let write = |value| RaftRequest { put: Some(put("a", value)), ..RaftRequest::default() };
-    let replay = replayed(false, 0, &|_| None, &[write("1"), write("2"), guarded("a", 6, "3")]);
+    let replay = replay_requests(false, 0, &|_| None, &[write("1"), write("2"), guarded_put("a", 6, "3")]);
     assert_eq!(replay.keys[&b"a"[..]].doubt, UncertainEffect::Condition);
-    let replay = replayed(false, 0, &|_| None, &[guarded("a", 6, "1"), write("2")]);
+    let replay = replay_requests(false, 0, &|_| None, &[guarded_put("a", 6, "1"), write("2")]);
     assert_eq!((value(&replay, "a"), replay.keys[&b"a"[..]].doubt), (Some("2".into()), UncertainEffect::None));
 }
 
@@ -90,23 +95,23 @@ fn the_log_continues_with_the_revision_of_the_database() {
     let known = |key: &[u8]| Some(if key == b"old" { stored.clone() } else { KeyState::absent() });
     let base = Base { applied: 0, revision: Some(6), known: &known };
     let requests = [
-        guarded("new", 0, "1"), // 7
-        guarded("new", 7, "2"), // 8
-        guarded("new", 7, "refused"),
-        guarded("old", 5, "1"), // 9
+        guarded_put("new", 0, "1"), // 7
+        guarded_put("new", 7, "2"), // 8
+        guarded_put("new", 7, "refused"),
+        guarded_put("old", 5, "1"), // 9
         RaftRequest { delete: Some(Delete { key: "a".into(), end: vec![0] }), ..RaftRequest::default() },
-        guarded("old", 9, "refused"),
-        guarded("old", 0, "2"),
+        guarded_put("old", 9, "refused"),
+        guarded_put("old", 0, "2"),
     ];
-    let replay = replayed_on(false, base, &requests[..4]);
+    let replay = replay_on_base(false, base, &requests[..4]);
     assert_eq!((value(&replay, "new"), value(&replay, "old")), (Some("2".into()), Some("1".into())));
     assert_eq!((replay.revision, replay.keys[&b"new"[..]].modified), (Some(9), Some(8)));
-    let replay = replayed_on(false, base, &requests);
+    let replay = replay_on_base(false, base, &requests);
     assert_eq!((value(&replay, "new"), value(&replay, "old")), (None, Some("2".into())));
     // The range has a key that only the database knows.
-    let replay = replayed_on(false, base, &[requests[4].clone(), guarded("old", 0, "2")]);
+    let replay = replay_on_base(false, base, &[requests[4].clone(), guarded_put("old", 0, "2")]);
     assert_eq!((value(&replay, "old"), replay.keys[&b"old"[..]].doubt), (Some("2".into()), UncertainEffect::None));
-    assert!(replayed_on(true, base, &requests[..1]).contradicted, "a whole log would come to another revision");
+    assert!(replay_on_base(true, base, &requests[..1]).contradicted, "a whole log would come to another revision");
 }
 
 #[test]
@@ -114,7 +119,8 @@ fn writes_of_users_and_changes_of_users_are_marked() {
     let header = |user: &str| Some(RequestHeader { id: 0, user: user.into(), auth_revision: 1 });
     let write = |user| RaftRequest { header: header(user), put: Some(put("a", "1")), ..RaftRequest::default() };
     let login = RaftRequest { login: Some(Vec::new()), ..RaftRequest::default() };
-    let doubt = |user| Some(replayed(true, 0, &|_| None, &[login.clone(), write(user)]).keys.get(&b"a"[..])?.doubt);
+    let doubt =
+        |user| Some(replay_requests(true, 0, &|_| None, &[login.clone(), write(user)]).keys.get(&b"a"[..])?.doubt);
     assert_eq!(["", "root", "reader"].map(doubt), [None, Some(UncertainEffect::None), Some(UncertainEffect::Refusal)]);
     // Field 1100, an empty message: a user is added. Field 1012: a log-in.
     assert!(changes_users(&[0xe2, 0x44, 0]) && !changes_users(&[0xa2, 0x3f, 0]));
@@ -124,9 +130,9 @@ fn writes_of_users_and_changes_of_users_are_marked() {
 #[test]
 fn a_certain_state_of_the_database_decides() {
     let known = |_: &[u8]| Some(KeyState { exists: Some(true), modified: Some(7), ..KeyState::default() });
-    let refused = replayed(false, 1, &known, &[guarded("a", 5, "1"), guarded("a", 6, "2")]);
+    let refused = replay_requests(false, 1, &known, &[guarded_put("a", 5, "1"), guarded_put("a", 6, "2")]);
     assert_eq!(value(&refused, "a"), Some("1".into()));
-    let done = replayed(false, 1, &known, &[guarded("a", 5, "1"), guarded("a", 7, "2")]);
+    let done = replay_requests(false, 1, &known, &[guarded_put("a", 5, "1"), guarded_put("a", 7, "2")]);
     assert_eq!(value(&done, "a"), Some("2".into()));
 }
 
@@ -135,6 +141,6 @@ fn a_full_database_refuses_writes_until_the_alarm_is_disarmed() {
     let alarm =
         |action| RaftRequest { alarm: Some(AlarmRequest { action, member: 1, kind: 1 }), ..RaftRequest::default() };
     let write = |value| RaftRequest { put: Some(put("a", value)), ..RaftRequest::default() };
-    let replay = replayed(true, 0, &|_| None, &[write("1"), alarm(1), write("2"), alarm(2)]);
+    let replay = replay_requests(true, 0, &|_| None, &[write("1"), alarm(1), write("2"), alarm(2)]);
     assert_eq!(value(&replay, "a"), Some("1".into()));
 }

@@ -4,7 +4,7 @@ use super::super::admission::Verdict;
 use super::super::compare::{Holds, compare_leniently, compare_strictly};
 use super::super::request::{Compare, Txn, TxnStep, result, target};
 use super::super::state::UncertainEffect;
-use super::{Replay, either};
+use super::{Effect, Replay};
 
 /// The steps of a transaction, including those of nested ones.
 #[derive(Default)]
@@ -29,13 +29,13 @@ impl Path {
 }
 
 impl Replay<'_> {
-    pub(super) fn run_transaction(&mut self, index: u64, txn: Txn, verdict: Verdict) -> Option<bool> {
+    pub(super) fn run_transaction(&mut self, index: u64, txn: Txn, verdict: Verdict) -> Effect {
         let mut path = Path::default();
         self.choose_path(index, txn, &mut path);
 
         let verdict = path.taken.iter().map(|step| self.check_step(index, step)).fold(verdict, Verdict::max);
         self.doubt = match verdict {
-            Verdict::Refused if !path.is_guessed => return Some(false),
+            Verdict::Refused if !path.is_guessed => return Effect::Unchanged,
             Verdict::Accepted if !path.is_guessed => UncertainEffect::None,
             Verdict::Accepted => UncertainEffect::Condition,
             Verdict::Refused | Verdict::Doubtful => UncertainEffect::Refusal,
@@ -44,10 +44,10 @@ impl Replay<'_> {
             path.alternatives.append(&mut path.taken);
         }
         if !path.taken.iter().chain(&path.alternatives).any(|step| step.put.is_some() || step.delete.is_some()) {
-            return Some(false);
+            return Effect::Unchanged;
         }
 
-        self.learn(index, &path.passed);
+        self.learn_from_comparisons(index, &path.passed);
         for step in path.alternatives {
             if let Some(put) = step.put {
                 self.mark_doubtful(index, put.key);
@@ -56,22 +56,22 @@ impl Replay<'_> {
             }
         }
 
-        let mut changed = Some(false);
+        let mut effect = Effect::Unchanged;
         for step in path.taken {
             if let Some(put) = step.put {
-                self.put(index, put);
-                changed = Some(true);
+                self.apply_put(index, put);
+                effect = Effect::Changed;
             } else if let Some(delete) = step.delete {
-                changed = either(changed, self.delete(index, delete));
+                effect = effect.max(self.apply_delete(index, delete));
             }
         }
-        changed.filter(|_| self.doubt == UncertainEffect::None)
+        if self.doubt == UncertainEffect::None { effect } else { Effect::Unknown }
     }
 
     fn choose_path(&self, index: u64, txn: Txn, path: &mut Path) {
         // Entries that the databases have applied only fill gaps in them, and their revisions are rarely known.
-        let decide = if self.is_past { compare_strictly } else { compare_leniently };
-        let results = txn.compare.iter().map(|compare| decide(&self.before(index, &compare.key), compare));
+        let decide = if self.is_past_databases { compare_strictly } else { compare_leniently };
+        let results = txn.compare.iter().map(|compare| decide(&self.state_before(index, &compare.key), compare));
         let holds = results.min().unwrap_or(Holds::Yes);
 
         let (taken, other) = match holds {
@@ -107,23 +107,23 @@ impl Replay<'_> {
             verdict = Verdict::requiring(self.admission.has_lease(put.lease));
         }
         if put.keep_value || put.keep_lease {
-            let before = self.before(index, &put.key);
+            let before = self.state_before(index, &put.key);
             verdict = verdict.max(Verdict::requiring(before.exists.filter(|_| !before.is_doubtful())));
         }
         verdict
     }
 
-    /// Learns from a successful comparison: the key has the revision or version that the client names.
-    fn learn(&mut self, index: u64, compares: &[Compare]) {
+    /// After a successful comparison, the key has the revision or version that the client names.
+    fn learn_from_comparisons(&mut self, index: u64, compares: &[Compare]) {
         for compare in compares.iter().filter(|compare| compare.result == result::EQUAL) {
             let read = |number: i64| u64::try_from(number).ok().filter(|number| *number > 0);
-            let before = self.before(index, &compare.key);
+            let before = self.state_before(index, &compare.key);
             let mut state = before.clone();
             match compare.target {
                 target::VERSION => state.version = state.version.or(read(compare.version)),
                 target::MODIFIED => {
                     state.modified = state.modified.or(read(compare.modified));
-                    self.floor = self.floor.max(read(compare.modified).unwrap_or_default());
+                    self.revision_floor = self.revision_floor.max(read(compare.modified).unwrap_or_default());
                 }
                 _ => continue,
             }

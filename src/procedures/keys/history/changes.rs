@@ -8,7 +8,7 @@ use super::scope::namespace_named;
 use super::times::Times;
 use crate::etcd_files::Damage;
 use crate::etcd_files::key_value::Revision;
-use crate::etcd_files::keys::{DatabasePart, KeyValues, Mark, Sorter, for_each_entry, sort_error};
+use crate::etcd_files::keys::{DatabaseEntry, DatabasePart, KeyValues, Mark, Sorter, for_each_entry, sort_error};
 use crate::etcd_files::kubernetes::{Edition, Object, REGISTRY, Value};
 use crate::procedures::keys::role::{Role, containers_of, is_housekeeping};
 
@@ -30,7 +30,7 @@ pub(super) fn read(
     let mut times = Times::default();
     // The namespaces and CRDs that are terminating at the last revision.
     let mut terminating = HashSet::new();
-    for_each_entry(source, |revision, deleted, stored, bytes| {
+    for_each_entry(source, |DatabaseEntry { revision, deleted, stored, bytes }| {
         let is_container = matches!(Role::of(stored.key), Role::Namespace | Role::Definition);
         let is_read = stored.version > 1 && (is_container || stored.key.starts_with(b"/registry/leases/"));
         let object = if is_read { Object::parse(stored.value) } else { None };

@@ -11,7 +11,7 @@ use super::owners::{Owners, State};
 use super::survey::Survey;
 use super::{MAX_EXAMPLES, OPERATION, abbreviate_list};
 use crate::base::sort::CollectMap;
-use crate::etcd_files::keys::{DatabasePart, for_each_entry};
+use crate::etcd_files::keys::{DatabaseEntry, DatabasePart, for_each_entry};
 use crate::etcd_files::kubernetes::{Object, Value};
 use crate::op::CallError;
 use crate::op::keys::CompareKeys;
@@ -91,7 +91,7 @@ fn search_backup(
     }
 
     let mut owner_keys = HashMap::new();
-    for_each_entry(stored, |revision, deleted, entry, _| {
+    for_each_entry(stored, |DatabaseEntry { revision, deleted, stored: entry, .. }| {
         if deleted {
             found.remove(entry.key);
         } else if wanted.contains(entry.key) {
