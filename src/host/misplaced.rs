@@ -5,7 +5,7 @@ mod ports;
 mod service;
 
 pub use ids::{IDENTITY, SAME_CLUSTER};
-use ports::{outside_unit, unit_line};
+use ports::{find_etcd_outside_unit, format_unit_line};
 pub use ports::{ports_in, runs_another};
 pub use service::{SAME_SERVICE, SERVICE_MOVED};
 
@@ -17,11 +17,11 @@ use crate::cluster::member_lookup::host_of;
 use crate::cluster::observed::{LastKnownState, Observed};
 use crate::host::service::ServiceState;
 
-/// The settings with the URLs of a member. Others find it there.
+/// The settings with the URLs at which peers and clients reach a member.
 const ADVERTISED: [&str; 2] = ["initial-advertise-peer-urls", "advertise-client-urls"];
 
 /// The inspected service of a host, if the host has responded.
-type Units<'f, 's> = &'f dyn Fn(&str) -> Option<&'s ServiceState>;
+type ServiceLookup<'f, 's> = &'f dyn Fn(&str) -> Option<&'s ServiceState>;
 
 /// The part of a host's entry that does not match its member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -47,9 +47,8 @@ pub struct Misplaced {
 }
 
 impl Misplaced {
-    /// What to do.
     pub fn hint(&self, cluster: &str) -> Hint {
-        self.if_moved().into_iter().fold(self.correction(cluster), Hint::line)
+        self.if_moved().into_iter().fold(self.describe_correction(cluster), Hint::line)
     }
 
     /// The advice for an inventory that is right although the evidence is against it.
@@ -58,7 +57,7 @@ impl Misplaced {
         (self.wrong == Wrong::ServiceOfStopped).then(advice)
     }
 
-    fn correction(&self, cluster: &str) -> Hint {
+    fn describe_correction(&self, cluster: &str) -> Hint {
         if let Some(commands) = &self.stop_outside {
             let stop = Hint::text(format!("On {}: {commands}", self.host));
             return stop.line(Hint::when("then", etcdops("start").arg(&self.host)));
@@ -89,20 +88,28 @@ impl Misplaced {
     /// The hint of a refusal. A line for the inventory stands alone, so that it can be copied.
     pub fn advice(&self, cluster: &str) -> String {
         let has_line = self.wrong != Wrong::Ssh && !self.line.is_empty();
-        if has_line { self.correction(cluster).to_string() } else { self.remedy(cluster, "; ") }
+        if has_line { self.describe_correction(cluster).to_string() } else { self.remedy(cluster, "; ") }
     }
 
-    /// The hint as text. `between`: separates the steps.
-    pub fn remedy(&self, cluster: &str, between: &str) -> String {
-        self.hint(cluster).to_string().replace(":\n", ": ").replace('\n', between)
+    /// The hint on a single line.
+    pub fn remedy(&self, cluster: &str, step_separator: &str) -> String {
+        self.hint(cluster).to_string().replace(":\n", ": ").replace('\n', step_separator)
     }
 }
 
-/// The members, each with its host in the inventory, if known.
+/// Compares the members with the etcd that is found on each host.
 pub struct Homes<'a> {
     cluster: &'a ClusterConfig,
     observed: &'a Observed,
+    /// Each with its host in the inventory, if known.
     members: Vec<(&'a Member, Option<&'a str>)>,
+}
+
+/// The host that an etcd belongs to.
+struct Owner<'a> {
+    host: &'a Host,
+    /// The advertised URL that identifies the host.
+    url: String,
 }
 
 impl<'a> Homes<'a> {
@@ -113,77 +120,80 @@ impl<'a> Homes<'a> {
         Self { cluster, observed, members }
     }
 
-    /// Whether ssh to this host, or its unit, clearly leads to another etcd. `units`: the units of hosts, as far as they respond.
-    pub fn misplaced<'s>(&self, host: &Host, units: &dyn Fn(&str) -> Option<&'s ServiceState>) -> Option<Misplaced> {
-        self.on_another_host(host, units).or_else(|| {
-            let service = units(&host.name)?;
-            let by_service = || self.in_another_service(host, service, units);
-            outside_unit(host, service)
-                .or_else(by_service)
-                .or_else(|| self.in_another_unit(host, service))
-                .or_else(|| self.with_other_ids(host, service))
+    /// Finds clear evidence that ssh to this host, or its unit, leads to another etcd.
+    pub fn misplaced<'s>(&self, host: &Host, services: &dyn Fn(&str) -> Option<&'s ServiceState>) -> Option<Misplaced> {
+        self.find_wrong_ssh(host, services).or_else(|| {
+            let service = services(&host.name)?;
+            find_etcd_outside_unit(host, service)
+                .or_else(|| self.find_wrong_service(host, service, services))
+                .or_else(|| self.find_wrong_unit(host, service))
+                .or_else(|| self.find_id_mismatch(host, service))
         })
     }
 
-    /// ssh to the host leads to the etcd of another one.
-    fn on_another_host<'s>(&self, host: &Host, units: &dyn Fn(&str) -> Option<&'s ServiceState>) -> Option<Misplaced> {
-        let service = units(&host.name)?;
+    /// Detects that ssh to the host leads to the etcd of another host.
+    fn find_wrong_ssh(&self, host: &Host, services: ServiceLookup<'_, '_>) -> Option<Misplaced> {
+        let service = services(&host.name)?;
         let Shell::Ssh { destination, .. } = &host.shell else {
             return None;
         };
-        let (owner, url) = self.owner(host, service)?;
+        let Owner { host: owner, url } = self.find_owner(host, service)?;
         if owner.name == host.name {
             return None;
         }
 
-        let there = units(&owner.name);
-        let owner_there = there.and_then(|there| self.owner(owner, there)).map(|(host, _)| host.name.as_str());
-        let is_same_unit = there.is_some_and(|there| is_same_unit((host, service), (owner, there)));
+        let service_there = services(&owner.name);
+        let owner_there = service_there.and_then(|there| self.find_owner(owner, there));
+        let owner_there = owner_there.map(|found| found.host.name.as_str());
+        let is_same_unit = service_there.is_some_and(|there| is_same_unit(host, service, owner, there));
         // Settings that were copied from another host name that host's URLs.
         if owner_there == Some(owner.name.as_str()) && !is_same_unit {
             return None;
         }
         let has_data = service.storage.data_dir_exists && !service.storage.data_dir_empty;
-        if !service.is_active() && !has_data && self.member_on(&host.name).is_none() {
+        if !service.is_active() && !has_data && self.members_on(&host.name).next().is_none() {
             return None;
         }
 
-        let right = match &owner.shell {
+        let correct_destination = match &owner.shell {
             Shell::Ssh { destination, .. } if owner_there == Some(host.name.as_str()) => destination.clone(),
-            _ => self.machine_of(host),
+            _ => self.guess_ssh_destination(host),
         };
         let name = &host.name;
-        let of = &owner.name;
-        let (line, wrong) = if right == *destination {
+        let (line, wrong) = if correct_destination == *destination {
             // Several members share this machine.
-            if let Some(found) = self.in_another_service(host, service, units) {
+            if let Some(found) = self.find_wrong_service(host, service, services) {
                 return Some(found);
             }
-            (unit_line(name), Wrong::Service)
+            (format_unit_line(name), Wrong::Service)
         } else {
-            (format!("{name}: {{ssh: {right}}}"), Wrong::Ssh)
+            (format!("{name}: {{ssh: {correct_destination}}}"), Wrong::Ssh)
         };
-        let text = format!("ssh to {name} (`ssh {destination}`) leads to the etcd of {of}, which advertises {url}");
+
+        let text =
+            format!("ssh to {name} (`ssh {destination}`) leads to the etcd of {}, which advertises {url}", owner.name);
         Some(Misplaced { host: name.clone(), text, line, cluster_line: None, wrong, stop_outside: None })
     }
 
-    /// The host to which the etcd belongs that was found at `place`, and the URL that shows it. `None`: it is unclear.
-    fn owner(&self, place: &Host, service: &ServiceState) -> Option<(&'a Host, String)> {
+    /// The advertised URLs and the name of the etcd must all indicate the same host.
+    fn find_owner(&self, inspected: &Host, service: &ServiceState) -> Option<Owner<'a>> {
         let values = ADVERTISED.iter().filter_map(|key| service.setting(key));
         let urls = values.flat_map(|urls| urls.split(',')).map(|url| url.trim().trim_end_matches('/'));
-        let mut owners = urls.filter_map(|url| Some((self.host_of(url, place)?, url)));
+        let mut owners = urls.filter_map(|url| Some((self.find_host_by_url(url, inspected)?, url)));
         let (owner, url) = owners.next()?;
+
         let is_owner = |host: &Host| host.name == owner.name;
         // After a change of addresses, a member may have the former one of another. Its name has not changed.
-        let named = service.setting("name").and_then(|name| self.host_called(name));
-        (owners.all(|(host, _)| is_owner(host)) && named.is_none_or(is_owner)).then(|| (owner, url.to_owned()))
+        let named = service.setting("name").and_then(|name| self.find_host_by_name(name));
+        let is_unambiguous = owners.all(|(host, _)| is_owner(host)) && named.is_none_or(is_owner);
+        is_unambiguous.then(|| Owner { host: owner, url: url.to_owned() })
     }
 
-    /// The only host to which this URL belongs.
-    fn host_of(&self, url: &str, place: &Host) -> Option<&'a Host> {
-        let at = parse_url(url).filter(|at| !at.is_loopback())?;
-        let is_it = |known: &String| known.trim_end_matches('/') == url;
-        let has_url = |member: &Member| member.peer_urls.iter().chain(&member.client_urls).any(is_it);
+    /// Ignores a URL that several hosts share.
+    fn find_host_by_url(&self, url: &str, inspected: &Host) -> Option<&'a Host> {
+        let address = parse_url(url).filter(|address| !address.is_loopback())?;
+        let is_same_url = |known: &String| known.trim_end_matches('/') == url;
+        let has_url = |member: &Member| member.peer_urls.iter().chain(&member.client_urls).any(is_same_url);
 
         let mut members = self.members.iter().filter(|(member, _)| has_url(member));
         if let Some((_, home)) = members.next() {
@@ -191,28 +201,27 @@ impl<'a> Homes<'a> {
                 // The name of a load balancer, for example.
                 return None;
             }
-            if let Some(home) =
-                home.filter(|home| self.members.iter().filter(|(_, other)| *other == Some(*home)).count() == 1)
-            {
+            if let Some(home) = home.filter(|home| self.members_on(home).count() == 1) {
                 return self.cluster.host(home);
             }
         }
 
-        let is_written = |host: &&Host| [&host.peer_url, &host.client_url].into_iter().flatten().any(is_it);
-        let mut written = self.cluster.hosts.iter().filter(is_written);
-        if let Some(host) = written.next() {
-            return written.next().is_none().then_some(host);
+        let lists_url = |host: &&Host| [&host.peer_url, &host.client_url].into_iter().flatten().any(is_same_url);
+        let mut in_inventory = self.cluster.hosts.iter().filter(lists_url);
+        if let Some(host) = in_inventory.next() {
+            return in_inventory.next().is_none().then_some(host);
         }
 
         // Several units on one machine share its name, and another cluster may have an etcd there.
-        let named = self.cluster.host(&at.host)?;
-        let ports = self.ports(named);
-        let is_its_port = ports.is_empty() || ports.contains(&at.port);
-        (is_its_port && (named.name == place.name || named.service.unit == place.service.unit)).then_some(named)
+        let named = self.cluster.host(&address.host)?;
+        let ports = self.list_member_ports(named);
+        let is_its_port = ports.is_empty() || ports.contains(&address.port);
+        let has_same_unit = named.name == inspected.name || named.service.unit == inspected.service.unit;
+        (is_its_port && has_same_unit).then_some(named)
     }
 
     /// The host of the only member with this name, or else the host with this name.
-    fn host_called(&self, name: &str) -> Option<&'a Host> {
+    fn find_host_by_name(&self, name: &str) -> Option<&'a Host> {
         let mut members = self.members.iter().filter(|(member, _)| member.name == name);
         match (members.next(), members.next()) {
             (None, _) => self.cluster.host(name),
@@ -221,22 +230,22 @@ impl<'a> Homes<'a> {
         }
     }
 
-    fn member_on(&self, host: &str) -> Option<&'a Member> {
-        self.members.iter().find(|(_, home)| *home == Some(host)).map(|(member, _)| *member)
+    fn members_on(&self, host: &str) -> impl Iterator<Item = &'a Member> {
+        self.members.iter().filter(move |(_, home)| *home == Some(host)).map(|(member, _)| *member)
     }
 
     /// The name or address in the host's own URLs, or else the host's name.
-    fn machine_of(&self, host: &Host) -> String {
-        let listed = self.member_on(&host.name).and_then(|member| member.peer_urls.first());
+    fn guess_ssh_destination(&self, host: &Host) -> String {
+        let listed = self.members_on(&host.name).next().and_then(|member| member.peer_urls.first());
         let url = listed.or(host.peer_url.as_ref()).or(host.client_url.as_ref());
-        url.and_then(|url| parse_url(url)).map_or_else(|| host.name.clone(), |at| at.host)
+        url.and_then(|url| parse_url(url)).map_or_else(|| host.name.clone(), |address| address.host)
     }
 }
 
 /// Whether two hosts of the inventory lead to one unit on one machine.
-fn is_same_unit((one, found): (&Host, &ServiceState), (other, there): (&Host, &ServiceState)) -> bool {
-    let same_target = one.shell == other.shell && one.service.unit == other.service.unit;
-    same_target || found.unit.invocation.is_some() && found.unit.invocation == there.unit.invocation
+fn is_same_unit(host: &Host, service: &ServiceState, other_host: &Host, other_service: &ServiceState) -> bool {
+    let same_target = host.shell == other_host.shell && host.service.unit == other_host.service.unit;
+    same_target || service.unit.invocation.is_some() && service.unit.invocation == other_service.unit.invocation
 }
 
 #[cfg(test)]
@@ -250,8 +259,7 @@ mod tests {
     use crate::host::service::{ActiveState, UnitState};
     use crate::host::settings::{Setting, SettingFrom};
 
-    /// A running etcd with these settings: name, peer URL, client URL.
-    pub(super) fn etcd(name: &str, peer: &str, client: &str) -> ServiceState {
+    pub(super) fn running_etcd(name: &str, peer: &str, client: &str) -> ServiceState {
         let setting = |value: &str| Setting { value: value.to_owned(), from: SettingFrom::Flag };
         let settings = [("name", name), (ADVERTISED[0], peer), (ADVERTISED[1], client)];
         ServiceState {
@@ -267,9 +275,9 @@ mod tests {
     }
 
     /// The etcd of machine `number`, whose URLs contain the machine's name.
-    pub(super) fn usual(number: u64) -> ServiceState {
+    pub(super) fn numbered_etcd(number: u64) -> ServiceState {
         let at = |port: u16| format!("http://etcd-{number}:{port}");
-        etcd(&format!("etcd-{number}"), &at(2380), &at(2379))
+        running_etcd(&format!("etcd-{number}"), &at(2380), &at(2379))
     }
 
     /// A host of the inventory, with the destination of its ssh.
@@ -287,7 +295,7 @@ mod tests {
     }
 
     /// The lines to correct. `machines`: the etcds by ssh destination; the first `voters` of them are the members of the cluster.
-    fn lines(hosts: &[Host], machines: &[(&str, ServiceState)], voters: usize) -> Vec<String> {
+    fn find_corrections(hosts: &[Host], machines: &[(&str, ServiceState)], voters: usize) -> Vec<String> {
         let cluster = ClusterConfig { hosts: hosts.to_vec(), ..ClusterEntry::empty("c").config };
         let members = machines[..voters].iter().zip(1..).map(|((_, service), id)| member(id, service));
         let seen = |member: Member| MemberState {
@@ -307,60 +315,60 @@ mod tests {
         found.map(|misplaced| misplaced.line).collect()
     }
 
-    fn three() -> Vec<(&'static str, ServiceState)> {
-        vec![("etcd-1", usual(1)), ("etcd-2", usual(2)), ("etcd-3", usual(3))]
+    fn three_machines() -> Vec<(&'static str, ServiceState)> {
+        vec![("etcd-1", numbered_etcd(1)), ("etcd-2", numbered_etcd(2)), ("etcd-3", numbered_etcd(3))]
     }
 
     #[test]
     fn swapped_ssh_lines_are_found_with_the_lines_to_correct() {
         let swapped = [host("etcd-1", "etcd-1"), host("etcd-2", "etcd-3"), host("etcd-3", "etcd-2")];
         let right = ["etcd-2: {ssh: etcd-2}", "etcd-3: {ssh: etcd-3}"];
-        assert_eq!(lines(&swapped, &three(), 3), right);
-        assert_eq!(lines(&swapped, &three(), 0), right, "without a member list");
+        assert_eq!(find_corrections(&swapped, &three_machines(), 3), right);
+        assert_eq!(find_corrections(&swapped, &three_machines(), 0), right, "without a member list");
         // Only one of them responds.
-        assert_eq!(lines(&swapped, &three()[..2], 2), [right[1]]);
+        assert_eq!(find_corrections(&swapped, &three_machines()[..2], 2), [right[1]]);
         let twice = [host("etcd-2", "etcd-3"), host("etcd-3", "etcd-3")];
-        assert_eq!(lines(&twice, &three(), 3), right[..1]);
+        assert_eq!(find_corrections(&twice, &three_machines(), 3), right[..1]);
         let in_order = ["etcd-1", "etcd-2", "etcd-3"].map(|name| host(name, name));
-        assert_eq!(lines(&in_order, &three(), 3), [""; 0]);
+        assert_eq!(find_corrections(&in_order, &three_machines(), 3), [""; 0]);
     }
 
     #[test]
     fn a_spare_host_that_leads_to_a_member_is_found_and_one_with_copied_settings_is_not() {
         let hosts = [host("etcd-1", "etcd-1"), host("etcd-4", "etcd-1")];
-        assert_eq!(lines(&hosts, &three(), 3), ["etcd-4: {ssh: etcd-4}"]);
+        assert_eq!(find_corrections(&hosts, &three_machines(), 3), ["etcd-4: {ssh: etcd-4}"]);
         let hosts = [host("etcd-1", "etcd-1"), host("etcd-4", "etcd-4")];
-        let mut copy = usual(1);
+        let mut copy = numbered_etcd(1);
         copy.unit.active = ActiveState::Inactive;
         copy.unit.invocation = None;
-        let with = |spare: ServiceState| [three(), vec![("etcd-4", spare)]].concat();
-        assert_eq!(lines(&hosts, &with(copy.clone()), 3), [""; 0]);
-        assert_eq!(lines(&hosts, &with(copy)[1..], 2), [""; 0], "the other one does not answer");
-        assert_eq!(lines(&hosts, &with(ServiceState::default()), 3), [""; 0], "it has no settings");
+        let with = |spare: ServiceState| [three_machines(), vec![("etcd-4", spare)]].concat();
+        assert_eq!(find_corrections(&hosts, &with(copy.clone()), 3), [""; 0]);
+        assert_eq!(find_corrections(&hosts, &with(copy)[1..], 2), [""; 0], "the other one does not answer");
+        assert_eq!(find_corrections(&hosts, &with(ServiceState::default()), 3), [""; 0], "it has no settings");
     }
 
     #[test]
-    fn shared_names_and_new_addresses_are_valid() {
+    fn shared_names_and_changed_addresses_are_not_reported() {
         let hosts = ["a", "b", "c"].map(|name| host(name, name));
         // One name for the clients of all, and etcd's default name for each.
-        let behind_one = |at: &str| etcd("default", &format!("http://{at}:2380"), "http://etcd:2379");
+        let behind_one = |at: &str| running_etcd("default", &format!("http://{at}:2380"), "http://etcd:2379");
         let machines = [("a", behind_one("10.0.0.1")), ("b", behind_one("10.0.0.2")), ("c", behind_one("10.0.0.3"))];
-        assert_eq!(lines(&hosts, &machines, 3), [""; 0]);
+        assert_eq!(find_corrections(&hosts, &machines, 3), [""; 0]);
         let with_url = hosts.clone().map(|host| Host { client_url: Some("http://etcd:2379".to_owned()), ..host });
-        assert_eq!(lines(&with_url, &machines, 3), [""; 0]);
+        assert_eq!(find_corrections(&with_url, &machines, 3), [""; 0]);
         // The first two have exchanged their addresses since the list was made.
         let at = |name: &str, number: u8| {
-            etcd(name, &format!("http://10.0.0.{number}:2380"), &format!("http://10.0.0.{number}:2379"))
+            running_etcd(name, &format!("http://10.0.0.{number}:2380"), &format!("http://10.0.0.{number}:2379"))
         };
         let before = [("x", at("a", 1)), ("y", at("b", 2)), ("a", at("a", 2)), ("b", at("b", 1))];
-        assert_eq!(lines(&hosts, &before, 2), [""; 0]);
+        assert_eq!(find_corrections(&hosts, &before, 2), [""; 0]);
         // Several on one machine.
         let unit = |name: &str, unit: &str| {
             let mut host = host(name, "box");
             host.service.unit = unit.to_owned();
             host
         };
-        let second = etcd("second", "http://box:12380", "http://box:12379");
-        assert_eq!(lines(&[unit("box", "etcd"), unit("second", "etcd-2")], &[("box", second)], 0), [""; 0]);
+        let second = running_etcd("second", "http://box:12380", "http://box:12379");
+        assert_eq!(find_corrections(&[unit("box", "etcd"), unit("second", "etcd-2")], &[("box", second)], 0), [""; 0]);
     }
 }

@@ -6,7 +6,7 @@ use crate::cluster::member_hosts::{IdSource, MemberHosts, Sighting};
 use crate::cluster::observed::Observed;
 use crate::host::service::ServiceState;
 
-/// Places `members` by the IDs of the responding processes and of these hosts' disks.
+/// Locates `members` by the IDs of the responding processes and of these hosts' disks.
 pub fn locate_members<'c, 's>(
     cluster: &'c ClusterConfig,
     members: &[&Member],

@@ -11,25 +11,27 @@ pub const IDENTITY: &str = "identity";
 pub const SAME_CLUSTER: &str = "The etcd on each changed host belongs to this cluster.";
 
 impl Homes<'_> {
-    /// The host's member is healthy, but the host has another etcd, or none.
-    pub(super) fn with_other_ids(&self, host: &Host, service: &ServiceState) -> Option<Misplaced> {
+    /// Detects that the host's member is healthy, but the host has another etcd, or none.
+    pub(super) fn find_id_mismatch(&self, host: &Host, service: &ServiceState) -> Option<Misplaced> {
         let rows = self.observed.members.iter();
         let here = rows.filter(|row| row.standing == MemberHealth::Healthy && row.host.as_ref() == Some(&host.name));
         let serving: Vec<MemberIds> = here
             .filter_map(|row| Some(MemberIds { cluster: row.cluster_id?, member: row.member.as_ref()?.id }))
             .collect();
         let expected = serving.first()?;
+
         let is_unused = service.unit.exists && service.is_verified_stopped() && service.identity.servers.is_empty();
         let found = match service.storage.ids {
             Some(ids) if !serving.contains(&ids) => ids.to_string(),
             None if is_unused && service.missing_data().is_some() => "a host without etcd data".to_owned(),
             _ => return None,
         };
+
         let name = &host.name;
         Some(Misplaced {
             host: name.clone(),
             text: format!("ssh to {name} leads to {found}, not to {expected}"),
-            line: format!("{name}: {{ssh: {}}}", self.machine_of(host)),
+            line: format!("{name}: {{ssh: {}}}", self.guess_ssh_destination(host)),
             cluster_line: None,
             wrong: Wrong::Ssh,
             stop_outside: None,

@@ -14,18 +14,18 @@ use crate::host::settings::next_start::needs::OutsideProcess;
 /// The placeholder for a unit whose name is not known yet, in a line to correct.
 const NAME: &str = "NAME";
 
-/// The ports in these URLs.
 pub fn ports_in<U: AsRef<str>>(urls: impl IntoIterator<Item = U>) -> BTreeSet<u16> {
     urls.into_iter().filter_map(|url| Some(parse_url(url.as_ref())?.port)).collect()
 }
 
 /// The ports at which the etcd of this unit listens, or at which others find it. Empty: they are not known.
-fn ports_of(service: &ServiceState) -> BTreeSet<u16> {
-    let unread = if service.process.main_pid.is_some() { &service.process.read_error } else { &service.unreadable };
-    if service.settings.is_empty() || unread.is_some() {
+fn list_service_ports(service: &ServiceState) -> BTreeSet<u16> {
+    let read_error = if service.process.main_pid.is_some() { &service.process.read_error } else { &service.unreadable };
+    if service.settings.is_empty() || read_error.is_some() {
         return BTreeSet::new();
     }
-    // No member is found by its port for metrics.
+
+    // The metrics port does not identify a member.
     let listens = LISTENERS
         .iter()
         .filter(|(key, _)| *key != "listen-metrics-urls")
@@ -35,21 +35,23 @@ fn ports_of(service: &ServiceState) -> BTreeSet<u16> {
 }
 
 /// Whether the unit clearly belongs to another etcd than the member with these ports.
-fn has_other_ports(service: &ServiceState, member: &BTreeSet<u16>) -> bool {
-    let own = ports_of(service);
-    !own.is_empty() && !member.is_empty() && own.is_disjoint(member)
+fn has_other_ports(service: &ServiceState, member_ports: &BTreeSet<u16>) -> bool {
+    let own = list_service_ports(service);
+    !own.is_empty() && !member_ports.is_empty() && own.is_disjoint(member_ports)
 }
 
 /// Whether another etcd than the member with these ports runs in the unit. Ports in a file that was changed after the start are not open yet.
-pub fn runs_another(service: &ServiceState, member: &BTreeSet<u16>) -> bool {
-    service.process.main_pid.is_some() && !service.network.ports_open.is_empty() && has_other_ports(service, member)
+pub fn runs_another(service: &ServiceState, member_ports: &BTreeSet<u16>) -> bool {
+    service.process.main_pid.is_some()
+        && !service.network.ports_open.is_empty()
+        && has_other_ports(service, member_ports)
 }
 
 impl Homes<'_> {
-    /// The unit runs another etcd than the host's member, or does not run although that member responds. This needs no access to the
-    /// member's process, and so cannot name the right unit.
-    pub(super) fn in_another_unit(&self, host: &Host, service: &ServiceState) -> Option<Misplaced> {
-        let ports = self.ports(host);
+    /// Detects that the unit runs another etcd than the host's member, or is stopped although that member responds. This
+    /// needs no access to the member's process, and so cannot name the right unit.
+    pub(super) fn find_wrong_unit(&self, host: &Host, service: &ServiceState) -> Option<Misplaced> {
+        let ports = self.list_member_ports(host);
         let responds =
             || self.observed.on_host(&host.name).is_some_and(|state| state.standing != MemberHealth::Unreachable);
         let is_stopped = service.process.main_pid.is_none()
@@ -57,8 +59,8 @@ impl Homes<'_> {
         // A member that was stopped a moment ago may have responded before.
         let is_elsewhere = || !service.network.ports_open.is_empty() || has_other_ports(service, &ports);
 
-        let does = if runs_another(service, &ports) {
-            format!("has port {}", listed(&ports_of(service)))
+        let unit_state = if runs_another(service, &ports) {
+            format!("has port {}", format_ports(&list_service_ports(service)))
         } else if service.unit.exists && is_stopped && responds() && is_elsewhere() && !service.has_foreign_listener() {
             format!("is {}", service.unit.active)
         } else {
@@ -70,10 +72,10 @@ impl Homes<'_> {
         Some(Misplaced {
             host: name.clone(),
             text: format!(
-                "the unit `{unit}` on {name} {does}, and the member there has port {}: it runs in another unit",
-                listed(&ports)
+                "the unit `{unit}` on {name} {unit_state}, and the member there has port {}: it runs in another unit",
+                format_ports(&ports)
             ),
-            line: unit_line(name),
+            line: format_unit_line(name),
             cluster_line: None,
             wrong: Wrong::Service,
             stop_outside: None,
@@ -81,19 +83,20 @@ impl Homes<'_> {
     }
 
     /// The ports of the host's members, and of its URLs in the inventory. A loopback address there may be the end of a tunnel.
-    pub(super) fn ports(&self, host: &Host) -> BTreeSet<u16> {
-        let here = self.members.iter().filter(|(_, home)| *home == Some(host.name.as_str()));
-        let listed = ports_in(here.flat_map(|(member, _)| member.peer_urls.iter().chain(&member.client_urls)));
+    pub(super) fn list_member_ports(&self, host: &Host) -> BTreeSet<u16> {
+        let members = self.members_on(&host.name);
+        let listed = ports_in(members.flat_map(|member| member.peer_urls.iter().chain(&member.client_urls)));
         let is_remote = |url: &&String| parse_url(url).is_some_and(|at| !at.is_loopback());
-        let written = ports_in([&host.peer_url, &host.client_url].into_iter().flatten().filter(is_remote));
-        &listed | &written
+        let in_inventory = ports_in([&host.peer_url, &host.client_url].into_iter().flatten().filter(is_remote));
+        &listed | &in_inventory
     }
 }
 
-/// An etcd that was started by hand has the unit's data open. The files that it has written may belong to another user.
-pub(super) fn outside_unit(host: &Host, service: &ServiceState) -> Option<Misplaced> {
+/// Detects an etcd that was started by hand and has the unit's data open.
+pub(super) fn find_etcd_outside_unit(host: &Host, service: &ServiceState) -> Option<Misplaced> {
     let OutsideProcess { pid, user } = service.start_environment.needs.outside_unit.as_ref()?;
     let mut commands = format!("kill {pid} && tail --pid={pid} -f /dev/null");
+    // The files that it has written may belong to another user.
     if let Some(owner) = service.unit.user.as_ref().filter(|owner| *owner != user) {
         let directories = join(service.storage.data_dir.iter().chain(&service.storage.wal_dir));
         commands += &format!(" && chown -R {}: {directories}", quote(owner));
@@ -109,26 +112,25 @@ pub(super) fn outside_unit(host: &Host, service: &ServiceState) -> Option<Mispla
 }
 
 /// The line that names the unit of a host.
-pub(super) fn unit_line(host: &str) -> String {
+pub(super) fn format_unit_line(host: &str) -> String {
     format!("{host}: {{service: {{unit: {NAME}}}}}")
 }
 
-fn listed(ports: &BTreeSet<u16>) -> String {
+fn format_ports(ports: &BTreeSet<u16>) -> String {
     let ports: Vec<String> = ports.iter().map(u16::to_string).collect();
     ports.join(", ")
 }
 
 #[cfg(test)]
 mod tests {
-    use super::super::tests::{etcd, member, usual};
+    use super::super::tests::{member, numbered_etcd, running_etcd};
     use super::*;
     use crate::cluster::host::{ClusterConfig, Shell};
     use crate::cluster::inventory::ClusterEntry;
     use crate::cluster::observed::{LastKnownState, MemberState, Observed};
     use crate::host::service::NetworkState;
 
-    /// The wrong unit of a host that carries this member. `there`: what runs in the unit.
-    fn wrong_unit(there: &ServiceState, listed: &ServiceState, standing: MemberHealth) -> Option<Misplaced> {
+    fn wrong_unit(in_unit: &ServiceState, listed: &ServiceState, standing: MemberHealth) -> Option<Misplaced> {
         let host = Host { shell: Shell::Local, ..Host::named("etcd-1") };
         let cluster = ClusterConfig { hosts: vec![host], ..ClusterEntry::empty("events").config };
         let state = MemberState {
@@ -139,18 +141,18 @@ mod tests {
         };
         let observed = Observed { members: vec![state], ..Observed::default() };
         let before = LastKnownState::default();
-        Homes::new(&cluster, &observed, &before).misplaced(&cluster.hosts[0], &|_| Some(there))
+        Homes::new(&cluster, &observed, &before).misplaced(&cluster.hosts[0], &|_| Some(in_unit))
     }
 
     /// Kubernetes often has a second cluster, for its events, on the same hosts.
     #[test]
     fn the_unit_of_another_cluster_on_the_same_host_is_found() {
-        let mut main = usual(1);
+        let mut main = numbered_etcd(1);
         main.process.main_pid = Some(7);
         main.network.ports_open = vec![2379, 2380];
-        let mut off = usual(1);
+        let mut off = numbered_etcd(1);
         off.unit.active = ActiveState::Inactive;
-        let events = etcd("events-1", "http://etcd-1:2480", "http://etcd-1:2479");
+        let events = running_etcd("events-1", "http://etcd-1:2480", "http://etcd-1:2479");
         let found = wrong_unit(&main, &events, MemberHealth::Healthy).unwrap();
         assert_eq!(
             found.text,
@@ -161,16 +163,23 @@ mod tests {
         assert!(wrong_unit(&off, &events, MemberHealth::Healthy).is_some(), "only the other one is stopped");
         let mut held = off.clone();
         held.network.ports_open = vec![2379];
-        assert!(wrong_unit(&held, &usual(1), MemberHealth::Healthy).is_some(), "a second unit has the same ports");
+        assert!(
+            wrong_unit(&held, &numbered_etcd(1), MemberHealth::Healthy).is_some(),
+            "a second unit has the same ports"
+        );
 
-        assert_eq!(wrong_unit(&main, &usual(1), MemberHealth::Healthy), None);
+        assert_eq!(wrong_unit(&main, &numbered_etcd(1), MemberHealth::Healthy), None);
         assert_eq!(wrong_unit(&off, &events, MemberHealth::Unreachable), None, "both are stopped");
-        assert_eq!(wrong_unit(&off, &usual(1), MemberHealth::Healthy), None, "it was stopped after it had answered");
+        assert_eq!(
+            wrong_unit(&off, &numbered_etcd(1), MemberHealth::Healthy),
+            None,
+            "it was stopped after it had answered"
+        );
         let mapped = ServiceState { settings: events.settings.clone(), ..main.clone() };
         assert_eq!(wrong_unit(&mapped, &events, MemberHealth::Healthy), None, "a container maps the ports");
         let changed = ServiceState { network: NetworkState { ports_open: Vec::new(), ..main.network }, ..main };
         assert_eq!(wrong_unit(&changed, &events, MemberHealth::Healthy), None, "not in force yet");
-        let balanced = etcd("etcd-1", "http://etcd-1:2380", "https://etcd:443");
+        let balanced = running_etcd("etcd-1", "http://etcd-1:2380", "https://etcd:443");
         assert_eq!(wrong_unit(&changed, &balanced, MemberHealth::Healthy), None);
     }
 }

@@ -1,6 +1,6 @@
 //! Compares a host's service in the inventory with the service that runs its member, or ran it last.
 
-use super::{Homes, Misplaced, Units, Wrong, runs_another};
+use super::{Homes, Misplaced, ServiceLookup, Wrong, runs_another};
 use crate::cluster::host::{Host, ServiceKind};
 use crate::cluster::member::Member;
 use crate::cluster::observed::MemberHealth;
@@ -13,42 +13,52 @@ pub const SERVICE_MOVED: &str = "service_moved";
 /// What must hold unless the operator overrides it.
 pub const SAME_SERVICE: &str = "A stopped member is managed through the service in which it last ran.";
 
+/// Why the member seems to belong to another service than the one in the inventory.
+struct Evidence {
+    text: String,
+    correct_service: ServiceName,
+}
+
 impl<'a> Homes<'a> {
-    /// The evidence that the member belongs to another service. A running member decides, then the local record, then the other hosts.
-    pub(super) fn in_another_service(
+    /// A running member decides, then the local record, then the other hosts.
+    pub(super) fn find_wrong_service(
         &self,
         host: &Host,
         service: &ServiceState,
-        units: Units<'_, '_>,
+        services: ServiceLookup<'_, '_>,
     ) -> Option<Misplaced> {
-        if let Some(server) = service.server_at(&self.urls(host)) {
-            return self.running_elsewhere(host, service, server, units);
+        if let Some(server) = service.server_at(&self.member_urls(host)) {
+            return self.check_running_member(host, service, server, services);
         }
 
         let identity = &service.identity;
-        let is_neighbor = runs_another(service, &self.ports(host));
+        let is_neighbor = runs_another(service, &self.list_member_ports(host));
         if identity.servers.iter().any(|server| server.is_own) && !is_neighbor {
             return None;
         }
 
-        let (text, right) = if let Some(last) = identity.last_seen.get(&host.name) {
-            from_record(host, service, last)?
+        let evidence = if let Some(last) = identity.last_seen.get(&host.name) {
+            compare_with_record(host, service, last)?
         } else {
             // A plan pays for each query, so the other hosts are queried only if this one gives a reason.
             let is_disabled = identity.units.is_some() && service.is_disabled_unit();
             let is_doubtful = is_neighbor || is_disabled || !identity.candidates.is_empty();
-            let others = self.services_of_others(host, service, is_doubtful.then_some(units));
-            if others.is_empty() { from_candidates(host, service)? } else { from_other_hosts(host, service, &others)? }
+            let others = self.list_services_of_others(host, service, is_doubtful.then_some(services));
+            if others.is_empty() {
+                compare_with_candidates(host, service)?
+            } else {
+                compare_with_other_hosts(host, service, &others)?
+            }
         };
-        Some(self.correction(host, text, Wrong::ServiceOfStopped, &right, service, units))
+        Some(self.report_wrong_service(host, evidence, Wrong::ServiceOfStopped, service, services))
     }
 
-    fn running_elsewhere(
+    fn check_running_member(
         &self,
         host: &Host,
         service: &ServiceState,
         server: &Server,
-        units: Units<'_, '_>,
+        services: ServiceLookup<'_, '_>,
     ) -> Option<Misplaced> {
         if service.runs(&host.service, server) {
             return None;
@@ -56,9 +66,10 @@ impl<'a> Homes<'a> {
 
         let name = &host.name;
         let listed = ServiceName::of(&host.service, service.kind);
-        if let Some(right) = &server.service {
-            let text = format!("etcd on {name} runs in {right}, not in {listed}");
-            return Some(self.correction(host, text, Wrong::Service, right, service, units));
+        if let Some(actual) = &server.service {
+            let text = format!("etcd on {name} runs in {actual}, not in {listed}");
+            let evidence = Evidence { text, correct_service: actual.clone() };
+            return Some(self.report_wrong_service(host, evidence, Wrong::Service, service, services));
         }
 
         // A service that does not exist is refused as such, and pods are not matched by their control group.
@@ -75,83 +86,88 @@ impl<'a> Homes<'a> {
         })
     }
 
-    /// A finding with the lines that select the right service.
-    fn correction(
+    /// Adds the inventory lines that select the correct service.
+    fn report_wrong_service(
         &self,
         host: &Host,
-        text: String,
+        evidence: Evidence,
         wrong: Wrong,
-        right: &ServiceName,
         service_state: &ServiceState,
-        units: Units<'_, '_>,
+        services: ServiceLookup<'_, '_>,
     ) -> Misplaced {
-        let keys = service_keys(host, right);
+        let Evidence { text, correct_service } = evidence;
+        let keys = format_service_keys(host, &correct_service);
         let is_shared = self.cluster.hosts.iter().all(|other| other.service.assumed)
-            && self.services_of_others(host, service_state, Some(units)).iter().all(|(_, service)| service == right);
+            && self
+                .list_services_of_others(host, service_state, Some(services))
+                .iter()
+                .all(|(_, service)| *service == correct_service);
+
         let line = format!("{}: {{{keys}}}", host.name);
         let cluster_line = is_shared.then_some(keys);
         Misplaced { host: host.name.clone(), text, line, cluster_line, wrong, stop_outside: None }
     }
 
-    fn urls(&self, host: &Host) -> MemberUrls {
-        let here = self.members.iter().filter(|(_, home)| *home == Some(host.name.as_str()));
-        let members: Vec<&Member> = here.map(|(member, _)| *member).collect();
+    fn member_urls(&self, host: &Host) -> MemberUrls {
+        let members: Vec<&Member> = self.members_on(&host.name).collect();
         MemberUrls::of_host(self.cluster, host, &members)
     }
 
-    /// The services in which the other members run, or ran last.
-    fn services_of_others(
+    /// The services in which the other members run, or ran last. Without `services`, only the local record is read.
+    fn list_services_of_others(
         &self,
         host: &Host,
         service_state: &ServiceState,
-        units: Option<Units<'_, '_>>,
+        services: Option<ServiceLookup<'_, '_>>,
     ) -> Vec<(&'a Host, ServiceName)> {
         let may_run = |other: &Host| {
             let row = self.observed.on_host(&other.name);
             self.observed.members.is_empty() || row.is_some_and(|row| row.standing != MemberHealth::Unreachable)
         };
-        let service = |other: &'a Host| {
-            let there = units.filter(|_| may_run(other)).and_then(|units| units(&other.name));
-            let running = there.and_then(|there| there.service_at(&other.service, &self.urls(other)));
+        let find_service = |other: &'a Host| {
+            let there = services.filter(|_| may_run(other)).and_then(|services| services(&other.name));
+            let running = there.and_then(|there| there.service_at(&other.service, &self.member_urls(other)));
             Some((other, running.or_else(|| service_state.identity.last_seen.get(&other.name).cloned())?))
         };
-        self.cluster.hosts.iter().filter(|other| other.name != host.name).filter_map(service).collect()
+        self.cluster.hosts.iter().filter(|other| other.name != host.name).filter_map(find_service).collect()
     }
 }
 
 /// The record no longer counts once its unit is removed or masked.
-fn from_record(host: &Host, service: &ServiceState, last: &ServiceName) -> Option<(String, ServiceName)> {
+fn compare_with_record(host: &Host, service: &ServiceState, last: &ServiceName) -> Option<Evidence> {
     // A node that was reset has no manifest, which is reported as such.
     let is_reset = !service.unit.exists && matches!(last, ServiceName::StaticPod | ServiceName::K3s);
     if service.is(&host.service, last) || service.identity.lacks(last) || is_reset {
         return None;
     }
     let listed = ServiceName::of(&host.service, service.kind);
-    Some((format!("etcd on {} last ran in {last}, not in {listed}", host.name), last.clone()))
+    let text = format!("etcd on {} last ran in {last}, not in {listed}", host.name);
+    Some(Evidence { text, correct_service: last.clone() })
 }
 
 /// The same keys are wrong for another host, or this host has no keys and has the service that another one uses.
-fn from_other_hosts(
+fn compare_with_other_hosts(
     host: &Host,
     service_state: &ServiceState,
     others: &[(&Host, ServiceName)],
-) -> Option<(String, ServiceName)> {
+) -> Option<Evidence> {
     let is_own =
         |service: &ServiceName| service.is_selected_by(&host.service) || service_state.is(&host.service, service);
     let is_confirmed = others.iter().any(|(_, service)| is_own(service));
+
     others.iter().filter(|(_, service)| !is_own(service)).find_map(|(other, service)| {
-        let right = service_state.identity.counterpart(service, &other.name, &host.name);
-        let is_here = service_state.identity.candidates.iter().any(|candidate| candidate.service == right);
+        let correct_service = service_state.identity.counterpart(service, &other.name, &host.name);
+        let is_here = service_state.identity.candidates.iter().any(|candidate| candidate.service == correct_service);
         let is_wrong_there = other.service == host.service;
         let is_wrong = if is_here { is_wrong_there || host.service.assumed } else { is_wrong_there && !is_confirmed };
         let listed = ServiceName::of(&host.service, service_state.kind);
         let text = format!("etcd on {} is stopped, and {} uses {service}, not {listed}", host.name, other.name);
-        is_wrong.then_some((text, right))
+        is_wrong.then_some(Evidence { text, correct_service })
     })
 }
 
 /// No member was ever seen running. The host's service is missing, or is a disabled default next to one that starts at boot.
-fn from_candidates(host: &Host, service: &ServiceState) -> Option<(String, ServiceName)> {
+fn compare_with_candidates(host: &Host, service: &ServiceState) -> Option<Evidence> {
     let candidate = service.identity.best_candidate()?;
     let state = if service.unit.exists {
         (host.service.assumed && service.is_disabled_unit() && candidate.enabled).then_some("is disabled")?
@@ -162,11 +178,11 @@ fn from_candidates(host: &Host, service: &ServiceState) -> Option<(String, Servi
     };
     let listed = ServiceName::of(&host.service, host.service.kind);
     let text = format!("{listed} on {} {state}, and {} there starts etcd", host.name, candidate.service);
-    Some((text, candidate.service.clone()))
+    Some(Evidence { text, correct_service: candidate.service.clone() })
 }
 
-/// The keys that select this service.
-fn service_keys(host: &Host, service: &ServiceName) -> String {
+/// The inventory keys that select this service.
+fn format_service_keys(host: &Host, service: &ServiceName) -> String {
     let (key, value) = service.key();
     // The host would still inherit a kind that has no unit.
     let has_other_kind = matches!(host.service.kind, ServiceKind::StaticPod | ServiceKind::K3s);

@@ -1,4 +1,4 @@
-use super::super::tests::{etcd, member, usual};
+use super::super::tests::{member, numbered_etcd, running_etcd};
 use super::*;
 use crate::cluster::host::{ClusterConfig, Service};
 use crate::cluster::inventory::ClusterEntry;
@@ -44,14 +44,14 @@ fn running_in(service: ServiceName) -> ServiceState {
     beside(server(Some(service), &["0.0.0.0:2379", "0.0.0.0:2380"]))
 }
 
-fn own(number: u64) -> ServiceState {
-    let mut service = usual(number);
+fn running_in_own_unit(number: u64) -> ServiceState {
+    let mut service = numbered_etcd(number);
     service.identity.servers = vec![Server { is_own: true, ..server(None, &["0.0.0.0:2379", "0.0.0.0:2380"]) }];
     service
 }
 
 /// The finding for the first host. The hosts are etcd-1, etcd-2 and so on, and all members respond.
-fn finding(hosts: &[(Service, ServiceState)]) -> Option<Misplaced> {
+fn check_first_host(hosts: &[(Service, ServiceState)]) -> Option<Misplaced> {
     let name = |number: u64| format!("etcd-{number}");
     let listed = hosts
         .iter()
@@ -59,7 +59,7 @@ fn finding(hosts: &[(Service, ServiceState)]) -> Option<Misplaced> {
         .map(|((service, _), number)| Host { service: service.clone(), ..Host::named(&name(number)) });
     let cluster = ClusterConfig { hosts: listed.collect(), ..ClusterEntry::empty("c").config };
     let row = |(_, number)| MemberState {
-        member: Some(member(number, &usual(number))),
+        member: Some(member(number, &numbered_etcd(number))),
         host: Some(name(number)),
         standing: MemberHealth::Healthy,
         ..MemberState::unreachable("")
@@ -70,8 +70,8 @@ fn finding(hosts: &[(Service, ServiceState)]) -> Option<Misplaced> {
     Homes::new(&cluster, &observed, &before).misplaced(&cluster.hosts[0], &units)
 }
 
-fn first(hosts: &[(Service, ServiceState)]) -> Option<(Wrong, String)> {
-    finding(hosts).map(|found| (found.wrong, found.line))
+fn find_correction(hosts: &[(Service, ServiceState)]) -> Option<(Wrong, String)> {
+    check_first_host(hosts).map(|found| (found.wrong, found.line))
 }
 
 fn expected(wrong: Wrong, keys: &str) -> (Wrong, String) {
@@ -79,7 +79,7 @@ fn expected(wrong: Wrong, keys: &str) -> (Wrong, String) {
 }
 
 #[test]
-fn the_running_member_names_its_service() {
+fn the_service_of_a_running_member_is_suggested() {
     for (service, keys) in [
         (unit("etcd-docker"), "unit: etcd-docker"),
         (unit("etcd@main"), "unit: etcd@main"),
@@ -90,38 +90,38 @@ fn the_running_member_names_its_service() {
         let mut missing = running_in(service.clone());
         missing.unit.exists = false;
         for service_state in [running_in(service), missing] {
-            assert_eq!(first(&[(default_service(), service_state)]), Some(expected(Wrong::Service, keys)));
+            assert_eq!(find_correction(&[(default_service(), service_state)]), Some(expected(Wrong::Service, keys)));
         }
     }
     let published = Server { published: vec!["0.0.0.0:2380".parse().unwrap()], ..server(Some(unit("kv")), &[]) };
-    assert_eq!(first(&[(named("etcd"), beside(published))]), Some(expected(Wrong::Service, "unit: kv")));
+    assert_eq!(find_correction(&[(named("etcd"), beside(published))]), Some(expected(Wrong::Service, "unit: kv")));
     let unmanaged = beside(server(None, &["0.0.0.0:2380"]));
-    assert_eq!(first(&[(named("etcd"), unmanaged)]), Some((Wrong::Service, String::new())));
+    assert_eq!(find_correction(&[(named("etcd"), unmanaged)]), Some((Wrong::Service, String::new())));
 }
 
 #[test]
 fn a_container_that_a_unit_starts_is_not_managed_through_the_engine() {
-    let mut service = ServiceState { kind: ServiceKind::StandaloneContainer, ..own(1) };
+    let mut service = ServiceState { kind: ServiceKind::StandaloneContainer, ..running_in_own_unit(1) };
     let container = Service::of_container("etcd", None);
-    assert_eq!(first(&[(container.clone(), service.clone())]), None);
+    assert_eq!(find_correction(&[(container.clone(), service.clone())]), None);
     service.identity.servers[0].service = Some(unit("etcd"));
-    assert_eq!(first(&[(container, service)]), Some(expected(Wrong::Service, "unit: etcd")));
+    assert_eq!(find_correction(&[(container, service)]), Some(expected(Wrong::Service, "unit: etcd")));
 }
 
 #[test]
-fn other_servers_on_the_host_contradict_nothing() {
+fn other_servers_on_the_host_are_not_reported() {
     for at in ["0.0.0.0:2480", "127.0.0.1:2380"] {
-        assert_eq!(first(&[(named("etcd"), beside(server(Some(unit("other")), &[at])))]), None, "{at}");
+        assert_eq!(find_correction(&[(named("etcd"), beside(server(Some(unit("other")), &[at])))]), None, "{at}");
     }
     let neighbor = server(Some(unit("other")), &["10.0.0.9:2379", "10.0.0.9:2380"]);
-    let mut running = own(1);
+    let mut running = running_in_own_unit(1);
     running.identity.servers.insert(0, neighbor.clone());
-    assert_eq!(first(&[(named("etcd"), running)]), None);
-    let stopped = ServiceState { settings: usual(1).settings, ..beside(neighbor) };
-    assert_eq!(first(&[(named("etcd"), stopped)]), None, "the same ports at another address");
+    assert_eq!(find_correction(&[(named("etcd"), running)]), None);
+    let stopped = ServiceState { settings: numbered_etcd(1).settings, ..beside(neighbor) };
+    assert_eq!(find_correction(&[(named("etcd"), stopped)]), None, "the same ports at another address");
     let mut alias = running_in(unit("etcd"));
     alias.identity.aliases = vec!["etcd".to_owned(), "etcd2".to_owned()];
-    assert_eq!(first(&[(named("etcd2"), alias)]), None);
+    assert_eq!(find_correction(&[(named("etcd2"), alias)]), None);
 }
 
 #[test]
@@ -132,41 +132,48 @@ fn the_record_counts_until_the_member_runs_elsewhere_or_its_unit_is_gone() {
     };
     let stopped = remembering(leftover("etcd-docker"));
     let refused = Some(expected(Wrong::ServiceOfStopped, "unit: etcd-docker"));
-    assert_eq!(first(&[(named("etcd"), stopped.clone()), (named("etcd"), own(2))]), refused);
-    assert_eq!(first(&[(named("etcd-docker"), stopped)]), None);
-    assert_eq!(first(&[(named("etcd"), remembering(own(1)))]), None);
-    assert_eq!(first(&[(named("etcd"), remembering(leftover("something-else")))]), None);
-    let mut events = remembering(etcd("events", "http://etcd-1:2480", "http://etcd-1:2479"));
+    assert_eq!(find_correction(&[(named("etcd"), stopped.clone()), (named("etcd"), running_in_own_unit(2))]), refused);
+    assert_eq!(find_correction(&[(named("etcd-docker"), stopped)]), None);
+    assert_eq!(find_correction(&[(named("etcd"), remembering(running_in_own_unit(1)))]), None);
+    assert_eq!(find_correction(&[(named("etcd"), remembering(leftover("something-else")))]), None);
+    let mut events = remembering(running_etcd("events", "http://etcd-1:2480", "http://etcd-1:2479"));
     for key in ["listen-peer-urls", "listen-client-urls"] {
         events.settings.insert(key.to_owned(), events.settings["advertise-client-urls"].clone());
     }
     (events.process.main_pid, events.network.ports_open) = (Some(9), vec![2479]);
     events.identity.servers = vec![Server { is_own: true, ..server(None, &["0.0.0.0:2479"]) }];
-    assert_eq!(first(&[(named("etcd"), events)]), refused, "the unit runs another cluster");
+    assert_eq!(find_correction(&[(named("etcd"), events)]), refused, "the unit runs another cluster");
 }
 
 #[test]
 fn a_unit_that_is_wrong_on_a_running_host_is_wrong_on_the_stopped_one() {
     let living = || running_in(unit("etcd-docker"));
     let refused = Some(expected(Wrong::ServiceOfStopped, "unit: etcd-docker"));
-    assert_eq!(first(&[(named("etcd"), leftover("etcd-docker")), (named("etcd"), living())]), refused);
+    assert_eq!(find_correction(&[(named("etcd"), leftover("etcd-docker")), (named("etcd"), living())]), refused);
     let corrected = (named("etcd-docker"), living());
-    assert_eq!(first(&[(default_service(), leftover("etcd-docker")), corrected.clone()]), refused);
-    assert_eq!(first(&[(named("etcd"), leftover("etcd-docker")), corrected]), None, "the hosts differ on purpose");
-    assert_eq!(first(&[(default_service(), leftover("etcd-events")), (default_service(), own(2))]), None);
+    assert_eq!(find_correction(&[(default_service(), leftover("etcd-docker")), corrected.clone()]), refused);
+    assert_eq!(
+        find_correction(&[(named("etcd"), leftover("etcd-docker")), corrected]),
+        None,
+        "the hosts differ on purpose"
+    );
+    assert_eq!(
+        find_correction(&[(default_service(), leftover("etcd-events")), (default_service(), running_in_own_unit(2))]),
+        None
+    );
     let numbered = [(named("etcd"), leftover("kv1")), (named("etcd"), running_in(unit("kv2")))];
-    assert_eq!(first(&numbered), Some(expected(Wrong::ServiceOfStopped, "unit: kv1")));
+    assert_eq!(find_correction(&numbered), Some(expected(Wrong::ServiceOfStopped, "unit: kv1")));
 }
 
 #[test]
 fn without_any_running_member_a_disabled_default_is_not_used() {
     let refused = Some(expected(Wrong::ServiceOfStopped, "unit: etcd-docker"));
-    assert_eq!(first(&[(default_service(), leftover("etcd-docker"))]), refused);
-    assert_eq!(first(&[(named("etcd"), leftover("etcd-docker"))]), None);
+    assert_eq!(find_correction(&[(default_service(), leftover("etcd-docker"))]), refused);
+    assert_eq!(find_correction(&[(named("etcd"), leftover("etcd-docker"))]), None);
     let stopped_pod = ServiceState { kind: ServiceKind::StaticPod, ..leftover("etcd") };
-    assert_eq!(first(&[(default_service(), stopped_pod)]), None);
+    assert_eq!(find_correction(&[(default_service(), stopped_pod)]), None);
     assert_eq!(
-        first(&[(
+        find_correction(&[(
             default_service(),
             ServiceState {
                 unit: UnitState { enabled: Some(true), ..leftover("etcd-docker").unit },
@@ -181,7 +188,7 @@ fn without_any_running_member_a_disabled_default_is_not_used() {
 fn one_line_corrects_an_inventory_without_services_if_all_hosts_agree() {
     let advice = |service: Service, other: &str| {
         let hosts = [(service.clone(), running_in(unit("kv"))), (service, running_in(unit(other)))];
-        finding(&hosts).unwrap().advice("c").lines().last().unwrap().to_owned()
+        check_first_host(&hosts).unwrap().advice("c").lines().last().unwrap().to_owned()
     };
     assert_eq!(advice(default_service(), "kv"), "service: {unit: kv}");
     assert_eq!(advice(default_service(), "other"), "etcd-1: {service: {unit: kv}}");
