@@ -1,7 +1,9 @@
-//! systemd's own ways of writing things down: unit files, environment files, words of a command line.
-//! Follows systemd 247 to 257 (`env-file.c`, `extract-word.c`); what differs between them is reported, not guessed.
+//! Parses and edits systemd's formats: unit files, environment files and command lines.
+//!
+//! Follows systemd 247 to 257 (`env-file.c`, `extract-word.c`). Where those versions differ, the parser reports it.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 use crate::base::secret::is_variable_name;
 
@@ -11,7 +13,7 @@ pub mod specifier;
 pub mod unit_file;
 pub mod write;
 
-/// A word with its place in the text.
+/// A word without its quotes, and its byte offsets in the text.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Word {
     pub text: String,
@@ -19,20 +21,46 @@ pub struct Word {
     pub end: usize,
 }
 
-/// Splits at blanks; quotes of both sorts hold blanks together, a backslash takes the next character for itself.
-/// `None`: a quote never ends.
+/// A replacement for a byte range of a text.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct TextEdit {
+    pub range: Range<usize>,
+    pub replacement: String,
+}
+
+impl TextEdit {
+    pub fn insert(offset: usize, text: String) -> Self {
+        Self { range: offset..offset, replacement: text }
+    }
+
+    pub fn delete(range: Range<usize>) -> Self {
+        Self { range, replacement: String::new() }
+    }
+
+    /// The same edit for a text that has `offset` more bytes in front.
+    #[must_use]
+    pub fn shift(self, offset: usize) -> Self {
+        Self { range: self.range.start + offset..self.range.end + offset, ..self }
+    }
+
+    pub fn apply(&self, text: &mut String) {
+        text.replace_range(self.range.clone(), &self.replacement);
+    }
+}
+
+/// Splits at whitespace that is neither quoted nor escaped. Fails on an unterminated quote or escape.
 pub fn split_words(text: &str) -> Option<Vec<Word>> {
     let mut found = Vec::new();
     let mut word: Option<Word> = None;
     let mut quote = None;
     let mut escaped = false;
-    for (place, c) in text.char_indices() {
+    for (offset, c) in text.char_indices() {
         if c.is_ascii_whitespace() && quote.is_none() && !escaped {
-            found.extend(word.take().map(|word| Word { end: place, ..word }));
+            found.extend(word.take().map(|word| Word { end: offset, ..word }));
             continue;
         }
 
-        let current = word.get_or_insert_with(|| Word { text: String::new(), start: place, end: text.len() });
+        let current = word.get_or_insert_with(|| Word { text: String::new(), start: offset, end: text.len() });
         if escaped {
             current.text.push(c);
             escaped = false;
@@ -51,14 +79,14 @@ pub fn split_words(text: &str) -> Option<Vec<Word>> {
     (quote.is_none() && !escaped).then_some(found)
 }
 
-/// The lines of one section of a unit with its drop-ins, as `systemctl cat` prints them: key and value, continuations joined.
-pub fn section(text: &str, name: &str) -> Vec<(String, String)> {
+/// The keys and values of one section, with continuation lines joined. The text may be a unit followed by its drop-ins.
+pub fn read_section(text: &str, name: &str) -> Vec<(String, String)> {
     let entries = unit_file::read(text).into_iter();
     entries.filter(|entry| entry.section == name).map(|entry| (entry.key, entry.value)).collect()
 }
 
-/// The values of a key that is a list: an empty value forgets what came before.
-pub fn list(lines: &[(String, String)], key: &str) -> Vec<String> {
+/// An empty value resets the list.
+pub fn list_values(lines: &[(String, String)], key: &str) -> Vec<String> {
     let mut values = Vec::new();
     for (_, value) in lines.iter().filter(|(name, _)| name == key) {
         if value.is_empty() {
@@ -70,11 +98,12 @@ pub fn list(lines: &[(String, String)], key: &str) -> Vec<String> {
     values
 }
 
-/// `ExecStart=` without the characters that say how it is run, and whether variables are expanded in it.
-pub fn command_of(exec: &str) -> (&str, bool) {
-    let command = exec.trim_start_matches(['-', '@', ':', '+', '!']);
-    let marks = &exec[..exec.len() - command.len()];
-    (command, !marks.contains(':'))
+/// The value of `ExecStart=`.
+#[derive(Clone, Copy, Debug)]
+pub struct ExecStart<'a> {
+    /// The characters such as `-` that say how systemd runs the command.
+    pub prefixes: &'a str,
+    pub command: &'a str,
 }
 
 /// A word of the command line, and the variable that it came through.
@@ -84,38 +113,41 @@ pub struct Argument {
     pub variable: Option<String>,
 }
 
-/// The command line as systemd makes it: `$NAME` alone is split into words, `${NAME}` inside a word is not, `$$` is a dollar.
-/// `None`: a quote never ends.
-pub fn arguments(command: &str, expand: bool, environment: &BTreeMap<String, String>) -> Option<Vec<Argument>> {
-    let mut found = Vec::new();
-    for word in split_words(command)? {
-        let whole = word.text.strip_prefix('$').filter(|name| is_variable_name(name));
-        match whole {
-            Some(name) if expand => {
-                let value = environment.get(name).map_or("", String::as_str);
-                found.extend(
-                    split_words(value)?
-                        .into_iter()
-                        .map(|word| Argument { text: word.text, variable: Some(name.to_owned()) }),
-                );
-            }
-            _ if expand => {
-                let (text, variable) = replace_inside(&word.text, environment);
-                found.push(Argument { text, variable });
-            }
-            _ => found.push(Argument { text: word.text, variable: None }),
-        }
+impl<'a> ExecStart<'a> {
+    pub fn parse(value: &'a str) -> Self {
+        let command = value.trim_start_matches(['-', '@', ':', '+', '!']);
+        Self { prefixes: &value[..value.len() - command.len()], command }
     }
-    Some(found)
+
+    /// Expands variables as systemd does: `$NAME` alone is split into words, `${NAME}` is not, and `$$` is a dollar sign.
+    /// Fails on an unterminated quote.
+    pub fn expand_arguments(self, environment: &BTreeMap<String, String>) -> Option<Vec<Argument>> {
+        let expands_variables = !self.prefixes.contains(':');
+        let mut arguments = Vec::new();
+
+        for word in split_words(self.command)? {
+            if !expands_variables {
+                arguments.push(Argument { text: word.text, variable: None });
+            } else if let Some(name) = word.text.strip_prefix('$').filter(|name| is_variable_name(name)) {
+                let value = environment.get(name).map_or("", String::as_str);
+                for part in split_words(value)? {
+                    arguments.push(Argument { text: part.text, variable: Some(name.to_owned()) });
+                }
+            } else {
+                arguments.push(expand_braced_variables(&word.text, environment));
+            }
+        }
+        Some(arguments)
+    }
 }
 
-fn replace_inside(word: &str, environment: &BTreeMap<String, String>) -> (String, Option<String>) {
+fn expand_braced_variables(word: &str, environment: &BTreeMap<String, String>) -> Argument {
     let mut out = String::new();
     let mut variable = None;
     let mut rest = word;
-    while let Some(place) = rest.find('$') {
-        out.push_str(&rest[..place]);
-        let after = &rest[place + 1..];
+    while let Some(dollar) = rest.find('$') {
+        out.push_str(&rest[..dollar]);
+        let after = &rest[dollar + 1..];
         if let Some(after) = after.strip_prefix('$') {
             out.push('$');
             rest = after;
@@ -129,7 +161,7 @@ fn replace_inside(word: &str, environment: &BTreeMap<String, String>) -> (String
         }
     }
     out.push_str(rest);
-    (out, variable)
+    Argument { text: out, variable }
 }
 
 #[cfg(test)]
@@ -137,28 +169,28 @@ mod tests {
     use super::*;
 
     #[test]
-    fn sections_with_continuations_comments_and_resets() {
+    fn a_section_joins_continuations_skips_comments_and_applies_resets() {
         let text = "# /lib/systemd/system/etcd.service\n[Unit]\nExecStart=no\n[Service]\nExecStart=/usr/bin/etcd \\\n# why\n  --name x \\\n  $ARGS\n\n# /etc/x.conf\n[Service]\nEnvironmentFile=-/etc/default/etcd\n[Install]\nAlias=e\n";
-        let lines = section(text, "Service");
-        let exec = list(&lines, "ExecStart");
+        let lines = read_section(text, "Service");
+        let exec = list_values(&lines, "ExecStart");
         assert_eq!(exec.len(), 1);
         let texts: Vec<String> = split_words(&exec[0]).unwrap().into_iter().map(|word| word.text).collect();
         assert_eq!(texts, ["/usr/bin/etcd", "--name", "x", "$ARGS"]);
         let reset = [("E", "a"), ("E", ""), ("E", "b")].map(|(key, value)| (key.to_owned(), value.to_owned()));
-        assert_eq!(list(&reset, "E"), ["b"]);
+        assert_eq!(list_values(&reset, "E"), ["b"]);
     }
 
     #[test]
-    fn variables_of_a_command_line() {
+    fn variables_in_a_command_are_expanded_unless_it_has_a_colon_prefix() {
         let environment: BTreeMap<String, String> =
             [("ARGS", "--a 'b c' --d"), ("N", "n m")].map(|(key, value)| (key.to_owned(), value.to_owned())).into();
-        let (command, expand) = command_of("-@/usr/bin/etcd --name=${N} $ARGS $NONE $$x");
-        let found = arguments(command, expand, &environment).unwrap();
+        let exec = ExecStart::parse("-@/usr/bin/etcd --name=${N} $ARGS $NONE $$x");
+        let found = exec.expand_arguments(&environment).unwrap();
         let texts: Vec<&str> = found.iter().map(|argument| argument.text.as_str()).collect();
         assert_eq!(texts, ["/usr/bin/etcd", "--name=n m", "--a", "b c", "--d", "$x"]);
         assert_eq!(found[3].variable.as_deref(), Some("ARGS"));
-        let (command, expand) = command_of(":/bin/x $ARGS");
-        assert_eq!(arguments(command, expand, &environment).unwrap()[1].text, "$ARGS");
-        assert!(arguments("/bin/x 'a", true, &environment).is_none());
+        let exec = ExecStart::parse(":/bin/x $ARGS");
+        assert_eq!(exec.expand_arguments(&environment).unwrap()[1].text, "$ARGS");
+        assert!(ExecStart::parse("/bin/x 'a").expand_arguments(&environment).is_none());
     }
 }

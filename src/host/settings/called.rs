@@ -1,4 +1,4 @@
-//! Whether etcd listens at the URLs at which peers and clients call it.
+//! Checks that etcd listens at the URLs that peers and clients connect to.
 
 use std::net::IpAddr;
 
@@ -17,6 +17,13 @@ pub struct AdvertisedUrl<'a> {
     may_be_local: bool,
 }
 
+/// Why connections to an advertised URL would fail.
+pub struct ConnectionProblem {
+    pub reason: String,
+    /// The line of an environment file that corrects it.
+    pub correction: String,
+}
+
 impl<'a> AdvertisedUrl<'a> {
     /// The URL at which the other members call a member.
     pub fn by_peers(at: &'a str) -> Self {
@@ -28,36 +35,37 @@ impl<'a> AdvertisedUrl<'a> {
         Self { setting: FOR_CLIENTS, at, may_be_local }
     }
 
-    /// Whether an etcd with these listen addresses responds at the URL. `None`, they are not set yet: yes.
+    /// Whether an etcd with these listen addresses responds at the URL. Addresses that are not set yet pass.
     pub fn is_served_by(&self, listen: Option<&str>) -> bool {
         let (Some(listen), Some(called)) = (listen, parse_url(self.at)) else {
             return true;
         };
-        let responses = |listener: Address| {
+        let serves = |listener: Address| {
             let may_be_loopback = self.may_be_local && is_name(&called) && listener.is_loopback();
             let host = called.host.clone();
             hears(&listener, &called) || may_be_loopback && Address { host, ..listener } == called
         };
-        listen.split(',').filter_map(parse_url).any(responses)
+        listen.split(',').filter_map(parse_url).any(serves)
     }
 
-    /// The reason why connections would fail, and the line that corrects it.
-    pub fn connection_problem(&self, config: &ConfigState) -> Option<(String, String)> {
-        let set = config.known(self.setting).value()?;
-        if self.is_served_by(Some(set)) {
+    pub fn find_connection_problem(&self, config: &ConfigState) -> Option<ConnectionProblem> {
+        let listen = config.known(self.setting).value()?;
+        if self.is_served_by(Some(listen)) {
             return None;
         }
-        let saw = format!("{} is {set}: a call to {} would not reach it", self.setting, self.at);
+
+        let reason = format!("{} is {listen}: a call to {} would not reach it", self.setting, self.at);
         let mut listener = parse_url(self.at)?;
         if is_name(&listener) {
             "0.0.0.0".clone_into(&mut listener.host);
         }
-        Some((saw, format!("{}=\"{}\"", env_var_name(self.setting), listener.url())))
+        let correction = format!("{}=\"{}\"", env_var_name(self.setting), listener.url());
+        Some(ConnectionProblem { reason, correction })
     }
 }
 
-fn is_name(place: &Address) -> bool {
-    place.host.parse::<IpAddr>().is_err()
+fn is_name(address: &Address) -> bool {
+    address.host.parse::<IpAddr>().is_err()
 }
 
 /// Whether a client that calls `called` reaches `listener`, judged by the addresses.
@@ -65,8 +73,8 @@ pub fn hears(listener: &Address, called: &Address) -> bool {
     listener.is_https == called.is_https && listener.port == called.port && reaches(listener, called)
 }
 
-/// Like `hears`, but compares only the hosts. A name may lead to any address, so it counts as reaching every listener except one on a
-/// loopback address, which other hosts cannot reach.
+/// Ignores schemes and ports. A name may resolve to any address, so it matches every listener except one on a loopback
+/// address, which other hosts cannot reach.
 pub fn reaches(listener: &Address, called: &Address) -> bool {
     match (listener.host.parse::<IpAddr>(), called.host.parse::<IpAddr>()) {
         (Ok(listener), Ok(called)) => listener.is_unspecified() || listener == called,

@@ -160,7 +160,7 @@ pub fn expected(name: &str, setting: &Setting) -> Option<String> {
         // etcd treats any other word as the default.
         _ => name == "metrics" || kind == FREELIST,
     };
-    kind.expected(setting).filter(|_| !is_tolerated)
+    kind.find_expected_form(setting).filter(|_| !is_tolerated)
 }
 
 impl Known {

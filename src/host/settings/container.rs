@@ -8,14 +8,14 @@ mod wrapper;
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-pub(super) use self::env_file::{comment_out, set_variable, variables};
-pub(super) use self::line::{ContainerLine, read};
+pub(super) use self::env_file::{comment_out, parse_env_file, set_variable};
+pub(super) use self::line::{ContainerLine, parse_run_command};
 use self::standalone::Standalone;
 pub(super) use self::wrapper::Channel;
 pub use self::wrapper::Wrapper;
 use super::{Setting, SettingFrom, env_var_name, escape_for_command};
 use crate::cluster::version::Version;
-use crate::host::systemd::{Word, flags, split_words, write};
+use crate::host::systemd::{TextEdit, Word, flags, split_words, write};
 
 /// Programs with the options of `docker run`.
 const ENGINES: [&str; 3] = ["podman", "docker", "nerdctl"];
@@ -75,17 +75,17 @@ fn is_path(key: &str) -> bool {
     matches!(key, "data-dir" | "wal-dir") || key.ends_with("-file")
 }
 
-fn without_end_slash(path: &str) -> &str {
+fn trim_trailing_slash(path: &str) -> &str {
     match path.trim_end_matches('/') {
         "" => "/",
-        without_end_slash => without_end_slash,
+        trimmed => trimmed,
     }
 }
 
 impl Container {
     /// etcd's version, from the tag of its image.
     pub fn version(&self) -> Option<Version> {
-        version_of_image(&self.image)
+        parse_image_version(&self.image)
     }
 
     pub fn wrapper(&self) -> Option<&Wrapper> {
@@ -113,19 +113,19 @@ impl Container {
         }
     }
 
-    /// The path on the host of a path in the container; `None`: it is not mounted.
+    /// Maps a path in the container to the host, if it is mounted.
     pub fn outside(&self, path: &str) -> Option<String> {
-        self.translate(path, |mount| (&mount.inside, &mount.outside))
+        self.map_path(path, |mount| (&mount.inside, &mount.outside))
     }
 
-    /// The path in the container of a path on the host; `None`: it is not mounted.
+    /// Maps a path on the host to the container, if it is mounted.
     pub fn inside(&self, path: &str) -> Option<String> {
-        self.translate(path, |mount| (&mount.outside, &mount.inside))
+        self.map_path(path, |mount| (&mount.outside, &mount.inside))
     }
 
-    fn translate<'m>(&'m self, path: &str, ends: impl Fn(&'m Mount) -> (&'m str, &'m str)) -> Option<String> {
+    fn map_path<'m>(&'m self, path: &str, direction: impl Fn(&'m Mount) -> (&'m str, &'m str)) -> Option<String> {
         let found = self.mounts.iter().filter_map(|mount| {
-            let (from, to) = ends(mount);
+            let (from, to) = direction(mount);
             let rest = path.strip_prefix(from)?;
             (rest.is_empty() || rest.starts_with('/')).then(|| (from.len(), format!("{to}{rest}")))
         });
@@ -133,7 +133,7 @@ impl Container {
     }
 
     /// The value of a setting with the host's path or ports.
-    pub(super) fn value_outside(&self, key: &str, value: &str) -> String {
+    pub(super) fn map_value_to_host(&self, key: &str, value: &str) -> String {
         if key.starts_with("listen-") {
             let published = |url: &str| {
                 let (address, port) = url.trim_end_matches('/').rsplit_once(':')?;
@@ -148,7 +148,7 @@ impl Container {
     }
 
     /// The value of a setting with the container's path, if it is a path.
-    pub(super) fn value_inside(&self, key: &str, value: &str) -> Result<String, String> {
+    pub(super) fn map_value_to_container(&self, key: &str, value: &str) -> Result<String, String> {
         if !is_path(key) {
             return Ok(value.to_owned());
         }
@@ -157,7 +157,7 @@ impl Container {
     }
 
     /// Whether the setting is (or would be) set on the engine's side, not in the unit as without a container.
-    pub(super) fn decides(&self, key: &str, from: Option<&SettingFrom>) -> bool {
+    pub(super) fn is_set_through_engine(&self, key: &str, from: Option<&SettingFrom>) -> bool {
         match from {
             Some(SettingFrom::EnvFile(path)) => self.env_files.contains(path),
             _ if self.wrapper().is_some() => false,
@@ -167,76 +167,88 @@ impl Container {
         }
     }
 
-    /// The words of a command line, and the position of the image among them.
-    fn parts(&self, command: &str) -> Option<(Vec<Word>, usize)> {
-        let all = split_words(command)?;
-        let texts: Vec<&str> = all.iter().map(|word| word.text.as_str()).collect();
-        let is_image = |at: &usize| texts[*at] == self.image_word;
-        let read = read(&texts, &|_| None).map(|line| line.rest - 1).filter(is_image);
+    fn split_command(&self, command: &str) -> Option<CommandWords> {
+        let words = split_words(command)?;
+        let texts: Vec<&str> = words.iter().map(|word| word.text.as_str()).collect();
+        let is_image = |index: &usize| texts[*index] == self.image_word;
+        let parsed_index = parse_run_command(&texts, &|_| None).map(|line| line.after_image - 1).filter(is_image);
         // If the unit has the options in a variable, that variable is read as the image.
-        let image = read.or_else(|| (0..all.len()).find(is_image))?;
-        Some((all, image))
+        let image_index = parsed_index.or_else(|| (0..words.len()).find(is_image))?;
+        Some(CommandWords { words, image_index })
     }
 
-    /// The edit of the unit's command line that gives etcd this setting. `known`: it already has the setting.
-    pub(super) fn set(&self, command: &str, key: &str, value: &str, known: bool) -> Option<(Range<usize>, String)> {
-        let (all, image) = self.parts(command)?;
-        let after_image = all[image].end;
+    /// Edits the unit's command line so that etcd gets this setting.
+    pub(super) fn set_in_command(
+        &self,
+        command: &str,
+        key: &str,
+        value: &str,
+        current_source: Option<&SettingFrom>,
+    ) -> Option<TextEdit> {
+        let CommandWords { words, image_index } = self.split_command(command)?;
+        let image_end = words[image_index].end;
         let flag_value = escape_for_command(value);
-        if !flags::places(&command[after_image..], key)?.is_empty() {
-            let (place, shown) = flags::set(&command[after_image..], key, &flag_value)?;
-            return Some((place.start + after_image..place.end + after_image, shown));
+        if !flags::find_ranges(&command[image_end..], key)?.is_empty() {
+            return Some(flags::set_value(&command[image_end..], key, &flag_value)?.shift(image_end));
         }
+
         let name = env_var_name(key);
-        if let Some((word, head)) = all[..image].iter().rev().find_map(|word| assignment(word, &name)) {
-            return Some((word.start..word.end, write::argument(&format!("{head}{name}={value}"))?));
+        for word in words[..image_index].iter().rev() {
+            if let Some(prefix) = find_env_option_prefix(word, &name) {
+                let replacement = write::argument(&format!("{prefix}{name}={value}"))?;
+                return Some(TextEdit { range: word.start..word.end, replacement });
+            }
         }
+
         // etcd does not start if a setting has both a flag and a variable. Without a command after the image, a flag would replace the
         // image's own command.
-        if known || all.len() == image + 1 {
-            return self.add_option(command, &format!("--env={name}={value}"));
+        if current_source.is_some() || words.len() == image_index + 1 {
+            return self.add_engine_option(command, &format!("--env={name}={value}"));
         }
-        let end = command.len();
-        Some((end..end, flags::add(command, key, &flag_value)?))
+        flags::append(command, key, &flag_value)
     }
 
-    /// The edit that adds an option of the engine.
-    pub(super) fn add_option(&self, command: &str, option: &str) -> Option<(Range<usize>, String)> {
-        let (all, image) = self.parts(command)?;
-        let at = all[..image].iter().find(|word| word.text == "run")?.end;
-        Some((at..at, format!(" {}", write::argument(option)?)))
+    pub(super) fn add_engine_option(&self, command: &str, option: &str) -> Option<TextEdit> {
+        let CommandWords { words, image_index } = self.split_command(command)?;
+        let offset = words[..image_index].iter().find(|word| word.text == "run")?.end;
+        Some(TextEdit::insert(offset, format!(" {}", write::argument(option)?)))
     }
 
-    /// The places that set a setting, the last one first.
-    pub(super) fn places(&self, command: &str, key: &str) -> Option<Vec<Range<usize>>> {
-        let (all, image) = self.parts(command)?;
-        let after_image = all[image].end;
-        let flags = flags::places(&command[after_image..], key)?.into_iter();
-        let mut found: Vec<_> = flags.map(|place| place.start + after_image..place.end + after_image).collect();
+    /// Finds the flags and engine options that set a setting, the last one first.
+    pub(super) fn find_setting_ranges(&self, command: &str, key: &str) -> Option<Vec<Range<usize>>> {
+        let CommandWords { words, image_index } = self.split_command(command)?;
+        let image_end = words[image_index].end;
+        let flags = flags::find_ranges(&command[image_end..], key)?.into_iter();
+        let mut ranges: Vec<_> = flags.map(|range| range.start + image_end..range.end + image_end).collect();
+
         let name = env_var_name(key);
-        for (at, word) in all[..image].iter().enumerate().rev() {
-            let Some((word, head)) = assignment(word, &name) else {
+        for (index, word) in words[..image_index].iter().enumerate().rev() {
+            let Some(prefix) = find_env_option_prefix(word, &name) else {
                 continue;
             };
             // In `--env NAME=value` the option is the word before.
-            let start = if head.is_empty() { all[at - 1].start } else { word.start };
-            found.push(start..all[at + 1].start);
+            let start = if prefix.is_empty() { words[index - 1].start } else { word.start };
+            ranges.push(start..words[index + 1].start);
         }
-        Some(found)
+        Some(ranges)
     }
 }
 
-/// The word, if it sets this variable, and the part of the option that precedes the name in it.
-fn assignment<'w>(word: &'w Word, name: &str) -> Option<(&'w Word, &'static str)> {
-    let heads = ["--env=", "-e=", "-e", ""].into_iter();
-    let mut heads = heads.filter(|head| {
-        let rest = word.text.strip_prefix(head).and_then(|rest| rest.strip_prefix(name));
-        rest.is_some_and(|rest| rest.starts_with('='))
-    });
-    heads.next().map(|head| (word, head))
+/// The words of a `run` command in a unit.
+struct CommandWords {
+    words: Vec<Word>,
+    image_index: usize,
 }
 
-pub(super) fn version_of_image(image: &str) -> Option<Version> {
+/// The text in front of `NAME=`, if the word sets this variable.
+fn find_env_option_prefix(word: &Word, name: &str) -> Option<&'static str> {
+    ["--env=", "-e=", "-e", ""].into_iter().find(|prefix| {
+        let rest = word.text.strip_prefix(prefix).and_then(|rest| rest.strip_prefix(name));
+        rest.is_some_and(|rest| rest.starts_with('='))
+    })
+}
+
+pub(super) fn parse_image_version(image: &str) -> Option<Version> {
     let (_, tag) = image.split('@').next()?.rsplit_once(':')?;
     let number = tag.trim_start_matches('v').split(['-', '_', '+']).next()?;
     number.parse().ok()

@@ -32,8 +32,8 @@ pub fn key_of(flag: &str) -> String {
     }
 }
 
-/// The flag for a key. `None`: etcd reads no flag from this key.
-pub(super) fn flag_of(key: &str) -> Option<String> {
+/// Finds the flag for a key, unless etcd ignores the key.
+pub(super) fn find_flag(key: &str) -> Option<String> {
     let flag = match key.strip_prefix(PEER_SECTION) {
         Some(key) => format!("peer-{key}"),
         None if key == CATCH_UP_KEY => CATCH_UP_FLAG.to_owned(),
@@ -55,7 +55,7 @@ impl ConfigState {
 
     /// The flag that a key in `settings` represents.
     pub fn flag_for(&self, key: &str) -> Option<String> {
-        if self.uses_config_file() { flag_of(key) } else { Some(key.to_owned()) }
+        if self.uses_config_file() { find_flag(key) } else { Some(key.to_owned()) }
     }
 
     /// The setting for a flag, in any source.
@@ -77,10 +77,10 @@ mod tests {
             (CATCH_UP_FLAG, CATCH_UP_KEY),
         ] {
             assert_eq!(key_of(flag), key);
-            assert_eq!(flag_of(key).as_deref(), Some(flag));
+            assert_eq!(find_flag(key).as_deref(), Some(flag));
         }
         for ignored in ["ca-file", "peer-cert-file", CATCH_UP_FLAG, "client-transport-security.name", "a.b"] {
-            assert_eq!(flag_of(ignored), None, "{ignored}");
+            assert_eq!(find_flag(ignored), None, "{ignored}");
         }
     }
 }

@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 
-use super::renamed::{FEATURE_GATES, gates_in};
+use super::renamed::{FEATURE_GATES, parse_gates};
 use super::{ConfigState, reader};
 use crate::base::sort::CollectMap;
 use crate::cluster::version::Version;
@@ -37,7 +37,7 @@ impl FlagReport {
 /// One flag that a binary must accept.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Required {
-    /// The key in `ConfigSeen::settings`.
+    /// The key in `ConfigState::settings`.
     key: String,
     on_command_line: bool,
 }
@@ -49,7 +49,7 @@ pub struct RequiredFlags(BTreeMap<String, Required>);
 impl RequiredFlags {
     pub fn of(config: &ConfigState) -> Self {
         // etcd parses its command line even if it then reads only a configuration file.
-        let given = reader::flags(&config.arguments, |word| word);
+        let given = reader::parse_flags(&config.arguments, |word| word);
         let is_given = |flag: &str| given.iter().any(|given| given.key == flag);
         let mut flags = BTreeMap::new();
         let mut add = |argument: String, key: &str, on_command_line| {
@@ -57,11 +57,12 @@ impl RequiredFlags {
                 flags.insert(argument, Required { key: key.to_owned(), on_command_line });
             }
         };
+
         for (key, setting) in &config.settings {
             let Some(flag) = config.flag_for(key) else { continue };
             add(format!("--{flag}"), key, is_given(&flag));
             if flag == FEATURE_GATES {
-                for (gate, value) in gates_in(&setting.value) {
+                for (gate, value) in parse_gates(&setting.value) {
                     add(format!("--{flag}={gate}={value}"), key, is_given(&flag));
                 }
             }

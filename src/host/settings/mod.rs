@@ -34,7 +34,7 @@ use container::Container;
 /// The configuration of etcd on a host: the settings for the next start, and their source files.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct ConfigState {
-    /// The unit exists.
+    /// Whether the unit exists.
     pub exists: bool,
     /// In systemd's order: the unit, its drop-ins, environment files, etcd's config file. Includes files that do not exist yet.
     pub files: Vec<ConfigText>,
@@ -250,34 +250,33 @@ impl ConfigState {
         let from = &self.settings.get(key)?.from;
 
         let wrapper = self.container.as_ref().and_then(Container::wrapper);
-        if let Some(place) = wrapper.and_then(|wrapper| wrapper.fixed.get(&env_var_name(key))?.clone()) {
+        if let Some(place) = wrapper.and_then(|wrapper| wrapper.fixed_variables.get(&env_var_name(key))?.clone()) {
             return Some(place);
         }
 
         if let Some(manifest) = self.manifest()
             && matches!(from, SettingFrom::Flag | SettingFrom::UnitEnvironment)
         {
-            let line = manifest::line_of(manifest.text.as_deref()?, key);
+            let line = manifest::find_line(manifest.text.as_deref()?, key);
             return in_file(&manifest.target, line);
         }
 
         match from {
-            SettingFrom::EnvFile(path) => in_file(path, env_file::line_of(self.text(path)?, &env_var_name(key))),
+            SettingFrom::EnvFile(path) => in_file(path, env_file::find_line(self.text(path)?, &env_var_name(key))),
             SettingFrom::ArgsVariable { variable, file: Some(path) } => {
-                in_file(path, env_file::line_of(self.text(path)?, variable))
+                in_file(path, env_file::find_line(self.text(path)?, variable))
             }
             SettingFrom::ArgsVariable { variable, file: None } => self.locate_in_unit(|text| {
-                let (entry, _) = unit_file::variable(text, variable)?;
-                Some(entry.line_with(text, key))
+                Some(unit_file::find_variable(text, variable)?.directive.find_line_with(text, key))
             }),
             SettingFrom::UnitEnvironment => self.locate_in_unit(|text| {
-                let variable = unit_file::variable(text, &env_var_name(key)).map(|(entry, _)| entry);
-                let command = || unit_file::last(text, "ExecStart").filter(|_| self.container.is_some());
-                Some(variable.or_else(command)?.line_with(text, &env_var_name(key)))
+                let variable = unit_file::find_variable(text, &env_var_name(key)).map(|found| found.directive);
+                let command = || unit_file::find_last_directive(text, "ExecStart").filter(|_| self.container.is_some());
+                Some(variable.or_else(command)?.find_line_with(text, &env_var_name(key)))
             }),
-            SettingFrom::Flag => {
-                self.locate_in_unit(|text| Some(unit_file::last(text, "ExecStart")?.line_with(text, key)))
-            }
+            SettingFrom::Flag => self.locate_in_unit(|text| {
+                Some(unit_file::find_last_directive(text, "ExecStart")?.find_line_with(text, key))
+            }),
             SettingFrom::ConfigFile(path) => {
                 in_file(path, yaml::edit::line_of(self.text(path)?, &yaml::edit::pointer(key.split('.'))))
             }
@@ -285,11 +284,11 @@ impl ConfigState {
         }
     }
 
-    /// Searches the unit file and its drop-ins with `line`, and returns the match in the last file that has one.
-    fn locate_in_unit(&self, line: impl Fn(&str) -> Option<usize>) -> Option<FileLocation> {
+    /// Searches the unit file and its drop-ins with `find_line`, and returns the match in the last file that has one.
+    fn locate_in_unit(&self, find_line: impl Fn(&str) -> Option<usize>) -> Option<FileLocation> {
         let files = self.files.iter().rev();
         let mut files = files.filter(|file| matches!(file.kind, ConfigKind::Unit | ConfigKind::DropIn));
-        files.find_map(|file| Some(FileLocation::new(&file.path, Some(line(file.text.as_deref()?)?))))
+        files.find_map(|file| Some(FileLocation::new(&file.path, Some(find_line(file.text.as_deref()?)?))))
     }
 }
 
@@ -299,12 +298,12 @@ pub fn diff_settings(
     next: &BTreeMap<String, Setting>,
 ) -> BTreeMap<String, Option<String>> {
     let keys = now.keys().chain(next.keys());
-    let changed = keys.filter(|key| value_of(now, key) != value_of(next, key));
-    let next = |key: &String| value_of(next, key).cloned();
+    let changed = keys.filter(|key| find_value(now, key) != find_value(next, key));
+    let next = |key: &String| find_value(next, key).cloned();
     changed.map(|key| (key.clone(), next(key))).collect_map()
 }
 
-fn value_of<'s>(settings: &'s BTreeMap<String, Setting>, key: &str) -> Option<&'s String> {
+fn find_value<'s>(settings: &'s BTreeMap<String, Setting>, key: &str) -> Option<&'s String> {
     Some(&settings.get(key)?.value)
 }
 

@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::net::IpAddr;
 
-pub use files::{in_use as tls_files, names_any as uses_certificates};
+pub use files::{tls_files, uses_certificates};
 pub use listen::{LISTENERS, SharedPort, excludes};
 
 use self::needs::Needs;
@@ -91,7 +91,7 @@ pub struct Start<'a> {
 }
 
 impl Start<'_> {
-    fn runs(&self) -> bool {
+    fn is_running(&self) -> bool {
         self.running.is_some() || self.ground.runs_on.is_some()
     }
 
@@ -166,20 +166,19 @@ pub struct NextStart {
     pub faults: Vec<StartFault>,
 }
 
-const FORCE: &str = "force-new-cluster";
-const DATA: &str = "data-dir";
-const LOG: &str = "wal-dir";
+const FORCE_NEW_CLUSTER: &str = "force-new-cluster";
+const DATA_DIR: &str = "data-dir";
+const WAL_DIR: &str = "wal-dir";
 
-/// Judges the next start without comparing it with the settings of a running etcd.
-pub fn judge(config: &ConfigState, ground: &Ground, around: &KnownCluster) -> NextStart {
-    judge_start(&Start { config, ground, around, running: None, overridden: false })
+/// Predicts the next start without comparing it with the settings of a running etcd.
+pub fn judge(config: &ConfigState, ground: &Ground, cluster: &KnownCluster) -> NextStart {
+    judge_start(&Start { config, ground, around: cluster, running: None, overridden: false })
 }
 
-/// Judges the next start.
 pub fn judge_start(start: &Start<'_>) -> NextStart {
-    let Start { config, ground, around, .. } = *start;
+    let Start { config, ground, around: cluster, .. } = *start;
     let mut faults: Vec<StartFault> = lost::find_fault(start).into_iter().collect();
-    if let Some(fault) = access::no_settings(start) {
+    if let Some(fault) = access::check_settings_are_readable(start) {
         faults.push(fault);
         return NextStart { outcome: StartOutcome::Fails, faults };
     }
@@ -187,13 +186,13 @@ pub fn judge_start(start: &Start<'_>) -> NextStart {
     if let Some(blocked) = &config.blocked {
         faults.push(StartFault::fatal(None, blocked.message.clone(), &blocked.remedy));
     }
-    faults.extend(forces_new_cluster(config, around));
-    faults.extend(other_data_dir(config, ground));
-    if let Some(binary) = OldBinary::find(config, ground, around) {
+    faults.extend(check_force_new_cluster(config, cluster));
+    faults.extend(check_data_dir(config, ground));
+    if let Some(binary) = OldBinary::find(config, ground, cluster) {
         faults.push(StartFault::fatal(None, binary.to_string(), format!("install etcd {}", binary.needed())));
     }
-    faults.extend(exceeds_quota(start));
-    faults.extend(skips_version(start));
+    faults.extend(check_quota(start));
+    faults.extend(check_skipped_version(start));
 
     if let Some(request) = &ground.v2_request {
         let message = format!(
@@ -209,30 +208,33 @@ pub fn judge_start(start: &Start<'_>) -> NextStart {
         faults.push(StartFault::fatal(None, message, format!("put {path} back")));
     }
 
-    faults.extend(unusable_flags(config, ground));
-    faults.extend(listen::faults(config, ground));
-    faults.extend(access::data(start));
-    faults.extend(access::unit(start));
-    faults.extend(files::faults(start));
+    faults.extend(check_flags(config, ground));
+    faults.extend(listen::find_faults(config, ground));
+    faults.extend(access::check_data_access(start));
+    faults.extend(access::check_unit_requirements(start));
+    faults.extend(files::find_faults(start));
 
     // A second fault with the same line of a file would mostly repeat the first.
-    let settings = [reachable::faults(start), values::faults(start)];
-    for fault in settings.into_iter().flatten().filter(|_| config.missing_files.is_empty()) {
+    let setting_faults = [reachable::find_faults(start), values::find_faults(start)];
+    for fault in setting_faults.into_iter().flatten().filter(|_| config.missing_files.is_empty()) {
         if fault.place.is_none() || faults.iter().all(|known| known.place != fault.place) {
             faults.push(fault);
         }
     }
 
+    NextStart { outcome: predict_outcome(config, ground, &faults), faults }
+}
+
+fn predict_outcome(config: &ConfigState, ground: &Ground, faults: &[StartFault]) -> StartOutcome {
     let has = |outcome: StartOutcome| faults.iter().any(|fault| fault.outcome == outcome);
     let has_data = ground.data.as_ref().is_none_or(|data| data.filled);
-    let outcome = match config.value("initial-cluster-state") {
+    match config.value("initial-cluster-state") {
         _ if has(StartOutcome::Fails) => StartOutcome::Fails,
         _ if has_data && has(StartOutcome::Forces) => StartOutcome::Forces,
         _ if has_data => StartOutcome::Continues,
         Some("existing") => StartOutcome::Joins,
         _ => StartOutcome::Founds,
-    };
-    NextStart { outcome, faults }
+    }
 }
 
 /// The name of a setting as its source writes it.
@@ -244,12 +246,12 @@ fn name_in_source(config: &ConfigState, key: &str) -> String {
     }
 }
 
-fn forces_new_cluster(config: &ConfigState, around: &KnownCluster) -> Option<StartFault> {
-    let setting = config.settings.get(FORCE)?;
+fn check_force_new_cluster(config: &ConfigState, cluster: &KnownCluster) -> Option<StartFault> {
+    let setting = config.settings.get(FORCE_NEW_CLUSTER)?;
     if !is_true(&setting.value, &setting.from) {
         return None;
     }
-    let consequence = match around.others.as_slice() {
+    let consequence = match cluster.others.as_slice() {
         [] => "the next start makes the member a cluster of its own and puts every other member out".to_owned(),
         others => format!("the next start puts {} out", join_names(others)),
     };
@@ -257,8 +259,10 @@ fn forces_new_cluster(config: &ConfigState, around: &KnownCluster) -> Option<Sta
         SettingFrom::EnvFile(_) | SettingFrom::ConfigFile(_) | SettingFrom::UnitEnvironment => "remove the line",
         _ => "remove the flag",
     };
-    let message = format!("{}: {consequence}", name_in_source(config, FORCE));
-    Some(StartFault::fatal(config.locate_setting(FORCE), message, remedy).with_outcome(StartOutcome::Forces))
+    let message = format!("{}: {consequence}", name_in_source(config, FORCE_NEW_CLUSTER));
+    Some(
+        StartFault::fatal(config.locate_setting(FORCE_NEW_CLUSTER), message, remedy).with_outcome(StartOutcome::Forces),
+    )
 }
 
 /// `a, b and c`.
@@ -269,12 +273,12 @@ fn join_names(names: &[String]) -> String {
     }
 }
 
-/// The next start reads data or write-ahead log from another directory than the one that has them.
-fn other_data_dir(config: &ConfigState, ground: &Ground) -> Option<StartFault> {
+/// Detects that the next start would look for the data or the WAL in another directory than the one that has them.
+fn check_data_dir(config: &ConfigState, ground: &Ground) -> Option<StartFault> {
     if let Some(now) = &ground.runs_on {
         let next = ground.data.as_ref();
         if next.is_some_and(|next| next.path == *now) {
-            return other_wal_dir(config, ground);
+            return check_wal_dir(config, ground);
         }
 
         let to = next.map_or("a directory named after the member", |next| next.path.as_str());
@@ -285,13 +289,13 @@ fn other_data_dir(config: &ConfigState, ground: &Ground) -> Option<StartFault> {
         let message = match next {
             Some(_) => format!(
                 "{}={to}: etcd runs on {now}, the next start reads {to}, which {holds}",
-                name_in_source(config, DATA)
+                name_in_source(config, DATA_DIR)
             ),
             None => format!("no data-dir is set any more: etcd runs on {now}, the next start would begin in {to}"),
         };
         let remedy = format!("set it back to {now}, or stop etcd and move the data first");
         return Some(
-            StartFault::fatal(config.locate_setting(DATA), message, remedy).with_outcome(StartOutcome::Founds),
+            StartFault::fatal(config.locate_setting(DATA_DIR), message, remedy).with_outcome(StartOutcome::Founds),
         );
     }
 
@@ -299,36 +303,36 @@ fn other_data_dir(config: &ConfigState, ground: &Ground) -> Option<StartFault> {
     let [there] = ground.elsewhere.as_slice() else {
         return None;
     };
-    let begins = match config.value("initial-cluster-state") {
+    let consequence = match config.value("initial-cluster-state") {
         Some("existing") => "with an empty log, it would vote and know nothing",
         _ => "it would found a new, empty cluster",
     };
     let message = format!(
-        "{}={}, which holds nothing, and {there} holds a member's data: {begins}",
-        name_in_source(config, DATA),
+        "{}={}, which holds nothing, and {there} holds a member's data: {consequence}",
+        name_in_source(config, DATA_DIR),
         next.path
     );
     let remedy = format!("set it back to {there}, or move the data");
-    Some(StartFault::fatal(config.locate_setting(DATA), message, remedy).with_outcome(StartOutcome::Founds))
+    Some(StartFault::fatal(config.locate_setting(DATA_DIR), message, remedy).with_outcome(StartOutcome::Founds))
 }
 
-fn other_wal_dir(config: &ConfigState, ground: &Ground) -> Option<StartFault> {
+fn check_wal_dir(config: &ConfigState, ground: &Ground) -> Option<StartFault> {
     let next = ground.log.as_ref().map(|log| &log.path);
     if next == ground.logs_to.as_ref() {
         return None;
     }
-    let usual = ground.runs_on.as_ref().map(|data| format!("{data}/member/wal"));
-    let now = ground.logs_to.clone().or_else(|| usual.clone())?;
-    let to = next.cloned().or(usual)?;
+    let default = ground.runs_on.as_ref().map(|data| format!("{data}/member/wal"));
+    let now = ground.logs_to.clone().or_else(|| default.clone())?;
+    let to = next.cloned().or(default)?;
     let message = match next {
         Some(_) => format!(
             "{}={to}: etcd writes its WAL to {now}, but the next start reads it from {to}",
-            name_in_source(config, LOG)
+            name_in_source(config, WAL_DIR)
         ),
         None => format!("wal-dir is no longer set: etcd writes its WAL to {now}, but the next start would use {to}"),
     };
     let remedy = format!("set it back to {now}, or stop etcd and move the log first");
-    Some(StartFault::fatal(config.locate_setting(LOG), message, remedy))
+    Some(StartFault::fatal(config.locate_setting(WAL_DIR), message, remedy))
 }
 
 /// The installed version is older than the data.
@@ -339,14 +343,14 @@ pub struct OldBinary {
 }
 
 impl OldBinary {
-    pub fn find(config: &ConfigState, ground: &Ground, around: &KnownCluster) -> Option<Self> {
+    pub fn find(config: &ConfigState, ground: &Ground, cluster: &KnownCluster) -> Option<Self> {
         // With this setting, 3.4 reads the data of 3.5.
         if config.settings.get("next-cluster-version-compatible").is_some_and(|set| is_true(&set.value, &set.from)) {
             return None;
         }
 
         let installed = ground.version?;
-        let data = around.lowest.or(ground.data_version).into_iter().chain(around.downgrade_to).min()?;
+        let data = cluster.lowest.or(ground.data_version).into_iter().chain(cluster.downgrade_to).min()?;
         (installed.series() < data.series()).then_some(Self { installed, data })
     }
 
@@ -365,53 +369,53 @@ impl fmt::Display for OldBinary {
 
 /// One member above its quota raises an alarm that stops the writes of all. A cluster that already refuses writes must
 /// be able to start its members, or it could not be defragmented.
-fn exceeds_quota(start: &Start<'_>) -> Option<StartFault> {
-    let Start { config, ground, around, .. } = *start;
+fn check_quota(start: &Start<'_>) -> Option<StartFault> {
+    let Start { config, ground, around: cluster, .. } = *start;
     let is_unchanged = start.running.is_some_and(|running| {
         running.get(quota::SETTING).map(|set| set.value.as_str()) == config.value(quota::SETTING)
     });
-    if !around.accepts_writes || is_unchanged {
+    if !cluster.accepts_writes || is_unchanged {
         return None;
     }
 
-    let low = LowQuota::find(config, around.database_size.or(ground.database_size)?)?;
+    let low = LowQuota::find(config, cluster.database_size.or(ground.database_size)?)?;
     let message = format!("{low}, so the cluster would refuse all writes");
     Some(StartFault::fatal(None, message, low.remedy).of(Check::DatabaseSize))
 }
 
 /// etcd supports upgrades only from one minor version to the next.
-fn skips_version(start: &Start<'_>) -> Option<StartFault> {
+fn check_skipped_version(start: &Start<'_>) -> Option<StartFault> {
     let installed = start.ground.version?;
     let running = start.around.oldest_running?;
     let next = (running.major, running.minor.saturating_add(1));
-    (start.runs() && installed.series() > next).then(|| {
-        let message = format!(
-            "etcd {installed} is installed, but the cluster runs {running}. An upgrade cannot skip {}.{}",
-            next.0, next.1
-        );
-        StartFault::fatal(
-            None,
-            message,
-            format!("install etcd {running} again, and upgrade one minor version at a time"),
-        )
-    })
+    if !start.is_running() || installed.series() <= next {
+        return None;
+    }
+
+    let (major, minor) = next;
+    let message = format!(
+        "etcd {installed} is installed, but the cluster runs {running}. An upgrade cannot skip {major}.{minor}"
+    );
+    let remedy = format!("install etcd {running} again, and upgrade one minor version at a time");
+    Some(StartFault::fatal(None, message, remedy))
 }
 
-/// Flags that keep etcd from starting.
-fn unusable_flags(config: &ConfigState, ground: &Ground) -> Vec<StartFault> {
+/// Finds flags that keep etcd from starting.
+fn check_flags(config: &ConfigState, ground: &Ground) -> Vec<StartFault> {
     let Some(version) = ground.version.filter(|_| config.value("config-file").is_none()) else {
         return Vec::new();
     };
     // A setting's source does not tell, because `env NAME=VALUE etcd` also puts a variable on the command line.
-    let flags = reader::flags(&config.arguments, String::as_str);
+    let flags = reader::parse_flags(&config.arguments, String::as_str);
     let given = config.settings.iter().filter(|(key, _)| flags.iter().any(|flag| flag.key == key.as_str()));
-    let fault = |(key, setting): (&String, &Setting)| {
-        let twice = version.rejects_duplicate_settings()
+
+    let check_flag = |(key, setting): (&String, &Setting)| {
+        let is_set_twice = version.rejects_duplicate_settings()
             && config.variables.get(&env_var_name(key)).is_some_and(|v| !v.is_empty());
         let (message, remedy) = if renamed::is_unsupported(key, setting, version) {
             let message = format!("--{key}, which etcd {version} does not know: it does not start");
             (message, "remove the flag")
-        } else if twice {
+        } else if is_set_twice {
             let message = format!("--{key}, and {} is set as well: etcd does not start with both", env_var_name(key));
             (message, "remove one of them")
         } else {
@@ -419,7 +423,7 @@ fn unusable_flags(config: &ConfigState, ground: &Ground) -> Vec<StartFault> {
         };
         Some(StartFault::fatal(config.locate_setting(key), message, remedy))
     };
-    given.filter_map(fault).collect()
+    given.filter_map(check_flag).collect()
 }
 
 #[cfg(test)]

@@ -2,14 +2,13 @@
 //! `--manual` write what this decides.
 
 use std::collections::BTreeMap;
-use std::ops::Range;
 
 use super::container::{Container, Wrapper};
 use super::value::Kind;
 use super::{ConfigState, SettingFrom, catalog, env_var_name, escape_for_command, file_keys, manifest, writer};
 use crate::base::sort::CollectMap;
 use crate::base::yaml;
-use crate::host::systemd::{command_of, env_file, flags};
+use crate::host::systemd::{ExecStart, TextEdit, env_file, flags};
 
 /// The path of an override with this name on a host.
 #[derive(Clone, Copy, Debug)]
@@ -21,7 +20,7 @@ pub struct OverridePath<'a> {
     pub process: bool,
 }
 
-/// The new content.
+/// The content of an override's files.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Override {
     /// Variables for the environment file.
@@ -70,7 +69,11 @@ impl Override {
     pub fn env_text(&self, to: OverridePath<'_>) -> String {
         let lines = self.environment.iter();
         lines
-            .map(|(name, value)| if to.process { format!("{name}={value}\n") } else { env_file::line(name, value) })
+            .map(
+                |(name, value)| {
+                    if to.process { format!("{name}={value}\n") } else { env_file::format_line(name, value) }
+                },
+            )
             .collect()
     }
 
@@ -89,7 +92,7 @@ impl Override {
     }
 }
 
-/// The override for these settings. If it would be a guess, the error has the flags to set by hand.
+/// Builds the override for these settings. If that would need a guess, the error has the flags to set by hand.
 pub fn draft(
     config: &ConfigState,
     to: OverridePath<'_>,
@@ -100,10 +103,10 @@ pub fn draft(
             return Err(format!("`{key}` cannot be set to `{value}`"));
         }
     }
-    attempt(config, to, settings).map_err(|reason| by_hand(&reason, config, settings))
+    attempt(config, to, settings).map_err(|reason| add_manual_steps(&reason, config, settings))
 }
 
-/// Like `draft` for valid settings, with only the reason as its error.
+/// Builds the override for settings that are known to be valid. The error has only the reason.
 pub fn attempt(
     config: &ConfigState,
     to: OverridePath<'_>,
@@ -120,7 +123,7 @@ pub fn attempt(
     if let Some(manifest) = config.manifest()
         && !config.settings.contains_key("config-file")
     {
-        let edit = manifest::edits(manifest, &settings.iter().collect_map(), &[], None)?.pop();
+        let edit = manifest::plan_edits(manifest, &settings.iter().collect_map(), &[], None)?.pop();
         draft.config = edit.map(|edit| (manifest.path.clone(), edit.after));
         return Ok(draft);
     }
@@ -136,7 +139,7 @@ pub fn attempt(
 
     let mut text = config.text(file).ok_or_else(|| format!("{file} cannot be read"))?.to_owned();
     for (key, value) in settings {
-        text = set_in_config(&text, key, value).ok_or_else(|| format!("{file} is not simple YAML"))?;
+        text = set_in_config_file(&text, key, value).ok_or_else(|| format!("{file} is not simple YAML"))?;
     }
     let copy = BTreeMap::from([("config-file".to_owned(), to.config_file())]);
     draft.set_all(config, to, &copy, Some(format!("--volume={0}:{0}:ro,z", to.config_file())))?;
@@ -146,7 +149,7 @@ pub fn attempt(
 
 /// Settings that etcd's config file has as strings, whatever they look like (`configYAML`). For all others, etcd exits if it finds a string
 /// such as a quoted `true` in place of a boolean or number.
-const TEXTS: [&str; 7] = [
+const STRING_SETTINGS: [&str; 7] = [
     "name",
     "data-dir",
     "wal-dir",
@@ -157,38 +160,38 @@ const TEXTS: [&str; 7] = [
 ];
 
 /// Sets a value in the text of etcd's config file, in the type that etcd expects.
-pub(super) fn set_in_config(text: &str, key: &str, value: &str) -> Option<String> {
+pub(super) fn set_in_config_file(text: &str, key: &str, value: &str) -> Option<String> {
     let pointer = yaml::edit::pointer(file_keys::key_of(key).split('.'));
     if catalog::kind_of(key) == Kind::List {
         let items: Vec<&str> = value.split(',').map(str::trim).collect();
         return yaml::edit::set_plain(text, &pointer, &serde_json::to_string(&items).ok()?);
     }
     let looks_plain = matches!(value, "true" | "false") || value.parse::<i128>().is_ok();
-    let set = if looks_plain && !TEXTS.contains(&key) { yaml::edit::set_plain } else { yaml::edit::set };
+    let set = if looks_plain && !STRING_SETTINGS.contains(&key) { yaml::edit::set_plain } else { yaml::edit::set };
     set(text, &pointer, value)
 }
 
 impl Override {
-    /// `option` is for the engine, if etcd runs in a container.
     fn set_all(
         &mut self,
         config: &ConfigState,
         to: OverridePath<'_>,
         settings: &BTreeMap<String, String>,
-        option: Option<String>,
+        engine_option: Option<String>,
     ) -> Result<(), String> {
         if let Some(wrapper) = config.container.as_ref().and_then(Container::wrapper) {
             let script = wrapper.path.as_deref().unwrap_or("ExecStart=");
-            let text = wrapper.changed(config, settings, option.into_iter().collect());
+            let text = wrapper.render_with_settings(config, settings, engine_option.into_iter().collect());
             return text
                 .and_then(|text| self.copy_wrapper(config, to, wrapper, text))
                 .ok_or_else(|| super::unsupported_syntax_error(script));
         }
+
         for (key, value) in settings {
             self.set(config, to, key, value)?;
         }
-        if let Some((container, option)) = config.container.as_ref().zip(option) {
-            self.edit_command(config, |command| container.add_option(command, &option))
+        if let Some((container, option)) = config.container.as_ref().zip(engine_option) {
+            self.edit_command(config, |command| container.add_engine_option(command, &option))
                 .ok_or("the unit's command line cannot be edited safely")?;
         }
         Ok(())
@@ -202,33 +205,32 @@ impl Override {
         wrapper: &Wrapper,
         text: String,
     ) -> Option<()> {
-        self.exec = Some(wrapper.command_for(config.command.as_ref()?, &to.wrapper_file())?);
+        self.exec = Some(wrapper.exec_start_for_copy(config.command.as_ref()?, &to.wrapper_file())?);
         self.wrapper = Some((wrapper.path.clone().unwrap_or_default(), text));
         Some(())
     }
 
     /// Sets a flag or variable where it is set now. If it is not set yet, it becomes a variable of the environment.
     fn set(&mut self, config: &ConfigState, to: OverridePath<'_>, key: &str, value: &str) -> Result<(), String> {
-        let unclear = || super::unsupported_syntax_error(format!("--{key}"));
+        let syntax_error = || super::unsupported_syntax_error(format!("--{key}"));
         let from = config.settings.get(key).map(|setting| &setting.from);
         let container = config.container.as_ref();
-        if let Some(container) = container.filter(|container| container.decides(key, from)) {
+        if let Some(container) = container.filter(|container| container.is_set_through_engine(key, from)) {
             return self
-                .edit_command(config, |command| container.set(command, key, value, from.is_some()))
-                .ok_or_else(unclear);
+                .edit_command(config, |command| container.set_in_command(command, key, value, from))
+                .ok_or_else(syntax_error);
         }
 
         match from {
             Some(SettingFrom::Flag) if to.process => self.flags.push(format!("--{key}={value}")),
             Some(SettingFrom::Flag) => {
-                self.edit_command(config, |command| flags::set(command, key, &escape_for_command(value)))
-                    .ok_or_else(unclear)?;
+                self.edit_command(config, |command| flags::set_value(command, key, &escape_for_command(value)))
+                    .ok_or_else(syntax_error)?;
             }
             Some(SettingFrom::ArgsVariable { variable, .. }) => {
                 let now = self.environment.get(variable).or_else(|| config.variables.get(variable));
-                let mut arguments = now.ok_or_else(unclear)?.clone();
-                let (place, flag) = flags::set(&arguments, key, value).ok_or_else(unclear)?;
-                arguments.replace_range(place, &flag);
+                let mut arguments = now.ok_or_else(syntax_error)?.clone();
+                flags::set_value(&arguments, key, value).ok_or_else(syntax_error)?.apply(&mut arguments);
                 self.environment.insert(variable.clone(), arguments);
             }
             _ => {
@@ -238,26 +240,19 @@ impl Override {
         Ok(())
     }
 
-    /// Changes the unit's command line. `None`: `edit` does not understand it.
-    fn edit_command(
-        &mut self,
-        config: &ConfigState,
-        edit: impl Fn(&str) -> Option<(Range<usize>, String)>,
-    ) -> Option<()> {
+    /// Changes the unit's command line. Fails if `edit` does.
+    fn edit_command(&mut self, config: &ConfigState, edit: impl Fn(&str) -> Option<TextEdit>) -> Option<()> {
         let mut exec = self.exec.as_ref().or(config.command.as_ref())?.clone();
-        let (command, _) = command_of(&exec);
-        // Marks of systemd such as `-` precede the command.
-        let marks = exec.len() - command.len();
-        let (place, text) = edit(command)?;
-        exec.replace_range(place.start + marks..place.end + marks, &text);
+        let ExecStart { prefixes, command } = ExecStart::parse(&exec);
+        edit(command)?.shift(prefixes.len()).apply(&mut exec);
         self.exec = Some(exec);
         Some(())
     }
 }
 
-fn by_hand(reason: &str, config: &ConfigState, settings: &BTreeMap<String, String>) -> String {
+fn add_manual_steps(reason: &str, config: &ConfigState, settings: &BTreeMap<String, String>) -> String {
     if config.container.is_some() && config.not_understood().is_none() {
-        let lines = writer::by_hand(config, &settings.iter().collect(), &[]);
+        let lines = writer::list_manual_edits(config, &settings.iter().collect(), &[]);
         return format!("{reason}. Set by hand, and revert it afterwards:\n{}", lines.join("\n"));
     }
     let wanted: Vec<String> = settings.iter().map(|(key, value)| format!("--{key}={value}")).collect();
@@ -275,7 +270,7 @@ mod tests {
         BTreeMap::from([(key.to_owned(), value.to_owned())])
     }
 
-    fn with(key: &str, value: &str, from: SettingFrom, exec: &str) -> ConfigState {
+    fn config_with(key: &str, value: &str, from: SettingFrom, exec: &str) -> ConfigState {
         let value = value.to_owned();
         ConfigState {
             command: Some(exec.to_owned()),
@@ -285,20 +280,20 @@ mod tests {
         }
     }
 
-    fn drafted(config: &ConfigState) -> Override {
+    fn draft_debug_log(config: &ConfigState) -> Override {
         draft(config, TO, &single("log-level", "debug")).unwrap()
     }
 
     #[test]
     fn an_override_changes_the_setting_where_it_is_set() {
-        let nowhere = drafted(&ConfigState::default());
+        let nowhere = draft_debug_log(&ConfigState::default());
         assert_eq!(nowhere.environment, single("ETCD_LOG_LEVEL", "debug"));
         let variable = SettingFrom::ArgsVariable { variable: "DAEMON_ARGS".to_owned(), file: None };
-        let through = drafted(&with("log-level", "info", variable, "/usr/bin/etcd $DAEMON_ARGS"));
+        let through = draft_debug_log(&config_with("log-level", "info", variable, "/usr/bin/etcd $DAEMON_ARGS"));
         assert_eq!(through.environment, single("DAEMON_ARGS", "--log-level debug --x"));
         assert_eq!(through.exec, None);
         let exec = "-/usr/bin/etcd --log-level=info $A";
-        let flag = drafted(&with("log-level", "info", SettingFrom::Flag, exec));
+        let flag = draft_debug_log(&config_with("log-level", "info", SettingFrom::Flag, exec));
         assert_eq!(flag.exec.as_deref(), Some("-/usr/bin/etcd --log-level=debug $A"));
         assert!(flag.environment.is_empty(), "a variable besides the flag keeps etcd from starting");
         assert!(flag.drop_in_text(TO).ends_with("ExecStart=\nExecStart=-/usr/bin/etcd --log-level=debug $A\n"));
@@ -307,9 +302,10 @@ mod tests {
     #[test]
     fn a_config_file_is_copied_and_changed_there() {
         let path = "/etc/etcd.yaml";
-        let mut config = with("config-file", path, SettingFrom::Flag, "/usr/bin/etcd --config-file /etc/etcd.yaml");
+        let mut config =
+            config_with("config-file", path, SettingFrom::Flag, "/usr/bin/etcd --config-file /etc/etcd.yaml");
         config.files.push(ConfigText::new(path, ConfigKind::EtcdFile, Some("name: a\n".to_owned())));
-        let copied = drafted(&config);
+        let copied = draft_debug_log(&config);
         let text = "name: a\nlog-level: 'debug'\n".to_owned();
         assert_eq!(copied.config, Some((path.to_owned(), text)));
         let exec = "/usr/bin/etcd --config-file /run/etcdops/etcd/debug-log.yaml";
@@ -318,14 +314,14 @@ mod tests {
     }
 
     #[test]
-    fn a_config_file_has_each_value_in_its_type() {
+    fn values_in_a_config_file_get_the_type_that_etcd_expects() {
         let text = "name: e1\nforce-new-cluster: 'false' # never\nlog-level: info\n";
-        let changed = set_in_config(text, "force-new-cluster", "true").unwrap();
+        let changed = set_in_config_file(text, "force-new-cluster", "true").unwrap();
         assert_eq!(changed, "name: e1\nforce-new-cluster: true # never\nlog-level: info\n");
-        assert_eq!(set_in_config(&changed, "force-new-cluster", "true"), Some(changed.clone()));
-        assert_eq!(set_in_config("", "heartbeat-interval", "200").unwrap(), "heartbeat-interval: 200\n");
-        assert_eq!(set_in_config("", "name", "7").unwrap(), "name: '7'\n");
-        assert_eq!(set_in_config("", "log-level", "debug").unwrap(), "log-level: 'debug'\n");
+        assert_eq!(set_in_config_file(&changed, "force-new-cluster", "true"), Some(changed.clone()));
+        assert_eq!(set_in_config_file("", "heartbeat-interval", "200").unwrap(), "heartbeat-interval: 200\n");
+        assert_eq!(set_in_config_file("", "name", "7").unwrap(), "name: '7'\n");
+        assert_eq!(set_in_config_file("", "log-level", "debug").unwrap(), "log-level: 'debug'\n");
     }
 
     #[test]
@@ -344,6 +340,6 @@ mod tests {
         let file = ConfigText::new("/m/etcd.yaml", ConfigKind::Manifest, Some(text.to_owned()));
         let config = manifest::read(file, None, &|_, _| panic!("it names no file"));
         let changed = text.replace("--name=a\n", "--name=a\n    - --log-level=debug\n");
-        assert_eq!(drafted(&config).config, Some(("/m/etcd.yaml".to_owned(), changed)));
+        assert_eq!(draft_debug_log(&config).config, Some(("/m/etcd.yaml".to_owned(), changed)));
     }
 }

@@ -10,16 +10,16 @@ pub const SETTING: &str = "quota-backend-bytes";
 /// The quota in bytes if none is configured.
 pub const DEFAULT: u64 = 2 << 30;
 
-/// The quota in bytes that this value of the setting gives. `u64::MAX`: a negative value switches it off.
+/// The quota in bytes for this value of the setting. A negative value disables the quota, which gives `u64::MAX`.
 pub fn in_force(set: Option<&str>) -> u64 {
-    match set.and_then(|value| super::value::integer(value.trim(), true)) {
+    match set.and_then(|value| super::value::parse_integer(value.trim(), true)) {
         None | Some(0) => DEFAULT,
         Some(set) => u64::try_from(set).unwrap_or(u64::MAX),
     }
 }
 
-/// Twice this many bytes, rounded up to whole MiB or GiB.
-fn double(bytes: u64) -> u64 {
+/// Rounds to whole MiB or GiB.
+fn double_and_round_up(bytes: u64) -> u64 {
     let twice = bytes.saturating_mul(2);
     let unit = if twice < 1 << 30 { 1 << 20 } else { 1 << 30 };
     twice.div_ceil(unit).saturating_mul(unit)
@@ -27,7 +27,7 @@ fn double(bytes: u64) -> u64 {
 
 /// The argument of `settings set` that doubles a quota.
 pub fn doubled(quota: u64) -> String {
-    format_argument(double(quota))
+    format_argument(double_and_round_up(quota))
 }
 
 /// The argument of `settings set` for this quota.
@@ -41,7 +41,7 @@ pub fn format_argument(quota: u64) -> String {
 
 /// The edit that makes space for a database of this size: `set ETCD_QUOTA_BACKEND_BYTES=4294967296 in /etc/default/etcd`.
 pub fn describe_raise(config: &ConfigState, database_size: u64) -> String {
-    let value = double(database_size);
+    let value = double_and_round_up(database_size);
     // A setting that is not there yet belongs next to the others.
     let neighbor = [SETTING, "data-dir", "name"].into_iter().find_map(|key| config.settings.get_key_value(key));
 

@@ -6,15 +6,15 @@ mod through_script;
 
 use std::collections::BTreeMap;
 
-use self::in_container::{restarts_itself, unmapped_data};
+use self::in_container::{check_data_is_mounted, check_restart_policy};
 use super::container::Container;
 use super::{ConfigKind, ConfigState, ConfigText, Doubt, FileLocation, Setting, SettingFrom, literal_argument, shell};
 use crate::base::sort::CollectMap;
 use crate::cluster::version::Version;
 use crate::host::systemd::env_file::{self, About};
 use crate::host::systemd::flags::is_value;
-use crate::host::systemd::specifier::Specifiers;
-use crate::host::systemd::{self, Argument, unit_file};
+use crate::host::systemd::specifier::{Expanded, Specifiers};
+use crate::host::systemd::{self, Argument, ExecStart, unit_file};
 
 /// Variables with their values and sources.
 pub type Variables = BTreeMap<String, (String, SettingFrom)>;
@@ -37,8 +37,7 @@ pub struct Sources<'a> {
     pub volume: &'a dyn Fn(&str) -> Option<String>,
 }
 
-/// A unit being read.
-struct UnitReading<'a> {
+struct UnitReader<'a> {
     sources: &'a Sources<'a>,
     config: ConfigState,
     environment: Variables,
@@ -47,59 +46,55 @@ struct UnitReading<'a> {
 /// Reads a systemd unit.
 pub fn read(sources: &Sources<'_>) -> ConfigState {
     let texts: Vec<&str> = sources.parts.iter().filter_map(|part| part.text.as_deref()).collect();
-    let lines = systemd::section(&texts.join("\n"), "Service");
-    let mut reading = UnitReading {
+    let lines = systemd::read_section(&texts.join("\n"), "Service");
+    let mut reader = UnitReader {
         sources,
         config: ConfigState {
             exists: true,
-            command: systemd::list(&lines, "ExecStart").pop(),
-            user: systemd::list(&lines, "User").pop(),
+            command: systemd::list_values(&lines, "ExecStart").pop(),
+            user: systemd::list_values(&lines, "User").pop(),
             files: sources.parts.clone(),
             ..ConfigState::default()
         },
         environment: Variables::new(),
     };
 
-    reading.unit_environment(&systemd::list(&lines, "Environment"));
-    for named in systemd::list(&lines, "EnvironmentFile") {
-        let (path, _) = reading.specifiers().expand(named.trim_start_matches('-'));
-        let exists = reading.env_file(&path);
-        if !exists && !named.starts_with('-') {
-            reading.config.missing_files.push(path);
-        }
+    reader.read_environment(&systemd::list_values(&lines, "Environment"));
+    for entry in systemd::list_values(&lines, "EnvironmentFile") {
+        reader.read_env_file(&entry);
     }
-    for line in systemd::list(&lines, "UnsetEnvironment") {
+    for line in systemd::list_values(&lines, "UnsetEnvironment") {
         for word in systemd::split_words(&line).unwrap_or_default() {
-            reading.environment.remove(&word.text);
+            reader.environment.remove(&word.text);
         }
     }
 
-    let arguments = reading.arguments();
-    let arguments = reading.through_script(&arguments).unwrap_or_else(|| {
-        let arguments = reading.through_shell(arguments);
-        reading.in_container(arguments)
+    let arguments = reader.read_arguments();
+    let arguments = reader.follow_container_script(&arguments).unwrap_or_else(|| {
+        let arguments = reader.follow_shell(arguments);
+        reader.follow_container(arguments)
     });
-    finish(reading.config, &reading.environment, &arguments, sources.version, sources.file)
+    add_settings(reader.config, &reader.environment, &arguments, sources.version, sources.file)
 }
 
-impl UnitReading<'_> {
+impl UnitReader<'_> {
     fn specifiers(&self) -> Specifiers<'_> {
         Specifiers { unit: self.sources.unit, machine: self.sources.machine }
     }
 
-    fn unit_environment(&mut self, lines: &[String]) {
+    fn read_environment(&mut self, lines: &[String]) {
         let resolved = systemd::split_words(self.sources.resolved).unwrap_or_default();
         let words = lines.iter().flat_map(|line| systemd::split_words(line).unwrap_or_default());
         for word in words {
             let Some((name, written)) = word.text.split_once('=') else {
                 continue;
             };
-            let (mut value, unknown) = self.specifiers().expand(written);
+            let Expanded { text: mut value, unknown } = self.specifiers().expand(written);
             if !unknown.is_empty() {
                 let mut known = resolved.iter().filter_map(|word| word.text.split_once('='));
                 match known.rfind(|(other, _)| *other == name) {
                     Some((_, known)) => known.clone_into(&mut value),
-                    None => self.config.doubts.push(unknown_specifier(name, &unknown)),
+                    None => self.config.doubts.push(unknown_specifier_doubt(name, &unknown)),
                 }
             }
             let value = (value, SettingFrom::UnitEnvironment);
@@ -107,66 +102,75 @@ impl UnitReading<'_> {
         }
     }
 
-    /// Reads an environment file; `false`: it does not exist.
-    fn env_file(&mut self, path: &str) -> bool {
-        let found = (self.sources.file)(path, ConfigKind::EnvFile);
-        let read = env_file::read(found.text.as_deref().unwrap_or_default());
-        self.config.doubts.extend(read.doubtful.into_iter().map(|doubt| Doubt {
-            place: Some(FileLocation::new(path, Some(doubt.line))),
-            reason: doubt.reason,
-            about: doubt.about,
+    /// Reads the file that an `EnvironmentFile=` names.
+    fn read_env_file(&mut self, entry: &str) {
+        let is_optional = entry.starts_with('-');
+        let path = self.specifiers().expand(entry.trim_start_matches('-')).text;
+        let file = (self.sources.file)(&path, ConfigKind::EnvFile);
+        let parsed = env_file::read(file.text.as_deref().unwrap_or_default());
+
+        self.config.doubts.extend(parsed.misleading_lines.into_iter().map(|misleading| Doubt {
+            place: Some(FileLocation::new(&path, Some(misleading.line))),
+            reason: misleading.reason,
+            about: misleading.about,
         }));
-        for one in read.values {
-            let value = (one.value, SettingFrom::EnvFile(path.to_owned()));
-            self.environment.insert(one.name, value);
+        for assignment in parsed.values {
+            self.environment.insert(assignment.name, (assignment.value, SettingFrom::EnvFile(path.clone())));
         }
-        let there = found.exists;
-        self.config.files.push(found);
-        there
+
+        if !file.exists && !is_optional {
+            self.config.missing_files.push(path);
+        }
+        self.config.files.push(file);
     }
 
-    fn arguments(&mut self) -> Vec<Argument> {
+    fn list_env_files(&self) -> Vec<String> {
+        let env_files = self.config.files.iter().filter(|file| file.kind == ConfigKind::EnvFile);
+        env_files.map(|file| file.path.clone()).collect()
+    }
+
+    fn read_arguments(&mut self) -> Vec<Argument> {
         let written = self.config.command.clone().unwrap_or_default();
-        let (command, expand) = systemd::command_of(&written);
-        let (command, unknown) = self.specifiers().expand(command);
-        let values_of = values_of(&self.environment);
-        let Some(arguments) = systemd::arguments(&command, expand, &values_of) else {
+        let exec = ExecStart::parse(&written);
+        let Expanded { text: command, unknown } = self.specifiers().expand(exec.command);
+        let exec = ExecStart { command: &command, ..exec };
+        let Some(arguments) = exec.expand_arguments(&strip_sources(&self.environment)) else {
             let reason = format!("ExecStart= cannot be read: a quote never ends in `{command}`");
             self.config.doubts.push(Doubt::about_all_settings(reason));
             return Vec::new();
         };
-        for flag in flags(&arguments, |argument| &argument.text) {
+
+        for flag in parse_flags(&arguments, |argument| &argument.text) {
             if unknown.iter().any(|unknown| flag.value.contains(unknown)) {
-                self.config.doubts.push(unknown_specifier(&super::env_var_name(flag.key), &unknown));
+                self.config.doubts.push(unknown_specifier_doubt(&super::env_var_name(flag.key), &unknown));
             }
         }
         arguments
     }
 
-    /// If the unit starts etcd through a shell or a script: the command line of etcd itself.
-    fn through_shell(&mut self, arguments: Vec<Argument>) -> Vec<Argument> {
+    /// Returns the command line of etcd itself, also if the unit starts it through a shell or a script.
+    fn follow_shell(&mut self, arguments: Vec<Argument>) -> Vec<Argument> {
         let Some(program) = arguments.first().map(|program| program.text.clone()) else {
             return arguments;
         };
 
         let script = (self.sources.file)(&program, ConfigKind::Script);
-        let env_files = self.config.files.iter().filter(|file| file.kind == ConfigKind::EnvFile);
-        let env_files: Vec<String> = env_files.map(|file| file.path.clone()).collect();
-        let around = shell::ShellContext {
-            environment: &values_of(&self.environment),
-            env_files: &env_files,
+        let context = shell::ShellContext {
+            environment: &strip_sources(&self.environment),
+            env_files: &self.list_env_files(),
             machine: self.sources.machine,
             script: script.text.as_deref().filter(|text| text.starts_with("#!")),
         };
-        let Some(started) = shell::started(&arguments, &around) else {
+        let Some(started) = shell::find_indirect_start(&arguments, &context) else {
             return arguments;
         };
 
         for (name, value) in started.environment {
             self.environment.insert(name, (value, SettingFrom::Flag));
         }
-        let line =
-            self.config.locate_in_unit(|text| Some(unit_file::last(text, "ExecStart")?.line_with(text, &program)));
+        let line = self.config.locate_in_unit(|text| {
+            Some(unit_file::find_last_directive(text, "ExecStart")?.find_line_with(text, &program))
+        });
         for doubt in started.doubts {
             self.config.doubts.push(Doubt { place: doubt.place.or_else(|| line.clone()), ..doubt });
         }
@@ -178,7 +182,7 @@ impl UnitReading<'_> {
     }
 }
 
-fn unknown_specifier(variable: &str, unknown: &[String]) -> Doubt {
+fn unknown_specifier_doubt(variable: &str, unknown: &[String]) -> Doubt {
     Doubt {
         place: None,
         reason: format!("{variable} holds a specifier of systemd that is not understood: {}", unknown.join(", ")),
@@ -186,30 +190,30 @@ fn unknown_specifier(variable: &str, unknown: &[String]) -> Doubt {
     }
 }
 
-fn values_of(environment: &Variables) -> BTreeMap<String, String> {
+fn strip_sources(environment: &Variables) -> BTreeMap<String, String> {
     let pairs = environment.iter();
     pairs.map(|(name, (value, _))| (name.clone(), value.clone())).collect_map()
 }
 
-/// Reads the files of a plain process, which have one argument or `NAME=value` on each line. `added` are the arguments of overrides.
+/// Reads the files of a plain process, which have one argument or `NAME=value` on each line.
 pub fn read_process(
     argv: Option<ConfigText>,
     env_files: Vec<ConfigText>,
-    added: &str,
+    override_arguments: &str,
     version: Option<Version>,
     file: &dyn Fn(&str, ConfigKind) -> ConfigText,
 ) -> ConfigState {
     let mut environment = Variables::new();
-    for one in &env_files {
-        let lines = one.text.as_deref().unwrap_or_default().lines();
+    for env_file in &env_files {
+        let lines = env_file.text.as_deref().unwrap_or_default().lines();
         for (name, value) in lines.filter_map(|line| line.split_once('=')) {
-            let value = (value.to_owned(), SettingFrom::EnvFile(one.path.clone()));
+            let value = (value.to_owned(), SettingFrom::EnvFile(env_file.path.clone()));
             environment.insert(name.to_owned(), value);
         }
     }
 
     let text = argv.as_ref().and_then(|argv| argv.text.clone()).unwrap_or_default();
-    let lines = text.lines().chain(added.lines()).filter(|line| !line.is_empty());
+    let lines = text.lines().chain(override_arguments.lines()).filter(|line| !line.is_empty());
     let arguments: Vec<Argument> = lines.map(literal_argument).collect();
 
     let config = ConfigState {
@@ -217,43 +221,84 @@ pub fn read_process(
         files: argv.into_iter().chain(env_files).collect(),
         ..ConfigState::default()
     };
-    finish(config, &environment, &arguments, version, file)
+    add_settings(config, &environment, &arguments, version, file)
 }
 
 /// Adds the settings that etcd reads from its environment, command line and config file.
-pub(super) fn finish(
+pub(super) fn add_settings(
     mut config: ConfigState,
     environment: &Variables,
     arguments: &[Argument],
     version: Option<Version>,
     file: &dyn Fn(&str, ConfigKind) -> ConfigText,
 ) -> ConfigState {
-    config.variables = values_of(environment);
+    config.variables = strip_sources(environment);
     config.arguments = arguments.iter().map(|argument| argument.text.clone()).collect();
+
     let mounts = config.mounts().cloned();
-    let (mut settings, own) = settings(environment, arguments, version, mounts.as_ref(), file, &mut config.doubts);
+    let ResolvedSettings { mut settings, config_file, doubt } =
+        resolve_settings(environment, arguments, version, mounts.as_ref(), file);
+    config.doubts.extend(doubt);
+
     if let Some(container) = &mounts {
         container.resolve_data_dir(&mut settings);
         if config.container.is_some() {
-            config.unmapped_data = settings.get("data-dir").and_then(|data| unmapped_data(container, &data.value));
-            config.blocked = restarts_itself(container).or_else(|| config.unmapped_data.clone());
+            config.unmapped_data =
+                settings.get("data-dir").and_then(|data| check_data_is_mounted(container, &data.value));
+            config.blocked = check_restart_policy(container).or_else(|| config.unmapped_data.clone());
         }
-        to_outside(container, &mut settings);
+        map_settings_to_host(container, &mut settings);
     }
+
     config.settings = settings;
-    config.files.extend(own);
+    config.files.extend(config_file);
     config
 }
 
-/// The settings that etcd uses: with a config file only that one, otherwise flags before the environment. Also returns the config file.
-pub(super) fn settings(
+/// The settings that etcd uses.
+pub(super) struct ResolvedSettings {
+    pub settings: BTreeMap<String, Setting>,
+    pub config_file: Option<ConfigText>,
+    /// Why the settings in the config file are unknown.
+    pub doubt: Option<Doubt>,
+}
+
+/// Applies etcd's precedence: a config file replaces everything else, and flags override variables.
+pub(super) fn resolve_settings(
     environment: &Variables,
     arguments: &[Argument],
     version: Option<Version>,
     container: Option<&Container>,
     file: &dyn Fn(&str, ConfigKind) -> ConfigText,
-    doubts: &mut Vec<Doubt>,
-) -> (BTreeMap<String, Setting>, Option<ConfigText>) {
+) -> ResolvedSettings {
+    let mut settings = read_variables_and_flags(environment, arguments, version);
+    let Some(mut path) = settings.get("config-file").cloned() else {
+        return ResolvedSettings { settings, config_file: None, doubt: None };
+    };
+    if let Some(host_path) = container.and_then(|container| container.outside(&path.value)) {
+        path.value = host_path;
+    }
+
+    let config_file = file(&path.value, ConfigKind::EtcdFile);
+    let mut doubt = None;
+    match config_file.text.as_deref().map(parse_config_file) {
+        None => doubt = Some(config_file_doubt(&path.value, "the config file cannot be read")),
+        Some(None) => doubt = Some(config_file_doubt(&path.value, "the config file is not a simple YAML mapping")),
+        Some(Some(values)) => {
+            settings = BTreeMap::from([("config-file".to_owned(), path.clone())]);
+            for (key, value) in values {
+                settings.insert(key, Setting { value, from: SettingFrom::ConfigFile(path.value.clone()) });
+            }
+        }
+    }
+    ResolvedSettings { settings, config_file: Some(config_file), doubt }
+}
+
+fn read_variables_and_flags(
+    environment: &Variables,
+    arguments: &[Argument],
+    version: Option<Version>,
+) -> BTreeMap<String, Setting> {
     let mut found = BTreeMap::new();
     for (name, (value, from)) in environment {
         // etcd ignores empty variables.
@@ -266,12 +311,12 @@ pub(super) fn settings(
         found.remove("config-file");
     }
 
-    // Not so in `--name=${NODE}`: there the flag itself is on the command line.
+    // In `--name=${NODE}`, the variable holds only a value, and the flag itself is on the command line.
     let holds_flags = |name: &String| {
         let value = environment.get(name).map_or("", |(value, _)| value.trim_start_matches([' ', '"', '\'']));
         value.is_empty() || value.starts_with('-')
     };
-    for flag in flags(arguments, |argument| &argument.text) {
+    for flag in parse_flags(arguments, |argument| &argument.text) {
         let from = match flag.words[0].variable.clone().filter(holds_flags) {
             None => SettingFrom::Flag,
             Some(variable) => SettingFrom::ArgsVariable {
@@ -284,33 +329,13 @@ pub(super) fn settings(
         };
         found.insert(flag.key.to_owned(), Setting { value: flag.value.to_owned(), from });
     }
-
-    let Some(mut config) = found.get("config-file").cloned() else {
-        return (found, None);
-    };
-    if let Some(outside) = container.and_then(|container| container.outside(&config.value)) {
-        config.value = outside;
-    }
-
-    let own = file(&config.value, ConfigKind::EtcdFile);
-    match own.text.as_deref().map(config_values) {
-        None => doubts.push(config_file_doubt(&config.value, "the config file cannot be read")),
-        Some(None) => doubts.push(config_file_doubt(&config.value, "the config file is not a simple YAML mapping")),
-        Some(Some(values)) => {
-            found = BTreeMap::from([("config-file".to_owned(), config.clone())]);
-            found.extend(values.into_iter().map(|(key, value)| {
-                let from = SettingFrom::ConfigFile(config.value.clone());
-                (key, Setting { value, from })
-            }));
-        }
-    }
-    (found, Some(own))
+    found
 }
 
-/// Replaces the container's paths in settings by the host's.
-pub(super) fn to_outside(container: &Container, settings: &mut BTreeMap<String, Setting>) {
+/// Replaces the container's paths and ports with those of the host.
+pub(super) fn map_settings_to_host(container: &Container, settings: &mut BTreeMap<String, Setting>) {
     for (key, setting) in settings.iter_mut().filter(|(key, _)| *key != "config-file") {
-        setting.value = container.value_outside(key, &setting.value);
+        setting.value = container.map_value_to_host(key, &setting.value);
     }
 }
 
@@ -326,8 +351,8 @@ pub(super) struct Flag<'a, W> {
     pub words: &'a [W],
 }
 
-/// The flags behind the name of the program.
-pub(super) fn flags<W>(line: &[W], text: impl Fn(&W) -> &str) -> Vec<Flag<'_, W>> {
+/// Skips the first word, which is the name of the binary.
+pub(super) fn parse_flags<W>(line: &[W], text: impl Fn(&W) -> &str) -> Vec<Flag<'_, W>> {
     let mut found = Vec::new();
     let mut at = 1;
     while let Some(word) = line.get(at) {
@@ -353,7 +378,7 @@ pub(super) fn flags<W>(line: &[W], text: impl Fn(&W) -> &str) -> Vec<Flag<'_, W>
 }
 
 /// A value of a config file as a flag would show it.
-fn scalar(value: &serde_yaml::Value) -> Option<String> {
+fn format_scalar(value: &serde_yaml::Value) -> Option<String> {
     match value {
         serde_yaml::Value::String(text) => Some(text.clone()),
         serde_yaml::Value::Number(number) => Some(number.to_string()),
@@ -363,19 +388,19 @@ fn scalar(value: &serde_yaml::Value) -> Option<String> {
 }
 
 /// The scalar top-level values of a config file; sections such as `client-transport-security` are joined with a dot.
-pub(super) fn config_values(text: &str) -> Option<BTreeMap<String, String>> {
+pub(super) fn parse_config_file(text: &str) -> Option<BTreeMap<String, String>> {
     let value: serde_yaml::Value = serde_yaml::from_str(text).ok()?;
     let mut found = BTreeMap::new();
     for (key, value) in value.as_mapping()? {
         let key = key.as_str()?;
         match value {
             serde_yaml::Value::Mapping(inner) => {
-                let scalar = |(name, value): (&serde_yaml::Value, _)| {
-                    Some((format!("{key}.{}", name.as_str()?), scalar(value)?))
+                let flatten = |(name, value): (&serde_yaml::Value, _)| {
+                    Some((format!("{key}.{}", name.as_str()?), format_scalar(value)?))
                 };
-                found.extend(inner.iter().filter_map(scalar));
+                found.extend(inner.iter().filter_map(flatten));
             }
-            _ => found.extend(scalar(value).map(|value| (key.to_owned(), value))),
+            _ => found.extend(format_scalar(value).map(|value| (key.to_owned(), value))),
         }
     }
     Some(found)
@@ -383,12 +408,12 @@ pub(super) fn config_values(text: &str) -> Option<BTreeMap<String, String>> {
 
 #[cfg(test)]
 mod tests {
-    use super::flags;
+    use super::parse_flags;
 
     #[test]
     fn a_negative_number_is_the_value_of_a_flag() {
         let line = ["etcd", "--quota-backend-bytes", "-1", "-name=a", "--pre-vote", "--data-dir", "/data", "extra"];
-        let found = flags(&line, |word| word);
+        let found = parse_flags(&line, |word| word);
         let found: Vec<(&str, &str)> = found.iter().map(|flag| (flag.key, flag.value)).collect();
         assert_eq!(found, [("quota-backend-bytes", "-1"), ("name", "a"), ("pre-vote", "true"), ("data-dir", "/data")]);
     }

@@ -80,7 +80,7 @@ enum Replacement {
     TrustedCa(&'static str),
 }
 
-fn replacement(flag: &str, setting: &Setting, to: Version) -> Option<Replacement> {
+fn find_replacement(flag: &str, setting: &Setting, to: Version) -> Option<Replacement> {
     if is_removed(flag, setting.value.trim(), to) {
         return Some(Replacement::Nothing);
     }
@@ -122,21 +122,21 @@ fn is_removed(flag: &str, value: &str, to: Version) -> bool {
 }
 
 /// The names and values in the value of `feature-gates`.
-pub(super) fn gates_in(list: &str) -> impl Iterator<Item = (&str, &str)> {
+pub(super) fn parse_gates(list: &str) -> impl Iterator<Item = (&str, &str)> {
     list.split(',').filter_map(|gate| gate.split_once('=')).map(|(name, value)| (name.trim(), value.trim()))
 }
 
 /// Whether a feature gate is switched on, by its own name or by the experimental setting that it replaced.
 pub fn has_gate(config: &ConfigState, gate: &str) -> bool {
     let old = GATES.iter().find(|(_, known)| *known == gate).and_then(|(old, _)| config.settings.get(*old));
-    let mut gates = gates_in(config.value(FEATURE_GATES).unwrap_or_default());
+    let mut gates = parse_gates(config.value(FEATURE_GATES).unwrap_or_default());
     old.is_some_and(|setting| is_true(&setting.value, &setting.from))
         || gates.any(|(name, value)| name == gate && is_true(value, &SettingFrom::Flag))
 }
 
 /// Whether this version is known not to start with the flag.
 pub(super) fn is_unsupported(flag: &str, setting: &Setting, version: Version) -> bool {
-    replacement(flag, setting, version).is_some() || version >= V3_7 && flag.starts_with(EXPERIMENTAL)
+    find_replacement(flag, setting, version).is_some() || version >= V3_7 && flag.starts_with(EXPERIMENTAL)
 }
 
 /// The changes that the settings need before this version starts with them.
@@ -148,7 +148,7 @@ pub fn for_version(config: &ConfigState, to: Version) -> Result<WantedSettings, 
     let mut new_gates = Vec::new();
     for (key, setting) in &config.settings {
         let Some(flag) = config.flag_for(key) else { continue };
-        let Some(replacement) = replacement(&flag, setting, to) else { continue };
+        let Some(replacement) = find_replacement(&flag, setting, to) else { continue };
         let value = setting.value.trim();
         let is_on = is_true(&setting.value, &setting.from);
         wanted.without.push(key.clone());
@@ -164,7 +164,7 @@ pub fn for_version(config: &ConfigState, to: Version) -> Result<WantedSettings, 
                     return Err(format!(
                         "{} has no equivalent in the configuration file of etcd {to}. Add the peers' addresses to their certificates, \
                          and remove the setting",
-                        located(config, key)
+                        describe_with_location(config, key)
                     ));
                 }
             }
@@ -173,13 +173,13 @@ pub fn for_version(config: &ConfigState, to: Version) -> Result<WantedSettings, 
             Replacement::Nothing | Replacement::DebugLevel => {}
             Replacement::Gate(gate) => new_gates.push(format!("{gate}={is_on}")),
             Replacement::ExperimentalFlags => {
-                for (gate, value) in gates_in(value) {
+                for (gate, value) in parse_gates(value) {
                     if let Some((old, _)) = GATES.iter().find(|(_, known)| *known == gate) {
                         wanted.set.insert((*old).to_owned(), is_true(value, &SettingFrom::Flag).to_string());
                     }
                 }
             }
-            Replacement::TrustedCa(prefix) => wanted.set.extend(trusted_ca(config, key, prefix, to)?),
+            Replacement::TrustedCa(prefix) => wanted.set.extend(replace_ca_file(config, key, prefix, to)?),
         }
     }
 
@@ -190,7 +190,12 @@ pub fn for_version(config: &ConfigState, to: Version) -> Result<WantedSettings, 
 }
 
 /// The replacement of `ca-file`, which both trusts a CA and requires client certificates, whatever `client-cert-auth` says.
-fn trusted_ca(config: &ConfigState, key: &str, prefix: &str, to: Version) -> Result<Vec<(String, String)>, String> {
+fn replace_ca_file(
+    config: &ConfigState,
+    key: &str,
+    prefix: &str,
+    to: Version,
+) -> Result<Vec<(String, String)>, String> {
     let Some(file) = config.value(key).filter(|file| !file.is_empty()) else {
         return Ok(Vec::new());
     };
@@ -200,7 +205,7 @@ fn trusted_ca(config: &ConfigState, key: &str, prefix: &str, to: Version) -> Res
         return Err(format!(
             "{} has no equivalent in etcd {to}, because {trusted} names another file. Append {file} to {other}, set \
              {prefix}client-cert-auth to true, and remove {prefix}ca-file",
-            located(config, key)
+            describe_with_location(config, key)
         ));
     }
     Ok(vec![(trusted, file.to_owned()), (format!("{prefix}client-cert-auth"), "true".to_owned())])
@@ -208,7 +213,7 @@ fn trusted_ca(config: &ConfigState, key: &str, prefix: &str, to: Version) -> Res
 
 /// Adds new gates to `feature-gates`, and removes the ones that the version does not have.
 fn update_gates(config: &ConfigState, to: Version, new_gates: Vec<String>, wanted: &mut WantedSettings) {
-    let present = gates_in(config.value(FEATURE_GATES).unwrap_or_default());
+    let present = parse_gates(config.value(FEATURE_GATES).unwrap_or_default());
     let (removed, kept): (Vec<_>, Vec<_>) = present.partition(|(gate, _)| to < V3_7 && GATES_OF_3_7.contains(gate));
     if removed.is_empty() && new_gates.is_empty() {
         return;
@@ -221,8 +226,7 @@ fn update_gates(config: &ConfigState, to: Version, new_gates: Vec<String>, wante
     }
 }
 
-/// A setting with its file and line.
-fn located(config: &ConfigState, key: &str) -> String {
+fn describe_with_location(config: &ConfigState, key: &str) -> String {
     config.locate_setting(key).map_or_else(|| key.to_owned(), |place| format!("{key} ({place})"))
 }
 
@@ -234,19 +238,19 @@ pub fn after(config: &ConfigState, wanted: &WantedSettings, edits: &[Edit]) -> C
             file.text = Some(edit.after.clone());
         }
     }
-    let mut gone: BTreeMap<String, Setting> = BTreeMap::new();
+
+    let mut removed: BTreeMap<String, Setting> = BTreeMap::new();
     for key in &wanted.without {
         next.variables.remove(&env_var_name(key));
-        gone.extend(next.settings.remove_entry(key));
+        removed.extend(next.settings.remove_entry(key));
     }
+
     for (flag, value) in &wanted.set {
         let key = config.key_for(flag);
-        let place = next.settings.get(&key).or_else(|| gone.values().next());
-        let from = place.map(|setting| setting.from.clone());
-        next.settings.extend(from.map(|from| {
-            let value = value.clone();
-            (key, Setting { value, from })
-        }));
+        let neighbor = next.settings.get(&key).or_else(|| removed.values().next());
+        if let Some(from) = neighbor.map(|setting| setting.from.clone()) {
+            next.settings.insert(key, Setting { value: value.clone(), from });
+        }
     }
     next
 }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::reader::{Variables, settings, to_outside};
+use super::reader::{Variables, map_settings_to_host, resolve_settings};
 use super::{ConfigKind, ConfigState, ConfigText, Setting, SettingFrom, literal_argument};
 use crate::base::sort::CollectMap;
 use crate::cluster::version::Version;
@@ -24,10 +24,10 @@ pub fn read(
 
     // Doubts about the process also concern the next start, and are reported there.
     let container = next.mounts();
-    let (mut found, _) = settings(&environment, &arguments, version, container, file, &mut Vec::new());
+    let mut found = resolve_settings(&environment, &arguments, version, container, file).settings;
     if let Some(container) = container {
         container.resolve_data_dir(&mut found);
-        to_outside(container, &mut found);
+        map_settings_to_host(container, &mut found);
     }
 
     for (key, setting) in &mut found {

@@ -40,8 +40,8 @@ pub(super) struct ShellContext<'a> {
     pub(super) script: Option<&'a str>,
 }
 
-/// The etcd that this command line starts through another program. `None`: it starts etcd directly, or nothing.
-pub(super) fn started(line: &[Argument], context: &ShellContext<'_>) -> Option<StartLine> {
+/// Finds the etcd that this command line starts through another program. A direct start has no result.
+pub(super) fn find_indirect_start(line: &[Argument], context: &ShellContext<'_>) -> Option<StartLine> {
     let program = line.first()?;
     let name = file_name(&program.text);
     // Some packages call etcd `etcd3`. A script may have such a name too.
@@ -50,26 +50,26 @@ pub(super) fn started(line: &[Argument], context: &ShellContext<'_>) -> Option<S
     }
 
     if SHELLS.contains(&name) {
-        let flag =
+        let is_command_flag =
             |word: &Argument| word.text.starts_with('-') && !word.text.starts_with("--") && word.text.ends_with('c');
-        let at = line.iter().position(flag);
+        let at = line.iter().position(is_command_flag);
         let text = at.and_then(|at| line.get(at + 1));
         return Some(match text {
-            Some(text) => from_script(&text.text, &[], None, context),
-            None => unknown(&program.text),
+            Some(text) => read_script(&text.text, &[], None, context),
+            None => unknown_start(&program.text),
         });
     }
 
     if PREFIXES.contains(&name) {
-        return Some(after_prefixes(line, context).unwrap_or_else(|| unknown(&program.text)));
+        return Some(read_prefixed_command(line, context).unwrap_or_else(|| unknown_start(&program.text)));
     }
     Some(match context.script {
-        Some(text) => from_script(text, &line[1..], Some(&program.text), context),
-        None => unknown(&program.text),
+        Some(text) => read_script(text, &line[1..], Some(&program.text), context),
+        None => unknown_start(&program.text),
     })
 }
 
-fn unknown(program: &str) -> StartLine {
+fn unknown_start(program: &str) -> StartLine {
     let reason = format!("the unit starts {program}, and what that starts etcd with is not known");
     StartLine {
         arguments: vec![literal_argument(program)],
@@ -79,11 +79,11 @@ fn unknown(program: &str) -> StartLine {
 }
 
 /// Reads a command such as `env A=b nice -n 5 /usr/bin/etcd --name x`.
-fn after_prefixes(line: &[Argument], context: &ShellContext<'_>) -> Option<StartLine> {
+fn read_prefixed_command(line: &[Argument], context: &ShellContext<'_>) -> Option<StartLine> {
     let at = line.iter().position(|word| file_name(&word.text) == "etcd" && !word.text.starts_with('-'))?;
     let mut found = StartLine { arguments: line[at..].to_vec(), ..StartLine::default() };
-    for (name, value) in line[..at].iter().filter_map(|word| assignment(&word.text)) {
-        found.assign(name, &expand(value, context), None);
+    for (name, value) in line[..at].iter().filter_map(|word| parse_assignment(&word.text)) {
+        found.assign(name, &expand_value(value, context), None);
     }
     Some(found)
 }
@@ -107,14 +107,13 @@ fn doubt_about(variable: &str, place: Option<FileLocation>) -> Doubt {
 }
 
 /// `NAME=value`.
-fn assignment(word: &str) -> Option<(&str, &str)> {
+fn parse_assignment(word: &str) -> Option<(&str, &str)> {
     let (name, value) = word.split_once('=')?;
-    let plain = |c: char| c.is_ascii_alphanumeric() || c == '_';
-    (!name.is_empty() && name.chars().all(plain)).then_some((name, value))
+    (!name.is_empty() && name.chars().all(variables::is_name_char)).then_some((name, value))
 }
 
 /// Expands known variables and the host's name in a value. Inserted text is not expanded again.
-fn expand(value: &str, context: &ShellContext<'_>) -> String {
+fn expand_value(value: &str, context: &ShellContext<'_>) -> String {
     let mut value = value.to_owned();
     for name in ["$(hostname)", "`hostname`", "${HOSTNAME}", "$HOSTNAME", "$(hostname -f)"] {
         value = value.replace(name, context.machine);
@@ -125,7 +124,7 @@ fn expand(value: &str, context: &ShellContext<'_>) -> String {
     for part in parts {
         let (name, rest) = match part.strip_prefix('{').and_then(|inside| inside.split_once('}')) {
             Some(braced) => braced,
-            None => part.split_at(part.find(|letter| !variables::is_in_name(letter)).unwrap_or(part.len())),
+            None => part.split_at(part.find(|letter| !variables::is_name_char(letter)).unwrap_or(part.len())),
         };
         match context.environment.get(name) {
             Some(known) => expanded.extend([known, rest]),
@@ -135,24 +134,24 @@ fn expand(value: &str, context: &ShellContext<'_>) -> String {
     expanded
 }
 
-/// Finds the command that starts etcd in a shell script. `given`: the arguments of the script, which is the file `path`.
-fn from_script(text: &str, given: &[Argument], path: Option<&str>, context: &ShellContext<'_>) -> StartLine {
+/// Finds the command that starts etcd in a shell script.
+fn read_script(text: &str, script_arguments: &[Argument], path: Option<&str>, context: &ShellContext<'_>) -> StartLine {
     let mut found = StartLine::default();
-    for command in text::commands(text) {
+    for command in text::split_commands(text) {
         let place = path.map(|path| FileLocation::new(path, Some(command.line)));
-        let first = command.words.iter().position(|word| assignment(word).is_none());
+        let first = command.words.iter().position(|word| parse_assignment(word).is_none());
         let (assigned, rest) = command.words.split_at(first.unwrap_or(command.words.len()));
-        for (name, value) in assigned.iter().filter_map(|word| assignment(word)) {
-            found.assign(name, &expand(value, context), place.clone());
+        for (name, value) in assigned.iter().filter_map(|word| parse_assignment(word)) {
+            found.assign(name, &expand_value(value, context), place.clone());
         }
 
         match rest.first().map(|program| file_name(program)) {
             Some("export" | "declare" | "typeset" | "readonly") => {
-                for (name, value) in rest[1..].iter().filter_map(|word| assignment(word)) {
-                    found.assign(name, &expand(value, context), place.clone());
+                for (name, value) in rest[1..].iter().filter_map(|word| parse_assignment(word)) {
+                    found.assign(name, &expand_value(value, context), place.clone());
                 }
             }
-            Some("." | "source") => found.sources(rest.get(1), place, context),
+            Some("." | "source") => found.check_sourced_file(rest.get(1), place, context),
             Some("eval") => {
                 found.doubts.push(Doubt { place, ..Doubt::about_all_settings("an `eval` may set anything") });
             }
@@ -161,7 +160,7 @@ fn from_script(text: &str, given: &[Argument], path: Option<&str>, context: &She
             Some(program) if program == "etcd" || PREFIXES.contains(&program) => {
                 let at = rest.iter().position(|word| file_name(word) == "etcd" && !word.starts_with('-'));
                 if let Some(at) = at {
-                    found.flags(&rest[at..], given, place.as_ref(), context);
+                    found.read_etcd_command(&rest[at..], script_arguments, place.as_ref(), context);
                 }
             }
             _ => {}
@@ -178,8 +177,8 @@ fn from_script(text: &str, given: &[Argument], path: Option<&str>, context: &She
 
 impl StartLine {
     /// A file that the script sources is a doubt, unless the unit reads it too.
-    fn sources(&mut self, file: Option<&String>, place: Option<FileLocation>, context: &ShellContext<'_>) {
-        let Some(file) = file.map(|file| expand(file, context)) else {
+    fn check_sourced_file(&mut self, file: Option<&String>, place: Option<FileLocation>, context: &ShellContext<'_>) {
+        let Some(file) = file.map(|file| expand_value(file, context)) else {
             return;
         };
         if !context.env_files.contains(&file) {
@@ -188,12 +187,18 @@ impl StartLine {
         }
     }
 
-    fn flags(&mut self, line: &[String], given: &[Argument], place: Option<&FileLocation>, context: &ShellContext<'_>) {
+    fn read_etcd_command(
+        &mut self,
+        line: &[String],
+        script_arguments: &[Argument],
+        place: Option<&FileLocation>,
+        context: &ShellContext<'_>,
+    ) {
         self.arguments.clear();
         for word in line {
             let variable = word.strip_prefix('$').map(|name| name.trim_matches(['{', '}']));
             match variable {
-                Some("@" | "*") => self.arguments.extend(given.iter().cloned()),
+                Some("@" | "*") => self.arguments.extend(script_arguments.iter().cloned()),
                 Some(name) if context.environment.contains_key(name) => {
                     let parts = split_words(&context.environment[name]).unwrap_or_default();
                     for part in parts {
@@ -210,7 +215,7 @@ impl StartLine {
                         };
                         self.doubts.push(doubt);
                     }
-                    self.arguments.push(literal_argument(expand(word, context)));
+                    self.arguments.push(literal_argument(expand_value(word, context)));
                 }
             }
         }
@@ -221,7 +226,7 @@ impl StartLine {
 mod tests {
     use super::*;
 
-    fn found(words: &[&str], script: Option<&str>) -> StartLine {
+    fn read_start(words: &[&str], script: Option<&str>) -> StartLine {
         let environment = BTreeMap::from([("ETCD_OPTS".to_owned(), "--log-level=info".to_owned())]);
         let context = ShellContext {
             environment: &environment,
@@ -230,41 +235,40 @@ mod tests {
             script,
         };
         let line: Vec<Argument> = words.iter().map(|word| literal_argument(*word)).collect();
-        started(&line, &context).unwrap()
+        find_indirect_start(&line, &context).unwrap()
     }
 
     fn texts(started: &StartLine) -> Vec<&str> {
         started.arguments.iter().map(|one| one.text.as_str()).collect()
     }
 
-    /// The variables that are set on the way.
-    fn sets(started: &StartLine) -> Vec<&About> {
+    fn list_doubts(started: &StartLine) -> Vec<&About> {
         started.doubts.iter().map(|doubt| &doubt.about).collect()
     }
 
     #[test]
     fn a_shell_passes_the_environment_on() {
-        let shell = found(&["/bin/bash", "-c", "GOMAXPROCS=$(nproc) /usr/bin/etcd"], None);
+        let shell = read_start(&["/bin/bash", "-c", "GOMAXPROCS=$(nproc) /usr/bin/etcd"], None);
         assert_eq!(texts(&shell), ["/usr/bin/etcd"]);
-        assert_eq!(sets(&shell), Vec::<&About>::new());
+        assert_eq!(list_doubts(&shell), Vec::<&About>::new());
         let named =
-            found(&["/bin/sh", "-ec", "ulimit -n 9; exec /usr/bin/etcd --name \"$(hostname)\" $ETCD_OPTS"], None);
+            read_start(&["/bin/sh", "-ec", "ulimit -n 9; exec /usr/bin/etcd --name \"$(hostname)\" $ETCD_OPTS"], None);
         assert_eq!(texts(&named), ["/usr/bin/etcd", "--name", "h1", "--log-level=info"]);
         assert_eq!(named.arguments[3].variable.as_deref(), Some("ETCD_OPTS"));
-        assert_eq!(sets(&named), [&About::Variable("ETCD_NAME".to_owned())]);
+        assert_eq!(list_doubts(&named), [&About::Variable("ETCD_NAME".to_owned())]);
     }
 
     #[test]
     fn etcd_is_found_behind_env_and_nice() {
-        let nice = found(&["/usr/bin/env", "A=b", "nice", "-n", "-5", "/usr/bin/etcd", "--name", "x"], None);
+        let nice = read_start(&["/usr/bin/env", "A=b", "nice", "-n", "-5", "/usr/bin/etcd", "--name", "x"], None);
         assert_eq!(texts(&nice), ["/usr/bin/etcd", "--name", "x"]);
         assert_eq!(nice.environment["A"], "b");
     }
 
     #[test]
-    fn a_script_is_read() {
+    fn settings_in_a_script_are_read_and_reported_as_doubts() {
         let text = "#!/bin/sh\n# --name no\nset -e\nexport ETCD_NAME=a\n. /etc/etcd/etcd.conf\nexec /usr/bin/etcd \\\n  --data-dir /d \"$@\"\n";
-        let script = found(&["/opt/etcd.sh", "--snapshot-count=5"], Some(text));
+        let script = read_start(&["/opt/etcd.sh", "--snapshot-count=5"], Some(text));
         assert_eq!(texts(&script), ["/usr/bin/etcd", "--data-dir", "/d", "--snapshot-count=5"]);
         let message: Vec<String> = script.doubts.iter().map(Doubt::to_string).collect();
         assert_eq!(message, ["/opt/etcd.sh line 4: sets ETCD_NAME", "/opt/etcd.sh line 6: sets --data-dir"]);
@@ -277,7 +281,7 @@ mod tests {
             (&["/opt/x.sh"], Some("#!/bin/sh\n. /opt/other\nexec etcd\n")),
             (&["/opt/x.sh"], Some("#!/bin/sh\nexec /opt/y\n")),
         ] {
-            assert!(sets(&found(words, script)).contains(&&About::Anything), "{words:?}");
+            assert!(list_doubts(&read_start(words, script)).contains(&&About::Anything), "{words:?}");
         }
     }
 }

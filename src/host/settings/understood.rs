@@ -30,7 +30,7 @@ impl<'a> Known<'a> {
 }
 
 impl ConfigState {
-    /// The reason why no setting can be relied on.
+    /// Finds a reason why no setting can be relied on.
     pub fn not_understood(&self) -> Option<&Doubt> {
         self.doubts.iter().find(|doubt| doubt.about == About::Anything)
     }

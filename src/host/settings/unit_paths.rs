@@ -1,7 +1,8 @@
 //! The directories that a systemd unit names besides etcd's own settings. Pure.
 
 use super::{ConfigKind, ConfigState};
-use crate::host::systemd::{self, specifier::Specifiers};
+use crate::host::systemd;
+use crate::host::systemd::specifier::{Expanded, Specifiers};
 
 /// The keys of directories that systemd creates itself, each with its base directory.
 const MANAGED: [(&str, &str); 4] = [
@@ -35,15 +36,15 @@ impl UnitPaths {
     pub fn read(config: &ConfigState, specifiers: Specifiers<'_>) -> Self {
         let parts = config.files.iter().filter(|file| matches!(file.kind, ConfigKind::Unit | ConfigKind::DropIn));
         let texts: Vec<&str> = parts.filter_map(|file| file.text.as_deref()).collect();
-        let lines = systemd::section(&texts.join("\n"), "Service");
+        let lines = systemd::read_section(&texts.join("\n"), "Service");
 
         let expand = |text: &str| {
-            let (text, unknown) = specifiers.expand(text);
+            let Expanded { text, unknown } = specifiers.expand(text);
             unknown.is_empty().then_some(text)
         };
-        let last = |key: &str| systemd::list(&lines, key).pop();
+        let last = |key: &str| systemd::list_values(&lines, key).pop();
         let words = |key: &str| -> Vec<String> {
-            let values = systemd::list(&lines, key);
+            let values = systemd::list_values(&lines, key);
             let words = values.iter().flat_map(|value| systemd::split_words(value).unwrap_or_default());
             words.filter_map(|word| expand(&word.text)).collect()
         };
@@ -69,8 +70,8 @@ impl UnitPaths {
     }
 }
 
-/// The absolute form of `path`, without `.` and extra slashes. `None`: it is relative to an unknown directory, or has
-/// a `..`, whose meaning depends on symbolic links.
+/// Makes `path` absolute, without `.` and extra slashes. Fails if it is relative to an unknown directory, or has a `..`,
+/// whose meaning depends on symbolic links.
 pub fn resolve(base: Option<&str>, path: &str) -> Option<String> {
     let base = if path.starts_with('/') { "" } else { base? };
     let parts = base.split('/').chain(path.split('/'));

@@ -43,7 +43,7 @@ impl Kind {
         let number = text.parse::<u64>().ok();
         let as_typed = |is_valid: bool| is_valid.then(|| text.to_owned());
         let (value, expected) = match self {
-            Self::Bool => (boolean(text).map(|on| on.to_string()), "true or false".to_owned()),
+            Self::Bool => (parse_bool(text).map(|on| on.to_string()), "true or false".to_owned()),
             Self::Integer(least, most) => (
                 number.filter(|number| (least..=most).contains(number)).map(|number| number.to_string()),
                 format!("an integer from {least} to {most}"),
@@ -85,17 +85,17 @@ impl Kind {
         let length = match self {
             Self::Bool => return is_true(value, &setting.from).to_string(),
             Self::Integer(..) | Self::Size | Self::Milliseconds => {
-                return integer(value, is_in_file).map_or_else(|| value.to_owned(), |number| number.to_string());
+                return parse_integer(value, is_in_file).map_or_else(|| value.to_owned(), |number| number.to_string());
             }
             Self::Duration if is_in_file => value.parse().ok(),
             Self::Duration | Self::Retention => nanoseconds(value),
             _ => None,
         };
-        length.map_or_else(|| value.to_owned(), duration)
+        length.map_or_else(|| value.to_owned(), format_duration)
     }
 
     /// The form that etcd expects, if it cannot parse this value. Unlike `parse`, this accepts all that etcd does.
-    pub fn expected(self, setting: &Setting) -> Option<String> {
+    pub fn find_expected_form(self, setting: &Setting) -> Option<String> {
         const BOOLEANS: [&str; 12] = ["1", "t", "T", "true", "True", "TRUE", "0", "f", "F", "false", "False", "FALSE"];
         let value = setting.value.as_str();
         let is_in_file = matches!(setting.from, SettingFrom::ConfigFile(_));
@@ -104,7 +104,9 @@ impl Kind {
             Self::Choice(choices) => {
                 return (!choices.contains(&value)).then(|| format!("one of {}", choices.join(", ")));
             }
-            Self::Integer(..) | Self::Size | Self::Milliseconds => (integer(value, is_in_file).is_some(), "an integer"),
+            Self::Integer(..) | Self::Size | Self::Milliseconds => {
+                (parse_integer(value, is_in_file).is_some(), "an integer")
+            }
             Self::Bool => (is_in_file || BOOLEANS.contains(&value), "true or false"),
             Self::Duration => (is_in_file || is_duration(), "a duration such as 30s"),
             Self::Retention => (value.parse::<i64>().is_ok() || is_duration(), "a number, or a duration such as 24h"),
@@ -130,7 +132,7 @@ impl Kind {
     }
 }
 
-fn boolean(text: &str) -> Option<bool> {
+fn parse_bool(text: &str) -> Option<bool> {
     match text.to_ascii_lowercase().as_str() {
         "true" | "yes" | "on" | "1" => Some(true),
         "false" | "no" | "off" | "0" => Some(false),
@@ -139,7 +141,7 @@ fn boolean(text: &str) -> Option<bool> {
 }
 
 /// An integer in Go's syntax, which has underscores and prefixes for the base. YAML also has forms such as `8e9`.
-pub(super) fn integer(text: &str, is_yaml: bool) -> Option<i128> {
+pub(super) fn parse_integer(text: &str, is_yaml: bool) -> Option<i128> {
     let digits = text.trim_start_matches(['+', '-']).replace('_', "").to_lowercase();
     let prefixed = [("0x", 16), ("0o", 8), ("0b", 2), ("0", 8)]
         .into_iter()
@@ -165,7 +167,7 @@ fn is_listen_url(url: &str) -> bool {
     has_port && url.contains("://") && parse_url(url).is_some_and(|address| is_address(&address.host))
 }
 
-/// The length of a Go duration that is not negative.
+/// Parses a Go duration that is not negative.
 pub fn nanoseconds(text: &str) -> Option<u64> {
     if text == "0" {
         return Some(0);
@@ -188,8 +190,8 @@ pub fn nanoseconds(text: &str) -> Option<u64> {
     }
 }
 
-/// A length in the largest unit that represents it exactly.
-fn duration(length: u64) -> String {
+/// Formats nanoseconds in the largest unit that represents them exactly.
+fn format_duration(length: u64) -> String {
     match UNITS.iter().find(|(_, unit)| length > 0 && length.is_multiple_of(*unit)) {
         Some((name, unit)) => format!("{}{name}", length / unit),
         None => "0".to_owned(),

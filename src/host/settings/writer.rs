@@ -11,7 +11,7 @@ use super::{ConfigState, SettingFrom, env_var_name, manifest};
 use crate::base::diff;
 use crate::base::sort::CollectMap;
 
-/// The settings that etcd shall have.
+/// The settings that etcd should have.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct WantedSettings {
     pub set: BTreeMap<String, String>,
@@ -46,21 +46,22 @@ pub struct Refused {
     pub lines: Vec<String>,
 }
 
-/// The edits; none if everything is already as wanted.
+/// Returns no edits if everything is already as wanted.
 pub fn edits(unit: &str, config: &ConfigState, wanted: &WantedSettings) -> Result<Vec<Edit>, Refused> {
     let by_key: BTreeMap<String, String> =
         wanted.set.iter().map(|(flag, value)| (config.key_for(flag), value.clone())).collect_map();
     let differing: BTreeMap<&String, &String> =
         by_key.iter().filter(|(key, value)| !has_value(config, wanted, key, value)).collect_map();
     let unwanted: Vec<&String> = wanted.without.iter().filter(|key| config.settings.contains_key(*key)).collect();
-    let text = config.manifest().and_then(|file| file.text.as_deref());
-    let within =
-        wanted.ready_within.filter(|within| text.is_some_and(|text| manifest::has_other_start_limit(text, *within)));
-    if differing.is_empty() && unwanted.is_empty() && within.is_none() {
+    let manifest_text = config.manifest().and_then(|file| file.text.as_deref());
+    let is_new_limit =
+        |seconds: &u64| manifest_text.is_some_and(|text| manifest::has_other_start_limit(text, *seconds));
+    let start_limit = wanted.ready_within.filter(is_new_limit);
+    if differing.is_empty() && unwanted.is_empty() && start_limit.is_none() {
         return Ok(Vec::new());
     }
 
-    let refuse = |reason: String| Refused { reason, lines: by_hand(config, &differing, &unwanted) };
+    let refuse = |reason: String| Refused { reason, lines: list_manual_edits(config, &differing, &unwanted) };
     if let Some(standalone) = config.container.as_ref().and_then(Container::standalone) {
         let reason = match config.value("config-file") {
             Some(file) => format!(
@@ -85,7 +86,7 @@ pub fn edits(unit: &str, config: &ConfigState, wanted: &WantedSettings) -> Resul
                 format!("etcd has settings for a while, from {}, in place of {}", manifest.target, manifest.path);
             return Err(refuse(reason));
         }
-        return manifest::edits(manifest, &differing, &unwanted, within).map_err(refuse);
+        return manifest::plan_edits(manifest, &differing, &unwanted, start_limit).map_err(refuse);
     }
 
     let mut draft = SettingsDraft::new(unit, config);
@@ -108,27 +109,28 @@ fn has_value(config: &ConfigState, wanted: &WantedSettings, key: &str, value: &s
     let Some(now) = config.value(key) else {
         return false;
     };
-    let parts = |list: &str| -> BTreeSet<String> {
+    let split_list = |list: &str| -> BTreeSet<String> {
         let parts = list.split(',').map(|part| part.trim().trim_end_matches('/').to_owned());
         parts.filter(|part| !part.is_empty()).collect()
     };
     if key.ends_with("-urls") {
-        return parts(now) == parts(value);
+        return split_list(now) == split_list(value);
     }
     if key != "initial-cluster" {
         return now == value;
     }
-    let own = wanted.set.get("name").map(String::as_str).or(config.value("name"));
+
+    let own_name = wanted.set.get("name").map(String::as_str).or(config.value("name"));
     let members = |list: &str| -> BTreeSet<(bool, String)> {
-        let parts = parts(list);
+        let parts = split_list(list);
         let members = parts.iter().filter_map(|part| part.split_once('='));
-        members.map(|(name, url)| (Some(name) == own, url.to_owned())).collect()
+        members.map(|(name, url)| (Some(name) == own_name, url.to_owned())).collect()
     };
     members(now) == members(value)
 }
 
-/// The lines to write by hand, in the form of their place.
-pub(super) fn by_hand(
+/// The lines to write by hand, each in the syntax of the setting's source.
+pub(super) fn list_manual_edits(
     config: &ConfigState,
     differing: &BTreeMap<&String, &String>,
     unwanted: &[&String],
@@ -136,18 +138,18 @@ pub(super) fn by_hand(
     let file = config.settings.get("config-file");
     let mut lines = Vec::new();
     for key in unwanted {
-        lines.push(format!("take out {}", as_line(config, key, None)));
+        lines.push(format!("take out {}", format_setting(config, key, None)));
     }
     for (key, value) in differing {
         lines.push(match file {
             Some(_) => format!("{key}: '{}'", value.replace('\'', "''")),
-            None => as_line(config, key, Some(value)),
+            None => format_setting(config, key, Some(value)),
         });
     }
     lines
 }
 
-fn as_line(config: &ConfigState, key: &str, value: Option<&str>) -> String {
+fn format_setting(config: &ConfigState, key: &str, value: Option<&str>) -> String {
     let is_flag = config
         .settings
         .get(key)

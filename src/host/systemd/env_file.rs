@@ -13,19 +13,19 @@ use crate::base::secret::is_variable_name;
 pub struct EnvFile {
     pub values: Vec<Assignment>,
     /// Lines that systemd reads differently from what they look like, or differently from version to version.
-    pub doubtful: Vec<MisleadingLine>,
+    pub misleading_lines: Vec<MisleadingLine>,
 }
 
 /// A line whose meaning is not what it looks like.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MisleadingLine {
-    /// Its number, from 1 on.
+    /// Counted from 1.
     pub line: usize,
     pub reason: String,
     pub about: About,
 }
 
-/// Which variables a doubtful line could set.
+/// Which variables a misleading line could set.
 #[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum About {
@@ -45,12 +45,12 @@ impl About {
 }
 
 /// The number of the line that begins at, or holds, this byte.
-pub fn line_number(text: &str, at: usize) -> usize {
-    text.bytes().take(at).filter(|byte| *byte == b'\n').count() + 1
+pub fn line_number(text: &str, offset: usize) -> usize {
+    text.bytes().take(offset).filter(|byte| *byte == b'\n').count() + 1
 }
 
 /// `export ETCD_NAME` could set `ETCD_NAME`, for a shell that reads the same file.
-fn exported(name: &str) -> About {
+fn about_last_word(name: &str) -> About {
     About::Variable(name.rsplit([' ', '\t']).next().unwrap_or(name).to_owned())
 }
 
@@ -59,19 +59,19 @@ fn exported(name: &str) -> About {
 pub struct Assignment {
     pub name: String,
     pub value: String,
-    /// Its lines, with the last one's end.
+    /// Includes the final line break.
     lines: Range<usize>,
-    /// Everything behind the `=`, without the end of the line.
-    behind: Range<usize>,
-    letters: Vec<Letter>,
+    /// Everything after the `=`, without the line break.
+    raw_value: Range<usize>,
+    chars: Vec<ValueChar>,
 }
 
 /// A character of a value, and its spelling in the file.
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct Letter {
+struct ValueChar {
     value: char,
-    place: Range<usize>,
-    inside: Quote,
+    span: Range<usize>,
+    quote: Quote,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -82,7 +82,7 @@ enum Quote {
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum In {
+enum State {
     PreKey,
     Key,
     PreValue,
@@ -99,22 +99,22 @@ enum In {
 #[derive(Default)]
 struct OpenAssignment {
     name: String,
-    begin: usize,
-    behind: usize,
-    letters: Vec<Letter>,
-    /// Letters up to here stay when trailing blanks of an unquoted value go.
-    solid: usize,
+    start: usize,
+    value_start: usize,
+    chars: Vec<ValueChar>,
+    /// The number of characters without trailing unquoted whitespace.
+    trimmed_len: usize,
 }
 
 impl OpenAssignment {
-    fn goes_on(&self) -> String {
+    fn describe_unterminated(&self) -> String {
         format!("the value of {} continues after the end of the file", self.name.trim())
     }
 
-    fn push(&mut self, letter: char, place: Range<usize>, inside: Quote) {
-        self.letters.push(Letter { value: letter, place, inside });
-        if inside != Quote::None || !matches!(letter, ' ' | '\t') {
-            self.solid = self.letters.len();
+    fn push(&mut self, value: char, span: Range<usize>, quote: Quote) {
+        self.chars.push(ValueChar { value, span, quote });
+        if quote != Quote::None || !matches!(value, ' ' | '\t') {
+            self.trimmed_len = self.chars.len();
         }
     }
 }
@@ -123,117 +123,122 @@ impl OpenAssignment {
 pub fn read(text: &str) -> EnvFile {
     let mut file = EnvFile::default();
     let mut open = OpenAssignment::default();
-    let mut line = 0;
+    let mut line_start = 0;
     let mut escape = 0;
-    let mut state = In::PreKey;
+    let mut state = State::PreKey;
 
     for (at, c) in text.char_indices().chain([(text.len(), '\n')]) {
         let newline = c == '\n' || c == '\r';
         let blank = c == ' ' || c == '\t';
         let after = (at + c.len_utf8()).min(text.len());
         state = match state {
-            In::PreKey if c == '#' || c == ';' => In::Comment,
-            In::PreKey if blank || newline => {
+            State::PreKey if c == '#' || c == ';' => State::Comment,
+            State::PreKey if blank || newline => {
                 if newline {
-                    line = after;
+                    line_start = after;
                 }
-                In::PreKey
+                State::PreKey
             }
-            In::PreKey => {
-                open = OpenAssignment { name: c.to_string(), begin: line, ..OpenAssignment::default() };
-                In::Key
+            State::PreKey => {
+                open = OpenAssignment { name: c.to_string(), start: line_start, ..OpenAssignment::default() };
+                State::Key
             }
-            In::Key if newline => {
+            State::Key if newline => {
                 let reason = format!("`{}` sets nothing", open.name.trim());
-                file.doubt(text, open.begin, reason, About::Nothing);
-                line = after;
-                In::PreKey
+                file.add_misleading_line(text, open.start, reason, About::Nothing);
+                line_start = after;
+                State::PreKey
             }
-            In::Key if c == '=' => {
-                open.behind = after;
-                In::PreValue
+            State::Key if c == '=' => {
+                open.value_start = after;
+                State::PreValue
             }
-            In::Key => {
+            State::Key => {
                 open.name.push(c);
-                In::Key
+                State::Key
             }
-            In::PreValue | In::Value if newline => {
-                if state == In::Value {
-                    open.letters.truncate(open.solid);
+            State::PreValue | State::Value if newline => {
+                if state == State::Value {
+                    open.chars.truncate(open.trimmed_len);
                 }
                 if at == text.len() && text.ends_with(['\n', '\r']) {
-                    file.doubt(text, open.begin, open.goes_on(), exported(open.name.trim()));
+                    file.add_misleading_line(
+                        text,
+                        open.start,
+                        open.describe_unterminated(),
+                        about_last_word(open.name.trim()),
+                    );
                 }
-                file.add(&mut open, text, at, after);
-                line = after;
-                In::PreKey
+                file.add_assignment(&mut open, text, at, after);
+                line_start = after;
+                State::PreKey
             }
-            In::PreValue if c == '\'' => In::Single,
-            In::PreValue if c == '"' => In::Double,
-            In::PreValue | In::Value if c == '\\' => {
+            State::PreValue if c == '\'' => State::Single,
+            State::PreValue if c == '"' => State::Double,
+            State::PreValue | State::Value if c == '\\' => {
                 escape = at;
-                In::ValueEscape
+                State::ValueEscape
             }
-            In::PreValue if blank => In::PreValue,
-            In::PreValue | In::Value => {
+            State::PreValue if blank => State::PreValue,
+            State::PreValue | State::Value => {
                 open.push(c, at..after, Quote::None);
-                In::Value
+                State::Value
             }
-            In::ValueEscape => {
+            State::ValueEscape => {
                 if !newline {
                     open.push(c, escape..after, Quote::None);
                 }
-                open.solid = open.letters.len();
-                In::Value
+                open.trimmed_len = open.chars.len();
+                State::Value
             }
-            In::Single if c == '\'' => In::PreValue,
-            In::Double if c == '"' => In::PreValue,
-            In::Double if c == '\\' => {
+            State::Single if c == '\'' => State::PreValue,
+            State::Double if c == '"' => State::PreValue,
+            State::Double if c == '\\' => {
                 escape = at;
-                In::DoubleEscape
+                State::DoubleEscape
             }
-            In::Single => {
+            State::Single => {
                 open.push(c, at..after, Quote::Single);
                 state
             }
-            In::Double => {
+            State::Double => {
                 open.push(c, at..after, Quote::Double);
                 state
             }
-            In::DoubleEscape => {
+            State::DoubleEscape => {
                 if "\"\\`$".contains(c) {
                     open.push(c, escape..after, Quote::Double);
                 } else if c != '\n' {
                     open.push('\\', escape..at, Quote::Double);
                     open.push(c, at..after, Quote::Double);
                 }
-                In::Double
+                State::Double
             }
-            In::Comment if c == '\\' => In::CommentEscape,
-            In::Comment if newline => {
-                line = after;
-                In::PreKey
+            State::Comment if c == '\\' => State::CommentEscape,
+            State::Comment if newline => {
+                line_start = after;
+                State::PreKey
             }
-            In::CommentEscape if newline => {
+            State::CommentEscape if newline => {
                 let reason =
                     "a comment ends with a backslash: older versions of systemd take the next line for a comment too";
                 let next = text[after..].lines().next().unwrap_or_default();
-                let about = next.split_once('=').map_or(About::Nothing, |(name, _)| exported(name.trim()));
-                file.doubt(text, line, reason.to_owned(), about);
-                line = after;
-                In::PreKey
+                let about = next.split_once('=').map_or(About::Nothing, |(name, _)| about_last_word(name.trim()));
+                file.add_misleading_line(text, line_start, reason.to_owned(), about);
+                line_start = after;
+                State::PreKey
             }
-            In::Comment | In::CommentEscape => In::Comment,
+            State::Comment | State::CommentEscape => State::Comment,
         };
     }
 
     match state {
-        In::Single | In::Double | In::DoubleEscape => {
+        State::Single | State::Double | State::DoubleEscape => {
             let reason = format!("the quote after `{}=` never ends", open.name.trim());
-            file.doubt(text, open.begin, reason, About::Anything);
+            file.add_misleading_line(text, open.start, reason, About::Anything);
         }
-        In::PreValue | In::Value | In::ValueEscape => {
-            file.doubt(text, open.begin, open.goes_on(), exported(open.name.trim()));
+        State::PreValue | State::Value | State::ValueEscape => {
+            file.add_misleading_line(text, open.start, open.describe_unterminated(), about_last_word(open.name.trim()));
         }
         _ => {}
     }
@@ -241,34 +246,32 @@ pub fn read(text: &str) -> EnvFile {
 }
 
 impl EnvFile {
-    fn doubt(&mut self, text: &str, at: usize, reason: String, about: About) {
+    fn add_misleading_line(&mut self, text: &str, at: usize, reason: String, about: About) {
         let line = line_number(text, at);
-        self.doubtful.push(MisleadingLine { line, reason, about });
+        self.misleading_lines.push(MisleadingLine { line, reason, about });
     }
 
-    /// The doubtful parts, regardless of their lines.
-    fn doubts(&self) -> Vec<&str> {
-        self.doubtful.iter().map(|doubt| doubt.reason.as_str()).collect()
+    fn list_misleading_reasons(&self) -> Vec<&str> {
+        self.misleading_lines.iter().map(|line| line.reason.as_str()).collect()
     }
 
-    fn add(&mut self, open: &mut OpenAssignment, text: &str, at: usize, after: usize) {
+    fn add_assignment(&mut self, open: &mut OpenAssignment, text: &str, at: usize, after: usize) {
         let name = open.name.trim();
         if !is_variable_name(name) {
             let reason = format!("`{name}` is not a variable name: systemd ignores the line");
-            self.doubt(text, open.begin, reason, exported(name));
+            self.add_misleading_line(text, open.start, reason, about_last_word(name));
             return;
         }
         self.values.push(Assignment {
             name: name.to_owned(),
-            value: open.letters.iter().map(|letter| letter.value).collect(),
-            lines: open.begin..after,
-            behind: open.behind..at,
-            letters: std::mem::take(&mut open.letters),
+            value: open.chars.iter().map(|c| c.value).collect(),
+            lines: open.start..after,
+            raw_value: open.value_start..at,
+            chars: std::mem::take(&mut open.chars),
         });
     }
 
-    /// The assignment that counts: the last one.
-    fn last(&self, name: &str) -> Option<&Assignment> {
+    fn last_assignment(&self, name: &str) -> Option<&Assignment> {
         self.values.iter().rev().find(|assignment| assignment.name == name)
     }
 
@@ -278,16 +281,16 @@ impl EnvFile {
     }
 }
 
-/// One line that systemd reads back as this value.
-pub fn line(name: &str, value: &str) -> String {
-    format!("{name}={}\n", in_double_quotes(value))
+/// A line that systemd reads back as this value.
+pub fn format_line(name: &str, value: &str) -> String {
+    format!("{name}={}\n", double_quote(value))
 }
 
-fn in_double_quotes(value: &str) -> String {
-    format!("\"{}\"", escaped(value))
+fn double_quote(value: &str) -> String {
+    format!("\"{}\"", escape_in_double_quotes(value))
 }
 
-fn escaped(value: &str) -> String {
+fn escape_in_double_quotes(value: &str) -> String {
     let mut text = String::new();
     for c in value.chars() {
         if "\"\\`$".contains(c) {
@@ -298,15 +301,15 @@ fn escaped(value: &str) -> String {
     text
 }
 
-/// The line that sets the variable, from 1 on: the last one that does.
-pub fn line_of(text: &str, name: &str) -> Option<usize> {
-    let begin = read(text).last(name)?.lines.start;
-    Some(line_number(text, begin))
+/// The number of the last line that sets the variable.
+pub fn find_line(text: &str, name: &str) -> Option<usize> {
+    let start = read(text).last_assignment(name)?.lines.start;
+    Some(line_number(text, start))
 }
 
-/// The value that counts, the last one.
+/// The last assignment wins.
 pub fn value(text: &str, name: &str) -> Option<String> {
-    read(text).last(name).map(|assignment| assignment.value.clone())
+    read(text).last_assignment(name).map(|assignment| assignment.value.clone())
 }
 
 #[cfg(test)]

@@ -8,9 +8,14 @@ pub struct Specifiers<'a> {
     pub machine: &'a str,
 }
 
+pub struct Expanded {
+    pub text: String,
+    /// The specifiers such as `%m` that remain in the text, because only systemd knows their values.
+    pub unknown: Vec<String>,
+}
+
 impl Specifiers<'_> {
-    /// The text with every specifier that is known here in its place; the others stay as they are and are named.
-    pub fn expand(&self, text: &str) -> (String, Vec<String>) {
+    pub fn expand(&self, text: &str) -> Expanded {
         let mut out = String::new();
         let mut unknown = Vec::new();
         let mut letters = text.chars();
@@ -34,7 +39,7 @@ impl Specifiers<'_> {
                 out.extend(['%', name]);
             }
         }
-        (out, unknown)
+        Expanded { text: out, unknown }
     }
 
     fn value(&self, name: char) -> Option<&str> {
@@ -67,9 +72,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn known_specifiers_are_replaced_and_the_others_are_named() {
+    fn known_specifiers_are_replaced_and_unknown_ones_are_listed() {
         let unit = Specifiers { unit: "etcd@a", machine: "h1.example" };
-        let (text, unknown) = unit.expand("-/etc/default/%p --name=%i.%H-%l %%x %n %m");
+        let Expanded { text, unknown } = unit.expand("-/etc/default/%p --name=%i.%H-%l %%x %n %m");
         assert_eq!(text, "-/etc/default/etcd --name=a.h1.example-h1 %x etcd@a.service %m");
         assert_eq!(unknown, ["%m"]);
     }

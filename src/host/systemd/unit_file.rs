@@ -1,4 +1,4 @@
-//! Unit files and drop-ins with the place of each line, and edits that leave every other byte as it is.
+//! Parses and edits unit files and drop-ins. An edit preserves all other bytes.
 
 use std::ops::Range;
 
@@ -12,28 +12,27 @@ pub struct Directive {
     pub key: String,
     /// Continuation lines joined by a blank, as systemd does.
     pub value: String,
-    /// Its lines, with the last one's end.
+    /// Includes the final line break.
     pub lines: Range<usize>,
-    /// The file's spelling of each byte of the value.
-    places: Vec<Range<usize>>,
+    /// For each byte of the value, its range in the file.
+    spans: Vec<Range<usize>>,
 }
 
 /// A logical line being put together.
 #[derive(Default)]
 struct OpenLine {
-    begin: usize,
+    start: usize,
     text: String,
-    places: Vec<Range<usize>>,
+    spans: Vec<Range<usize>>,
 }
 
 impl OpenLine {
-    fn push(&mut self, letter: char, place: &Range<usize>) {
+    fn push(&mut self, letter: char, span: &Range<usize>) {
         self.text.push(letter);
-        self.places.extend(std::iter::repeat_n(place.clone(), letter.len_utf8()));
+        self.spans.extend(std::iter::repeat_n(span.clone(), letter.len_utf8()));
     }
 }
 
-/// The entries in their order.
 pub fn read(text: &str) -> Vec<Directive> {
     let mut found = Vec::new();
     let mut section = String::new();
@@ -48,28 +47,28 @@ pub fn read(text: &str) -> Vec<Directive> {
             continue;
         }
 
-        let current = open.get_or_insert_with(|| OpenLine { begin: start, ..OpenLine::default() });
-        let (body, goes_on) = line.strip_suffix('\\').map_or((line, false), |body| (body, true));
+        let current = open.get_or_insert_with(|| OpenLine { start, ..OpenLine::default() });
+        let body = line.strip_suffix('\\').unwrap_or(line);
         for (offset, letter) in body.char_indices() {
-            let place = start + offset..start + offset + letter.len_utf8();
-            current.push(letter, &place);
+            let span = start + offset..start + offset + letter.len_utf8();
+            current.push(letter, &span);
         }
-        if goes_on {
+        if line.ends_with('\\') {
             current.push(' ', &(start + body.len()..end));
             continue;
         }
         if let Some(open) = open.take() {
-            close(&open, end, &mut section, &mut found);
+            finish_line(&open, end, &mut section, &mut found);
         }
     }
 
     if let Some(open) = open.take() {
-        close(&open, text.len(), &mut section, &mut found);
+        finish_line(&open, text.len(), &mut section, &mut found);
     }
     found
 }
 
-fn close(open: &OpenLine, end: usize, section: &mut String, found: &mut Vec<Directive>) {
+fn finish_line(open: &OpenLine, end: usize, section: &mut String, found: &mut Vec<Directive>) {
     let whole = open.text.trim();
     if whole.starts_with('[') {
         whole.trim_matches(['[', ']']).clone_into(section);
@@ -78,158 +77,171 @@ fn close(open: &OpenLine, end: usize, section: &mut String, found: &mut Vec<Dire
     let Some(equals) = open.text.find('=') else {
         return;
     };
-    let behind = &open.text[equals + 1..];
-    let start = equals + 1 + (behind.len() - behind.trim_start().len());
+
+    let raw_value = &open.text[equals + 1..];
+    let start = equals + 1 + (raw_value.len() - raw_value.trim_start().len());
     let value = open.text[start.min(open.text.len())..].trim_end().to_owned();
     found.push(Directive {
         section: section.clone(),
         key: open.text[..equals].trim().to_owned(),
-        places: open.places[start..start + value.len()].to_vec(),
+        spans: open.spans[start..start + value.len()].to_vec(),
         value,
-        lines: open.begin..end,
+        lines: open.start..end,
     });
 }
 
 impl Directive {
-    /// The number of the line, from 1 on, that holds this word of the entry; the entry's first one if none does.
-    pub fn line_with(&self, text: &str, word: &str) -> usize {
+    /// The number of the directive's line that contains the word, or else of its first line.
+    pub fn find_line_with(&self, text: &str, word: &str) -> usize {
         let first = line_number(text, self.lines.start);
         let own = text.get(self.lines.clone()).unwrap_or_default();
-        let holds = |line: &str| !line.trim_start().starts_with(['#', ';']) && line.contains(word);
-        first + own.lines().position(holds).unwrap_or(0)
+        let has_word = |line: &str| !line.trim_start().starts_with(['#', ';']) && line.contains(word);
+        first + own.lines().position(has_word).unwrap_or(0)
     }
 
-    fn is(&self, key: &str) -> bool {
+    fn is_service_key(&self, key: &str) -> bool {
         self.section == "Service" && self.key == key
     }
 }
 
-/// The last entry of a key of `[Service]` that is not empty, in this file.
-pub fn last(text: &str, key: &str) -> Option<Directive> {
-    read(text).into_iter().rfind(|entry| entry.is(key) && !entry.value.is_empty())
+/// Finds the last directive in `[Service]` that has this key and a value.
+pub fn find_last_directive(text: &str, key: &str) -> Option<Directive> {
+    read(text).into_iter().rfind(|entry| entry.is_service_key(key) && !entry.value.is_empty())
 }
 
-/// The file with a part of an entry's value replaced, as it is written: `part` counts bytes of the value, `with` is the
-/// unit's own way of writing. `None`: it cannot be done for sure.
+/// Replaces a byte range of a directive's value with text in unit file syntax. Fails unless the result reads back as
+/// expected.
 pub fn replace(text: &str, entry: &Directive, part: Range<usize>, with: &str) -> Option<String> {
-    let before = read(text);
-    let nth = before.iter().position(|one| one.lines == entry.lines)?;
+    let mut expected = read(text);
+    let index = expected.iter().position(|other| other.lines == entry.lines)?;
     let mut wanted = entry.value.clone();
     wanted.get(part.clone())?;
     wanted.replace_range(part.clone(), with);
-    let start = match entry.places.get(part.start) {
-        Some(place) => place.start,
-        None => entry.places.last()?.end,
+
+    let start = match entry.spans.get(part.start) {
+        Some(span) => span.start,
+        None => entry.spans.last()?.end,
     };
-    let end = entry.places.get(part)?.last().map_or(start, |place| place.end);
+    let end = entry.spans.get(part)?.last().map_or(start, |span| span.end);
     let mut changed = text.to_owned();
     changed.replace_range(start..end, with);
-    let mut expected = meaning(&before);
-    wanted.trim().clone_into(&mut expected.get_mut(nth)?.2);
-    (meaning(&read(&changed)) == expected).then_some(changed)
+
+    wanted.trim().clone_into(&mut expected.get_mut(index)?.value);
+    have_same_content(&read(&changed), &expected).then_some(changed)
 }
 
-fn meaning(entries: &[Directive]) -> Vec<(String, String, String)> {
-    let triples = entries.iter();
-    triples.map(|entry| (entry.section.clone(), entry.key.clone(), entry.value.clone())).collect()
+/// Ignores the positions in the file.
+fn have_same_content(left: &[Directive], right: &[Directive]) -> bool {
+    left.len() == right.len()
+        && left.iter().zip(right).all(|(a, b)| a.section == b.section && a.key == b.key && a.value == b.value)
 }
 
-/// The file with lines added to `[Service]`: behind `entry`, else at the end of the file in a section of that name.
-pub fn add(text: &str, entry: Option<&Directive>, lines: &str) -> String {
+/// Adds lines after a directive, or else to a `[Service]` section at the end of the file.
+pub fn add_lines(text: &str, after: Option<&Directive>, lines: &str) -> String {
     let mut changed = text.to_owned();
-    if let Some(entry) = entry {
+    if let Some(entry) = after {
         let gap = if text[..entry.lines.end].ends_with('\n') { "" } else { "\n" };
         changed.insert_str(entry.lines.end, &format!("{gap}{lines}"));
         return changed;
     }
+
     if !changed.is_empty() && !changed.ends_with('\n') {
         changed.push('\n');
     }
-    let open = read(text).last().is_some_and(|entry| entry.section == "Service");
-    if !open {
+    let ends_in_service = read(text).last().is_some_and(|entry| entry.section == "Service");
+    if !ends_in_service {
         changed.push_str("[Service]\n");
     }
     changed.push_str(lines);
     changed
 }
 
-/// The last assignment of a variable in `Environment=` of this file: its entry and its word.
-pub fn variable(text: &str, name: &str) -> Option<(Directive, Word)> {
+/// One `NAME=value` in an `Environment=` directive.
+pub struct UnitVariable {
+    pub directive: Directive,
+    /// Its offsets are those in the directive's value.
+    pub word: Word,
+    pub value: String,
+}
+
+/// Finds the last assignment of a variable that no empty `Environment=` resets.
+pub fn find_variable(text: &str, name: &str) -> Option<UnitVariable> {
     let entries = read(text);
-    let begin = entries
+    let after_reset = entries
         .iter()
-        .rposition(|entry| entry.is("Environment") && entry.value.is_empty())
+        .rposition(|entry| entry.is_service_key("Environment") && entry.value.is_empty())
         .map_or(0, |reset| reset + 1);
-    let in_force = entries.into_iter().skip(begin).rev();
-    in_force.filter(|entry| entry.is("Environment")).find_map(|entry| {
-        let all = split_words(&entry.value)?;
-        let word = all.into_iter().rfind(|word| assigned(word, name).is_some())?;
-        Some((entry, word))
-    })
+
+    let in_effect = entries.into_iter().skip(after_reset).filter(|entry| entry.is_service_key("Environment"));
+    for directive in in_effect.rev() {
+        for word in split_words(&directive.value).unwrap_or_default().into_iter().rev() {
+            if let Some(value) = word.text.strip_prefix(name).and_then(|rest| rest.strip_prefix('=')) {
+                let value = value.to_owned();
+                return Some(UnitVariable { directive, word, value });
+            }
+        }
+    }
+    None
 }
 
-/// The value that a word of `Environment=` gives to a variable.
-pub fn assigned<'a>(word: &'a Word, name: &str) -> Option<&'a str> {
-    word.text.strip_prefix(name)?.strip_prefix('=')
-}
-
-/// The file with another value for a variable of `Environment=`, in the existing quotes; `value` uses the unit's own spelling of specifiers
-/// (`%%` for a percent sign). `None`: it is not set here, or cannot be changed safely.
+/// Changes a variable of `Environment=`, in its existing quotes if possible. The caller escapes `%` in `value`.
+/// Fails if the variable is not set in this file, or cannot be changed safely.
 pub fn set_variable(text: &str, name: &str, value: &str) -> Option<String> {
-    let (entry, word) = variable(text, name)?;
-    let written = entry.value.get(word.start..word.end)?;
+    let UnitVariable { directive, word, .. } = find_variable(text, name)?;
+    let written = directive.value.get(word.start..word.end)?;
     let quote = written.chars().next().filter(|first| matches!(first, '"' | '\''));
-    let bare = !value.is_empty() && !value.contains(|c: char| c.is_whitespace() || "\"'\\".contains(c));
+    let is_plain = !value.is_empty() && !value.contains(|c: char| c.is_whitespace() || "\"'\\".contains(c));
     let with = match quote {
         Some('\'') if !value.contains(['\'', '\\']) => format!("'{name}={value}'"),
-        None if bare => format!("{name}={value}"),
-        _ => assignment(name, value),
+        None if is_plain => format!("{name}={value}"),
+        _ => quote_assignment(name, value),
     };
-    replace(text, &entry, word.start..word.end, &with)
+    replace(text, &directive, word.start..word.end, &with)
 }
 
-/// The same for a part of the value, which keeps continuation lines; `part` counts bytes of the variable's value.
+/// Replaces a byte range of a variable's value. Unlike `set_variable`, this keeps continuation lines if possible.
 pub fn replace_in_variable(text: &str, name: &str, part: Range<usize>, with: &str) -> Option<String> {
-    let (entry, word) = variable(text, name)?;
-    let old = assigned(&word, name)?;
-    let written = entry.value.get(word.start..word.end)?;
-    // Written as it reads, but for the quotes around it.
+    let UnitVariable { directive, word, mut value } = find_variable(text, name)?;
+    let written = directive.value.get(word.start..word.end)?;
+
+    // Without escapes, the offsets in the value are also those in the file.
     if !written.contains('\\')
         && !with.contains(['"', '\'', '\\'])
         && let Some(start) = written.find(&word.text)
     {
-        let begin = word.start + start + name.len() + 1;
-        return replace(text, &entry, begin + part.start..begin + part.end, with);
+        let value_start = word.start + start + name.len() + 1;
+        return replace(text, &directive, value_start + part.start..value_start + part.end, with);
     }
-    let mut value = old.to_owned();
+
     value.get(part.clone())?;
     value.replace_range(part, with);
     set_variable(text, name, &value)
 }
 
 /// `"NAME=value"`, for `Environment=`.
-pub fn assignment(name: &str, value: &str) -> String {
+pub fn quote_assignment(name: &str, value: &str) -> String {
     format!("\"{name}={}\"", value.replace('\\', "\\\\").replace('"', "\\\""))
 }
 
-/// The file without any assignment of a variable in `Environment=`; a comment above keeps the old text.
+/// Removes every assignment of a variable from `Environment=`, and keeps the old text in a comment above.
 pub fn take_variable_out(text: &str, name: &str) -> Option<String> {
     let mut changed = text.to_owned();
-    while let Some((entry, word)) = variable(&changed, name) {
-        let comment = format!("# Environment={}\n", entry.value.get(word.start..word.end)?.replace('\\', " "));
-        if split_words(&entry.value)?.len() == 1 {
-            changed.replace_range(entry.lines.clone(), &comment);
+    while let Some(UnitVariable { directive, word, .. }) = find_variable(&changed, name) {
+        let comment = format!("# Environment={}\n", directive.value.get(word.start..word.end)?.replace('\\', " "));
+        if split_words(&directive.value)?.len() == 1 {
+            changed.replace_range(directive.lines.clone(), &comment);
             continue;
         }
-        let rest = entry.value.get(word.end..)?;
+
+        let rest = directive.value.get(word.end..)?;
         let blanks = rest.len() - rest.trim_start().len();
         let part = if blanks > 0 && !rest.trim().is_empty() {
             word.start..word.end + blanks
         } else {
-            entry.value.get(..word.start)?.trim_end().len()..word.end
+            directive.value.get(..word.start)?.trim_end().len()..word.end
         };
-        changed = replace(&changed, &entry, part, "")?;
-        changed.insert_str(entry.lines.start, &comment);
+        changed = replace(&changed, &directive, part, "")?;
+        changed.insert_str(directive.lines.start, &comment);
     }
     Some(changed)
 }

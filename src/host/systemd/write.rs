@@ -1,31 +1,32 @@
 //! Quoting for systemd: words of a unit file, and names of units.
 
-/// A word of `ExecStart=`, such that systemd passes on exactly these characters. `None`: no unit file can say it (line feed, NUL).
+/// Quotes a word of `ExecStart=`, so that systemd passes it on unchanged. Fails on a line break or NUL, which a unit file
+/// cannot represent.
 pub fn argument(word: &str) -> Option<String> {
     assignment(word).map(|word| word.replace('$', "$$"))
 }
 
-/// A word of `Environment=`: the same, without expansion of variables.
+/// Quotes a word of `Environment=`, where `$` has no special meaning. Fails on a line break or NUL.
 pub fn assignment(word: &str) -> Option<String> {
     if word.contains(['\n', '\r', '\0']) {
         return None;
     }
-    let plain = |c: char| c.is_ascii_alphanumeric() || "_@+=:,./-".contains(c);
+    let is_plain = |c: char| c.is_ascii_alphanumeric() || "_@+=:,./-".contains(c);
     let text = word.replace('\\', r"\\").replace('"', "\\\"").replace('%', "%%");
-    // A first word `-`, `@` or `;` would mean something; quotes make it a word.
-    if !word.is_empty() && word.chars().all(plain) && !word.starts_with(['-', '@', '+', ':']) {
+    // Unquoted, a leading `-`, `@` or `;` has a special meaning.
+    if !word.is_empty() && word.chars().all(is_plain) && !word.starts_with(['-', '@', '+', ':']) {
         return Some(text);
     }
     Some(format!("\"{text}\""))
 }
 
-/// Text after `Description=`: only `%` means something there.
+/// Only `%` has a special meaning in `Description=`.
 pub fn prose(text: &str) -> String {
     let clean: String = text.chars().filter(|c| !c.is_control()).collect();
     clean.replace('%', "%%")
 }
 
-/// A part of a unit's name. Different texts give different names.
+/// Escapes a part of a unit's name. Different texts give different names.
 pub fn name_part(text: &str) -> String {
     let mut out = String::new();
     for byte in text.bytes() {
@@ -54,11 +55,11 @@ pub fn unescape_name_part(text: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::host::systemd::{Argument, arguments};
+    use crate::host::systemd::{Argument, ExecStart};
     use proptest::prelude::*;
 
     #[test]
-    fn only_what_must_be_is_dressed() {
+    fn only_special_characters_are_quoted_or_escaped() {
         assert_eq!(argument("/usr/bin/etcdops").unwrap(), "/usr/bin/etcdops");
         assert_eq!(argument("--yes").unwrap(), "\"--yes\"");
         assert_eq!(argument("a b%h$HOME\"\\").unwrap(), r#""a b%%h$$HOME\"\\""#);
@@ -83,9 +84,10 @@ mod tests {
     proptest! {
         /// Our parser follows systemd's word splitting, but leaves `%` escapes in place.
         #[test]
-        fn reads_back(words in proptest::collection::vec("[^\n\r\0]{0,20}", 0..4)) {
+        fn quoted_arguments_are_read_back_unchanged(words in proptest::collection::vec("[^\n\r\0]{0,20}", 0..4)) {
             let line: Vec<String> = words.iter().filter_map(|word| argument(word)).collect();
-            let read = arguments(&line.join(" "), true, &std::collections::BTreeMap::new()).unwrap();
+            let exec = ExecStart { prefixes: "", command: &line.join(" ") };
+            let read = exec.expand_arguments(&std::collections::BTreeMap::new()).unwrap();
             let texts: Vec<String> = read.into_iter().map(|Argument { text, .. }| text.replace("%%", "%")).collect();
             prop_assert_eq!(texts, words);
         }

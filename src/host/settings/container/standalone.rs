@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 
 use serde_json::Value;
 
-use super::{Container, Launcher, Mount, without_end_slash};
+use super::{Container, Launcher, Mount, trim_trailing_slash};
 use crate::base::quote::{join, quote};
 use crate::base::sort::CollectMap;
 use crate::cluster::version::Version;
-use crate::host::settings::reader::{Variables, finish};
+use crate::host::settings::reader::{Variables, add_settings};
 use crate::host::settings::{Blocked, ConfigKind, ConfigState, ConfigText, Doubt, SettingFrom, literal_argument};
 use crate::host::systemd::Argument;
 
@@ -74,7 +74,7 @@ impl Standalone {
 }
 
 impl ConfigState {
-    /// Why the container that the inventory names was not found. `None`: it exists.
+    /// The error to report if the container that the inventory names was not found.
     pub fn missing_container_error(&self) -> Option<Blocked> {
         let missing = || Blocked {
             message: "the container that the inventory names does not exist".to_owned(),
@@ -85,11 +85,11 @@ impl ConfigState {
     }
 }
 
-fn text<'v>(value: &'v Value, pointer: &str) -> &'v str {
+fn string_at<'v>(value: &'v Value, pointer: &str) -> &'v str {
     value.pointer(pointer).and_then(Value::as_str).unwrap_or_default()
 }
 
-fn items<'v>(value: &'v Value, pointer: &str) -> impl Iterator<Item = &'v Value> {
+fn items_at<'v>(value: &'v Value, pointer: &str) -> impl Iterator<Item = &'v Value> {
     value.pointer(pointer).and_then(Value::as_array).into_iter().flatten()
 }
 
@@ -100,24 +100,24 @@ pub fn read(
     file: &dyn Fn(&str, ConfigKind) -> ConfigText,
 ) -> ConfigState {
     let Inspected { engine, name, container: found, has_fixed_policy, .. } = *inspected;
-    let standalone = Standalone { name: name.to_owned(), compose: compose(found), has_fixed_policy };
+    let standalone = Standalone { name: name.to_owned(), compose: read_compose_labels(found), has_fixed_policy };
     let container = Container {
         engine: engine.to_owned(),
-        image: text(found, "/Config/Image").to_owned(),
-        mounts: items(found, "/Mounts").filter_map(|one| mount(one, inspected.volumes)).collect(),
-        ports: published(found),
-        working_dir: Some(text(found, "/Config/WorkingDir").trim_end_matches('/').to_owned()),
+        image: string_at(found, "/Config/Image").to_owned(),
+        mounts: items_at(found, "/Mounts").filter_map(|mount| read_mount(mount, inspected.volumes)).collect(),
+        ports: read_published_ports(found),
+        working_dir: Some(string_at(found, "/Config/WorkingDir").trim_end_matches('/').to_owned()),
         launcher: Launcher::Engine(standalone),
         ..Container::default()
     };
 
-    let variables = items(found, "/Config/Env").filter_map(|pair| pair.as_str()?.split_once('='));
+    let variables = items_at(found, "/Config/Env").filter_map(|pair| pair.as_str()?.split_once('='));
     let environment: Variables = variables
         .map(|(name, value)| (name.to_owned(), (value.to_owned(), SettingFrom::UnitEnvironment)))
         .collect_map();
 
-    let program = text(found, "/Path");
-    let mut argv: Vec<&str> = items(found, "/Args").filter_map(Value::as_str).collect();
+    let program = string_at(found, "/Path");
+    let mut argv: Vec<&str> = items_at(found, "/Args").filter_map(Value::as_str).collect();
     // podman repeats a command that has no arguments, and lists its init process.
     let is_listed = argv.first() == Some(&program) || program.ends_with("-init");
     if is_listed {
@@ -132,7 +132,8 @@ pub fn read(
         Doubt::about_all_settings(format!("the container starts {other}, and what that starts etcd with is not known"))
     });
 
-    let user = text(found, "/Config/User").split(':').next().filter(|user| user.parse().is_ok_and(|uid: u32| uid != 0));
+    let user =
+        string_at(found, "/Config/User").split(':').next().filter(|user| user.parse().is_ok_and(|uid: u32| uid != 0));
     let version = version.or_else(|| container.version());
     let config = ConfigState {
         exists: true,
@@ -141,12 +142,12 @@ pub fn read(
         container: Some(container),
         ..ConfigState::default()
     };
-    let mut config = finish(config, &environment, &arguments, version, file);
-    config.blocked = config.blocked.or_else(|| not_ours_to_stop(inspected));
+    let mut config = add_settings(config, &environment, &arguments, version, file);
+    config.blocked = config.blocked.or_else(|| find_stop_blocker(inspected));
     config
 }
 
-fn compose(found: &Value) -> Option<Compose> {
+fn read_compose_labels(found: &Value) -> Option<Compose> {
     let label = |name: &str| found.pointer("/Config/Labels")?.get(format!("com.docker.compose.{name}"))?.as_str();
     let in_project = |file: &str| match label("project.working_dir") {
         Some(directory) if !file.starts_with('/') => format!("{directory}/{file}"),
@@ -161,33 +162,36 @@ fn compose(found: &Value) -> Option<Compose> {
 }
 
 /// A mount whose files are on the host while the container is stopped.
-fn mount(found: &Value, volumes: &[Value]) -> Option<Mount> {
-    let volume = volumes.iter().find(|volume| text(volume, "/Name") == text(found, "/Name"));
+fn read_mount(found: &Value, volumes: &[Value]) -> Option<Mount> {
+    let volume = volumes.iter().find(|volume| string_at(volume, "/Name") == string_at(found, "/Name"));
     let outside = match volume {
-        Some(volume) if text(volume, "/Driver") != "local" => return None,
+        Some(volume) if string_at(volume, "/Driver") != "local" => return None,
         // The engine mounts such a volume only while the container runs.
-        Some(volume) if !text(volume, "/Options/device").is_empty() => {
-            let is_bind = text(volume, "/Options/o").split(',').any(|option| matches!(option, "bind" | "rbind"));
-            is_bind.then(|| text(volume, "/Options/device"))?
+        Some(volume) if !string_at(volume, "/Options/device").is_empty() => {
+            let is_bind = string_at(volume, "/Options/o").split(',').any(|option| matches!(option, "bind" | "rbind"));
+            is_bind.then(|| string_at(volume, "/Options/device"))?
         }
-        _ => text(found, "/Source"),
+        _ => string_at(found, "/Source"),
     };
-    let inside = without_end_slash(text(found, "/Destination")).to_owned();
-    outside.starts_with('/').then(|| Mount { inside, outside: without_end_slash(outside).to_owned() })
+    let inside = trim_trailing_slash(string_at(found, "/Destination")).to_owned();
+    outside.starts_with('/').then(|| Mount { inside, outside: trim_trailing_slash(outside).to_owned() })
 }
 
 /// The host's port for each published port of the container.
-fn published(found: &Value) -> BTreeMap<u16, u16> {
+fn read_published_ports(found: &Value) -> BTreeMap<u16, u16> {
     let bindings = found.pointer("/HostConfig/PortBindings").and_then(Value::as_object);
-    let bindings = bindings.filter(|_| text(found, "/HostConfig/NetworkMode") != "host");
-    let pair = |(inside, outside): (&String, &Value)| {
-        Some((inside.strip_suffix("/tcp")?.parse::<u16>().ok()?, text(outside, "/0/HostPort").parse::<u16>().ok()?))
+    let bindings = bindings.filter(|_| string_at(found, "/HostConfig/NetworkMode") != "host");
+    let parse_binding = |(inside, outside): (&String, &Value)| {
+        Some((
+            inside.strip_suffix("/tcp")?.parse::<u16>().ok()?,
+            string_at(outside, "/0/HostPort").parse::<u16>().ok()?,
+        ))
     };
-    bindings.into_iter().flatten().filter_map(pair).collect_map()
+    bindings.into_iter().flatten().filter_map(parse_binding).collect_map()
 }
 
 /// Why a stop would remove the container, or would not last.
-fn not_ours_to_stop(inspected: &Inspected<'_>) -> Option<Blocked> {
+fn find_stop_blocker(inspected: &Inspected<'_>) -> Option<Blocked> {
     let Inspected { engine, name, container: found, .. } = *inspected;
     if let Some(service) = found.pointer("/Config/Labels/com.docker.swarm.service.name").and_then(Value::as_str) {
         return Some(Blocked {

@@ -58,13 +58,13 @@ fn a_config_file_is_read_on_the_host_and_its_changed_copy_is_mounted() {
         "/usr/bin/docker run -v /srv/conf:/conf:ro -v /srv/etcd:/data etcd:3.5 --config-file=/conf/etcd.yaml",
     );
     assert_eq!(config.value("data-dir"), Some("/srv/etcd/one"));
-    let changed = overridden(&config);
+    let changed = draft_override_command(&config);
     let copy = "/run/etcdops/etcd/debug-log.yaml";
     assert!(changed.contains(&format!("run \"--volume={copy}:{copy}:ro,z\" -v")), "{changed}");
     assert!(changed.ends_with(&format!("etcd:3.5 --config-file={copy}")), "{changed}");
 }
 
-fn overridden(config: &ConfigState) -> String {
+fn draft_override_command(config: &ConfigState) -> String {
     let to = OverridePath { unit: "etcd", name: "debug-log", process: false };
     let wanted = BTreeMap::from([("log-level".to_owned(), "debug".to_owned())]);
     draft(config, to, &wanted).unwrap().exec.unwrap()
@@ -81,12 +81,12 @@ fn a_temporary_setting_is_written_where_the_container_has_it() {
         ("run --name etcd $OPTIONS etcd etcd --log-level=info", "run --name etcd $OPTIONS etcd etcd --log-level=debug"),
     ] {
         let config = read_config(&format!("/usr/bin/docker {line}"));
-        assert_eq!(overridden(&config), format!("/usr/bin/docker {changed}"));
+        assert_eq!(draft_override_command(&config), format!("/usr/bin/docker {changed}"));
     }
 }
 
 #[test]
-fn a_container_that_restarts_itself_or_holds_the_data_is_not_changed() {
+fn a_container_that_restarts_itself_or_has_no_data_volume_blocks_changes() {
     let blocked = |line: &str| read_config(&format!("/usr/bin/docker run {line}")).blocked.map(|reason| reason.message);
     let restarts = blocked("--restart=always -v /d:/d etcd:3.5 --data-dir=/d").unwrap();
     assert!(restarts.contains("--restart"), "{restarts}");
@@ -103,13 +103,13 @@ fn a_unit_that_starts_an_existing_container_cannot_be_read() {
 }
 
 #[test]
-fn a_shell_may_start_the_container() {
+fn a_container_in_a_shell_command_is_read_and_overridden() {
     let config = read_config(
         "/bin/sh -c 'docker rm -f etcd; exec docker run --name etcd -v /srv/e:/data etcd:3.5 etcd --data-dir=/data'",
     );
     assert_eq!(config.value("data-dir"), Some("/srv/e"));
     assert_eq!(config.unreadable(), None);
-    assert_eq!(overridden(&config), "/bin/sh /run/etcdops/etcd/debug-log.wrapper");
+    assert_eq!(draft_override_command(&config), "/bin/sh /run/etcdops/etcd/debug-log.wrapper");
 }
 
 #[test]

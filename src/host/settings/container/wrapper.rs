@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use super::Container;
 use crate::base::quote::quote;
 use crate::host::settings::{ConfigState, FileLocation, SettingFrom, env_var_name};
-use crate::host::systemd::{command_of, split_words};
+use crate::host::systemd::{ExecStart, split_words};
 
 /// A script around `docker run` or `podman run`.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -14,16 +14,16 @@ pub struct Wrapper {
     pub path: Option<String>,
     pub text: String,
     /// The offset of the image in the text. `None`: a changed copy of the script would not work.
-    pub before_image: Option<usize>,
+    pub image_start: Option<usize>,
     /// The offset after the last word of the `run` command.
-    pub end: usize,
+    pub command_end: usize,
     /// A flag at the end of the unit's command line becomes etcd's last flag.
     pub takes_flags: bool,
     /// etcd gets all variables of the unit.
     pub passes_environment: bool,
     pub has_restart_policy: bool,
     /// The settings whose values the script decides, by the names of their variables.
-    pub fixed: BTreeMap<String, Option<FileLocation>>,
+    pub fixed_variables: BTreeMap<String, Option<FileLocation>>,
 }
 
 /// Where a setting must be written to reach etcd.
@@ -44,14 +44,14 @@ impl Wrapper {
 
     /// Fails if the script itself sets the setting.
     pub(in crate::host::settings) fn refuse_fixed(&self, key: &str) -> Result<(), String> {
-        match self.fixed.get(&env_var_name(key)) {
+        match self.fixed_variables.get(&env_var_name(key)) {
             Some(Some(place)) => Err(format!("{place} sets {key}, and etcdops does not edit scripts")),
             Some(None) => Err(format!("{} sets {key}, and etcdops does not edit scripts", self.name())),
             None => Ok(()),
         }
     }
 
-    pub(in crate::host::settings) fn channel<'a>(
+    pub(in crate::host::settings) fn choose_channel<'a>(
         &self,
         container: &'a Container,
         config: &'a ConfigState,
@@ -88,7 +88,7 @@ impl Wrapper {
     }
 
     /// The script with these settings and engine options. An option overrides environment files, and a later flag an earlier one.
-    pub(in crate::host::settings) fn changed(
+    pub(in crate::host::settings) fn render_with_settings(
         &self,
         config: &ConfigState,
         settings: &BTreeMap<String, String>,
@@ -111,22 +111,25 @@ impl Wrapper {
         }
         let options: String = options.iter().map(|option| quote(option) + " ").collect();
 
-        let image = self.before_image?;
+        let image = self.image_start?;
         let head = self.text.get(..image)?;
-        let middle = self.text.get(image..self.end)?;
-        let tail = self.text.get(self.end..)?;
+        let middle = self.text.get(image..self.command_end)?;
+        let tail = self.text.get(self.command_end..)?;
         Some(format!("{head}{options}{middle}{flags}{tail}"))
     }
 
     /// The unit's `ExecStart=` for a copy of the script. It names the interpreter, because /run may be mounted with `noexec`.
-    pub(in crate::host::settings) fn command_for(&self, exec: &str, copy: &str) -> Option<String> {
-        let (command, _) = command_of(exec);
-        let marks = Some(&exec[..exec.len() - command.len()]).filter(|marks| !marks.contains('@'))?;
+    pub(in crate::host::settings) fn exec_start_for_copy(&self, exec: &str, copy: &str) -> Option<String> {
+        let ExecStart { prefixes, command } = ExecStart::parse(exec);
+        if prefixes.contains('@') {
+            return None;
+        }
+
         let interpreter = self.text.lines().next()?.strip_prefix("#!")?.trim();
-        let Some(path) = &self.path else { return Some(format!("{marks}{interpreter} {copy}")) };
-        let own = split_words(command)?.into_iter().find(|word| word.text == *path)?;
-        let before = if own.start == 0 { interpreter } else { command[..own.start].trim_end() };
-        Some(format!("{marks}{before} {copy}{}", &command[own.end..]))
+        let Some(path) = &self.path else { return Some(format!("{prefixes}{interpreter} {copy}")) };
+        let script_word = split_words(command)?.into_iter().find(|word| word.text == *path)?;
+        let before = if script_word.start == 0 { interpreter } else { command[..script_word.start].trim_end() };
+        Some(format!("{prefixes}{before} {copy}{}", &command[script_word.end..]))
     }
 }
 

@@ -87,7 +87,7 @@ spec:
 status: {}
 ";
 
-/// That of the API server knows etcd, and does not run it.
+/// Mentions etcd, but does not run it.
 const API_SERVER: &str = "apiVersion: v1
 kind: Pod
 spec:
@@ -114,7 +114,7 @@ fn wanted(set: &[(&str, &str)], without: &[&str]) -> WantedSettings {
     }
 }
 
-fn written(text: &str, wanted: &WantedSettings) -> String {
+fn apply_edits(text: &str, wanted: &WantedSettings) -> String {
     let edits = edits("etcd", &read_config(text), wanted).unwrap();
     let [edit] = edits.as_slice() else {
         panic!("one file changes: {edits:?}");
@@ -124,7 +124,7 @@ fn written(text: &str, wanted: &WantedSettings) -> String {
 }
 
 #[test]
-fn the_command_of_a_manifest_has_the_settings() {
+fn settings_are_read_from_the_command_of_a_manifest() {
     let config = read_config(KUBEADM);
     assert!(config.doubts.is_empty(), "{:?}", config.doubts);
     assert_eq!(config.value("name"), Some("cp-1"));
@@ -137,7 +137,7 @@ fn the_command_of_a_manifest_has_the_settings() {
 }
 
 #[test]
-fn a_setting_changes_in_its_line_and_everything_else_stays() {
+fn a_setting_is_changed_in_place_and_other_lines_are_preserved() {
     let members = "cp-1=https://10.0.0.11:2380,cp-2=https://10.0.0.12:2380";
     let joins = wanted(
         &[("initial-cluster", members), ("initial-cluster-state", "existing"), ("election-timeout", "1000")],
@@ -148,7 +148,7 @@ fn a_setting_changes_in_its_line_and_everything_else_stays() {
         .replace("=2500  # ms", "=1000  # ms")
         .replace("    - --snapshot-count", "    # - --snapshot-count")
         .replace("notify-interval=5s\n", "notify-interval=5s\n    - --initial-cluster-state=existing\n");
-    assert_eq!(written(KUBEADM, &joins), expected);
+    assert_eq!(apply_edits(KUBEADM, &joins), expected);
 }
 
 #[test]
@@ -174,7 +174,7 @@ spec:
         .replace("    - a\n", "    - 'b'\n")
         .replace("5000", "100")
         .replace("lib/etcd'\n", "lib/etcd'\n    - '--log-level=warn'\n");
-    assert_eq!(written(text, &settings), expected);
+    assert_eq!(apply_edits(text, &settings), expected);
     let quota = wanted(&[("quota-backend-bytes", "1")], &[]);
     let refused = edits("etcd", &read_config(text), &quota).unwrap_err();
     assert!(refused.reason.contains("gets its value from elsewhere"), "{refused:?}");
@@ -189,7 +189,7 @@ fn paths_are_translated_through_the_volumes() {
     assert_eq!((read.value("data-dir"), read.value("key-file")), (Some("/srv/etcd"), Some("/srv/tls/server.key")));
     assert_eq!((read.unreadable(), &read.unmapped_data), (None, &None));
     assert_eq!(
-        written(&moved, &wanted(&[("key-file", "/srv/tls/new.key")], &[])),
+        apply_edits(&moved, &wanted(&[("key-file", "/srv/tls/new.key")], &[])),
         moved.replace("server.key", "new.key")
     );
     assert!(edits("etcd", &read, &wanted(&[("key-file", "/root/new.key")], &[])).is_err());
@@ -223,8 +223,8 @@ fn a_manifest_on_one_line_is_not_changed() {
 
 #[test]
 fn the_startup_limit_of_kubelet_can_be_changed() {
-    let patient = WantedSettings { ready_within: Some(3595), ..WantedSettings::default() };
-    let changed = written(KUBEADM, &patient);
+    let one_hour = WantedSettings { ready_within: Some(3595), ..WantedSettings::default() };
+    let changed = apply_edits(KUBEADM, &one_hour);
     assert_eq!(changed, KUBEADM.replace("failureThreshold: 24", "failureThreshold: 360"));
     assert_eq!((ready_within(KUBEADM), ready_within(&changed)), (Some(240), Some(3600)));
 }

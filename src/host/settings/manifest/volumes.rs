@@ -20,14 +20,15 @@ pub(super) struct Volumes {
 }
 
 impl Volumes {
-    pub(super) fn of(pod: &Value, container: &Value) -> Self {
+    pub(super) fn read(pod: &Value, container: &Value) -> Self {
         let mounts = container["volumeMounts"].as_sequence().into_iter().flatten();
-        let mounts = mounts.filter_map(|mount| Some((clean(mount["mountPath"].as_str()?), storage(pod, mount))));
-        Self { mounts: mounts.collect(), working_dir: container["workingDir"].as_str().map(clean) }
+        let mounts =
+            mounts.filter_map(|mount| Some((normalize_path(mount["mountPath"].as_str()?), find_storage(pod, mount))));
+        Self { mounts: mounts.collect(), working_dir: container["workingDir"].as_str().map(normalize_path) }
     }
 
     /// The container with those of its mounts that have a path on the host.
-    pub(super) fn container(&self) -> Container {
+    pub(super) fn to_container(&self) -> Container {
         let mounts = self.mounts.iter().filter_map(|(inside, storage)| match storage {
             Storage::Host(outside) => Some(Mount { inside: inside.clone(), outside: outside.clone() }),
             Storage::Ephemeral | Storage::Unknown => None,
@@ -36,12 +37,13 @@ impl Volumes {
     }
 
     /// Records why `path`, a data or WAL directory in the container, is not one known directory on the host.
-    pub(super) fn check(&self, path: &str, manifest: &str, config: &mut ConfigState) {
-        let around = self.mounts.iter().filter(|(inside, _)| is_within(path, inside));
-        let storage = around.max_by_key(|(inside, _)| inside.len()).map(|(_, storage)| storage);
-        let member = format!("{}/member", clean(path));
+    pub(super) fn check_data_dir(&self, path: &str, manifest: &str, config: &mut ConfigState) {
+        let enclosing = self.mounts.iter().filter(|(inside, _)| is_within(path, inside));
+        let storage = enclosing.max_by_key(|(inside, _)| inside.len()).map(|(_, storage)| storage);
+        let member = format!("{}/member", normalize_path(path));
         let nested = self.mounts.iter().find(|(inside, _)| is_within(inside, &member));
-        let is_literal = clean(path) == path.trim_end_matches('/') && !path.contains("$(") && !path.contains("/..");
+        let is_literal =
+            normalize_path(path) == path.trim_end_matches('/') && !path.contains("$(") && !path.contains("/..");
 
         let remedy = format!("in {manifest}, give etcd an absolute path on a single hostPath volume");
         let message = match (storage, nested) {
@@ -64,7 +66,7 @@ impl Volumes {
     }
 }
 
-fn storage(pod: &Value, mount: &Value) -> Storage {
+fn find_storage(pod: &Value, mount: &Value) -> Storage {
     let mut volumes = pod["spec"]["volumes"].as_sequence().into_iter().flatten();
     let Some(volume) = volumes.find(|volume| volume["name"] == mount["name"]) else { return Storage::Unknown };
     // A volume without a source is an emptyDir.
@@ -73,14 +75,14 @@ fn storage(pod: &Value, mount: &Value) -> Storage {
     }
     match volume["hostPath"]["path"].as_str() {
         Some(path) if path.starts_with('/') && mount["subPathExpr"].is_null() => {
-            Storage::Host(clean(&format!("{path}/{}", mount["subPath"].as_str().unwrap_or_default())))
+            Storage::Host(normalize_path(&format!("{path}/{}", mount["subPath"].as_str().unwrap_or_default())))
         }
         _ => Storage::Unknown,
     }
 }
 
 /// An absolute path without empty or `.` components. The root is empty, so that a path can be appended.
-fn clean(path: &str) -> String {
+fn normalize_path(path: &str) -> String {
     path.split('/').filter(|part| !matches!(*part, "" | ".")).flat_map(|part| ["/", part]).collect()
 }
 

@@ -19,12 +19,12 @@ impl Unusable {
             PathFault::Missing => format!("is in the missing directory {at}"),
             PathFault::Closed => format!("is below {at}, which user {user} may not enter (owner {owner}, mode {mode})"),
             PathFault::Denied => {
-                let able = match self.purpose {
+                let permission = match self.purpose {
                     Purpose::ConfigFile | Purpose::Tls => "readable",
                     Purpose::DataFile | Purpose::DataDirectory | Purpose::Log | Purpose::UnitOutput => "writable",
                     Purpose::Enter | Purpose::Execute => "accessible",
                 };
-                format!("is not {able} by user {user} (owner {owner}, mode {mode})")
+                format!("is not {permission} by user {user} (owner {owner}, mode {mode})")
             }
             PathFault::ReadOnly => "is on a read-only file system".to_owned(),
             PathFault::Immutable => "is immutable".to_owned(),
@@ -55,22 +55,22 @@ impl Start<'_> {
     }
 
     /// The paths with this purpose that etcd cannot use. A stopped unit may still fix permissions before etcd starts.
-    pub(super) fn unusable(&self, purpose: Purpose) -> impl Iterator<Item = &Unusable> {
-        let may_be_fixed = self.ground.needs.prepared && !self.runs();
-        let is_access = |one: &Unusable| matches!(one.fault, PathFault::Closed | PathFault::Denied);
+    pub(super) fn list_unusable(&self, purpose: Purpose) -> impl Iterator<Item = &Unusable> {
+        let may_be_fixed = self.ground.needs.prepared && !self.is_running();
+        let is_access = |unusable: &Unusable| matches!(unusable.fault, PathFault::Closed | PathFault::Denied);
         let all = self.ground.needs.unusable.iter();
-        all.filter(move |one| one.purpose == purpose && !(may_be_fixed && is_access(one)))
+        all.filter(move |unusable| unusable.purpose == purpose && !(may_be_fixed && is_access(unusable)))
     }
 
-    fn cannot_use(&self, what: &str, one: &Unusable) -> StartFault {
-        let message = format!("{what} {} {}", one.path, one.reason(self.user()));
-        StartFault::fatal(None, message, one.remedy(self.user()))
+    fn report_unusable(&self, what: &str, unusable: &Unusable) -> StartFault {
+        let message = format!("{what} {} {}", unusable.path, unusable.reason(self.user()));
+        StartFault::fatal(None, message, unusable.remedy(self.user()))
     }
 }
 
-/// A fault that leaves the settings of the next start unknown.
-pub(super) fn no_settings(start: &Start<'_>) -> Option<StartFault> {
-    if !start.runs() {
+/// Finds a fault that leaves the settings of the next start unknown.
+pub(super) fn check_settings_are_readable(start: &Start<'_>) -> Option<StartFault> {
+    if !start.is_running() {
         return None;
     }
 
@@ -87,8 +87,8 @@ pub(super) fn no_settings(start: &Start<'_>) -> Option<StartFault> {
     }
 
     let path = start.config.value("config-file").filter(|path| start.is_on_host(path))?;
-    if let Some(one) = start.unusable(Purpose::ConfigFile).find(|one| one.path == path) {
-        return Some(start.cannot_use("the config file", one));
+    if let Some(unusable) = start.list_unusable(Purpose::ConfigFile).find(|unusable| unusable.path == path) {
+        return Some(start.report_unusable("the config file", unusable));
     }
 
     let file = start.config.files.iter().find(|file| file.kind == ConfigKind::EtcdFile)?;
@@ -98,25 +98,29 @@ pub(super) fn no_settings(start: &Start<'_>) -> Option<StartFault> {
     fatal(format!("the config file {path} is not valid YAML{line}"), format!("correct {}", quote(path)))
 }
 
-/// The data and WAL directories. One command fixes all of their files.
-pub(super) fn data(start: &Start<'_>) -> Option<StartFault> {
+/// Reports at most one fault for the data and WAL directories, because one command fixes all of their files.
+pub(super) fn check_data_access(start: &Start<'_>) -> Option<StartFault> {
     let ground = start.ground;
     let user = start.user();
-    let is_link = |one: &&Unusable| start.config.value("data-dir").is_some_and(|set| is_within(set, &one.path));
-    let links = start.unusable(Purpose::Enter).filter(is_link).filter(|one| one.fault == PathFault::Closed);
-    let inside = || start.unusable(Purpose::DataDirectory).chain(start.unusable(Purpose::DataFile));
+    let is_link =
+        |unusable: &&Unusable| start.config.value("data-dir").is_some_and(|set| is_within(set, &unusable.path));
+    let links =
+        start.list_unusable(Purpose::Enter).filter(is_link).filter(|unusable| unusable.fault == PathFault::Closed);
+    let inside = || start.list_unusable(Purpose::DataDirectory).chain(start.list_unusable(Purpose::DataFile));
     // etcd deletes old WAL files at any time.
     let found = ground.data.iter().chain(&ground.log).find_map(|dir| {
-        let is_own = |one: &&Unusable| is_within(&one.path, &dir.path) && one.fault != PathFault::Missing;
+        let is_own =
+            |unusable: &&Unusable| is_within(&unusable.path, &dir.path) && unusable.fault != PathFault::Missing;
         Some((dir.path.as_str(), inside().find(is_own)?))
     });
-    let Some((directory, one)) = found else {
-        return links.map(|link| start.cannot_use("the data directory", link).of(Check::DataFiles)).next();
+    let Some((directory, unusable)) = found else {
+        return links.map(|link| start.report_unusable("the data directory", link).of(Check::DataFiles)).next();
     };
-    let message = format!("{} {}", one.path, one.reason(user));
-    let remedy = match one.fault {
-        PathFault::Closed | PathFault::Denied => restore_access(one, directory, user),
-        _ => one.remedy(user),
+
+    let message = format!("{} {}", unusable.path, unusable.reason(user));
+    let remedy = match unusable.fault {
+        PathFault::Closed | PathFault::Denied => format_access_commands(unusable, directory, user),
+        _ => unusable.remedy(user),
     };
     Some(StartFault::fatal(None, message, remedy).of(Check::DataFiles))
 }
@@ -126,25 +130,27 @@ fn is_within(path: &str, directory: &str) -> bool {
 }
 
 /// A directory above the data changes its owner only if it is etcd's own, such as `/var/lib/etcd`.
-fn restore_access(one: &Unusable, directory: &str, user: &str) -> String {
-    let is_above = !is_within(&one.at, directory);
-    let is_own = is_above && is_within(directory, &one.at) && one.at.ends_with("/etcd");
-    let top = quote(if is_own { &one.at } else { directory });
+fn format_access_commands(unusable: &Unusable, directory: &str, user: &str) -> String {
+    let is_above = !is_within(&unusable.at, directory);
+    let is_own = is_above && is_within(directory, &unusable.at) && unusable.at.ends_with("/etcd");
+    let top = quote(if is_own { &unusable.at } else { directory });
     let mut commands = Vec::new();
     if is_above && !is_own {
-        commands.push(format!("chmod a+x {}", quote(&one.at)));
+        commands.push(format!("chmod a+x {}", quote(&unusable.at)));
     }
     commands.push(format!("chown -R {}: {top}", quote(user)));
-    let wanted = if one.purpose == Purpose::DataFile && one.fault == PathFault::Denied { 0o600 } else { 0o700 };
-    if u32::from_str_radix(&one.mode, 8).is_ok_and(|mode| mode & wanted != wanted) {
+    let required_mode =
+        if unusable.purpose == Purpose::DataFile && unusable.fault == PathFault::Denied { 0o600 } else { 0o700 };
+    if u32::from_str_radix(&unusable.mode, 8).is_ok_and(|mode| mode & required_mode != required_mode) {
         commands.push(format!("chmod -R u+rwX {top}"));
     }
     commands.join(" && ")
 }
 
-/// Everything else that the unit of a running etcd needs. If a stopped unit lacks it, its start fails without harm.
-pub(super) fn unit(start: &Start<'_>) -> Vec<StartFault> {
-    if !start.runs() {
+/// Checks the account, binary, working directory and log files of a running etcd. If a stopped unit lacks them, its start
+/// fails without harm.
+pub(super) fn check_unit_requirements(start: &Start<'_>) -> Vec<StartFault> {
+    if !start.is_running() {
         return Vec::new();
     }
 
@@ -155,22 +161,26 @@ pub(super) fn unit(start: &Start<'_>) -> Vec<StartFault> {
         found.push(StartFault::fatal(None, message, format!("create the {account} again, with its previous ID")));
     }
 
-    found.extend(start.unusable(Purpose::Execute).map(|one| start.cannot_use("the binary", one)));
+    found.extend(start.list_unusable(Purpose::Execute).map(|unusable| start.report_unusable("the binary", unusable)));
     if let Some(binary) = needs.broken_binary.as_ref().filter(|_| found.is_empty()) {
         let message = format!("`{binary} --version` fails");
         found.push(StartFault::fatal(None, message, "reinstall the version of etcd that is running"));
     }
 
-    let is_data = |one: &&Unusable| start.config.value("data-dir").is_some_and(|set| is_within(set, &one.path));
-    let entered = start.unusable(Purpose::Enter).filter(|one| !is_data(one));
-    found.extend(entered.map(|one| start.cannot_use("the working directory", one)));
-    let logs = start.unusable(Purpose::Log).filter(|one| logs_to(start, &one.path));
-    found.extend(logs.chain(start.unusable(Purpose::UnitOutput)).map(|one| start.cannot_use("the log file", one)));
+    let is_data =
+        |unusable: &&Unusable| start.config.value("data-dir").is_some_and(|set| is_within(set, &unusable.path));
+    let entered = start.list_unusable(Purpose::Enter).filter(|unusable| !is_data(unusable));
+    found.extend(entered.map(|unusable| start.report_unusable("the working directory", unusable)));
+    let logs = start.list_unusable(Purpose::Log).filter(|unusable| opens_log_at_start(start, &unusable.path));
+    found.extend(
+        logs.chain(start.list_unusable(Purpose::UnitOutput))
+            .map(|unusable| start.report_unusable("the log file", unusable)),
+    );
     found
 }
 
 /// Whether etcd opens this log file when it starts. With rotation, it opens the file later and survives a failure.
-fn logs_to(start: &Start<'_>, path: &str) -> bool {
+fn opens_log_at_start(start: &Start<'_>, path: &str) -> bool {
     let config = start.config;
     let rotates = config.settings.get("enable-log-rotation").is_some_and(|set| is_true(&set.value, &set.from));
     let in_file = || {

@@ -23,21 +23,22 @@ pub struct SharedPort {
 }
 
 impl SharedPort {
-    /// The first one among the URLs on which etcd listens. `value`: the value of a setting.
-    pub fn find<'s>(value: impl Fn(&str) -> Option<&'s str>) -> Option<Self> {
+    /// Finds the first conflict among the listen URLs.
+    pub fn find<'s>(setting_value: impl Fn(&str) -> Option<&'s str>) -> Option<Self> {
         // etcd may open a port more than once then.
-        if value("socket-reuse-port").is_some_and(|set| set != "false") {
+        if setting_value("socket-reuse-port").is_some_and(|set| set != "false") {
             return None;
         }
         let mut known: Vec<(&'static str, Address)> = Vec::new();
         for (setting, default) in LISTENERS {
-            let places: Vec<Address> = value(setting).unwrap_or(default).split(',').filter_map(parse_url).collect();
-            for place in &places {
-                if let Some((other, _)) = known.iter().find(|(_, other)| excludes(other, place)) {
-                    return Some(Self { port: place.port, settings: [*other, setting] });
+            let addresses: Vec<Address> =
+                setting_value(setting).unwrap_or(default).split(',').filter_map(parse_url).collect();
+            for address in &addresses {
+                if let Some((other, _)) = known.iter().find(|(_, other)| excludes(other, address)) {
+                    return Some(Self { port: address.port, settings: [*other, setting] });
                 }
             }
-            known.extend(places.into_iter().map(|place| (setting, place)));
+            known.extend(addresses.into_iter().map(|address| (setting, address)));
         }
         None
     }
@@ -52,11 +53,11 @@ impl fmt::Display for SharedPort {
 
 /// Whether only one of the two can be open. A listener on all addresses of a port excludes every other one.
 pub fn excludes(one: &Address, other: &Address) -> bool {
-    let address = |place: &Address| match place.host.as_str() {
+    let parse_ip = |address: &Address| match address.host.as_str() {
         "localhost" => Some(IpAddr::from(Ipv4Addr::LOCALHOST)),
         host => host.parse().ok(),
     };
-    let overlap = match (address(one), address(other)) {
+    let overlap = match (parse_ip(one), parse_ip(other)) {
         (Some(first), Some(second)) => first == second || first.is_unspecified() || second.is_unspecified(),
         _ => one.host == other.host,
     };
@@ -64,11 +65,11 @@ pub fn excludes(one: &Address, other: &Address) -> bool {
     overlap && one.port == other.port && one.port != 0
 }
 
-pub(super) fn faults(config: &ConfigState, ground: &Ground) -> Vec<StartFault> {
+pub(super) fn find_faults(config: &ConfigState, ground: &Ground) -> Vec<StartFault> {
     let mut found = Vec::new();
     for (key, _) in LISTENERS {
         for url in config.value(key).unwrap_or_default().split(',') {
-            let Some(reason) = listen_error(url.trim(), ground.addresses.as_deref()) else {
+            let Some(reason) = find_listen_error(url.trim(), ground.addresses.as_deref()) else {
                 continue;
             };
             let message = format!("{}={url}, and {reason}: etcd does not start", name_in_source(config, key));
@@ -87,8 +88,7 @@ pub(super) fn faults(config: &ConfigState, ground: &Ground) -> Vec<StartFault> {
     found
 }
 
-/// Why etcd cannot listen there.
-fn listen_error(url: &str, addresses: Option<&[IpAddr]>) -> Option<String> {
+fn find_listen_error(url: &str, addresses: Option<&[IpAddr]>) -> Option<String> {
     let addresses = addresses?;
     let url = url::Url::parse(url).ok()?;
     let address = match url.host()? {
@@ -97,6 +97,6 @@ fn listen_error(url: &str, addresses: Option<&[IpAddr]>) -> Option<String> {
         url::Host::Domain("localhost") => return None,
         url::Host::Domain(name) => return Some(format!("etcd listens on addresses, not on names such as {name}")),
     };
-    let there = address.is_unspecified() || address.is_loopback() || addresses.contains(&address);
-    (!there).then(|| format!("the host does not have the address {address}"))
+    let is_local = address.is_unspecified() || address.is_loopback() || addresses.contains(&address);
+    (!is_local).then(|| format!("the host does not have the address {address}"))
 }

@@ -18,26 +18,39 @@ pub(super) fn find_fault(start: &Start<'_>) -> Option<StartFault> {
         (Some(_), _) => format!("a WAL file in use is missing from {wal_directory}, or was replaced"),
         _ if !open.wal => format!("the WAL in {wal_directory} is not the one in use"),
         (None, Some(_)) if !open.db => format!("the database in {directory} is not the one in use"),
-        _ => incomplete(files, start.ground.version).map(|what| format!("{what} is missing from {directory}"))?,
+        _ => {
+            find_missing_file(files, start.ground.version).map(|what| format!("{what} is missing from {directory}"))?
+        }
     };
     let fault = StartFault::fatal(None, message, "take a backup, then replace the member. Do not restart it");
     Some(StartFault { code: Code::DataFilesLost, ..fault.of(Check::DataFiles) })
 }
 
-/// A file that etcd does not keep open, but reads when it starts.
-fn incomplete(files: &DataFiles, version: Option<Version>) -> Option<String> {
-    let numbers = |name: &String| {
-        let (sequence, index) = name.strip_suffix(".wal")?.split_once('-')?;
-        Some((u64::from_str_radix(sequence, 16).ok()?, u64::from_str_radix(index, 16).ok()?))
-    };
-    let segments: Vec<(u64, u64)> = files.wal.iter().filter_map(numbers).collect();
-    if let Some(pair) = segments.windows(2).find(|pair| pair[1].0.saturating_sub(pair[0].0) > 1) {
-        return Some(format!("WAL segment {}", pair[0].0 + 1));
+/// The numbers in the name of a WAL file.
+struct Segment {
+    sequence: u64,
+    first_index: u64,
+}
+
+fn parse_segment_name(name: &str) -> Option<Segment> {
+    let (sequence, index) = name.strip_suffix(".wal")?.split_once('-')?;
+    Some(Segment {
+        sequence: u64::from_str_radix(sequence, 16).ok()?,
+        first_index: u64::from_str_radix(index, 16).ok()?,
+    })
+}
+
+/// Checks the files that etcd does not keep open, but reads when it starts.
+fn find_missing_file(files: &DataFiles, version: Option<Version>) -> Option<String> {
+    let segments: Vec<Segment> = files.wal.iter().filter_map(|name| parse_segment_name(name)).collect();
+    if let Some(pair) = segments.windows(2).find(|pair| pair[1].sequence.saturating_sub(pair[0].sequence) > 1) {
+        return Some(format!("WAL segment {}", pair[0].sequence + 1));
     }
+
     // The WAL is replayed from the newest raft snapshot, or from its very beginning.
-    let (_, first_index) = segments.first()?;
+    let first_index = segments.first()?.first_index;
     let needs_snapshot = version.is_some_and(Version::needs_snap_files);
-    (needs_snapshot && files.snapshot.unwrap_or(0) < *first_index).then(|| "the newest raft snapshot".to_owned())
+    (needs_snapshot && files.snapshot.unwrap_or(0) < first_index).then(|| "the newest raft snapshot".to_owned())
 }
 
 impl DataFiles {

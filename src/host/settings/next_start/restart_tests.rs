@@ -64,7 +64,7 @@ fn listeners_must_keep_serving_the_member_list_and_the_endpoint() {
 }
 
 #[test]
-fn a_port_mapping_is_sound_while_the_listener_stays() {
+fn a_port_mapping_is_accepted_while_the_listener_is_unchanged() {
     let mapped = with_lines("ETCD_LISTEN_PEER_URLS=http://0.0.0.0:12380");
     assert_eq!(faults(&mapped, &mapped, Needs::default()), [""; 0]);
     let moved = with_lines("ETCD_LISTEN_PEER_URLS=http://0.0.0.0:12390");
@@ -157,7 +157,7 @@ fn a_key_must_belong_to_its_certificate() {
 }
 
 #[test]
-fn files_that_a_start_would_miss_are_lost() {
+fn missing_or_replaced_data_files_are_reported() {
     let found =
         |files: DataFiles| faults(&with_lines(""), &with_lines(""), Needs { stored: Some(files), ..Needs::default() });
     let wal = |segments: &[(u64, u64)]| -> Vec<String> {

@@ -42,7 +42,7 @@ pub(super) fn running(version: Version) -> Ground {
     Ground { data: dir(DATA, true), runs_on: Some(DATA.to_owned()), version: Some(version), ..Ground::default() }
 }
 
-fn around() -> KnownCluster {
+fn known_cluster() -> KnownCluster {
     KnownCluster {
         others: vec!["etcd-2".to_owned(), "etcd-3".to_owned()],
         lowest: Some(Version::new(3, 5, 0)),
@@ -50,8 +50,8 @@ fn around() -> KnownCluster {
     }
 }
 
-fn judged(version: Version, files: &[(&str, &str)]) -> (StartOutcome, Vec<String>) {
-    let around = KnownCluster { lowest: Some(version), ..around() };
+fn predict_with_files(version: Version, files: &[(&str, &str)]) -> (StartOutcome, Vec<String>) {
+    let around = KnownCluster { lowest: Some(version), ..known_cluster() };
     let next = judge(&config(version, files), &running(version), &around);
     let texts = next.faults.iter().map(|one| format!("{one}. {}", one.remedy));
     (next.outcome, texts.collect())
@@ -78,7 +78,7 @@ fn force_new_cluster_is_found_in_every_place_with_file_and_line() {
             format!("{CONFIG} line 2 has `force-new-cluster:`"),
         ),
     ] {
-        let (outcome, texts) = judged(NEW, &files);
+        let (outcome, texts) = predict_with_files(NEW, &files);
         assert_eq!(outcome, StartOutcome::Forces, "{files:?}");
         assert!(texts[0].starts_with(&format!("{place}: {put_out}")), "{texts:?}");
     }
@@ -97,12 +97,12 @@ fn booleans_are_parsed_like_in_etcd() {
         ("", StartOutcome::Continues),
     ] {
         let env = format!("ETCD_FORCE_NEW_CLUSTER={value}\n");
-        assert_eq!(judged(NEW, &[(UNIT, &plain), (ENV, &env)]).0, outcome, "{value}");
+        assert_eq!(predict_with_files(NEW, &[(UNIT, &plain), (ENV, &env)]).0, outcome, "{value}");
     }
-    // The file that etcd reads silences the line.
+    // With a config file, etcd ignores the variable.
     let by_file = unit("", "--config-file /etc/etcd.yaml");
     let env = "ETCD_FORCE_NEW_CLUSTER=true\n";
-    let silent = judged(NEW, &[(UNIT, &by_file), (ENV, env), (CONFIG, "name: a\n")]);
+    let silent = predict_with_files(NEW, &[(UNIT, &by_file), (ENV, env), (CONFIG, "name: a\n")]);
     assert_eq!(silent, (StartOutcome::Continues, Vec::new()));
 }
 
@@ -110,8 +110,8 @@ fn booleans_are_parsed_like_in_etcd() {
 fn a_variable_names_the_config_file_from_3_4_on() {
     let named = unit("ETCD_CONFIG_FILE=/etc/etcd.yaml", "");
     let files = [(UNIT, named.as_str()), (CONFIG, "force-new-cluster: true\n")];
-    assert_eq!(judged(Version::new(3, 4, 0), &files).0, StartOutcome::Forces);
-    assert_eq!(judged(Version::new(3, 3, 27), &files).0, StartOutcome::Continues);
+    assert_eq!(predict_with_files(Version::new(3, 4, 0), &files).0, StartOutcome::Forces);
+    assert_eq!(predict_with_files(Version::new(3, 3, 27), &files).0, StartOutcome::Continues);
 }
 
 #[test]
@@ -119,7 +119,7 @@ fn a_changed_data_or_wal_dir_is_reported() {
     let plain = unit("", "");
     let config = config(NEW, &[(UNIT, &plain), (ENV, "ETCD_DATA_DIR=/srv/etcd\n")]);
     let found = |ground: &Ground| {
-        let next = judge(&config, ground, &around());
+        let next = judge(&config, ground, &known_cluster());
         (next.outcome, next.faults.first().map(StartFault::to_string))
     };
     for (filled, holds) in [(false, "holds nothing"), (true, "holds other data")] {
@@ -137,7 +137,7 @@ fn a_changed_data_or_wal_dir_is_reported() {
     // The log alone.
     let config = super::tests::config(NEW, &[(UNIT, &plain), (ENV, "ETCD_WAL_DIR=/wal\n")]);
     let ground = Ground { log: dir("/wal", false), ..running(NEW) };
-    let message = judge(&config, &ground, &around()).faults[0].to_string();
+    let message = judge(&config, &ground, &known_cluster()).faults[0].to_string();
     assert!(message.contains(&format!("etcd writes its WAL to {DATA}/member/wal")), "{message}");
 }
 
@@ -147,7 +147,7 @@ fn a_port_that_etcd_would_have_to_open_twice_is_found() {
         let text = format!(
             "ETCD_LISTEN_PEER_URLS={peers}\nETCD_LISTEN_CLIENT_URLS={clients}\nETCD_LISTEN_METRICS_URLS={metrics}\n"
         );
-        judged(NEW, &[(UNIT, &unit("", "")), (ENV, &text)])
+        predict_with_files(NEW, &[(UNIT, &unit("", "")), (ENV, &text)])
     };
     let (peers, clients) = ("http://10.0.0.1:2380", "http://10.0.0.1:2379,http://127.0.0.1:2379");
     assert_eq!(found(peers, clients, "http://127.0.0.1:2381"), (StartOutcome::Continues, Vec::new()));
@@ -160,7 +160,7 @@ fn a_port_that_etcd_would_have_to_open_twice_is_found() {
     assert!(message[0].starts_with(&format!("{place}{reason}")), "{message:?}");
     assert_eq!(found(peers, clients, "http://0.0.0.0:2379").0, StartOutcome::Fails);
     assert_eq!(found("http://[::]:2379", "http://localhost:2379", "").0, StartOutcome::Fails);
-    let set = |text: &str| judged(NEW, &[(UNIT, &unit("", "")), (ENV, text)]).0;
+    let set = |text: &str| predict_with_files(NEW, &[(UNIT, &unit("", "")), (ENV, text)]).0;
     let peers = "ETCD_LISTEN_PEER_URLS=http://127.0.0.1:2379\n";
     assert_eq!(set(peers), StartOutcome::Fails, "etcd's default for clients");
     assert_eq!(set(&format!("{peers}ETCD_SOCKET_REUSE_PORT=true\n")), StartOutcome::Continues);
@@ -189,18 +189,22 @@ fn settings_that_keep_etcd_from_starting_are_found() {
             needs: Needs { unusable: vec![missing.clone()], ..Needs::default() },
             ..running(version)
         };
-        let next = judge(&config(version, &[(UNIT, unit)]), &ground, &around());
+        let next = judge(&config(version, &[(UNIT, unit)]), &ground, &known_cluster());
         assert_eq!(next.outcome, StartOutcome::Fails, "{message}");
         assert!(next.faults[0].to_string().contains(message), "{:?}", next.faults);
     }
-    let old = judged(Version::new(3, 3, 27), &[(UNIT, &twice)]);
+    let old = predict_with_files(Version::new(3, 3, 27), &[(UNIT, &twice)]);
     assert_eq!(old, (StartOutcome::Continues, Vec::new()), "3.3 only warns of that");
 }
 
 #[test]
 fn a_variable_on_the_command_line_is_not_a_flag() {
     let outcome = |flags: &str| {
-        judged(NEW, &[(UNIT, &unit("", flags).replace("ExecStart=", "ExecStart=/usr/bin/env ETCD_NAME=a "))]).0
+        predict_with_files(
+            NEW,
+            &[(UNIT, &unit("", flags).replace("ExecStart=", "ExecStart=/usr/bin/env ETCD_NAME=a "))],
+        )
+        .0
     };
     assert_eq!([outcome(""), outcome("--name b")], [StartOutcome::Continues, StartOutcome::Fails]);
 }
@@ -208,7 +212,7 @@ fn a_variable_on_the_command_line_is_not_a_flag() {
 #[test]
 fn an_older_version_starts_only_during_a_downgrade() {
     let next = |installed: Version, downgrade_to: Option<Version>| {
-        let around = KnownCluster { lowest: Some(Version::new(3, 6, 16)), downgrade_to, ..around() };
+        let around = KnownCluster { lowest: Some(Version::new(3, 6, 16)), downgrade_to, ..known_cluster() };
         judge(&config(installed, &[(UNIT, &unit("", ""))]), &running(installed), &around).outcome
     };
     let target = Some(Version::new(3, 5, 0));
@@ -219,12 +223,12 @@ fn an_older_version_starts_only_during_a_downgrade() {
 }
 
 #[test]
-fn a_new_member_joins_or_founds() {
+fn a_member_without_data_joins_or_bootstraps_a_cluster() {
     let plain = unit("", "");
     for (state, outcome) in [("existing", StartOutcome::Joins), ("new", StartOutcome::Founds)] {
         let env = format!("ETCD_INITIAL_CLUSTER_STATE={state}\n");
         let ground = Ground { data: dir(DATA, false), version: Some(NEW), ..Ground::default() };
-        let next = judge(&config(NEW, &[(UNIT, &plain), (ENV, &env)]), &ground, &around());
+        let next = judge(&config(NEW, &[(UNIT, &plain), (ENV, &env)]), &ground, &known_cluster());
         assert_eq!((next.outcome, next.faults), (outcome, Vec::new()));
     }
 }

@@ -9,32 +9,37 @@ use crate::host::settings::{Setting, catalog};
 
 type Settings = BTreeMap<String, Setting>;
 
-/// A setting, and why etcd rejects it.
-type Invalid<'s> = (&'s str, String);
+/// A setting that etcd rejects.
+#[derive(PartialEq)]
+struct Invalid<'s> {
+    key: &'s str,
+    reason: String,
+}
 
 /// The invalid settings of a running etcd. A setting that it runs with is valid for its version, whatever the rules here say.
-pub(super) fn faults(start: &Start<'_>) -> Vec<StartFault> {
+pub(super) fn find_faults(start: &Start<'_>) -> Vec<StartFault> {
     if start.running.is_none() {
         return Vec::new();
     }
 
     let config = start.config;
-    let mut next = invalid(&config.settings);
+    let mut next = find_invalid(&config.settings);
     // etcd ignores the variables and file keys of other versions.
-    next.retain(|(key, _)| {
+    next.retain(|Invalid { key, .. }| {
         catalog::find(key).zip(start.ground.version).is_none_or(|(known, version)| known.is_in(version))
     });
 
-    let accepted = start.running_settings().filter(|_| !next.is_empty()).map(invalid).unwrap_or_default();
-    let is_new = |(key, cause): &Invalid<'_>| {
-        !accepted.iter().any(|(other, reason)| other == key && reason == cause) && config.doubt_about(key).is_none()
-    };
-    let fault = |(key, reason): Invalid<'_>| {
+    let accepted = start.running_settings().filter(|_| !next.is_empty()).map(find_invalid).unwrap_or_default();
+    let mut found = Vec::new();
+    for invalid in next {
+        if accepted.contains(&invalid) || config.doubt_about(invalid.key).is_some() {
+            continue;
+        }
+        let Invalid { key, reason } = invalid;
         let message =
             format!("{}={}, but {reason}", name_in_source(config, key), config.value(key).unwrap_or_default());
-        StartFault::fatal(config.locate_setting(key), message, "correct the setting")
-    };
-    let mut found: Vec<StartFault> = next.into_iter().filter(is_new).map(fault).collect();
+        found.push(StartFault::fatal(config.locate_setting(key), message, "correct the setting"));
+    }
 
     for (flag, message) in &start.ground.needs.rejected_flags {
         let text = format!("{flag}, which etcd rejects ({message})");
@@ -51,16 +56,17 @@ pub(super) fn faults(start: &Start<'_>) -> Vec<StartFault> {
     found
 }
 
-fn invalid(settings: &Settings) -> Vec<Invalid<'_>> {
+fn find_invalid(settings: &Settings) -> Vec<Invalid<'_>> {
     // Kubelet and shells expand variables later.
     let literal = settings.iter().filter(|(_, set)| !set.value.is_empty() && !set.value.contains(['$', '`']));
-    let values =
-        literal.filter_map(|(key, set)| Some((key.as_str(), format!("etcd expects {}", catalog::expected(key, set)?))));
-    values.chain(conflicts(settings)).collect()
+    let values = literal.filter_map(|(key, set)| {
+        Some(Invalid { key, reason: format!("etcd expects {}", catalog::expected(key, set)?) })
+    });
+    values.chain(find_conflicts(settings)).collect()
 }
 
 /// Settings that are invalid together.
-fn conflicts(settings: &Settings) -> Vec<Invalid<'static>> {
+fn find_conflicts(settings: &Settings) -> Vec<Invalid<'static>> {
     let value = |key: &str| settings.get(key).map(|set| set.value.as_str()).filter(|value| !value.is_empty());
     let mut found = Vec::new();
 
@@ -69,25 +75,26 @@ fn conflicts(settings: &Settings) -> Vec<Invalid<'static>> {
         && (election < heartbeat.saturating_mul(5) || election > 50_000)
     {
         let key = if value("election-timeout").is_some() { "election-timeout" } else { "heartbeat-interval" };
-        found.push((key, "the election timeout must be at least 5 heartbeat intervals and at most 50000".to_owned()));
+        let reason = "the election timeout must be at least 5 heartbeat intervals and at most 50000".to_owned();
+        found.push(Invalid { key, reason });
     }
 
-    for (key, of) in [("listen-peer-urls", "peer-"), ("listen-client-urls", "")] {
-        let is_set = |file: &str| tls_file(settings, of, file).is_some();
-        let is_automatic = tls_file(settings, of, "auto-tls").is_some_and(|set| !matches!(set, "false" | "0"));
+    for (key, prefix) in [("listen-peer-urls", "peer-"), ("listen-client-urls", "")] {
+        let is_set = |file: &str| tls_file(settings, prefix, file).is_some();
+        let is_automatic = tls_file(settings, prefix, "auto-tls").is_some_and(|set| !matches!(set, "false" | "0"));
         let has_certificate = is_automatic || is_set("cert-file") && is_set("key-file");
         if value(key).is_some_and(|urls| urls.contains("https://")) && !has_certificate {
-            found.push((key, format!("https needs both {of}cert-file and {of}key-file")));
+            found.push(Invalid { key, reason: format!("https needs both {prefix}cert-file and {prefix}key-file") });
         }
     }
 
     if value("config-file").is_none() {
         if value("listen-client-urls").is_some() && value("advertise-client-urls").is_none() {
-            found.push(("listen-client-urls", "advertise-client-urls is not set".to_owned()));
+            found.push(Invalid { key: "listen-client-urls", reason: "advertise-client-urls is not set".to_owned() });
         }
         if value("initial-cluster").is_some() {
             let others = ["discovery", "discovery-srv"].into_iter().filter(|key| value(key).is_some());
-            found.extend(others.map(|key| (key, "initial-cluster is set as well".to_owned())));
+            found.extend(others.map(|key| Invalid { key, reason: "initial-cluster is set as well".to_owned() }));
         }
     }
     found

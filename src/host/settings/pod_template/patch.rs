@@ -19,6 +19,12 @@ pub struct TemplatePatch {
     revert: Vec<Value>,
 }
 
+/// A word of `command` or `args` with its new text.
+struct ChangedWord {
+    pointer: String,
+    text: String,
+}
+
 impl PodTemplate {
     /// Starts an empty patch. Returns `None` if etcd reads a configuration file, and so ignores flags and variables.
     pub fn start_patch(&self) -> Option<TemplatePatch> {
@@ -66,32 +72,30 @@ impl TemplatePatch {
 
     /// Changes the flag if there is one, because etcd does not start with both a flag and its variable.
     pub fn set(&mut self, flag: &str, value: &str) {
-        if !self.set_flag(flag, value) {
-            self.set_variable(&env_var_name(flag), value);
+        match self.replace_flag_in_word(flag, value) {
+            Some(ChangedWord { pointer, text }) => self.replace(&pointer, &json!(text)),
+            None => self.set_variable(&env_var_name(flag), value),
         }
     }
 
-    /// Returns whether the command line has the flag.
-    fn set_flag(&mut self, flag: &str, value: &str) -> bool {
+    /// Finds the word of the command line that has the flag's value, and computes its new text.
+    fn replace_flag_in_word(&self, flag: &str, value: &str) -> Option<ChangedWord> {
         let name = format!("--{flag}");
         for list in ["command", "args"] {
             let pointer = format!("{}/{list}", self.container);
-            let words: Vec<String> = items(self.get(&pointer)).map(|word| text(word).to_owned()).collect();
 
-            for (index, word) in words.iter().enumerate() {
-                if *word == name {
-                    self.replace(&format!("{pointer}/{}", index + 1), &json!(value));
-                    return true;
+            for (index, word) in items(self.get(&pointer)).map(text).enumerate() {
+                if word == name {
+                    return Some(ChangedWord { pointer: format!("{pointer}/{}", index + 1), text: value.to_owned() });
                 }
                 if let Some(range) = find_flag_value(word, &name) {
-                    let mut changed = word.clone();
+                    let mut changed = word.to_owned();
                     changed.replace_range(range, value);
-                    self.replace(&format!("{pointer}/{index}"), &json!(changed));
-                    return true;
+                    return Some(ChangedWord { pointer: format!("{pointer}/{index}"), text: changed });
                 }
             }
         }
-        false
+        None
     }
 
     fn set_variable(&mut self, name: &str, value: &str) {

@@ -86,7 +86,7 @@ fn variables_are_expanded_once_and_in_order() {
 }
 
 #[test]
-fn expansion_is_limited() {
+fn expansion_beyond_the_size_limit_is_refused() {
     let doubling = |number: i32, other: i32| json!({"name": format!("V{number}"), "value": format!("x$(V{other})$(V{other})${{V{other}}}${{V{other}}}")});
 
     // kubelet leaves references to later variables alone, and a shell does not expand a value again.

@@ -6,8 +6,8 @@ use serde_json::Value;
 
 use super::{ConfigMaps, PodTemplate, items, text};
 use crate::cluster::statefulset::ObjectKind;
-use crate::host::settings::file_keys::flag_of;
-use crate::host::settings::reader::{config_values, flags};
+use crate::host::settings::file_keys::find_flag;
+use crate::host::settings::reader::{parse_config_file, parse_flags};
 use crate::host::settings::shell::{self, ShellContext};
 use crate::host::settings::{env_var_name, literal_argument};
 use crate::host::systemd::Argument;
@@ -26,7 +26,7 @@ struct Environment {
 }
 
 impl Environment {
-    fn count(&mut self, bytes: usize) -> Result<(), String> {
+    fn count_expanded_bytes(&mut self, bytes: usize) -> Result<(), String> {
         self.expanded_size = self.expanded_size.saturating_add(bytes);
         if self.expanded_size > MAX_EXPANDED_SIZE {
             return Err(format!("the variables of a pod expand to more than {} MiB", MAX_EXPANDED_SIZE >> 20));
@@ -35,7 +35,7 @@ impl Environment {
     }
 
     fn define(&mut self, name: String, value: String) -> Result<(), String> {
-        self.count(name.len() + value.len())?;
+        self.count_expanded_bytes(name.len() + value.len())?;
         self.variables.insert(name, value);
         Ok(())
     }
@@ -57,7 +57,7 @@ impl Environment {
             };
 
             let value = self.variables.get(name).cloned().unwrap_or_else(|| format!("$({name})"));
-            self.count(value.len())?;
+            self.count_expanded_bytes(value.len())?;
             expanded.push_str(&value);
             rest = remainder;
         }
@@ -70,7 +70,7 @@ impl Environment {
     fn count_shell_expansion(&mut self, argv: &[Argument]) -> Result<(), String> {
         let references: usize = argv.iter().map(|word| word.text.matches('$').count()).sum();
         let longest = self.variables.values().map(String::len).max().unwrap_or(0);
-        self.count(references.saturating_mul(longest))
+        self.count_expanded_bytes(references.saturating_mul(longest))
     }
 }
 
@@ -142,12 +142,12 @@ impl PodTemplate {
 
         environment.count_shell_expansion(&argv)?;
         let context = ShellContext { environment: &environment.variables, env_files: &[], machine: pod, script: None };
-        if let Some(started) = shell::started(&argv, &context) {
+        if let Some(started) = shell::find_indirect_start(&argv, &context) {
             environment.variables.extend(started.environment);
             argv.extend(started.arguments);
         }
 
-        for flag in flags(&argv, |word| &word.text) {
+        for flag in parse_flags(&argv, |word| &word.text) {
             environment.define(env_var_name(flag.key), flag.value.to_owned())?;
         }
         Ok(())
@@ -159,8 +159,8 @@ impl PodTemplate {
         let mut files = files.iter().filter(|file| file.object.kind == ObjectKind::ConfigMap);
         let content = files.find_map(|file| config_maps.get(&file.object.name)?["data"][&file.key].as_str());
 
-        for (key, value) in content.and_then(config_values).unwrap_or_default() {
-            if let Some(flag) = flag_of(&key) {
+        for (key, value) in content.and_then(parse_config_file).unwrap_or_default() {
+            if let Some(flag) = find_flag(&key) {
                 environment.define(env_var_name(&flag), value)?;
             }
         }

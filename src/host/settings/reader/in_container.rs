@@ -1,16 +1,16 @@
 //! Reads a unit whose command starts a container: etcd's command line and variables are arguments of the engine.
 
-use super::{UnitReading, Variables, values_of};
+use super::{UnitReader, Variables, strip_sources};
 use crate::host::settings::container::{self, Container};
 use crate::host::settings::understood::COMPUTED;
 use crate::host::settings::{Blocked, ConfigKind, Doubt, SettingFrom, literal_argument};
-use crate::host::systemd::{self, Argument};
+use crate::host::systemd::{self, Argument, ExecStart};
 
-impl UnitReading<'_> {
+impl UnitReader<'_> {
     /// Returns etcd's arguments in the container. There it has the variables that the engine passes, not the unit's.
-    pub(super) fn in_container(&mut self, mut arguments: Vec<Argument>) -> Vec<Argument> {
+    pub(super) fn follow_container(&mut self, mut arguments: Vec<Argument>) -> Vec<Argument> {
         let argv: Vec<&str> = arguments.iter().map(|argument| argument.text.as_str()).collect();
-        let Some(line) = container::read(&argv, self.sources.volume) else {
+        let Some(line) = container::parse_run_command(&argv, self.sources.volume) else {
             if argv.first().is_some_and(|program| container::is_engine(program)) {
                 let reason = format!("`{}` starts a container whose settings are elsewhere", argv.join(" "));
                 self.config.doubts.push(Doubt::about_all_settings(reason));
@@ -19,33 +19,34 @@ impl UnitReading<'_> {
         };
 
         let mut container = line.container;
-        if let Some(written) = self.word_for(&container.image) {
+        if let Some(written) = self.find_unexpanded_word(&container.image) {
             container.image_word = written;
         }
 
-        let mut own = Variables::new();
+        let mut container_variables = Variables::new();
         for path in &container.env_files {
             let file = (self.sources.file)(path, ConfigKind::EnvFile);
             let from = SettingFrom::EnvFile(path.clone());
-            let variables = container::variables(file.text.as_deref().unwrap_or_default());
-            own.extend(variables.map(|(name, value)| (name.to_owned(), (value.to_owned(), from.clone()))));
+            let variables = container::parse_env_file(file.text.as_deref().unwrap_or_default());
+            container_variables
+                .extend(variables.map(|(name, value)| (name.to_owned(), (value.to_owned(), from.clone()))));
             self.config.files.push(file);
         }
         let passed = container.passed.iter();
-        own.extend(passed.filter_map(|name| Some((name.clone(), self.environment.get(name)?.clone()))));
+        container_variables.extend(passed.filter_map(|name| Some((name.clone(), self.environment.get(name)?.clone()))));
         let given = line.variables.into_iter();
-        own.extend(given.map(|(name, value)| (name, (value, SettingFrom::UnitEnvironment))));
+        container_variables.extend(given.map(|(name, value)| (name, (value, SettingFrom::UnitEnvironment))));
 
         // A variable with flags for the command line may have any name.
         self.environment.retain(|name, (value, _)| !name.starts_with("ETCD_") || value.starts_with('-'));
-        let mut rest = arguments.split_off(line.rest);
+        let mut rest = arguments.split_off(line.after_image);
         for argument in &mut rest {
             argument.variable = argument.variable.take().filter(|name| self.environment.contains_key(name));
         }
-        self.environment.extend(own);
+        self.environment.extend(container_variables);
 
-        let is_flag = rest.first().is_none_or(|first| first.text.starts_with('-'));
-        if is_flag {
+        let lacks_program = rest.first().is_none_or(|first| first.text.starts_with('-'));
+        if lacks_program {
             rest.insert(0, literal_argument("etcd"));
         } else if !rest[0].text.ends_with("etcd") {
             let reason = format!("the container starts {}, and what that starts etcd with is not known", rest[0].text);
@@ -56,22 +57,20 @@ impl UnitReading<'_> {
     }
 
     /// The word of the command line that expands to this text.
-    fn word_for(&self, text: &str) -> Option<String> {
-        let written = self.config.command.as_ref()?;
-        let (command, expand) = systemd::command_of(written);
-        let values_of = values_of(&self.environment);
-        let mut argv = systemd::split_words(command)?.into_iter();
-        let word = argv.find(|word| {
-            let (expanded, _) = self.specifiers().expand(&word.text);
-            let found = systemd::arguments(&expanded, expand, &values_of).unwrap_or_default();
-            matches!(found.as_slice(), [one] if one.text == text)
+    fn find_unexpanded_word(&self, text: &str) -> Option<String> {
+        let exec = ExecStart::parse(self.config.command.as_ref()?);
+        let environment = strip_sources(&self.environment);
+        let word = systemd::split_words(exec.command)?.into_iter().find(|word| {
+            let command = self.specifiers().expand(&word.text).text;
+            let arguments = ExecStart { command: &command, ..exec }.expand_arguments(&environment).unwrap_or_default();
+            matches!(arguments.as_slice(), [only] if only.text == text)
         });
         word.map(|word| word.text)
     }
 }
 
-/// The reason to change nothing in a container that the engine restarts on its own.
-pub(super) fn restarts_itself(container: &Container) -> Option<Blocked> {
+/// Blocks changes to a container that the engine restarts on its own.
+pub(super) fn check_restart_policy(container: &Container) -> Option<Blocked> {
     let engine = &container.engine;
     container.restarts.then(|| Blocked {
         message: format!(
@@ -86,8 +85,8 @@ pub(super) fn restarts_itself(container: &Container) -> Option<Blocked> {
     })
 }
 
-/// Why the container's data directory has no known path on the host.
-pub(super) fn unmapped_data(container: &Container, data: &str) -> Option<Blocked> {
+/// Blocks changes if the container's data directory has no known path on the host.
+pub(super) fn check_data_is_mounted(container: &Container, data: &str) -> Option<Blocked> {
     let engine = &container.engine;
     let script = container.wrapper().and_then(|wrapper| wrapper.path.as_deref()).unwrap_or("the unit");
     let outside = container.outside(data);

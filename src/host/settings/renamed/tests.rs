@@ -21,7 +21,7 @@ fn read(path: &str, text: &str) -> ConfigState {
 }
 
 /// The file after the edits for a version. No further edits may be needed.
-fn edited(path: &str, text: &str, to: &str) -> Result<String, String> {
+fn migrate_file(path: &str, text: &str, to: &str) -> Result<String, String> {
     let (config, to) = (read(path, text), to.parse().unwrap());
     let edits = writer::edits("etcd", &config, &for_version(&config, to)?).unwrap();
     let text = edits.first().map_or(text, |edit| &edit.after);
@@ -30,10 +30,10 @@ fn edited(path: &str, text: &str, to: &str) -> Result<String, String> {
 }
 
 /// The settings of an environment file after the edits. Both sides are `flag=value`, separated by spaces.
-fn adapted(settings: &str, to: &str) -> String {
+fn migrate_settings(settings: &str, to: &str) -> String {
     let pairs = settings.split(' ').filter_map(|setting| setting.split_once('='));
     let text: String = pairs.map(|(flag, value)| format!("{}={value}\n", env_var_name(flag))).collect();
-    let config = read(ENV_FILE, &edited(ENV_FILE, &text, to).unwrap());
+    let config = read(ENV_FILE, &migrate_file(ENV_FILE, &text, to).unwrap());
     let settings: Vec<String> =
         config.settings.iter().map(|(key, setting)| format!("{key}={}", setting.value)).collect();
     settings.join(" ")
@@ -52,7 +52,7 @@ fn unsupported_settings_are_renamed_or_removed() {
             "feature-gates=CompactHashCheck=true,InitialCorruptCheck=true",
         ),
     ] {
-        assert_eq!(adapted(before, to), after, "{to}");
+        assert_eq!(migrate_settings(before, to), after, "{to}");
     }
 }
 
@@ -65,24 +65,24 @@ fn a_downgrade_writes_only_flags_of_the_older_version() {
         ("3.6.16", "feature-gates=FastLeaseKeepAlive=true,LeaseCheckpoint=true", "feature-gates=LeaseCheckpoint=true"),
         ("3.6.16", "feature-gates=PriorityRequest=true max-learners=2", "max-learners=2"),
     ] {
-        assert_eq!(adapted(before, to), after, "{to}");
+        assert_eq!(migrate_settings(before, to), after, "{to}");
     }
 }
 
 #[test]
 fn client_certificates_stay_required_after_3_3() {
-    assert_eq!(adapted("ca-file=/ca", "3.3.25"), "ca-file=/ca");
+    assert_eq!(migrate_settings("ca-file=/ca", "3.3.25"), "ca-file=/ca");
     assert_eq!(
-        adapted("ca-file=/ca client-cert-auth=false peer-ca-file=/peer peer-trusted-ca-file=/peer", "3.4.23"),
+        migrate_settings("ca-file=/ca client-cert-auth=false peer-ca-file=/peer peer-trusted-ca-file=/peer", "3.4.23"),
         "client-cert-auth=true peer-client-cert-auth=true peer-trusted-ca-file=/peer trusted-ca-file=/ca"
     );
     let yaml = "client-transport-security:\n  cert-file: /crt\n  ca-file: /ca\nlog-output: stderr\n";
     assert_eq!(
-        edited(CONFIG_FILE, yaml, "3.4.23").unwrap(),
+        migrate_file(CONFIG_FILE, yaml, "3.4.23").unwrap(),
         "client-transport-security:\n  trusted-ca-file: '/ca'\n  client-cert-auth: true\n  cert-file: /crt\n  # ca-file: /ca\n\
          # log-output: stderr\nlog-outputs: [\"stderr\"]\n"
     );
-    let only_key = edited(CONFIG_FILE, "peer-transport-security:\n  ca-file: /ca\nname: a\n", "3.4.23").unwrap();
+    let only_key = migrate_file(CONFIG_FILE, "peer-transport-security:\n  ca-file: /ca\nname: a\n", "3.4.23").unwrap();
     let config = read(CONFIG_FILE, &only_key);
     assert_eq!(config.value("peer-transport-security.trusted-ca-file"), Some("/ca"), "{only_key}");
     assert_eq!(config.value("peer-transport-security.client-cert-auth"), Some("true"), "{only_key}");
@@ -90,23 +90,23 @@ fn client_certificates_stay_required_after_3_3() {
 
 #[test]
 fn a_security_setting_without_an_equivalent_is_refused() {
-    let reason = edited(ENV_FILE, "ETCD_TRUSTED_CA_FILE=/b\nETCD_CA_FILE=/a\n", "3.4.23").unwrap_err();
+    let reason = migrate_file(ENV_FILE, "ETCD_TRUSTED_CA_FILE=/b\nETCD_CA_FILE=/a\n", "3.4.23").unwrap_err();
     assert!(reason.starts_with("ca-file (/etc/default/etcd line 2) has no equivalent in etcd 3.4.23"), "{reason}");
     assert!(reason.contains("Append /a to /b"), "{reason}");
     let yaml = "peer-transport-security:\n  skip-client-san-verification: true\n";
-    let reason = edited(CONFIG_FILE, yaml, "3.5.35").unwrap_err();
+    let reason = migrate_file(CONFIG_FILE, yaml, "3.5.35").unwrap_err();
     assert!(reason.contains("(/etc/etcd.yaml line 2) has no equivalent"), "{reason}");
 }
 
 #[test]
 fn keys_of_the_configuration_file_keep_their_own_spelling() {
     let old = "experimental-snapshot-catch-up-entries: 100\n";
-    assert_eq!(edited(CONFIG_FILE, old, "3.7.3").unwrap(), format!("# {old}snapshot-catchup-entries: 100\n"));
+    assert_eq!(migrate_file(CONFIG_FILE, old, "3.7.3").unwrap(), format!("# {old}snapshot-catchup-entries: 100\n"));
     let new = "snapshot-catchup-entries: 100\n";
-    assert_eq!(edited(CONFIG_FILE, new, "3.5.35").unwrap(), format!("# {new}{old}"));
+    assert_eq!(migrate_file(CONFIG_FILE, new, "3.5.35").unwrap(), format!("# {new}{old}"));
     let old = "experimental-peer-skip-client-san-verification: true\n";
     let new = "peer-transport-security:\n  skip-client-san-verification: true\n";
-    assert_eq!(edited(CONFIG_FILE, old, "3.7.3").unwrap(), format!("# {old}{new}"));
+    assert_eq!(migrate_file(CONFIG_FILE, old, "3.7.3").unwrap(), format!("# {old}{new}"));
 }
 
 /// etcd ignores `client-cert-auth` at the top level of the file.

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use super::text::{self, ShellCommand};
-use super::variables::{Origin, Scope, Variable, only_variable};
-use super::{SHELLS, assignment};
+use super::variables::{Origin, Scope, Variable, parse_variable_reference};
+use super::{SHELLS, parse_assignment};
 use crate::base::sort::CollectMap;
 use crate::host::settings::container::{file_name, is_engine};
 use crate::host::settings::reader::Variables;
@@ -25,7 +25,7 @@ pub(in crate::host::settings) struct StartScript<'l> {
 pub(in crate::host::settings) struct RunWord {
     pub argument: Argument,
     /// The unit provides it, as an argument of the script or in a variable.
-    pub of_unit: bool,
+    pub is_from_unit: bool,
     /// Its offset in the script, if an option can be inserted there.
     pub start: Option<usize>,
 }
@@ -46,7 +46,7 @@ pub(in crate::host::settings) struct RunCommand {
     /// Variables that the script removes under a condition.
     pub maybe_unset: Vec<String>,
     /// The files that the script redirects output to.
-    pub written: Vec<String>,
+    pub written_files: Vec<String>,
     /// The script uses its own path, so a copy would behave differently.
     pub uses_own_path: bool,
     pub doubts: Vec<Doubt>,
@@ -57,7 +57,7 @@ const WHOLE_ENVIRONMENT: &str = "--env-host";
 
 impl<'l> StartScript<'l> {
     /// The script of a command line such as `/opt/etcd.sh ARGS`, `bash /opt/etcd.sh ARGS` or `sh -c TEXT`.
-    pub(in crate::host::settings) fn of(
+    pub(in crate::host::settings) fn find(
         line: &'l [Argument],
         file: &dyn Fn(&str, ConfigKind) -> ConfigText,
     ) -> Option<Self> {
@@ -86,16 +86,26 @@ pub(in crate::host::settings) struct ScriptContext<'a> {
     pub file: &'a dyn Fn(&str, ConfigKind) -> ConfigText,
 }
 
-/// A script being read.
-struct Reading<'a> {
+/// The file that a command is in.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Level {
+    Script,
+    /// A file that the script sources. Files that this one sources are not followed.
+    SourcedFile,
+}
+
+struct ScriptReader<'a> {
     context: &'a ScriptContext<'a>,
     scope: Scope<'a>,
     maybe_unset: Vec<String>,
     doubts: Vec<Doubt>,
 }
 
-/// The last `run` command of the script. `None`: it starts no container.
-pub(in crate::host::settings) fn read(script: &StartScript<'_>, context: &ScriptContext<'_>) -> Option<RunCommand> {
+/// Finds the last command of the script that starts a container.
+pub(in crate::host::settings) fn find_run_command(
+    script: &StartScript<'_>,
+    context: &ScriptContext<'_>,
+) -> Option<RunCommand> {
     let inherited = context.environment.iter().map(|(name, (value, from))| {
         (name.clone(), Variable { value: value.clone(), origin: Origin::Unit(from.clone()), exported: true })
     });
@@ -106,30 +116,30 @@ pub(in crate::host::settings) fn read(script: &StartScript<'_>, context: &Script
         exports_all: false,
         place: None,
     };
-    let mut reading = Reading { context, scope, maybe_unset: Vec::new(), doubts: Vec::new() };
+    let mut reader = ScriptReader { context, scope, maybe_unset: Vec::new(), doubts: Vec::new() };
 
-    let commands = text::commands(&script.text);
+    let commands = text::split_commands(&script.text);
     // A function has its own arguments, unless its caller passes those of the script.
     let passes_on = |command: &ShellCommand| command.words.len() == 2 && command.words[1] == "$@";
     let may_lose_arguments = script.text.contains("()") && !commands.iter().any(passes_on);
 
     let mut found: Option<RunCommand> = None;
-    let mut written = Vec::new();
+    let mut written_files = Vec::new();
     for command in &commands {
-        reading.scope.place = script.path.as_ref().map(|path| FileLocation::new(path, Some(command.line)));
-        written.extend(reading.redirected(command, &script.text));
+        reader.scope.place = script.path.as_ref().map(|path| FileLocation::new(path, Some(command.line)));
+        written_files.extend(reader.find_redirection_target(command, &script.text));
         if !command.words.iter().any(|word| word == "run") {
-            reading.command(command, &script.text, true);
+            reader.apply_command(command, &script.text, Level::Script);
             continue;
         }
 
         if command.is_conditional && may_lose_arguments {
-            reading.scope.arguments = None;
+            reader.scope.arguments = None;
         }
-        let Some(mut run) = reading.run(command, script) else { continue };
+        let Some(mut run) = reader.read_run_command(command, script) else { continue };
         let is_etcd = |run: &RunCommand| run.words.iter().any(|word| word.argument.text.contains("etcd"));
         if found.as_ref().is_some_and(is_etcd) && command.is_conditional {
-            run.doubts.push(reading.doubt("the script chooses between several `run` commands"));
+            run.doubts.push(reader.doubt("the script chooses between several `run` commands"));
         }
         found = Some(run);
     }
@@ -139,11 +149,11 @@ pub(in crate::host::settings) fn read(script: &StartScript<'_>, context: &Script
         !is_message
             && command.words.iter().any(|word| ["$0", "${0", "BASH_SOURCE"].iter().any(|own| word.contains(own)))
     };
-    found.map(|run| RunCommand { written, uses_own_path: commands.iter().any(uses_own_path), ..run })
+    found.map(|run| RunCommand { written_files, uses_own_path: commands.iter().any(uses_own_path), ..run })
 }
 
 /// The words of a command as they are written.
-fn written_words<'t>(command: &ShellCommand, text: &'t str) -> Vec<&'t str> {
+fn list_raw_words<'t>(command: &ShellCommand, text: &'t str) -> Vec<&'t str> {
     command.spans.iter().map(|span| &text[span.clone()]).collect()
 }
 
@@ -152,21 +162,21 @@ fn is_redirection(written: &str) -> bool {
     rest.starts_with(['<', '>']) && !rest.starts_with("<(")
 }
 
-impl Reading<'_> {
+impl ScriptReader<'_> {
     fn doubt(&self, reason: impl Into<String>) -> Doubt {
         Doubt { place: self.scope.place.clone(), ..Doubt::about_all_settings(reason) }
     }
 
-    fn redirected(&mut self, command: &ShellCommand, text: &str) -> Option<String> {
-        let words = written_words(command, text);
+    fn find_redirection_target(&mut self, command: &ShellCommand, text: &str) -> Option<String> {
+        let words = list_raw_words(command, text);
         let at = words.iter().position(|word| word.starts_with('>'))?;
         let target = Some(words[at].trim_start_matches('>')).filter(|target| !target.is_empty());
-        Some(self.scope.value(target.or(words.get(at + 1).copied())?))
+        Some(self.scope.expand_value(target.or(words.get(at + 1).copied())?))
     }
 
-    /// Applies what a command does to the variables. `may_source`: it is in the script, not in a file that the script reads.
-    fn command(&mut self, command: &ShellCommand, text: &str, may_source: bool) {
-        let words = written_words(command, text);
+    /// Applies what a command does to the variables.
+    fn apply_command(&mut self, command: &ShellCommand, text: &str, level: Level) {
+        let words = list_raw_words(command, text);
         let Some((first, rest)) = words.split_first() else { return };
         match *first {
             "export" | "declare" | "typeset" | "readonly" | "local" => {
@@ -194,10 +204,10 @@ impl Reading<'_> {
                 self.scope.exports_all |= rest == ["-o", "allexport"];
             }
             // The idiom `: "${NAME:=default}"`.
-            ":" => drop(self.scope.value(&rest.join(" "))),
-            "." | "source" => self.source(rest.first().copied().unwrap_or_default(), may_source),
+            ":" => drop(self.scope.expand_value(&rest.join(" "))),
+            "." | "source" => self.source_file(rest.first().copied().unwrap_or_default(), level),
             "eval" => self.doubts.push(self.doubt("an `eval` may set anything")),
-            _ if words.iter().all(|word| assignment(&word.replacen("+=", "=", 1)).is_some()) => {
+            _ if words.iter().all(|word| parse_assignment(&word.replacen("+=", "=", 1)).is_some()) => {
                 for word in &words {
                     self.assign(word, command.is_conditional);
                 }
@@ -208,33 +218,33 @@ impl Reading<'_> {
 
     fn assign(&mut self, written: &str, is_conditional: bool) {
         let appends = written.split_once('=').and_then(|(name, value)| Some((name.strip_suffix('+')?, value)));
-        let Some((name, value)) = appends.or_else(|| assignment(written)) else { return };
+        let Some((name, value)) = appends.or_else(|| parse_assignment(written)) else { return };
         let value = match appends {
             _ if is_conditional => COMPUTED.to_owned(),
-            Some(_) => self.scope.value(&format!("${{{name}}}{value}")),
-            None => self.scope.value(value),
+            Some(_) => self.scope.expand_value(&format!("${{{name}}}{value}")),
+            None => self.scope.expand_value(value),
         };
         self.scope.assign(name, value);
     }
 
-    fn source(&mut self, written: &str, may_source: bool) {
-        let path = self.scope.value(written);
+    fn source_file(&mut self, written: &str, level: Level) {
+        let path = self.scope.expand_value(written);
         if self.context.env_files.contains(&path) {
             return;
         }
-        let Some(text) = (self.context.file)(&path, ConfigKind::EnvFile).text.filter(|_| may_source) else {
+        let Some(text) = (self.context.file)(&path, ConfigKind::EnvFile).text.filter(|_| level == Level::Script) else {
             self.doubts.push(self.doubt(format!("reads {path}, which may set anything")));
             return;
         };
-        for command in text::commands(&text) {
+        for command in text::split_commands(&text) {
             self.scope.place = Some(FileLocation::new(&path, Some(command.line)));
-            self.command(&command, &text, false);
+            self.apply_command(&command, &text, Level::SourcedFile);
         }
     }
 
     /// Expands a command that may start a container, perhaps behind a helper such as `exec` or `sdnotify-proxy SOCKET`.
-    fn run(&mut self, command: &ShellCommand, script: &StartScript<'_>) -> Option<RunCommand> {
-        let written = written_words(command, &script.text);
+    fn read_run_command(&mut self, command: &ShellCommand, script: &StartScript<'_>) -> Option<RunCommand> {
+        let written = list_raw_words(command, &script.text);
         let written = &written[..written.iter().position(|word| is_redirection(word)).unwrap_or(written.len())];
         if matches!(*written.first()?, "echo" | "printf" | "logger") {
             return None;
@@ -250,7 +260,7 @@ impl Reading<'_> {
             return None;
         }
 
-        for (name, value) in words[..engine].iter().filter_map(|word| assignment(&word.argument.text)) {
+        for (name, value) in words[..engine].iter().filter_map(|word| parse_assignment(&word.argument.text)) {
             let origin = Origin::Script(self.scope.place.clone());
             self.scope.variables.insert(name.to_owned(), Variable { value: value.to_owned(), origin, exported: true });
         }
@@ -269,55 +279,61 @@ impl Reading<'_> {
             place: self.scope.place.clone(),
             end: command.spans[written.len() - 1].end,
             ends_with_arguments: self.scope.arguments.is_some()
-                && matches!(only_variable(written.last()?), Some("@" | "*")),
+                && matches!(parse_variable_reference(written.last()?), Some("@" | "*")),
             inherited,
             assigned,
             maybe_unset: self.maybe_unset.clone(),
-            written: Vec::new(),
+            written_files: Vec::new(),
             uses_own_path: false,
             doubts: self.doubts.clone(),
         })
     }
 
     fn expand_into(&mut self, words: &mut Vec<RunWord>, written: &str, start: usize, script: &StartScript<'_>) {
-        let own = |text: String, start| RunWord { argument: literal_argument(text), of_unit: false, start };
+        let script_word =
+            |text: String, start| RunWord { argument: literal_argument(text), is_from_unit: false, start };
         let previous = words.last().map_or("", |word| word.argument.text.as_str());
-        let variable = only_variable(written);
+        let variable = parse_variable_reference(written);
         if matches!(variable, Some("@" | "*")) && self.scope.arguments.is_some() {
             let given = script.arguments.iter().cloned();
-            words.extend(given.map(|argument| RunWord { argument, of_unit: true, start: None }));
+            words.extend(given.map(|argument| RunWord { argument, is_from_unit: true, start: None }));
         } else if is_whole_environment(written.trim_start_matches("--env-file=")) {
             if previous == "--env-file" {
                 words.pop();
             }
-            words.push(own(WHOLE_ENVIRONMENT.to_owned(), None));
-        } else if let Some(passed) = passed_variable(written, previous).filter(|name| self.is_of_unit(name)) {
-            words.push(own(passed.to_owned(), None));
+            words.push(script_word(WHOLE_ENVIRONMENT.to_owned(), None));
+        } else if let Some(passed) = find_passed_variable(written, previous).filter(|name| self.is_unit_variable(name))
+        {
+            words.push(script_word(passed.to_owned(), None));
         } else {
             // A variable of the unit can hold flags of etcd, as on the unit's own command line.
-            let variable = variable.filter(|name| !written.starts_with('"') && self.is_of_unit(name));
-            for (index, text) in self.scope.fields(written).into_iter().enumerate() {
+            let variable = variable.filter(|name| !written.starts_with('"') && self.is_unit_variable(name));
+            for (index, text) in self.scope.expand_fields(written).into_iter().enumerate() {
                 let argument = Argument { text, variable: variable.map(str::to_owned) };
-                words.push(RunWord { argument, of_unit: variable.is_some(), start: (index == 0).then_some(start) });
+                words.push(RunWord {
+                    argument,
+                    is_from_unit: variable.is_some(),
+                    start: (index == 0).then_some(start),
+                });
             }
         }
     }
 
-    fn is_of_unit(&self, name: &str) -> bool {
+    fn is_unit_variable(&self, name: &str) -> bool {
         self.scope.variables.get(name).is_none_or(|known| matches!(known.origin, Origin::Unit(_)))
     }
 }
 
 /// The name in `-e NAME=$NAME`, which passes the variable on like `-e NAME`.
-fn passed_variable<'w>(written: &'w str, previous: &str) -> Option<&'w str> {
-    let (name, value) = assignment(written.trim_start_matches('"'))?;
-    (matches!(previous, "-e" | "--env") && only_variable(value) == Some(name)).then_some(name)
+fn find_passed_variable<'w>(written: &'w str, previous: &str) -> Option<&'w str> {
+    let (name, value) = parse_assignment(written.trim_start_matches('"'))?;
+    (matches!(previous, "-e" | "--env") && parse_variable_reference(value) == Some(name)).then_some(name)
 }
 
 /// Whether a word such as `<(env | grep ^ETCD_)` yields all of etcd's variables, and no further ones.
 fn is_whole_environment(written: &str) -> bool {
     let Some(inner) = written.strip_prefix("<(").and_then(|rest| rest.strip_suffix(')')) else { return false };
-    let commands = text::commands(inner);
+    let commands = text::split_commands(inner);
     let words: Vec<Vec<&str>> = commands.iter().map(|one| one.words.iter().map(String::as_str).collect()).collect();
     let keeps_settings = |words: &Vec<&str>| match words.as_slice() {
         ["echo", rest @ ..] => rest.iter().all(|word| !word.contains("ETCD_")),

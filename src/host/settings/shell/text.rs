@@ -15,7 +15,6 @@ pub(super) struct ShellCommand {
     pub(super) is_conditional: bool,
 }
 
-/// The text being read.
 #[derive(Default)]
 struct ShellReader {
     found: Vec<ShellCommand>,
@@ -57,12 +56,10 @@ impl ShellReader {
     }
 }
 
-/// The commands in their order.
-pub(super) fn commands(text: &str) -> Vec<ShellCommand> {
+pub(super) fn split_commands(text: &str) -> Vec<ShellCommand> {
     let mut reader = ShellReader { line: 1, first_line: 1, ..ShellReader::default() };
     let mut quote = None;
-    // Inside `$(…)`, and inside backquotes.
-    let mut depth = 0_u32;
+    let mut substitution_depth = 0_u32;
     let mut in_backquotes = false;
 
     let mut letters = text.char_indices().peekable();
@@ -73,7 +70,7 @@ pub(super) fn commands(text: &str) -> Vec<ShellCommand> {
         }
 
         let next = letters.peek().map(|(_, next)| *next);
-        let inside = quote.is_some() || depth > 0 || in_backquotes;
+        let is_nested = quote.is_some() || substitution_depth > 0 || in_backquotes;
         match letter {
             '\\' if quote != Some('\'') => match letters.next().map(|(_, next)| next) {
                 Some('\n') => reader.line += 1,
@@ -86,20 +83,20 @@ pub(super) fn commands(text: &str) -> Vec<ShellCommand> {
             }
             '$' | '<' if next == Some('(') && (quote.is_none() || quote == Some('"') && letter == '$') => {
                 letters.next();
-                depth += 1;
+                substitution_depth += 1;
                 reader.push(letter);
                 reader.push('(');
             }
-            ')' if depth > 0 => {
-                depth -= 1;
+            ')' if substitution_depth > 0 => {
+                substitution_depth -= 1;
                 reader.push(letter);
             }
-            _ if quote == Some(letter) && depth == 0 => quote = None,
-            '\'' | '"' if !inside => {
+            _ if quote == Some(letter) && substitution_depth == 0 => quote = None,
+            '\'' | '"' if !is_nested => {
                 quote = Some(letter);
                 reader.word.get_or_insert_default();
             }
-            _ if inside => reader.push(letter),
+            _ if is_nested => reader.push(letter),
             '#' if reader.word.is_none() => while letters.next_if(|(_, next)| *next != '\n').is_some() {},
             '&' | '|' if next == Some(letter) => {
                 reader.end_command();
@@ -148,7 +145,7 @@ mod tests {
     #[test]
     fn commands_are_split_like_in_a_shell() {
         let text = "# a\nif [ -x b ]; then A='x y' c \"d $(e; f) g\" && h; fi\ni \\\n j # k\n";
-        let found = commands(text);
+        let found = split_commands(text);
         let words: Vec<(usize, String)> = found.iter().map(|one| (one.line, one.words.join("|"))).collect();
         let wanted = [(2, "[|-x|b|]"), (2, "A=x y|c|d $(e; f) g"), (2, "h"), (2, "fi"), (3, "i|j")];
         assert_eq!(words, wanted.map(|(line, text)| (line, text.to_owned())));

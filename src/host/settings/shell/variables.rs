@@ -59,14 +59,21 @@ impl Fields {
     }
 }
 
+/// Whether the result of an unquoted expansion is split at whitespace.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Splitting {
+    Fields,
+    None,
+}
+
 /// Deeper nesting of `${A:-${B:-…}}` counts as computed.
-const DEEPEST: u8 = 8;
+const MAX_DEPTH: u8 = 8;
 /// So does a longer value, because each line of a script can double it.
-const LONGEST: usize = 1 << 16;
+const MAX_VALUE_LENGTH: usize = 1 << 16;
 
 impl Scope<'_> {
     pub(super) fn assign(&mut self, name: &str, value: String) {
-        let value = if value.len() > LONGEST { COMPUTED.to_owned() } else { value };
+        let value = if value.len() > MAX_VALUE_LENGTH { COMPUTED.to_owned() } else { value };
         let known = self.variables.get(name);
         // `A=${A:-default}` leaves the unit in charge of a variable that it sets.
         if known.is_some_and(|known| known.value == value && matches!(known.origin, Origin::Unit(_))) {
@@ -78,16 +85,16 @@ impl Scope<'_> {
     }
 
     /// The words that the shell makes of a written word. Unknown parts are `COMPUTED`.
-    pub(super) fn fields(&mut self, written: &str) -> Vec<String> {
-        self.expand(written, true, 0)
+    pub(super) fn expand_fields(&mut self, written: &str) -> Vec<String> {
+        self.expand(written, Splitting::Fields, 0)
     }
 
-    /// The same without splitting, as in an assignment.
-    pub(super) fn value(&mut self, written: &str) -> String {
-        self.expand(written, false, 0).concat()
+    /// Expands without splitting, as in an assignment.
+    pub(super) fn expand_value(&mut self, written: &str) -> String {
+        self.expand(written, Splitting::None, 0).concat()
     }
 
-    fn expand(&mut self, written: &str, splits: bool, depth: u8) -> Vec<String> {
+    fn expand(&mut self, written: &str, splitting: Splitting, depth: u8) -> Vec<String> {
         let mut fields = Fields::default();
         let mut quote = None;
         let mut letters = written.chars().peekable();
@@ -106,10 +113,16 @@ impl Scope<'_> {
                 }
                 '$' | '`' => {
                     let value = match letter {
-                        '`' => self.output(&letters.by_ref().take_while(|next| *next != '`').collect::<String>()),
-                        _ => self.after_dollar(&mut letters, depth),
+                        '`' => {
+                            self.predict_output(&letters.by_ref().take_while(|next| *next != '`').collect::<String>())
+                        }
+                        _ => self.expand_dollar(&mut letters, depth),
                     };
-                    if splits && quote.is_none() { fields.push_split(&value) } else { fields.push(&value) }
+                    if splitting == Splitting::Fields && quote.is_none() {
+                        fields.push_split(&value)
+                    } else {
+                        fields.push(&value)
+                    }
                 }
                 _ => fields.push(letter.encode_utf8(&mut [0; 4])),
             }
@@ -118,22 +131,21 @@ impl Scope<'_> {
         fields.done
     }
 
-    fn after_dollar(&mut self, letters: &mut Peekable<Chars<'_>>, depth: u8) -> String {
+    fn expand_dollar(&mut self, letters: &mut Peekable<Chars<'_>>, depth: u8) -> String {
         if letters.next_if_eq(&'(').is_some() {
-            return self.output(&enclosed(letters, '(', ')'));
+            return self.predict_output(&read_to_closing_bracket(letters, '(', ')'));
         }
         if letters.next_if_eq(&'{').is_some() {
-            return self.parameter(&enclosed(letters, '{', '}'), depth);
+            return self.expand_parameter(&read_to_closing_bracket(letters, '{', '}'), depth);
         }
-        let name: String = std::iter::from_fn(|| letters.next_if(|next| is_in_name(*next))).collect();
+        let name: String = std::iter::from_fn(|| letters.next_if(|next| is_name_char(*next))).collect();
         if name.is_empty() {
             return letters.next_if(|next| "@*#?$!-".contains(*next)).map_or("$", |_| COMPUTED).to_owned();
         }
         self.get(&name).unwrap_or_default()
     }
 
-    /// The output of a command.
-    fn output(&self, command: &str) -> String {
+    fn predict_output(&self, command: &str) -> String {
         match command.trim() {
             "hostname" | "uname -n" => self.machine,
             "hostname -s" => self.machine.split('.').next().unwrap_or_default(),
@@ -142,23 +154,23 @@ impl Scope<'_> {
         .to_owned()
     }
 
-    /// The text between `${` and `}`.
-    fn parameter(&mut self, text: &str, depth: u8) -> String {
-        let (name, operation) = text.split_at(text.find(|letter| !is_in_name(letter)).unwrap_or(text.len()));
-        if name.is_empty() || depth > DEEPEST {
+    /// Expands the text between `${` and `}`.
+    fn expand_parameter(&mut self, text: &str, depth: u8) -> String {
+        let (name, operation) = text.split_at(text.find(|letter| !is_name_char(letter)).unwrap_or(text.len()));
+        if name.is_empty() || depth > MAX_DEPTH {
             return COMPUTED.to_owned();
         }
         let value = self.get(name).filter(|value| !value.is_empty() || !operation.starts_with(':'));
         let mut operation = operation.strip_prefix(':').unwrap_or(operation).chars();
         let operator = operation.next();
-        let mut other = || self.expand(operation.as_str(), false, depth + 1).concat();
+        let mut expand_operand = || self.expand(operation.as_str(), Splitting::None, depth + 1).concat();
         match (operator, value) {
             (None | Some('-' | '=' | '?'), Some(value)) => value,
             (None | Some('+' | '?'), None) => String::new(),
-            (Some('-'), None) => other(),
-            (Some('+'), Some(value)) if !value.contains(COMPUTED) => other(),
+            (Some('-'), None) => expand_operand(),
+            (Some('+'), Some(value)) if !value.contains(COMPUTED) => expand_operand(),
             (Some('='), None) => {
-                let value = other();
+                let value = expand_operand();
                 self.assign(name, value.clone());
                 value
             }
@@ -179,12 +191,11 @@ impl Scope<'_> {
     }
 }
 
-pub(super) fn is_in_name(letter: char) -> bool {
+pub(super) fn is_name_char(letter: char) -> bool {
     letter.is_ascii_alphanumeric() || letter == '_'
 }
 
-/// The text up to the bracket that closes an open one.
-fn enclosed(letters: &mut Peekable<Chars<'_>>, open: char, close: char) -> String {
+fn read_to_closing_bracket(letters: &mut Peekable<Chars<'_>>, open: char, close: char) -> String {
     let mut depth = 1_usize;
     let is_inside = |letter: &char| {
         depth = depth + usize::from(*letter == open) - usize::from(*letter == close);
@@ -194,8 +205,8 @@ fn enclosed(letters: &mut Peekable<Chars<'_>>, open: char, close: char) -> Strin
 }
 
 /// The name in a word that is only `$NAME` or `${NAME}`, with or without double quotes.
-pub(super) fn only_variable(written: &str) -> Option<&str> {
+pub(super) fn parse_variable_reference(written: &str) -> Option<&str> {
     let name = written.trim_matches('"').strip_prefix('$')?;
     let name = name.strip_prefix('{').and_then(|name| name.strip_suffix('}')).unwrap_or(name);
-    (matches!(name, "@" | "*") || !name.is_empty() && name.chars().all(is_in_name)).then_some(name)
+    (matches!(name, "@" | "*") || !name.is_empty() && name.chars().all(is_name_char)).then_some(name)
 }

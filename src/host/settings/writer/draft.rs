@@ -3,16 +3,15 @@
 mod removal;
 
 use std::collections::BTreeMap;
-use std::ops::Range;
 
 use super::Edit;
 use super::shared::is_shared;
 use crate::host::settings::container::Channel;
-use crate::host::settings::overriding::set_in_config;
+use crate::host::settings::overriding::set_in_config_file;
 use crate::host::settings::{
     ConfigKind, ConfigState, SettingFrom, container, env_var_name, escape_for_command, unsupported_syntax_error,
 };
-use crate::host::systemd::{command_of, env_file, flags, unit_file};
+use crate::host::systemd::{ExecStart, TextEdit, env_file, flags, unit_file};
 
 /// A new setting is written where the first of these is set.
 const SIBLINGS: [&str; 9] = [
@@ -35,13 +34,24 @@ pub(super) struct SettingsDraft<'a> {
     edits: BTreeMap<String, Edit>,
 }
 
+/// A unit file or drop-in, with the changes so far.
+struct UnitText {
+    path: String,
+    text: String,
+}
+
 impl<'a> SettingsDraft<'a> {
     pub(super) fn new(unit: &'a str, config: &'a ConfigState) -> Self {
         Self { config, unit: unit.trim_end_matches(".service"), edits: BTreeMap::new() }
     }
 
     /// Changes the file that the unit names as `path`.
-    fn change(&mut self, path: &str, message: &str, edit: impl FnOnce(&str) -> Option<String>) -> Result<(), String> {
+    fn edit_file(
+        &mut self,
+        path: &str,
+        message: &str,
+        edit: impl FnOnce(&str) -> Option<String>,
+    ) -> Result<(), String> {
         let (target, before) = match self.config.files.iter().find(|file| file.path == path) {
             Some(known) if known.exists && known.text.is_none() => return Err(format!("{path} is not a text file")),
             Some(known) if is_shared(self.unit, known) => {
@@ -102,7 +112,7 @@ impl<'a> SettingsDraft<'a> {
 
     /// The environment file in which `variable` is changed: `path`, or else a later file of this unit alone. That file
     /// first gets the variable's present value.
-    fn unshared(&mut self, path: &str, variable: &str, message: &str) -> Result<String, String> {
+    fn prepare_unshared_env_file(&mut self, path: &str, variable: &str, message: &str) -> Result<String, String> {
         if !self.is_shared(path) {
             return Ok(path.to_owned());
         }
@@ -116,14 +126,14 @@ impl<'a> SettingsDraft<'a> {
             let drop_in = self.own_drop_in();
             let own = self.own_env_file();
             let line = format!("EnvironmentFile=-{own}\n");
-            self.change(&drop_in, "EnvironmentFile=", |text| {
-                Some(if text.contains(&line) { text.to_owned() } else { unit_file::add(text, None, &line) })
+            self.edit_file(&drop_in, "EnvironmentFile=", |text| {
+                Some(if text.contains(&line) { text.to_owned() } else { unit_file::add_lines(text, None, &line) })
             })?;
             own
         };
 
         if let Some(value) = config.text(path).and_then(|text| env_file::value(text, variable)) {
-            self.change(&own, message, |text| match env_file::value(text, variable) {
+            self.edit_file(&own, message, |text| match env_file::value(text, variable) {
                 Some(_) => Some(text.to_owned()),
                 None => env_file::add(text, "ETCD_", variable, &value),
             })?;
@@ -132,19 +142,19 @@ impl<'a> SettingsDraft<'a> {
     }
 
     /// The unit and its drop-ins with their changes, the last one first.
-    fn unit_texts(&self) -> Vec<(String, String)> {
-        let mut found: Vec<(String, String)> = Vec::new();
+    fn list_unit_texts(&self) -> Vec<UnitText> {
+        let mut found = Vec::new();
         let own = self.own_drop_in();
         let known = self.config.files.iter();
         for file in known.filter(|file| matches!(file.kind, ConfigKind::Unit | ConfigKind::DropIn)) {
             let changed = self.edits.get(&file.target).map(|edit| &edit.after);
             let text = changed.or(file.text.as_ref()).cloned();
-            found.push((file.path.clone(), text.unwrap_or_default()));
+            found.push(UnitText { path: file.path.clone(), text: text.unwrap_or_default() });
         }
-        if !found.iter().any(|(path, _)| *path == own)
+        if !found.iter().any(|file| file.path == own)
             && let Some(edit) = self.edits.get(&own)
         {
-            found.push((own, edit.after.clone()));
+            found.push(UnitText { path: own, text: edit.after.clone() });
         }
         found.reverse();
         found
@@ -157,37 +167,39 @@ impl<'a> SettingsDraft<'a> {
         }
 
         let container = self.config.container.as_ref();
-        let inside = self.config.mounts().map(|container| container.value_inside(key, value)).transpose()?;
+        let inside = self.config.mounts().map(|container| container.map_value_to_container(key, value)).transpose()?;
         let value = inside.as_deref().unwrap_or(value);
         if let Some(path) = self.config_file() {
-            return self.change(&path, key, |text| set_in_config(text, key, value));
+            return self.edit_file(&path, key, |text| set_in_config_file(text, key, value));
         }
 
-        let channel = container.and_then(|container| Some(container.wrapper()?.channel(container, self.config, key)));
+        let channel =
+            container.and_then(|container| Some(container.wrapper()?.choose_channel(container, self.config, key)));
         match channel.transpose()? {
             Some(Channel::EnvFile(path)) => {
-                return self.change(path, key, |text| container::set_variable(text, &env_var_name(key), value));
+                return self.edit_file(path, key, |text| container::set_variable(text, &env_var_name(key), value));
             }
             Some(Channel::Flag) => {
                 self.refuse_second_source(key)?;
                 let value = escape_for_command(value);
                 return self.edit_command(key, |command| {
-                    let added = || Some((command.len()..command.len(), flags::add(command, key, &value)?));
-                    Some(vec![flags::set(command, key, &value).or_else(added)?])
+                    let edit =
+                        flags::set_value(command, key, &value).or_else(|| flags::append(command, key, &value))?;
+                    Some(vec![edit])
                 });
             }
             Some(Channel::Unit) | None => {}
         }
 
         let from = self.config.settings.get(key).map(|setting| setting.from.clone());
-        if let Some(container) = container.filter(|container| container.decides(key, from.as_ref())) {
+        if let Some(container) = container.filter(|container| container.is_set_through_engine(key, from.as_ref())) {
             return match from {
                 Some(SettingFrom::EnvFile(path)) => {
-                    self.change(&path, key, |text| container::set_variable(text, &env_var_name(key), value))
+                    self.edit_file(&path, key, |text| container::set_variable(text, &env_var_name(key), value))
                 }
-                _ => {
-                    self.edit_command(key, |command| Some(vec![container.set(command, key, value, from.is_some())?]))
-                }
+                _ => self.edit_command(key, |command| {
+                    Some(vec![container.set_in_command(command, key, value, from.as_ref())?])
+                }),
             };
         }
         match from {
@@ -198,7 +210,9 @@ impl<'a> SettingsDraft<'a> {
             }
             Some(SettingFrom::Flag) => {
                 self.refuse_second_source(key)?;
-                self.edit_command(key, |command| Some(vec![flags::set(command, key, &escape_for_command(value))?]))
+                self.edit_command(key, |command| {
+                    Some(vec![flags::set_value(command, key, &escape_for_command(value))?])
+                })
             }
             Some(SettingFrom::UnitEnvironment) => self.set_in_unit(key, value),
             Some(SettingFrom::Process | SettingFrom::ConfigFile(_)) => {
@@ -219,8 +233,8 @@ impl<'a> SettingsDraft<'a> {
 
     fn set_in_env_file(&mut self, path: &str, key: &str, value: &str) -> Result<(), String> {
         let name = env_var_name(key);
-        let path = self.unshared(path, &name, key)?;
-        self.change(&path, key, |text| {
+        let path = self.prepare_unshared_env_file(path, &name, key)?;
+        self.edit_file(&path, key, |text| {
             if env_file::value(text, &name).is_some() {
                 env_file::set(text, &name, value)
             } else {
@@ -231,52 +245,43 @@ impl<'a> SettingsDraft<'a> {
 
     /// Changes or adds a flag in a variable such as `DAEMON_ARGS`.
     fn set_in_args(&mut self, variable: &str, file: Option<&str>, key: &str, value: &str) -> Result<(), String> {
-        let edited = |now: &str, value: &str| match flags::set(now, key, value) {
-            Some(found) => Some(found),
-            None if flags::places(now, key)?.is_empty() => Some((now.len()..now.len(), flags::add(now, key, value)?)),
-            None => None,
-        };
-
         if let Some(path) = file {
-            let path = self.unshared(path, variable, key)?;
-            return self.change(&path, key, |text| {
-                let (place, shown) = edited(&env_file::value(text, variable)?, value)?;
-                env_file::replace(text, variable, place, &shown)
+            let path = self.prepare_unshared_env_file(path, variable, key)?;
+            return self.edit_file(&path, key, |text| {
+                let edit = set_or_append_flag(&env_file::value(text, variable)?, key, value)?;
+                env_file::replace(text, variable, edit.range, &edit.replacement)
             });
         }
 
-        let (path, text) = self.unit_file_of(variable)?;
-        let specified = value.replace('%', "%%");
+        let UnitText { path, text } = self.find_unit_text_with(variable)?;
+        let escaped_value = value.replace('%', "%%");
         if self.is_editable(&path) {
-            return self.change(&path, key, |text| {
-                let (_, word) = unit_file::variable(text, variable)?;
-                let (place, shown) = edited(unit_file::assigned(&word, variable)?, &specified)?;
-                unit_file::replace_in_variable(text, variable, place, &shown)
+            return self.edit_file(&path, key, |text| {
+                let edit = set_or_append_flag(&unit_file::find_variable(text, variable)?.value, key, &escaped_value)?;
+                unit_file::replace_in_variable(text, variable, edit.range, &edit.replacement)
             });
         }
 
-        let unclear = || unsupported_syntax_error(format!("{variable} in {path}"));
-        let (_, word) = unit_file::variable(&text, variable).ok_or_else(unclear)?;
-        let mut now = unit_file::assigned(&word, variable).ok_or_else(unclear)?.to_owned();
-        let (place, shown) = edited(&now, &specified).ok_or_else(unclear)?;
-        now.replace_range(place, &shown);
-        self.set_in_own_drop_in(key, variable, &now)
+        let syntax_error = || unsupported_syntax_error(format!("{variable} in {path}"));
+        let mut arguments = unit_file::find_variable(&text, variable).ok_or_else(syntax_error)?.value;
+        set_or_append_flag(&arguments, key, &escaped_value).ok_or_else(syntax_error)?.apply(&mut arguments);
+        self.set_in_own_drop_in(key, variable, &arguments)
     }
 
-    /// The last file of the unit that sets a variable, with its text.
-    fn unit_file_of(&self, variable: &str) -> Result<(String, String), String> {
-        let mut texts = self.unit_texts().into_iter();
-        let found = texts.find(|(_, text)| unit_file::variable(text, variable).is_some());
+    /// Finds the last file of the unit that sets a variable.
+    fn find_unit_text_with(&self, variable: &str) -> Result<UnitText, String> {
+        let mut files = self.list_unit_texts().into_iter();
+        let found = files.find(|file| unit_file::find_variable(&file.text, variable).is_some());
         found.ok_or_else(|| format!("the place where the unit sets {variable} was not found"))
     }
 
     /// Changes a variable of the unit in the administrator's file, or overrides it if a package's file sets it.
     fn set_in_unit(&mut self, key: &str, value: &str) -> Result<(), String> {
         let name = env_var_name(key);
-        let (path, _) = self.unit_file_of(&name)?;
-        let specified = value.replace('%', "%%");
+        let path = self.find_unit_text_with(&name)?.path;
+        let escaped_value = value.replace('%', "%%");
         if self.is_editable(&path) {
-            return self.change(&path, key, |text| unit_file::set_variable(text, &name, &specified));
+            return self.edit_file(&path, key, |text| unit_file::set_variable(text, &name, &escaped_value));
         }
         self.set_outside_unit(key, value)
     }
@@ -290,12 +295,11 @@ impl<'a> SettingsDraft<'a> {
         }
     }
 
-    /// Sets a variable in our drop-in.
-    fn set_in_own_drop_in(&mut self, key: &str, name: &str, specified: &str) -> Result<(), String> {
+    fn set_in_own_drop_in(&mut self, message: &str, name: &str, escaped_value: &str) -> Result<(), String> {
         let own = self.own_drop_in();
-        self.change(&own, key, |text| {
-            unit_file::set_variable(text, name, specified)
-                .or_else(|| Some(unit_file::add(text, None, &environment_line(name, specified))))
+        self.edit_file(&own, message, |text| {
+            unit_file::set_variable(text, name, escaped_value)
+                .or_else(|| Some(unit_file::add_lines(text, None, &format_environment_line(name, escaped_value))))
         })
     }
 
@@ -315,8 +319,7 @@ impl<'a> SettingsDraft<'a> {
                 // Without a shell in between, a sibling's flag is on this command line.
                 SettingFrom::Flag if self.config.launcher.is_none() => {
                     return self.edit_command(key, |command| {
-                        let end = command.len();
-                        Some(vec![(end..end, flags::add(command, key, &escape_for_command(value))?)])
+                        Some(vec![flags::append(command, key, &escape_for_command(value))?])
                     });
                 }
                 SettingFrom::UnitEnvironment => in_unit = in_unit.or(Some(sibling)),
@@ -325,58 +328,66 @@ impl<'a> SettingsDraft<'a> {
         }
 
         if let Some(sibling) = in_unit {
-            let (path, _) = self.unit_file_of(&sibling)?;
+            let path = self.find_unit_text_with(&sibling)?.path;
             if self.is_editable(&path) {
-                let line = environment_line(&env_var_name(key), &value.replace('%', "%%"));
-                return self.change(&path, key, |text| {
-                    let (entry, _) = unit_file::variable(text, &sibling)?;
-                    Some(unit_file::add(text, Some(&entry), &line))
+                let line = format_environment_line(&env_var_name(key), &value.replace('%', "%%"));
+                return self.edit_file(&path, key, |text| {
+                    let directive = unit_file::find_variable(text, &sibling)?.directive;
+                    Some(unit_file::add_lines(text, Some(&directive), &line))
                 });
             }
         }
         self.set_outside_unit(key, value)
     }
 
-    /// Replaces places of the command line, from the last to the first. The command line of a package's unit is replaced as a whole in our
-    /// drop-in.
-    fn edit_command(
-        &mut self,
-        message: &str,
-        edit: impl Fn(&str) -> Option<Vec<(Range<usize>, String)>>,
-    ) -> Result<(), String> {
-        let mut texts = self.unit_texts().into_iter();
-        let found = texts.find_map(|(path, text)| Some((path, unit_file::last(&text, "ExecStart")?)));
+    /// Applies edits to the command line, which must be ordered from the last to the first. The command line of a package's
+    /// unit is replaced as a whole in our drop-in.
+    fn edit_command(&mut self, message: &str, edit: impl Fn(&str) -> Option<Vec<TextEdit>>) -> Result<(), String> {
+        let mut texts = self.list_unit_texts().into_iter();
+        let found =
+            texts.find_map(|UnitText { path, text }| Some((path, unit_file::find_last_directive(&text, "ExecStart")?)));
         let (path, entry) = found.ok_or("the unit has no ExecStart=")?;
 
-        let (command, _) = command_of(&entry.value);
-        let marks = entry.value.len() - command.len();
-        let unclear = || unsupported_syntax_error(format!("ExecStart= in {path}"));
-        let places = edit(command).ok_or_else(unclear)?;
+        let ExecStart { prefixes, command } = ExecStart::parse(&entry.value);
+        let syntax_error = || unsupported_syntax_error(format!("ExecStart= in {path}"));
+        let edits = edit(command).ok_or_else(syntax_error)?;
+        let edits: Vec<TextEdit> = edits.into_iter().map(|edit| edit.shift(prefixes.len())).collect();
 
         // Units that quadlet generates are overridden like a package's.
         if path.starts_with("/run/") && !path.starts_with("/run/systemd/generator") {
             return Err(format!("ExecStart= is overruled for a while by {path}"));
         }
         if self.is_editable(&path) {
-            return self.change(&path, message, |text| {
+            return self.edit_file(&path, message, |text| {
                 let mut text = text.to_owned();
-                for (place, shown) in &places {
-                    let entry = unit_file::last(&text, "ExecStart")?;
-                    text = unit_file::replace(&text, &entry, place.start + marks..place.end + marks, shown)?;
+                for edit in &edits {
+                    let entry = unit_file::find_last_directive(&text, "ExecStart")?;
+                    text = unit_file::replace(&text, &entry, edit.range.clone(), &edit.replacement)?;
                 }
                 Some(text)
             });
         }
 
         let mut whole = entry.value.clone();
-        for (place, shown) in &places {
-            whole.replace_range(place.start + marks..place.end + marks, shown);
+        for edit in &edits {
+            edit.apply(&mut whole);
         }
         let own = self.own_drop_in();
-        self.change(&own, message, |text| Some(unit_file::add(text, None, &format!("ExecStart=\nExecStart={whole}\n"))))
+        self.edit_file(&own, message, |text| {
+            Some(unit_file::add_lines(text, None, &format!("ExecStart=\nExecStart={whole}\n")))
+        })
     }
 }
 
-fn environment_line(name: &str, specified: &str) -> String {
-    format!("Environment={}\n", unit_file::assignment(name, specified))
+/// Fails if the flag is present but cannot be edited.
+fn set_or_append_flag(arguments: &str, key: &str, value: &str) -> Option<TextEdit> {
+    if flags::find_ranges(arguments, key)?.is_empty() {
+        flags::append(arguments, key, value)
+    } else {
+        flags::set_value(arguments, key, value)
+    }
+}
+
+fn format_environment_line(name: &str, escaped_value: &str) -> String {
+    format!("Environment={}\n", unit_file::quote_assignment(name, escaped_value))
 }

@@ -59,8 +59,8 @@ fn joining() -> WantedSettings {
     )
 }
 
-/// Edits, writes, reads again: everything is as wanted, and a second time changes nothing. The paths that changed.
-fn configured(files: &mut Files) -> Vec<String> {
+/// Verifies that the edits take effect and are idempotent. Returns the changed paths.
+fn apply_joining_settings(files: &mut Files) -> Vec<String> {
     let wanted = joining();
     let edits = edits(unit_name(files), &read_config(files), &wanted).unwrap();
     let mut paths = Vec::new();
@@ -93,7 +93,7 @@ fn assert_contains(text: &str, part: &str) {
 fn settings_are_changed_and_added_in_the_environment_file() {
     let text = "# mine\nETCD_INITIAL_CLUSTER=\"old\"\nETCD_DISCOVERY_SRV=lab.example\nETCD_DISCOVERY_SRV_NAME=c1\n#end";
     let mut files = Files::from([(LIB_UNIT, UNIT.to_owned()), ("/etc/default/etcd", text.to_owned())]);
-    assert_eq!(configured(&mut files), ["/etc/default/etcd"]);
+    assert_eq!(apply_joining_settings(&mut files), ["/etc/default/etcd"]);
     let expected = format!(
         "# mine\nETCD_INITIAL_CLUSTER=\"{CLUSTER}\"\nETCD_INITIAL_CLUSTER_STATE=\"existing\"\nETCD_SNAPSHOT_COUNT=\"5000\"\n# ETCD_DISCOVERY_SRV=lab.example\n# ETCD_DISCOVERY_SRV_NAME=c1\n#end"
     );
@@ -109,7 +109,7 @@ fn settings_are_changed_and_added_in_the_environment_file() {
 #[test]
 fn a_missing_optional_environment_file_is_created() {
     let mut files = Files::from([(LIB_UNIT, UNIT.to_owned())]);
-    assert_eq!(configured(&mut files), ["/etc/default/etcd"]);
+    assert_eq!(apply_joining_settings(&mut files), ["/etc/default/etcd"]);
 }
 
 #[test]
@@ -117,7 +117,7 @@ fn flags_in_a_variable_are_changed_and_added_there() {
     // As an operator might write it: quotes inside quotes, and a continued line.
     let text = "ETCD_DISCOVERY_SRV=\"lab.example\"\nETCD_PEER_AUTO_TLS=\"true\"\nDAEMON_ARGS=\"--initial-cluster-token 'tok' \\\n--initial-cluster-state 'new'\"\n";
     let mut files = Files::from([(LIB_UNIT, UNIT.to_owned()), ("/etc/default/etcd", text.to_owned())]);
-    assert_eq!(configured(&mut files), ["/etc/default/etcd"]);
+    assert_eq!(apply_joining_settings(&mut files), ["/etc/default/etcd"]);
     let got = &files["/etc/default/etcd"];
     assert_contains(got, "DAEMON_ARGS=\"--initial-cluster-token 'tok' \\\n--initial-cluster-state 'existing' --");
     assert!(got.starts_with("# ETCD_DISCOVERY_SRV=\"lab.example\"\nETCD_PEER_AUTO_TLS=\"true\"\n"), "{got}");
@@ -130,7 +130,7 @@ fn a_drop_in_of_the_administrator_is_changed_in_place() {
         (LIB_UNIT, UNIT.to_owned()),
         ("/etc/systemd/system/etcd.service.d/10-cluster.conf", drop_in.to_owned()),
     ]);
-    assert_eq!(configured(&mut files), ["/etc/systemd/system/etcd.service.d/10-cluster.conf"]);
+    assert_eq!(apply_joining_settings(&mut files), ["/etc/systemd/system/etcd.service.d/10-cluster.conf"]);
     let got = &files["/etc/systemd/system/etcd.service.d/10-cluster.conf"];
     assert!(
         got.starts_with(
@@ -145,7 +145,7 @@ fn a_drop_in_of_the_administrator_is_changed_in_place() {
 fn flags_of_a_unit_in_etc_are_changed_in_place() {
     let unit = "[Service]\nExecStart=-/usr/bin/etcd --name x \\\n  # why\n  --initial-cluster=\"old\" \\\n  --discovery-srv y --data-dir /d\nRestart=always\n";
     let mut files = Files::from([(ETC_UNIT, unit.to_owned())]);
-    assert_eq!(configured(&mut files), [ETC_UNIT]);
+    assert_eq!(apply_joining_settings(&mut files), [ETC_UNIT]);
     let got = &files[ETC_UNIT];
     assert_contains(got, "--name etcd-4 \\\n  # why\n  --initial-cluster=\"etcd-1=");
     assert_contains(got, "--data-dir /d --initial-cluster-state=existing --snapshot-count=5000\nRestart=always");
@@ -155,23 +155,23 @@ fn flags_of_a_unit_in_etc_are_changed_in_place() {
 fn the_unit_of_a_package_is_overridden_by_a_drop_in() {
     let unit = "[Service]\nExecStart=/usr/bin/etcd --name=%H --initial-cluster=old --discovery-srv y\n";
     let mut files = Files::from([("/usr/lib/systemd/system/etcd.service", unit.to_owned())]);
-    assert_eq!(configured(&mut files), [OWN_DROP_IN]);
+    assert_eq!(apply_joining_settings(&mut files), [OWN_DROP_IN]);
     assert_eq!(files["/usr/lib/systemd/system/etcd.service"], unit);
     let unit = "[Service]\nEnvironment=ETCD_NAME=x ETCD_INITIAL_CLUSTER=old\nExecStart=/usr/bin/etcd\n";
     let mut files = Files::from([("/usr/lib/systemd/system/etcd.service", unit.to_owned())]);
-    assert_eq!(configured(&mut files), [OWN_DROP_IN]);
+    assert_eq!(apply_joining_settings(&mut files), [OWN_DROP_IN]);
 }
 
 #[test]
 fn a_flag_in_a_variable_of_a_package_is_removed_in_a_drop_in() {
     let unit = "[Service]\nEnvironment=\"DAEMON_ARGS=--initial-cluster=old --discovery-srv y\" ETCD_NAME=x ETCD_DISCOVERY_SRV_NAME=z\nExecStart=/usr/bin/etcd $DAEMON_ARGS\n";
     let mut files = Files::from([("/usr/lib/systemd/system/etcd.service", unit.to_owned())]);
-    assert_eq!(configured(&mut files), [OWN_DROP_IN]);
+    assert_eq!(apply_joining_settings(&mut files), [OWN_DROP_IN]);
     assert_eq!(files["/usr/lib/systemd/system/etcd.service"], unit);
     assert!(!files[OWN_DROP_IN].contains("discovery"), "{files:#?}");
     assert!(files[OWN_DROP_IN].contains("\"ETCD_DISCOVERY_SRV_NAME=\"\n"), "{files:#?}");
     let mut files = Files::from([(ETC_UNIT, unit.to_owned())]);
-    assert_eq!(configured(&mut files), [ETC_UNIT]);
+    assert_eq!(apply_joining_settings(&mut files), [ETC_UNIT]);
     let got = &files[ETC_UNIT];
     assert_contains(got, "\n# Environment=\"DAEMON_ARGS=--initial-cluster=old --discovery-srv y\"");
 }
@@ -184,7 +184,7 @@ fn with_a_config_file_only_that_file_is_changed() {
         ("/etc/default/etcd", "ETCD_NAME=ignored\nDAEMON_ARGS=\"--config-file=/etc/etcd.yml\"\n".to_owned()),
         ("/etc/etcd.yml", yaml.to_owned()),
     ]);
-    assert_eq!(configured(&mut files), ["/etc/etcd.yml"]);
+    assert_eq!(apply_joining_settings(&mut files), ["/etc/etcd.yml"]);
     let got = &files["/etc/etcd.yml"];
     assert!(got.starts_with("# etcd\nname: 'etcd-4' # mine\ninitial-cluster: \"etcd-1="), "{got}");
     assert_contains(got, "# discovery-srv: y\npeer-transport-security:\n  auto-tls: true\n");
@@ -195,7 +195,7 @@ fn a_shell_between_systemd_and_etcd_passes_the_environment_file_on() {
     let unit = "[Service]\nEnvironmentFile=-/etc/etcd/etcd.conf\nExecStart=/bin/bash -c \"GOMAXPROCS=$(nproc) /usr/bin/etcd\"\n";
     let text = "[member]\nETCD_NAME=x\nexport GOMAXPROCS=2\n";
     let mut files = Files::from([(ETC_UNIT, unit.to_owned()), ("/etc/etcd/etcd.conf", text.to_owned())]);
-    assert_eq!(configured(&mut files), ["/etc/etcd/etcd.conf"]);
+    assert_eq!(apply_joining_settings(&mut files), ["/etc/etcd/etcd.conf"]);
     assert!(files["/etc/etcd/etcd.conf"].starts_with("[member]\nETCD_NAME=etcd-4\n"), "{files:#?}");
 }
 
@@ -203,14 +203,14 @@ fn a_shell_between_systemd_and_etcd_passes_the_environment_file_on() {
 fn a_variable_with_a_part_of_a_value_is_not_changed() {
     let unit = "[Service]\nEnvironmentFile=/etc/default/etcd\nEnvironment=NODE=x\nExecStart=/usr/bin/etcd --name=${NODE} --initial-cluster=${NODE}=http://${IP}:1\n";
     let mut files = Files::from([(ETC_UNIT, unit.to_owned()), ("/etc/default/etcd", "IP=10.0.0.1\n".to_owned())]);
-    assert_eq!(configured(&mut files), [ETC_UNIT]);
+    assert_eq!(apply_joining_settings(&mut files), [ETC_UNIT]);
 }
 
 #[test]
 fn flags_of_a_container_are_changed_after_its_image() {
     let unit = "[Service]\nEnvironment=VERSION=v3.5.16 ETCD_NAME=none\nExecStart=/usr/bin/podman run --rm --name etcd \\\n  -v /var/lib/etcd:/data quay.io/coreos/etcd:${VERSION} \\\n  etcd --name x --initial-cluster=old --discovery-srv y --data-dir=/data\nRestart=always\n";
     let mut files = Files::from([(ETC_UNIT, unit.to_owned())]);
-    assert_eq!(configured(&mut files), [ETC_UNIT]);
+    assert_eq!(apply_joining_settings(&mut files), [ETC_UNIT]);
     let got = &files[ETC_UNIT];
     assert_contains(
         got,
@@ -222,12 +222,12 @@ fn flags_of_a_container_are_changed_after_its_image() {
 fn variables_of_a_container_are_changed_in_their_place() {
     let line = "[Service]\nExecStart=/usr/bin/docker run --rm -e ETCD_NAME=x -eETCD_DISCOVERY_SRV=y --env=ETCD_INITIAL_CLUSTER=old --env ETCD_DISCOVERY_SRV_NAME=z etcd:3.5\n";
     let mut files = Files::from([(ETC_UNIT, line.to_owned())]);
-    assert_eq!(configured(&mut files), [ETC_UNIT]);
+    assert_eq!(apply_joining_settings(&mut files), [ETC_UNIT]);
     assert!(!files[ETC_UNIT].contains("DISCOVERY"), "{files:#?}");
     let file = "[Service]\nExecStart=/usr/bin/docker run --env-file /etc/etcd.env etcd:3.5 --initial-cluster-token=t\n";
     let text = "# ours\nETCD_NAME=x\nETCD_INITIAL_CLUSTER=old\nETCD_DISCOVERY_SRV=y\n";
     let mut files = Files::from([(ETC_UNIT, file.to_owned()), ("/etc/etcd.env", text.to_owned())]);
-    assert_eq!(configured(&mut files), ["/etc/etcd.env", ETC_UNIT]);
+    assert_eq!(apply_joining_settings(&mut files), ["/etc/etcd.env", ETC_UNIT]);
     let expected = format!("# ours\nETCD_NAME=etcd-4\nETCD_INITIAL_CLUSTER={CLUSTER}\n# ETCD_DISCOVERY_SRV=y\n");
     assert_eq!(files["/etc/etcd.env"], expected, "quotes would be a part of the value");
 }
@@ -237,25 +237,25 @@ fn a_unit_of_quadlet_is_overridden_by_a_drop_in() {
     let unit = "[Service]\nExecStart=/usr/bin/podman run --name systemd-%N --cgroups=split -d quay.io/coreos/etcd:v3.6.4 etcd --name=x --initial-cluster=old\n";
     let made = "/run/systemd/generator/etcd.service";
     let mut files = Files::from([(made, unit.to_owned())]);
-    assert_eq!(configured(&mut files), [OWN_DROP_IN]);
+    assert_eq!(apply_joining_settings(&mut files), [OWN_DROP_IN]);
     assert_eq!(files[made], unit);
 }
 
 #[test]
-fn members_in_another_order_are_the_same_members() {
-    let says = |list: &str, name: &str| {
+fn members_in_another_order_need_no_edit() {
+    let needs_no_edit = |list: &str, name: &str| {
         let env = format!("ETCD_NAME={name}\nETCD_INITIAL_CLUSTER={list}\n");
         let files = Files::from([(LIB_UNIT, UNIT.to_owned()), ("/etc/default/etcd", env)]);
         let wanted = wanted(&[("name", name), ("initial-cluster", "a=http://a:1,b=http://b:1")], &[]);
         edits("etcd", &read_config(&files), &wanted).unwrap().is_empty()
     };
-    assert!(says("b=http://b:1/,other=http://a:1", "b"));
-    assert!(!says("x=http://b:1,a=http://a:1", "b"), "its own name must be listed");
-    assert!(!says("b=http://b:1,a=http://a:2", "b"));
+    assert!(needs_no_edit("b=http://b:1/,other=http://a:1", "b"));
+    assert!(!needs_no_edit("x=http://b:1,a=http://a:1", "b"), "its own name must be listed");
+    assert!(!needs_no_edit("b=http://b:1,a=http://a:2", "b"));
 }
 
 #[test]
-fn unclear_places_are_refused_with_the_lines_to_write() {
+fn unsafe_edits_are_refused_with_the_lines_to_write() {
     let refused = |files: Files| edits("etcd", &read_config(&files), &joining()).unwrap_err();
     let shell = "[Service]\nExecStart=/bin/sh -c \"GOMAXPROCS=2 /usr/bin/etcd --name x\"\n";
     let reason = refused(Files::from([(LIB_UNIT, shell.to_owned())]));
@@ -296,7 +296,7 @@ fn an_instance_never_changes_a_file_that_other_instances_read() {
             (COMMON, common.to_owned()),
             ("/etc/etcd/main.env", "PORT=2379\n".to_owned()),
         ]);
-        let changed = configured(&mut files);
+        let changed = apply_joining_settings(&mut files);
         assert!(changed.iter().all(|path| path.contains("main")), "{lines}: {changed:?}");
     }
 }

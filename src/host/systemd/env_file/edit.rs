@@ -1,105 +1,99 @@
-//! Edits of environment files: each leaves every other byte as it is, and is read back before it counts.
+//! Edits environment files. An edit preserves all other bytes, and fails unless the result reads back as expected.
 
 use std::ops::Range;
 
-use super::{EnvFile, Quote, escaped, in_double_quotes, line, read};
+use super::{Assignment, EnvFile, Quote, double_quote, escape_in_double_quotes, format_line, read};
 
-/// The file with this value for `name`, wherever it was set last; `None`: it is not set, or cannot be changed for sure.
+/// Changes the last assignment of `name`. Fails if there is none.
 pub fn set(text: &str, name: &str, value: &str) -> Option<String> {
     let file = read(text);
-    let old = file.last(name)?;
+    let old = file.last_assignment(name)?;
     if old.value == value {
         return Some(text.to_owned());
     }
-    let raw = text.get(old.behind.clone())?;
-    let lead = raw.len() - raw.trim_start_matches([' ', '\t']).len();
-    let plain = value.chars().all(is_plain) && !value.is_empty();
-    let shown = match raw.trim().chars().next() {
+
+    let raw = text.get(old.raw_value.clone())?;
+    let replacement = match raw.trim().chars().next() {
         Some('\'') if !value.contains('\'') => format!("'{value}'"),
-        Some(first) if first != '"' && first != '\'' && plain => value.to_owned(),
-        None if plain => value.to_owned(),
-        _ => in_double_quotes(value),
+        first if !matches!(first, Some('"' | '\'')) && is_plain(value) => value.to_owned(),
+        _ => double_quote(value),
     };
-    let place = old.behind.start + lead..old.behind.end;
-    replace_and_verify(text, place, &shown, &file, (name, value))
+
+    let leading_whitespace = raw.len() - raw.trim_start_matches([' ', '\t']).len();
+    let span = old.raw_value.start + leading_whitespace..old.raw_value.end;
+    replace_and_verify(text, span, &replacement, &file, name, value)
 }
 
-/// The file with a part of a value replaced, as it is written: `part` counts bytes of the value.
-/// `None`: it is not set, or cannot be changed for sure.
+/// Replaces a byte range of a variable's value, and keeps the quoting of the rest if possible. Fails if it is not set.
 pub fn replace(text: &str, name: &str, part: Range<usize>, with: &str) -> Option<String> {
     let file = read(text);
-    let old = file.last(name)?;
+    let old = file.last_assignment(name)?;
     let mut wanted = old.value.clone();
     wanted.get(part.clone())?;
     wanted.replace_range(part.clone(), with);
 
-    let count = |end: usize| old.value.get(..end).map(|before| before.chars().count());
-    let first = count(part.start)?;
-    let end = count(part.end)?;
-    let place = match old.letters.get(first..end)? {
+    let count_chars = |end: usize| old.value.get(..end).map(|before| before.chars().count());
+    let first = count_chars(part.start)?;
+    let end = count_chars(part.end)?;
+    let location = match old.chars.get(first..end)? {
         [] => {
-            let before = first.checked_sub(1).and_then(|last| old.letters.get(last));
-            before.map(|letter| (letter.place.end..letter.place.end, letter.inside))
+            let before = first.checked_sub(1).and_then(|last| old.chars.get(last));
+            before.map(|c| (c.span.end..c.span.end, c.quote))
         }
-        [one, rest @ ..] => {
-            let last = rest.last().unwrap_or(one);
-            let alike = rest.iter().all(|letter| letter.inside == one.inside);
-            alike.then_some((one.place.start..last.place.end, one.inside))
+        [head, rest @ ..] => {
+            let last = rest.last().unwrap_or(head);
+            let has_same_quotes = rest.iter().all(|c| c.quote == head.quote);
+            has_same_quotes.then_some((head.span.start..last.span.end, head.quote))
         }
     };
 
-    let in_place = place.and_then(|(place, inside)| {
-        let shown = match inside {
-            Quote::Double => escaped(with),
+    let in_place = location.and_then(|(span, quote)| {
+        let replacement = match quote {
+            Quote::Double => escape_in_double_quotes(with),
             Quote::Single if !with.contains('\'') => with.to_owned(),
             Quote::None if !with.contains(['\\', '\n', '\r']) => with.to_owned(),
             _ => return None,
         };
-        replace_and_verify(text, place, &shown, &file, (name, &wanted))
+        replace_and_verify(text, span, &replacement, &file, name, &wanted)
     });
     in_place.or_else(|| set(text, name, &wanted))
 }
 
-/// The file with a comment above the assignment that counts.
+/// Inserts a comment above the last assignment of `name`.
 pub fn comment_above(text: &str, name: &str, comment: &str) -> Option<String> {
-    let at = read(text).last(name)?.lines.start;
+    let offset = read(text).last_assignment(name)?.lines.start;
     let mut changed = text.to_owned();
-    changed.insert_str(at, &format!("# {}\n", one_line(comment)));
+    changed.insert_str(offset, &format!("# {}\n", flatten_comment(comment)));
     Some(changed)
 }
 
 /// Some versions of systemd continue a comment that ends with a backslash.
-fn one_line(text: &str) -> String {
+fn flatten_comment(text: &str) -> String {
     text.replace(['\n', '\r', '\\'], " ").trim_end().to_owned()
 }
 
-/// The file with one more assignment, after the last one whose name begins with `beside`, otherwise at its end. `None`: this cannot be done
-/// safely.
-pub fn add(text: &str, beside: &str, name: &str, value: &str) -> Option<String> {
+/// Adds an assignment after the last one whose name has the prefix, or else at the end of the file.
+pub fn add(text: &str, sibling_prefix: &str, name: &str, value: &str) -> Option<String> {
     let file = read(text);
-    let sibling = file.values.iter().rev().find(|assignment| assignment.name.starts_with(beside));
-    let at = sibling.map_or(text.len(), |assignment| assignment.lines.end);
-    let mut shown = sibling.map_or_else(
-        || line(name, value),
-        |sibling| {
-            let bare = sibling.letters.iter().all(|letter| letter.inside == Quote::None);
-            let plain = value.chars().all(is_plain) && !value.is_empty();
-            if bare && plain { format!("{name}={value}\n") } else { line(name, value) }
-        },
-    );
-    let mut changed = text.to_owned();
-    if at > 0 && !text[..at].ends_with(['\n', '\r']) {
-        shown.insert(0, '\n');
+    let sibling = file.values.iter().rev().find(|assignment| assignment.name.starts_with(sibling_prefix));
+    let offset = sibling.map_or(text.len(), |assignment| assignment.lines.end);
+
+    let is_unquoted = |sibling: &Assignment| sibling.chars.iter().all(|c| c.quote == Quote::None);
+    let omits_quotes = sibling.is_some_and(is_unquoted) && is_plain(value);
+    let mut line = if omits_quotes { format!("{name}={value}\n") } else { format_line(name, value) };
+    if offset > 0 && !text[..offset].ends_with(['\n', '\r']) {
+        line.insert(0, '\n');
     }
-    changed.insert_str(at, &shown);
+    let mut changed = text.to_owned();
+    changed.insert_str(offset, &line);
+
     let mut expected = file.pairs();
-    let nth = file.values.iter().filter(|other| other.lines.end <= at).count();
-    expected.insert(nth, (name, value));
-    let after = read(&changed);
-    (after.pairs() == expected && after.doubts() == file.doubts()).then_some(changed)
+    let index = file.values.iter().filter(|other| other.lines.end <= offset).count();
+    expected.insert(index, (name, value));
+    reads_back_as(&changed, &expected, &file).then_some(changed)
 }
 
-/// The file with every assignment of `name` made a comment. `None`: it cannot be done for sure.
+/// Turns every assignment of `name` into a comment.
 pub fn comment_out(text: &str, name: &str) -> Option<String> {
     let file = read(text);
     let mut changed = text.to_owned();
@@ -108,35 +102,42 @@ pub fn comment_out(text: &str, name: &str) -> Option<String> {
         let body = lines.trim_end_matches(['\n', '\r']);
         let end = &lines[body.len()..];
         let comment = if body.contains(['\n', '\r']) || body.ends_with('\\') {
-            format!("# {name}={}{end}", assignment.value.replace(['\n', '\r', '\\'], " ").trim_end())
+            format!("# {name}={}{end}", flatten_comment(&assignment.value))
         } else {
             format!("# {body}{end}")
         };
         changed.replace_range(assignment.lines.clone(), &comment);
     }
+
     let mut expected = file.pairs();
     expected.retain(|(other, _)| *other != name);
-    let after = read(&changed);
-    (after.pairs() == expected && after.doubts() == file.doubts()).then_some(changed)
+    reads_back_as(&changed, &expected, &file).then_some(changed)
 }
 
-/// Characters that need no quotes, for systemd and for a shell that reads the same file.
-fn is_plain(c: char) -> bool {
-    c.is_ascii_alphanumeric() || "_-./:,=@%+[]".contains(c)
+/// Whether the value needs no quotes, both for systemd and for a shell that reads the same file.
+fn is_plain(value: &str) -> bool {
+    !value.is_empty() && value.chars().all(|c| c.is_ascii_alphanumeric() || "_-./:,=@%+[]".contains(c))
 }
 
-/// The text with one place replaced, if reading it again gives this variable its new value and changes nothing else.
+/// Fails unless the replacement gives the variable this value and changes nothing else.
 fn replace_and_verify(
     text: &str,
-    place: Range<usize>,
-    shown: &str,
-    file: &EnvFile,
-    new: (&str, &str),
+    span: Range<usize>,
+    replacement: &str,
+    original: &EnvFile,
+    name: &str,
+    value: &str,
 ) -> Option<String> {
     let mut changed = text.to_owned();
-    changed.replace_range(place, shown);
-    let mut expected = file.pairs();
-    *expected.iter_mut().rfind(|(name, _)| *name == new.0)? = new;
-    let after = read(&changed);
-    (after.pairs() == expected && after.doubts() == file.doubts()).then_some(changed)
+    changed.replace_range(span, replacement);
+
+    let mut expected = original.pairs();
+    *expected.iter_mut().rfind(|(other, _)| *other == name)? = (name, value);
+    reads_back_as(&changed, &expected, original).then_some(changed)
+}
+
+/// Whether the text has exactly these assignments, and the same misleading lines as the original.
+fn reads_back_as(text: &str, expected: &[(&str, &str)], original: &EnvFile) -> bool {
+    let file = read(text);
+    file.pairs() == expected && file.list_misleading_reasons() == original.list_misleading_reasons()
 }

@@ -5,13 +5,13 @@ use proptest::sample::select;
 use super::*;
 use crate::host::systemd::split_words;
 
-fn pairs(text: &str) -> Vec<(String, String)> {
+fn read_pairs(text: &str) -> Vec<(String, String)> {
     let values = read(text).values;
     values.into_iter().map(|one| (one.name, one.value)).collect()
 }
 
-fn one(text: &str) -> String {
-    let values = pairs(text);
+fn read_only_value(text: &str) -> String {
+    let values = read_pairs(text);
     assert_eq!(values.len(), 1, "{text}");
     values[0].1.clone()
 }
@@ -36,14 +36,14 @@ fn values_are_read_as_systemd_reads_them() {
         ("A=b # no comment", "b # no comment"),
         ("A=b=c", "b=c"),
     ] {
-        assert_eq!(one(text), value, "{text}");
+        assert_eq!(read_only_value(text), value, "{text}");
     }
 }
 
 #[test]
 fn quoting_differs_from_the_shell() {
     // A shell reads `--token 'x'`; systemd keeps the quotes that follow the escape.
-    assert_eq!(one(r"A='--token '\''x'\'' y'"), "--token ''x''' y'");
+    assert_eq!(read_only_value(r"A='--token '\''x'\'' y'"), "--token ''x''' y'");
     assert_eq!(
         split_words("--token ''x'' y").unwrap().into_iter().map(|word| word.text).collect::<Vec<_>>(),
         ["--token", "x", "y"]
@@ -51,18 +51,18 @@ fn quoting_differs_from_the_shell() {
 }
 
 #[test]
-fn comments_and_what_is_no_variable() {
+fn comments_are_skipped_and_misleading_lines_are_reported() {
     let file = read("# A=1\n;B=2\n\nexport C=3\nD=4\nloose\n# x \\\nE=5\n");
     let found: Vec<(&str, &str)> = file.pairs();
     assert_eq!(found, [("D", "4"), ("E", "5")]);
-    assert_eq!(file.doubtful.len(), 3, "{:?}", file.doubtful);
-    assert_eq!(read("A='b").doubtful.len(), 1);
+    assert_eq!(file.misleading_lines.len(), 3, "{:?}", file.misleading_lines);
+    assert_eq!(read("A='b").misleading_lines.len(), 1);
 }
 
 #[test]
-fn a_line_of_ours_reads_back() {
+fn a_formatted_line_is_read_back_unchanged() {
     for value in ["", "a b", "--x='y z' \"q\" \\ `id` $(id) $HOME ${X}", "a\nb", " lead trail ", "é"] {
-        assert_eq!(one(&line("A", value)), value);
+        assert_eq!(read_only_value(&format_line("A", value)), value);
     }
 }
 
@@ -86,8 +86,8 @@ fn edit_preserves_quoting_and_other_lines() {
 }
 
 #[test]
-fn a_part_of_a_value_changes_where_it_stands() {
-    let value = read(FILE).last("DAEMON_ARGS").unwrap().value.clone();
+fn a_part_of_a_value_is_replaced_in_place() {
+    let value = read(FILE).last_assignment("DAEMON_ARGS").unwrap().value.clone();
     let at = value.find("new").unwrap();
     let changed = replace(FILE, "DAEMON_ARGS", at..at + 3, "existing").unwrap();
     assert_eq!(changed, FILE.replace("'new'", "'existing'"));
@@ -95,17 +95,17 @@ fn a_part_of_a_value_changes_where_it_stands() {
 }
 
 #[test]
-fn what_is_added_stands_beside_its_siblings() {
+fn a_new_variable_is_added_after_its_siblings() {
     assert_eq!(add(FILE, "ETCD_", "ETCD_X", "y").unwrap(), FILE.replace("ETCD_NAME=b\n", "ETCD_NAME=b\nETCD_X=y\n"));
     assert_eq!(add("A=1", "ETCD_", "B", "2").unwrap(), "A=1\nB=\"2\"\n");
     assert_eq!(add("", "ETCD_", "B", "2").unwrap(), "B=\"2\"\n");
     // The line would become the end of the value above.
     assert_eq!(add("A=\\\n", "ETCD_", "B", "2"), None);
-    assert_eq!(read("A=\\\n").doubts(), ["the value of A continues after the end of the file"]);
+    assert_eq!(read("A=\\\n").list_misleading_reasons(), ["the value of A continues after the end of the file"]);
 }
 
 #[test]
-fn what_is_commented_out_is_still_there_to_be_read() {
+fn a_commented_out_variable_keeps_its_old_value_visible() {
     assert_eq!(
         comment_out(FILE, "ETCD_NAME").unwrap(),
         FILE.replace("ETCD_NAME=a", "# ETCD_NAME=a").replace("ETCD_NAME=b", "# ETCD_NAME=b")
@@ -152,28 +152,28 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 2000, failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    fn whatever_the_file_an_edit_gives_the_value_and_leaves_the_rest(text in any_file(), value in any_value()) {
+    fn an_edit_of_any_file_sets_the_value_and_preserves_the_rest(text in any_file(), value in any_value()) {
         let before = read(&text);
         for old in &before.values {
             let name = &old.name;
             if let Some(changed) = set(&text, name, &value) {
-                let last = before.last(name).unwrap();
+                let last = before.last_assignment(name).unwrap();
                 let read_back = read(&changed);
-                prop_assert_eq!(&read_back.last(name).unwrap().value, &value);
+                prop_assert_eq!(&read_back.last_assignment(name).unwrap().value, &value);
                 prop_assert_eq!(set(&changed, name, &value), Some(changed.clone()));
-                prop_assert!(changed.starts_with(&text[..last.behind.start]));
-                prop_assert!(changed.ends_with(&text[last.behind.end..]));
+                prop_assert!(changed.starts_with(&text[..last.raw_value.start]));
+                prop_assert!(changed.ends_with(&text[last.raw_value.end..]));
             }
             if let Some(changed) = comment_out(&text, name) {
-                prop_assert!(read(&changed).last(name).is_none());
+                prop_assert!(read(&changed).last_assignment(name).is_none());
                 prop_assert_eq!(comment_out(&changed, name), Some(changed.clone()));
             }
         }
         let added = add(&text, "ETCD_", "NEW_ONE", &value);
-        prop_assert!(added.is_some() || !before.doubtful.is_empty());
+        prop_assert!(added.is_some() || !before.misleading_lines.is_empty());
         if let Some(changed) = added {
             let after = read(&changed);
-            prop_assert_eq!(&after.last("NEW_ONE").unwrap().value, &value);
+            prop_assert_eq!(&after.last_assignment("NEW_ONE").unwrap().value, &value);
             prop_assert_eq!(after.values.len(), before.values.len() + 1);
         }
     }

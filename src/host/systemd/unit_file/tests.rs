@@ -3,23 +3,23 @@ use proptest::prelude::*;
 use proptest::sample::select;
 
 use super::*;
-use crate::host::systemd::{list, section};
+use crate::host::systemd::{list_values, read_section};
 
 const UNIT: &str = "[Unit]\nDescription=etcd\n\n[Service]\nEnvironment=A=1 \"ETCD_NAME=a b\"\n# why\nEnvironment=ETCD_X=x\nEnvironment=\"DAEMON_ARGS=--token one \\\n  --state new\"\nExecStart=-/usr/bin/etcd --name a \\\n# in between\n  --data-dir=/srv \\\n  $DAEMON_ARGS\nRestart=always\n[Install]\nWantedBy=multi-user.target";
 
 #[test]
-fn entries_are_those_that_systemd_reads() {
+fn directives_are_read_as_systemd_reads_them() {
     let entries = read(UNIT);
-    let exec = last(UNIT, "ExecStart").unwrap();
-    assert_eq!(exec.value, list(&section(UNIT, "Service"), "ExecStart").pop().unwrap());
+    let exec = find_last_directive(UNIT, "ExecStart").unwrap();
+    assert_eq!(exec.value, list_values(&read_section(UNIT, "Service"), "ExecStart").pop().unwrap());
     let sections: Vec<&str> = entries.iter().map(|entry| entry.section.as_str()).collect();
     assert_eq!(sections, ["Unit", "Service", "Service", "Service", "Service", "Service", "Install"]);
     assert_eq!(entries.last().unwrap().value, "multi-user.target");
 }
 
 #[test]
-fn a_part_of_a_command_changes_where_it_stands() {
-    let exec = last(UNIT, "ExecStart").unwrap();
+fn a_part_of_a_command_is_replaced_in_place() {
+    let exec = find_last_directive(UNIT, "ExecStart").unwrap();
     let at = exec.value.find("/srv").unwrap();
     let changed = replace(UNIT, &exec, at..at + 4, "/var").unwrap();
     assert_eq!(changed, UNIT.replace("/srv", "/var"));
@@ -30,12 +30,11 @@ fn a_part_of_a_command_changes_where_it_stands() {
 }
 
 #[test]
-fn a_variable_changes_in_its_own_quotes() {
+fn a_changed_variable_keeps_its_quotes() {
     assert_eq!(set_variable(UNIT, "ETCD_NAME", "c").unwrap(), UNIT.replace("=a b\"", "=c\""));
     assert_eq!(set_variable(UNIT, "ETCD_X", "y").unwrap(), UNIT.replace("ETCD_X=x", "ETCD_X=y"));
     assert_eq!(set_variable(UNIT, "ETCD_X", "y z").unwrap(), UNIT.replace("ETCD_X=x", "\"ETCD_X=y z\""));
-    let (_, word) = variable(UNIT, "DAEMON_ARGS").unwrap();
-    let at = assigned(&word, "DAEMON_ARGS").unwrap().find("new").unwrap();
+    let at = find_variable(UNIT, "DAEMON_ARGS").unwrap().value.find("new").unwrap();
     let changed = replace_in_variable(UNIT, "DAEMON_ARGS", at..at + 3, "existing").unwrap();
     assert_eq!(changed, UNIT.replace("--state new", "--state existing"));
     assert_eq!(set_variable(UNIT, "ABSENT", "y"), None);
@@ -44,17 +43,17 @@ fn a_variable_changes_in_its_own_quotes() {
 }
 
 #[test]
-fn what_is_added_stands_in_the_service() {
-    let (entry, _) = variable(UNIT, "ETCD_X").unwrap();
+fn lines_are_added_to_the_service_section() {
+    let entry = find_variable(UNIT, "ETCD_X").unwrap().directive;
     let line = "Environment=ETCD_Y=y\n";
-    assert_eq!(add(UNIT, Some(&entry), line), UNIT.replace("ETCD_X=x\n", "ETCD_X=x\nEnvironment=ETCD_Y=y\n"));
-    assert_eq!(add("", None, line), format!("[Service]\n{line}"));
-    assert_eq!(add("[Service]\nA=b", None, line), format!("[Service]\nA=b\n{line}"));
-    assert!(add(UNIT, None, line).ends_with(&format!("multi-user.target\n[Service]\n{line}")));
+    assert_eq!(add_lines(UNIT, Some(&entry), line), UNIT.replace("ETCD_X=x\n", "ETCD_X=x\nEnvironment=ETCD_Y=y\n"));
+    assert_eq!(add_lines("", None, line), format!("[Service]\n{line}"));
+    assert_eq!(add_lines("[Service]\nA=b", None, line), format!("[Service]\nA=b\n{line}"));
+    assert!(add_lines(UNIT, None, line).ends_with(&format!("multi-user.target\n[Service]\n{line}")));
 }
 
 #[test]
-fn a_variable_goes_and_leaves_a_comment() {
+fn a_removed_variable_leaves_a_comment() {
     let gone = take_variable_out(UNIT, "ETCD_X").unwrap();
     assert_eq!(gone, UNIT.replace("Environment=ETCD_X=x", "# Environment=ETCD_X=x"));
     let gone = take_variable_out(UNIT, "ETCD_NAME").unwrap();
@@ -70,7 +69,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 1000, failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    fn whatever_the_file_an_edit_gives_the_value_and_leaves_the_rest(
+    fn an_edit_of_any_file_sets_the_value_and_preserves_the_rest(
         pieces in vec(select(vec![
             "[Service]\n", "[Unit]\n", "Environment=", "ETCD_X=1", "\"ETCD_X=2 3\"", "B='4'", " ", "\\\n", "\n", "\n", "#", ";",
             "ExecStart=/etcd --x", "é", "\"", "'", "=", "\r\n", "Environment=\n",
@@ -79,15 +78,14 @@ proptest! {
     ) {
         let text = format!("[Service]\n{}", pieces.concat());
         if let Some(changed) = set_variable(&text, "ETCD_X", value) {
-            let (_, word) = variable(&changed, "ETCD_X").unwrap();
-            prop_assert_eq!(assigned(&word, "ETCD_X").unwrap(), value);
+            prop_assert_eq!(find_variable(&changed, "ETCD_X").unwrap().value, value);
             prop_assert_eq!(set_variable(&changed, "ETCD_X", value), Some(changed.clone()));
-            let (entry, _) = variable(&text, "ETCD_X").unwrap();
+            let entry = find_variable(&text, "ETCD_X").unwrap().directive;
             prop_assert!(changed.starts_with(&text[..entry.lines.start]));
             prop_assert!(changed.ends_with(&text[entry.lines.end..]));
         }
         if let Some(changed) = take_variable_out(&text, "ETCD_X") {
-            prop_assert!(variable(&changed, "ETCD_X").is_none());
+            prop_assert!(find_variable(&changed, "ETCD_X").is_none());
         }
     }
 }

@@ -56,8 +56,9 @@ impl Condition for Listens {
         let called = self.called(context);
         let host = self.host(context);
 
+        let problems = called.iter().filter_map(|url| url.find_connection_problem(config));
         let (saw, lines): (Vec<String>, Vec<String>) =
-            called.iter().filter_map(|one| one.connection_problem(config)).unzip();
+            problems.map(|problem| (problem.reason, problem.correction)).unzip();
         if !saw.is_empty() {
             return refuse(
                 format!("{host}: {}", saw.join("; ")),

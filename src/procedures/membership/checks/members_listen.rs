@@ -44,9 +44,11 @@ impl Condition for MembersListen {
         for (found, config) in configs {
             let config = config?;
             let mut urls = found.as_member.split(',').filter_map(|part| part.split_once('='));
-            if let Some((saw, _)) = urls.find_map(|(_, url)| AdvertisedUrl::by_peers(url).connection_problem(config)) {
+            if let Some(problem) =
+                urls.find_map(|(_, url)| AdvertisedUrl::by_peers(url).find_connection_problem(config))
+            {
                 hosts.push(found.host.as_str());
-                problems.push(format!("{}: {saw}", found.host));
+                problems.push(format!("{}: {}", found.host, problem.reason));
             }
         }
 

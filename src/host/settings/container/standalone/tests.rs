@@ -37,17 +37,17 @@ fn read_config(changes: &[(&str, Value)], volume: Value) -> ConfigState {
     read(&inspected, None, &|path, kind| ConfigText::new(path, kind, None))
 }
 
-fn local() -> Value {
+fn local_volume() -> Value {
     json!({"Name": "data", "Driver": "local", "Options": null})
 }
 
 #[test]
 fn settings_have_the_paths_and_ports_of_the_host() {
-    let config = read_config(&[], local());
+    let config = read_config(&[], local_volume());
     assert_eq!((config.unreadable(), &config.blocked), (None, &None));
     assert_eq!(config.value("data-dir"), Some("/var/lib/docker/volumes/data/_data/etcd"));
     assert_eq!(config.value("listen-peer-urls"), Some("http://0.0.0.0:12380"));
-    let host_network = read_config(&[("/HostConfig/NetworkMode", json!("host"))], local());
+    let host_network = read_config(&[("/HostConfig/NetworkMode", json!("host"))], local_volume());
     assert_eq!(host_network.value("listen-peer-urls"), Some("http://0.0.0.0:2380"));
     let bind_volume = json!({"Name": "data", "Driver": "local", "Options": {"o": "bind", "device": "/disk/"}});
     assert_eq!(read_config(&[("/Config/Env", json!([]))], bind_volume).value("data-dir"), Some("/disk/etcd-1.etcd"));
@@ -55,7 +55,7 @@ fn settings_have_the_paths_and_ports_of_the_host() {
 
 #[test]
 fn a_change_of_settings_is_refused_with_the_lines_and_the_compose_file() {
-    let config = read_config(&[], local());
+    let config = read_config(&[], local_volume());
     let wanted = |settings: &[(&str, &str)]| WantedSettings {
         set: settings.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect(),
         ..WantedSettings::default()
@@ -76,11 +76,11 @@ fn a_change_of_settings_is_refused_with_the_lines_and_the_compose_file() {
 fn a_container_that_loses_its_data_when_it_stops_blocks_changes() {
     let nfs = json!({"Name": "data", "Driver": "local", "Options": {"type": "nfs", "device": ":/export"}});
     for config in [
-        read_config(&[("/Mounts", json!([]))], local()),
+        read_config(&[("/Mounts", json!([]))], local_volume()),
         read_config(&[], nfs),
         read_config(&[], json!({"Name": "data", "Driver": "cloud"})),
-        read_config(&[("/HostConfig/AutoRemove", json!(true))], local()),
-        read_config(&[("/Config/Labels", json!({"com.docker.swarm.service.name": "etcd"}))], local()),
+        read_config(&[("/HostConfig/AutoRemove", json!(true))], local_volume()),
+        read_config(&[("/Config/Labels", json!({"com.docker.swarm.service.name": "etcd"}))], local_volume()),
     ] {
         assert!(config.blocked.is_some(), "{config:#?}");
     }
@@ -89,7 +89,7 @@ fn a_container_that_loses_its_data_when_it_stops_blocks_changes() {
 #[test]
 fn the_settings_behind_an_entrypoint_script_are_not_understood() {
     assert!(matches!(
-        read_config(&[("/Path", json!("/entrypoint.sh"))], local()).known("name"),
+        read_config(&[("/Path", json!("/entrypoint.sh"))], local_volume()).known("name"),
         Known::NotUnderstood(_)
     ));
 }

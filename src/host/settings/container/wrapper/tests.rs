@@ -9,7 +9,7 @@ use crate::host::settings::{ConfigKind, ConfigState, ConfigText};
 const UNIT: &str = "/etc/systemd/system/etcd.service";
 const SCRIPT: &str = "/usr/local/bin/etcd";
 const ENV_FILE: &str = "/etc/etcd.env";
-const TO: OverridePath<'_> = OverridePath { unit: "etcd", name: "forced", process: false };
+const OVERRIDE_PATH: OverridePath<'_> = OverridePath { unit: "etcd", name: "forced", process: false };
 
 /// The files of a host, by path.
 struct Files(BTreeMap<String, String>);
@@ -27,7 +27,7 @@ impl Files {
 
     fn read_config(&self) -> ConfigState {
         let file = |path: &str, kind| ConfigText::new(path, kind, self.0.get(path).cloned());
-        let parts = [file(UNIT, ConfigKind::Unit), file(&TO.drop_in(), ConfigKind::DropIn)];
+        let parts = [file(UNIT, ConfigKind::Unit), file(&OVERRIDE_PATH.drop_in(), ConfigKind::DropIn)];
         let parts = parts.into_iter().filter(|part| part.exists).collect();
         let volume = |_: &str| None;
         reader::read(&Sources {
@@ -51,10 +51,13 @@ impl Files {
     }
 
     /// Writes an override, checks that etcd gets it, and returns the copy of the script.
-    fn overridden(&mut self, settings: &[(&str, &str)]) -> Result<String, String> {
-        let drafted = draft(&self.read_config(), TO, &pairs(settings))?;
+    fn write_override(&mut self, settings: &[(&str, &str)]) -> Result<String, String> {
+        let drafted = draft(&self.read_config(), OVERRIDE_PATH, &pairs(settings))?;
         let (_, copy) = drafted.wrapper.clone().unwrap();
-        self.0.extend([(TO.drop_in(), drafted.drop_in_text(TO)), (TO.wrapper_file(), copy.clone())]);
+        self.0.extend([
+            (OVERRIDE_PATH.drop_in(), drafted.drop_in_text(OVERRIDE_PATH)),
+            (OVERRIDE_PATH.wrapper_file(), copy.clone()),
+        ]);
         self.assert_reaches_etcd(settings);
         Ok(copy)
     }
@@ -131,16 +134,16 @@ fn a_setting_that_cannot_reach_etcd_is_refused_with_its_line() {
 #[test]
 fn temporary_settings_reach_etcd_through_a_copy_of_the_script() {
     let forced = [("force-new-cluster", "true"), ("election-timeout", "100")];
-    let copy = with_env_file().overridden(&forced).unwrap();
+    let copy = with_env_file().write_override(&forced).unwrap();
     assert!(copy.contains("--restart=no quay.io"), "{copy}");
     let mut files = with_whole_environment("helper /run/socket ");
-    assert!(files.overridden(&forced).unwrap().ends_with("\"$@\" --election-timeout=100\n"));
+    assert!(files.write_override(&forced).unwrap().ends_with("\"$@\" --election-timeout=100\n"));
     assert_eq!(files.read_config().value("name"), Some("demo-1"));
     let mut redirected =
         Files::new("ExecStart=/bin/sh -e /usr/local/bin/etcd", "docker run etcd:3 --election-timeout=1 >>/log 2>&1");
-    assert!(redirected.overridden(&forced).unwrap().ends_with("--election-timeout=100 >>/log 2>&1\n"));
+    assert!(redirected.write_override(&forced).unwrap().ends_with("--election-timeout=100 >>/log 2>&1\n"));
     let mut relative = Files::new("ExecStart=/usr/local/bin/etcd", "cd \"$(dirname \"$0\")\"\ndocker run etcd:3");
-    assert!(relative.overridden(&forced).unwrap_err().contains(SCRIPT));
+    assert!(relative.write_override(&forced).unwrap_err().contains(SCRIPT));
 }
 
 #[test]
@@ -176,7 +179,7 @@ fn computed_settings_are_not_understood() {
         let mut files = Files::new("Environment=ETCD_NAME=unit\nExecStart=/usr/local/bin/etcd x", script);
         assert!(matches!(files.read_config().known("name"), Known::NotUnderstood(_)), "{script}");
         assert!(files.configure(&[("name", "new")]).is_err(), "{script}");
-        assert!(files.overridden(&[("name", "new")]).is_err(), "{script}");
+        assert!(files.write_override(&[("name", "new")]).is_err(), "{script}");
     }
 }
 
