@@ -47,7 +47,7 @@ pub async fn run(context: &Context, args: &CleanArgs) -> Result<Exit, Failure> {
     let hosts = select_hosts(&settings, &args.hosts)?;
     let transport = context.connect(&settings).await?;
     let cleanup = Cleanup { context, settings: &settings, transport: &transport, hosts: &hosts, unique_data };
-    let decisions = cleanup.decide(true).await?;
+    let decisions = cleanup.decide().await?;
 
     let ui = &context.ui;
     if ui.is_json() {

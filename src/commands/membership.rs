@@ -15,6 +15,7 @@ use crate::procedures::health::unfenced;
 use crate::session::act::{non_empty_parameters, plan_and_run_on};
 use crate::session::act_options::old_data_to::OldDataOptions;
 use crate::session::act_options::{ActOptions, Parameters};
+use crate::session::new_host::NewHost;
 use crate::session::settings::Settings;
 use crate::session::{Context, Exit, Failure, choose, new_host, runs};
 use crate::ui::prompt::Prompt;
@@ -99,7 +100,7 @@ pub async fn add(context: &Context, args: &AddMemberArgs) -> Result<Exit, Failur
     if cluster.settings.cluster.host(&host).is_none() && new_host::can_offer(&cluster.settings, &args.change.act) {
         let members: Vec<Member> =
             cluster.members().await.members.into_iter().filter_map(|state| state.member).collect();
-        if new_host::offer_to_add(context, &cluster.settings, &host, &members).await? {
+        if new_host::offer_to_add(context, &cluster.settings, &host, &members).await? == NewHost::Added {
             cluster = ConnectedCluster::of(context, &args.change).await?;
         }
     }

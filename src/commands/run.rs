@@ -114,20 +114,13 @@ pub async fn apply(context: &Context, args: &ApplyArgs) -> Result<Exit, Failure>
         return refused(run);
     }
 
+    let confirm_mode = act::ConfirmMode::from_yes_flag(args.yes);
     if !context.ui.is_json() {
-        act::show_before_confirmation(context, &plan, &[], None, args.yes);
+        act::show_before_confirmation(context, &plan, act::PlanProgress::default(), confirm_mode);
     }
     let inventory =
         InventoryUpdate { settings: &settings, update: UpdateMode::from_flags(args.write_inventory, args.yes) };
-    let ended = act::confirm_and_execute(
-        context,
-        act::ConfirmMode::from_yes_flag(args.yes),
-        &plan,
-        &transport,
-        begin_saved_plan,
-        inventory,
-    )
-    .await;
+    let ended = act::confirm_and_execute(context, confirm_mode, &plan, &transport, begin_saved_plan, inventory).await;
     run_retention::prune(context, &settings);
     ended?;
     Ok(Exit::Done)

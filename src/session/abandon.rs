@@ -53,34 +53,44 @@ pub(crate) async fn record_abandonment(
     Ok(())
 }
 
-/// Clears the run's markers on all hosts. `from` is the `--from` flag, if any, for the retry hint.
+/// Clears the run's markers on all hosts. The retry hint repeats `from_host` as `--from`.
 pub(crate) async fn clear_markers(
     cluster: &ClusterConfig,
     run: &RunId,
     transport: &dyn Transport,
-    from: &str,
+    from_host: Option<&str>,
 ) -> Result<(), Failure> {
     let mut hosts: Vec<String> = cluster.hosts.iter().map(|host| host.name.clone()).collect();
     hosts.sort_unstable();
-    let left: Vec<lock::MarkerRef> = hosts.iter().map(|host| lock::MarkerRef::of_any_attempt(host)).collect();
-    lock::clear_markers(run, transport, &left).await;
-    let queries = hosts.iter().map(|host| lock::read_marker(transport, host));
-    let found = join_all(queries).await;
-    let uncleared = hosts.iter().zip(found).filter_map(|(host, marker)| match marker {
-        Ok(marker) => marker.is_some_and(|marker| marker.run == *run).then(|| format!("{host} is still locked")),
-        Err(error) => Some(format!("{host}: {}", error.message)),
-    });
-    let uncleared: Vec<String> = uncleared.collect();
-    if uncleared.is_empty() {
+    let markers: Vec<lock::MarkerRef> = hosts.iter().map(|host| lock::MarkerRef::of_any_attempt(host)).collect();
+    lock::clear_markers(run, transport, &markers).await;
+
+    let responses = join_all(hosts.iter().map(|host| lock::read_marker(transport, host))).await;
+    let mut causes = Vec::new();
+    for (host, response) in hosts.iter().zip(responses) {
+        match response {
+            Ok(Some(marker)) if marker.run == *run => causes.push(format!("{host} is still locked")),
+            Ok(_) => {}
+            Err(error) => causes.push(format!("{host}: {}", error.message)),
+        }
+    }
+    if causes.is_empty() {
         return Ok(());
     }
-    let failure = Failure::new(Exit::Failed, "failed to unlock all hosts");
-    let failure = uncleared.into_iter().fold(failure, Failure::cause);
-    Err(failure.hint(format!("once they are reachable: etcdops runs abandon {run}{from}")))
+
+    let from_flag = from_host.map(|host| format!(" --from {host}")).unwrap_or_default();
+    let failure = Failure { causes, ..Failure::new(Exit::Failed, "failed to unlock all hosts") };
+    Err(failure.hint(format!("once they are reachable: etcdops runs abandon {run}{from_flag}")))
 }
 
-/// Clears the markers of a finished run on hosts that could not be reached when it ended. `false`: there are none.
-pub(crate) async fn clear_old_markers(context: &Context, stored: &StoredRun) -> Result<bool, Failure> {
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum StaleMarkers {
+    Removed,
+    NotFound,
+}
+
+/// Clears the markers of a finished run on hosts that could not be reached when it ended.
+pub(crate) async fn clear_stale_markers(context: &Context, stored: &StoredRun) -> Result<StaleMarkers, Failure> {
     let plan = &stored.plan;
     let settings = context.settings_for_run(&plan.cluster).await?;
     let transport = context.connect(&settings).await?;
@@ -99,13 +109,13 @@ pub(crate) async fn clear_old_markers(context: &Context, stored: &StoredRun) -> 
     }
 
     if markers.is_empty() {
-        return Ok(false);
+        return Ok(StaleMarkers::NotFound);
     }
 
-    let left = lock::clear_markers(&plan.run, &transport, &markers).await;
-    if !left.is_empty() {
+    let still_locked = lock::clear_markers(&plan.run, &transport, &markers).await;
+    if !still_locked.is_empty() {
         return Err(Failure::new(Exit::Failed, format!("failed to remove the lock of run {}", stored.id))
-            .cause(format!("Still locked: {}", left.join(", ")))
+            .cause(format!("Still locked: {}", still_locked.join(", ")))
             .hint("test the connections, then try again: etcdops config check"));
     }
 
@@ -115,5 +125,5 @@ pub(crate) async fn clear_old_markers(context: &Context, stored: &StoredRun) -> 
         stored.id,
         hosts.join(", ")
     ));
-    Ok(true)
+    Ok(StaleMarkers::Removed)
 }

@@ -35,17 +35,17 @@ impl<'a> IntendedLosses<'a> {
     }
 }
 
-fn shared_store(cluster: &ClusterConfig) -> Option<BackupStore> {
+fn find_shared_store(cluster: &ClusterConfig) -> Option<BackupStore> {
     cluster.backups.group.as_ref().and_then(|_| BackupStore::for_cluster(cluster))
 }
 
 fn read_accepted_state(cluster: &ClusterConfig) -> Option<LastKnown> {
-    LastKnown::parse(&shared_store(cluster)?.unless_hung(READ_TIMEOUT, BackupStore::accepted_state).ok()??)
+    LastKnown::parse(&find_shared_store(cluster)?.unless_hung(READ_TIMEOUT, BackupStore::accepted_state).ok()??)
 }
 
 /// Publishes the record to other accounts, if the backup store is shared.
 pub(crate) fn share_accepted_state(context: &Context, cluster: &ClusterConfig, record: &LastKnown) {
-    let Some(store) = shared_store(cluster) else { return };
+    let Some(store) = find_shared_store(cluster) else { return };
     let text = serde_json::to_vec_pretty(record).unwrap_or_default();
     let written = store.unless_hung(STORE_TIMEOUT, move |store| store.set_accepted_state(&text));
     if let Err(reason) = written.and_then(|written| written.map_err(|error| error.message)) {

@@ -9,6 +9,7 @@ use serde_json::Value;
 
 use super::act_options::{ActOptions, Parameters};
 use super::catalogue::{is_urgent, load_included, open_catalogue_for_plan};
+use super::catch_up::DataComparison;
 use super::closing::InventoryUpdate;
 use super::confirm::no_terminal_error;
 use super::hooks::check_hook_keys;
@@ -16,6 +17,8 @@ use super::inventory_change::UpdateMode;
 use super::manual::{inspect_overridden_services, manual_commands};
 use super::refusal::{check_names, failure_from_refusals};
 use super::remembered::last_known;
+use super::runs::LockPolicy;
+use super::secrets::PlanOrigin;
 use super::settings::Settings;
 use super::takeover::Takeover;
 use super::{Context, Exit, Failure, catch_up, local_commands, resume, run_retention, runs, secrets};
@@ -38,6 +41,7 @@ use crate::engine::run::prepare::prepare_plan;
 use crate::engine::run::state::State;
 use crate::engine::runbook::catalogue::Catalogue;
 use crate::engine::runbook::check::check_runbook;
+use crate::engine::runbook::types::Runbook;
 use crate::procedures::backup::store::BackupStore;
 use crate::procedures::health::notes::backup_elsewhere;
 use crate::procedures::recovery::assess::text::{EXCEEDED, PLAN_AGAIN};
@@ -81,23 +85,28 @@ pub(crate) async fn plan_and_run_on(
     let plan = make_plan(context, options, settings, transport, runbook, parameters).await?;
 
     // With `--yes` there is no prompt, so acquiring the lock fails soon enough.
-    let will_be_reviewed = options.is_dry_run() || !options.yes && !options.is_confirmed;
-    let lock =
-        if will_be_reviewed { runs::check_lock(context, &plan, options.takes_over, transport).await } else { Ok(()) };
+    let will_be_reviewed = options.is_dry_run() || ConfirmMode::from_options(options) == ConfirmMode::Prompt;
+    let lock_check = if will_be_reviewed {
+        runs::check_lock(context, &plan, LockPolicy::from_options(options), transport).await
+    } else {
+        Ok(())
+    };
     context.ui.status(None);
     if !options.is_dry_run() {
-        lock.clone()?;
+        lock_check.clone()?;
     }
 
     show_plan(context, options, &plan, transport).await?;
     if !options.is_dry_run() {
         run_plan(context, options, settings, transport, &plan).await?;
-    } else if let Err(refusal) = lock.and_then(|()| check_store(&plan)) {
+    } else if let Err(refusal) = lock_check.and_then(|()| check_backup_store_access(&plan)) {
         if context.ui.is_trial() {
             return Err(refusal);
         }
         context.ui.warn(&format!("this plan cannot run now: {}", refusal.message));
-        refusal.hint.inspect(|hint| context.ui.suggest_next_step(hint));
+        if let Some(hint) = &refusal.hint {
+            context.ui.suggest_next_step(hint);
+        }
     }
     Ok(plan)
 }
@@ -118,13 +127,13 @@ pub(crate) async fn run_plan(
 
     let mut is_confirmed = options.is_confirmed;
     if !find_takeover(context, options, plan, transport).await?.is_empty() {
-        check_store(plan)?;
+        check_backup_store_access(plan)?;
         confirm_plan(context, options.yes || is_confirmed, plan).await?;
         is_confirmed = true;
         // Somebody may have resumed the run while the operator was reading the plan.
-        runs::check_lock(context, plan, true, transport).await?;
-        Box::pin(find_takeover(context, options, plan, transport).await?.complete(context, settings, plan, transport))
-            .await?;
+        runs::check_lock(context, plan, LockPolicy::IgnoreFailedRecoveries, transport).await?;
+        let takeover = find_takeover(context, options, plan, transport).await?;
+        Box::pin(takeover.complete(context, settings, plan, transport)).await?;
     }
 
     let mode = if is_confirmed && !options.yes {
@@ -132,10 +141,10 @@ pub(crate) async fn run_plan(
     } else {
         ConfirmMode::from_yes_flag(options.yes)
     };
-    let ended =
-        confirm_and_execute(context, mode, plan, transport, begin_run, InventoryUpdate { settings, update }).await;
+    let inventory = InventoryUpdate { settings, update };
+    let result = confirm_and_execute(context, mode, plan, transport, begin_run, inventory).await;
     run_retention::prune(context, settings);
-    ended
+    result
 }
 
 async fn find_takeover(
@@ -165,6 +174,16 @@ pub(crate) enum ConfirmMode {
 impl ConfirmMode {
     pub(crate) fn from_yes_flag(yes: bool) -> Self {
         if yes { Self::AssumeYes } else { Self::Prompt }
+    }
+
+    fn from_options(options: &ActOptions) -> Self {
+        if options.yes {
+            Self::AssumeYes
+        } else if options.is_confirmed {
+            Self::AlreadyConfirmed
+        } else {
+            Self::Prompt
+        }
     }
 }
 
@@ -216,24 +235,24 @@ pub(crate) async fn make_plan(
     };
 
     check_names(options, &settings.cluster)?;
-    if selects_backup(&document, parameters) {
+    if defaults_to_newest_backup(&document, parameters) {
         super::other_stores::refuse_if_newer(context, settings).await?;
     }
 
-    let caught_up = Box::pin(catch_up::refresh_state(context, settings, &options.dead, transport));
-    let (mut prepared, caught_up) = tokio::join!(prepare_plan(&request, transport), caught_up);
-    caught_up.check_cluster(settings, options)?;
+    let refresh = Box::pin(catch_up::refresh_state(context, settings, &options.dead, transport));
+    let (mut prepared, refreshed) = tokio::join!(prepare_plan(&request, transport), refresh);
+    refreshed.check_cluster(settings, options)?;
 
-    let placement = caught_up.placement.clone();
+    let placement = refreshed.placement.clone();
     let replan = async || {
         let remembered = &LastKnownState { placement: placement.clone(), ..last_known(&settings.cluster.name) };
         prepare_plan(&Request { remembered, ..request }, transport).await
     };
-    if caught_up.is_changed() {
+    if refreshed.is_changed() {
         prepared = replan().await;
     }
     if let Ok(plan) = &prepared
-        && Box::pin(caught_up.finds_difference(context, plan, transport)).await
+        && Box::pin(refreshed.compare_before_removal(context, plan, transport)).await == DataComparison::NewDifference
     {
         prepared = replan().await;
     }
@@ -275,31 +294,26 @@ fn check_agreed_loss(options: &ActOptions, plan: &Plan) -> Result<(), Failure> {
     Err(excess.into_iter().fold(failure, Failure::cause).cause("No data was replaced.").hint(PLAN_AGAIN))
 }
 
-/// Whether a parameter that was not given defaults to the newest backup.
-fn selects_backup(runbook: &crate::engine::runbook::types::Runbook, given: &Parameters) -> bool {
+fn defaults_to_newest_backup(runbook: &Runbook, given: &Parameters) -> bool {
     let mut defaulted = runbook.parameters.iter().filter(|(name, _)| !given.contains_key(name.as_str()));
     defaulted.any(|(_, parameter)| {
         parameter.default.as_ref().and_then(Value::as_str).is_some_and(|text| text.contains("backups.newest"))
     })
 }
 
-fn load_runbook(
-    context: &Context,
-    catalogue: &Catalogue,
-    name: &str,
-) -> Result<crate::engine::runbook::types::Runbook, Failure> {
+fn load_runbook(context: &Context, catalogue: &Catalogue, name: &str) -> Result<Runbook, Failure> {
     let entry = catalogue.entry(name)?;
-    let colour = context.ui.screen.color_talk;
-    let columns = context.ui.screen.talk_columns;
-    let shown = |found: &[yaml::Diagnostic]| {
+    let screen = &context.ui.screen;
+    let to_failure = |diagnostics: &[yaml::Diagnostic]| {
         Failure::usage(format!("runbook {name} is invalid"))
-            .snippet(yaml::render(found, &entry.source, colour, columns))
+            .snippet(yaml::render(diagnostics, &entry.source, screen.color_talk, screen.talk_columns))
             .hint(format!("etcdops runbooks check {name}"))
     };
-    let document = entry.document().map_err(|found| shown(found))?;
-    let found = check_runbook(document, catalogue);
-    if !found.is_empty() {
-        return Err(shown(&found));
+
+    let document = entry.document().map_err(|diagnostics| to_failure(diagnostics))?;
+    let diagnostics = check_runbook(document, catalogue);
+    if !diagnostics.is_empty() {
+        return Err(to_failure(&diagnostics));
     }
     Ok(document.runbook.clone())
 }
@@ -324,13 +338,13 @@ pub(crate) async fn show_plan(
     let print = |view: &View<'_>| ui.data(&plan_view::render(plan, view));
     let view = || View { flags: Some(&flags), ..View::new(ui.screen.prose_width(), ui.paint()) };
     let sequel = options.sequel.as_ref().filter(|_| ui.options.verbose == 0);
-    let whole = sequel.map(|sequel| plan_view::chain::append_sequel(plan, sequel));
-    let whole = whole.as_ref().unwrap_or(plan);
+    let with_sequel = sequel.map(|sequel| plan_view::chain::append_sequel(plan, sequel));
+    let with_sequel = with_sequel.as_ref().unwrap_or(plan);
 
     if options.manual {
-        let units = inspect_overridden_services(plan, transport).await;
+        let services = inspect_overridden_services(plan, transport).await;
         let commands = |step: &PlannedStep, call: &PlannedCall| {
-            let lines = manual_commands(plan, step, call, &units);
+            let lines = manual_commands(plan, step, call, &services);
             // A script must be printed as it would run.
             if call.effects().opaque.is_some() {
                 lines
@@ -347,19 +361,19 @@ pub(crate) async fn show_plan(
         print(&view());
     } else if options.plan {
         let view = View { columns: ui.screen.prose_width().min(MAX_PLAN_WIDTH), ..view() };
-        ui.data(&plan_view::short::render(whole, &view, false));
+        ui.data(&plan_view::short::render(with_sequel, &view, false));
     } else if plan.changes_anything() && !options.is_dry_run() && !options.is_previewed {
         if options.is_confirmed && ui.options.verbose == 0 {
-            show_warnings(context, plan);
+            show_plan_warnings(context, plan);
         } else {
-            show_before_confirmation(context, whole, &[], None, options.yes || options.is_confirmed);
+            show_before_confirmation(context, with_sequel, PlanProgress::default(), ConfirmMode::from_options(options));
         }
     }
     Ok(())
 }
 
 /// For a run that the confirmed plan of an earlier run has listed.
-fn show_warnings(context: &Context, plan: &Plan) {
+fn show_plan_warnings(context: &Context, plan: &Plan) {
     let ui = &context.ui;
     let flags = ui.cluster_flags();
     let view = View { flags: Some(&flags), ..View::new(ui.screen.talk_width().min(MAX_PLAN_WIDTH), ui.paint_stderr()) };
@@ -379,37 +393,38 @@ pub(crate) fn fill_inventory_commands(plan: &mut Plan, settings: &Settings) -> R
     })
 }
 
-/// Prints a plan to stderr before it is confirmed or run. `-v` selects the full form. For a resumed run, `done` lists
-/// the completed steps and `now` is the current cluster state.
-pub(crate) fn show_before_confirmation(
-    context: &Context,
-    plan: &Plan,
-    done: &[String],
-    now: Option<&Model>,
-    yes: bool,
-) {
+/// How far a resumed run has come. The default stands for a new run.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct PlanProgress<'a> {
+    pub(crate) done_steps: &'a [String],
+    pub(crate) current_model: Option<&'a Model>,
+}
+
+/// Prints a plan to stderr before it is confirmed or run. `-v` selects the full form.
+pub(crate) fn show_before_confirmation(context: &Context, plan: &Plan, progress: PlanProgress<'_>, mode: ConfirmMode) {
     let ui = &context.ui;
-    if yes && ui.options.quiet {
+    let will_prompt = mode == ConfirmMode::Prompt;
+    if !will_prompt && ui.options.quiet {
         return;
     }
     let without_hooks = context.global.no_hooks.then(|| Plan { hooks: Vec::new(), ..plan.clone() });
     let plan = without_hooks.as_ref().unwrap_or(plan);
 
     if ui.options.verbose > 0 {
-        ui.eprint(&render_full_plan(context, plan, done));
+        ui.eprint(&render_full_plan(context, plan, progress.done_steps));
     } else {
         let flags = ui.cluster_flags();
         let view = View {
-            done,
-            now,
+            done: progress.done_steps,
+            now: progress.current_model,
             flags: Some(&flags),
             ..View::new(ui.screen.talk_width().min(MAX_PLAN_WIDTH), ui.paint_stderr())
         };
-        ui.eprint(&plan_view::short::render(plan, &view, !yes));
+        ui.eprint(&plan_view::short::render(plan, &view, will_prompt));
     }
 
     // A prompt brings its own empty line.
-    if yes {
+    if !will_prompt {
         ui.eprint("");
     }
 }
@@ -422,7 +437,7 @@ fn render_full_plan(context: &Context, plan: &Plan, done: &[String]) -> String {
     plan_view::render(plan, &view)
 }
 
-/// The function that starts a run: [`begin`], or its counterpart for a saved plan.
+/// The function that starts a run: [`begin_run`], or its counterpart for a saved plan.
 type BeginFn = for<'a> fn(&'a Confirmation<'a>, RunContext<'a>) -> LocalBoxFuture<'a, RunResult>;
 
 pub(crate) async fn confirm_and_execute(
@@ -433,18 +448,19 @@ pub(crate) async fn confirm_and_execute(
     begin: BeginFn,
     inventory: InventoryUpdate<'_>,
 ) -> Result<(), Failure> {
-    check_store(plan)?;
-    secrets::load_for_plan(context, plan, false).await?;
+    check_backup_store_access(plan)?;
+    secrets::load_for_plan(context, plan, PlanOrigin::Local).await?;
     let confirmation = obtain_confirmation(context, mode, plan, &State::default()).await?;
 
     let store = context.runs();
     // A saved plan that was refused can be retried with a fresh journal.
     let refused = store.load(&plan.run).ok().filter(|earlier| earlier.state.ended == Some(RunOutcome::Refused));
-    let (known, record) = match refused {
+    let (known_len, replacement) = match refused {
         Some(earlier) => (earlier.bytes, Some("")),
         None => (0, None),
     };
-    let journal = store.open(&plan.run, known, record).map_err(|error| Failure::from_error(Exit::Refused, &error))?;
+    let journal =
+        store.open(&plan.run, known_len, replacement).map_err(|error| Failure::from_error(Exit::Refused, &error))?;
 
     let interrupt = super::signals::listen(&context.ui);
     super::pins::add(context, plan).await;
@@ -457,11 +473,11 @@ pub(crate) async fn confirm_and_execute(
     };
 
     let ending = begin(&confirmation, run_context).await;
-    resume::conclude(context, plan, transport, ending, inventory).await
+    resume::report_or_continue(context, plan, transport, ending, inventory).await
 }
 
 /// Refuses a plan that takes a backup if this account cannot add one to the backup store.
-fn check_store(plan: &Plan) -> Result<(), Failure> {
+fn check_backup_store_access(plan: &Plan) -> Result<(), Failure> {
     let takes_backup = plan.has_effect(|effects| {
         matches!(effects.backups, Some(BackupEffect::TakesSnapshot | BackupEffect::CopiesDataDir))
     });
@@ -471,11 +487,11 @@ fn check_store(plan: &Plan) -> Result<(), Failure> {
         .map_err(|denied| Failure::refused(denied.reason).cause("nothing was changed").hint(denied.hint))
 }
 
-/// Creates the renderer that shows a run in this terminal and to other processes. `earlier` holds a resumed run's past
-/// events, which are not shown again.
-pub(crate) fn create_renderer(context: &Context, earlier: &[Event], run: &RunId) -> Box<dyn Renderer> {
+/// Creates the renderer that shows a run in this terminal and to other processes. A resumed run's past events are not
+/// shown again.
+pub(crate) fn create_renderer(context: &Context, past_events: &[Event], run: &RunId) -> Box<dyn Renderer> {
     let dir = context.runs().run_dir(run);
-    Box::new(ProgressWriter::new(live::renderer(&context.ui, earlier), &dir))
+    Box::new(ProgressWriter::new(live::renderer(&context.ui, past_events), &dir))
 }
 
 /// Asks the operator to confirm the remaining steps.
@@ -491,7 +507,7 @@ pub(crate) async fn obtain_confirmation<'p>(
         let done: Vec<String> = steps.filter(|path| state.is_done(path)).cloned().collect();
         // JSON output has no plan before the run, but the question refers to it.
         if context.ui.is_json() && !confirmation::list_questions(plan, state).is_empty() {
-            show_before_confirmation(context, plan, &done, None, false);
+            show_before_confirmation(context, plan, PlanProgress { done_steps: &done, current_model: None }, mode);
         }
         prompt = prompt.with_plan(render_full_plan(context, plan, &done));
     }

@@ -1,6 +1,6 @@
 //! Chooses between a run's local journal and its copies on the hosts.
 
-use super::{Context, Exit, Failure, adopt, dirs};
+use super::{Context, Exit, Failure, dirs};
 use crate::base::id::RunId;
 use crate::base::join::join_all;
 use crate::cluster::host::ClusterConfig;
@@ -36,6 +36,10 @@ impl AdoptedRun {
     }
 }
 
+fn is_done_or_abandoned(stored: &StoredRun) -> bool {
+    stored.state.abandoned || stored.state.ended == Some(RunOutcome::Done)
+}
+
 /// A run from another bastion needs its full ID, because only that bastion can resolve abbreviations.
 pub(crate) fn parse_full_run_id(name: &str) -> Result<RunId, Failure> {
     name.parse().map_err(|_| {
@@ -64,13 +68,13 @@ pub(crate) async fn find_run(
 
     // The named host must respond. It has no journal if it was unreachable when the run began, so fall back to other
     // hosts.
-    let named = read_host_journal(host, run, transport).await?;
-    let mut found = read_host_journals(cluster, run, Some(host), transport).await;
-    if let Some(named) = named {
-        found.insert(0, (host.to_owned(), named));
+    let named_copy = read_host_journal(host, run, transport).await?;
+    let mut copies = read_host_journals(cluster, run, Some(host), transport).await;
+    if let Some(text) = named_copy {
+        copies.insert(0, (host.to_owned(), text));
     }
 
-    let Some((host, _)) = found.first() else {
+    let Some((host, _)) = copies.first() else {
         // A run sets its markers before it copies its journal to the hosts.
         return match local {
             Some(_) => Ok(Some(AdoptedRun::from_local(store.load(run).map_err(to_failure)?))),
@@ -78,7 +82,7 @@ pub(crate) async fn find_run(
         };
     };
 
-    let Some(longest) = journal_copies::find_longest_copy(host, &found) else {
+    let Some(longest) = journal_copies::find_longest_copy(host, &copies) else {
         return Err(Failure::bug("the copy that was just read is gone"));
     };
     if !longest.diverged_hosts.is_empty() {
@@ -101,20 +105,22 @@ pub(crate) async fn find_run(
 
 /// Sanitizes a journal from a host, whose administrator could have edited it. Descriptions are regenerated, all hosts
 /// must be in the inventory, and only the inventory's commands can run on this machine.
-fn restrict_to_inventory(mut stored: StoredRun, own: &ClusterConfig) -> Result<StoredRun, Failure> {
+fn restrict_to_inventory(mut stored: StoredRun, inventory: &ClusterConfig) -> Result<StoredRun, Failure> {
     let run = &stored.id;
-    stored.plan.cluster.clients.clone_from(&own.clients);
+    stored.plan.cluster.clients.clone_from(&inventory.clients);
+
     // Another inventory may list more spare hosts.
-    let used: Vec<String> = stored.plan.hosts().into_iter().map(str::to_owned).collect();
-    stored.plan.cluster.hosts.retain(|host| used.contains(&host.name) || own.host(&host.name).is_some());
+    let used_hosts: Vec<String> = stored.plan.hosts().into_iter().map(str::to_owned).collect();
+    stored.plan.cluster.hosts.retain(|host| used_hosts.contains(&host.name) || inventory.host(&host.name).is_some());
     for host in &mut stored.plan.cluster.hosts {
-        let Some(known) = own.host(&host.name) else {
+        let Some(known) = inventory.host(&host.name) else {
             let text = format!("run {run} has steps on {}, which is not in this inventory", host.name);
-            let hint = format!("add {} under `hosts:` of {}, then try again", host.name, own.name);
+            let hint = format!("add {} under `hosts:` of {}, then try again", host.name, inventory.name);
             return Err(Failure::refused(text).cause("nothing was changed").hint(hint));
         };
         host.freeze.clone_from(&known.freeze);
     }
+
     stored.plan = stored.plan.regenerate_descriptions().map_err(|reason| {
         Failure::refused(format!("run {run} was started by an incompatible version of etcdops"))
             .cause(reason)
@@ -165,8 +171,10 @@ pub(crate) async fn find_remote_completion(
         return Ok(None);
     };
     let later = fetch_newer_record(&run.stored, transport).await;
-    let is_over = |later: &StoredRun| later.state.abandoned || later.state.ended == Some(RunOutcome::Done);
-    later.filter(is_over).map(Some).ok_or(refused)
+    match later {
+        Some(later) if is_done_or_abandoned(&later) => Ok(Some(later)),
+        _ => Err(refused),
+    }
 }
 
 /// How another bastion has ended the run.
@@ -192,51 +200,56 @@ fn diverged_journal_error(run: &RunId, host: &str, common: usize) -> Failure {
 
 /// Fails if a process on this machine is still executing the run.
 pub(crate) fn refuse_if_running(stored: &StoredRun) -> Result<(), Failure> {
-    let Some(by) = &stored.state.operator else {
+    let Some(executor) = &stored.state.operator else {
         return Ok(());
     };
-    if stored.state.ended.is_none() && operator::is_process_alive(by) == Some(true) {
-        return Err(Failure::refused(format!("run {} is still running (process {} of {})", stored.id, by.pid, by.who))
-            .cause("nothing was changed")
-            .hint("wait for the run, or interrupt it with Ctrl-C in its terminal"));
+    if stored.state.ended.is_none() && operator::is_process_alive(executor) == Some(true) {
+        return Err(Failure::refused(format!(
+            "run {} is still running (process {} of {})",
+            stored.id, executor.pid, executor.who
+        ))
+        .cause("nothing was changed")
+        .hint("wait for the run, or interrupt it with Ctrl-C in its terminal"));
     }
     Ok(())
 }
 
 /// Reads the run's journal from all reachable hosts other than `except`.
-pub(super) async fn read_host_journals(
+async fn read_host_journals(
     cluster: &ClusterConfig,
     run: &RunId,
     except: Option<&str>,
     transport: &dyn Transport,
 ) -> Vec<(String, String)> {
     let hosts = cluster.hosts.iter().filter(|host| Some(host.name.as_str()) != except);
-    let asked =
+    let queries =
         hosts.map(|host| async move { (host.name.clone(), read_host_journal(&host.name, run, transport).await) });
-    let responses = join_all(asked).await;
-    let found = responses.into_iter().filter_map(|(host, copy)| Some((host, copy.ok()??)));
-    found.collect()
+    let responses = join_all(queries).await;
+    responses.into_iter().filter_map(|(host, copy)| Some((host, copy.ok()??))).collect()
 }
 
 async fn read_host_journal(host: &str, run: &RunId, transport: &dyn Transport) -> Result<Option<String>, Failure> {
     Ok(query_host(host, op::ReadJournal { run: run.clone() }, transport, HOST_QUERY_TIMEOUT).await?)
 }
 
-/// The record that hosts have of the run, if another bastion has continued it. It replaces the one on this machine if the run has ended.
+/// The record that hosts have of the run, if another bastion has continued it. It replaces the local record if the run
+/// has ended.
 pub(crate) async fn fetch_newer_record(stored: &StoredRun, transport: &dyn Transport) -> Option<StoredRun> {
     let store = Store::new(dirs::runs());
     let own = store.read_journal(&stored.id).ok()??;
-    let found = adopt::read_host_journals(&stored.plan.cluster, &stored.id, None, transport).await;
-    let longer = found.iter().map(|(_, copy)| journal_copies::trim_partial_line(copy));
+    let responses = read_host_journals(&stored.plan.cluster, &stored.id, None, transport).await;
+
+    let copies = responses.iter().map(|(_, copy)| journal_copies::trim_partial_line(copy));
     // The last records on this machine may have reached no host before another bastion took over.
-    let longer = longer.filter(|copy| match journal_copies::compare_journals(&own, copy) {
+    let continuations = copies.filter(|copy| match journal_copies::compare_journals(&own, copy) {
         Relation::Behind => true,
         Relation::Diverged(common) => common > 0,
         Relation::Same | Relation::Ahead => false,
     });
-    let longest = longer.max_by_key(|copy| copy.len())?;
+    let longest = continuations.max_by_key(|copy| copy.len())?;
     let later = Store::parse_journal(longest).ok()?;
-    let is_over = later.state.abandoned || later.state.ended == Some(RunOutcome::Done);
+
+    let is_over = is_done_or_abandoned(&later);
     let extends_local = journal_copies::compare_journals(&own, longest) == Relation::Behind;
     if !is_over && !extends_local {
         return None;

@@ -21,10 +21,10 @@ pub(crate) fn backup_list_of(cluster: &ClusterConfig) -> Result<BackupList, Fail
 
 /// The backup with this name, or with this unique prefix.
 pub(crate) fn find<'s>(cluster: &str, backup_list: &'s BackupList, name: &str) -> Result<&'s StoredBackup, Failure> {
-    let mut begin = backup_list.backups.iter().filter(|backup| backup.manifest.name.starts_with(name));
+    let mut prefixed = backup_list.backups.iter().filter(|backup| backup.manifest.name.starts_with(name));
     // An empty name may come from a command substitution that has failed.
-    let only = begin.next().filter(|_| !name.is_empty() && begin.next().is_none());
-    if let Some(found) = backup_list.find(name).or(only) {
+    let unique_match = prefixed.next().filter(|_| !name.is_empty() && prefixed.next().is_none());
+    if let Some(found) = backup_list.find(name).or(unique_match) {
         return Ok(found);
     }
 

@@ -32,10 +32,10 @@ pub(crate) async fn call_backup_store_with_progress(
     transport: &dyn Transport,
     op: BackupStoreOp,
     timeout: Span,
-    watch: &dyn ProgressSink,
+    progress: &dyn ProgressSink,
 ) -> Result<BackupStoreResponse, CallError> {
     let call = Call { to: CallTarget::BackupStore(op), timeout };
-    match transport.perform(&call, watch).await? {
+    match transport.perform(&call, progress).await? {
         Reply::BackupStore(response) => Ok(response),
         _ => Ok(BackupStoreResponse::Done),
     }

@@ -2,7 +2,7 @@
 //! for a loss, and would not know that the members' data differs.
 
 use super::act_options::ActOptions;
-use super::remembered::{self, last_known, last_record};
+use super::remembered::{self, RecordUpdate, last_known, last_record};
 use super::settings::Settings;
 use super::slow_members::wait_for_slow_members;
 use super::{Context, Failure, misplaced, runs};
@@ -24,7 +24,14 @@ pub(super) struct RefreshedState {
     pub(super) placement: Placement,
 }
 
-/// Waits for slow members, applies other accounts' runs to the last known state, and compares the members' hashes if that is cheap.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum DataComparison {
+    NewDifference,
+    NothingNew,
+}
+
+/// Waits for slow members, applies other accounts' runs to the last known state, and compares the members' hashes if
+/// that is cheap.
 pub(super) async fn refresh_state(
     context: &Context,
     settings: &Settings,
@@ -50,7 +57,7 @@ pub(super) async fn refresh_state(
     let mut placement = Placement::default();
     if (is_outdated || is_unclear) && settings.knows_hosts {
         let runs = runs::load_known_runs(context, cluster, observed, dead, transport).await;
-        is_changed = remembered::apply_known_runs(context, settings, &current, &runs);
+        is_changed = remembered::apply_known_runs(context, settings, &current, &runs) == RecordUpdate::Replaced;
         placement = runs.placement();
         let footprint = Footprint { cluster, known: &last_known(&cluster.name) };
         let has_new_hosts =
@@ -85,12 +92,17 @@ impl RefreshedState {
     }
 
     /// Compares a database of any size if the plan removes a running voter, which may be the only one with some data.
-    /// Returns whether that has found a difference.
-    pub(super) async fn finds_difference(mut self, context: &Context, plan: &Plan, transport: &dyn Transport) -> bool {
+    pub(super) async fn compare_before_removal(
+        mut self,
+        context: &Context,
+        plan: &Plan,
+        transport: &dyn Transport,
+    ) -> DataComparison {
         let was_skipped = matches!(self.evidence.routine_comparison.take(), Some(Err(_)));
         if !was_skipped || !plan.calls().any(|(_, call)| removes_running_voter(plan, call)) {
-            return false;
+            return DataComparison::NothingNew;
         }
+
         let differs = finds_new_difference(
             &mut self.evidence,
             &plan.cluster,
@@ -103,7 +115,7 @@ impl RefreshedState {
             context.ui.warn("failed to compare the members' data, so this plan assumes that it is the same");
             context.ui.hint(&etcdops("health").arg("--deep").to_string());
         }
-        differs
+        if differs { DataComparison::NewDifference } else { DataComparison::NothingNew }
     }
 }
 

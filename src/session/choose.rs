@@ -13,6 +13,14 @@ use crate::transport::Transport;
 use crate::ui::prompt::Prompt;
 use crate::ui::runbook_view::short;
 
+/// A name and its description.
+pub(crate) type Choice = (String, String);
+
+pub(super) struct MemberChoice {
+    id: Id,
+    pub(super) choice: Choice,
+}
+
 pub(crate) fn declined_error() -> Failure {
     Failure::new(Exit::Declined, "declined; nothing was changed")
 }
@@ -21,13 +29,12 @@ pub(crate) fn no_member_list_error() -> Failure {
     Failure::refused("cannot list the members; nothing was changed").hint("etcdops health")
 }
 
-/// Prompts for one of the `(name, description)` choices, and returns its index. Fails with `missing` if prompting is
-/// not possible.
+/// Prompts for one of the choices, and returns its index. Fails with `missing` if prompting is not possible.
 pub(crate) async fn select_one(
     context: &Context,
     options: &ActOptions,
     question: &str,
-    choices: &[(String, String)],
+    choices: &[Choice],
     missing: Failure,
 ) -> Result<usize, Failure> {
     if options.is_dry_run() || options.yes {
@@ -57,14 +64,14 @@ pub(crate) async fn select_member(
         return Err(no_member_list_error());
     }
 
-    let rows = member_choices(observed, wanted);
-    match rows.as_slice() {
+    let members = list_member_choices(observed, wanted);
+    match members.as_slice() {
         [] => return Err(Failure::usage("no matching member found").hint("etcdops members")),
-        [(only, _)] => return Ok(only.to_string()),
+        [only] => return Ok(only.id.to_string()),
         _ => {}
     }
 
-    let choices: Vec<(String, String)> = rows.iter().map(|(_, row)| row.clone()).collect();
+    let choices: Vec<Choice> = members.iter().map(|member| member.choice.clone()).collect();
     let names: Vec<&str> = choices.iter().map(|(name, _)| name.as_str()).collect();
     let missing = Failure::usage("missing argument: MEMBER")
         .cause(format!("Members: {}", names.join(", ")))
@@ -72,7 +79,7 @@ pub(crate) async fn select_member(
 
     // By ID: another member may have the same name.
     let index = select_one(context, options, question, &choices, missing).await?;
-    Ok(rows[index].0.to_string())
+    Ok(members[index].id.to_string())
 }
 
 /// Asks for one host of the inventory, or all of them.
@@ -85,17 +92,18 @@ pub(crate) async fn select_hosts(context: &Context, options: &ActOptions, verb: 
     if options.is_dry_run() || options.yes || !crate::ui::can_prompt() {
         return Err(missing);
     }
+
     let transport = context.connect(&settings).await?;
     let observed = observe_members(&settings, &transport).await;
-    let mut choices = host_choices(&settings, &observed);
+    let mut choices = list_host_choices(&settings, &observed);
+
     // First the hosts on which the command has an effect.
-    let is_healthy = |row: &(String, String)| {
-        observed.on_host(&row.0).is_some_and(|row_state| row_state.standing == MemberHealth::Healthy)
-    };
-    choices.stable_sort_by_key(|row| is_healthy(row) == (verb == "start"));
+    let is_healthy = |host: &str| observed.on_host(host).is_some_and(|state| state.standing == MemberHealth::Healthy);
+    choices.stable_sort_by_key(|(host, _)| is_healthy(host) == (verb == "start"));
     if choices.len() > 1 {
         choices.push(("all".to_owned(), "one at a time".to_owned()));
     }
+
     let question = format!("Host to {verb}");
     let index = select_one(context, options, &question, &choices, missing).await?;
     Ok(if index == names.len() { names } else { vec![choices[index].0.clone()] })
@@ -116,45 +124,38 @@ pub(crate) async fn select_runbook(
         title.map_or_else(|_| "invalid".to_owned(), |title| short(&title))
     };
     let runnable = catalogue.entries().filter(|entry| !entry.is_internal());
-    let choices: Vec<(String, String)> = runnable.map(|entry| (entry.name.clone(), title(entry))).collect();
+    let choices: Vec<Choice> = runnable.map(|entry| (entry.name.clone(), title(entry))).collect();
     let missing = Failure::usage("missing argument: RUNBOOK").hint("etcdops runbooks list");
     let index = select_one(context, options, "Runbook", &choices, missing).await?;
     Ok(choices[index].0.clone())
 }
 
 /// The name of each host, and the state of its member.
-pub(super) fn host_choices(settings: &Settings, observed: &Observed) -> Vec<(String, String)> {
+pub(super) fn list_host_choices(settings: &Settings, observed: &Observed) -> Vec<Choice> {
     let state = |name: &str| observed.on_host(name).map_or_else(|| "no member".to_owned(), describe_health);
     settings.cluster.hosts.iter().map(|host| (host.name.clone(), state(&host.name))).collect()
 }
 
-/// The ID, name and state of each member. Unhealthy members come first, so that one of them is the default.
-pub(super) fn member_choices(
-    observed: &Observed,
-    wanted: impl Fn(&MemberState) -> bool,
-) -> Vec<(Id, (String, String))> {
-    let mut members: Vec<&MemberState> =
-        observed.members.iter().filter(|row_state| row_state.member.is_some() && wanted(row_state)).collect();
-    members.stable_sort_by_key(|row_state| row_state.standing == MemberHealth::Healthy);
-    members
-        .iter()
-        .filter_map(|row_state| {
-            Some((row_state.member.as_ref()?.id, (unambiguous_name(observed, row_state)?, describe_health(row_state))))
-        })
-        .collect()
+/// Unhealthy members come first, so that one of them is the default.
+pub(super) fn list_member_choices(observed: &Observed, wanted: impl Fn(&MemberState) -> bool) -> Vec<MemberChoice> {
+    let mut states: Vec<&MemberState> =
+        observed.members.iter().filter(|state| state.member.is_some() && wanted(state)).collect();
+    states.stable_sort_by_key(|state| state.standing == MemberHealth::Healthy);
+    states.into_iter().filter_map(|state| build_member_choice(observed, state)).collect()
 }
 
-/// The member's host or name, or its ID if that would be ambiguous.
-fn unambiguous_name(observed: &Observed, row_state: &MemberState) -> Option<String> {
-    let member = row_state.member.as_ref()?;
-    let name = row_state.host.as_ref().unwrap_or(&member.name);
+/// Names the member by its host or name, or by its ID if that would be ambiguous.
+fn build_member_choice(observed: &Observed, state: &MemberState) -> Option<MemberChoice> {
+    let member = state.member.as_ref()?;
+    let name = state.host.as_ref().unwrap_or(&member.name);
     let is_unique = matches!(member_lookup::find(&observed.members, name), Ok(Some(_)));
-    Some(if is_unique { name.clone() } else { member.id.to_string() })
+    let label = if is_unique { name.clone() } else { member.id.to_string() };
+    Some(MemberChoice { id: member.id, choice: (label, describe_health(state)) })
 }
 
-fn describe_health(row_state: &MemberState) -> String {
-    let state = row_state.status_label_from_port();
-    match row_state.role {
+fn describe_health(member: &MemberState) -> String {
+    let state = member.status_label_from_port();
+    match member.role {
         Some(Role::Leader) => format!("{state}, leader"),
         Some(Role::Learner) => format!("{state}, learner"),
         Some(Role::Unstarted) => "never started".to_owned(),

@@ -41,6 +41,13 @@ pub(crate) enum UniqueData {
     Move,
 }
 
+/// What happens if a host cannot be inspected.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum OnHostError {
+    Warn,
+    Ignore,
+}
+
 /// The cleanup of some hosts.
 pub(crate) struct Cleanup<'a> {
     pub(crate) context: &'a Context,
@@ -65,7 +72,7 @@ pub(crate) async fn offer_cleanup(
     }
 
     let cleanup = Cleanup { context, settings, transport, hosts, unique_data: UniqueData::Keep };
-    let mut decisions = cleanup.decide(true).await?;
+    let mut decisions = cleanup.decide().await?;
     decisions.retain(|decision| decision.data_dir.run.as_deref() == Some(run.as_str()));
 
     let ui = &context.ui;
@@ -91,7 +98,7 @@ pub(crate) async fn offer_cleanup(
             ui.info("Nothing was removed.");
             Ok(())
         }
-        ended => ended,
+        result => result,
     }
 }
 
@@ -108,13 +115,17 @@ pub(crate) fn suggest_move(context: &Context, decisions: &[CleanupDecision]) {
 }
 
 impl Cleanup<'_> {
-    /// Decides for each data directory on the hosts whether it can be removed. Asks all hosts of the cluster: one may
-    /// have entries that another one lacks.
-    pub(crate) async fn decide(&self, warn_unreachable: bool) -> Result<Vec<CleanupDecision>, Failure> {
+    /// Decides for each data directory on the hosts whether it can be removed.
+    pub(crate) async fn decide(&self) -> Result<Vec<CleanupDecision>, Failure> {
+        self.inspect_and_decide(OnHostError::Warn).await
+    }
+
+    /// Inspects all hosts of the cluster, because one may have entries that another lacks.
+    async fn inspect_and_decide(&self, on_host_error: OnHostError) -> Result<Vec<CleanupDecision>, Failure> {
         let Self { context, settings, transport, hosts, unique_data } = *self;
         let cluster = &settings.cluster;
         let all: Vec<&Host> = cluster.hosts.iter().collect();
-        let (mut found, observed, listed, units) = tokio::join!(
+        let (mut found, observed, listed, services) = tokio::join!(
             ask(&all, transport, QUERY_TIMEOUT, true),
             observe(cluster, transport, settings.query_timeout(), Depth::Thorough),
             fetch_backup_list(transport, QUERY_TIMEOUT),
@@ -122,13 +133,15 @@ impl Cleanup<'_> {
         );
 
         // If two names lead to one host, its only data directory would count as two.
-        if let Some(found) = misplaced::filter_misplaced(settings, &cluster.hosts, &observed, &units).first() {
+        if let Some(found) = misplaced::filter_misplaced(settings, &cluster.hosts, &observed, &services).first() {
             return Err(misplaced::misplaced_error(&cluster.name, found));
         }
 
         let backup_list = listed.map_err(|error| Failure::from_error(Exit::Refused, &error))?;
         for (host, state) in &found {
-            if warn_unreachable && let Err(error) = state {
+            if on_host_error == OnHostError::Warn
+                && let Err(error) = state
+            {
                 context.ui.warn(&format!("cannot check {host}: {}", error.message));
             }
         }
@@ -158,12 +171,12 @@ impl Cleanup<'_> {
 
         for decision in kept.iter().chain(&removable).filter(|decision| decision.put_back) {
             let place = format!("{}:{}", decision.host, decision.data_dir.path);
-            let then = match self.unique_data {
+            let consequence = match self.unique_data {
                 UniqueData::Keep if yes => "--yes keeps it.",
                 UniqueData::Keep => "Deleting it removes that option.",
                 UniqueData::Move => "After the move, only a restore of its backup can use that data.",
             };
-            ui.warn(&format!("`etcdops recover --put-back` could start etcd from {place}. {then}"));
+            ui.warn(&format!("`etcdops recover --put-back` could start etcd from {place}. {consequence}"));
         }
         if !kept.is_empty() {
             let command = move_command(kept.iter().map(|decision| decision.host.as_str()));
@@ -181,8 +194,8 @@ impl Cleanup<'_> {
 
         if !yes {
             // A member or a backup may have been lost while the prompt was open.
-            let again = self.decide(false).await?;
-            if let Some(changed) = removable.iter().find(|decision| !is_still_removable(decision, &again)) {
+            let current = self.inspect_and_decide(OnHostError::Ignore).await?;
+            if let Some(changed) = removable.iter().find(|decision| !is_still_removable(decision, &current)) {
                 let place = format!("{}:{}", changed.host, changed.data_dir.path);
                 return Err(Failure::refused(format!("cannot delete {place}: it is no longer safe to delete"))
                     .cause("nothing was removed")
@@ -193,13 +206,13 @@ impl Cleanup<'_> {
         // The data that moves may be the only other copy of what is deleted.
         self.move_to_store(&moved).await?;
         self.delete_data_dirs(&deleted).await?;
-        ui.info(&format!("Deleted {} ({}).", count_copies(&removable), format_bytes(sum_sizes(&removable))));
+        ui.info(&format!("Deleted {} ({}).", format_copy_count(&removable), format_bytes(sum_sizes(&removable))));
         Ok(())
     }
 
     fn build_question(&self, moved: &[&CleanupDecision], deleted: &[&CleanupDecision]) -> Question {
         let name = &self.settings.cluster.name;
-        let describe = |copies| format!("{} ({})", count_copies(copies), format_bytes(sum_sizes(copies)));
+        let describe = |copies| format!("{} ({})", format_copy_count(copies), format_bytes(sum_sizes(copies)));
         let text = match (moved, deleted) {
             ([], _) => format!("Permanently delete {} from the hosts of {name}?", describe(deleted)),
             (_, []) => format!("Move {} from the hosts of {name} to the backup store?", describe(moved)),
@@ -238,7 +251,7 @@ impl Cleanup<'_> {
     async fn move_to_store(&self, moved: &[&CleanupDecision]) -> Result<(), Failure> {
         let mut failures = Vec::new();
         for data in list_moves(moved) {
-            if let Err(error) = self.move_one(data).await {
+            if let Err(error) = self.move_data_dir(data).await {
                 failures.push(error.to_string());
             }
         }
@@ -251,7 +264,7 @@ impl Cleanup<'_> {
         Err(failures.into_iter().fold(failure, Failure::cause))
     }
 
-    async fn move_one(&self, data: LeavingData) -> Result<(), CallError> {
+    async fn move_data_dir(&self, data: LeavingData) -> Result<(), CallError> {
         let ui = &self.context.ui;
         let place = format!("{}:{}", data.host, data.path);
         let name = format!("{}-old-data-{}", RunId::new(self.context.now()), sanitize_file_name(&data.host));
@@ -272,17 +285,17 @@ impl Cleanup<'_> {
     }
 
     async fn delete_data_dirs(&self, deleted: &[&CleanupDecision]) -> Result<(), Failure> {
-        let mut on: BTreeMap<&str, Vec<String>> = BTreeMap::new();
+        let mut paths_by_host: BTreeMap<&str, Vec<String>> = BTreeMap::new();
         for decision in deleted {
-            on.entry(&decision.host).or_default().push(decision.data_dir.path.clone());
+            paths_by_host.entry(&decision.host).or_default().push(decision.data_dir.path.clone());
         }
-        let removals = on.into_iter().map(async |(host, paths)| {
+        let removals = paths_by_host.into_iter().map(async |(host, paths)| {
             let call = host_call(host, op::RemoveOldDataDirs { paths }, DELETE_TIMEOUT);
             self.transport.perform(&call, &NoProgress).await
         });
 
         let failures: Vec<String> =
-            join_all(removals).await.into_iter().filter_map(|ended| Some(ended.err()?.to_string())).collect();
+            join_all(removals).await.into_iter().filter_map(|result| Some(result.err()?.to_string())).collect();
         if failures.is_empty() {
             return Ok(());
         }
@@ -292,9 +305,9 @@ impl Cleanup<'_> {
     }
 }
 
-/// Whether a second inspection, `again`, still allows the deletion that the operator has confirmed.
-fn is_still_removable(confirmed: &CleanupDecision, again: &[CleanupDecision]) -> bool {
-    again.iter().any(|now| {
+/// Whether a second inspection still allows the deletion that the operator has confirmed.
+fn is_still_removable(confirmed: &CleanupDecision, current: &[CleanupDecision]) -> bool {
+    current.iter().any(|now| {
         let is_same_dir = now.host == confirmed.host && now.data_dir.path == confirmed.data_dir.path;
         let newly_needs_backup = now.needs_backup && !confirmed.needs_backup;
         is_same_dir && now.is_removable && !newly_needs_backup
@@ -305,6 +318,6 @@ fn sum_sizes(decisions: &[&CleanupDecision]) -> u64 {
     decisions.iter().map(|decision| decision.data_dir.size).sum()
 }
 
-fn count_copies(decisions: &[&CleanupDecision]) -> String {
+fn format_copy_count(decisions: &[&CleanupDecision]) -> String {
     format_count(decisions.len() as u64, "old copy", "old copies")
 }

@@ -46,18 +46,7 @@ pub(crate) async fn report_outcome(
         super::pins::remove_ended(context, plan).await;
     }
 
-    let is_checked = plan.locks_hosts() && ending.outcome != RunOutcome::Refused;
-    let must_stop_now = ending.outcome != RunOutcome::Done && super::signals::listen(ui).is_abort_requested();
-    let observed = if is_checked && !must_stop_now {
-        ui.status(Some("Checking the cluster"));
-        if ending.outcome == RunOutcome::Done || ending.is_auto_abandoned {
-            Some(observe_after_run(plan, transport).await)
-        } else {
-            Some(observe(&plan.cluster, transport, CLUSTER_CHECK_TIMEOUT, Depth::Brief).await)
-        }
-    } else {
-        None
-    };
+    let observed = observe_if_needed(context, plan, transport, &ending).await;
     ui.status(None);
 
     if ending.outcome != RunOutcome::Done {
@@ -73,26 +62,24 @@ pub(crate) async fn report_outcome(
     if let Some(observed) = &observed {
         super::remembered::save_after_run(context, plan, observed, transport).await;
     }
-    if let Some(failure) = super::restored_keys::finish_key_restore(plan) {
-        return Err(failure);
-    }
+    super::restored_keys::finish_key_restore(plan)?;
     if inventory.update == inventory_change::UpdateMode::Later {
         // The last run of the command reports the result.
         return Ok(());
     }
 
     let events = context.runs().load(&plan.run).map(|stored| stored.events).unwrap_or_default();
-    let at_risk = match &observed {
+    let hidden_risk = match &observed {
         Some(observed) if summary::is_healthy(observed) => {
             find_hidden_risk(context, inventory.settings, plan, observed, transport).await
         }
         _ => None,
     };
-    let health = at_risk.clone().or_else(|| Some(closing::health(&plan.cluster.name, observed.as_ref()?)));
+    let health = hidden_risk.clone().or_else(|| Some(closing::health(&plan.cluster.name, observed.as_ref()?)));
     let screen = Closing { plan, took: closing::elapsed(&events), health: health.as_deref() };
 
-    let is_full = !ui.is_json() && !ui.options.quiet;
-    if is_full {
+    let shows_screen = !ui.is_json() && !ui.options.quiet;
+    if shows_screen {
         if let Some(head) = screen.head(ui, &events) {
             ui.event(&head);
         }
@@ -102,13 +89,13 @@ pub(crate) async fn report_outcome(
         }
     }
 
-    if let Some(sentence) = &at_risk {
-        if !is_full {
+    if let Some(sentence) = &hidden_risk {
+        if !shows_screen {
             ui.warn(sentence);
         }
         ui.hint("etcdops health");
     } else if let Some(observed) = &observed {
-        warn_if_unhealthy(ui, observed, health.as_deref().filter(|_| !is_full));
+        warn_if_unhealthy(ui, observed, health.as_deref().filter(|_| !shows_screen));
     }
 
     let updated =
@@ -119,7 +106,7 @@ pub(crate) async fn report_outcome(
     }
 
     let screen = Closing { plan: &amended, ..screen };
-    if is_full {
+    if shows_screen {
         if let Some(tail) = screen.tail(ui) {
             ui.event(&tail);
         }
@@ -127,11 +114,31 @@ pub(crate) async fn report_outcome(
         ui.eprint(&next_steps);
     }
     updated?;
-    report_left_out(plan)
+    fail_if_incomplete(plan)
+}
+
+async fn observe_if_needed(
+    context: &Context,
+    plan: &Plan,
+    transport: &dyn Transport,
+    ending: &RunResult,
+) -> Option<Observed> {
+    let may_have_changed = plan.locks_hosts() && ending.outcome != RunOutcome::Refused;
+    let must_stop_now = ending.outcome != RunOutcome::Done && super::signals::listen(&context.ui).is_abort_requested();
+    if !may_have_changed || must_stop_now {
+        return None;
+    }
+
+    context.ui.status(Some("Checking the cluster"));
+    if ending.outcome == RunOutcome::Done || ending.is_auto_abandoned {
+        Some(observe_after_run(plan, transport).await)
+    } else {
+        Some(observe(&plan.cluster, transport, CLUSTER_CHECK_TIMEOUT, Depth::Brief).await)
+    }
 }
 
 /// A timer must not take a run that has skipped some of its work for a success.
-fn report_left_out(plan: &Plan) -> Result<(), Failure> {
+fn fail_if_incomplete(plan: &Plan) -> Result<(), Failure> {
     if plan.summary.left_out.is_empty() {
         return Ok(());
     }
@@ -144,8 +151,8 @@ pub async fn observe_after_run(plan: &Plan, transport: &dyn Transport) -> Observ
     let mut retries = if plan.calls().any(|(_, call)| call.starts_member()) { SETTLE_SECONDS } else { 0 };
     loop {
         let observed = observe(&plan.cluster, transport, CLUSTER_CHECK_TIMEOUT, Depth::Brief).await;
-        let is_settling = observed.members.iter().all(|state| state.standing != MemberHealth::Unreachable);
-        if retries == 0 || !is_settling || summary::is_healthy(&observed) {
+        let all_respond = observed.members.iter().all(|state| state.standing != MemberHealth::Unreachable);
+        if retries == 0 || !all_respond || summary::is_healthy(&observed) {
             return observed;
         }
         retries -= 1;
@@ -183,8 +190,8 @@ async fn find_hidden_risk(
     Some(format!("{} {state}: {counts}.", plan.cluster.name))
 }
 
-/// The run still counts as successful. `health` is the state of the cluster, if it has not been printed.
-fn warn_if_unhealthy(ui: &Ui, observed: &Observed, health: Option<&str>) {
+/// The run still counts as successful.
+fn warn_if_unhealthy(ui: &Ui, observed: &Observed, unprinted_health: Option<&str>) {
     if summary::is_healthy(observed) {
         return;
     }
@@ -197,7 +204,7 @@ fn warn_if_unhealthy(ui: &Ui, observed: &Observed, health: Option<&str>) {
         [name] => Some(format!("{name} is not healthy.")),
         names => Some(format!("{} are not healthy.", names.join(", "))),
     };
-    let sentences: Vec<&str> = health.into_iter().chain(members.as_deref()).collect();
+    let sentences: Vec<&str> = unprinted_health.into_iter().chain(members.as_deref()).collect();
     if !sentences.is_empty() {
         ui.warn(&sentences.join(" "));
     }
@@ -213,23 +220,26 @@ pub fn failure_from_ending(ending: RunResult, cluster: Option<(&str, &Observed)>
         RunOutcome::Stopped => Exit::Stopped,
         RunOutcome::Refused => Exit::Refused,
     };
-    let state = cluster.filter(|_| !ending.broke_promise).map(|(name, observed)| describe_availability(name, observed));
-    let hint = (!ending.hints.is_empty()).then(|| ending.hints.join("\n"));
-    let causes = ending.causes.into_iter().chain(state);
-    causes
-        .fold(
-            Failure {
-                needs_new_plan: ending.is_auto_abandoned,
-                is_paused: ending.is_paused,
-                has_run_record: exit != Exit::Refused && !ending.is_paused,
-                ..Failure::new(exit, ending.headline)
-            },
-            Failure::cause,
-        )
-        .maybe_hint(hint)
+    let mut failure = Failure {
+        causes: ending.causes,
+        needs_new_plan: ending.is_auto_abandoned,
+        is_paused: ending.is_paused,
+        has_run_record: exit != Exit::Refused && !ending.is_paused,
+        ..Failure::new(exit, ending.headline)
+    };
+
+    if let Some((name, observed)) = cluster
+        && !ending.broke_promise
+    {
+        failure = failure.cause(describe_availability(name, observed));
+    }
+    if !ending.hints.is_empty() {
+        failure = failure.hint(ending.hints.join("\n"));
+    }
+    failure
 }
 
-/// Whether clients are still served.
+/// Says whether clients are still served.
 fn describe_availability(cluster: &str, observed: &Observed) -> String {
     let model = observed.model();
     let is_serving =

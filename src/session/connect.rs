@@ -22,7 +22,7 @@ fn tls_failure(error: &TlsError) -> Failure {
     Failure::from_error(Exit::Usage, error).hint("to see where this path is set: etcdops config show")
 }
 
-fn with_records(transport: Result<RealTransport, TlsError>) -> Result<RealTransport, Failure> {
+fn attach_records(transport: Result<RealTransport, TlsError>) -> Result<RealTransport, Failure> {
     Ok(transport.map_err(|error| tls_failure(&error))?.with_records(dirs::records()))
 }
 
@@ -40,21 +40,21 @@ impl Context {
         let started = Instant::now();
         let settings = self.settings().await?;
         // Measure before prompting, so that typing a password does not count toward the timeout.
-        let left = Span(settings.query_timeout().0.saturating_sub(started.elapsed()));
+        let remaining = Span(settings.query_timeout().0.saturating_sub(started.elapsed()));
         let transport = self.connect(&settings).await?;
-        Ok((settings, transport, left))
+        Ok((settings, transport, remaining))
     }
 
     /// Makes the transport of a command; asks for the passwords that are needed and not given. Connects nothing yet.
     pub async fn connect(&self, settings: &Settings) -> Result<RealTransport, Failure> {
         let transport = if self.global.no_ssh {
-            RealTransport::new(&settings.cluster, self.credentials(settings).await?, None)
+            RealTransport::new(&settings.cluster, self.load_credentials(settings).await?, None)
         } else {
             let Secrets { credentials, logins } = self.secrets(settings).await?;
             RealTransport::of_cluster(&settings.cluster, credentials, &logins)
         };
         let transport =
-            with_records(transport)?.or_simulated(self.simulation.clone()).with_etcd2_gate(self.etcd2_gate.clone());
+            attach_records(transport)?.or_simulated(self.simulation.clone()).with_etcd2_gate(self.etcd2_gate.clone());
         super::statefulset::check_forwards(settings, &transport).await?;
         Ok(transport)
     }
@@ -66,12 +66,12 @@ impl Context {
     }
 
     pub(crate) async fn secrets(&self, settings: &Settings) -> Result<Secrets, Failure> {
-        let credentials = self.credentials(settings).await?;
+        let credentials = self.load_credentials(settings).await?;
         self.ask_sudo_password(Some(&settings.cluster.name)).await?;
         Ok(Secrets { credentials, logins: self.logins.clone() })
     }
 
-    async fn credentials(&self, settings: &Settings) -> Result<Option<Credentials>, Failure> {
+    async fn load_credentials(&self, settings: &Settings) -> Result<Option<Credentials>, Failure> {
         if self.skips_password {
             return Ok(None);
         }

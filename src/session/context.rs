@@ -24,7 +24,7 @@ pub struct Context {
     pub skips_password: bool,
     /// The inventory, if this is one of the clusters of `--all`. Then only logins can prompt.
     pub fleet: Option<Arc<LoadedInventory>>,
-    /// Checks a command before it is suggested. `None`: this command is itself being checked.
+    /// Checks a command before it is suggested. Unset while this command is itself being checked.
     pub try_command: Option<TryCommand>,
     /// Set while a command runs that does not work with etcd 2.
     pub etcd2_gate: Option<Etcd2Gate>,

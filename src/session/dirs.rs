@@ -7,12 +7,12 @@ use etcetera::base_strategy::Xdg;
 
 /// `$XDG_STATE_HOME/etcdops`: runs and records.
 pub fn state() -> PathBuf {
-    app_dir(|user| user.state_dir().or_else(|| Some(user.data_dir())))
+    locate_app_dir(|user| user.state_dir().or_else(|| Some(user.data_dir())))
 }
 
 /// `$XDG_CACHE_HOME/etcdops`: files that are safe to delete.
 pub fn cache() -> PathBuf {
-    app_dir(|user| Some(user.cache_dir()))
+    locate_app_dir(|user| Some(user.cache_dir()))
 }
 
 /// The last known state of each cluster.
@@ -27,7 +27,7 @@ pub fn rehearsals() -> PathBuf {
 
 /// `$XDG_CONFIG_HOME/etcdops`: the user's inventory and runbooks.
 pub fn config() -> PathBuf {
-    app_dir(|user| Some(user.config_dir()))
+    locate_app_dir(|user| Some(user.config_dir()))
 }
 
 /// The user's own runbooks.
@@ -50,7 +50,7 @@ pub fn runs() -> PathBuf {
     state().join("runs")
 }
 
-fn app_dir(choose: impl FnOnce(&Xdg) -> Option<PathBuf>) -> PathBuf {
+fn locate_app_dir(choose: impl FnOnce(&Xdg) -> Option<PathBuf>) -> PathBuf {
     let user = etcetera::choose_base_strategy().ok();
     user.as_ref().and_then(choose).unwrap_or_else(|| PathBuf::from(".")).join("etcdops")
 }

@@ -15,8 +15,8 @@ use crate::procedures::health::verdict::Health;
 const RETRY_AFTER: jiff::SignedDuration = jiff::SignedDuration::from_hours(1);
 
 /// Whether a run that was last active at this time still says something about the next attempt.
-pub(super) fn is_recent(last: Timestamp, now: Timestamp) -> bool {
-    now.duration_since(last) < RETRY_AFTER
+pub(super) fn is_recent(last_active: Timestamp, now: Timestamp) -> bool {
+    now.duration_since(last_active) < RETRY_AFTER
 }
 
 /// Replaces the advice to start members whose start has just failed.
@@ -25,7 +25,7 @@ pub(crate) fn replace_advice(runs: &KnownRuns, now: Timestamp, health: &mut Heal
     let attempts = runs.summaries().filter(|run| run.progress.changes_began && is_recent(run.last, now));
     let attempts: Vec<&RunSummary> = attempts.collect();
     for problem in health.problems_mut() {
-        if let Some(hint) = advice_after_failure(&problem.hint, &attempts) {
+        if let Some(hint) = advise_after_failed_start(&problem.hint, &attempts) {
             problem.hint = hint;
         }
     }
@@ -42,13 +42,13 @@ pub(crate) fn recent_runs(context: &Context, cluster: &str, limit: usize) -> imp
 }
 
 /// The hosts that the hint starts first and unconditionally.
-fn hosts_to_start(hint: &Hint) -> Option<&[String]> {
+fn find_hosts_to_start(hint: &Hint) -> Option<&[String]> {
     hint.first_step().filter(|command| command.name() == "start").map(Command::arguments)
 }
 
-/// `None`: the advice is not a start, or the newest run on these hosts did something else or succeeded.
-fn advice_after_failure(hint: &Hint, attempts: &[&RunSummary]) -> Option<Hint> {
-    let hosts = hosts_to_start(hint)?;
+/// Replaces the advice to start hosts if the newest run on them was a start that did not succeed.
+fn advise_after_failed_start(hint: &Hint, attempts: &[&RunSummary]) -> Option<Hint> {
+    let hosts = find_hosts_to_start(hint)?;
     let newest = attempts.iter().find(|attempt| hosts.iter().any(|host| attempt.hosts.contains(host)))?;
     let at = newest.last;
     let outcome = newest.progress.ended?;
@@ -71,7 +71,7 @@ mod tests {
         let mut attempt = crate::cluster::runs::summary::tests::sample(0, runbook);
         attempt.hosts = hosts.iter().map(|host| (*host).to_owned()).collect();
         attempt.progress.ended = Some(outcome);
-        advice_after_failure(&etcdops("start").arg("etcd-1").into(), &[&attempt]).map(|hint| hint.to_string())
+        advise_after_failed_start(&etcdops("start").arg("etcd-1").into(), &[&attempt]).map(|hint| hint.to_string())
     }
 
     #[test]
@@ -85,6 +85,6 @@ mod tests {
 
     #[test]
     fn a_start_that_only_removes_an_override_is_not_replaced() {
-        assert_eq!(hosts_to_start(&(etcdops("start").args(["etcd-1", "etcd-2"]) + ", which removes it")), None);
+        assert_eq!(find_hosts_to_start(&(etcdops("start").args(["etcd-1", "etcd-2"]) + ", which removes it")), None);
     }
 }

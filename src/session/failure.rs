@@ -252,10 +252,10 @@ mod tests {
     #[test]
     fn the_more_severe_exit_code_wins() {
         let order = [Exit::Bug, Exit::InDoubt, Exit::Failed, Exit::Stopped, Exit::Usage, Exit::NoQuorum, Exit::Done];
-        for (place, graver) in order.iter().enumerate() {
-            for milder in &order[place..] {
-                assert_eq!(graver.most_severe(*milder), *graver);
-                assert_eq!(milder.most_severe(*graver), *graver);
+        for (index, worse) in order.iter().enumerate() {
+            for milder in &order[index..] {
+                assert_eq!(worse.most_severe(*milder), *worse);
+                assert_eq!(milder.most_severe(*worse), *worse);
             }
         }
     }

@@ -102,14 +102,14 @@ impl<'a> Fleet<'a> {
         let tasks = self.names.iter().map(move |name| {
             let busy = Arc::clone(&busy);
             async move {
-                let turn = busy.acquire().await;
+                let permit = busy.acquire().await;
                 let global = GlobalOptions { cluster: Some(name.clone()), ..self.context.global.clone() };
                 let context = Context { global, fleet: Some(Arc::clone(&self.loaded)), ..self.context.clone() };
                 let mut running = Box::pin(task(name, context));
                 if let Ok(result) = tokio::time::timeout(BUSY_FOR, &mut running).await {
                     return result;
                 }
-                drop(turn);
+                drop(permit);
                 running.await
             }
         });
@@ -168,7 +168,8 @@ async fn run_on_thread<C>(context: Context, command: Arc<C>) -> Result<Exit, Fai
 where
     C: AsyncFn(&Context) -> Result<Exit, Failure> + Send + Sync + 'static,
 {
-    let (runtime, (sender, receiver)) = (tokio::runtime::Handle::current(), oneshot::channel());
+    let runtime = tokio::runtime::Handle::current();
+    let (sender, receiver) = oneshot::channel();
     let thread = std::thread::Builder::new().stack_size(STACK_BYTES);
     // Each cluster has its own gate, so that one with etcd 2 does not stop the others.
     let run = move || runtime.block_on(super::etcd2::run_behind_gate(&context, async |context| command(context).await));

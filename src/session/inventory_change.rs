@@ -72,6 +72,10 @@ impl UpdateMode {
             Self::Ask
         }
     }
+
+    fn is_write_requested(self) -> bool {
+        matches!(self, Self::Write | Self::WriteOnly)
+    }
 }
 
 /// Whether the plan is a membership command, a recovery without some hosts, or a runbook that reports the new members at its end.
@@ -91,7 +95,6 @@ pub(crate) async fn update_after_run(
 ) -> Result<Option<NextStep>, Failure> {
     let ui = &context.ui;
     let cluster = &plan.cluster;
-    let write = matches!(update, UpdateMode::Write | UpdateMode::WriteOnly);
 
     if cluster.statefulset.is_some() {
         // The inventory does not list the pods.
@@ -101,38 +104,38 @@ pub(crate) async fn update_after_run(
         return Box::pin(tls::switch_to_tls(context, settings, plan, update)).await;
     }
     if !changes_members(plan) {
-        if write {
+        if update.is_write_requested() {
             ui.eprint("The run changed no members, so the inventory is unchanged.");
         }
         return Ok(None);
     }
 
-    let (observed, left) = tokio::join!(
+    let (observed, leftovers) = tokio::join!(
         observe(cluster, transport, cluster.call_timeout, Depth::Brief),
         runs::query_leftovers(cluster, &plan.dead, transport)
     );
     let Some(file) = &settings.file else {
-        if write {
-            return require_manual_edit("the inventory", write, "there is no inventory file");
+        if update.is_write_requested() {
+            return require_manual_edit("the inventory", update, "there is no inventory file");
         }
         return Ok(None);
     };
     if !observed.member_list_known {
-        return require_manual_edit(file, write, "no member returned the member list");
+        return require_manual_edit(file, update, "no member returned the member list");
     }
     let text = match std::fs::read_to_string(file) {
         Ok(text) => text,
-        Err(error) => return require_manual_edit(file, write, &format!("failed to read it: {error}")),
+        Err(error) => return require_manual_edit(file, update, &format!("failed to read it: {error}")),
     };
 
     let after = observed.model();
     let written = edit::read_cluster(&text, &cluster.name).unwrap_or_default();
-    let runs = runs::LocalRuns::read(context).for_cluster(cluster).with_leftovers(cluster, &observed, &left);
+    let runs = runs::LocalRuns::read(context).for_cluster(cluster).with_leftovers(cluster, &observed, &leftovers);
     let mut unfenced: Vec<String> = unfenced::recorded(&runs).iter().map(|open| open.entry.host.clone()).collect();
     unfenced.retain(|host| after.on_host(host).is_none());
     let change = InventoryChange {
-        lost_hosts: lost_hosts(plan, &after, &unfenced, transport).await,
-        kept_hosts: kept_hosts(&written, cluster, &after, &unfenced),
+        lost_hosts: find_lost_hosts(plan, &after, &unfenced, transport).await,
+        kept_hosts: list_kept_hosts(&written, cluster, &after, &unfenced),
         ..compute_change(cluster, &UrlPolicy::of(&settings.cluster), &written.endpoints, &plan.baseline.model, &after)
     };
     for member in &change.without_tls {
@@ -141,20 +144,20 @@ pub(crate) async fn update_after_run(
 
     let edited = match apply_change(&text, &cluster.name, &change) {
         Ok(edited) => edited,
-        Err(reason) => return require_manual_edit(file, write, &reason),
+        Err(reason) => return require_manual_edit(file, update, &reason),
     };
     if edited == text {
-        if write {
+        if update.is_write_requested() {
             ui.eprint(&describe_skipped_write(cluster, file));
         }
         return Ok(None);
     }
 
-    save(context, plan, file, &text, &edited, update).await
+    save_edit(context, plan, file, &text, &edited, update).await
 }
 
 /// Shows, offers or writes the edited inventory. Only a write that `--write-inventory` has requested can fail the command.
-async fn save(
+async fn save_edit(
     context: &Context,
     plan: &Plan,
     file: &str,
@@ -198,15 +201,15 @@ async fn save(
         return Ok(next_step(&format!("{file} changed meanwhile. Update it")));
     }
 
-    match (replace(Path::new(file), edited.as_bytes()), update) {
-        (Ok(()), UpdateMode::Write | UpdateMode::WriteOnly) => ui.eprint(&format!("Updated {file}.")),
-        (Ok(()), _) => {}
-        (Err(error), UpdateMode::Write | UpdateMode::WriteOnly) => {
+    match replace(Path::new(file), edited.as_bytes()) {
+        Ok(()) if update.is_write_requested() => ui.eprint(&format!("Updated {file}.")),
+        Ok(()) => {}
+        Err(error) if update.is_write_requested() => {
             let advice = if is_writable { "fix the cause, then run" } else { "apply the diff above" };
             let failure = Failure::from_error(Exit::Failed, &error).cause("The run itself succeeded.");
             return Err(failure.hint(format!("{advice}: {command}")));
         }
-        (Err(error), _) => {
+        Err(error) => {
             ui.warn(&error.to_string());
             return Ok(next_step(advice));
         }
@@ -239,9 +242,9 @@ fn describe_skipped_write(cluster: &ClusterConfig, file: &str) -> String {
 }
 
 /// The file cannot be updated automatically. A requested write must not appear successful.
-fn require_manual_edit(file: &str, write: bool, reason: &str) -> Result<Option<NextStep>, Failure> {
+fn require_manual_edit(file: &str, update: UpdateMode, reason: &str) -> Result<Option<NextStep>, Failure> {
     let members = etcdops("members").to_string();
-    if write {
+    if update.is_write_requested() {
         let failure = Failure::new(Exit::Failed, format!("cannot update {file}: {reason}"));
         return Err(failure.cause("The run itself succeeded.").hint(format!("edit the endpoints to match: {members}")));
     }
@@ -250,7 +253,7 @@ fn require_manual_edit(file: &str, write: bool, reason: &str) -> Result<Option<N
 }
 
 /// The hosts to keep in the inventory while any host still needs fencing: the unfenced hosts and all members' hosts.
-fn kept_hosts(written: &ClusterConfig, planned: &ClusterConfig, after: &Model, unfenced: &[String]) -> Vec<Host> {
+fn list_kept_hosts(written: &ClusterConfig, planned: &ClusterConfig, after: &Model, unfenced: &[String]) -> Vec<Host> {
     let (waiting, others): (Vec<&Host>, Vec<&Host>) =
         written.hosts.iter().partition(|host| unfenced.contains(&host.name));
     let members = others.into_iter().filter(|host| !waiting.is_empty() && after.on_host(&host.name).is_some());
@@ -272,47 +275,48 @@ fn apply_change(text: &str, cluster: &str, change: &InventoryChange) -> Result<S
 }
 
 /// The hosts that were declared dead, have no member and are unreachable, except those that still need fencing.
-async fn lost_hosts(plan: &Plan, after: &Model, unfenced: &[String], transport: &dyn Transport) -> Vec<String> {
+async fn find_lost_hosts(plan: &Plan, after: &Model, unfenced: &[String], transport: &dyn Transport) -> Vec<String> {
     let idle = plan.dead.iter().filter(|host| after.on_host(host).is_none() && !unfenced.contains(host));
-    let asked = idle.map(async |host| {
+    let queries = idle.map(async |host| {
         let observation = execute_query(&Query::service(host), &plan.cluster, transport, DEAD_HOST_TIMEOUT).await;
         matches!(observation, Observation::Failed(_)).then(|| host.clone())
     });
-    join_all(asked).await.into_iter().flatten().collect()
+    join_all(queries).await.into_iter().flatten().collect()
 }
 
 /// Every URL by which clients may know a member: the inventory's, and those that it advertises.
-fn all_client_urls(cluster: &ClusterConfig, member: &ModelMember) -> Vec<String> {
+fn list_client_urls(cluster: &ClusterConfig, member: &ModelMember) -> Vec<String> {
     let host = member.host.as_deref().and_then(|name| cluster.host(name));
     let written = host.and_then(|host| host.client_url.clone());
     written.into_iter().chain(member.client_urls.clone()).collect()
 }
 
-/// `listed` are the endpoints in the file.
 fn compute_change(
     cluster: &ClusterConfig,
     policy: &UrlPolicy,
-    listed: &[String],
+    listed_endpoints: &[String],
     before: &Model,
     after: &Model,
 ) -> InventoryChange {
-    let all = |model: &Model| -> Vec<String> {
-        model.members.iter().flat_map(|member| all_client_urls(cluster, member)).collect()
+    let list_all_urls = |model: &Model| -> Vec<String> {
+        model.members.iter().flat_map(|member| list_client_urls(cluster, member)).collect()
     };
-    let old_urls = all(before);
-    let current_urls = all(after);
+    let old_urls = list_all_urls(before);
+    let current_urls = list_all_urls(after);
 
     // A learner serves no clients, so it is added only after its promotion.
-    let voted: Vec<String> = before.voters().flat_map(|member| all_client_urls(cluster, member)).collect();
-    let is_among =
-        |member: &ModelMember, known: &[String]| all_client_urls(cluster, member).iter().any(|url| known.contains(url));
+    let old_voter_urls: Vec<String> = before.voters().flat_map(|member| list_client_urls(cluster, member)).collect();
+    let is_among = |member: &ModelMember, known: &[String]| {
+        list_client_urls(cluster, member).iter().any(|url| known.contains(url))
+    };
     // An earlier run may have added a voter without updating the file. A file that lists only a load balancer lacks no voter.
-    let lists_members = before.members.iter().any(|member| is_among(member, listed));
-    let is_missing = |member: &ModelMember| lists_members && member.host.is_some() && !is_among(member, listed);
+    let lists_members = before.members.iter().any(|member| is_among(member, listed_endpoints));
+    let is_missing =
+        |member: &ModelMember| lists_members && member.host.is_some() && !is_among(member, listed_endpoints);
 
     let mut added_urls = Vec::new();
     let mut without_tls = Vec::new();
-    for member in after.voters().filter(|member| !is_among(member, &voted) || is_missing(member)) {
+    for member in after.voters().filter(|member| !is_among(member, &old_voter_urls) || is_missing(member)) {
         let host = member.host.as_deref().and_then(|name| cluster.host(name));
         let written = policy.pick(host.and_then(|host| host.client_url.as_ref()));
         match written.or_else(|| policy.pick(&member.client_urls)) {
@@ -324,8 +328,8 @@ fn compute_change(
 
     // Members that left in an earlier run are also removed here, if that run did not write the inventory. A member whose host is unknown
     // might run on any host: then none is removed.
-    let all_placed = after.members.iter().all(|member| member.host.is_some());
-    let idle = cluster.hosts.iter().filter(|host| all_placed && after.on_host(&host.name).is_none());
+    let all_hosts_known = after.members.iter().all(|member| member.host.is_some());
+    let idle = cluster.hosts.iter().filter(|host| all_hosts_known && after.on_host(&host.name).is_none());
     let mut removed_urls: Vec<String> = old_urls.into_iter().filter(|url| !current_urls.contains(url)).collect();
     for url in idle.filter_map(|host| host.client_url.clone()) {
         if !removed_urls.contains(&url) && !current_urls.contains(&url) {
@@ -339,12 +343,12 @@ fn compute_change(
         removed_urls,
         lost_hosts: Vec::new(),
         kept_hosts: Vec::new(),
-        peer_urls: after.members.iter().filter_map(|member| changed_peer_url(cluster, member)).collect(),
+        peer_urls: after.members.iter().filter_map(|member| find_changed_peer_url(cluster, member)).collect(),
     }
 }
 
 /// The host's peer URL, if the inventory and etcd have different ones.
-fn changed_peer_url(cluster: &ClusterConfig, member: &ModelMember) -> Option<(String, String)> {
+fn find_changed_peer_url(cluster: &ClusterConfig, member: &ModelMember) -> Option<(String, String)> {
     let host = cluster.host(member.host.as_deref()?)?;
     let written = host.peer_url.as_deref()?.trim_end_matches('/');
     let [only] = member.peer_urls.as_slice() else {
@@ -456,7 +460,7 @@ mod tests {
         let text = "clusters:\n  c:\n    endpoints: [http://etcd-1:2379, http://etcd-2:2379, http://etcd-3:2379]\n";
         let written = super::edit::read_cluster(text, "c").unwrap();
         let after = |unfenced: &[String]| {
-            let kept_hosts = super::kept_hosts(&written, &cluster(), &model(&[1, 2]), unfenced);
+            let kept_hosts = super::list_kept_hosts(&written, &cluster(), &model(&[1, 2]), unfenced);
             let change =
                 InventoryChange { kept_hosts, ..compute_change(&cluster(), &model(&[1, 2, 3]), &model(&[1, 2])) };
             apply_change(text, "c", &change).unwrap()

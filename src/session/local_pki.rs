@@ -55,7 +55,7 @@ pub(crate) fn find_tls_files(cluster: &ClusterConfig) -> TlsFiles {
 
 /// Lets a run of `certs enable` continue with an inventory that still has plain URLs and no TLS files. The plan
 /// chooses no local file, and can only turn TLS on.
-pub(crate) fn catch_up_with_plan(own: &mut ClusterConfig, planned: &ClusterConfig) {
+pub(crate) fn enable_planned_tls(own: &mut ClusterConfig, planned: &ClusterConfig) {
     let found = find_tls_files(own);
     if planned.tls.ca.is_none() || found.ca.is_none() {
         return;
@@ -78,8 +78,9 @@ pub(crate) fn catch_up_with_plan(own: &mut ClusterConfig, planned: &ClusterConfi
 fn find_secure_url(planned: &ClusterConfig, url: &str) -> Option<Address> {
     let plain = parse_url(url).filter(|address| !address.is_https)?;
     let urls = planned.endpoints.iter().chain(planned.hosts.iter().filter_map(|host| host.client_url.as_ref()));
-    let candidates = urls.filter_map(|url| parse_url(url)).filter(|at| at.is_https && at.host == plain.host);
-    candidates.min_by_key(|at| at.port != plain.port)
+    let candidates =
+        urls.filter_map(|url| parse_url(url)).filter(|secure| secure.is_https && secure.host == plain.host);
+    candidates.min_by_key(|secure| secure.port != plain.port)
 }
 
 /// Files that are written in order, and never replace existing ones.
@@ -109,7 +110,7 @@ impl NewFiles {
 
     pub(crate) fn write(&self) -> Result<(), Failure> {
         if let Some(path) = self.find_existing() {
-            return Err(refuse_existing_file(path));
+            return Err(existing_file_error(path));
         }
 
         for NewFile { path, content, is_secret } in &self.0 {
@@ -139,10 +140,11 @@ impl NewCa {
         paths: &PkiPaths,
         valid_for: Span,
     ) -> Result<Self, Failure> {
-        let failed = |reason: String| Failure::new(Exit::Failed, format!("failed to create a CA: {reason}"));
-        let ca = new_ca(&format!("etcd {cluster}"), context.now()).map_err(failed)?;
-        let issuing = CertificateAuthority::of(ca.key.as_bytes(), &decode_pem(&ca.certificate)).map_err(failed)?;
-        let client = issuing.issue(CLIENT_NAME, Terms { names: &[], now: context.now(), valid_for }).map_err(failed)?;
+        let to_failure = |reason: String| Failure::new(Exit::Failed, format!("failed to create a CA: {reason}"));
+        let ca = new_ca(&format!("etcd {cluster}"), context.now()).map_err(to_failure)?;
+        let issuer = CertificateAuthority::of(ca.key.as_bytes(), &decode_pem(&ca.certificate)).map_err(to_failure)?;
+        let client =
+            issuer.issue(CLIENT_NAME, Terms { names: &[], now: context.now(), valid_for }).map_err(to_failure)?;
 
         let certificate = ca.certificate.clone();
         let mut files = NewFiles::default();
@@ -154,7 +156,7 @@ impl NewCa {
     /// Refuses to create a CA next to the remains of another.
     pub(crate) fn check_paths(&self) -> Result<(), Failure> {
         let Some(path) = self.files.find_existing() else { return Ok(()) };
-        Err(refuse_existing_file(path).hint(format!(
+        Err(existing_file_error(path).hint(format!(
             "to keep the existing CA, restore the files `tls.ca`, `tls.cert` and `tls.key` of the inventory\n\
              to create a new CA, move the file aside and try again: {}",
             format_move_aside(path)
@@ -162,7 +164,7 @@ impl NewCa {
     }
 }
 
-pub(crate) fn refuse_existing_file(path: &Path) -> Failure {
+pub(crate) fn existing_file_error(path: &Path) -> Failure {
     Failure::refused(format!("{} exists already", path.display()))
         .cause("nothing was changed")
         .hint(format!("move the file aside and try again: {}", format_move_aside(path)))

@@ -33,16 +33,16 @@ pub(crate) fn manual_commands(
     plan: &Plan,
     step: &PlannedStep,
     call: &PlannedCall,
-    units: &ServiceStates,
+    services: &ServiceStates,
 ) -> Vec<String> {
     let Ok(action) = registry::build_action(&call.action) else {
         return Vec::new();
     };
 
     let context = plan.context(step, call);
-    let unit = call.host.as_ref().and_then(|host| units.get(host));
+    let service = call.host.as_ref().and_then(|host| services.get(host));
     let calls = action.manual_calls(&context);
-    if let Some(line) = move_leader_command(plan, call) {
+    if let Some(line) = format_leader_transfer(plan, call) {
         return vec![line];
     }
 
@@ -53,20 +53,22 @@ pub(crate) fn manual_commands(
 
     calls
         .iter()
-        .map(|manual_call| crate::transport::host::manual(manual_call, &plan.cluster, unit))
+        .map(|manual_call| crate::transport::host::manual(manual_call, &plan.cluster, service))
         .filter(|line| !line.is_empty())
         .collect()
 }
 
 /// The command that transfers leadership away from a member. etcd rejects it if that member is no longer the leader.
-fn move_leader_command(plan: &Plan, call: &PlannedCall) -> Option<String> {
-    let away = call.effects().former_leader()?;
+fn format_leader_transfer(plan: &Plan, call: &PlannedCall) -> Option<String> {
+    let former_leader = call.effects().former_leader()?;
     let model = &plan.baseline.model;
     let leaving =
-        model.find(away).ok()?.filter(|member| member.version.is_none_or(Version::can_transfer_leadership))?;
-    let stays = |host: &Option<String>| !host.as_deref().is_some_and(|host| plan.hosts().contains(&host));
+        model.find(former_leader).ok()?.filter(|member| member.version.is_none_or(Version::can_transfer_leadership))?;
+
+    let is_in_plan = |host: &str| plan.hosts().contains(&host);
     let candidates = model.voters().filter(|member| member.up && member.id != leaving.id);
-    let successor = candidates.min_by_key(|member| !stays(&member.host))?;
+    let successor = candidates.min_by_key(|member| member.host.as_deref().is_some_and(is_in_plan))?;
+
     let host = leaving.host.as_deref().and_then(|host| plan.cluster.host(host));
     let endpoint = host.and_then(|host| host.client_url.clone());
     let to = CallTarget::Etcd {

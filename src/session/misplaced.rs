@@ -38,12 +38,12 @@ pub(crate) fn filter_misplaced(
     settings: &Settings,
     hosts: &[Host],
     observed: &Observed,
-    units: &ServiceStates,
+    services: &ServiceStates,
 ) -> Vec<Misplaced> {
     let before = LastKnownState::default();
     let homes = Homes::new(&settings.cluster, observed, &before);
-    let unit = |host: &str| units.get(host);
-    hosts.iter().filter_map(|host| homes.misplaced(host, &unit)).collect()
+    let find_service = |host: &str| services.get(host);
+    hosts.iter().filter_map(|host| homes.misplaced(host, &find_service)).collect()
 }
 
 pub(crate) fn misplaced_error(cluster: &str, found: &Misplaced) -> Failure {
@@ -97,19 +97,19 @@ impl UnknownService {
 }
 
 /// Finds the hosts whose etcd service cannot be identified. A host that points to another host's etcd only causes a
-/// warning. `are_named` means that the operator selected these hosts explicitly.
+/// warning.
 pub(crate) async fn find_unknown_services(
     context: &Context,
     settings: &Settings,
     transport: &dyn Transport,
     hosts: &[Host],
-    are_named: bool,
+    are_selected_by_operator: bool,
 ) -> Vec<UnknownService> {
-    let units = inspect_services(settings, hosts, transport).await;
+    let services = inspect_services(settings, hosts, transport).await;
     let cluster = &settings.cluster.name;
 
     let mut unknown = Vec::new();
-    for found in filter_misplaced(settings, hosts, &Observed::default(), &units) {
+    for found in filter_misplaced(settings, hosts, &Observed::default(), &services) {
         if found.wrong == Wrong::Ssh || found.stop_outside.is_some() {
             context.ui.warn(&found.text);
             context.ui.hint(&found.remedy(cluster, "; "));
@@ -118,17 +118,17 @@ pub(crate) async fn find_unknown_services(
         }
     }
 
-    let has_others = !are_named && units.values().any(|service| service.unit.exists);
+    let has_other_services = !are_selected_by_operator && services.values().any(|service| service.unit.exists);
     let is_missing = |service: &ServiceState| match service.absence() {
         // kubelet keeps the pod's log for a while.
         Some(Absence::ManifestMissing) => false,
         // A spare or rebuilt host has nothing to read.
-        Some(_) => !has_others,
+        Some(_) => !has_other_services,
         None => !service.unit.exists && service.unit.masked.is_none(),
     };
     for host in hosts {
-        let is_listed = unknown.iter().any(|one| one.host == host.name);
-        if !is_listed && units.get(&host.name).is_some_and(is_missing) {
+        let is_listed = unknown.iter().any(|service| service.host == host.name);
+        if !is_listed && services.get(&host.name).is_some_and(is_missing) {
             unknown.push(UnknownService {
                 host: host.name.clone(),
                 reason: format!("{} was not found on {}", ServiceName::of(&host.service, host.service.kind), host.name),
@@ -140,19 +140,19 @@ pub(crate) async fn find_unknown_services(
     unknown
 }
 
-/// Fails if any service is unknown. `goal`: what cannot be done, as in `read the log`.
+/// Fails if any service is unknown. `goal` follows "cannot" in the error, as in `read the log`.
 pub(crate) fn require_known(goal: &str, unknown: &[UnknownService]) -> Result<(), Failure> {
     if unknown.is_empty() {
         return Ok(());
     }
-    let hosts: Vec<&str> = unknown.iter().map(|one| one.host.as_str()).collect();
+    let hosts: Vec<&str> = unknown.iter().map(|service| service.host.as_str()).collect();
     let mut hints: Vec<&str> = Vec::new();
-    let if_moved = unknown.iter().filter_map(|one| one.if_moved.as_deref());
-    for line in unknown.iter().flat_map(|one| one.hint.lines()).chain(if_moved) {
+    let if_moved = unknown.iter().filter_map(|service| service.if_moved.as_deref());
+    for line in unknown.iter().flat_map(|service| service.hint.lines()).chain(if_moved) {
         if !hints.contains(&line) {
             hints.push(line);
         }
     }
     let failure = Failure::refused(format!("cannot {goal} of {}", hosts.join(", "))).hint(hints.join("\n"));
-    Err(unknown.iter().fold(failure, |failure, one| failure.cause(one.reason.as_str())))
+    Err(unknown.iter().fold(failure, |failure, service| failure.cause(service.reason.as_str())))
 }

@@ -87,12 +87,12 @@ pub(crate) fn strip_goal(message: &str) -> &str {
     reason.map_or(message, |(_, reason)| reason).trim_end_matches('.')
 }
 
-/// The advice of a refusal that can bring the operator further. `pending`: the candidates that were not tried yet.
-fn list_repairs(context: &Context, refusal: &Failure, refused: &[RefusedCommand], pending: &Hint) -> Hint {
+/// The advice of a refusal, without the commands that would lead in a circle.
+fn list_repairs(context: &Context, refusal: &Failure, refused: &[RefusedCommand], untried: &Hint) -> Hint {
     let is_circular = |command: &Command| {
         let is_same = |other: &Command| other.name_and_args() == command.name_and_args();
         let is_current_command = command.name_and_args() == [context.global.command.as_str()];
-        is_current_command || refused.iter().any(|one| is_same(&one.command)) || pending.commands().any(is_same)
+        is_current_command || refused.iter().any(|earlier| is_same(&earlier.command)) || untried.commands().any(is_same)
     };
 
     let advice = refusal.hint.iter().flat_map(Hint::lines).take_while(|line| !line.starts_with_alternative());

@@ -4,7 +4,7 @@ use serde_json::Value;
 
 use super::act_options::{ActOptions, Parameters};
 use super::catalogue::open_catalogue_for_plan;
-use super::choose::{self, declined_error};
+use super::choose::{self, Choice, declined_error};
 use super::settings::Settings;
 use super::{Context, Failure};
 use crate::base::id::RunId;
@@ -50,45 +50,52 @@ pub(crate) async fn ask_for_missing(
             help => format!("{help} ({name})"),
         };
         let choices = list_choices(parameter, settings, &observed);
-        match ask(context, &question, choices, suggested).await? {
-            Some(value) => drop(given.insert(name.clone(), Value::from(value))),
-            None => break,
+        match ask_for_value(context, &question, choices, suggested).await? {
+            Answer::Value(value) => drop(given.insert(name.clone(), Value::from(value))),
+            Answer::TerminalUnreadable => break,
         }
     }
     Ok(())
 }
 
 /// The values with their descriptions. It is empty if the value must be typed.
-fn list_choices(parameter: &Parameter, settings: &Settings, observed: &Observed) -> Vec<(String, String)> {
+fn list_choices(parameter: &Parameter, settings: &Settings, observed: &Observed) -> Vec<Choice> {
     let plain = |value: &str| (value.to_owned(), String::new());
     match parameter.kind {
         _ if parameter.many => Vec::new(),
-        ParameterType::Host => choose::host_choices(settings, observed),
-        ParameterType::Member => choose::member_choices(observed, |_| true).into_iter().map(|(_, row)| row).collect(),
+        ParameterType::Host => choose::list_host_choices(settings, observed),
+        ParameterType::Member => {
+            choose::list_member_choices(observed, |_| true).into_iter().map(|member| member.choice).collect()
+        }
         ParameterType::Choice => parameter.values.iter().map(|value| plain(value)).collect(),
         ParameterType::Bool => vec![plain("no"), plain("yes")],
         _ => Vec::new(),
     }
 }
 
-/// `None`: the terminal cannot be read.
-async fn ask(
+enum Answer {
+    Value(String),
+    TerminalUnreadable,
+}
+
+async fn ask_for_value(
     context: &Context,
     question: &str,
-    mut choices: Vec<(String, String)>,
+    mut choices: Vec<Choice>,
     suggested: Option<String>,
-) -> Result<Option<String>, Failure> {
+) -> Result<Answer, Failure> {
     let prompt = Prompt::new(&context.ui);
     if !choices.is_empty() {
         choices.stable_sort_by_key(|(value, _)| Some(value) != suggested.as_ref());
-        let Ok(chosen) = prompt.choose(question, &choices).await else { return Ok(None) };
-        return Ok(Some(choices.swap_remove(chosen.ok_or_else(declined_error)?).0));
+        let Ok(chosen) = prompt.choose(question, &choices).await else { return Ok(Answer::TerminalUnreadable) };
+        let (value, _) = choices.swap_remove(chosen.ok_or_else(declined_error)?);
+        return Ok(Answer::Value(value));
     }
 
     let default = suggested.as_ref().map(|value| format!(" [{value}]")).unwrap_or_default();
-    let Ok(typed) = prompt.text(&format!("{question}{default}: ")).await else { return Ok(None) };
+    let Ok(typed) = prompt.text(&format!("{question}{default}: ")).await else { return Ok(Answer::TerminalUnreadable) };
     match typed.ok_or_else(declined_error)?.trim() {
-        "" => suggested.map(Some).ok_or_else(declined_error),
-        value => Ok(Some(value.to_owned())),
+        "" => suggested.map(Answer::Value).ok_or_else(declined_error),
+        value => Ok(Answer::Value(value.to_owned())),
     }
 }

@@ -37,25 +37,25 @@ impl Context {
         let (Some(backup_store), Some(backup)) = (transport.backup_store(), backup) else {
             return Ok(());
         };
-        let decrypt_error = || match block_in_place(|| backup_store.can_decrypt(backup)) {
+        let find_decryption_error = || match block_in_place(|| backup_store.can_decrypt(backup)) {
             Err(error) if error.fault == Fault::Auth => Some(error.message),
             _ => None,
         };
         if !can_prompt() {
             return Ok(());
         }
-        self.find_key(settings, &format!("backup {}", backup.manifest.name), &decrypt_error).await
+        self.prompt_for_working_key(settings, &format!("backup {}", backup.manifest.name), &find_decryption_error).await
     }
 
-    /// Calls `ensure_key` for every backup that the remaining steps upload or restore keys from.
+    /// Ensures a working key for every backup that the remaining steps upload or restore keys from.
     pub(crate) async fn ensure_keys_for_plan(
         &self,
         settings: &Settings,
         transport: &RealTransport,
         stored: &StoredRun,
     ) -> Result<(), Failure> {
-        let open = stored.plan.steps.iter().filter(|step| !stored.state.is_done(&step.path));
-        let decrypted = open.flat_map(|step| &step.calls).filter_map(|call| match &call.effects().backups {
+        let remaining = stored.plan.steps.iter().filter(|step| !stored.state.is_done(&step.path));
+        let decrypted = remaining.flat_map(|step| &step.calls).filter_map(|call| match &call.effects().backups {
             Some(BackupEffect::Decrypts(name)) => name.as_deref(),
             _ => None,
         });
@@ -78,7 +78,7 @@ impl Context {
             Failure::refused(format!("backups cannot be encrypted: {reason}; nothing was changed"))
                 .hint("etcdops config check")
         })?;
-        let decrypt_error = || {
+        let find_decryption_error = || {
             let keys = match (key_override(), &encryption.identity) {
                 (Some(keys), _) => keys,
                 (None, Some(path)) => match PrivateKeys::read(path, None) {
@@ -90,17 +90,16 @@ impl Context {
             let opened = check_round_trip(&recipients, &keys);
             opened.err().map(|reason| reason.to_string())
         };
-        self.find_key(settings, "the backup that will be restored", &decrypt_error).await
+        self.prompt_for_working_key(settings, "the backup that will be restored", &find_decryption_error).await
     }
 
-    /// Prompts for key files until `decrypt_error` returns `None`.
-    async fn find_key(
+    async fn prompt_for_working_key(
         &self,
         settings: &Settings,
         backup: &str,
-        decrypt_error: &dyn Fn() -> Option<String>,
+        find_decryption_error: &dyn Fn() -> Option<String>,
     ) -> Result<(), Failure> {
-        let Some(mut reason) = decrypt_error() else { return Ok(()) };
+        let Some(mut reason) = find_decryption_error() else { return Ok(()) };
 
         let prompt = Prompt::new(&self.ui);
         let passphrase = {
@@ -137,9 +136,9 @@ impl Context {
                     continue;
                 }
             }
-            match decrypt_error() {
+            match find_decryption_error() {
                 None => return Ok(()),
-                Some(still) => reason = still,
+                Some(error) => reason = error,
             }
         }
 

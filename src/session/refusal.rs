@@ -9,7 +9,7 @@ use crate::engine::registry::list_acceptable_checks;
 use crate::engine::runbook::embedded::is_built_in;
 use crate::procedures::recovery::checks::dead;
 
-/// Refuses hosts and guards that do not exist.
+/// Refuses values of `--dead` and `--accept` that name no host or check.
 pub(crate) fn check_names(options: &ActOptions, cluster: &ClusterConfig) -> Result<(), Failure> {
     check_hosts("--dead", &options.dead, cluster)?;
     let checks: Vec<&str> = list_acceptable_checks().map(|(name, _)| name).collect();
@@ -34,16 +34,18 @@ pub(crate) fn check_hosts(flag: &str, names: &[String], cluster: &ClusterConfig)
 pub fn failure_from_refusals(runbook: &str, refusals: &[Refusal]) -> Failure {
     let exit = if refusals.iter().all(|refusal| refusal.is_usage_error) { Exit::Usage } else { Exit::Refused };
     let goal = describe_goal(runbook, refusals.first().map_or("", |refusal| &refusal.detail.title));
-    let refusals = root_causes(refusals);
-    let reasons = deduplicate(refusals.iter().map(|one| describe_refusal(one)));
+    let refusals = select_root_causes(refusals);
+    let reasons = deduplicate(refusals.iter().map(|refusal| describe_refusal(refusal)));
 
     let mut failure = match reasons.as_slice() {
-        [(reason, more)] => Failure { causes: more.clone(), ..Failure::new(exit, format!("cannot {goal}: {reason}")) },
+        [Reason { headline, details }] => {
+            Failure { causes: details.clone(), ..Failure::new(exit, format!("cannot {goal}: {headline}")) }
+        }
         several => {
             let mut failure = Failure::new(exit, format!("cannot {goal}: {} problems found", several.len()));
-            for (reason, more) in several {
-                failure.causes.push(format!("- {reason}"));
-                failure.causes.extend(more.iter().map(|line| format!("  {line}")));
+            for Reason { headline, details } in several {
+                failure.causes.push(format!("- {headline}"));
+                failure.causes.extend(details.iter().map(|line| format!("  {line}")));
             }
             failure
         }
@@ -70,12 +72,13 @@ pub fn failure_from_refusals(runbook: &str, refusals: &[Refusal]) -> Failure {
 }
 
 /// Reports a loss of quorum once: without the runbook's own quorum guard, and without the refusals that follow from it.
-fn root_causes(refusals: &[Refusal]) -> Vec<&Refusal> {
-    let Some(outage) = refusals.iter().position(|one| one.detail.loses_quorum) else {
+fn select_root_causes(refusals: &[Refusal]) -> Vec<&Refusal> {
+    let Some(outage) = refusals.iter().position(|refusal| refusal.detail.loses_quorum) else {
         return refusals.iter().collect();
     };
-    let is_quorum_guard = |one: &Refusal| one.detail.check.is_some() && one.accept.as_deref() == Some("quorum");
-    refusals[..=outage].iter().filter(|one| !is_quorum_guard(one)).collect()
+    let is_quorum_guard =
+        |refusal: &Refusal| refusal.detail.check.is_some() && refusal.accept.as_deref() == Some("quorum");
+    refusals[..=outage].iter().filter(|refusal| !is_quorum_guard(refusal)).collect()
 }
 
 /// The phrase that follows "cannot". Only built-in runbooks are known to have titles that start with a verb.
@@ -88,24 +91,33 @@ fn describe_goal(runbook: &str, title: &str) -> String {
     }
 }
 
-/// The reason, and the lines that explain it.
-fn describe_refusal(refusal: &Refusal) -> (String, Vec<String>) {
-    let text = refusal.detail.check.as_ref().map_or(&refusal.reason, |check| &check.found);
-    let mut lines = text.lines().map(str::to_owned);
-    let first = lines.next().unwrap_or_default();
-    let mut more: Vec<String> = lines.collect();
-    more.extend(refusal.detail.check.as_ref().map(|check| format!("required: {}", check.required)));
-    if refusal.detail.in_runbook && refusal.detail.is_custom {
-        more.push(format!("in step `{}` of the runbook", refusal.location));
-    }
-    (first, more)
+#[derive(PartialEq)]
+struct Reason {
+    headline: String,
+    details: Vec<String>,
 }
 
-fn deduplicate<T: PartialEq>(all: impl Iterator<Item = T>) -> Vec<T> {
+fn describe_refusal(refusal: &Refusal) -> Reason {
+    let check = refusal.detail.check.as_ref();
+    let text = check.map_or(&refusal.reason, |check| &check.found);
+    let mut lines = text.lines().map(str::to_owned);
+    let headline = lines.next().unwrap_or_default();
+
+    let mut details: Vec<String> = lines.collect();
+    if let Some(check) = check {
+        details.push(format!("required: {}", check.required));
+    }
+    if refusal.detail.in_runbook && refusal.detail.is_custom {
+        details.push(format!("in step `{}` of the runbook", refusal.location));
+    }
+    Reason { headline, details }
+}
+
+fn deduplicate<T: PartialEq>(items: impl Iterator<Item = T>) -> Vec<T> {
     let mut kept = Vec::new();
-    for one in all {
-        if !kept.contains(&one) {
-            kept.push(one);
+    for item in items {
+        if !kept.contains(&item) {
+            kept.push(item);
         }
     }
     kept

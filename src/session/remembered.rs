@@ -39,14 +39,14 @@ pub(crate) fn save_and_find_losses(
     runs: &KnownRuns,
 ) -> Option<LastKnown> {
     let before = last_record(&settings.cluster.name);
-    let record = updated_record(settings, before.as_ref(), current, runs)?;
+    let record = compute_record(settings, before.as_ref(), current, runs)?;
     if !runs.placement().has_replaced(current.observed) {
         save_if_changed(context, before.as_ref(), &record);
     }
     (!record.findings.is_empty()).then_some(record)
 }
 
-fn updated_record(
+fn compute_record(
     settings: &Settings,
     before: Option<&LastKnown>,
     current: &CurrentState<'_>,
@@ -56,25 +56,36 @@ fn updated_record(
     runs.updated_record(before, current, &|current, before, lost| intended.covers(current, before, lost))
 }
 
-/// Replaces a last known state that runs have made obsolete, and returns whether it did. It records no new loss.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum RecordUpdate {
+    Replaced,
+    Unchanged,
+}
+
+/// Replaces a last known state that runs have made obsolete. It records no new loss.
 pub(crate) fn apply_known_runs(
     context: &Context,
     settings: &Settings,
     current: &CurrentState<'_>,
     runs: &KnownRuns,
-) -> bool {
-    let Some(before) = last_record(&settings.cluster.name) else { return false };
+) -> RecordUpdate {
+    let Some(before) = last_record(&settings.cluster.name) else { return RecordUpdate::Unchanged };
+
     let record = if current.observed.is_identified() {
         let is_explained =
             |record: &LastKnown| record.findings.is_empty() && !current.unresolved_losses(&before).is_empty();
-        updated_record(settings, Some(&before), current, runs).filter(is_explained)
+        compute_record(settings, Some(&before), current, runs).filter(is_explained)
     } else {
-        let is_of_others = |run: &RunSummary| runs.find(&run.run).is_some_and(|known| known.source_host.is_some());
+        let is_from_other_account =
+            |run: &RunSummary| runs.find(&run.run).is_some_and(|known| known.source_host.is_some());
         let mut unseen = runs.runs_since(&before, current.now);
-        let recovery = unseen.find(|run| run.is_done() && run.rewrites_history() && is_of_others(run));
+        let recovery = unseen.find(|run| run.is_done() && run.rewrites_history() && is_from_other_account(run));
         recovery.map(|run| before.superseded_by(run))
     };
-    record.inspect(|record| write_record(context, record)).is_some()
+    let Some(record) = record else { return RecordUpdate::Unchanged };
+
+    write_record(context, &record);
+    RecordUpdate::Replaced
 }
 
 pub(crate) fn save_if_changed(context: &Context, before: Option<&LastKnown>, record: &LastKnown) {
@@ -95,19 +106,19 @@ pub(crate) fn save_if_changed(context: &Context, before: Option<&LastKnown>, rec
 pub(super) async fn save_after_run(context: &Context, plan: &Plan, observed: &Observed, transport: &dyn Transport) {
     let cluster = &plan.cluster;
     let calls: Vec<StepCall<'_>> = plan.calls().collect();
-    let rewrites = summary::collect_effects(plan, &calls).iter().any(Effect::rewrites_history);
-    if !rewrites && !plan.has_effect(Effects::changes_member_list) {
+    let rewrites_history = summary::collect_effects(plan, &calls).iter().any(Effect::rewrites_history);
+    if !rewrites_history && !plan.has_effect(Effects::changes_member_list) {
         return;
     }
 
-    let restored = if rewrites { record_restore(context, plan, observed) } else { None };
+    let restored = if rewrites_history { record_restore(context, plan, observed) } else { None };
     let current = CurrentState { cluster, observed, keys: None, now: context.now() };
     let before = last_record(&cluster.name);
     let record =
         LocalRuns::read(context).for_cluster(cluster).updated_record(before.as_ref(), &current, &|_, _, _| false);
     let Some(mut record) = record else { return };
 
-    if rewrites && record.findings.is_empty() && observed.read_revision.is_some() {
+    if rewrites_history && record.findings.is_empty() && observed.read_revision.is_some() {
         accepted::share_accepted_state(context, cluster, &record);
     }
 

@@ -19,30 +19,37 @@ pub(crate) fn find_restore_action(plan: &Plan) -> Option<KeysRestore> {
     serde_json::from_value(call.action.with.clone()).ok()
 }
 
-/// Deletes a finished run's list of differences. Returns an error if keys were skipped, or deleted again by Kubernetes.
-pub(super) fn finish_key_restore(plan: &Plan) -> Option<Failure> {
-    let action = find_restore_action(plan)?;
-    let backup_store = BackupStore::for_cluster(&plan.cluster)?;
+/// Deletes a finished run's list of differences. Fails if keys were skipped, or deleted again by Kubernetes.
+pub(super) fn finish_key_restore(plan: &Plan) -> Result<(), Failure> {
+    let Some(action) = find_restore_action(plan) else { return Ok(()) };
+    let Some(backup_store) = BackupStore::for_cluster(&plan.cluster) else { return Ok(()) };
     let restored = KeyRestorer(&backup_store).restored(&plan.run);
     KeyRestorer(&backup_store).delete_list(&plan.run);
+
     let backup = action.backup.as_str();
     let change = plan.parameters.get("change").and_then(serde_json::Value::as_u64);
     let source =
         if action.undo { vec!["--undo".to_owned(), backup.to_owned()] } else { source_flags(backup, action.revision) };
-    let again = retry_command(plan, change, &source);
+    let retry = format_retry_command(plan, change, &source);
     // The undone change does not include the owners, so restore them from the revision before it.
-    let source = change.map_or(source, |change| source_flags(backup, Some(change.saturating_sub(1))));
-    let (failure, mut hints) = if restored.deleted_again.count > 0 {
-        deleted_again_error(&restored, &source, &again)
+    let owner_source = change.map_or(source, |change| source_flags(backup, Some(change.saturating_sub(1))));
+
+    let mut hints = Vec::new();
+    let failure = if restored.deleted_again.count > 0 {
+        hints.extend(suggest_owner_repairs(&restored.deleted_again, &owner_source));
+        hints.push(format!("then restore the objects again: {retry}"));
+        deleted_again_error(&restored)
     } else if restored.changed_since > 0 {
-        (skipped_keys_error(&restored), vec![format!("to compare again and restore the rest: {again}")])
+        hints.push(format!("to compare again and restore the rest: {retry}"));
+        skipped_keys_error(&restored)
     } else {
-        return None;
+        return Ok(());
     };
+
     if backup_store.undoable().iter().any(|record| record.manifest.name == plan.run.as_str()) {
         hints.push(format!("to undo this run: etcdops restore-keys --undo {}", plan.run));
     }
-    Some(failure.hint(hints.join("\n")))
+    Err(failure.hint(hints.join("\n")))
 }
 
 fn skipped_keys_error(restored: &KeysRestored) -> Failure {
@@ -56,7 +63,7 @@ fn skipped_keys_error(restored: &KeysRestored) -> Failure {
         .cause(rest)
 }
 
-fn deleted_again_error(restored: &KeysRestored, source: &[String], again: &str) -> (Failure, Vec<String>) {
+fn deleted_again_error(restored: &KeysRestored) -> Failure {
     let DeletedAgain { count, names, missing_owners } = &restored.deleted_again;
     let more = if *count > names.len() as u64 { ", …" } else { "" };
     let objects = format_count(*count, "restored object", "restored objects");
@@ -65,24 +72,27 @@ fn deleted_again_error(restored: &KeysRestored, source: &[String], again: &str) 
     if restored.changed_since > 0 {
         failure = failure.cause(format!("Skipped because other clients changed them: {}", restored.names.join(", ")));
     }
-    let mut hints = Vec::new();
-    if missing_owners.is_empty() {
-        failure = failure
-            .cause("The garbage collector remembers deleted owners until it restarts. Another controller may also be the cause.");
-        hints.push("restart kube-controller-manager; with kubeadm, on each control-plane node:".to_owned());
-        hints.push("  crictl stop $(crictl ps -q --name kube-controller-manager)".to_owned());
+
+    failure.cause(if missing_owners.is_empty() {
+        "The garbage collector remembers deleted owners until it restarts. Another controller may also be the cause."
     } else {
-        failure = failure.cause("The garbage collector deletes objects whose owners are missing.");
-    }
-    for owner in missing_owners {
-        hints.push(format!("restore the owner: {}", for_key("restore-keys", &unescape_key(owner), source)));
-    }
-    hints.push(format!("then restore the objects again: {again}"));
-    (failure, hints)
+        "The garbage collector deletes objects whose owners are missing."
+    })
 }
 
-/// The command line that repeats the run.
-fn retry_command(plan: &Plan, change: Option<u64>, source: &[String]) -> String {
+fn suggest_owner_repairs(deleted: &DeletedAgain, source: &[String]) -> Vec<String> {
+    if deleted.missing_owners.is_empty() {
+        return vec![
+            "restart kube-controller-manager; with kubeadm, on each control-plane node:".to_owned(),
+            "  crictl stop $(crictl ps -q --name kube-controller-manager)".to_owned(),
+        ];
+    }
+
+    let commands = deleted.missing_owners.iter().map(|owner| for_key("restore-keys", &unescape_key(owner), source));
+    commands.map(|command| format!("restore the owner: {command}")).collect()
+}
+
+fn format_retry_command(plan: &Plan, change: Option<u64>, source: &[String]) -> String {
     let text = |name: &str| Some(plan.parameters.get(name)?.as_str().filter(|text| !text.is_empty())?.to_owned());
     let keys = Selection { key: text("key"), prefix: text("prefix"), namespace: text("namespace") };
 

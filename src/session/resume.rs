@@ -3,12 +3,13 @@
 mod manual_step;
 mod meanwhile;
 
-use self::meanwhile::query_again;
-use super::abandon::clear_old_markers;
-use super::act::{self, ConfirmMode};
+use self::meanwhile::recheck_cluster;
+use super::abandon::{StaleMarkers, clear_stale_markers};
+use super::act::{self, ConfirmMode, PlanProgress};
 use super::adopt::{self, AdoptedRun};
 use super::closing::{InventoryUpdate, report_outcome};
 use super::inventory_change::{self, UpdateMode};
+use super::secrets::PlanOrigin;
 use super::settings::Settings;
 use super::{Context, Exit, Failure, local_commands, pins, secrets, signals};
 use crate::cluster::host::ClusterConfig;
@@ -37,7 +38,7 @@ pub(crate) struct ResumeOptions<'a> {
 }
 
 /// Reports the end of a run. If it waits at a manual step and an operator is present, asks and continues it instead.
-pub(super) async fn conclude(
+pub(super) async fn report_or_continue(
     context: &Context,
     plan: &Plan,
     transport: &dyn Transport,
@@ -65,7 +66,7 @@ pub(super) async fn conclude(
 
 pub(crate) async fn resume(context: &Context, mut run: AdoptedRun, options: ResumeOptions<'_>) -> Result<(), Failure> {
     if run.stored.state.ended == Some(RunOutcome::Done) {
-        return tidy_up_finished(context, &run.stored, options.write_inventory).await;
+        return clean_up_finished_run(context, &run.stored, options.write_inventory).await;
     }
     if run.stored.state.abandoned {
         return Err(abandoned_error(&run.stored));
@@ -73,7 +74,7 @@ pub(crate) async fn resume(context: &Context, mut run: AdoptedRun, options: Resu
     adopt::refuse_if_running(&run.stored)?;
 
     // A manual step can take hours and reboot hosts, so the connections are opened after it.
-    let acknowledged = manual_step::acknowledge(context, &run.stored, options.acknowledge).await?;
+    let acknowledged = manual_step::acknowledge_if_paused(context, &run.stored, options.acknowledge).await?;
     let Reconnected { settings, transport, planned } = reconnect(context, &mut run).await?;
     let stored = &run.stored;
 
@@ -83,9 +84,10 @@ pub(crate) async fn resume(context: &Context, mut run: AdoptedRun, options: Resu
         return report_remote_completion(context, &settings, &transport, &later, &options).await;
     }
 
-    let now = query_again(context, &settings, &planned, stored, &transport).await?;
-    let state = show_remaining(context, stored, &transport, now.as_ref(), options.confirm).await;
-    secrets::load_for_plan(context, &stored.plan, options.from.is_some()).await?;
+    let current_model = recheck_cluster(context, &settings, &planned, stored, &transport).await?;
+    let state = show_remaining_plan(context, stored, &transport, current_model.as_ref(), options.confirm).await;
+    let origin = if options.from.is_some() { PlanOrigin::Host } else { PlanOrigin::Local };
+    secrets::load_for_plan(context, &stored.plan, origin).await?;
     context.ensure_keys_for_plan(&settings, &transport, stored).await?;
     let confirmation = act::obtain_confirmation(context, options.confirm, &stored.plan, &state).await?;
     // Checked again: the operator may have taken minutes to answer.
@@ -107,11 +109,15 @@ pub(crate) async fn resume(context: &Context, mut run: AdoptedRun, options: Resu
     let ending = begin::resume_run(&confirmation, &records, options.from, run_context).await;
 
     let inventory = InventoryUpdate { settings: &settings, update: options.update };
-    conclude(context, &stored.plan, &transport, ending, inventory).await
+    report_or_continue(context, &stored.plan, &transport, ending, inventory).await
 }
 
-/// Shows what a resume would do, or why it would be refused. `is_from_host`: the journal is a host's copy.
-pub(crate) async fn show_plan(context: &Context, mut run: AdoptedRun, is_from_host: bool) -> Result<(), Failure> {
+/// Shows what a resume would do, or why it would be refused.
+pub(crate) async fn show_plan(
+    context: &Context,
+    mut run: AdoptedRun,
+    is_journal_from_host: bool,
+) -> Result<(), Failure> {
     if run.stored.state.ended == Some(RunOutcome::Done) {
         context.ui.info(&describe_finished(&run.stored));
         return Ok(());
@@ -122,13 +128,13 @@ pub(crate) async fn show_plan(context: &Context, mut run: AdoptedRun, is_from_ho
     adopt::refuse_if_running(&run.stored)?;
 
     let Reconnected { settings, transport, planned } = reconnect(context, &mut run).await?;
-    if !is_from_host && let Some(later) = adopt::find_remote_completion(&run, &transport).await? {
+    if !is_journal_from_host && let Some(later) = adopt::find_remote_completion(&run, &transport).await? {
         context.ui.info(&adopt::describe_remote_completion(&later));
         return Ok(());
     }
 
-    let now = query_again(context, &settings, &planned, &run.stored, &transport).await?;
-    show_remaining(context, &run.stored, &transport, now.as_ref(), ConfirmMode::Prompt).await;
+    let current_model = recheck_cluster(context, &settings, &planned, &run.stored, &transport).await?;
+    show_remaining_plan(context, &run.stored, &transport, current_model.as_ref(), ConfirmMode::Prompt).await;
     Ok(())
 }
 
@@ -160,9 +166,9 @@ fn abandoned_error(stored: &StoredRun) -> Failure {
 }
 
 /// Removes what a kill at the end of a run has left.
-async fn tidy_up_finished(context: &Context, stored: &StoredRun, write_inventory: bool) -> Result<(), Failure> {
+async fn clean_up_finished_run(context: &Context, stored: &StoredRun, write_inventory: bool) -> Result<(), Failure> {
     pins::release(context, &stored.plan).await;
-    if !clear_old_markers(context, stored).await? {
+    if clear_stale_markers(context, stored).await? == StaleMarkers::NotFound {
         context.ui.info(&describe_finished(stored));
     }
 
@@ -195,11 +201,11 @@ async fn report_remote_completion(
 }
 
 /// Shows the rest of the plan, and returns the state that the resume will start from.
-async fn show_remaining(
+async fn show_remaining_plan(
     context: &Context,
     stored: &StoredRun,
     transport: &dyn Transport,
-    now: Option<&Model>,
+    current_model: Option<&Model>,
     confirm: ConfirmMode,
 ) -> State {
     let undone = find_undone_service_calls(&stored.plan, &stored.state, transport).await;
@@ -208,7 +214,7 @@ async fn show_remaining(
         return state;
     }
 
-    context.ui.eprint(&remaining_steps(stored, &state));
+    context.ui.eprint(&describe_remaining_steps(stored, &state));
     for UndoneCall { call, saw, .. } in &undone {
         context
             .ui
@@ -219,21 +225,22 @@ async fn show_remaining(
     let mut done: Vec<String> = paths.filter(|path| state.is_done(path)).cloned().collect();
     // A paused run only gets here once its manual step has been acknowledged.
     done.extend(stored.state.paused.iter().map(|paused| paused.path.clone()));
-    act::show_before_confirmation(context, &stored.plan, &done, now, confirm == ConfirmMode::AssumeYes);
+    act::show_before_confirmation(context, &stored.plan, PlanProgress { done_steps: &done, current_model }, confirm);
     state
 }
 
-/// The remaining steps, and the doubtful ones. `state`: what the resume will find.
-fn remaining_steps(stored: &StoredRun, state: &State) -> String {
-    let open = crate::engine::run::next::list_remaining_steps(&stored.plan, state);
+/// Counts the remaining steps, and lists those that have failed or are in doubt.
+fn describe_remaining_steps(stored: &StoredRun, state_at_resume: &State) -> String {
+    let remaining = crate::engine::run::next::list_remaining_steps(&stored.plan, state_at_resume);
     let plan = &stored.plan;
-    let mut lines = vec![format!("Resuming run {} ({} of {} steps remain).", stored.id, open.len(), plan.steps.len())];
+    let mut lines =
+        vec![format!("Resuming run {} ({} of {} steps remain).", stored.id, remaining.len(), plan.steps.len())];
     for (step, call) in plan.calls() {
-        let Some(found) = stored.state.call(&step.path, call.host.as_deref()) else { continue };
+        let Some(call_state) = stored.state.call(&step.path, call.host.as_deref()) else { continue };
         let what = plan.replace_member_ids(&left_behind::describe_with_host(call));
-        if found.is_in_doubt() {
+        if call_state.is_in_doubt() {
             lines.push(format!("  Outcome unknown, will be checked first: {what}"));
-        } else if let Some(CallEnd::Failed { why: reason, .. }) = &found.end {
+        } else if let Some(CallEnd::Failed { why: reason, .. }) = &call_state.end {
             lines.push(format!("  Failed, will be retried: {what}\n    {}", plan.replace_member_ids(reason)));
         }
     }

@@ -36,8 +36,8 @@ pub(crate) use refresh::{Connections, fetch_latest_record, may_be_outdated};
 #[cfg(test)]
 pub(crate) use unfinished::locking_commands;
 pub(crate) use unfinished::{
-    check_lock, find_marked_runs, hint_for_run, prioritize_unfinished_runs, refuse_if_unfinished, report_stopped_run,
-    stopped_run_note,
+    LockPolicy, check_lock, find_marked_runs, hint_for_run, prioritize_unfinished_runs, refuse_if_unfinished,
+    report_stopped_run, stopped_run_note,
 };
 
 /// The time limit of each host.
@@ -80,10 +80,10 @@ pub(crate) async fn query_leftovers(
 ) -> Vec<HostLeftovers> {
     let hosts = cluster.hosts.iter().filter(|host| transport.can_reach_hosts() && !dead.contains(&host.name));
     let query = op::Leftovers { any_freeze: false };
-    let asked = hosts.map(async |host| {
+    let queries = hosts.map(async |host| {
         (host.name.clone(), query_host(&host.name, query.clone(), transport, LEFTOVERS_TIMEOUT).await)
     });
-    let mut pending: FuturesUnordered<_> = asked.collect();
+    let mut pending: FuturesUnordered<_> = queries.collect();
 
     let mut responses: Vec<HostLeftovers> = Vec::new();
     let began = transport.timeout_clock();
@@ -92,8 +92,8 @@ pub(crate) async fn query_leftovers(
         responses.push(response);
     }
 
-    let late = transport.pause(MIN_GRACE_PERIOD.max(transport.timeout_clock().duration_since(began).unsigned_abs()));
-    let mut late = std::pin::pin!(late);
+    let first_response_time = transport.timeout_clock().duration_since(began).unsigned_abs();
+    let mut grace_period = std::pin::pin!(transport.pause(MIN_GRACE_PERIOD.max(first_response_time)));
     loop {
         tokio::select! {
             biased;
@@ -101,7 +101,7 @@ pub(crate) async fn query_leftovers(
                 Some(response) => responses.push(response),
                 None => break,
             },
-            () = &mut late => break,
+            () = &mut grace_period => break,
         }
     }
 
@@ -156,12 +156,18 @@ pub(crate) fn find_remote_run<'r>(runs: &'r KnownRuns, name: &str) -> Option<&'r
     runs.find(id::resolve(name, &ids).ok()?)
 }
 
-/// Fails if the run may still be active. Otherwise returns its ID and a host with its journal, so that `--from` is not
-/// needed.
-pub(crate) fn check_takeover(run: &KnownRun) -> Result<(String, Option<String>), Failure> {
+/// The arguments with which `resume` and `runs abandon` find a run.
+pub(crate) struct RunLocation {
+    pub(crate) name: String,
+    /// A host that has the journal.
+    pub(crate) from: Option<String>,
+}
+
+/// Spares the operator `--from`. Fails if the run may still be active.
+pub(crate) fn locate_inactive_run(run: &KnownRun) -> Result<RunLocation, Failure> {
     let other = OtherRun::from_summary(&run.summary, run.source_host.clone());
     if !matches!(other.progress, RunProgress::Elsewhere | RunProgress::Running) {
-        return Ok((other.run.to_string(), other.from));
+        return Ok(RunLocation { name: other.run.to_string(), from: other.from });
     }
     Err(Failure::refused(format!("run {} of {} {}", other.run, run.summary.operator.who, other.describe_state()))
         .cause("nothing was changed")

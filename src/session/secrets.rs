@@ -15,6 +15,13 @@ use crate::engine::plan::types::{Plan, PlannedStep};
 use crate::engine::runbook::types::{ParameterType, Runbook};
 use crate::step::Invocation;
 
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum PlanOrigin {
+    Local,
+    /// A host must not choose which local files or variables are read, so all secrets are prompted for.
+    Host,
+}
+
 /// Returns the parameters with all secret file paths made absolute. Also loads the available secrets, because facts may
 /// need them.
 pub(super) async fn load_for_runbook(
@@ -29,7 +36,7 @@ pub(super) async fn load_for_runbook(
         let given = parameters.get(name).or(declared.default.as_ref());
         let source = match given.map(|value| value.as_str().unwrap_or_default().parse()) {
             None => SecretSource::Prompt(name.clone()),
-            Some(Ok(SecretSource::File(path))) => SecretSource::File(absolute_path(&path)?),
+            Some(Ok(SecretSource::File(path))) => SecretSource::File(resolve_secret_path(&path)?),
             Some(Ok(source)) => source,
             // The plan refuses it.
             Some(Err(())) => continue,
@@ -40,28 +47,27 @@ pub(super) async fn load_for_runbook(
         sources.insert(source);
     }
 
-    let needed =
+    let is_needed_for_planning =
         runbook.requires.iter().any(reads_secrets) || runbook.facts.values().any(|fact| reads_secrets(&fact.action));
     for source in &sources {
-        if needed {
-            load_secret(context, source, false).await?;
-        } else if let Ok(Some(secret)) = read_secret(source) {
+        if is_needed_for_planning {
+            load_secret(context, source, PlanOrigin::Local).await?;
+        } else if let Ok(Some(secret)) = read_without_prompt(source) {
             register(Some(source.clone()), &secret);
         }
     }
     Ok(parameters)
 }
 
-/// Reads or prompts for the secrets that a plan needs. A plan from a host is untrusted and must not choose which local
-/// files or variables are read, so all its secrets are prompted for.
-pub(crate) async fn load_for_plan(context: &Context, plan: &Plan, is_untrusted: bool) -> Result<(), Failure> {
+/// Reads or prompts for the secrets that a plan needs.
+pub(crate) async fn load_for_plan(context: &Context, plan: &Plan, origin: PlanOrigin) -> Result<(), Failure> {
     let hooks = plan.hooks.iter().filter(|_| !context.global.no_hooks);
     let required_hooks = hooks.filter(|hook| !hook.is_optional).flat_map(PlannedHook::all_steps);
     for source in &list_sources(plan.steps.iter().chain(required_hooks)) {
-        load_secret(context, source, is_untrusted).await?;
+        load_secret(context, source, origin).await?;
     }
 
-    if !is_untrusted {
+    if origin == PlanOrigin::Local {
         load_available_for_hooks(plan);
     }
     Ok(())
@@ -70,7 +76,7 @@ pub(crate) async fn load_for_plan(context: &Context, plan: &Plan, is_untrusted: 
 /// Reads the secrets of hooks without a prompt or an error. A hook that lacks one fails when it runs.
 pub(super) fn load_available_for_hooks(plan: &Plan) {
     for source in list_sources(plan.hooks.iter().flat_map(PlannedHook::all_steps)) {
-        if let Ok(Some(secret)) = read_secret(&source) {
+        if let Ok(Some(secret)) = read_without_prompt(&source) {
             register(Some(source), &secret);
         }
     }
@@ -86,41 +92,43 @@ fn list_sources<'p>(steps: impl Iterator<Item = &'p PlannedStep>) -> BTreeSet<Se
     parts.flat_map(named).collect()
 }
 
-fn reads_secrets(keyed: &BTreeMap<String, Value>) -> bool {
-    keyed.values().any(|with| with.get("secrets").is_some())
+fn reads_secrets(invocation: &BTreeMap<String, Value>) -> bool {
+    invocation.values().any(|with| with.get("secrets").is_some())
 }
 
 /// Reads the secret or asks for it, unless it is known already.
-async fn load_secret(context: &Context, source: &SecretSource, is_untrusted: bool) -> Result<(), Failure> {
+async fn load_secret(context: &Context, source: &SecretSource, origin: PlanOrigin) -> Result<(), Failure> {
     if lookup(source).is_some() {
         return Ok(());
     }
-    let found = if is_untrusted { None } else { read_secret(source)? };
+    let found = match origin {
+        PlanOrigin::Local => read_without_prompt(source)?,
+        PlanOrigin::Host => None,
+    };
     let secret = match found {
         Some(secret) => secret,
         None => {
             let typed = context.ask_secret(&format!("The secret from {source}")).await;
             let typed = typed.filter(|typed| !typed.expose().is_empty());
-            typed.ok_or_else(|| missing_secret_error(source, is_untrusted))?
+            typed.ok_or_else(|| missing_secret_error(source, origin))?
         }
     };
     register(Some(source.clone()), &secret);
     Ok(())
 }
 
-fn missing_secret_error(source: &SecretSource, is_untrusted: bool) -> Failure {
+fn missing_secret_error(source: &SecretSource, origin: PlanOrigin) -> Failure {
     let failure = Failure::refused(format!("the secret from {source} is not known"));
     let failure = failure.cause("Cannot prompt: stdin is not a terminal. Nothing was changed.");
     match source {
-        _ if is_untrusted => failure.hint("run it on a terminal, or on the machine that started the run"),
+        _ if origin == PlanOrigin::Host => failure.hint("run it on a terminal, or on the machine that started the run"),
         SecretSource::Variable(name) => failure.hint(format!("set {name}, then run the same command again")),
         SecretSource::Prompt(name) => failure.hint(format!("--set {name}=env:VARIABLE, or --set {name}=file:PATH")),
         SecretSource::File(_) => failure,
     }
 }
 
-/// Returns `None` if a prompt is needed.
-fn read_secret(source: &SecretSource) -> Result<Option<Secret<String>>, Failure> {
+fn read_without_prompt(source: &SecretSource) -> Result<Option<Secret<String>>, Failure> {
     match source {
         SecretSource::Prompt(_) => Ok(None),
         SecretSource::File(path) => {
@@ -138,7 +146,7 @@ fn read_secret(source: &SecretSource) -> Result<Option<Secret<String>>, Failure>
 }
 
 /// Expands `~` and makes the path absolute, because a run may be resumed from another directory.
-fn absolute_path(path: &Path) -> Result<PathBuf, Failure> {
+fn resolve_secret_path(path: &Path) -> Result<PathBuf, Failure> {
     let home = path.strip_prefix("~").ok().zip(std::env::home_dir());
     let path = home.map_or_else(|| path.to_owned(), |(rest, home)| home.join(rest));
     std::path::absolute(&path).map_err(|error| Failure::usage(format!("{}: {error}", path.display())))

@@ -1,7 +1,7 @@
 //! Resolves a command's settings. The cluster is selected first. Values then come from flags, `ETCDOPS_*`, `ETCDCTL_*`,
 //! the inventory and the defaults, in that order of precedence.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use super::failure::NoCluster;
 use super::{Context, Failure, statefulset};
@@ -115,36 +115,49 @@ impl GlobalOptions {
 
     /// The flags that selected this cluster and its connection, in the form for suggested commands.
     pub fn cluster_flags(&self) -> ClusterFlags {
-        let [config, cluster, credentials] = self.argv_groups();
-        let access = [&config[..], &credentials].concat();
-        ClusterFlags { all: [config, cluster, credentials].concat(), access, is_statefulset: false }
+        let access = [self.inventory_args(), self.credential_args()].concat();
+        ClusterFlags { all: self.connection_args(), access, is_statefulset: false }
     }
 
-    /// The given flags as arguments, in three groups: inventory, cluster and credentials.
-    pub fn argv_groups(&self) -> [Vec<String>; 3] {
-        let path = |path: &PathBuf| path.to_string_lossy().into_owned();
+    /// The given flags that select the inventory, the cluster and the credentials.
+    pub(super) fn connection_args(&self) -> Vec<String> {
+        [self.inventory_args(), self.cluster_args(), self.credential_args()].concat()
+    }
+
+    fn inventory_args(&self) -> Vec<String> {
+        format_given_flags([("--config", format_path(self.config.as_deref()))])
+    }
+
+    fn cluster_args(&self) -> Vec<String> {
         let endpoints = (!self.endpoints.is_empty()).then(|| self.endpoints.join(","));
-        let config = vec![("--config", self.config.as_ref().map(path))];
-        let cluster = vec![
+        format_given_flags([
             ("--cluster", self.cluster.clone()),
             ("--endpoints", endpoints),
             ("--discovery-srv", self.discovery_srv.clone()),
             ("--discovery-srv-name", self.discovery_srv_name.clone()),
-        ];
-        let credentials = vec![
-            ("--cacert", self.cacert.as_ref().map(path)),
-            ("--tls-server-name", self.tls_server_name.clone()),
-            ("--cert", self.cert.as_ref().map(path)),
-            ("--key", self.key.as_ref().map(path)),
-            ("--user", self.user.clone()),
-            ("--password-file", self.password_file.as_ref().map(path)),
-            ("--identity", self.identity.as_ref().map(path)),
-        ];
-        [config, cluster, credentials].map(|flags| {
-            let given = flags.into_iter().filter_map(|(flag, value)| Some([flag.to_owned(), value?]));
-            given.flatten().collect()
-        })
+        ])
     }
+
+    fn credential_args(&self) -> Vec<String> {
+        format_given_flags([
+            ("--cacert", format_path(self.cacert.as_deref())),
+            ("--tls-server-name", self.tls_server_name.clone()),
+            ("--cert", format_path(self.cert.as_deref())),
+            ("--key", format_path(self.key.as_deref())),
+            ("--user", self.user.clone()),
+            ("--password-file", format_path(self.password_file.as_deref())),
+            ("--identity", format_path(self.identity.as_deref())),
+        ])
+    }
+}
+
+fn format_given_flags(flags: impl IntoIterator<Item = (&'static str, Option<String>)>) -> Vec<String> {
+    let given = flags.into_iter().filter_map(|(flag, value)| Some([flag.to_owned(), value?]));
+    given.flatten().collect()
+}
+
+fn format_path(path: Option<&Path>) -> Option<String> {
+    Some(path?.to_string_lossy().into_owned())
 }
 
 /// The default time limit of read-only commands.
@@ -163,7 +176,8 @@ mod overrides;
 mod process_env;
 mod team_runbooks;
 
-pub(crate) use choose::load_others;
+use choose::SelectedCluster;
+pub(crate) use choose::load_other_inventories;
 pub use choose::{LoadedInventory, load};
 pub use credentials::PasswordSource;
 use discovery::EndpointUse;
@@ -222,7 +236,7 @@ struct Inputs<'a> {
 
 /// Assembles the settings of a command that works on this machine, and prints nothing.
 pub async fn resolve(global: &GlobalOptions, process_env: &ProcessEnv) -> Result<Settings, Failure> {
-    resolve_for(EndpointUse::Local, global, process_env, &load(global, process_env)?).await
+    merge_settings(EndpointUse::Local, global, process_env, &load(global, process_env)?).await
 }
 
 /// Assembles the settings of a command that connects to the cluster, from an inventory that is already loaded.
@@ -231,27 +245,27 @@ pub(crate) async fn resolve_with_inventory(
     process_env: &ProcessEnv,
     loaded: &LoadedInventory,
 ) -> Result<Settings, Failure> {
-    resolve_for(EndpointUse::current_for(&global.command), global, process_env, loaded).await
+    merge_settings(EndpointUse::current_for(&global.command), global, process_env, loaded).await
 }
 
-async fn resolve_for(
-    usage: EndpointUse,
+async fn merge_settings(
+    endpoint_use: EndpointUse,
     global: &GlobalOptions,
     process_env: &ProcessEnv,
     loaded: &LoadedInventory,
 ) -> Result<Settings, Failure> {
     let inputs = Inputs { flags: global, variables: &process_env.environment };
-    let (environment, ignored) = env_precedence::effective_environment(&inputs, loaded)?;
-    let process_env = &ProcessEnv { environment, ..process_env.clone() };
+    let effective = env_precedence::drop_conflicting_variables(&inputs, loaded)?;
+    let process_env = &ProcessEnv { environment: effective.variables, ..process_env.clone() };
     let inputs = &Inputs { flags: global, variables: &process_env.environment };
 
-    let given = overrides::endpoints(inputs)?;
-    let (mut entry, mut notes) = choose::select_cluster(global, process_env, loaded, given.as_ref())?;
-    notes.extend(ignored);
+    let given = overrides::find_endpoints(inputs)?;
+    let SelectedCluster { mut entry, mut notes } = choose::select_cluster(global, process_env, loaded, given.as_ref())?;
+    notes.extend(effective.notes);
 
     overrides::apply_tls_files(inputs, &mut entry)?;
-    notes.extend(overrides::ignored_variables(inputs, &entry.config.tls));
-    if let Some((path, origin)) = overrides::identity(inputs) {
+    notes.extend(overrides::describe_ignored_variables(inputs, &entry.config.tls));
+    if let Some((path, origin)) = overrides::find_identity(inputs) {
         entry.config.backups.encrypt.identity = Some(path);
         entry.origins.set("backups.encrypt.identity", origin);
     }
@@ -260,14 +274,14 @@ async fn resolve_for(
     }
     overrides::apply_discovery_name(inputs, &mut entry)?;
 
-    let timeout = overrides::timeout(inputs)?;
+    let timeout = overrides::find_timeout(inputs)?;
     if let Some((span, origin)) = &timeout {
         entry.config.call_timeout = *span;
         entry.origins.set("timeout", origin.clone());
     }
     let timeout = timeout.map(|(span, _)| span);
 
-    let lookup = Box::pin(discovery::discover_endpoints(&mut entry, process_env, timeout, usage)).await?;
+    let lookup = Box::pin(discovery::discover_endpoints(&mut entry, process_env, timeout, endpoint_use)).await?;
     notes.extend(lookup.note);
     let password = credentials::resolve_password_source(inputs, &mut entry)?;
 
@@ -312,17 +326,17 @@ impl Context {
         Box::pin(self.load_settings(EndpointUse::current_for(&self.global.command))).await
     }
 
-    async fn load_settings(&self, usage: EndpointUse) -> Result<Settings, Failure> {
+    async fn load_settings(&self, endpoint_use: EndpointUse) -> Result<Settings, Failure> {
         let process_env = self.process_env();
         if let Some(loaded) = &self.fleet {
-            let settings = resolve_for(usage, &self.global, &process_env, loaded).await?;
+            let settings = merge_settings(endpoint_use, &self.global, &process_env, loaded).await?;
             self.ui.select_cluster(&settings.cluster);
             self.show_warnings(&settings);
             return Ok(settings);
         }
 
         let loaded = load(&self.global, &process_env)?;
-        let settings = resolve_for(usage, &self.global, &process_env, &loaded).await?;
+        let settings = merge_settings(endpoint_use, &self.global, &process_env, &loaded).await?;
         self.ui.select_cluster(&settings.cluster);
         if let Some(warning) = loaded.describe_invalid_entries() {
             self.ui.warn(&warning);
@@ -393,15 +407,15 @@ impl Context {
         }
 
         Box::pin(statefulset::load_pods_and_secrets(&mut settings)).await?;
-        super::local_pki::catch_up_with_plan(&mut settings.cluster, cluster);
-        settings.cluster = with_local_access(cluster, &settings.cluster);
+        super::local_pki::enable_planned_tls(&mut settings.cluster, cluster);
+        settings.cluster = apply_local_access(cluster, &settings.cluster);
         Ok(settings)
     }
 
     /// The private key for backups that a flag or a variable names.
     pub fn given_identity(&self) -> Option<PathBuf> {
         let variables = &self.process_env().environment;
-        overrides::identity(&Inputs { flags: &self.global, variables }).map(|(path, _)| path)
+        overrides::find_identity(&Inputs { flags: &self.global, variables }).map(|(path, _)| path)
     }
 
     pub fn process_env(&self) -> ProcessEnv {
@@ -411,7 +425,7 @@ impl Context {
 
 /// Applies the local inventory's connection settings to a plan's cluster. The inventory may have been corrected since,
 /// or the plan may come from another machine.
-fn with_local_access(planned: &ClusterConfig, own: &ClusterConfig) -> ClusterConfig {
+fn apply_local_access(planned: &ClusterConfig, own: &ClusterConfig) -> ClusterConfig {
     // A kubeconfig can run commands, so a plan never chooses it.
     let mut cluster = ClusterConfig { statefulset: own.statefulset.clone(), ..planned.clone() };
     // The hooks of the plan are among its steps. Any further run gets those of the inventory.
@@ -433,7 +447,7 @@ fn with_local_access(planned: &ClusterConfig, own: &ClusterConfig) -> ClusterCon
     }
 
     // A missing inventory command is reported later, if it is needed.
-    let _gone = cluster.take_commands(own);
+    let _missing_command = cluster.take_commands(own);
     cluster.tls = own.tls.clone();
     cluster.auth = own.auth.clone();
     cluster.route = own.route;
@@ -441,13 +455,13 @@ fn with_local_access(planned: &ClusterConfig, own: &ClusterConfig) -> ClusterCon
     cluster.backups.group.clone_from(&own.backups.group);
 
     for host in &mut cluster.hosts {
-        let Some(same) = own.host(&host.name) else { continue };
-        host.tls.clone_from(&same.tls);
-        host.shell.clone_from(&same.shell);
-        host.elevate = same.elevate;
-        host.route = same.route;
-        host.client_url = same.client_url.clone().or(host.client_url.take());
-        host.peer_url = same.peer_url.clone().or(host.peer_url.take());
+        let Some(own_host) = own.host(&host.name) else { continue };
+        host.tls.clone_from(&own_host.tls);
+        host.shell.clone_from(&own_host.shell);
+        host.elevate = own_host.elevate;
+        host.route = own_host.route;
+        host.client_url = own_host.client_url.clone().or(host.client_url.take());
+        host.peer_url = own_host.peer_url.clone().or(host.peer_url.take());
     }
     cluster
 }

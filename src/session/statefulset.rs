@@ -135,10 +135,11 @@ async fn read_object(set: &StatefulSet, kind: &str, name: &str, timeout: Duratio
 }
 
 fn kubectl_failure(set: &StatefulSet, goal: &str, error: &CallError) -> Failure {
-    let test = || format!("test the connection: {}", set.format_kubectl(&format!("get statefulset {}", set.name)));
+    let suggest_test =
+        || format!("test the connection: {}", set.format_kubectl(&format!("get statefulset {}", set.name)));
     Failure::refused(format!("failed to {goal} in context {}", set.context))
         .cause(&error.message)
-        .hint(error.remedy().unwrap_or_else(test))
+        .hint(error.remedy().unwrap_or_else(suggest_test))
 }
 
 /// Replaces each reference to a Secret or a ConfigMap with the path of its content in memory.

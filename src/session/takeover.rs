@@ -63,7 +63,7 @@ async fn load_run(
     }
 }
 
-fn pending_cleanup_calls(stored: &StoredRun) -> impl Iterator<Item = &PlannedCall> {
+fn list_pending_cleanups(stored: &StoredRun) -> impl Iterator<Item = &PlannedCall> {
     let cluster = &stored.plan.cluster;
     let has_effect = |call: &&PlannedCall| match call.effects().dependents {
         Some(DependentEffect::Thaws) => {
@@ -84,17 +84,17 @@ pub(super) struct Takeover(Vec<AdoptedRun>);
 
 impl Takeover {
     pub(super) async fn find(context: &Context, plan: &Plan, transport: &dyn Transport) -> Result<Self, Failure> {
-        let left = runs::query_leftovers(&plan.cluster, &plan.dead, transport).await;
-        let runs = LocalRuns::read(context).for_cluster(&plan.cluster).with_leftovers(
-            &plan.cluster,
-            &Observed::default(),
-            &left,
-        );
+        let cluster = &plan.cluster;
+        let left = runs::query_leftovers(cluster, &plan.dead, transport).await;
+        let runs = LocalRuns::read(context).for_cluster(cluster).with_leftovers(cluster, &Observed::default(), &left);
+
         let marked = leftovers::markers(&left).into_iter().filter_map(|(marker, _)| runs.find(&marker.run));
-        let all = marked.filter(|run| can_take_over(run)).chain(list_unfinished(&runs));
+        let candidates = marked.filter(|run| can_take_over(run)).chain(list_unfinished(&runs));
+        let candidates_by_id = candidates.map(|run| (&run.summary.run, run)).collect_map();
+
         let mut found = Vec::new();
-        for run in all.map(|run| (&run.summary.run, run)).collect_map().into_values() {
-            found.extend(load_run(context, run, &plan.cluster, transport).await?);
+        for run in candidates_by_id.into_values() {
+            found.extend(load_run(context, run, cluster, transport).await?);
         }
         Ok(Self(found))
     }
@@ -113,13 +113,15 @@ impl Takeover {
                 warnings.push(format!("That run first ends with its {}.", and_list(&hooks)));
             }
 
-            let is_planned = |owed: &PlannedCall| {
-                owed.host.as_ref().is_some_and(|host| plan.dead.contains(host))
-                    || plan.calls().any(|(_, call)| call.action.name == owed.action.name && call.host == owed.host)
+            let is_planned = |cleanup: &PlannedCall| {
+                cleanup.host.as_ref().is_some_and(|host| plan.dead.contains(host))
+                    || plan
+                        .calls()
+                        .any(|(_, call)| call.action.name == cleanup.action.name && call.host == cleanup.host)
             };
-            let missing = pending_cleanup_calls(stored).filter(|owed| !is_planned(owed));
-            warnings.extend(missing.map(|owed| {
-                format!("This plan omits a cleanup of that run: {}", left_behind::describe_with_host(owed))
+            let missing = list_pending_cleanups(stored).filter(|cleanup| !is_planned(cleanup));
+            warnings.extend(missing.map(|cleanup| {
+                format!("This plan omits a cleanup of that run: {}", left_behind::describe_with_host(cleanup))
             }));
         }
         warnings
@@ -137,18 +139,12 @@ impl Takeover {
             let mut stored = run.stored.clone();
             stored.plan.cluster.hosts.retain(|host| !plan.dead.contains(&host.name));
             if !stored.summary().is_closed() {
-                abandon::record_abandonment(
-                    context,
-                    settings,
-                    &run.stored,
-                    &mut run.open_journal()?,
-                    &plan.dead,
-                    transport,
-                )
-                .await?;
+                let mut journal = run.open_journal()?;
+                abandon::record_abandonment(context, settings, &run.stored, &mut journal, &plan.dead, transport)
+                    .await?;
             }
             // The new run refuses a host that it needs and that is still locked.
-            let _still_locked = abandon::clear_markers(&stored.plan.cluster, &stored.id, transport, "").await;
+            let _still_locked = abandon::clear_markers(&stored.plan.cluster, &stored.id, transport, None).await;
             pins::release(context, &stored.plan).await;
         }
         Ok(())
@@ -166,19 +162,11 @@ impl FailedRecoveries {
         runs: &KnownRuns,
         transport: &dyn Transport,
     ) -> Self {
-        let starts = |run: &RunSummary| run.is_recovery() || run.kind().only_starts;
-        let is_recent = |run: &RunSummary| failed_starts::is_recent(run.last, context.now());
-        let counts = |run: &RunSummary| {
-            let is_relevant = if is_part_of_recovery(run) {
-                is_recent(run) || !run.is_closed()
-            } else {
-                starts(run) && is_recent(run)
-            };
-            is_relevant && run.progress.changes_began && !run.is_done()
-        };
-        let since_success = runs.all().iter().take_while(|run| !(run.summary.is_done() && starts(&run.summary)));
+        let since_success =
+            runs.all().iter().take_while(|run| !(run.summary.is_done() && starts_members(&run.summary)));
+
         let mut found = Vec::new();
-        for run in since_success.filter(|run| counts(&run.summary)) {
+        for run in since_success.filter(|run| is_relevant_attempt(context, &run.summary)) {
             found.extend(load_run(context, run, cluster, transport).await.ok().flatten().map(|run| run.stored));
         }
         Self(found)
@@ -193,20 +181,34 @@ impl FailedRecoveries {
     /// The parameters with which `recover-full` ends the holds of these runs.
     pub(crate) fn list_releases(&self, is_reachable: impl Fn(&String) -> bool) -> Vec<(&'static str, Value)> {
         let recoveries = self.0.iter().filter(|stored| is_part_of_recovery(&stored.summary()));
-        let owed: Vec<&PlannedCall> = recoveries.flat_map(pending_cleanup_calls).collect();
-        let on_hosts = RELEASES.map(|(release, parameter)| {
-            let hosts = owed
-                .iter()
-                .filter(|call| call.effects().dependents == Some(release))
-                .filter_map(|call| call.host.as_ref());
-            (parameter, json!(hosts.filter(|host| is_reachable(host)).collect::<BTreeSet<_>>()))
-        });
-        let clients = owed
-            .iter()
-            .any(|call| call.effects().dependents == Some(DependentEffect::StartsClients))
-            .then_some(("start_clients", json!(true)));
-        on_hosts.into_iter().chain(clients).collect()
+        let cleanups: Vec<&PlannedCall> = recoveries.flat_map(list_pending_cleanups).collect();
+
+        let mut parameters = Vec::new();
+        for (release, parameter) in RELEASES {
+            let calls = cleanups.iter().filter(|call| call.effects().dependents == Some(release));
+            let hosts: BTreeSet<&String> =
+                calls.filter_map(|call| call.host.as_ref()).filter(|host| is_reachable(host)).collect();
+            parameters.push((parameter, json!(hosts)));
+        }
+        if cleanups.iter().any(|call| call.effects().dependents == Some(DependentEffect::StartsClients)) {
+            parameters.push(("start_clients", json!(true)));
+        }
+        parameters
     }
+}
+
+fn starts_members(run: &RunSummary) -> bool {
+    run.is_recovery() || run.kind().only_starts
+}
+
+/// Whether the run has not succeeded, and still says something about the next attempt.
+fn is_relevant_attempt(context: &Context, run: &RunSummary) -> bool {
+    if !run.progress.changes_began || run.is_done() {
+        return false;
+    }
+
+    let is_recent = failed_starts::is_recent(run.last, context.now());
+    if is_part_of_recovery(run) { is_recent || !run.is_closed() } else { starts_members(run) && is_recent }
 }
 
 fn describe_failed_attempt(stored: &StoredRun) -> FailedAttempt {

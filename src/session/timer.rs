@@ -19,7 +19,7 @@ use crate::base::machine;
 use crate::base::quote::quote;
 use crate::cluster::statefulset::ObjectKey;
 use changes::{TimerChanges, UnitFile};
-use units::Job;
+use units::{Job, UnitTexts};
 
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(60);
 /// This directory exists only if the machine was booted with systemd.
@@ -81,13 +81,13 @@ impl TimerTask {
     }
 }
 
-/// Installs a timer that runs `args`, a subcommand with its flags, at the interval `every`. `policy` has the sentences
-/// that tell the operator what the timer may do.
+/// Installs a timer that runs a subcommand with its flags. `policy` has the sentences that tell the operator what the
+/// timer may do.
 pub async fn install(
     context: &Context,
     task: TimerTask,
     every: Span,
-    args: Vec<String>,
+    subcommand: Vec<String>,
     policy: &[String],
     options: &ActOptions,
 ) -> Result<Exit, Failure> {
@@ -104,23 +104,23 @@ pub async fn install(
     }
 
     let is_user_unit = !rustix::process::geteuid().is_root();
-    let job = build_job(context, &settings, task, every, args, is_user_unit)?;
+    let job = build_job(context, &settings, task, every, subcommand, is_user_unit)?;
     match task {
-        TimerTask::Backup => unattended::check_without_agent(context, &settings, &job.argv).await?,
+        TimerTask::Backup => unattended::check_without_ssh_agent(context, &settings, &job.argv).await?,
         TimerTask::Repair => unattended::check_repair_pass(context, &job.argv).await?,
         TimerTask::Rehearse => {}
     }
     let units = job.render_units().map_err(|reason| Failure::usage(reason).cause("nothing was changed"))?;
 
-    let name = units::name(task, &settings.cluster.name);
+    let name = units::format_unit_name(task, &settings.cluster.name);
     let timer = format!("{name}.timer");
-    let work = TimerChanges {
+    let changes = TimerChanges {
         task,
-        files: load_unit_files(&name, is_user_unit, units.map(Some))?,
+        files: load_unit_files(&name, is_user_unit, Some(units))?,
         commands: vec![
-            systemctl(is_user_unit, &["daemon-reload"]),
-            systemctl(is_user_unit, &["enable", "--quiet", &timer]),
-            systemctl(is_user_unit, &["restart", &timer]),
+            build_systemctl_argv(is_user_unit, &["daemon-reload"]),
+            build_systemctl_argv(is_user_unit, &["enable", "--quiet", &timer]),
+            build_systemctl_argv(is_user_unit, &["restart", &timer]),
         ],
         name,
         is_user_unit,
@@ -132,12 +132,14 @@ pub async fn install(
         TimerTask::Rehearse => format!("Rehearse a recovery of {cluster} every {every} with this timer?"),
         TimerTask::Repair => format!("Repair {cluster} by this policy, with a pass every {every}?"),
     };
-    if !show_and_confirm(context, &work, policy, options, question).await? {
+    show_changes(context, &changes, policy, options)?;
+    if options.is_dry_run() {
         return Ok(Exit::Done);
     }
+    confirm_changes(context, task, question, options).await?;
 
-    work.apply().await?;
-    work.print_installed(context, every, &settings.cluster.name).await;
+    changes.apply().await?;
+    changes.print_installed(context, every, &settings.cluster.name).await;
     Ok(Exit::Done)
 }
 
@@ -145,8 +147,8 @@ pub async fn remove(context: &Context, task: TimerTask, options: &ActOptions) ->
     let settings = context.local_settings().await?;
     let cluster = &settings.cluster.name;
     let is_user_unit = !rustix::process::geteuid().is_root();
-    let name = units::name(task, cluster);
-    let files = load_unit_files(&name, is_user_unit, [None, None])?;
+    let name = units::format_unit_name(task, cluster);
+    let files = load_unit_files(&name, is_user_unit, None)?;
 
     let timer = format!("{name}.timer");
     // systemd knows nothing of a timer whose file is gone already.
@@ -156,13 +158,13 @@ pub async fn remove(context: &Context, task: TimerTask, options: &ActOptions) ->
         &["daemon-reload"]
     };
     // Otherwise a service whose last run failed would stay in the list of failed units.
-    let all = format!("{name}.*");
-    let work = TimerChanges {
+    let all_units = format!("{name}.*");
+    let changes = TimerChanges {
         task,
         commands: vec![
-            systemctl(is_user_unit, args),
-            systemctl(is_user_unit, &["daemon-reload"]),
-            systemctl(is_user_unit, &["reset-failed", &all]),
+            build_systemctl_argv(is_user_unit, args),
+            build_systemctl_argv(is_user_unit, &["daemon-reload"]),
+            build_systemctl_argv(is_user_unit, &["reset-failed", &all_units]),
         ],
         files,
         name,
@@ -170,22 +172,26 @@ pub async fn remove(context: &Context, task: TimerTask, options: &ActOptions) ->
     };
 
     let plural = task.plural();
-    if work.files.iter().all(|file| file.current.is_none()) {
+    if changes.files.iter().all(|file| file.current.is_none()) {
         context.ui.info(&format!("There is no timer for {plural} of {cluster}."));
         return Ok(Exit::Done);
     }
 
     let question = format!("Remove the timer for {plural} of {cluster}?");
-    if !show_and_confirm(context, &work, &[], options, question).await? {
+    show_changes(context, &changes, &[], options)?;
+    if options.is_dry_run() {
         return Ok(Exit::Done);
     }
+    confirm_changes(context, task, question, options).await?;
 
-    work.apply().await?;
-    let by_hand = match task {
+    changes.apply().await?;
+    let participle = match task {
         TimerTask::Backup => "taken",
         TimerTask::Rehearse | TimerTask::Repair => "made",
     };
-    context.ui.info(&format!("{}.timer is removed; {plural} of {cluster} are {by_hand} only by hand now.", work.name));
+    context
+        .ui
+        .info(&format!("{}.timer is removed; {plural} of {cluster} are {participle} only by hand now.", changes.name));
     Ok(Exit::Done)
 }
 
@@ -229,7 +235,7 @@ fn build_job(
     };
 
     let mut argv = vec![absolute_utf8_path(&binary)?];
-    argv.extend(flags.argv_groups().into_iter().flatten());
+    argv.extend(flags.connection_args());
     if let Some(timeout) = global.timeout {
         argv.extend(["--timeout".to_owned(), timeout.to_string()]);
     }
@@ -248,8 +254,8 @@ fn build_job(
         for name in PROXY_VARIABLES {
             // Every user can read the environment of a unit.
             if variables.get(name).is_some_and(|url| url.contains('@')) {
-                let service = quote(&format!("{}.service", units::name(task, &settings.cluster.name)));
-                let edit = systemctl(is_user_unit, &["edit", &service]).join(" ");
+                let service = quote(&format!("{}.service", units::format_unit_name(task, &settings.cluster.name)));
+                let edit = build_systemctl_argv(is_user_unit, &["edit", &service]).join(" ");
                 context.ui.warn(&format!("the timer will not use ${name}, because it contains credentials"));
                 context
                     .ui
@@ -271,8 +277,8 @@ fn build_job(
     })
 }
 
-/// The unit files of service and timer, with their present and their wanted content.
-fn load_unit_files(name: &str, is_user_unit: bool, wanted: [Option<String>; 2]) -> Result<Vec<UnitFile>, Failure> {
+/// The files of the service and the timer. Without `wanted`, they are to be removed.
+fn load_unit_files(name: &str, is_user_unit: bool, wanted: Option<UnitTexts>) -> Result<Vec<UnitFile>, Failure> {
     let dir = if is_user_unit {
         etcetera::choose_base_strategy()
             .map_err(|error| Failure::refused("cannot find your home directory").cause(error.to_string()))?
@@ -281,48 +287,54 @@ fn load_unit_files(name: &str, is_user_unit: bool, wanted: [Option<String>; 2]) 
     } else {
         PathBuf::from(SYSTEM_UNIT_DIR)
     };
-    let extensions = ["service", "timer"].into_iter().zip(wanted);
-    extensions.map(|(extension, wanted)| UnitFile::load(dir.join(format!("{name}.{extension}")), wanted)).collect()
+
+    let (service, timer) = wanted.map(|texts| (texts.service, texts.timer)).unzip();
+    Ok(vec![
+        UnitFile::load(dir.join(format!("{name}.service")), service)?,
+        UnitFile::load(dir.join(format!("{name}.timer")), timer)?,
+    ])
 }
 
-fn systemctl(is_user_unit: bool, args: &[&str]) -> Vec<String> {
+fn build_systemctl_argv(is_user_unit: bool, args: &[&str]) -> Vec<String> {
     let user = if is_user_unit { &["--user"][..] } else { &[] };
     [&["systemctl"], user, args].concat().into_iter().map(str::to_owned).collect()
 }
 
-/// Shows the changes and asks for confirmation. Returns `false` for a dry run.
-async fn show_and_confirm(
+fn show_changes(
     context: &Context,
-    work: &TimerChanges,
+    changes: &TimerChanges,
     policy: &[String],
     options: &ActOptions,
-    question: String,
-) -> Result<bool, Failure> {
+) -> Result<(), Failure> {
     if options.plan_out.is_some() || !options.accept.is_empty() || !options.dead.is_empty() {
         return Err(Failure::usage("timers support only --plan and --yes"));
     }
 
     let ui = &context.ui;
-    let is_dry_run = options.plan || options.manual;
 
     // The policy comes last, so that it is on the screen with the question.
-    let mut text = work.text();
+    let mut text = changes.render_text();
     if !policy.is_empty() {
         text += &format!("\n\nPolicy:\n  {}", policy.join("\n  "));
     }
     if ui.is_json() {
-        ui.json(&work.json());
-    } else if is_dry_run {
+        ui.json(&changes.to_json());
+    } else if options.is_dry_run() {
         ui.data(&text);
     } else {
         ui.eprint(&text);
     }
-    if is_dry_run {
-        return Ok(false);
-    }
+    Ok(())
+}
 
+async fn confirm_changes(
+    context: &Context,
+    task: TimerTask,
+    question: String,
+    options: &ActOptions,
+) -> Result<(), Failure> {
     if !Path::new(SYSTEMD_RUNTIME_DIR).exists() {
-        let hint = match work.task {
+        let hint = match task {
             TimerTask::Backup => "let cron call `etcdops backup --yes`: its exit code and its output show the result",
             TimerTask::Rehearse => "let cron call `etcdops rehearse`: its exit code and its output show the result",
             TimerTask::Repair => {
@@ -331,6 +343,5 @@ async fn show_and_confirm(
         };
         return Err(Failure::refused("systemd is not running on this machine; nothing was changed").hint(hint));
     }
-    confirm_yes_no(context, question, Vec::new(), options.yes, "nothing was changed").await?;
-    Ok(true)
+    confirm_yes_no(context, question, Vec::new(), options.yes, "nothing was changed").await
 }

@@ -23,6 +23,7 @@ use crate::session::act_options::{ActOptions, Parameters};
 use crate::session::cert_args::{DEFAULT_VALIDITY, read_text_file, resolve_key_location};
 use crate::session::confirm::confirm_yes_no;
 use crate::session::local_pki::{CLIENT_NAME, NewCa, NewFiles, PkiPaths, find_tls_files};
+use crate::session::runs::LockPolicy;
 use crate::session::settings::Settings;
 use crate::session::{Context, Exit, Failure, runs};
 use crate::transport::{Transport, query_host};
@@ -309,7 +310,7 @@ impl Enabling<'_> {
             return show_plan(context, options, plan, transport).await;
         }
 
-        runs::check_lock(context, plan, false, transport).await?;
+        runs::check_lock(context, plan, LockPolicy::Strict, transport).await?;
         show_plan(context, options, plan, transport).await?;
         confirm_plan(context, options.yes, plan).await?;
         self.write_files(present, transport).await

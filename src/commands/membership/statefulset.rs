@@ -7,6 +7,7 @@ use crate::base::hint::etcdops;
 use crate::cluster::statefulset::{RUNNING_POD, StatefulSet};
 use crate::procedures::statefulset::replace::{Replacement, is_past_removal};
 use crate::session::act::{make_plan, non_empty_parameters};
+use crate::session::runs::LockPolicy;
 use crate::session::statefulset::{print_procedure, read_template_for_shell, refuse_unless_manual};
 use crate::session::{Exit, Failure, runs};
 
@@ -36,7 +37,7 @@ pub(super) async fn print_replacement(
         act.accept.push(RUNNING_POD.to_owned());
         let parameters = non_empty_parameters([("member", json!(member)), ("take_backup", json!(!options.no_backup))]);
         let plan = make_plan(context, &act, settings, transport, "remove-member", &parameters).await?;
-        runs::check_lock(context, &plan, false, transport).await?;
+        runs::check_lock(context, &plan, LockPolicy::Strict, transport).await?;
     }
 
     let mut removal = etcdops("remove-member").args(options.no_backup.then_some("--no-backup"));

@@ -18,6 +18,7 @@ use crate::procedures::recovery::planner::{Gap, GapAdvice, Sequence};
 use crate::procedures::recovery::source::Conversion;
 use crate::session::act::{make_plan, non_empty_parameters};
 use crate::session::act_options::{ActOptions, Parameters};
+use crate::session::new_host::NewHost;
 use crate::session::refusal::check_names;
 use crate::session::{Exit, Failure, new_host, other_stores};
 use crate::transport::Transport;
@@ -253,7 +254,7 @@ async fn add_hosts(restorer: &Restorer<'_>, survey: &Survey, sequence: &Sequence
 
     let members = survey.found.known(survey.record.as_ref()).members;
     let mut added = 0;
-    while added < *missing && new_host::prompt_for_host(context, settings, &members).await? {
+    while added < *missing && new_host::prompt_for_host(context, settings, &members).await? == NewHost::Added {
         added += 1;
     }
     Ok(added > 0)

@@ -21,7 +21,7 @@ use crate::session::backups::backup_list_of;
 use crate::session::calls::fetch_backup_list;
 use crate::session::misplaced::{UnknownService, refuse_other_cluster, require_known};
 use crate::session::remembered::{self, last_record};
-use crate::session::runs::{self, LocalRuns};
+use crate::session::runs::{self, LocalRuns, LockPolicy};
 use crate::session::slow_members::wait_for_slow_members;
 use crate::session::takeover::{self, FailedRecoveries};
 use crate::session::{Failure, other_stores};
@@ -114,7 +114,7 @@ impl Survey {
     /// A run that has not ended blocks the recovery, unless it is a recovery that can be taken over.
     pub(super) async fn refuse_unfinished_run(&self, restorer: &Restorer<'_>) -> Result<(), Failure> {
         let marked = runs::find_marked_runs(restorer.context, &self.leftovers, &self.runs, restorer.transport).await;
-        runs::refuse_if_unfinished(&marked, restorer.options.takes_over)
+        runs::refuse_if_unfinished(&marked, LockPolicy::from_options(restorer.options))
     }
 }
 

@@ -31,8 +31,8 @@ pub(super) async fn find(
             Some(name) => runs::find_remote_run(&runs, name),
             None => runs.unfinished().find(is_resumable),
         };
-        let (name, from) = runs::check_takeover(found.ok_or(missing)?)?;
-        (Some(name), from)
+        let location = runs::locate_inactive_run(found.ok_or(missing)?)?;
+        (Some(location.name), location.from)
     };
 
     let host = from.as_deref().unwrap_or_default();

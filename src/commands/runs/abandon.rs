@@ -20,11 +20,14 @@ use crate::engine::run::other_run::suggest_revert;
 use crate::engine::run::store::StoredRun;
 use crate::observe::{Depth, observe};
 use crate::procedures::health::leftovers;
-use crate::session::abandon::{clear_markers, clear_old_markers, describe_due_hooks, record_abandonment};
+use crate::session::abandon::{
+    StaleMarkers, clear_markers, clear_stale_markers, describe_due_hooks, record_abandonment,
+};
 use crate::session::adopt::{self, AdoptedRun};
 use crate::session::cleanup::offer_cleanup;
 use crate::session::confirm::confirm;
 use crate::session::manual::{ServiceStates, manual_commands};
+use crate::session::runs::RunLocation;
 use crate::session::settings::Settings;
 use crate::session::{Context, Exit, Failure, pins, runs};
 use crate::step::Effects;
@@ -32,11 +35,12 @@ use crate::transport::Transport;
 use crate::ui::runs_view::{self, RunStanding};
 
 pub(super) async fn abandon(context: &Context, run: &str, from: Option<&str>, yes: bool) -> Result<Exit, Failure> {
-    let (name, from) = if from.is_none() && context.runs().find(run).is_err() {
+    let as_given = RunLocation { name: run.to_owned(), from: from.map(str::to_owned) };
+    let RunLocation { name, from } = if from.is_none() && context.runs().find(run).is_err() {
         let runs = runs::load_selected_cluster_runs(context).await;
-        runs::find_remote_run(&runs, run).map_or_else(|| Ok((run.to_owned(), None)), runs::check_takeover)?
+        runs::find_remote_run(&runs, run).map_or(Ok(as_given), runs::locate_inactive_run)?
     } else {
-        (run.to_owned(), from.map(str::to_owned))
+        as_given
     };
     let run = name.as_str();
     let from = from.as_deref();
@@ -63,7 +67,7 @@ pub(super) async fn abandon(context: &Context, run: &str, from: Option<&str>, ye
     let state = runs_view::standing(&stored.state);
     if matches!(state, RunStanding::Done | RunStanding::Refused) {
         pins::release(context, &stored.plan).await;
-        if !clear_old_markers(context, stored).await? {
+        if clear_stale_markers(context, stored).await? == StaleMarkers::NotFound {
             context.ui.info(&format!("Run {} has already finished. Nothing to abandon.", stored.id));
         }
         return Ok(Exit::Done);
@@ -141,8 +145,10 @@ async fn complete_abandonment(
     // The run has never locked the hosts that it declared dead.
     cluster.hosts.retain(|host| !stored.plan.dead.contains(&host.name));
     let all: Vec<&Host> = cluster.hosts.iter().collect();
-    let (cleared, left) =
-        tokio::join!(clear_markers(cluster, &stored.id, transport, ""), leftovers::ask(&all, transport, CALL_TIMEOUT));
+    let (cleared, left) = tokio::join!(
+        clear_markers(cluster, &stored.id, transport, None),
+        leftovers::ask(&all, transport, CALL_TIMEOUT)
+    );
     ui.info(&format!("Abandoned run {}.", stored.id));
 
     control_plane::start(context, stored, transport).await;

@@ -8,6 +8,7 @@ use crate::engine::run::lock;
 use crate::op::host::Marker;
 use crate::session::abandon::clear_markers;
 use crate::session::confirm::confirm;
+use crate::session::pins::PinRemoval;
 use crate::session::{Context, Exit, Failure, pins};
 use crate::transport::Transport;
 
@@ -53,7 +54,7 @@ pub(super) async fn abandon(
     };
     confirm(context, &question, yes, "nothing was changed").await?;
 
-    let cleared = clear_markers(cluster, run, transport, &format!(" --from {from}")).await;
+    let cleared = clear_markers(cluster, run, transport, Some(from)).await;
     if let Some((store, pin)) = pins::find(cluster, run).await {
         pins::remove(context, &store, &pin).await;
     }
@@ -74,7 +75,7 @@ pub(super) async fn release_pin(context: &Context, run: &str, yes: bool) -> Resu
         kind: QuestionKind::Typed(settings.cluster.name),
     };
     confirm(context, &question, yes, "nothing was changed").await?;
-    if !pins::remove(context, &store, &pin).await {
+    if pins::remove(context, &store, &pin).await == PinRemoval::Incomplete {
         return Ok(Some(Exit::Failed));
     }
     context.ui.info(&format!("Released the backups of run {run}."));

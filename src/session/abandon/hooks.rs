@@ -19,7 +19,7 @@ pub(super) struct AfterHooks {
     pub lines: String,
 }
 
-fn list_due<'s>(context: &Context, stored: &'s StoredRun) -> Vec<DueHook<'s>> {
+fn list_due_hooks<'s>(context: &Context, stored: &'s StoredRun) -> Vec<DueHook<'s>> {
     if context.global.no_hooks || stored.state.abandoned {
         return Vec::new();
     }
@@ -32,7 +32,7 @@ pub(crate) fn describe_due_hooks(context: &Context, stored: &StoredRun) -> Vec<S
         [] => hook.label(),
         calls => format!("{} ({})", hook.label(), calls.join("; ")),
     };
-    list_due(context, stored).into_iter().map(describe).collect()
+    list_due_hooks(context, stored).into_iter().map(describe).collect()
 }
 
 pub(super) async fn run_due_hooks(
@@ -42,7 +42,7 @@ pub(super) async fn run_due_hooks(
     journal: &mut FileJournal,
     transport: &dyn Transport,
 ) -> AfterHooks {
-    let due = list_due(context, stored);
+    let due = list_due_hooks(context, stored);
     if due.is_empty() {
         return AfterHooks { state: stored.state.clone(), lines: String::new() };
     }

@@ -35,7 +35,7 @@ pub(crate) async fn save(context: &Context, settings: &Settings, transport: &Rea
             name: name.clone(),
             endpoint: member.endpoint.clone(),
             host: member.host.clone(),
-            agreement: known_disagreement(&cluster.name),
+            agreement: find_known_disagreement(&cluster.name),
             without_quorum: false,
             run: None,
             step: None,
@@ -85,7 +85,7 @@ fn rank_sources(observed: &Observed) -> Vec<&MemberState> {
 }
 
 /// Marks the snapshot as suspect if `health` has found that the members may have different data.
-fn known_disagreement(cluster: &str) -> Option<Agreement> {
+fn find_known_disagreement(cluster: &str) -> Option<Agreement> {
     let record = last_record(cluster)?;
     if record.findings.iter().any(UnexplainedLoss::is_revision_drop) {
         return Some(Agreement::Disputed);

@@ -15,9 +15,9 @@ use std::fs::File;
 use std::path::{Path, PathBuf};
 
 /// Suggests a command that makes a rejected file usable, by unpacking or salvaging it, or by naming a backup in it.
-pub(crate) fn import_hint(file: &Path, error: &CallError, then: &str) -> Option<String> {
+pub(crate) fn import_hint(file: &Path, error: &CallError, retry_command: &str) -> Option<String> {
     if error.fault != Fault::InvalidResponse && file.is_dir() {
-        return suggest_backup_in(file, then);
+        return suggest_backup_in(file, retry_command);
     }
 
     let is_damaged = || {
@@ -27,7 +27,7 @@ pub(crate) fn import_hint(file: &Path, error: &CallError, then: &str) -> Option<
     };
     let salvage =
         || format!("to recover the readable parts: etcdops backups salvage {}", quote(&file.display().to_string()));
-    unpack_hint(file, then).or_else(|| is_damaged().then(salvage))
+    unpack_hint(file, retry_command).or_else(|| is_damaged().then(salvage))
 }
 
 /// Says which backup of a directory or archive is used.
@@ -37,20 +37,21 @@ pub(crate) fn report_choice(ui: &Ui, manifest: &Manifest) {
     }
 }
 
-fn suggest_backup_in(dir: &Path, then: &str) -> Option<String> {
+fn suggest_backup_in(dir: &Path, retry_command: &str) -> Option<String> {
     let backups = list_backups_in(dir);
     let first = backups.first()?;
-    let command = format!("{then} {}", quote(&first.display().to_string()));
+    let command = format!("{retry_command} {}", quote(&first.display().to_string()));
 
     if backups.len() > 1 {
         return Some(format!("to use the first of them: {command}"));
     }
     let has_manifest = first.with_file_name("manifest.json").is_file();
-    unpack_hint(first, then).or(has_manifest.then_some(command))
+    unpack_hint(first, retry_command).or(has_manifest.then_some(command))
 }
 
 /// The extensions that are removed from the name.
-const ENDINGS: &[&str] = &["db", "snapshot", "gz", "gzip", "tgz", "tar", "zip", "zlib", "zst", "zstd", "tzst", "age"];
+const EXTENSIONS: &[&str] =
+    &["db", "snapshot", "gz", "gzip", "tgz", "tar", "zip", "zlib", "zst", "zstd", "tzst", "age"];
 
 /// The name of a file in the backup store. For a `member` directory the data directory counts, and for the file of a
 /// backup of etcdops or kOps its directory.
@@ -65,9 +66,9 @@ pub(crate) fn name_after_file(file: &Path) -> String {
         _ => &absolute,
     };
     let mut name = PathBuf::from(named.file_name().unwrap_or_default());
-    // A packed file has several endings.
-    while let Some(ending) = name.extension().and_then(|ending| ending.to_str())
-        && ENDINGS.contains(&ending.to_ascii_lowercase().as_str())
+    // A packed file has several extensions.
+    while let Some(extension) = name.extension().and_then(|extension| extension.to_str())
+        && EXTENSIONS.contains(&extension.to_ascii_lowercase().as_str())
     {
         name.set_extension("");
     }
@@ -79,7 +80,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_file_becomes_a_name() {
+    fn a_backup_name_is_the_sanitized_file_name_without_archive_extensions() {
         for (file, name) in [
             ("/x/snap-1.db", "snap-1"),
             ("a b.db", "a_b"),

@@ -17,10 +17,10 @@ use crate::ui::Ui;
 
 pub(crate) struct BackupReader<'a> {
     pub(crate) context: &'a Context,
-    /// `None`: only files are read, and no cluster is selected.
+    /// Reading only files needs no cluster.
     pub(crate) settings: Option<Settings>,
     pub(crate) backup_list: BackupList,
-    files: BackupStore,
+    file_store: BackupStore,
 }
 
 /// The name as a path, unless it names a backup in the store. A path always has a slash.
@@ -81,6 +81,7 @@ impl<'a> BackupReader<'a> {
             }
             return Self::for_cluster(context, settings);
         }
+
         // An inventory is optional. It may name the private key.
         let settings = resolve(&context.global, &context.process_env()).await;
         if let Some(failure) = settings.as_ref().err().filter(|failure| failure.no_cluster.is_none()) {
@@ -88,9 +89,12 @@ impl<'a> BackupReader<'a> {
             context.ui.hint("to see the errors: etcdops config check");
         }
         let settings = settings.ok();
-        let is_any_name = names.iter().flatten().any(|name| !is_path(name));
-        let backup_list =
-            settings.as_ref().filter(|_| is_any_name).and_then(|settings| backup_list_of(&settings.cluster).ok());
+
+        let may_name_stored_backup = names.iter().flatten().any(|name| !is_path(name));
+        let backup_list = settings
+            .as_ref()
+            .filter(|_| may_name_stored_backup)
+            .and_then(|settings| backup_list_of(&settings.cluster).ok());
         Ok(Self::from_parts(context, settings, backup_list.unwrap_or_default()))
     }
 
@@ -100,11 +104,11 @@ impl<'a> BackupReader<'a> {
     }
 
     fn from_parts(context: &'a Context, settings: Option<Settings>, backup_list: BackupList) -> Self {
-        let files = match settings.as_ref().map(|settings| &settings.cluster) {
+        let file_store = match settings.as_ref().map(|settings| &settings.cluster) {
             Some(cluster) => BackupStore::for_files(cluster.backups.encrypt.identity.clone(), cluster.tools.clone()),
             None => BackupStore::for_files(context.given_identity(), None),
         };
-        Self { context, settings, backup_list, files }
+        Self { context, settings, backup_list, file_store }
     }
 
     /// The cluster's settings. They exist if any name was not that of a file.
@@ -119,7 +123,9 @@ impl<'a> BackupReader<'a> {
     /// The backup store that has the backup with this name or path.
     pub(crate) fn backup_store(&self, name: &str) -> BackupStore {
         let settings = self.settings.as_ref().filter(|_| !is_path(name));
-        settings.and_then(|settings| BackupStore::for_cluster(&settings.cluster)).unwrap_or_else(|| self.files.clone())
+        settings
+            .and_then(|settings| BackupStore::for_cluster(&settings.cluster))
+            .unwrap_or_else(|| self.file_store.clone())
     }
 
     /// The named backup, or the newest.
@@ -129,20 +135,25 @@ impl<'a> BackupReader<'a> {
             return newest_or_named(ui, self.cluster_name(), &self.backup_list, name).cloned();
         };
         ui.status(Some(&format!("Verifying {path}")));
-        let opened = block_in_place(|| self.files.open_file(&path));
+        let opened = block_in_place(|| self.file_store.open_file(&path));
         ui.status(None);
         let backup = opened.map_err(|error| unusable_file_error(&path, &error))?;
         report_file(ui, &backup.manifest);
         Ok(backup)
     }
 
-    /// The named backup if it has the revision, or else the newest that has it. `flag` names a backup in the current command.
-    pub(crate) fn find_at(&self, name: Option<&str>, wanted: Option<u64>, flag: &str) -> Result<StoredBackup, Failure> {
+    /// The named backup, which must have the revision. Without a name, the newest backup that has it.
+    pub(crate) fn find_at(
+        &self,
+        name: Option<&str>,
+        wanted: Option<u64>,
+        backup_flag: &str,
+    ) -> Result<StoredBackup, Failure> {
         let Some(wanted) = wanted else { return self.find(name) };
         let newest = self.backup_list.backups.iter().find(|backup| !backup.manifest.is_altered());
         let chosen = newest.map(|newest| revision::choose(&self.backup_list, newest, wanted).manifest.name.as_str());
         let backup = self.find(name.or(chosen))?;
-        revision::check(&self.backup_list, &backup, wanted, flag).map(|()| backup)
+        revision::check(&self.backup_list, &backup, wanted, backup_flag).map(|()| backup)
     }
 
     /// The database of a backup as of a revision or at its last one, decrypted if need be.

@@ -9,28 +9,39 @@ pub(crate) fn parser() -> clap::builder::RangedU64ValueParser {
     clap::value_parser!(u64).range(1..=i64::MAX.unsigned_abs())
 }
 
-/// The newest verified backup that has the revision. Another cluster ID may use the same numbers for other writes, so it must not differ from
-/// that of `like`.
-fn newest_with<'s>(backup_list: &'s BackupList, like: &Manifest, revision: u64) -> Option<&'s StoredBackup> {
-    let fitting = backup_list.backups.iter().filter(|StoredBackup { manifest, .. }| {
-        let is_same = like.source.cluster_id.zip(manifest.source.cluster_id).is_none_or(|(one, other)| one == other);
-        is_same && manifest.is_good() && !manifest.is_altered() && manifest.revisions().contains(&revision)
+/// The newest verified backup that has the revision. It must be of the same cluster as `reference`, because another
+/// cluster ID may use the same numbers for other writes.
+fn find_newest_with_revision<'s>(
+    backup_list: &'s BackupList,
+    reference: &Manifest,
+    revision: u64,
+) -> Option<&'s StoredBackup> {
+    let candidates = backup_list.backups.iter().filter(|StoredBackup { manifest, .. }| {
+        let cluster_ids = reference.source.cluster_id.zip(manifest.source.cluster_id);
+        let is_same_cluster = cluster_ids.is_none_or(|(one, other)| one == other);
+        is_same_cluster && manifest.is_good() && !manifest.is_altered() && manifest.revisions().contains(&revision)
     });
-    fitting.min_by_key(|backup| (backup.manifest.may_have_wrong_data(), backup.manifest.source.cluster_id.is_none()))
+    candidates.min_by_key(|backup| (backup.manifest.may_have_wrong_data(), backup.manifest.source.cluster_id.is_none()))
 }
 
 /// The backup to read if none is named: the newest with the revision, or else `newest`, the newest backup of the cluster.
 pub(crate) fn choose<'s>(backup_list: &'s BackupList, newest: &'s StoredBackup, revision: u64) -> &'s StoredBackup {
-    newest_with(backup_list, &newest.manifest, revision).unwrap_or(newest)
+    find_newest_with_revision(backup_list, &newest.manifest, revision).unwrap_or(newest)
 }
 
-/// Refuses a revision that the backup does not have. `flag` names a backup in the current command; it is `backup` for a positional argument.
-pub(crate) fn check(backup_list: &BackupList, backup: &StoredBackup, revision: u64, flag: &str) -> Result<(), Failure> {
+/// Refuses a revision that the backup does not have. `backup_flag` is `backup` for a positional argument.
+pub(crate) fn check(
+    backup_list: &BackupList,
+    backup: &StoredBackup,
+    revision: u64,
+    backup_flag: &str,
+) -> Result<(), Failure> {
     let name = &backup.manifest.name;
     let available = backup.manifest.revisions();
     if available.contains(&revision) {
         return Ok(());
     }
+
     let is_compacted = revision < *available.start();
     let failure = if is_compacted {
         Failure::refused(format!("cannot read revision {revision}: it has been compacted"))
@@ -39,10 +50,10 @@ pub(crate) fn check(backup_list: &BackupList, backup: &StoredBackup, revision: u
         Failure::refused(format!("cannot read revision {revision}: it is newer than the backup"))
             .cause(format!("The last revision in backup {name} is {}.", available.end()))
     };
-    Err(match newest_with(backup_list, &backup.manifest, revision) {
+    Err(match find_newest_with_revision(backup_list, &backup.manifest, revision) {
         Some(other) => failure
             .cause(format!("The newest backup that has revision {revision} is {}.", other.manifest.name))
-            .hint(format!("repeat this command with {flag} {}", other.manifest.name)),
+            .hint(format!("repeat this command with {backup_flag} {}", other.manifest.name)),
         None if is_compacted => failure
             .cause(format!("No backup in the backup store has revision {revision}."))
             .hint(format!("to choose an earlier backup: {}", etcdops("backups list"))),

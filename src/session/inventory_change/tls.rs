@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use super::{UpdateMode, require_manual_edit, save};
+use super::{UpdateMode, require_manual_edit, save_edit};
 use crate::cluster::host::TlsFiles;
 use crate::cluster::inventory::edit;
 use crate::cluster::observed::MemberHealth;
@@ -18,16 +18,15 @@ pub(super) async fn switch_to_tls(
     plan: &Plan,
     update: UpdateMode,
 ) -> Result<Option<NextStep>, Failure> {
-    let write = matches!(update, UpdateMode::Write | UpdateMode::WriteOnly);
     let Some(file) = &settings.file else {
-        if write {
-            return require_manual_edit("the inventory", write, "there is no inventory file");
+        if update.is_write_requested() {
+            return require_manual_edit("the inventory", update, "there is no inventory file");
         }
         return Ok(None);
     };
     let text = match std::fs::read_to_string(file) {
         Ok(text) => text,
-        Err(error) => return require_manual_edit(file, write, &format!("failed to read it: {error}")),
+        Err(error) => return require_manual_edit(file, update, &format!("failed to read it: {error}")),
     };
 
     let ca_key = settings.cluster.tls.ca_key.clone().or_else(|| plan.cluster.tls.ca_key.clone());
@@ -35,19 +34,19 @@ pub(super) async fn switch_to_tls(
     let port = plan.parameters.get("port").and_then(Value::as_u64).and_then(|port| u16::try_from(port).ok());
     let edited = match edit::with_tls(&text, &settings.cluster.name, &files, port) {
         Ok(edited) => edited,
-        Err(reason) => return require_manual_edit(file, write, &reason),
+        Err(reason) => return require_manual_edit(file, update, &reason),
     };
     if edited == text {
-        if write {
+        if update.is_write_requested() {
             context.ui.eprint(&format!("{file} is already up to date."));
         }
         return Ok(None);
     }
 
     if let Some(reason) = find_tls_fault(context, settings, port).await? {
-        return require_manual_edit(file, write, &reason);
+        return require_manual_edit(file, update, &reason);
     }
-    save(context, plan, file, &text, &edited, update).await
+    save_edit(context, plan, file, &text, &edited, update).await
 }
 
 /// Why an endpoint does not work with TLS, as behind a proxy that speaks only HTTP.

@@ -13,8 +13,8 @@ use crate::ui::prompt::Prompt;
 /// After this time the process ends, and the run stays paused.
 const ANSWER_TIMEOUT: Duration = Duration::from_hours(24);
 
-/// Returns the path of the acknowledged step, or `None` if the run does not wait at one.
-pub(super) async fn acknowledge(
+/// Returns the path of the acknowledged step.
+pub(super) async fn acknowledge_if_paused(
     context: &Context,
     stored: &StoredRun,
     named: Option<&str>,
@@ -24,7 +24,7 @@ pub(super) async fn acknowledge(
     match (pause, named) {
         (None, None) => Ok(None),
         (Some(pause), Some(named)) if pause.step == named => Ok(Some(pause.step)),
-        (Some(pause), None) if ask(context, &pause).await => Ok(Some(pause.step)),
+        (Some(pause), None) if is_confirmed_at_prompt(context, &pause).await => Ok(Some(pause.step)),
         (Some(pause), None) => Err(failure_from_ending(pause.to_result(&stored.plan), None)),
         // A script that repeats its command must not acknowledge the next pause by accident.
         (Some(pause), Some(named)) => {
@@ -42,7 +42,7 @@ pub(super) async fn acknowledge(
     }
 }
 
-async fn ask(context: &Context, pause: &Pause) -> bool {
+async fn is_confirmed_at_prompt(context: &Context, pause: &Pause) -> bool {
     let question = Question {
         text: format!("Manual step: {}", pause.instruction),
         detail: pause.holds.clone(),

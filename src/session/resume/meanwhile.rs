@@ -15,11 +15,11 @@ use crate::step::Effects;
 use crate::transport::Transport;
 
 /// Checks the cluster before prompting, because the stored plan may be out of date. Refuses a recovery whose old
-/// cluster is serving again. `planned` is the inventory at planning time.
-pub(super) async fn query_again(
+/// cluster is serving again. Returns the current model, if the member list is known.
+pub(super) async fn recheck_cluster(
     context: &Context,
     settings: &Settings,
-    planned: &ClusterConfig,
+    planned_cluster: &ClusterConfig,
     stored: &StoredRun,
     transport: &dyn Transport,
 ) -> Result<Option<Model>, Failure> {
@@ -37,7 +37,7 @@ pub(super) async fn query_again(
         Some((host.shell.clone(), host.service.unit.clone()))
     };
     let mut changed = stored.plan.hosts();
-    changed.retain(|host| route(planned, host) != route(cluster, host));
+    changed.retain(|host| route(planned_cluster, host) != route(cluster, host));
     if !changed.is_empty() {
         let found = misplaced::find_misplaced(settings, &cluster.hosts, &now, transport).await;
         if let Some(found) = found.iter().find(|found| changed.contains(&found.host.as_str())) {
@@ -48,24 +48,24 @@ pub(super) async fn query_again(
     let is_done = |step: &&PlannedStep| stored.state.is_done(&step.path);
     let last = stored.plan.steps.iter().rev().filter(is_done).find_map(|step| step.model_after.as_ref());
     let expected = last.unwrap_or(&stored.plan.baseline.model);
-    if let Some(failure) = of_another_cluster(stored, expected, &now) {
+    if let Some(failure) = find_replaced_cluster_error(stored, expected, &now) {
         return Err(failure);
     }
-    if let Some(change) = change_since(expected, &now) {
+    if let Some(change) = describe_voter_change(expected, &now) {
         context.ui.warn(&format!("{} has changed since the run stopped: {change}", cluster.name));
     }
 
     if now.quorum_verified && left_behind::expects_cluster_down(&stored.plan, &stored.state) {
-        return Err(served_again(&stored.id, &now));
+        return Err(second_cluster_error(&stored.id, &now));
     }
-    if let Some(loss) = loses_later_writes(stored, &now) {
+    if let Some(loss) = describe_additional_loss(stored, &now) {
         context.ui.warn(&context.ui.with_cluster_flags(&loss));
     }
     Ok(now.member_list_known.then(|| now.model()))
 }
 
 /// Refuses a run whose cluster has been replaced by something else than the run itself.
-fn of_another_cluster(stored: &StoredRun, expected: &Model, now: &Observed) -> Option<Failure> {
+fn find_replaced_cluster_error(stored: &StoredRun, expected: &Model, now: &Observed) -> Option<Failure> {
     let planned = expected.cluster_id?;
     let found = now.cluster_id?;
     // The plan of such a run may describe either side of the split.
@@ -82,16 +82,16 @@ fn of_another_cluster(stored: &StoredRun, expected: &Model, now: &Observed) -> O
     )
 }
 
-/// The number of healthy voters, if it is another one.
-fn change_since(then: &Model, now: &Observed) -> Option<String> {
+/// Reports only a change in the number of healthy voters.
+fn describe_voter_change(expected: &Model, now: &Observed) -> Option<String> {
     let model = now.model();
-    let before = then.healthy_voters();
+    let before = expected.healthy_voters();
     let healthy = model.healthy_voters();
     (now.member_list_known && before != healthy).then(|| {
         let leader = now.leader.and_then(|id| now.by_id(id)).map(|state| format!(", leader {}", name(state)));
         format!(
             "{before} of {} voters were healthy, now {healthy} of {} are{}",
-            then.voter_count(),
+            expected.voter_count(),
             model.voter_count(),
             leader.unwrap_or_default()
         )
@@ -99,7 +99,7 @@ fn change_since(then: &Model, now: &Observed) -> Option<String> {
 }
 
 /// What a recovery loses if its cluster has been serving since it stopped. The question about the loss was answered when the run began.
-fn loses_later_writes(stored: &StoredRun, now: &Observed) -> Option<String> {
+fn describe_additional_loss(stored: &StoredRun, now: &Observed) -> Option<String> {
     let is_lost = now.quorum_verified && left_behind::will_replace_cluster(&stored.plan, &stored.state);
     is_lost.then(|| {
         let revision = now.highest_revision().map(|revision| format!(" at revision {revision}"));
@@ -112,7 +112,7 @@ fn loses_later_writes(stored: &StoredRun, now: &Observed) -> Option<String> {
     })
 }
 
-fn served_again(run: &RunId, now: &Observed) -> Failure {
+fn second_cluster_error(run: &RunId, now: &Observed) -> Failure {
     let serving = now.members.iter().filter(|state| state.standing == MemberHealth::Healthy).map(name);
     let serving: Vec<String> = serving.collect();
     Failure::refused(format!("cannot resume run {run}: it would create a second cluster"))
@@ -130,7 +130,7 @@ mod tests {
     use crate::session::Exit;
 
     #[test]
-    fn a_run_is_refused_on_the_cluster_that_a_recovery_has_made_since() {
+    fn a_run_is_refused_if_another_recovery_has_changed_the_cluster_id() {
         let plan = sample::plan();
         let mut stored = StoredRun {
             id: plan.run.clone(),
@@ -140,14 +140,14 @@ mod tests {
             bytes: 0,
         };
         let with = |id| Observed { cluster_id: id, ..Observed::default() };
-        let refused = |stored: &StoredRun, id| of_another_cluster(stored, &plan.baseline.model, &with(id));
+        let refused = |stored: &StoredRun, id| find_replaced_cluster_error(stored, &plan.baseline.model, &with(id));
         assert_eq!(refused(&stored, plan.baseline.cluster_id), None);
         assert_eq!(refused(&stored, None), None, "no member answers");
         let failure = refused(&stored, Some(Id(7))).unwrap();
         assert_eq!(failure.exit, Exit::Refused);
         assert!(failure.hint_text().unwrap().contains(&format!("etcdops runs abandon {}", plan.run)));
         // A restored cluster has an ID that its plan could not know.
-        assert_eq!(of_another_cluster(&stored, &Model::default(), &with(Some(Id(7)))), None);
+        assert_eq!(find_replaced_cluster_error(&stored, &Model::default(), &with(Some(Id(7)))), None);
         // It has put old data back itself.
         let step = &mut stored.plan.steps[1];
         step.model_before = None;
@@ -159,19 +159,19 @@ mod tests {
     }
 
     #[test]
-    fn a_recovery_of_a_cluster_that_serves_loses_what_was_written_since_it_began() {
+    fn a_resumed_recovery_of_a_serving_cluster_warns_of_the_later_writes() {
         let mut plan = sample::plan();
         let swap = serde_json::json!({ "data_dir": "/var/lib/etcd", "new": "/var/lib/new", "initial_cluster": "" });
         plan.steps[1].calls[0] = sample::call_with(Some("etcd-2"), "etcd.swap", swap, "switch to the restored data");
         let stored = StoredRun { id: plan.run.clone(), plan, events: Vec::new(), state: State::default(), bytes: 0 };
         let now = |quorum_verified| Observed { quorum_verified, ..Observed::default() };
-        let loss = loses_later_writes(&stored, &now(true)).unwrap();
+        let loss = describe_additional_loss(&stored, &now(true)).unwrap();
         assert!(loss.contains("Writes since the start of the run will also be lost"), "{loss}");
-        assert_eq!(loses_later_writes(&stored, &now(false)), None);
+        assert_eq!(describe_additional_loss(&stored, &now(false)), None);
         let mut begun = stored;
         let step = &begun.plan.steps[1];
         let call = CallState { attempts: 1, ..CallState::default() };
         begun.state.calls.insert((step.path.clone(), step.calls[0].host.clone()), call);
-        assert_eq!(loses_later_writes(&begun, &now(true)), None, "it has its new data");
+        assert_eq!(describe_additional_loss(&begun, &now(true)), None, "it has its new data");
     }
 }

@@ -1,6 +1,6 @@
 //! Orders the advice about a run that is unfinished: the repair of its cause first, then the command that continues it.
 
-use super::unfinished::is_blocked;
+use super::unfinished::needs_lock;
 use crate::base::hint::{Command, Hint, etcdops};
 use crate::engine::event::{EventKind, Outcome};
 use crate::engine::run::other_run::{OtherRun, RunProgress};
@@ -76,7 +76,7 @@ impl SortedAdvice {
         for line in advice.lines() {
             let repair = if line.starts_with_alternative() {
                 None
-            } else if is_blocked(&line) || line.commands().any(is_diagnostic) {
+            } else if needs_lock(&line) || line.commands().any(is_diagnostic) {
                 line.repair_before_command()
             } else {
                 Some(line.clone())

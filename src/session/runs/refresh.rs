@@ -25,7 +25,12 @@ const HOST_TIMEOUT: Span = Span::seconds(2);
 
 /// Connections to the clusters of the listed runs.
 #[derive(Default)]
-pub(crate) struct Connections(BTreeMap<String, Option<(ClusterConfig, RealTransport)>>);
+pub(crate) struct Connections(BTreeMap<String, Option<Connection>>);
+
+struct Connection {
+    cluster: ClusterConfig,
+    transport: RealTransport,
+}
 
 /// Whether hosts may know more about the run than its record.
 pub(crate) fn may_be_outdated(row: &RunRow) -> bool {
@@ -51,12 +56,14 @@ impl Connections {
     /// Builds a run's row from its record and any host responses that arrive within `HOST_TIMEOUT`.
     pub(crate) async fn row(&self, stored: &StoredRun) -> RunRow {
         let row = runs_view::row(stored);
-        let Some(Some((cluster, transport))) = self.0.get(&stored.plan.cluster.name).filter(|_| may_be_outdated(&row))
-        else {
+        if !may_be_outdated(&row) {
             return row;
-        };
-        let asked = join(fetch_newer_record(stored, transport), remaining_leftovers(stored, cluster, transport));
-        match timeouts::timeout(HOST_TIMEOUT.0, asked).await {
+        }
+        let Some(Some(Connection { cluster, transport })) = self.0.get(&stored.plan.cluster.name) else { return row };
+
+        let queries =
+            join(fetch_newer_record(stored, transport), describe_remaining_leftovers(stored, cluster, transport));
+        match timeouts::timeout(HOST_TIMEOUT.0, queries).await {
             Ok((Some(later), _)) => runs_view::row(&later),
             Ok((None, left)) => RunRow { left, ..row },
             Err(_) => row,
@@ -64,28 +71,31 @@ impl Connections {
     }
 }
 
-async fn connect_for_run(context: &Context, cluster: &ClusterConfig) -> Option<(ClusterConfig, RealTransport)> {
+async fn connect_for_run(context: &Context, cluster: &ClusterConfig) -> Option<Connection> {
     let settings = context.settings_for_run(cluster).await.ok()?;
     let transport = context.connect_to_hosts(&settings.cluster).await.ok()?;
-    Some((settings.cluster, transport))
+    Some(Connection { cluster: settings.cluster, transport })
 }
 
 /// Returns the hosts' record if another bastion has continued the run, or else `stored`. Waits at most `HOST_TIMEOUT`.
 pub(crate) async fn fetch_latest_record(context: &Context, stored: StoredRun) -> StoredRun {
     let connections = Connections::for_runs(context, std::iter::once(&stored)).await;
-    let Some((_, transport)) = connections.0.into_values().flatten().next() else {
+    let Some(Connection { transport, .. }) = connections.0.into_values().flatten().next() else {
         return stored;
     };
-    let asked = fetch_newer_record(&stored, &transport);
-    let later = timeouts::timeout(HOST_TIMEOUT.0, asked).await.ok().flatten();
+    let query = fetch_newer_record(&stored, &transport);
+    let later = timeouts::timeout(HOST_TIMEOUT.0, query).await.ok().flatten();
     later.unwrap_or(stored)
 }
 
-/// Describes the run's leftovers that still exist.
-async fn remaining_leftovers(stored: &StoredRun, cluster: &ClusterConfig, transport: &dyn Transport) -> Vec<String> {
+async fn describe_remaining_leftovers(
+    stored: &StoredRun,
+    cluster: &ClusterConfig,
+    transport: &dyn Transport,
+) -> Vec<String> {
     let all = left_behind::find_leftovers(&stored.plan, &stored.state);
-    let asked = all.iter().map(async |left| is_still_present(stored, left, cluster, transport).await.then_some(left));
-    left_behind::describe_together(join_all(asked).await.into_iter().flatten())
+    let checks = all.iter().map(async |left| is_still_present(stored, left, cluster, transport).await.then_some(left));
+    left_behind::describe_together(join_all(checks).await.into_iter().flatten())
 }
 
 async fn is_still_present(

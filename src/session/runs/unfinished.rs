@@ -21,6 +21,7 @@ use crate::procedures::health::leftovers::{self, HostLeftovers};
 use crate::procedures::health::notes::Note;
 use crate::procedures::health::run_symptoms::{is_obstacle, is_symptom};
 use crate::procedures::health::verdict::{Alert, ClusterVerdict, Health};
+use crate::session::act_options::ActOptions;
 use crate::session::{Context, Failure, takeover};
 use crate::transport::Transport;
 
@@ -54,8 +55,22 @@ pub(crate) fn locking_commands() -> impl Iterator<Item = &'static str> {
 }
 
 /// Whether the hint suggests a command that needs the lock.
-pub(super) fn is_blocked(hint: &Hint) -> bool {
+pub(super) fn needs_lock(hint: &Hint) -> bool {
     hint.commands().any(|command| locking_commands().any(|name| name == command.name()))
+}
+
+/// Which unfinished runs block a command.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum LockPolicy {
+    Strict,
+    /// For a recovery that takes them over.
+    IgnoreFailedRecoveries,
+}
+
+impl LockPolicy {
+    pub(crate) fn from_options(options: &ActOptions) -> Self {
+        if options.takes_over { Self::IgnoreFailedRecoveries } else { Self::Strict }
+    }
 }
 
 /// A run with a marker, and the hosts that have it.
@@ -63,7 +78,7 @@ pub(crate) struct MarkedRun {
     marker: Marker,
     hosts: Vec<String>,
     other: OtherRun,
-    /// `None`: an earlier version has recorded the run.
+    /// Earlier versions write no summary.
     summary: Option<RunSummary>,
     /// `recover` can take it over.
     is_failed_recovery: bool,
@@ -102,7 +117,7 @@ pub(crate) async fn find_marked_runs(
 pub(crate) async fn check_lock(
     context: &Context,
     plan: &Plan,
-    takes_over: bool,
+    policy: LockPolicy,
     transport: &dyn Transport,
 ) -> Result<(), Failure> {
     if !plan.locks_hosts() {
@@ -114,7 +129,7 @@ pub(crate) async fn check_lock(
     }
     let runs =
         LocalRuns::read(context).for_cluster(&plan.cluster).with_leftovers(&plan.cluster, &Observed::default(), &left);
-    refuse_if_unfinished(&find_marked_runs(context, &left, &runs, transport).await, takes_over)
+    refuse_if_unfinished(&find_marked_runs(context, &left, &runs, transport).await, policy)
 }
 
 /// The commands for this run, in one line.
@@ -128,7 +143,7 @@ impl MarkedRun {
         &self.marker.run
     }
 
-    fn problem(&self, severity: Severity) -> Problem {
+    fn to_problem(&self, severity: Severity) -> Problem {
         let Marker { run, who, since, doing, .. } = &self.marker;
         let hosts = self.hosts.join(", ");
         Problem {
@@ -212,14 +227,14 @@ fn mark_partly_recovered(health: &mut Health) {
 pub(crate) fn prioritize_unfinished_runs(health: &mut Health, evidence: &Evidence, runs: &[MarkedRun]) {
     let is_over = |marked: &&MarkedRun| marked.other.progress.blocks_nothing();
     // The next run removes stale markers.
-    health.add(runs.iter().filter(is_over).map(|marked| marked.problem(Severity::Notice)).collect());
+    health.add(runs.iter().filter(is_over).map(|marked| marked.to_problem(Severity::Notice)).collect());
 
     // Problems stay in the order of their severity.
     let severity = health.problems().first().map_or(Severity::Warning, |worst| worst.severity.min(Severity::Warning));
     let open: Vec<&MarkedRun> = runs.iter().filter(|marked| !is_over(marked)).collect();
     let mut first = Vec::new();
     for marked in &open {
-        let problem = Problem { hint: marked.advise(health, evidence), ..marked.problem(severity) };
+        let problem = Problem { hint: marked.advise(health, evidence), ..marked.to_problem(severity) };
         first.push(CheckResult::failed(marked.hosts.clone(), problem));
     }
 
@@ -230,7 +245,7 @@ pub(crate) fn prioritize_unfinished_runs(health: &mut Health, evidence: &Evidenc
         }
     }
     if let Some(marked) = open.first() {
-        for problem in health.problems_mut().filter(|problem| is_blocked(&problem.hint)) {
+        for problem in health.problems_mut().filter(|problem| needs_lock(&problem.hint)) {
             problem.hint = suggest_check_after(marked.run());
         }
     }
@@ -249,8 +264,9 @@ fn is_host_down(evidence: &Evidence, host: &str) -> bool {
         && matches!(evidence.services.get(host), Some(Err(error)) if error.is_unreachable())
 }
 
-/// Fails if an unfinished run locks the cluster. With `takes_over`, failed recoveries are ignored.
-pub(crate) fn refuse_if_unfinished(runs: &[MarkedRun], takes_over: bool) -> Result<(), Failure> {
+/// Fails if an unfinished run locks the cluster.
+pub(crate) fn refuse_if_unfinished(runs: &[MarkedRun], policy: LockPolicy) -> Result<(), Failure> {
+    let takes_over = policy == LockPolicy::IgnoreFailedRecoveries;
     let is_ignored = |marked: &MarkedRun| marked.other.is_known_stale() || takes_over && marked.is_failed_recovery;
     let Some(MarkedRun { marker, other, .. }) = runs.iter().find(|marked| !is_ignored(marked)) else {
         return Ok(());
@@ -266,7 +282,9 @@ pub(crate) fn refuse_if_unfinished(runs: &[MarkedRun], takes_over: bool) -> Resu
 /// Reports the newest stopped run, unless it is already in `marked`. It blocks nothing, so it comes first only among
 /// the problems that are no worse than its symptoms.
 pub(crate) fn report_stopped_run(health: &mut Health, evidence: &Evidence, runs: &KnownRuns, marked: &[MarkedRun]) {
-    let Some(StoppedRun { summary, other, text }) = newest_stopped_run(runs, true) else { return };
+    let Some(StoppedRun { summary, other, text }) = find_newest_stopped_run(runs, |run| run.locks_hosts) else {
+        return;
+    };
     let known = marked.iter().find(|marked| *marked.run() == other.run);
     if known.is_some_and(|marked| !marked.other.progress.blocks_nothing()) {
         return;
@@ -287,7 +305,7 @@ pub(crate) fn report_stopped_run(health: &mut Health, evidence: &Evidence, runs:
     };
 
     // Its stale marker has been reported as a notice.
-    if let Some(stale) = known.map(|marked| marked.problem(Severity::Notice)) {
+    if let Some(stale) = known.map(|marked| marked.to_problem(Severity::Notice)) {
         health.report.results.retain(|result| result.outcome != Outcome::Failed(stale.clone()));
     }
     problem.severity = severity;
@@ -298,7 +316,7 @@ pub(crate) fn report_stopped_run(health: &mut Health, evidence: &Evidence, runs:
 /// Reports a stopped run that only writes to the backup store. Other accounts cannot see it, so it is a note rather
 /// than a cluster problem.
 pub(crate) fn stopped_run_note(runs: &KnownRuns) -> Option<Note> {
-    newest_stopped_run(runs, false).map(|run| Note { text: run.text, hint: run.other.hint() })
+    find_newest_stopped_run(runs, |run| !run.locks_hosts).map(|run| Note { text: run.text, hint: run.other.hint() })
 }
 
 struct StoppedRun<'a> {
@@ -307,8 +325,8 @@ struct StoppedRun<'a> {
     text: String,
 }
 
-fn newest_stopped_run(runs: &KnownRuns, locks_hosts: bool) -> Option<StoppedRun<'_>> {
-    runs.unfinished().filter(|run| run.summary.locks_hosts == locks_hosts).find_map(|run| {
+fn find_newest_stopped_run(runs: &KnownRuns, is_wanted: fn(&RunSummary) -> bool) -> Option<StoppedRun<'_>> {
+    runs.unfinished().filter(|run| is_wanted(&run.summary)).find_map(|run| {
         let other = OtherRun::from_summary(&run.summary, run.source_host.clone());
         let text = format!("Run {} ({}) {}.", other.run, run.summary.title, other.describe_state());
         let is_stopped = matches!(other.progress, RunProgress::Resumable | RunProgress::Unfinished(_));
@@ -386,10 +404,10 @@ mod tests {
             Hint::when("if it is gone", etcdops("certs replace-ca")),
             etcdops("debug-log off").into(),
         ] {
-            assert!(is_blocked(&hint), "{hint}");
+            assert!(needs_lock(&hint), "{hint}");
         }
         for hint in [etcdops("runs list").into(), Hint::text("start it there"), etcdops("logs").arg("start").into()] {
-            assert!(!is_blocked(&hint), "{hint}");
+            assert!(!needs_lock(&hint), "{hint}");
         }
     }
 
@@ -400,7 +418,10 @@ mod tests {
         let hints = self::hints(Severity::Warning, RunProgress::Resumable);
         assert_eq!(hints[..2], ["etcdops stop etcd-1", "etcdops logs etcd-1"]);
         assert!(hints[2].starts_with("etcdops resume 2026-11-20-1304-k3f9\n"), "resume comes first: {hints:?}");
-        assert_eq!(refuse_if_unfinished(&[marked(RunProgress::Finished)], false), Ok(()));
-        assert!(refuse_if_unfinished(&[marked(RunProgress::Unfinished(Vec::new()))], true).is_err());
+        assert_eq!(refuse_if_unfinished(&[marked(RunProgress::Finished)], LockPolicy::Strict), Ok(()));
+        assert!(
+            refuse_if_unfinished(&[marked(RunProgress::Unfinished(Vec::new()))], LockPolicy::IgnoreFailedRecoveries)
+                .is_err()
+        );
     }
 }

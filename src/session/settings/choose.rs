@@ -28,11 +28,16 @@ pub struct LoadedInventory {
     pub source: Option<Arc<SourceFile>>,
 }
 
+pub(super) struct SelectedCluster {
+    pub(super) entry: ClusterEntry,
+    pub(super) notes: Vec<String>,
+}
+
 impl LoadedInventory {
     /// The error that lists the problems of all invalid entries, if there are any.
     pub(crate) fn invalid_entries_error(&self, process_env: &ProcessEnv) -> Option<Failure> {
         let source = self.source.as_ref().filter(|_| !self.inventory.invalid.is_empty())?;
-        Some(invalid_error(
+        Some(invalid_inventory_error(
             &format!("the inventory {}", source.name),
             source,
             &self.inventory.list_problems(),
@@ -43,7 +48,7 @@ impl LoadedInventory {
     fn invalid_entry_error(&self, name: &str, process_env: &ProcessEnv) -> Option<Failure> {
         let (source, problems) = self.source.as_ref().zip(self.inventory.invalid.get(name))?;
         let subject = format!("the entry {} in {}", name.escape_debug(), source.name);
-        Some(invalid_error(&subject, source, problems, process_env))
+        Some(invalid_inventory_error(&subject, source, problems, process_env))
     }
 
     /// The warning for a command that uses one of the valid entries.
@@ -67,9 +72,9 @@ pub fn load(global: &GlobalOptions, process_env: &ProcessEnv) -> Result<LoadedIn
         .map(|path| (path, "--config"))
         .or_else(|| Some((PathBuf::from(process_env.environment.get("ETCDOPS_CONFIG")?), "$ETCDOPS_CONFIG")));
     let mut loaded = match named {
-        Some((path, by)) => {
+        Some((path, origin)) => {
             let bytes = SourceFile::read_bytes(&path)
-                .map_err(|error| unreadable_error(&path, &error).hint(format!("check the path in {by}")))?;
+                .map_err(|error| unreadable_error(&path, &error).hint(format!("check the path in {origin}")))?;
             parse_inventory(&path, &bytes, process_env)?
         }
         None => load_from_default_paths(process_env)?,
@@ -82,33 +87,35 @@ fn load_from_default_paths(process_env: &ProcessEnv) -> Result<LoadedInventory, 
     for path in &process_env.inventory_paths {
         // Only the current directory can belong to another user. The other paths belong to this user or root.
         if path.is_relative()
-            && let Some(reason) = TrustedWriters::from_process(&process_env.environment).reason_for_distrust(path)
+            && let Some(reason) = TrustedWriters::from_process(&process_env.environment).find_reason_for_distrust(path)
         {
             if fs::symlink_metadata(path).is_ok() {
                 return Err(untrusted_error(path, &reason));
             }
             continue;
         }
-        if let Some(loaded) = read_inventory(path, process_env)? {
+        if let Some(loaded) = read_inventory_if_present(path, process_env)? {
             return Ok(loaded);
         }
     }
     Ok(LoadedInventory::default())
 }
 
-/// The trusted inventories in the default locations, except the file `used`.
-pub(crate) fn load_others(used: Option<&str>, process_env: &ProcessEnv) -> Vec<Result<LoadedInventory, Failure>> {
+/// The trusted inventories in the default locations, except the one in use.
+pub(crate) fn load_other_inventories(
+    used: Option<&str>,
+    process_env: &ProcessEnv,
+) -> Vec<Result<LoadedInventory, Failure>> {
     let used = used.and_then(|file| fs::canonicalize(file).ok());
     let trusted = TrustedWriters::from_process(&process_env.environment);
     let others = process_env.inventory_paths.iter().filter(|path| {
         let is_used = used.is_some() && fs::canonicalize(path).ok() == used;
-        !is_used && (path.is_absolute() || trusted.reason_for_distrust(path).is_none())
+        !is_used && (path.is_absolute() || trusted.find_reason_for_distrust(path).is_none())
     });
-    others.filter_map(|path| read_inventory(path, process_env).transpose()).collect()
+    others.filter_map(|path| read_inventory_if_present(path, process_env).transpose()).collect()
 }
 
-/// `None`: there is no such file.
-fn read_inventory(path: &Path, process_env: &ProcessEnv) -> Result<Option<LoadedInventory>, Failure> {
+fn read_inventory_if_present(path: &Path, process_env: &ProcessEnv) -> Result<Option<LoadedInventory>, Failure> {
     match SourceFile::read_bytes(path) {
         Ok(bytes) => parse_inventory(path, &bytes, process_env).map(Some),
         Err(error) if matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory) => Ok(None),
@@ -131,7 +138,7 @@ fn parse_inventory(path: &Path, bytes: &[u8], process_env: &ProcessEnv) -> Resul
     let name = path.to_string_lossy();
     let name = name.strip_prefix("./").unwrap_or(&name);
     let to_failure = |source: &SourceFile, problems: &[Diagnostic]| {
-        invalid_error(&format!("the inventory {name}"), source, problems, process_env)
+        invalid_inventory_error(&format!("the inventory {name}"), source, problems, process_env)
     };
     let source = SourceFile::from_bytes(name, bytes).map_err(|problem| {
         let shown = decode_with_bom(bytes);
@@ -143,10 +150,15 @@ fn parse_inventory(path: &Path, bytes: &[u8], process_env: &ProcessEnv) -> Resul
     Ok(LoadedInventory { inventory, file: Some(path.to_owned()), notes: Vec::new(), source: Some(Arc::new(source)) })
 }
 
-fn invalid_error(subject: &str, source: &SourceFile, problems: &[Diagnostic], process_env: &ProcessEnv) -> Failure {
+fn invalid_inventory_error(
+    subject: &str,
+    source: &SourceFile,
+    problems: &[Diagnostic],
+    process_env: &ProcessEnv,
+) -> Failure {
     let more = if problems.len() > MAX_DIAGNOSTICS { "more than " } else { "" };
     let count = count(problems.len().min(MAX_DIAGNOSTICS), "error");
-    let snippet = render(problems, source, process_env.colour, process_env.columns);
+    let snippet = render(problems, source, process_env.color, process_env.columns);
     Failure::usage(format!("{subject} has {more}{count}")).snippet(snippet)
 }
 
@@ -158,7 +170,7 @@ fn add_playground(loaded: &mut LoadedInventory, process_env: &ProcessEnv) {
     if loaded.inventory.names().contains(&PLAYGROUND) {
         return;
     }
-    match read_inventory(path, process_env) {
+    match read_inventory_if_present(path, process_env) {
         Ok(None) => {}
         Ok(Some(playground)) => {
             let clusters = playground.inventory.clusters.into_iter();
@@ -176,7 +188,7 @@ pub(super) fn select_cluster(
     process_env: &ProcessEnv,
     loaded: &LoadedInventory,
     given: Option<&GivenEndpoints>,
-) -> Result<(ClusterEntry, Vec<String>), Failure> {
+) -> Result<SelectedCluster, Failure> {
     let mut notes = loaded.notes.clone();
     let variable = || process_env.environment.get("ETCDOPS_CLUSTER");
     if let Some(name) = global.cluster.as_deref().or_else(variable) {
@@ -186,17 +198,19 @@ pub(super) fn select_cluster(
             return Err(failure);
         }
 
-        let allows_any_name = loaded.file.is_none() && given.is_some();
-        let named = || allows_any_name.then(|| ClusterEntry::empty(name));
-        let found = match loaded.inventory.cluster(name).cloned().or_else(named) {
-            None if loaded.file.is_none() && name == control_plane::NAME => process_env.control_plane()?,
-            found => found,
+        let has_no_inventory = loaded.file.is_none();
+        let found = match loaded.inventory.cluster(name) {
+            Some(entry) => Some(entry.clone()),
+            None if has_no_inventory && given.is_some() => Some(ClusterEntry::empty(name)),
+            None if has_no_inventory && name == control_plane::NAME => process_env.control_plane()?,
+            None => None,
         };
-        return found.map(|entry| (entry, notes)).ok_or_else(|| cluster_not_found_error(name, loaded));
+        let entry = found.ok_or_else(|| cluster_not_found_error(name, loaded))?;
+        return Ok(SelectedCluster { entry, notes });
     }
 
     if let Some(entry) = given.and_then(|given| find_cluster_by_endpoints(given, &loaded.inventory)) {
-        return Ok((entry.clone(), notes));
+        return Ok(SelectedCluster { entry: entry.clone(), notes });
     }
 
     // The operator may mean an invalid entry, so no other cluster is selected in its place.
@@ -207,21 +221,22 @@ pub(super) fn select_cluster(
         if let Some(file) = &loaded.file
             && !given.is_flag()
         {
-            let by = given.origin();
+            let origin = given.origin();
             let file = file.display();
-            notes.push(format!("Ignoring {file}: none of its clusters matches {by}."));
+            notes.push(format!("Ignoring {file}: none of its clusters matches {origin}."));
         }
-        return Ok((ClusterEntry::empty(&given.name()), notes));
+        return Ok(SelectedCluster { entry: ClusterEntry::empty(&given.name()), notes });
     }
 
     let clusters = &loaded.inventory.clusters;
     let own: Vec<&ClusterEntry> = clusters.iter().filter(|entry| entry.config.name != PLAYGROUND).collect();
-    match (own.as_slice(), clusters.first()) {
-        ([only], _) => Ok(((*only).clone(), notes)),
-        ([], Some(playground)) => Ok((playground.clone(), notes)),
-        ([], None) => Ok((process_env.control_plane()?.ok_or_else(|| no_cluster_error(process_env))?, notes)),
-        _ => Err(ambiguous_cluster_error(loaded)),
-    }
+    let entry = match (own.as_slice(), clusters.first()) {
+        ([only], _) => (*only).clone(),
+        ([], Some(playground)) => playground.clone(),
+        ([], None) => process_env.control_plane()?.ok_or_else(|| no_cluster_error(process_env))?,
+        _ => return Err(ambiguous_cluster_error(loaded)),
+    };
+    Ok(SelectedCluster { entry, notes })
 }
 
 /// The cluster of the inventory that has one of these endpoints, or the same SRV records.
@@ -241,7 +256,7 @@ pub(super) fn matches_cluster(given: &GivenEndpoints, entry: &ClusterEntry) -> b
 }
 
 fn has_endpoint(entry: &ClusterEntry, given: &str) -> bool {
-    let same = |known: &str| {
+    let is_same_address = |known: &str| {
         let (Ok(known), Ok(given)) = (address::address(known, true), address::address(given, true)) else {
             return false;
         };
@@ -249,7 +264,7 @@ fn has_endpoint(entry: &ClusterEntry, given: &str) -> bool {
     };
     let clients = entry.config.hosts.iter().filter_map(|host| host.client_url.as_deref());
     let endpoints = entry.config.endpoints.iter().map(String::as_str);
-    clients.chain(endpoints).any(same)
+    clients.chain(endpoints).any(is_same_address)
 }
 
 fn cluster_not_found_error(name: &str, loaded: &LoadedInventory) -> Failure {

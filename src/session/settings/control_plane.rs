@@ -24,43 +24,48 @@ pub const NAME: &str = "kubernetes";
 /// Larger files in kubelet's directory are not manifests.
 const MAX_MANIFEST_BYTES: u64 = 1 << 20;
 
-/// The cluster of the etcd static pod below `root`. Its first host is this machine. `None`: there is no such pod.
+struct ManifestFile {
+    path: PathBuf,
+    text: String,
+}
+
+/// The cluster of the etcd static pod below `root`. Its first host is this machine.
 ///
-/// Only local files are read, so etcd may be down. `remembered` is the last known member list.
-pub fn find(root: &Path, remembered: &[Member]) -> Result<Option<ClusterEntry>, Failure> {
-    let Some((path, text)) = etcd_manifest(root)? else { return Ok(None) };
+/// Only local files are read, so etcd may be down.
+pub fn find(root: &Path, last_known_members: &[Member]) -> Result<Option<ClusterEntry>, Failure> {
+    let Some(ManifestFile { path, text }) = find_etcd_manifest(root)? else { return Ok(None) };
 
     let path = path.display().to_string();
     let file = |path: &str, kind| ConfigText::new(path, kind, fs::read_to_string(path).ok());
     let version = manifest::version(&text);
     let config = manifest::read(ConfigText::new(&path, ConfigKind::Manifest, Some(text)), version, &file);
 
-    let client = client_address(&config).ok_or_else(|| {
+    let client = find_client_address(&config).ok_or_else(|| {
         Failure::usage(format!("cannot find the client URL of etcd in {path}"))
             .hint("create an inventory instead: etcdops init https://HOST:2379")
     })?;
 
-    let stored = stored_members(&config);
+    let stored = read_stored_members(&config);
     let current = if !stored.is_empty() {
         stored
-    } else if !remembered.is_empty() {
-        remembered.to_vec()
+    } else if !last_known_members.is_empty() {
+        last_known_members.to_vec()
     } else {
-        initial_members(&config)
+        parse_initial_members(&config)
     };
 
     let mut entry = ClusterEntry::empty(NAME);
     entry.template.service.assumed = true;
-    let mut hosts = vec![local_host(&config, &client, &entry.template)];
+    let mut hosts = vec![build_local_host(&config, &client, &entry.template)];
     add_hosts(&mut hosts, &current, &client, &entry.template);
     entry.config.endpoints = hosts.iter().filter_map(|host| host.client_url.clone()).collect();
     // A node that lost its data may have bootstrapped a cluster of its own, and its former peers may still serve.
-    add_hosts(&mut hosts, remembered, &client, &entry.template);
+    add_hosts(&mut hosts, last_known_members, &client, &entry.template);
     entry.listed = hosts.iter().map(|host| host.name.clone()).collect();
     entry.config.hosts = hosts;
 
     if client.is_https {
-        entry.config.tls = tls_files(&config)?;
+        entry.config.tls = find_tls_files(&config)?;
     }
     for key in ["endpoints", "tls.ca", "tls.cert", "tls.key"] {
         entry.origins.set(key, Origin::Discovered(path.clone()));
@@ -75,16 +80,16 @@ fn permission_error(path: &Path) -> Failure {
 }
 
 /// Kubelet's directory of static pods.
-fn manifest_directory(root: &Path) -> PathBuf {
+fn locate_manifest_directory(root: &Path) -> PathBuf {
     let text = fs::read_to_string(root.join("var/lib/kubelet/config.yaml")).unwrap_or_default();
     let config: serde_yaml::Value = serde_yaml::from_str(&text).unwrap_or_default();
     let named = config.get("staticPodPath").and_then(serde_yaml::Value::as_str).filter(|path| path.starts_with('/'));
     root.join(named.unwrap_or("/etc/kubernetes/manifests").trim_matches('/'))
 }
 
-/// The path and text of etcd's manifest, also while etcdops has moved it away from kubelet.
-fn etcd_manifest(root: &Path) -> Result<Option<(PathBuf, String)>, Failure> {
-    let live = manifest_directory(root);
+/// Also finds a manifest that etcdops has moved away from kubelet.
+fn find_etcd_manifest(root: &Path) -> Result<Option<ManifestFile>, Failure> {
+    let live = locate_manifest_directory(root);
     let directories = [live.clone(), PathBuf::from(format!("{}.etcdops", live.display())), live.join(".etcdops")];
     let is_denied = |error: &io::Error| error.kind() == ErrorKind::PermissionDenied;
 
@@ -109,7 +114,7 @@ fn etcd_manifest(root: &Path) -> Result<Option<(PathBuf, String)>, Failure> {
             continue;
         }
         match fs::read_to_string(&path) {
-            Ok(text) if manifest::runs_etcd(&text) => return Ok(Some((path, text))),
+            Ok(text) if manifest::runs_etcd(&text) => return Ok(Some(ManifestFile { path, text })),
             Err(error) if is_denied(&error) && path.ends_with("etcd.yaml") => denied_path = Some(path),
             _ => {}
         }
@@ -118,28 +123,28 @@ fn etcd_manifest(root: &Path) -> Result<Option<(PathBuf, String)>, Failure> {
     denied_path.map_or(Ok(None), |path| Err(permission_error(&path)))
 }
 
-fn addresses(config: &ConfigState, key: &str) -> Vec<Address> {
+fn parse_addresses(config: &ConfigState, key: &str) -> Vec<Address> {
     config.value(key).unwrap_or_default().split(',').filter_map(parse_url).collect()
 }
 
 /// The advertised client URL. If this machine no longer has that address, a URL on which etcd listens.
-fn client_address(config: &ConfigState) -> Option<Address> {
-    let mut listeners = addresses(config, "listen-client-urls");
+fn find_client_address(config: &ConfigState) -> Option<Address> {
+    let mut listeners = parse_addresses(config, "listen-client-urls");
     for listener in &mut listeners {
         if listener.host.parse::<IpAddr>().is_ok_and(|address| address.is_unspecified()) {
             "127.0.0.1".clone_into(&mut listener.host);
         }
     }
     listeners.stable_sort_by_key(Address::is_loopback);
-    let mut all = [addresses(config, "advertise-client-urls"), listeners].concat();
+    let mut all = [parse_addresses(config, "advertise-client-urls"), listeners].concat();
     all.stable_sort_by_key(|url| !url.is_https);
     // Binding sends nothing, and fails only for an address of another machine.
-    let is_here = |url: &&Address| url.host.parse::<IpAddr>().ok().is_none_or(|ip| UdpSocket::bind((ip, 0)).is_ok());
-    all.iter().find(is_here).or(all.first()).cloned()
+    let is_local = |url: &&Address| url.host.parse::<IpAddr>().ok().is_none_or(|ip| UdpSocket::bind((ip, 0)).is_ok());
+    all.iter().find(is_local).or(all.first()).cloned()
 }
 
 /// The members in etcd's database. Empty if it cannot be read.
-fn stored_members(config: &ConfigState) -> Vec<Member> {
+fn read_stored_members(config: &ConfigState) -> Vec<Member> {
     let read = || {
         let database = Path::new(config.value("data-dir")?).join("member/snap/db");
         let source = FileSource::new(File::open(database).ok()?).ok()?;
@@ -151,7 +156,7 @@ fn stored_members(config: &ConfigState) -> Vec<Member> {
 }
 
 /// The members at the time when this node joined.
-fn initial_members(config: &ConfigState) -> Vec<Member> {
+fn parse_initial_members(config: &ConfigState) -> Vec<Member> {
     let pairs = config.value("initial-cluster").unwrap_or_default().split(',').filter_map(|pair| pair.split_once('='));
     let member = |(name, url): (&str, &str)| Member {
         id: Id(0),
@@ -167,19 +172,19 @@ fn is_host_name(name: &str) -> bool {
     address::name("host", name).is_ok()
 }
 
-fn local_host(config: &ConfigState, client: &Address, template: &Host) -> Host {
+fn build_local_host(config: &ConfigState, client: &Address, template: &Host) -> Host {
     Host {
         name: config.value("name").filter(|name| is_host_name(name)).unwrap_or(&client.host).to_owned(),
         shell: Shell::Local,
         elevate: if rustix::process::geteuid().is_root() { Become::None } else { Become::Sudo },
-        peer_url: addresses(config, "initial-advertise-peer-urls").first().map(Address::url),
+        peer_url: parse_addresses(config, "initial-advertise-peer-urls").first().map(Address::url),
         client_url: Some(client.url()),
         ..template.clone()
     }
 }
 
 /// Adds a host for each started member that has none yet. SSH connects to the address of its peer URL.
-fn add_hosts(hosts: &mut Vec<Host>, members: &[Member], own: &Address, template: &Host) {
+fn add_hosts(hosts: &mut Vec<Host>, members: &[Member], local_client: &Address, template: &Host) {
     let mut members: Vec<&Member> = members.iter().filter(|member| member.started()).collect();
     members.stable_sort_by(|one, other| one.name.cmp(&other.name));
     for member in members {
@@ -191,8 +196,8 @@ fn add_hosts(hosts: &mut Vec<Host>, members: &[Member], own: &Address, template:
         }
         // A restored member has no client URL until it starts.
         let mut advertised = member.client_urls.iter().filter_map(|url| parse_url(url));
-        let client = advertised.find(|url| url.is_https == own.is_https && !url.is_loopback());
-        let client = client.unwrap_or_else(|| Address { host: peer.host.clone(), ..own.clone() });
+        let client = advertised.find(|url| url.is_https == local_client.is_https && !url.is_loopback());
+        let client = client.unwrap_or_else(|| Address { host: peer.host.clone(), ..local_client.clone() });
         hosts.push(Host {
             name: name.clone(),
             shell: Shell::Ssh { destination: peer.host.clone(), user: None, port: None, config: None },
@@ -204,7 +209,7 @@ fn add_hosts(hosts: &mut Vec<Host>, members: &[Member], own: &Address, template:
 }
 
 /// etcd's CA, and the first of kubeadm's client certificates that is valid. etcd's own certificate is the last resort.
-fn tls_files(config: &ConfigState) -> Result<TlsFiles, Failure> {
+fn find_tls_files(config: &ConfigState) -> Result<TlsFiles, Failure> {
     let setting = |name| tls_file(&config.settings, "", name).map(PathBuf::from);
     let ca = setting("trusted-ca-file");
     let directory = ca.as_deref().and_then(Path::parent);

@@ -57,15 +57,14 @@ pub(super) fn resolve_password_source(
     inputs: &Inputs<'_>,
     entry: &mut ClusterEntry,
 ) -> Result<PasswordSource, Failure> {
-    let (user, inline) = given_user(inputs)?;
-    let configured = entry.config.auth.user.clone();
-    if let Some((user, origin)) = user {
-        entry.origins.set("auth.user", origin);
-        if configured.as_ref() != Some(&user) {
+    let given_user = find_given_user(inputs)?;
+    if let Some(user) = &given_user {
+        entry.origins.set("auth.user", user.origin.clone());
+        if entry.config.auth.user.as_ref() != Some(&user.name) {
             // The configured password is that of another etcd user.
             entry.config.auth.password_file = None;
         }
-        entry.config.auth.user = Some(user);
+        entry.config.auth.user = Some(user.name.clone());
     }
 
     if entry.config.auth.user.is_none() {
@@ -75,7 +74,7 @@ pub(super) fn resolve_password_source(
         return Ok(PasswordSource::NotNeeded);
     }
 
-    if let Some(given) = given_password(inputs, &inline) {
+    if let Some(given) = find_given_password(inputs, given_user.as_ref()) {
         entry.config.auth.password_file = match &given {
             PasswordSource::File(path, origin) => {
                 entry.origins.set("auth.password_file", origin.clone());
@@ -92,10 +91,15 @@ pub(super) fn resolve_password_source(
     })
 }
 
-type InlinePassword = Option<(Secret<String>, Origin)>;
+/// A user from a flag or a variable.
+struct GivenUser {
+    name: String,
+    origin: Origin,
+    /// From a variable of the form `USER:PASSWORD`.
+    inline_password: Option<Secret<String>>,
+}
 
-/// The user, and the password that followed it in a variable.
-fn given_user(inputs: &Inputs<'_>) -> Result<(Option<(String, Origin)>, InlinePassword), Failure> {
+fn find_given_user(inputs: &Inputs<'_>) -> Result<Option<GivenUser>, Failure> {
     if let Some(user) = &inputs.flags.user {
         if user.contains(':') {
             return Err(Failure::usage("cannot take a password in --user")
@@ -105,46 +109,43 @@ fn given_user(inputs: &Inputs<'_>) -> Result<(Option<(String, Origin)>, InlinePa
         if user.is_empty() {
             return Err(Failure::usage("--user must not be empty"));
         }
-        return Ok((Some((user.clone(), Origin::Flag("--user"))), None));
+        return Ok(Some(GivenUser { name: user.clone(), origin: Origin::Flag("--user"), inline_password: None }));
     }
+
     let Some((variable, text)) = inputs.variables.first(&["ETCDOPS_USER", "ETCDCTL_USER"]) else {
-        return Ok((None, None));
+        return Ok(None);
     };
-    let origin = Origin::Environment(variable);
-    Ok(match text.split_once(':') {
-        Some((user, password)) => (
-            Some((user.to_owned(), origin.clone())),
-            (!password.is_empty()).then(|| (Secret::new(password.to_owned()), origin)),
-        ),
-        None => (Some((text.to_owned(), origin)), None),
-    })
+    let (name, password) = text.split_once(':').unwrap_or((text, ""));
+    Ok(Some(GivenUser {
+        name: name.to_owned(),
+        origin: Origin::Environment(variable),
+        inline_password: (!password.is_empty()).then(|| Secret::new(password.to_owned())),
+    }))
 }
 
-fn given_password(inputs: &Inputs<'_>, inline: &InlinePassword) -> Option<PasswordSource> {
+fn find_given_password(inputs: &Inputs<'_>, user: Option<&GivenUser>) -> Option<PasswordSource> {
     if let Some(path) = &inputs.flags.password_file {
         return Some(PasswordSource::File(path.clone(), Origin::Flag("--password-file")));
     }
 
-    let known = |variable: &str| {
+    let from_variable = |variable: &str| {
         let value = inputs.variables.get(variable)?;
         let origin = Origin::Environment(variable.to_owned());
         Some(PasswordSource::Known(Secret::new(value.to_owned()), origin))
     };
-    let file = || {
+    let from_file_variable = || {
         let path = inputs.variables.get("ETCDOPS_PASSWORD_FILE")?;
         let origin = Origin::Environment("ETCDOPS_PASSWORD_FILE".to_owned());
         Some(PasswordSource::File(path.into(), origin))
     };
-    let inline_of = |variable: &str| match inline {
-        Some((secret, Origin::Environment(name))) if name == variable => {
-            Some(PasswordSource::Known(secret.clone(), Origin::Environment(variable.to_owned())))
-        }
-        _ => None,
+    let from_user_variable = |variable: &str| {
+        let user = user.filter(|user| matches!(&user.origin, Origin::Environment(name) if name == variable))?;
+        Some(PasswordSource::Known(user.inline_password.clone()?, user.origin.clone()))
     };
 
-    known("ETCDOPS_PASSWORD")
-        .or_else(file)
-        .or_else(|| inline_of("ETCDOPS_USER"))
-        .or_else(|| known("ETCDCTL_PASSWORD"))
-        .or_else(|| inline_of("ETCDCTL_USER"))
+    from_variable("ETCDOPS_PASSWORD")
+        .or_else(from_file_variable)
+        .or_else(|| from_user_variable("ETCDOPS_USER"))
+        .or_else(|| from_variable("ETCDCTL_PASSWORD"))
+        .or_else(|| from_user_variable("ETCDCTL_USER"))
 }

@@ -56,8 +56,7 @@ impl StoredLookup {
         records_dir.join("srv").join(format!("{}.json", sanitize_file_name(&discovery.record_name("client", false))))
     }
 
-    /// `None` if the file is missing or invalid.
-    fn read(path: &Path) -> Option<Self> {
+    fn read_if_valid(path: &Path) -> Option<Self> {
         let stored: Self = serde_json::from_slice(&std::fs::read(path).ok()?).ok()?;
         let has_urls = !stored.endpoints.is_empty() && stored.endpoints.iter().all(|url| parse_url(url).is_some());
         (stored.schema == SCHEMA && has_urls).then_some(stored)
@@ -76,7 +75,7 @@ pub(super) async fn discover_endpoints(
     entry: &mut ClusterEntry,
     process_env: &ProcessEnv,
     timeout: Option<Span>,
-    usage: EndpointUse,
+    endpoint_use: EndpointUse,
 ) -> Result<Remarks, Failure> {
     let Some(discovery) = entry.discovery.clone() else {
         return Ok(Remarks::default());
@@ -85,25 +84,25 @@ pub(super) async fn discover_endpoints(
 
     let resolver = process_env.resolver()?;
     let path = StoredLookup::path(&process_env.records, &discovery);
-    let stored = StoredLookup::read(&path).filter(|stored| !turns_tls_off(entry, &stored.endpoints));
-    if let Some(stored) = stored.as_ref().filter(|_| usage == EndpointUse::Local) {
-        use_stored(entry, stored);
+    let stored = StoredLookup::read_if_valid(&path).filter(|stored| !turns_tls_off(entry, &stored.endpoints));
+    if let Some(stored) = stored.as_ref().filter(|_| endpoint_use == EndpointUse::Local) {
+        apply_stored_lookup(entry, stored);
         return Ok(Remarks::default());
     }
 
-    let limit = match stored {
+    let lookup_timeout = match stored {
         // The members need the rest of the command's time.
         Some(_) => timeout.unwrap_or(DEFAULT_QUERY_TIMEOUT).0 / 4,
         None => timeout.map_or(DEFAULT_TIMEOUT, |span| span.0),
     };
-    let error = match discover::endpoints(&discovery, resolver, limit).await {
-        Ok(found) => return use_found(entry, &discovery, found, &path, stored.as_ref()),
+    let error = match discover::endpoints(&discovery, resolver, lookup_timeout).await {
+        Ok(found) => return apply_new_lookup(entry, &discovery, found, &path, stored.as_ref()),
         Err(error) => error,
     };
 
-    match (stored, usage) {
+    match (stored, endpoint_use) {
         (Some(stored), _) => {
-            use_stored(entry, &stored);
+            apply_stored_lookup(entry, &stored);
             let name = &entry.config.name;
             let warning = format!("using the last known members of {name}, because the SRV lookup failed\n{error}");
             Ok(Remarks { note: None, warning: Some(warning) })
@@ -117,12 +116,12 @@ fn turns_tls_off(entry: &ClusterEntry, endpoints: &[String]) -> bool {
     entry.config.tls.is_used() && !endpoints.iter().any(|url| url.starts_with("https:"))
 }
 
-fn use_stored(entry: &mut ClusterEntry, stored: &StoredLookup) {
+fn apply_stored_lookup(entry: &mut ClusterEntry, stored: &StoredLookup) {
     let origin = Origin::Discovered(format!("last known SRV records {}", stored.records));
     entry.set_endpoints(stored.endpoints.clone(), origin);
 }
 
-fn use_found(
+fn apply_new_lookup(
     entry: &mut ClusterEntry,
     discovery: &Discovery,
     found: Discovered,
@@ -184,12 +183,12 @@ mod tests {
         };
 
         lookup(SCHEMA, "http://a:2379").write(&path("c1"));
-        assert_eq!(StoredLookup::read(&path("c1")), Some(lookup(SCHEMA, "http://a:2379")));
-        assert_eq!(StoredLookup::read(&path("c2")), None);
+        assert_eq!(StoredLookup::read_if_valid(&path("c1")), Some(lookup(SCHEMA, "http://a:2379")));
+        assert_eq!(StoredLookup::read_if_valid(&path("c2")), None);
 
         for invalid in [lookup("etcdops/srv/v2", "http://a:2379"), lookup(SCHEMA, "no url")] {
             invalid.write(&path("c1"));
-            assert_eq!(StoredLookup::read(&path("c1")), None);
+            assert_eq!(StoredLookup::read_if_valid(&path("c1")), None);
         }
     }
 }

@@ -8,47 +8,53 @@ use super::{ClusterEntry, Environment, Failure, Inputs, overrides};
 const CLUSTER_VARIABLE_SUFFIXES: [&str; 9] =
     ["ENDPOINTS", "DISCOVERY_SRV", "DISCOVERY_SRV_NAME", "CACERT", "CERT", "KEY", "USER", "PASSWORD", "PASSWORD_FILE"];
 
-/// The variables that apply to the selected cluster, and a note for each group that is ignored.
-pub(super) fn effective_environment(
+/// The variables that apply to the selected cluster.
+pub(super) struct EffectiveEnvironment {
+    pub(super) variables: Environment,
+    /// One for each group of variables that is ignored.
+    pub(super) notes: Vec<String>,
+}
+
+pub(super) fn drop_conflicting_variables(
     inputs: &Inputs<'_>,
     loaded: &LoadedInventory,
-) -> Result<(Environment, Vec<String>), Failure> {
-    let mut effective = inputs.variables.clone();
-    let mut notes = Vec::new();
+) -> Result<EffectiveEnvironment, Failure> {
+    let mut effective = EffectiveEnvironment { variables: inputs.variables.clone(), notes: Vec::new() };
 
-    let (name, by, weaker) = match (&inputs.flags.cluster, inputs.variables.get("ETCDOPS_CLUSTER")) {
+    let (name, selector, weaker_prefixes) = match (&inputs.flags.cluster, inputs.variables.get("ETCDOPS_CLUSTER")) {
         (Some(name), _) => (name.as_str(), "--cluster", &["ETCDOPS", "ETCDCTL"][..]),
         (None, Some(name)) => (name, "$ETCDOPS_CLUSTER", &["ETCDCTL"][..]),
-        (None, None) => return Ok((effective, notes)),
+        (None, None) => return Ok(effective),
     };
     let Some(entry) = loaded.inventory.cluster(name) else {
-        return Ok((effective, notes));
+        return Ok(effective);
     };
 
-    let flags = overrides::endpoints_from_flags(inputs)?;
+    let flags = overrides::parse_endpoint_flags(inputs)?;
     if let Some(given) = flags.filter(|given| inputs.flags.cluster.is_none() && !matches_cluster(given, entry)) {
-        effective.remove("ETCDOPS_CLUSTER");
-        notes.push(format!("Ignoring {by}: {} does not match cluster {name}.", given.origin()));
-        return Ok((effective, notes));
+        effective.variables.remove("ETCDOPS_CLUSTER");
+        effective.notes.push(format!("Ignoring {selector}: {} does not match cluster {name}.", given.origin()));
+        return Ok(effective);
     }
 
-    for prefix in weaker {
+    for prefix in weaker_prefixes {
         let Some(variable) = find_conflicting_variable(prefix, inputs, entry)? else {
             continue;
         };
-        let variables = CLUSTER_VARIABLE_SUFFIXES.map(|what| format!("{prefix}_{what}"));
+        let variables = CLUSTER_VARIABLE_SUFFIXES.map(|suffix| format!("{prefix}_{suffix}"));
         let mut dropped = Vec::new();
         for variable in &variables {
-            if effective.remove(variable) {
+            if effective.variables.get(variable).is_some() {
                 dropped.push(format!("${variable}"));
             }
+            effective.variables.remove(variable);
         }
-        notes.push(format!(
-            "Ignoring {}: {by} selects {name}, but {variable} points to another cluster.",
+        effective.notes.push(format!(
+            "Ignoring {}: {selector} selects {name}, but {variable} points to another cluster.",
             dropped.join(", ")
         ));
     }
-    Ok((effective, notes))
+    Ok(effective)
 }
 
 /// The variable with this prefix that selects another cluster than this one.
@@ -57,13 +63,14 @@ fn find_conflicting_variable(
     inputs: &Inputs<'_>,
     entry: &ClusterEntry,
 ) -> Result<Option<String>, Failure> {
-    if let Some(given) = overrides::endpoints_from_variables(prefix, inputs)? {
+    if let Some(given) = overrides::parse_endpoint_variables(prefix, inputs)? {
         return Ok((!matches_cluster(&given, entry)).then(|| given.origin().to_string()));
     }
     let variable = format!("{prefix}_DISCOVERY_SRV_NAME");
     let own = entry.discovery.as_ref().map(|discovery| discovery.name.as_deref());
-    let other = own.is_some_and(|own| inputs.variables.get(&variable).is_some_and(|name| Some(name) != own));
-    Ok(other.then(|| format!("${variable}")))
+    let names_other_cluster =
+        own.is_some_and(|own| inputs.variables.get(&variable).is_some_and(|name| Some(name) != own));
+    Ok(names_other_cluster.then(|| format!("${variable}")))
 }
 
 #[cfg(test)]
@@ -129,12 +136,13 @@ clusters:
 
     #[test]
     fn another_discovery_name_in_the_same_domain_is_another_cluster() {
-        let world = Fixture::new(INVENTORY).with(&[("ETCDCTL_DISCOVERY_SRV_NAME", "prod")]);
+        let fixture = Fixture::new(INVENTORY).with(&[("ETCDCTL_DISCOVERY_SRV_NAME", "prod")]);
         let global = Fixture::global(&["--cluster", "found"]);
-        let loaded = super::super::load(&global, &world.process_env).unwrap();
-        let inputs = super::Inputs { flags: &global, variables: &world.process_env.environment };
-        let (left, notes) = super::effective_environment(&inputs, &loaded).unwrap();
-        assert_eq!(left.get("ETCDCTL_DISCOVERY_SRV_NAME"), None);
+        let loaded = super::super::load(&global, &fixture.process_env).unwrap();
+        let inputs = super::Inputs { flags: &global, variables: &fixture.process_env.environment };
+        let super::EffectiveEnvironment { variables, notes } =
+            super::drop_conflicting_variables(&inputs, &loaded).unwrap();
+        assert_eq!(variables.get("ETCDCTL_DISCOVERY_SRV_NAME"), None);
         assert!(notes[0].contains("$ETCDCTL_DISCOVERY_SRV_NAME points to another cluster"), "{notes:?}");
     }
 }

@@ -15,7 +15,7 @@ pub fn find_hooks(global: &GlobalOptions, process_env: &ProcessEnv) -> BTreeMap<
     }
 
     let clusters = match select_cluster(global, process_env, &loaded, None) {
-        Ok((entry, _)) => vec![entry],
+        Ok(selected) => vec![selected.entry],
         Err(_) => loaded.inventory.clusters.clone(),
     };
 

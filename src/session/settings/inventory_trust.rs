@@ -41,14 +41,14 @@ impl TrustedWriters {
         self
     }
 
-    /// Why another user may have written this file, or put it there. `None`: only trusted users can.
-    pub(super) fn reason_for_distrust(&self, file: &Path) -> Option<String> {
+    /// Why another user may have written this file, or put it there.
+    pub(super) fn find_reason_for_distrust(&self, file: &Path) -> Option<String> {
         let dir = file.parent()?;
         let dir = dir.canonicalize().unwrap_or_else(|_| dir.to_owned());
-        self.writable_by_others(&dir).or_else(|| self.writable_by_others(file))
+        self.describe_untrusted_writer(&dir).or_else(|| self.describe_untrusted_writer(file))
     }
 
-    pub(super) fn writable_by_others(&self, path: &Path) -> Option<String> {
+    pub(super) fn describe_untrusted_writer(&self, path: &Path) -> Option<String> {
         let metadata = fs::metadata(path).ok()?;
         let name = path.display();
         let user = metadata.uid();
@@ -77,24 +77,24 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let file = dir.path().join("etcdops.yaml");
         let own = TrustedWriters::from_process(&Environment::default());
-        assert_eq!(own.reason_for_distrust(&file), None, "it is not there");
+        assert_eq!(own.find_reason_for_distrust(&file), None, "it is not there");
         write_private(&file, b"clusters: {}\n").unwrap();
         let mode = |path: &Path, mode: u32| set_permissions(path, Permissions::from_mode(mode)).unwrap();
-        let doubt = |who: &TrustedWriters| who.reason_for_distrust(&file).unwrap_or_default();
+        let reason = |writers: &TrustedWriters| writers.find_reason_for_distrust(&file).unwrap_or_default();
 
         // As git leaves it with umask 002.
         mode(dir.path(), 0o775);
         mode(&file, 0o664);
-        assert_eq!(doubt(&own), "");
+        assert_eq!(reason(&own), "");
         let no_groups = TrustedWriters { users: own.users.clone(), groups: Vec::new() };
-        assert!(doubt(&no_groups).contains("you are not in"), "{}", doubt(&no_groups));
+        assert!(reason(&no_groups).contains("you are not in"), "{}", reason(&no_groups));
         let no_users = TrustedWriters { users: Vec::new(), groups: own.groups.clone() };
-        assert!(doubt(&no_users).contains("owned by another user"), "{}", doubt(&no_users));
+        assert!(reason(&no_users).contains("owned by another user"), "{}", reason(&no_users));
         mode(&file, 0o666);
-        assert!(doubt(&own).contains("world-writable"), "{}", doubt(&own));
+        assert!(reason(&own).contains("world-writable"), "{}", reason(&own));
         // As /tmp.
         mode(&file, 0o600);
         mode(dir.path(), 0o1777);
-        assert!(doubt(&own).contains("world-writable"), "{}", doubt(&own));
+        assert!(reason(&own).contains("world-writable"), "{}", reason(&own));
     }
 }

@@ -33,7 +33,7 @@ impl GivenEndpoints {
         match self {
             Self::Urls(urls, _) => {
                 let first = urls.first().map(String::as_str).unwrap_or_default();
-                address::address(first, true).map_or_else(|_| "unnamed".to_owned(), |at| at.host)
+                address::address(first, true).map_or_else(|_| "unnamed".to_owned(), |parsed| parsed.host)
             }
             Self::Discovery(discovery, _) => discovery.name.as_ref().unwrap_or(&discovery.domain).clone(),
         }
@@ -76,27 +76,27 @@ fn invalid_address_error(origin: &Origin, error: AddressError) -> Failure {
 }
 
 /// The endpoints or discovery domain from the source with the highest precedence.
-pub(super) fn endpoints(inputs: &Inputs<'_>) -> Result<Option<GivenEndpoints>, Failure> {
-    if let Some(given) = endpoints_from_flags(inputs)? {
+pub(super) fn find_endpoints(inputs: &Inputs<'_>) -> Result<Option<GivenEndpoints>, Failure> {
+    if let Some(given) = parse_endpoint_flags(inputs)? {
         return Ok(Some(given));
     }
-    match endpoints_from_variables("ETCDOPS", inputs)? {
+    match parse_endpoint_variables("ETCDOPS", inputs)? {
         Some(given) => Ok(Some(given)),
-        None => endpoints_from_variables("ETCDCTL", inputs),
+        None => parse_endpoint_variables("ETCDCTL", inputs),
     }
 }
 
-pub(super) fn endpoints_from_flags(inputs: &Inputs<'_>) -> Result<Option<GivenEndpoints>, Failure> {
+pub(super) fn parse_endpoint_flags(inputs: &Inputs<'_>) -> Result<Option<GivenEndpoints>, Failure> {
     let urls = address::etcdctl_endpoints(inputs.flags.endpoints.iter().map(String::as_str));
     let urls = (!inputs.flags.endpoints.is_empty()).then_some(urls);
     let domain = inputs.flags.discovery_srv.clone();
-    urls_or_discovery(urls, domain, Origin::Flag("--endpoints"), Origin::Flag("--discovery-srv"), || {
-        discovery_srv_name(inputs)
+    choose_urls_or_discovery(urls, domain, Origin::Flag("--endpoints"), Origin::Flag("--discovery-srv"), || {
+        find_discovery_name(inputs)
     })
 }
 
 /// Reads `PREFIX_ENDPOINTS` or `PREFIX_DISCOVERY_SRV`.
-pub(super) fn endpoints_from_variables(prefix: &str, inputs: &Inputs<'_>) -> Result<Option<GivenEndpoints>, Failure> {
+pub(super) fn parse_endpoint_variables(prefix: &str, inputs: &Inputs<'_>) -> Result<Option<GivenEndpoints>, Failure> {
     let urls_variable = format!("{prefix}_ENDPOINTS");
     let domain_variable = format!("{prefix}_DISCOVERY_SRV");
     let split = |text: &str| address::etcdctl_endpoints(text.split(','));
@@ -105,11 +105,11 @@ pub(super) fn endpoints_from_variables(prefix: &str, inputs: &Inputs<'_>) -> Res
 
     let urls_origin = Origin::Environment(urls_variable);
     let domain_origin = Origin::Environment(domain_variable);
-    urls_or_discovery(urls, domain, urls_origin, domain_origin, || discovery_srv_name(inputs))
+    choose_urls_or_discovery(urls, domain, urls_origin, domain_origin, || find_discovery_name(inputs))
 }
 
 /// One level of precedence: it may give endpoints or a discovery domain, not both.
-fn urls_or_discovery(
+fn choose_urls_or_discovery(
     urls: Option<Vec<String>>,
     domain: Option<String>,
     urls_origin: Origin,
@@ -136,7 +136,7 @@ fn urls_or_discovery(
     }
 }
 
-fn discovery_srv_name(inputs: &Inputs<'_>) -> Option<(String, Origin)> {
+fn find_discovery_name(inputs: &Inputs<'_>) -> Option<(String, Origin)> {
     if let Some(name) = &inputs.flags.discovery_srv_name {
         return Some((name.clone(), Origin::Flag("--discovery-srv-name")));
     }
@@ -146,7 +146,7 @@ fn discovery_srv_name(inputs: &Inputs<'_>) -> Option<(String, Origin)> {
 
 /// `--discovery-srv-name` alone names another cluster of the domain that the inventory gives.
 pub(super) fn apply_discovery_name(inputs: &Inputs<'_>, entry: &mut ClusterEntry) -> Result<(), Failure> {
-    let Some((name, origin)) = discovery_srv_name(inputs) else {
+    let Some((name, origin)) = find_discovery_name(inputs) else {
         return Ok(());
     };
     match &mut entry.discovery {
@@ -181,8 +181,8 @@ pub(super) fn apply_tls_files(inputs: &Inputs<'_>, entry: &mut ClusterEntry) -> 
         entry.origins.set("tls.server_name", origin);
     }
 
-    let own = entry.config.hosts.iter_mut().filter_map(|host| host.tls.as_mut());
-    for files in own.chain([&mut entry.config.tls]) {
+    let host_files = entry.config.hosts.iter_mut().filter_map(|host| host.tls.as_mut());
+    for files in host_files.chain([&mut entry.config.tls]) {
         files.server_name = inputs.flags.tls_server_name.clone().or(files.server_name.take());
         for (slot, given) in [(&mut files.ca, &ca), (&mut files.cert, &cert), (&mut files.key, &key)] {
             if let Some((path, _)) = given {
@@ -191,31 +191,31 @@ pub(super) fn apply_tls_files(inputs: &Inputs<'_>, entry: &mut ClusterEntry) -> 
         }
     }
 
-    let names: Vec<String> = entry.config.hosts.iter().map(|host| format!("hosts.{}.", host.name)).collect();
+    let host_prefixes: Vec<String> = entry.config.hosts.iter().map(|host| format!("hosts.{}.", host.name)).collect();
     for (key, given) in [("tls.ca", &ca), ("tls.cert", &cert), ("tls.key", &key)] {
         if let Some((_, origin)) = given {
             entry.origins.set(key, origin.clone());
-            for name in &names {
-                entry.origins.set(format!("{name}{key}"), origin.clone());
+            for prefix in &host_prefixes {
+                entry.origins.set(format!("{prefix}{key}"), origin.clone());
             }
         }
     }
 
     let files = &entry.config.tls;
     match (&files.cert, &files.key) {
-        (Some(cert), None) => Err(incomplete_pair("client certificate", cert, "key", "--key")),
-        (None, Some(key)) => Err(incomplete_pair("client key", key, "certificate", "--cert")),
+        (Some(cert), None) => Err(incomplete_pair_error("client certificate", cert, "key", "--key")),
+        (None, Some(key)) => Err(incomplete_pair_error("client key", key, "certificate", "--cert")),
         _ => Ok(()),
     }
 }
 
-fn incomplete_pair(what: &str, path: &std::path::Path, missing: &str, flag: &str) -> Failure {
+fn incomplete_pair_error(what: &str, path: &std::path::Path, missing: &str, flag: &str) -> Failure {
     Failure::usage(format!("cannot use the {what} {} without its {missing}", path.display()))
         .hint(format!("add `{flag} FILE`"))
 }
 
 /// The private key that decrypts backups.
-pub(super) fn identity(inputs: &Inputs<'_>) -> Option<(PathBuf, Origin)> {
+pub(super) fn find_identity(inputs: &Inputs<'_>) -> Option<(PathBuf, Origin)> {
     let variable = "ETCDOPS_AGE_IDENTITY";
     match &inputs.flags.identity {
         Some(path) => Some((path.clone(), Origin::Flag("--identity"))),
@@ -224,7 +224,7 @@ pub(super) fn identity(inputs: &Inputs<'_>) -> Option<(PathBuf, Origin)> {
 }
 
 /// `--timeout`, or its variable.
-pub(super) fn timeout(inputs: &Inputs<'_>) -> Result<Option<(Span, Origin)>, Failure> {
+pub(super) fn find_timeout(inputs: &Inputs<'_>) -> Result<Option<(Span, Origin)>, Failure> {
     let given = match (inputs.flags.timeout, inputs.variables.get("ETCDOPS_TIMEOUT")) {
         (Some(span), _) => Some((span, Origin::Flag("--timeout"))),
         (None, Some(text)) => {
@@ -243,7 +243,7 @@ pub(super) fn timeout(inputs: &Inputs<'_>) -> Result<Option<(Span, Origin)>, Fai
 /// A note for each variable of etcdctl that would have an effect if etcdops read it.
 ///
 /// Reading them would change the output format or the TLS settings of existing scripts.
-pub(super) fn ignored_variables(inputs: &Inputs<'_>, tls: &TlsFiles) -> Vec<String> {
+pub(super) fn describe_ignored_variables(inputs: &Inputs<'_>, tls: &TlsFiles) -> Vec<String> {
     let is_set = |name: &str| inputs.variables.get(name).is_some_and(|value| value != "false");
     let wants_json = inputs.variables.get("ETCDCTL_WRITE_OUT") == Some("json") && inputs.flags.output == Format::Table;
     let variables = [

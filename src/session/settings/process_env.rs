@@ -43,9 +43,8 @@ impl Environment {
         kept.map(|(name, value)| (name.to_owned(), value.to_owned())).collect()
     }
 
-    /// Returns whether it was set.
-    pub(super) fn remove(&mut self, name: &str) -> bool {
-        self.0.remove(name).is_some_and(|value| !value.is_empty())
+    pub(super) fn remove(&mut self, name: &str) {
+        self.0.remove(name);
     }
 
     /// The first of these variables that is set, with its name.
@@ -70,14 +69,14 @@ pub struct ProcessEnv {
     /// The default place for backups.
     pub backups: PathBuf,
     /// Whether diagnostics use color.
-    pub colour: bool,
+    pub color: bool,
     /// The terminal width for diagnostics.
     pub columns: Option<usize>,
 }
 
 impl ProcessEnv {
     /// Reads the environment of this process.
-    pub fn detect(colour: bool, columns: Option<usize>) -> Self {
+    pub fn detect(color: bool, columns: Option<usize>) -> Self {
         let dirs = etcetera::choose_base_strategy().ok();
         let user = dirs.as_ref().map(|dirs| dirs.config_dir().join("etcdops").join("etcdops.yaml"));
         let places = [Some("./etcdops.yaml".into()), user, Some("/etc/etcdops/etcdops.yaml".into())];
@@ -89,7 +88,7 @@ impl ProcessEnv {
             root: "/".into(),
             records: dirs::records(),
             backups: dirs::backups(),
-            colour,
+            color,
             columns,
         }
     }

@@ -43,12 +43,12 @@ impl TeamDirectory {
     }
 
     fn find_reason_for_distrust(&self, files: &[PathBuf]) -> Option<String> {
-        if let Some(reason) = self.writers.writable_by_others(&self.path) {
+        if let Some(reason) = self.writers.describe_untrusted_writer(&self.path) {
             return Some(reason);
         }
         // A link can lead to a directory with other permissions. A dangling link becomes an invalid runbook.
         let mut targets = files.iter().filter_map(|file| fs::canonicalize(file).ok());
-        targets.find_map(|target| self.writers.reason_for_distrust(&target))
+        targets.find_map(|target| self.writers.find_reason_for_distrust(&target))
     }
 }
 
@@ -63,7 +63,7 @@ pub fn find_team_directory(global: &GlobalOptions, process_env: &ProcessEnv) -> 
 
     let environment = &process_env.environment;
     match (select_cluster(global, process_env, &loaded, None), own.as_slice()) {
-        (Ok((entry, _)), _) => Ok(TeamDirectory::of_cluster(&entry, environment)),
+        (Ok(selected), _) => Ok(TeamDirectory::of_cluster(&selected.entry, environment)),
         (Err(failure), [first, others @ ..]) if failure.no_cluster == Some(NoCluster::Ambiguous) => {
             if others.iter().all(|other| other.runbooks == first.runbooks) {
                 return Ok(TeamDirectory::of_cluster(first, environment));

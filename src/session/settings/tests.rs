@@ -30,7 +30,7 @@ impl Fixture {
             root: dir.path().to_owned(),
             records: dir.path().join("records"),
             backups: dir.path().join("backups"),
-            colour: false,
+            color: false,
             columns: None,
         };
         let fixture = Self { dir, process_env };
@@ -62,12 +62,12 @@ impl Fixture {
         block_on(resolve(&Self::global(argv), &self.process_env))
     }
 
-    fn fail(&self, argv: &[&str]) -> (Exit, String) {
+    fn resolve_error(&self, argv: &[&str]) -> (Exit, String) {
         let failure = self.resolve(argv).unwrap_err();
         let hint = failure.hint_text().unwrap_or_default();
-        let exhibit = failure.snippet.unwrap_or_default();
+        let snippet = failure.snippet.unwrap_or_default();
         let causes = failure.causes.join(" / ");
-        (failure.exit, format!("{exhibit}{} / {causes} / {hint}", failure.message))
+        (failure.exit, format!("{snippet}{} / {causes} / {hint}", failure.message))
     }
 }
 
@@ -95,22 +95,22 @@ fn the_only_cluster_is_the_default_and_one_of_several_must_be_named() {
     assert_eq!(Fixture::new(ONE_CLUSTER).resolve(&[]).unwrap().cluster.name, "one");
     let two = Fixture::new(TWO_CLUSTERS);
     assert_eq!(two.resolve(&["--cluster", "toolsbeta"]).unwrap().cluster.name, "toolsbeta");
-    let (exit, text) = two.fail(&[]);
+    let (exit, text) = two.resolve_error(&[]);
     assert_eq!(exit, Exit::Usage);
     assert!(text.contains("tools-k8s, toolsbeta") && text.contains("--cluster"), "{text}");
-    let (exit, text) = two.fail(&["--cluster", "tool-k8s"]);
+    let (exit, text) = two.resolve_error(&["--cluster", "tool-k8s"]);
     assert_eq!(exit, Exit::Usage);
     assert!(text.contains("did you mean `--cluster tools-k8s`?"), "{text}");
-    let (_, text) = Fixture::new("").fail(&[]);
+    let (_, text) = Fixture::new("").resolve_error(&[]);
     assert!(text.contains("--endpoints") && text.contains("etcdops.yaml"), "{text}");
-    let (_, text) = Fixture::new("").fail(&["--cluster", "x"]);
+    let (_, text) = Fixture::new("").resolve_error(&["--cluster", "x"]);
     assert!(text.contains("cluster `x` not found"), "{text}");
     let by_variable = Fixture::new(TWO_CLUSTERS).with(&[("ETCDOPS_CLUSTER", "toolsbeta")]);
     assert_eq!(by_variable.resolve(&[]).unwrap().cluster.name, "toolsbeta");
 }
 
 #[test]
-fn endpoints_alone_are_enough() {
+fn endpoints_without_an_inventory_define_a_cluster() {
     let settings = Fixture::new("").resolve(&["--endpoints", "etcd-1:2379,http://[::1]:2379"]).unwrap();
     assert_eq!(settings.cluster.endpoints, ["http://etcd-1:2379", "http://[::1]:2379"]);
     assert_eq!(settings.cluster.name, "etcd-1");
@@ -180,7 +180,7 @@ fn errors_name_the_malformed_flag_or_variable() {
         (&["--discovery-srv", "x.test"], &[("ETCDOPS_RESOLVER", "nowhere")], "$ETCDOPS_RESOLVER"),
         (&["--config", "/nonexistent/etcdops.yaml"], &[], "check the path in --config"),
     ] {
-        let (exit, text) = Fixture::new(ONE_CLUSTER).with(variables).fail(argv);
+        let (exit, text) = Fixture::new(ONE_CLUSTER).with(variables).resolve_error(argv);
         assert_eq!(exit, Exit::Usage, "{text}");
         assert!(text.contains(part), "{argv:?}: {text}");
     }
@@ -188,7 +188,7 @@ fn errors_name_the_malformed_flag_or_variable() {
 
 #[test]
 fn invalid_inventory_reports_all_errors() {
-    let (exit, text) = Fixture::new("clusters:\n  c: {endpoint: [x], api: dirct}\n").fail(&[]);
+    let (exit, text) = Fixture::new("clusters:\n  c: {endpoint: [x], api: dirct}\n").resolve_error(&[]);
     assert_eq!(exit, Exit::Usage);
     assert!(text.contains("has 3 errors") || text.contains("has 2 errors"), "{text}");
     assert!(text.contains("did you mean `endpoints`?") && text.contains("did you mean `direct`?"), "{text}");
@@ -196,11 +196,11 @@ fn invalid_inventory_reports_all_errors() {
     let fixture = Fixture::new("");
     let path = fixture.write("latin", "");
     write_private(&path, b"clusters: \xe9").unwrap();
-    let (_, text) = fixture.fail(&["--config", path.to_str().unwrap()]);
+    let (_, text) = fixture.resolve_error(&["--config", path.to_str().unwrap()]);
     assert!(text.contains("UTF-8"), "{text}");
 }
 
-fn password(settings: &Settings) -> Result<String, String> {
+fn read_login(settings: &Settings) -> Result<String, String> {
     let asked = async |_: &str| Some(Secret::new("typed".to_owned()));
     match block_on(settings.credentials(asked)) {
         Ok(Some(found)) => Ok(format!("{}:{}", found.user, found.password.expose())),
@@ -213,12 +213,12 @@ fn password(settings: &Settings) -> Result<String, String> {
 fn passwords_come_from_files_variables_or_a_prompt() {
     let fixture = Fixture::new(ONE_CLUSTER);
     fixture.write("secret", "from-file\n");
-    assert_eq!(password(&fixture.resolve(&[]).unwrap()).unwrap(), "root:from-file");
+    assert_eq!(read_login(&fixture.resolve(&[]).unwrap()).unwrap(), "root:from-file");
     let other = fixture.resolve(&["--user", "bob"]).unwrap();
-    assert_eq!(password(&other).unwrap(), "bob:typed");
+    assert_eq!(read_login(&other).unwrap(), "bob:typed");
     let given = fixture.write("given", "given\n");
     let given = fixture.resolve(&["--user", "bob", "--password-file", given.to_str().unwrap()]).unwrap();
-    assert_eq!(password(&given).unwrap(), "bob:given");
+    assert_eq!(read_login(&given).unwrap(), "bob:given");
     for (variables, expected) in [
         (&[("ETCDCTL_USER", "u:p:q")][..], "u:p:q"),
         (&[("ETCDCTL_USER", "u"), ("ETCDCTL_PASSWORD", "pw")], "u:pw"),
@@ -226,15 +226,15 @@ fn passwords_come_from_files_variables_or_a_prompt() {
         (&[("ETCDOPS_USER", "v"), ("ETCDCTL_USER", "u:p")], "v:typed"),
     ] {
         let fixture = Fixture::new(ONE_CLUSTER).with(variables);
-        assert_eq!(password(&fixture.resolve(&[]).unwrap()).unwrap(), expected);
+        assert_eq!(read_login(&fixture.resolve(&[]).unwrap()).unwrap(), expected);
     }
     let no_user = Fixture::new(TWO_CLUSTERS).resolve(&["--cluster", "toolsbeta"]).unwrap();
-    assert_eq!(password(&no_user).unwrap(), "");
+    assert_eq!(read_login(&no_user).unwrap(), "");
 }
 
 #[test]
 fn a_password_on_the_command_line_is_refused_and_not_repeated() {
-    let (exit, text) = Fixture::new(ONE_CLUSTER).fail(&["--user", "root:hunter2"]);
+    let (exit, text) = Fixture::new(ONE_CLUSTER).resolve_error(&["--user", "root:hunter2"]);
     assert_eq!(exit, Exit::Usage);
     assert!(text.contains("--password-file") && text.contains("ETCDOPS_PASSWORD"), "{text}");
     assert!(!text.contains("hunter2"), "{text}");
@@ -245,7 +245,7 @@ fn a_readable_password_file_and_a_missing_terminal_are_reported() {
     let fixture = Fixture::new(ONE_CLUSTER);
     let path = fixture.write("secret", "x\n");
     std::fs::set_permissions(&path, std::fs::Permissions::from_mode(0o644)).unwrap();
-    let error = password(&fixture.resolve(&[]).unwrap()).unwrap_err();
+    let error = read_login(&fixture.resolve(&[]).unwrap()).unwrap_err();
     assert!(error.contains("chmod 600"), "{error}");
     let settings = fixture.resolve(&["--user", "bob"]).unwrap();
     let failure = block_on(settings.credentials(async |_: &str| None)).unwrap_err();
@@ -333,16 +333,16 @@ fn a_run_is_resumed_with_the_connections_of_the_present_inventory() {
     };
     let (theirs, ours) = (inventory("/theirs", "etcd-1"), inventory("/ours", "etcd-1"));
     assert_ne!(theirs, ours);
-    assert_eq!(with_local_access(&theirs, &ours), ours);
-    let moved = with_local_access(&theirs, &inventory("/ours", "etcd-9"));
+    assert_eq!(apply_local_access(&theirs, &ours), ours);
+    let moved = apply_local_access(&theirs, &inventory("/ours", "etcd-9"));
     assert_eq!(moved.endpoints, theirs.endpoints, "what was agreed to stays");
     // A value that a started run lacked, and that the inventory has now.
     let mut corrected = ours.clone();
     corrected.hosts[0].peer_url = Some("https://etcd-1:2380".to_owned());
-    assert_eq!(with_local_access(&theirs, &corrected), corrected);
-    assert_eq!(with_local_access(&corrected, &ours), corrected, "it knew more when it was planned");
+    assert_eq!(apply_local_access(&theirs, &corrected), corrected);
+    assert_eq!(apply_local_access(&corrected, &ours), corrected, "it knew more when it was planned");
     let other = ClusterConfig { name: "other".to_owned(), ..ours };
-    assert_eq!(with_local_access(&theirs, &other), theirs);
+    assert_eq!(apply_local_access(&theirs, &other), theirs);
 }
 
 #[test]
@@ -358,12 +358,12 @@ fn a_saved_plan_cannot_turn_tls_off() {
     let advertised = cluster("endpoints: ['https://a:2379'], hosts: {a: {}, b: {client_url: 'http://b:2378'}}");
     let without_inventory = ClusterConfig { name: "other".to_owned(), ..own.clone() };
     for own in [&own, &without_inventory] {
-        assert!(!UrlPolicy::of(&with_local_access(&advertised, own)).allows_secret("http://b:2378"));
+        assert!(!UrlPolicy::of(&apply_local_access(&advertised, own)).allows_secret("http://b:2378"));
     }
-    let corrected = with_local_access(&cluster("endpoints: ['http://a:2378']"), &own);
+    let corrected = apply_local_access(&cluster("endpoints: ['http://a:2378']"), &own);
     assert_eq!(corrected.endpoints, own.endpoints);
     assert!(!UrlPolicy::of(&corrected).allows_secret("http://a:2378"));
-    let configured = with_local_access(&advertised, &advertised);
+    let configured = apply_local_access(&advertised, &advertised);
     assert!(UrlPolicy::of(&configured).allows_secret("http://b:2378"));
 }
 
@@ -377,10 +377,10 @@ fn a_stored_plan_chooses_neither_local_commands_nor_binaries_nor_hooks() {
     let edited = read_cluster("c", "clients: {stop: steal, start: steal}, tools: /steal, hooks: {after_run: steal}");
 
     let own = read_cluster("c", "clients: {stop: a, start: b}, tools: /opt/etcd");
-    assert_eq!(with_local_access(&edited, &own), own);
+    assert_eq!(apply_local_access(&edited, &own), own);
 
     for own in [read_cluster("c", ""), read_cluster("other", "")] {
-        let used = with_local_access(&edited, &own);
+        let used = apply_local_access(&edited, &own);
         assert!(!format!("{used:?}").contains("steal"), "{used:?}");
         assert!(edited.clone().take_commands(&used).is_err());
     }

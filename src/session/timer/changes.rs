@@ -29,6 +29,28 @@ pub(super) struct UnitFile {
     pub(super) wanted: Option<String>,
 }
 
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum FileAction {
+    Write,
+    Keep,
+    Change,
+    Remove,
+    /// The file is to be removed, but does not exist.
+    Nothing,
+}
+
+impl FileAction {
+    const fn name(self) -> &'static str {
+        match self {
+            Self::Write => "write",
+            Self::Keep => "keep",
+            Self::Change => "change",
+            Self::Remove => "remove",
+            Self::Nothing => "none",
+        }
+    }
+}
+
 impl UnitFile {
     /// Refuses a unit that etcdops did not write, so that it is neither replaced nor deleted.
     pub(super) fn load(path: PathBuf, wanted: Option<String>) -> Result<Self, Failure> {
@@ -43,28 +65,28 @@ impl UnitFile {
         Ok(Self { path, current, wanted })
     }
 
-    fn action(&self) -> &'static str {
+    fn action(&self) -> FileAction {
         match (&self.current, &self.wanted) {
-            (None, Some(_)) => "write",
-            (Some(now), Some(wanted)) if now == wanted => "keep",
-            (Some(_), Some(_)) => "change",
-            (Some(_), None) => "remove",
-            (None, None) => "none",
+            (None, Some(_)) => FileAction::Write,
+            (Some(current), Some(wanted)) if current == wanted => FileAction::Keep,
+            (Some(_), Some(_)) => FileAction::Change,
+            (Some(_), None) => FileAction::Remove,
+            (None, None) => FileAction::Nothing,
         }
     }
 }
 
 impl TimerChanges {
-    pub(super) fn text(&self) -> String {
+    pub(super) fn render_text(&self) -> String {
         let mut text = String::new();
         for file in &self.files {
             let path = file.path.display();
             match (file.action(), &file.wanted) {
-                ("keep", _) => text.push_str(&format!("{path} is up to date.\n\n")),
+                (FileAction::Keep, _) => text.push_str(&format!("{path} is up to date.\n\n")),
                 (action, Some(wanted)) => {
                     let body: Vec<String> =
                         wanted.lines().map(|line| format!("    {line}").trim_end().to_owned()).collect();
-                    text.push_str(&format!("{action} {path}:\n{}\n\n", body.join("\n")));
+                    text.push_str(&format!("{} {path}:\n{}\n\n", action.name(), body.join("\n")));
                 }
                 (_, None) => text.push_str(&format!("remove {path}\n")),
             }
@@ -76,10 +98,10 @@ impl TimerChanges {
         text.trim_end().to_owned()
     }
 
-    pub(super) fn json(&self) -> serde_json::Value {
-        let files = self.files.iter().map(
-            |file| json!({ "path": file.path.display().to_string(), "do": file.action(), "content": file.wanted }),
-        );
+    pub(super) fn to_json(&self) -> serde_json::Value {
+        let files = self.files.iter().map(|file| {
+            json!({ "path": file.path.display().to_string(), "do": file.action().name(), "content": file.wanted })
+        });
         json!({
             "schema": format!("etcdops/{}-timer/v1", self.task.name()),
             "name": self.name,
@@ -96,13 +118,13 @@ impl TimerChanges {
 
         for file in &self.files {
             if let Some(wanted) = &file.wanted
-                && matches!(file.action(), "write" | "change")
+                && matches!(file.action(), FileAction::Write | FileAction::Change)
             {
                 files::write_public(&file.path, wanted.as_bytes()).map_err(to_failure)?;
             }
         }
 
-        for (nth, command) in self.commands.iter().enumerate() {
+        for (index, command) in self.commands.iter().enumerate() {
             let argv: Vec<&str> = command.iter().map(String::as_str).collect();
             let hint = if self.is_user_unit {
                 "if you have no systemd user session, run: loginctl enable-linger"
@@ -117,8 +139,8 @@ impl TimerChanges {
                 return Err(failed(output.stderr.trim().to_owned()));
             }
 
-            if nth == 0 {
-                for file in self.files.iter().filter(|file| file.wanted.is_none() && file.current.is_some()) {
+            if index == 0 {
+                for file in self.files.iter().filter(|file| file.action() == FileAction::Remove) {
                     let deleted = ownership::delete(&file.path, Kind::TimerUnit);
                     deleted.map_err(|source| {
                         to_failure(files::FileError::Io { action: "remove", path: file.path.clone(), source })
@@ -142,18 +164,18 @@ impl TimerChanges {
         ui.info(&format!("  run it now:  systemctl {user}start {service}"));
         ui.info(&format!("  view logs:   journalctl {user}-u {service}"));
         ui.info(&format!("  next run:    systemctl {user}list-timers {}", quote(&format!("{}.timer", self.name))));
-        let argv = ["loginctl", "show-user", "--property=Linger", "--value"];
-        let uid = rustix::process::geteuid().as_raw().to_string();
-        let argv = [&argv[..], &[uid.as_str()]].concat();
-        let lingers = async {
-            let output = process::run(&argv, &[], COMMAND_TIMEOUT).await.ok()?;
-            Some(output.stdout.trim() == "yes")
-        };
-        if self.is_user_unit && lingers.await != Some(true) {
+
+        if self.is_user_unit && !is_lingering_enabled().await {
             ui.warn("your timers run only while you are logged in");
             ui.hint("loginctl enable-linger");
         }
     }
+}
+
+async fn is_lingering_enabled() -> bool {
+    let uid = rustix::process::geteuid().as_raw().to_string();
+    let argv = ["loginctl", "show-user", "--property=Linger", "--value", &uid];
+    process::run(&argv, &[], COMMAND_TIMEOUT).await.is_ok_and(|output| output.stdout.trim() == "yes")
 }
 
 #[cfg(test)]
@@ -165,7 +187,7 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("etcdops-backup-prod.service");
         let action = |wanted: Option<&str>| {
-            UnitFile::load(path.clone(), wanted.map(str::to_owned)).ok().map(|file| file.action())
+            UnitFile::load(path.clone(), wanted.map(str::to_owned)).ok().map(|file| file.action().name())
         };
         assert_eq!(action(Some("new")), Some("write"));
         std::fs::write(&path, "[Service]\nExecStart=/usr/local/bin/nightly-backup\n").unwrap();

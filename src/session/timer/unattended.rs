@@ -61,11 +61,11 @@ pub(super) fn check_off_site_credentials(context: &Context, settings: &Settings)
         .hint(format!("put them into ~/.aws/credentials (`aws configure` does), then: unset {KEY}")))
 }
 
-/// Fails if the members are reachable only with this shell's SSH agent. `backup` is the timer's command line.
-pub(super) async fn check_without_agent(
+/// Fails if the members are reachable only with this shell's SSH agent.
+pub(super) async fn check_without_ssh_agent(
     context: &Context,
     settings: &Settings,
-    backup: &[String],
+    timer_argv: &[String],
 ) -> Result<(), Failure> {
     let ui = &context.ui;
     let cluster = &settings.cluster;
@@ -75,9 +75,9 @@ pub(super) async fn check_without_agent(
         return Ok(());
     }
 
-    let flags = backup.iter().rposition(|word| word == "backup").unwrap_or(backup.len());
+    let subcommand_index = timer_argv.iter().rposition(|word| word == "backup").unwrap_or(timer_argv.len());
     let mut argv = vec!["env", "-u", AGENT_VARIABLE];
-    argv.extend(backup[..flags].iter().map(String::as_str));
+    argv.extend(timer_argv[..subcommand_index].iter().map(String::as_str));
     argv.push("members");
 
     ui.status(Some("Checking the members without this shell's ssh agent"));
@@ -94,10 +94,9 @@ pub(super) async fn check_without_agent(
 }
 
 /// Fails if a pass could not query the members and their hosts without a prompt and without this shell's SSH agent.
-/// `pass` is the timer's command line.
-pub(super) async fn check_repair_pass(context: &Context, pass: &[String]) -> Result<(), Failure> {
+pub(super) async fn check_repair_pass(context: &Context, timer_argv: &[String]) -> Result<(), Failure> {
     let mut argv = vec!["env", "-u", AGENT_VARIABLE];
-    argv.extend(pass.iter().map(String::as_str));
+    argv.extend(timer_argv.iter().map(String::as_str));
     argv.push("--plan");
 
     context.ui.status(Some("Planning a pass without this shell's ssh agent"));

@@ -26,18 +26,22 @@ pub(super) struct Job {
     pub(super) is_user_unit: bool,
 }
 
+#[derive(Debug)]
+pub(super) struct UnitTexts {
+    pub(super) service: String,
+    pub(super) timer: String,
+}
+
 /// The unit name without `.service` or `.timer`.
-pub(super) fn name(task: TimerTask, cluster: &str) -> String {
+pub(super) fn format_unit_name(task: TimerTask, cluster: &str) -> String {
     format!("etcdops-{}-{}", task.name(), name_part(cluster))
 }
 
 impl Job {
-    /// The files of the service and of the timer.
-    ///
     /// Fails if the interval is too short, or a value cannot be written in a unit file.
-    pub(super) fn render_units(&self) -> Result<[String; 2], String> {
+    pub(super) fn render_units(&self) -> Result<UnitTexts, String> {
         let command = self.task.command();
-        let about = match self.task {
+        let description = match self.task {
             TimerTask::Backup => format!("Backup of the etcd cluster {}", prose(&self.cluster)),
             TimerTask::Rehearse => format!("Rehearsal of a recovery of the etcd cluster {}", prose(&self.cluster)),
             TimerTask::Repair => format!("Repair of the etcd cluster {}", prose(&self.cluster)),
@@ -45,7 +49,7 @@ impl Job {
 
         let network = if self.is_user_unit { "" } else { "Wants=network-online.target\nAfter=network-online.target\n" };
         let mut service = format!(
-            "# Written by `etcdops {command} --install-timer`, which also changes it; `--remove-timer` takes it away.\n[Unit]\nDescription={about}\n{network}\n[Service]\nType=oneshot\nUMask=0077\nNice=10\n"
+            "# Written by `etcdops {command} --install-timer`, which also changes it; `--remove-timer` takes it away.\n[Unit]\nDescription={description}\n{network}\n[Service]\nType=oneshot\nUMask=0077\nNice=10\n"
         );
         // A pass that waits, or leaves a member alone, has done its job.
         if self.task == TimerTask::Repair {
@@ -57,20 +61,20 @@ impl Job {
                 escaped.ok_or_else(|| format!("${name} contains a newline, which unit files do not support"))?;
             service.push_str(&format!("Environment={escaped}\n"));
         }
-        service.push_str(&format!("ExecStart={}\n", self.command()?));
+        service.push_str(&format!("ExecStart={}\n", self.render_command_line()?));
 
         let timer = format!(
-            "# Written by `etcdops {command} --install-timer`.\n[Unit]\nDescription={about} every {}\n\n[Timer]\n{}\nRandomizedDelaySec={}s\n\n[Install]\nWantedBy=timers.target\n",
+            "# Written by `etcdops {command} --install-timer`.\n[Unit]\nDescription={description} every {}\n\n[Timer]\n{}\nRandomizedDelaySec={}s\n\n[Install]\nWantedBy=timers.target\n",
             self.interval,
-            self.schedule()?,
+            self.render_schedule()?,
             (self.interval.0.as_secs() / 12).min(MAX_DELAY_SECONDS)
         );
-        Ok([service, timer])
+        Ok(UnitTexts { service, timer })
     }
 
-    fn command(&self) -> Result<String, String> {
-        let plain = |c: char| c.is_ascii_alphanumeric() || "_@+=:,./-~".contains(c);
-        if let Some(binary) = self.argv.first().filter(|path| !path.chars().all(plain)) {
+    fn render_command_line(&self) -> Result<String, String> {
+        let is_plain = |c: char| c.is_ascii_alphanumeric() || "_@+=:,./-~".contains(c);
+        if let Some(binary) = self.argv.first().filter(|path| !path.chars().all(is_plain)) {
             return Err(format!(
                 "systemd cannot start a binary at {binary}. Install etcdops in /usr/local/bin and run it from there"
             ));
@@ -81,7 +85,7 @@ impl Job {
     }
 
     /// Uses calendar times where possible, so that systemd catches up on runs missed while the machine was off.
-    fn schedule(&self) -> Result<String, String> {
+    fn render_schedule(&self) -> Result<String, String> {
         let seconds = self.interval.0.as_secs();
         if seconds < MIN_INTERVAL_SECONDS || self.interval.0.subsec_nanos() != 0 {
             return Err(format!(
@@ -131,8 +135,8 @@ mod tests {
 
     #[test]
     fn unusual_characters_are_escaped() {
-        assert_eq!(name(TimerTask::Backup, "prod 1"), r"etcdops-backup-prod\x201");
-        let [service, timer] = job("6h").render_units().unwrap();
+        assert_eq!(format_unit_name(TimerTask::Backup, "prod 1"), r"etcdops-backup-prod\x201");
+        let UnitTexts { service, timer } = job("6h").render_units().unwrap();
         assert!(
             service
                 .contains("ExecStart=/usr/local/bin/etcdops \"--config\" \"/srv/a b/$$x%%.yaml\" backup \"--yes\"\n"),
@@ -156,7 +160,7 @@ mod tests {
             ("5h", "OnStartupSec=15min\nOnUnitActiveSec=18000s\nRandomizedDelaySec=900s\n"),
             ("1h30m", "OnStartupSec=15min\nOnUnitActiveSec=5400s\nRandomizedDelaySec=450s\n"),
         ] {
-            let [_, timer] = job(every).render_units().unwrap();
+            let timer = job(every).render_units().unwrap().timer;
             assert!(timer.contains(expected), "{every}: {timer}");
         }
         for every in ["0s", "4m59s", "300s1ms"] {

@@ -14,8 +14,8 @@ fn certificate(until: i32) -> String {
     params.self_signed(&rcgen::KeyPair::generate().unwrap()).unwrap().pem()
 }
 
-fn manifest_text(world: &Fixture, advertised: &str) -> String {
-    let root = world.process_env.root.display();
+fn manifest_text(fixture: &Fixture, advertised: &str) -> String {
+    let root = fixture.process_env.root.display();
     format!(
         "spec:
   containers:
@@ -34,18 +34,18 @@ fn manifest_text(world: &Fixture, advertised: &str) -> String {
 
 /// The second node of a control plane.
 fn node(inventory: &str) -> Fixture {
-    let world = Fixture::new(inventory);
-    world.write(MANIFEST, &manifest_text(&world, "127.0.0.12"));
-    world.write("etc/kubernetes/manifests/kube-apiserver.yaml", "spec: {containers: [{command: [kube-apiserver]}]}");
+    let fixture = Fixture::new(inventory);
+    fixture.write(MANIFEST, &manifest_text(&fixture, "127.0.0.12"));
+    fixture.write("etc/kubernetes/manifests/kube-apiserver.yaml", "spec: {containers: [{command: [kube-apiserver]}]}");
     for stem in [HEALTHCHECK, "etc/kubernetes/pki/apiserver-etcd-client"] {
-        world.write(&format!("{stem}.crt"), &certificate(2200));
-        world.write(&format!("{stem}.key"), "key");
+        fixture.write(&format!("{stem}.crt"), &certificate(2200));
+        fixture.write(&format!("{stem}.key"), "key");
     }
-    world
+    fixture
 }
 
-fn write_database(world: &Fixture, numbers: &[u8]) {
-    let path = world.write("var/lib/etcd/member/snap/db", "");
+fn write_database(fixture: &Fixture, numbers: &[u8]) {
+    let path = fixture.write("var/lib/etcd/member/snap/db", "");
     let mut writer = Writer::new(File::options().read(true).write(true).open(path).unwrap()).unwrap();
     writer.put(b"any", b"").unwrap();
     writer.end_bucket(b"key").unwrap();
@@ -59,8 +59,8 @@ fn write_database(world: &Fixture, numbers: &[u8]) {
     writer.finish().unwrap();
 }
 
-fn find_cluster(world: &Fixture, remembered: &[Member]) -> ClusterEntry {
-    find(&world.process_env.root, remembered).unwrap().unwrap()
+fn find_cluster(fixture: &Fixture, remembered: &[Member]) -> ClusterEntry {
+    find(&fixture.process_env.root, remembered).unwrap().unwrap()
 }
 
 fn member(number: u64) -> Member {
@@ -70,10 +70,10 @@ fn member(number: u64) -> Member {
 
 #[test]
 fn a_node_needs_no_inventory_and_no_ssh_to_itself() {
-    let world = node("");
-    write_database(&world, &[1, 2, 3]);
+    let fixture = node("");
+    write_database(&fixture, &[1, 2, 3]);
     for argv in [&[][..], &["--cluster", NAME]] {
-        let settings = world.resolve(argv).unwrap();
+        let settings = fixture.resolve(argv).unwrap();
         let cluster = &settings.cluster;
         assert_eq!((cluster.name.as_str(), settings.file.as_ref(), settings.knows_hosts), (NAME, None, true));
         assert_eq!(
@@ -89,14 +89,14 @@ fn a_node_needs_no_inventory_and_no_ssh_to_itself() {
 
 #[test]
 fn every_explicit_source_and_a_playground_take_precedence() {
-    let name = |world: Fixture, argv: &[&str]| world.resolve(argv).unwrap().cluster.name;
+    let name = |fixture: Fixture, argv: &[&str]| fixture.resolve(argv).unwrap().cluster.name;
     assert_eq!(name(node("clusters: {prod: {endpoints: [https://p1:2379]}}"), &[]), "prod");
     assert_eq!(name(node(""), &["--endpoints", "https://127.0.0.12:2379"]), "127.0.0.12");
     assert_eq!(name(node("").with(&[("ETCDCTL_ENDPOINTS", "https://p1:2379")]), &[]), "p1");
     let with_playground = || {
-        let world = node("");
-        world.write("playground/inventory.yaml", "clusters: {playground: {endpoints: [http://127.0.0.1:1]}}");
-        world
+        let fixture = node("");
+        fixture.write("playground/inventory.yaml", "clusters: {playground: {endpoints: [http://127.0.0.1:1]}}");
+        fixture
     };
     assert_eq!(name(with_playground(), &[]), "playground");
     assert_eq!(name(with_playground(), &["--cluster", NAME]), NAME);
@@ -106,53 +106,53 @@ fn every_explicit_source_and_a_playground_take_precedence() {
 
 #[test]
 fn the_members_are_known_without_a_database() {
-    let world = node("");
-    assert_eq!(find_cluster(&world, &[]).listed, ["cp-2", "cp-1"], "from initial-cluster");
-    assert_eq!(find_cluster(&world, &[member(2), member(3)]).listed, ["cp-2", "cp-3"]);
-    write_database(&world, &[2]);
-    let alone = find_cluster(&world, &[member(2), member(3)]);
+    let fixture = node("");
+    assert_eq!(find_cluster(&fixture, &[]).listed, ["cp-2", "cp-1"], "from initial-cluster");
+    assert_eq!(find_cluster(&fixture, &[member(2), member(3)]).listed, ["cp-2", "cp-3"]);
+    write_database(&fixture, &[2]);
+    let alone = find_cluster(&fixture, &[member(2), member(3)]);
     assert_eq!((alone.listed.len(), alone.config.endpoints.len()), (2, 1), "a former member is no endpoint");
 }
 
 #[test]
 fn the_manifest_is_found_while_etcd_is_stopped_or_runs_with_temporary_settings() {
-    let world = node("");
-    let live = world.process_env.root.join(MANIFEST);
-    let aside = world.write("etc/kubernetes/manifests.etcdops/etcd.yaml", "");
+    let fixture = node("");
+    let live = fixture.process_env.root.join(MANIFEST);
+    let aside = fixture.write("etc/kubernetes/manifests.etcdops/etcd.yaml", "");
     fs::rename(&live, aside).unwrap();
-    assert_eq!(find_cluster(&world, &[]).config.endpoints[0], "https://127.0.0.12:2379");
-    symlink(world.write("run/manifest", &manifest_text(&world, "127.0.0.99")), live).unwrap();
-    assert_eq!(find_cluster(&world, &[]).config.endpoints[0], "https://127.0.0.12:2379");
+    assert_eq!(find_cluster(&fixture, &[]).config.endpoints[0], "https://127.0.0.12:2379");
+    symlink(fixture.write("run/manifest", &manifest_text(&fixture, "127.0.0.99")), live).unwrap();
+    assert_eq!(find_cluster(&fixture, &[]).config.endpoints[0], "https://127.0.0.12:2379");
 }
 
 #[test]
 fn an_address_that_the_node_has_lost_is_not_its_endpoint() {
-    let world = node("");
+    let fixture = node("");
     // No machine has this address, which is reserved for documentation.
-    world.write(MANIFEST, &manifest_text(&world, "192.0.2.1"));
-    assert_eq!(find_cluster(&world, &[]).config.endpoints[0], "https://127.0.0.1:2379");
+    fixture.write(MANIFEST, &manifest_text(&fixture, "192.0.2.1"));
+    assert_eq!(find_cluster(&fixture, &[]).config.endpoints[0], "https://127.0.0.1:2379");
 }
 
 #[test]
 fn an_expired_client_certificate_is_not_used_if_another_is_valid() {
-    let world = node("");
-    world.write(&format!("{HEALTHCHECK}.crt"), &certificate(2020));
-    assert!(find_cluster(&world, &[]).config.tls.cert.unwrap().ends_with("pki/apiserver-etcd-client.crt"));
+    let fixture = node("");
+    fixture.write(&format!("{HEALTHCHECK}.crt"), &certificate(2020));
+    assert!(find_cluster(&fixture, &[]).config.tls.cert.unwrap().ends_with("pki/apiserver-etcd-client.crt"));
 }
 
 #[test]
 fn a_worker_has_no_cluster() {
-    let world = node("");
-    world.write(MANIFEST, "spec: {containers: [{command: [nginx]}]}");
-    assert_eq!(world.resolve(&[]).unwrap_err().no_cluster, Some(NoCluster::NoneConfigured));
+    let fixture = node("");
+    fixture.write(MANIFEST, "spec: {containers: [{command: [nginx]}]}");
+    assert_eq!(fixture.resolve(&[]).unwrap_err().no_cluster, Some(NoCluster::NoneConfigured));
 }
 
 #[test]
 fn an_unreadable_manifest_is_an_error_that_names_sudo() {
-    let world = node("");
-    let manifest = world.process_env.root.join(MANIFEST);
+    let fixture = node("");
+    let manifest = fixture.process_env.root.join(MANIFEST);
     fs::set_permissions(&manifest, fs::Permissions::from_mode(0o000)).unwrap();
-    match world.resolve(&[]) {
+    match fixture.resolve(&[]) {
         Ok(_) => assert!(rustix::process::geteuid().is_root(), "only root reads every file"),
         Err(failure) => {
             assert_eq!(failure, permission_error(&manifest));
