@@ -1,8 +1,5 @@
 //! What the next boot of a host would not bring back.
 
-/// The shell functions that find these faults during an inspection.
-pub const FUNCTIONS: &str = include_str!("boot.sh");
-
 /// Why a member that can restart would not survive a reboot of its host.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum BootFault {

@@ -3,9 +3,6 @@
 use super::ServiceState;
 use crate::cluster::host::ServiceKind;
 
-/// The shell functions for kubelet and its static pods.
-pub const FUNCTIONS: &str = include_str!("kubelet.sh");
-
 /// The most characters of a reason.
 const LONGEST: usize = 300;
 

@@ -76,10 +76,35 @@ pub enum Intent<'a> {
 
 /// Controls one kind of etcd service on a host.
 ///
-/// Its script defines for the host's shell: `facts`, `find_program` and `sources` (state and settings), `op_start`, `op_stop`,
-/// `op_restart`, `op_reload`, `op_fence`, `fenced`, `op_log`, `op_leftovers`, `op_override`, `op_drop_override`, `op_arm_lease`, `op_disarm_lease`,
-/// `end_patience`, `again_armed`, `renew_again` (the start after a temporary stop), `settings_files`, `override_counts`, `run_state`,
-/// `is_down` and `last_end`.
+/// Its script defines the following shell functions, which are all that other fragments may rely on. Arguments are
+/// global variables, and results are records of `put`. A function that does not apply to a manager does nothing, or
+/// fails as `unsupported`. `tests/repo/host_scripts.rs` checks every manager against this table.
+///
+/// | Function | Contract |
+/// |---|---|
+/// | `facts` | Reports the state of the service. Sets `$pid`, `$binary`, and `$text` to the text of its settings. |
+/// | `find_program` | After `facts`, corrects `$binary` if a shell or a script starts etcd. |
+/// | `sources` | After `facts`, reports each file with settings through `source_file`. |
+/// | `settings_files` | Prints the files that decide how etcd starts, without overrides. |
+/// | `override_counts` | Succeeds if the next start would use the override `$1`. |
+/// | `fenced` | Succeeds if the fence is in place. |
+/// | `is_down` | Succeeds only if etcd is not running. |
+/// | `run_state` | Prints a text that begins with `active` while etcd runs, or `unknown`. A start changes it. |
+/// | `last_end` | Reports when etcd last exited, and the log line that says why. |
+/// | `op_start` | Starts etcd without waiting for quorum. Honors `$enable` and `$unfence`, and disarms the restart timer. |
+/// | `op_stop` | Stops etcd. Honors `$disable`. First arms a timer that starts it after `$again` seconds, unless that is 0. |
+/// | `op_restart` | Restarts etcd, unless it is fenced. |
+/// | `op_reload` | Makes the service manager read its files again. |
+/// | `op_fence` | Prevents every start, also after a reboot, and stops etcd. With `$last`, it lets the other members go first. |
+/// | `op_override` | Writes the override `$name`, which applies from the next start on. |
+/// | `op_drop_override` | Removes the override `$name`, if it exists. |
+/// | `op_arm_lease` | Arms the revert timer `$name`, which runs `$lease_script` after `$after` seconds. |
+/// | `op_disarm_lease` | Disarms that timer. |
+/// | `again_armed` | Succeeds while the restart timer of `op_stop` is armed. |
+/// | `renew_again` | Starts the delay of that timer again. |
+/// | `end_patience` | Restores the time limit for a start, if `op_start` has lifted it. |
+/// | `op_log` | Passes each log source through `searched`. Honors `$lines`, `$since` and `$contains`. |
+/// | `op_leftovers` | Reports the fence, overrides and revert timers. |
 pub trait ServiceManager: Sync {
     /// The shell functions that implement this manager on the host.
     fn script(&self) -> &'static str;

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use super::marker::in_marker;
-use super::script::{RECORD, Script};
+use super::script::{EntryPoint, Script};
 use super::{Op, RunAttempt};
 use crate::base::id::RunId;
 use crate::cluster::host::Host;
@@ -28,7 +28,7 @@ impl Op for AppendJournal {
     }
 
     fn script(&self, _host: &Host) -> Result<Script, String> {
-        Ok(Script::new(&[RECORD, include_str!("append_journal.sh")], "op_append_journal")
+        Ok(Script::new(EntryPoint::AppendJournal)
             .with("from", self.from_seq.max(1))
             .with("life", in_marker(self.attempt.as_ref())?)
             .flag("held", self.requires_marker))

@@ -2,7 +2,7 @@
 
 use super::Op;
 use super::old_data::data_dir_script;
-use super::script::Script;
+use super::script::{EntryPoint, Script};
 use crate::base::frame::encode_base64;
 use crate::cluster::host::Host;
 use crate::etcd_files::wal::Appendix;
@@ -20,9 +20,9 @@ impl Op for AppendWal {
         format!("append to {}", self.end.segment)
     }
 
-    fn script(&self, host: &Host) -> Result<Script, String> {
+    fn script(&self, _host: &Host) -> Result<Script, String> {
         let (log, segment) = self.end.segment.rsplit_once('/').ok_or("the path of the WAL is not known")?;
-        let script = data_dir_script(host, include_str!("append_wal.sh"), "op_append_wal", &self.data_dir, Some(log));
+        let script = data_dir_script(EntryPoint::AppendWal, &self.data_dir, Some(log));
         Ok(script.with("segment", segment).with("offset", self.end.offset).with("torn", self.end.torn))
     }
 

@@ -1,10 +1,9 @@
 //! Archives a stopped member's data directory and WAL on its host.
 
-use super::script::Script;
+use super::script::{EntryPoint, Script};
 use super::{ManualContext, Op};
 use crate::base::quote::join;
 use crate::cluster::host::Host;
-use crate::host::service::manager;
 
 #[derive(Clone, Debug, PartialEq)]
 pub struct ArchiveDataDir {
@@ -21,8 +20,8 @@ impl Op for ArchiveDataDir {
         format!("copy {}", self.data_dir)
     }
 
-    fn script(&self, host: &Host) -> Result<Script, String> {
-        Ok(Script::new(&[manager(host).script(), include_str!("cold_copy.sh")], "op_cold_copy")
+    fn script(&self, _host: &Host) -> Result<Script, String> {
+        Ok(Script::new(EntryPoint::ArchiveDataDir)
             .with("data", &self.data_dir)
             .with_optional("log", self.wal_dir.as_ref())
             .with("to", &self.to)

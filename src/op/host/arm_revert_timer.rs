@@ -2,7 +2,7 @@
 //! script that the timer runs.
 
 use super::Op;
-use super::script::Script;
+use super::script::{EntryPoint, Script};
 use crate::base::duration::Span;
 use crate::cluster::host::Host;
 
@@ -20,7 +20,7 @@ impl Op for ArmRevertTimer {
         format!("arm the timer for {}", self.name)
     }
 
-    fn script(&self, host: &Host) -> Result<Script, String> {
-        Ok(Script::for_override(host, "op_arm_lease", &self.name)?.with("after", self.after.0.as_secs().max(1)))
+    fn script(&self, _host: &Host) -> Result<Script, String> {
+        Ok(Script::for_override(EntryPoint::ArmRevertTimer, &self.name)?.with("after", self.after.0.as_secs().max(1)))
     }
 }

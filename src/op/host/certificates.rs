@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use jiff::Timestamp;
 
-use super::script::{Script, ScriptVariables};
+use super::script::{EntryPoint, Script, ScriptVariables};
 use super::{HostQuery, ManualContext, Op};
 use crate::base::frame::Frame;
 use crate::cluster::certificate::{Certificate, decode_pem, find_limiting_ca};
@@ -23,7 +23,7 @@ impl Op for Certificates {
     }
 
     fn script(&self, _host: &Host) -> Result<Script, String> {
-        Ok(Script::new(&[include_str!("certificates.sh")], "op_certificates"))
+        Ok(Script::new(EntryPoint::Certificates))
     }
 
     fn manual_commands(&self, _prompt: &ManualContext<'_>) -> Option<Vec<String>> {

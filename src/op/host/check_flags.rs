@@ -1,20 +1,12 @@
 //! Passes flags to the parser of an etcd binary, without starting etcd. `config::flag_check` chooses the flags and reads the output.
 
-use super::script::{FILE, Script};
-use super::{HostQuery, ManualContext, Op, RunOutput, inspect_service, upgrade};
+use super::script::{EntryPoint, Fragment, Script};
+use super::{HostQuery, ManualContext, Op, RunOutput};
 use crate::base::frame::Frame;
 use crate::base::quote::{join, quote};
 use crate::cluster::host::Host;
-use crate::host::service::manager;
 use crate::host::settings::ConfigState;
 use crate::host::settings::flag_check::RequiredFlags;
-
-/// The shell functions that this machine runs too.
-const PORTABLE: &str = include_str!("check_flags_probe.sh");
-/// Static pods need `run_confined` too.
-const CONTAINER: &str = include_str!("../../host/service/container.sh");
-pub const FUNCTIONS: &str =
-    concat!(include_str!("script/runnable.sh"), include_str!("check_flags_probe.sh"), include_str!("check_flags.sh"));
 
 #[derive(Clone, Debug, PartialEq)]
 pub struct CheckFlags {
@@ -42,7 +34,8 @@ impl CheckFlags {
 
 /// The same check as a shell command, for a binary on this machine.
 pub fn local_command(binary: &str, flags: &[String]) -> String {
-    format!("{{\n{PORTABLE}probe_flags {} {}\n}}", quote(&flags.join("\n")), quote(binary))
+    let functions = Fragment::FlagProbe.text();
+    format!("{{\n{functions}probe_flags {} {}\n}}", quote(&flags.join("\n")), quote(binary))
 }
 
 impl Op for CheckFlags {
@@ -50,19 +43,11 @@ impl Op for CheckFlags {
         "check the flags of the etcd binary".to_owned()
     }
 
-    fn script(&self, host: &Host) -> Result<Script, String> {
+    fn script(&self, _host: &Host) -> Result<Script, String> {
         let script = match &self.binary {
-            EtcdBinary::Installed => {
-                let functions =
-                    [manager(host).script(), FILE, inspect_service::FUNCTIONS, upgrade::FUNCTIONS, FUNCTIONS];
-                Script::new(&functions, "op_check_installed")
-            }
-            EtcdBinary::InUse => {
-                let service = manager(host).script();
-                let functions = [CONTAINER, service, FILE, inspect_service::FUNCTIONS, upgrade::FUNCTIONS, FUNCTIONS];
-                Script::new(&functions, "op_check_in_use")
-            }
-            EtcdBinary::Uploaded(path) => Script::new(&[FUNCTIONS], "op_check_sent").with("path", path),
+            EtcdBinary::Installed => Script::new(EntryPoint::CheckInstalledFlags),
+            EtcdBinary::InUse => Script::new(EntryPoint::CheckFlagsInUse),
+            EtcdBinary::Uploaded(path) => Script::new(EntryPoint::CheckUploadedFlags).with("path", path),
         };
         Ok(script.with("flags", self.flags.join("\n")))
     }

@@ -1,11 +1,10 @@
 //! Removes the marker of a run.
 
 use super::marker::in_marker;
-use super::script::{RECORD, Script};
+use super::script::{EntryPoint, Script};
 use super::{Op, RunAttempt};
 use crate::base::id::RunId;
 use crate::cluster::host::Host;
-use crate::host::service::manager;
 
 #[derive(Clone, Debug, PartialEq)]
 pub struct ClearMarker {
@@ -19,9 +18,8 @@ impl Op for ClearMarker {
         "clear the run marker".to_owned()
     }
 
-    fn script(&self, host: &Host) -> Result<Script, String> {
-        let functions = [manager(host).script(), RECORD, include_str!("clear_marker.sh")];
-        Ok(Script::new(&functions, "op_clear_marker").with("life", in_marker(self.attempt.as_ref())?))
+    fn script(&self, _host: &Host) -> Result<Script, String> {
+        Ok(Script::new(EntryPoint::ClearMarker).with("life", in_marker(self.attempt.as_ref())?))
     }
 
     fn run_id(&self) -> Option<&RunId> {

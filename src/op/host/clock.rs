@@ -1,6 +1,6 @@
 //! Reads the host's clock. The transport times the exchange.
 
-use super::script::Script;
+use super::script::{EntryPoint, Script};
 use super::{HostQuery, ManualContext, Op};
 use crate::cluster::host::Host;
 pub use crate::host::service::ClockState;
@@ -14,7 +14,7 @@ impl Op for Clock {
     }
 
     fn script(&self, _host: &Host) -> Result<Script, String> {
-        Ok(Script::new(&[include_str!("clock.sh")], "op_clock"))
+        Ok(Script::new(EntryPoint::Clock))
     }
 
     fn manual_commands(&self, _prompt: &ManualContext<'_>) -> Option<Vec<String>> {

@@ -2,7 +2,7 @@
 //! and identical to a fresh archive.
 
 use super::old_data::data_dir_script;
-use super::script::Script;
+use super::script::{EntryPoint, Script};
 use super::{ManualContext, Op};
 use crate::base::quote::join;
 use crate::cluster::host::Host;
@@ -24,14 +24,8 @@ impl Op for DeleteData {
         format!("delete the contents of {}", self.data_dir)
     }
 
-    fn script(&self, host: &Host) -> Result<Script, String> {
-        let script = data_dir_script(
-            host,
-            include_str!("delete_data.sh"),
-            "op_delete_data",
-            &self.data_dir,
-            self.wal_dir.as_deref(),
-        );
+    fn script(&self, _host: &Host) -> Result<Script, String> {
+        let script = data_dir_script(EntryPoint::DeleteData, &self.data_dir, self.wal_dir.as_deref());
         Ok(script.with("sha256", &self.sha256))
     }
 

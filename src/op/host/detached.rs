@@ -1,12 +1,10 @@
 //! Finds out whether a detached change is still running, or how it ended.
 
-use super::script::Script;
+use super::script::{EntryPoint, Script};
 use super::{HostQuery, Op, RunOutput, Tag};
 use crate::base::frame::Frame;
 use crate::base::id::RunId;
 use crate::cluster::host::Host;
-
-pub const FUNCTIONS: &str = include_str!("detached.sh");
 
 #[derive(Clone, Debug, PartialEq)]
 pub struct Detached {
@@ -23,7 +21,7 @@ impl Op for Detached {
     }
 
     fn script(&self, _host: &Host) -> Result<Script, String> {
-        Ok(Script::new(&[FUNCTIONS], "tell"))
+        Ok(Script::new(EntryPoint::ReportDetached))
     }
 
     fn run_id(&self) -> Option<&RunId> {

@@ -1,7 +1,7 @@
 //! Removes the revert timer of an override.
 
 use super::Op;
-use super::script::Script;
+use super::script::{EntryPoint, Script};
 use crate::cluster::host::Host;
 
 #[derive(Clone, Debug, PartialEq)]
@@ -14,7 +14,7 @@ impl Op for DisarmRevertTimer {
         format!("disarm the timer for {}", self.name)
     }
 
-    fn script(&self, host: &Host) -> Result<Script, String> {
-        Script::for_override(host, "op_disarm_lease", &self.name)
+    fn script(&self, _host: &Host) -> Result<Script, String> {
+        Script::for_override(EntryPoint::DisarmRevertTimer, &self.name)
     }
 }

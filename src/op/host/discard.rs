@@ -1,6 +1,6 @@
 //! Removes a file. Only files in this run's directory on the host can be removed.
 
-use super::script::Script;
+use super::script::{EntryPoint, Script};
 use super::{ManualContext, Op, Restore};
 use crate::base::quote::join;
 use crate::cluster::host::Host;
@@ -17,7 +17,7 @@ impl Op for Discard {
 
     fn script(&self, host: &Host) -> Result<Script, String> {
         let stamp_path = Restore::stamp_path(&host.state_root(), &self.path);
-        Ok(Script::new(&[include_str!("discard.sh")], "op_discard").with("path", &self.path).with("proof", stamp_path))
+        Ok(Script::new(EntryPoint::Discard).with("path", &self.path).with("proof", stamp_path))
     }
 
     fn manual_commands(&self, _prompt: &ManualContext<'_>) -> Option<Vec<String>> {

@@ -1,6 +1,6 @@
 //! Reads the free and total bytes of the file system that holds a path, or its nearest existing parent.
 
-use super::script::{FILE, Script};
+use super::script::{EntryPoint, Script};
 use super::{HostQuery, ManualContext, Op};
 use crate::base::frame::Frame;
 use crate::base::quote::join;
@@ -22,7 +22,7 @@ impl Op for Disk {
     }
 
     fn script(&self, _host: &Host) -> Result<Script, String> {
-        Ok(Script::new(&[FILE, include_str!("disk.sh")], "op_disk").with("path", &self.path))
+        Ok(Script::new(EntryPoint::Disk).with("path", &self.path))
     }
 
     fn manual_commands(&self, _prompt: &ManualContext<'_>) -> Option<Vec<String>> {

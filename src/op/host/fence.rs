@@ -1,6 +1,6 @@
 //! Fences etcd with a drop-in and a marker file, and verifies that it no longer starts.
 
-use super::script::Script;
+use super::script::{EntryPoint, Script};
 use super::{ManualContext, Op};
 use crate::cluster::host::Host;
 use crate::host::service::Intent;
@@ -22,7 +22,7 @@ impl Op for Fence {
     fn script(&self, host: &Host) -> Result<Script, String> {
         let port = |url: &str| url::Url::parse(url.trim()).ok()?.port_or_known_default();
         let port = host.peer_url.as_deref().and_then(port).unwrap_or(PEER_PORT);
-        Ok(Script::for_service(host, "op_fence").with("port", port).flag("last", self.last))
+        Ok(Script::new(EntryPoint::Fence).with("port", port).flag("last", self.last))
     }
 
     fn manual_commands(&self, prompt: &ManualContext<'_>) -> Option<Vec<String>> {

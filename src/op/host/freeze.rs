@@ -1,6 +1,6 @@
 //! Freezes configuration management with the inventory's command.
 
-use super::script::{COMMAND, Script};
+use super::script::{EntryPoint, Script};
 use super::{ManualContext, Op};
 use crate::base::duration::Span;
 use crate::cluster::host::Host;
@@ -19,7 +19,7 @@ impl Op for Freeze {
 
     fn script(&self, host: &Host) -> Result<Script, String> {
         let freeze = commands(host)?;
-        Ok(Script::new(&[COMMAND, include_str!("freeze.sh")], "op_freeze")
+        Ok(Script::new(EntryPoint::Freeze)
             .with_optional("after", self.warn_after.map(|span| span.0.as_secs().max(1)))
             .with("command", &freeze.on)
             .with_optional("check", freeze.earlier_freeze_check().as_ref()))

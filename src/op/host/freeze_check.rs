@@ -1,12 +1,10 @@
 //! Runs the inventory's check whether configuration management is frozen.
 
 use super::freeze;
-use super::script::{COMMAND, Script};
+use super::script::{EntryPoint, Script};
 use super::{HostQuery, Op};
 use crate::base::frame::Frame;
 use crate::cluster::host::Host;
-
-pub(super) const FUNCTIONS: &str = include_str!("freeze_check.sh");
 
 #[derive(Clone, Debug, PartialEq)]
 pub struct FreezeCheck;
@@ -19,7 +17,7 @@ impl Op for FreezeCheck {
     fn script(&self, host: &Host) -> Result<Script, String> {
         let check = freeze::commands(host)?.check.as_ref();
         let check = check.ok_or("the inventory gives no `freeze.check` command for this host")?;
-        Ok(Script::new(&[COMMAND, FUNCTIONS], "op_freeze_check").with("command", check))
+        Ok(Script::new(EntryPoint::FreezeCheck).with("command", check))
     }
 }
 

@@ -1,6 +1,6 @@
 //! Inspects the static pods of the Kubernetes control plane, and queries the API server's `/readyz` on its host.
 
-use super::script::{CONTROL_PLANE, Script};
+use super::script::{EntryPoint, Script};
 use super::{HostQuery, Op};
 use crate::base::frame::Frame;
 use crate::cluster::host::Host;
@@ -49,8 +49,7 @@ impl Op for InspectControlPlane {
     }
 
     fn script(&self, _host: &Host) -> Result<Script, String> {
-        let functions = [CONTROL_PLANE, include_str!("inspect_control_plane.sh")];
-        Ok(Script::new(&functions, "op_inspect_control_plane").flag("readyz", self.readyz))
+        Ok(Script::new(EntryPoint::InspectControlPlane).flag("readyz", self.readyz))
     }
 }
 

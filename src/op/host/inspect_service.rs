@@ -5,17 +5,6 @@ use super::{HostQuery, ManualContext, Op};
 use crate::host::service::{Intent, ServiceState};
 use crate::op::Fault;
 
-pub const FUNCTIONS: &str = concat!(
-    include_str!("log_search.sh"),
-    include_str!("inspect_service.sh"),
-    include_str!("inspect_start.sh"),
-    include_str!("inspect_directories.sh"),
-    include_str!("inspect_traces.sh")
-);
-
-/// Only the inspection itself needs these, and a script has a limited size.
-pub const OWN_FUNCTIONS: &str = concat!(include_str!("identify.sh"), include_str!("inspect_storage.sh"));
-
 #[derive(Clone, Debug, PartialEq)]
 pub struct InspectService;
 

@@ -1,6 +1,6 @@
 //! Asks sudo whether it records the input or the output of the SSH user's commands.
 
-use super::script::Script;
+use super::script::{EntryPoint, Script};
 use super::{HostQuery, ManualContext, Op};
 use crate::base::frame::Frame;
 use crate::cluster::host::Host;
@@ -14,7 +14,7 @@ impl Op for InspectSudo {
     }
 
     fn script(&self, _host: &Host) -> Result<Script, String> {
-        Ok(Script::new(&[include_str!("inspect_sudo.sh")], "op_inspect_sudo"))
+        Ok(Script::new(EntryPoint::InspectSudo))
     }
 
     fn manual_commands(&self, _prompt: &ManualContext<'_>) -> Option<Vec<String>> {

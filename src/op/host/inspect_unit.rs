@@ -1,9 +1,9 @@
 //! Reads only the state of etcd's unit. Waits repeat this query, because it costs a fraction of an inspection.
 
-use super::script::Script;
-use super::{HostQuery, InspectService, ManualContext, Op, inspect_service};
+use super::script::{EntryPoint, Script};
+use super::{HostQuery, InspectService, ManualContext, Op};
 use crate::cluster::host::Host;
-use crate::host::service::{UnitStatus, manager};
+use crate::host::service::UnitStatus;
 
 #[derive(Clone, Debug, PartialEq)]
 pub struct InspectUnit;
@@ -13,9 +13,8 @@ impl Op for InspectUnit {
         "check the unit".to_owned()
     }
 
-    fn script(&self, host: &Host) -> Result<Script, String> {
-        let functions = [manager(host).script(), inspect_service::FUNCTIONS, include_str!("inspect_unit.sh")];
-        Ok(Script::new(&functions, "op_inspect_unit").flag("with_log", false))
+    fn script(&self, _host: &Host) -> Result<Script, String> {
+        Ok(Script::new(EntryPoint::InspectUnit).flag("with_log", false))
     }
 
     fn manual_commands(&self, prompt: &ManualContext<'_>) -> Option<Vec<String>> {

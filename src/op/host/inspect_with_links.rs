@@ -3,9 +3,10 @@
 use std::time::Duration;
 
 use super::peer_probe::Probe;
-use super::script::{PEER_PROBE, Script};
-use super::{HostQuery, InspectService, ManualContext, Op};
+use super::script::{EntryPoint, Script};
+use super::{HostQuery, InspectService, Leftovers, ManualContext, Op};
 use crate::base::frame::Frame;
+use crate::cluster::host::Host;
 use crate::cluster::inventory::address::parse_url;
 use crate::host::service::{LinkFault, PeerLinkState, PeerReply, ServiceState};
 use crate::host::settings::tls::tls_file;
@@ -38,14 +39,24 @@ impl HostQuery for InspectWithLinks {
 }
 
 impl InspectWithLinks {
-    /// Adds the connection tests to an inspection script. `left` is the time until the inspection times out.
-    pub fn extend(&self, mut inspect: Script, left: Duration) -> Script {
-        if self.peer_urls.is_empty() {
-            return inspect;
+    /// Adds the connection tests and the search for leftovers to an inspection. `left` is the time until it times out.
+    pub fn extend(&self, host: &Host, mut inspect: Script, left: Duration) -> Script {
+        let has_links = !self.peer_urls.is_empty();
+        inspect.entry_point = match (has_links, self.leftovers) {
+            (false, false) => EntryPoint::Inspect,
+            (false, true) => EntryPoint::InspectWithLeftovers,
+            (true, false) => EntryPoint::InspectWithLinks,
+            (true, true) => EntryPoint::InspectWithLinksAndLeftovers,
+        };
+
+        if has_links {
+            inspect =
+                inspect.with("peer_urls", self.targets()).with("longest", if left < TIME_FOR_RETRY { 2 } else { 4 });
         }
-        inspect.functions.extend([PEER_PROBE, include_str!("inspect_with_links.sh")]);
-        inspect.call = "op_inspect_with_links";
-        inspect.with("peer_urls", self.targets()).with("longest", if left < TIME_FOR_RETRY { 2 } else { 4 })
+        if self.leftovers {
+            inspect = Leftovers::extend(host, inspect);
+        }
+        inspect
     }
 
     /// The URLs for the script: index, scheme, address and port of each.

@@ -1,7 +1,7 @@
 //! Backs up files to the run's directory on the host, before a command replaces them.
 
 use super::Op;
-use super::script::{FILE, Script};
+use super::script::{EntryPoint, Script};
 use crate::cluster::host::Host;
 
 #[derive(Clone, Debug, PartialEq)]
@@ -15,6 +15,6 @@ impl Op for KeepFiles {
     }
 
     fn script(&self, _host: &Host) -> Result<Script, String> {
-        Ok(Script::new(&[FILE, include_str!("keep_files.sh")], "op_keep").with("files", self.paths.join("\n")))
+        Ok(Script::new(EntryPoint::KeepFiles).with("files", self.paths.join("\n")))
     }
 }

@@ -1,15 +1,11 @@
 //! Reads what runs have left on the host: revert timers, fences, freezes, the marker and run summaries.
 
-use super::script::{COMMAND, Script};
-use super::{HostQuery, LeftoversState, Op};
-use super::{ReadMarker, freeze_check, read_marker};
+use super::script::{EntryPoint, Script};
+use super::{HostQuery, LeftoversState, Op, ReadMarker};
 use crate::base::frame::Frame;
 use crate::cluster::host::Host;
 use crate::cluster::runs::summary::RunSummary;
-use crate::host::service::{manager, parse_revert_timers};
-
-/// The shell functions, apart from those of the host's service.
-const FUNCTIONS: [&str; 4] = [COMMAND, read_marker::FUNCTIONS, freeze_check::FUNCTIONS, include_str!("leftovers.sh")];
+use crate::host::service::parse_revert_timers;
 
 #[derive(Clone, Debug, PartialEq)]
 pub struct Leftovers {
@@ -19,8 +15,7 @@ pub struct Leftovers {
 
 impl Leftovers {
     /// Adds this query to the script of an inspection. The inventory's check then runs only if a run has frozen the host.
-    pub fn extend(host: &Host, mut inspect: Script) -> Script {
-        inspect.functions.extend(FUNCTIONS);
+    pub(super) fn extend(host: &Host, inspect: Script) -> Script {
         inspect.flag("with_leftovers", true).with_optional("freeze_check", check_command(host))
     }
 
@@ -49,9 +44,8 @@ impl Op for Leftovers {
     }
 
     fn script(&self, host: &Host) -> Result<Script, String> {
-        let functions = [&[manager(host).script()][..], &FUNCTIONS].concat();
-        let call = if self.any_freeze { "all_leftovers any" } else { "all_leftovers own" };
-        Ok(Script::new(&functions, call).with_optional("freeze_check", check_command(host)))
+        let entry_point = if self.any_freeze { EntryPoint::LeftoversWithAnyFreeze } else { EntryPoint::Leftovers };
+        Ok(Script::new(entry_point).with_optional("freeze_check", check_command(host)))
     }
 }
 

@@ -4,7 +4,7 @@ use jiff::Timestamp;
 use jiff::civil::DateTime;
 use jiff::tz::{Offset, TimeZone};
 
-use super::script::Script;
+use super::script::{EntryPoint, Script};
 use super::{HostQuery, ManualContext, Op};
 use crate::base::duration::Span;
 use crate::base::frame::Frame;
@@ -24,8 +24,8 @@ impl Op for Log {
         "read the log".to_owned()
     }
 
-    fn script(&self, host: &Host) -> Result<Script, String> {
-        Ok(Script::for_service(host, "op_log")
+    fn script(&self, _host: &Host) -> Result<Script, String> {
+        Ok(Script::new(EntryPoint::Log)
             .with_optional("since", self.since.map(|since| since.0.as_secs()))
             .with("lines", self.lines)
             .with_optional("contains", self.contains.as_ref()))

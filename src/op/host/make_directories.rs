@@ -1,6 +1,6 @@
 //! Creates the directories without which etcd's unit cannot start. Existing directories stay unchanged.
 
-use super::script::{FILE, Script};
+use super::script::{EntryPoint, Script};
 use super::{ManualContext, Op};
 use crate::base::quote::join;
 use crate::cluster::host::Host;
@@ -36,7 +36,7 @@ impl Op for MakeDirectories {
     fn script(&self, _host: &Host) -> Result<Script, String> {
         let line = |one: &NewDirectory| format!("{} {}", if one.is_private { 700 } else { 755 }, one.path);
         let lines: Vec<String> = self.directories.iter().map(line).collect();
-        Ok(Script::new(&[FILE, include_str!("make_directories.sh")], "op_make_directories")
+        Ok(Script::new(EntryPoint::MakeDirectories)
             .with("directories", lines.join("\n"))
             .with_optional("user", self.user.as_ref())
             .with_optional("group", self.group.as_ref()))

@@ -1,13 +1,10 @@
 //! Renames a path. The contents of a mount point are moved to a subdirectory instead.
 
-use super::rename;
-use super::script::{FILE, Script, ScriptVariables};
+use super::script::{EntryPoint, Script, ScriptVariables};
 use super::{Inspection, ManualContext, Op};
 use crate::base::quote::join;
 use crate::cluster::host::Host;
 use crate::host::service::ServiceState;
-
-pub(super) const FUNCTIONS: &str = include_str!("move_aside.sh");
 
 #[derive(Clone, Debug, PartialEq)]
 pub struct MoveAside {
@@ -21,9 +18,7 @@ impl Op for MoveAside {
     }
 
     fn script(&self, _host: &Host) -> Result<Script, String> {
-        Ok(Script::new(&[FILE, rename::FUNCTIONS, FUNCTIONS], "op_move_aside")
-            .with("path", &self.path)
-            .with("to", &self.to))
+        Ok(Script::new(EntryPoint::MoveAside).with("path", &self.path).with("to", &self.to))
     }
 
     fn inspection(&self) -> Option<Inspection> {

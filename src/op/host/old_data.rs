@@ -1,12 +1,10 @@
 //! Measures a data directory before it is moved off the host, and checks that it can be moved.
 
-use super::inspect_service;
-use super::script::{DATA, FILE, Script};
+use super::script::{EntryPoint, Script};
 use super::{HostQuery, ManualContext, Op};
 use crate::base::frame::Frame;
 use crate::base::quote::join;
 use crate::cluster::host::Host;
-use crate::host::service::manager;
 
 #[derive(Clone, Debug, PartialEq)]
 pub struct OldData {
@@ -20,8 +18,8 @@ impl Op for OldData {
         format!("check the contents of {}", self.data_dir)
     }
 
-    fn script(&self, host: &Host) -> Result<Script, String> {
-        Ok(data_dir_script(host, include_str!("old_data.sh"), "op_old_data", &self.data_dir, self.wal_dir.as_deref()))
+    fn script(&self, _host: &Host) -> Result<Script, String> {
+        Ok(data_dir_script(EntryPoint::OldData, &self.data_dir, self.wal_dir.as_deref()))
     }
 
     fn manual_commands(&self, _prompt: &ManualContext<'_>) -> Option<Vec<String>> {
@@ -57,14 +55,8 @@ pub struct OldDataState {
 }
 
 /// Builds a script that operates on a data directory and its separate WAL.
-pub(super) fn data_dir_script(
-    host: &Host,
-    functions: &'static str,
-    call: &'static str,
-    data: &str,
-    log: Option<&str>,
-) -> Script {
-    Script::new(&[FILE, manager(host).script(), inspect_service::FUNCTIONS, DATA, functions], call)
+pub(super) fn data_dir_script(entry_point: EntryPoint, data: &str, log: Option<&str>) -> Script {
+    Script::new(entry_point)
         .with("data", data.trim_end_matches('/'))
         .with_optional("log", log.map(|log| log.trim_end_matches('/')))
 }

@@ -2,14 +2,13 @@
 
 use std::collections::BTreeSet;
 
-use super::inspect_service;
-use super::script::{DATA, FILE, OLD_DATA_DIRS, OWNER, Script, ScriptVariables};
+use super::script::{EntryPoint, Script, ScriptVariables};
 use super::{HostQuery, Inspection, Op};
 use crate::base::frame::Frame;
 use crate::base::hint::{Command, etcdops};
 use crate::base::id::RunId;
 use crate::cluster::host::Host;
-use crate::host::service::{ServiceState, manager};
+use crate::host::service::ServiceState;
 use crate::op::DataDirState;
 
 #[derive(Clone, Debug, PartialEq)]
@@ -23,8 +22,8 @@ impl Op for ListOldDataDirs {
         "list old data directories".to_owned()
     }
 
-    fn script(&self, host: &Host) -> Result<Script, String> {
-        Ok(old_data_script(host, include_str!("old_copies.sh"), "op_old_copies").flag("whole", self.read_contents))
+    fn script(&self, _host: &Host) -> Result<Script, String> {
+        Ok(Script::new(EntryPoint::ListOldDataDirs).flag("whole", self.read_contents))
     }
 
     fn inspection(&self) -> Option<Inspection> {
@@ -112,18 +111,17 @@ pub struct LeavingData {
 
 impl LeavingData {
     /// The step that writes the data to its output, a directory as an archive. Empty directories give no output.
-    pub fn pack_script(&self, host: &Host, service: &ServiceState) -> Script {
-        self.build_script(host, service, "op_pack_copy")
+    pub fn pack_script(&self, service: &ServiceState) -> Script {
+        self.build_script(EntryPoint::PackOldDataDir, service)
     }
 
     /// The step that deletes the data if it is empty, or if packing it again gives this digest.
-    pub fn delete_script(&self, host: &Host, service: &ServiceState, sha256: Option<&str>) -> Script {
-        self.build_script(host, service, "op_delete_moved").with_optional("sha256", sha256)
+    pub fn delete_script(&self, service: &ServiceState, sha256: Option<&str>) -> Script {
+        self.build_script(EntryPoint::DeleteMovedData, service).with_optional("sha256", sha256)
     }
 
-    fn build_script(&self, host: &Host, service: &ServiceState, call: &'static str) -> Script {
-        let mut script = old_data_script(host, include_str!("move_copy.sh"), call);
-        script.functions.push(DATA);
+    fn build_script(&self, entry_point: EntryPoint, service: &ServiceState) -> Script {
+        let mut script = Script::new(entry_point);
         script.values.extend(search_variables(service));
         script
             .with("copy", &self.path)
@@ -150,11 +148,6 @@ fn parse_entry(text: &str) -> Option<OldDataDir> {
         is_superseded: dead_end == "yes",
         contents: None,
     })
-}
-
-/// Builds a script that visits every old data directory.
-pub(super) fn old_data_script(host: &Host, functions: &'static str, call: &'static str) -> Script {
-    Script::new(&[FILE, manager(host).script(), inspect_service::FUNCTIONS, OWNER, OLD_DATA_DIRS, functions], call)
 }
 
 /// The script variables for etcd's user and directories. Old data is searched for next to these directories.

@@ -1,7 +1,7 @@
 //! Listens briefly on the peer port, with the host's peer certificate if peers use TLS. The listener exits after the
 //! expected number of connections, after a few seconds, or when etcdops disconnects.
 
-use super::script::{PEER, Script, ScriptVariables};
+use super::script::{EntryPoint, Script, ScriptVariables};
 use super::{HostQuery, Inspection, Op, PeerState, peer};
 use crate::base::frame::Frame;
 use crate::cluster::host::Host;
@@ -24,9 +24,7 @@ impl Op for PeerListen {
     }
 
     fn script(&self, _host: &Host) -> Result<Script, String> {
-        Ok(Script::new(&[PEER, include_str!("peer_listen.sh")], "op_peer_listen")
-            .with("port", self.port)
-            .with_optional("count", self.connections))
+        Ok(Script::new(EntryPoint::PeerListen).with("port", self.port).with_optional("count", self.connections))
     }
 
     fn inspection(&self) -> Option<Inspection> {

@@ -3,7 +3,7 @@
 use std::net::IpAddr;
 
 use super::peer;
-use super::script::{PEER, PEER_PROBE, Script, ScriptVariables};
+use super::script::{EntryPoint, Script, ScriptVariables};
 use super::{HostQuery, Inspection, Op, PeerState};
 use crate::base::frame::Frame;
 use crate::cluster::host::Host;
@@ -29,7 +29,7 @@ impl Op for PeerReach {
     }
 
     fn script(&self, _host: &Host) -> Result<Script, String> {
-        Ok(Script::new(&[PEER, PEER_PROBE, include_str!("peer_reach.sh")], "op_peer_reach")
+        Ok(Script::new(EntryPoint::PeerReach)
             .with("address", &self.address)
             .with("port", self.port)
             .flag("patient", self.retry_refused))

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 use super::peer_probe::Probe;
-use super::script::{PEER_PROBE, Script};
+use super::script::{EntryPoint, Script};
 use super::{HostQuery, Op};
 use crate::base::frame::Frame;
 use crate::cluster::host::Host;
@@ -41,7 +41,7 @@ impl Op for ProbePort {
         // The address comes from a file on the host, and becomes an argument of tools.
         host_name(&self.address).map_err(|error| error.message)?;
 
-        let script = Script::new(&[PEER_PROBE, include_str!("probe_port.sh")], "op_probe_port");
+        let script = Script::new(EntryPoint::ProbePort);
         Ok(script.with("address", &self.address).with("port", self.port))
     }
 }

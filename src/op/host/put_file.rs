@@ -1,7 +1,7 @@
 //! Uploads a file from the bastion. The host verifies the digest before it renames the file into place.
 
 use super::Op;
-use super::script::{FILE, Script};
+use super::script::{EntryPoint, Script};
 use crate::cluster::host::Host;
 
 #[derive(Clone, Debug, PartialEq)]
@@ -25,7 +25,7 @@ impl Op for PutFile {
 
 /// The script that verifies an uploaded file and renames it into place.
 pub(super) fn finalize_script(path: &str, sha256: &str, mode: Option<&str>, owner: Option<&str>) -> Script {
-    Script::new(&[FILE, include_str!("put_file.sh")], "op_put")
+    Script::new(EntryPoint::PutFile)
         .with("path", path)
         .with_optional("mode", mode)
         .with_optional("owner", owner)

@@ -1,9 +1,8 @@
 //! Raises the revision in the database of a stopped and fenced member. The transport computes the new pages.
 
 use super::old_data::data_dir_script;
-use super::script::Script;
+use super::script::{EntryPoint, Script};
 use super::{ManualContext, Op};
-use crate::cluster::host::Host;
 use crate::etcd_files::bolt::Patch;
 
 #[derive(Clone, Debug, PartialEq)]
@@ -19,8 +18,8 @@ impl RaiseRevision {
     }
 
     /// The script that writes a patch. Its input is the new pages, followed by the meta page.
-    pub fn patch_script(&self, host: &Host, patch: &Patch) -> Script {
-        data_dir_script(host, include_str!("raise_revision.sh"), "op_patch_database", &self.data_dir, None)
+    pub fn patch_script(&self, patch: &Patch) -> Script {
+        data_dir_script(EntryPoint::PatchDatabase, &self.data_dir, None)
             .with("page_size", patch.page_size)
             .with("first_page", patch.first_page)
             .with("page_count", patch.pages.len() as u64 / patch.page_size)

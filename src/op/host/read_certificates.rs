@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use jiff::Timestamp;
 
-use super::script::Script;
+use super::script::{EntryPoint, Script};
 use super::{HostQuery, Op};
 use crate::base::frame::Frame;
 use crate::cluster::host::Host;
@@ -21,7 +21,7 @@ impl Op for ReadCertificates {
     }
 
     fn script(&self, _host: &Host) -> Result<Script, String> {
-        Ok(Script::new(&[include_str!("certificates.sh")], "op_certificates").with("files", self.paths.join("\n")))
+        Ok(Script::new(EntryPoint::Certificates).with("files", self.paths.join("\n")))
     }
 }
 

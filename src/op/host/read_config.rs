@@ -1,10 +1,9 @@
 //! Reads the settings for etcd's next start, and their files.
 
-use super::inspect_service;
-use super::script::Script;
+use super::script::{EntryPoint, Script};
 use super::{HostQuery, ManualContext, Op};
 use crate::cluster::host::Host;
-use crate::host::service::{Intent, manager};
+use crate::host::service::Intent;
 use crate::host::settings::ConfigState;
 
 #[derive(Clone, Debug, PartialEq)]
@@ -15,11 +14,8 @@ impl Op for ReadConfig {
         "read the configuration".to_owned()
     }
 
-    fn script(&self, host: &Host) -> Result<Script, String> {
-        Ok(Script::new(
-            &[manager(host).script(), inspect_service::FUNCTIONS, include_str!("read_config.sh")],
-            "op_read_config",
-        ))
+    fn script(&self, _host: &Host) -> Result<Script, String> {
+        Ok(Script::new(EntryPoint::ReadConfig))
     }
 
     fn manual_commands(&self, prompt: &ManualContext<'_>) -> Option<Vec<String>> {

@@ -5,10 +5,6 @@ use crate::etcd_files::key_sample::KeySample;
 use crate::etcd_files::wal::{EntryId, V2OnDisk};
 use crate::op::DataDirState;
 
-pub const FUNCTIONS: &str = include_str!("read_copy.sh");
-/// The functions with which a plan and a run decide whether a host can run a temporary etcd.
-pub const TEMPORARY_ETCD: &str = include_str!("temporary_etcd.sh");
-
 #[derive(Clone, Debug, PartialEq)]
 pub struct ReadDataDir;
 

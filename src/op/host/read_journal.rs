@@ -1,6 +1,6 @@
 //! Reads the host's copy of a run's journal.
 
-use super::script::{RECORD, Script};
+use super::script::{EntryPoint, Script};
 use super::{HostQuery, Op};
 use crate::base::frame::Frame;
 use crate::base::id::RunId;
@@ -21,7 +21,7 @@ impl Op for ReadJournal {
     }
 
     fn script(&self, _host: &Host) -> Result<Script, String> {
-        Ok(Script::new(&[RECORD, include_str!("read_journal.sh")], "op_read_journal"))
+        Ok(Script::new(EntryPoint::ReadJournal))
     }
 
     fn run_id(&self) -> Option<&RunId> {

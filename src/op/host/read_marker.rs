@@ -1,11 +1,9 @@
 //! Reads the run marker of the cluster on this host.
 
-use super::script::Script;
+use super::script::{EntryPoint, Script};
 use super::{HostQuery, Marker, Op};
 use crate::base::frame::Frame;
 use crate::cluster::host::Host;
-
-pub(super) const FUNCTIONS: &str = include_str!("read_marker.sh");
 
 #[derive(Clone, Debug, PartialEq)]
 pub struct ReadMarker;
@@ -20,7 +18,7 @@ impl Op for ReadMarker {
     }
 
     fn script(&self, _host: &Host) -> Result<Script, String> {
-        Ok(Script::new(&[FUNCTIONS], "op_read_marker"))
+        Ok(Script::new(EntryPoint::ReadMarker))
     }
 }
 

@@ -1,6 +1,6 @@
 //! Reboots the host, unless its boot ID has already changed.
 
-use super::script::Script;
+use super::script::{EntryPoint, Script};
 use super::{ManualContext, Op};
 use crate::cluster::host::Host;
 
@@ -19,7 +19,7 @@ impl Op for Reboot {
     }
 
     fn script(&self, _host: &Host) -> Result<Script, String> {
-        Ok(Script::new(&[include_str!("reboot.sh")], "op_reboot").with("boot", &self.boot_id))
+        Ok(Script::new(EntryPoint::Reboot).with("boot", &self.boot_id))
     }
 
     fn manual_commands(&self, _prompt: &ManualContext<'_>) -> Option<Vec<String>> {

@@ -1,10 +1,10 @@
 //! Changes etcd's configuration files and restarts it. The previous files stay in the run's directory for a rollback.
 
-use super::script::{FILE, Script};
+use super::Op;
+use super::script::{EntryPoint, Script};
 use super::upgrade::SettingsEdit;
-use super::{Op, inspect_service, read_data_dir, write_file};
 use crate::cluster::host::Host;
-use crate::host::service::{manager, static_pod};
+use crate::host::service::static_pod;
 
 #[derive(Clone, Debug, PartialEq)]
 pub struct Reconfigure {
@@ -35,20 +35,10 @@ impl Op for Reconfigure {
         "apply the settings".to_owned()
     }
 
-    fn script(&self, host: &Host) -> Result<Script, String> {
-        let functions = [
-            manager(host).script(),
-            FILE,
-            inspect_service::FUNCTIONS,
-            read_data_dir::FUNCTIONS,
-            write_file::FUNCTIONS,
-            include_str!("reconfigure.sh"),
-        ];
+    fn script(&self, _host: &Host) -> Result<Script, String> {
         let script = match &self.change {
-            Reconfiguration::Apply(_) => Script::new(&functions, "op_reconfigure"),
-            Reconfiguration::Restore { reason } => {
-                Script::new(&functions, "op_restore_configuration").with("reason", reason)
-            }
+            Reconfiguration::Apply(_) => Script::new(EntryPoint::Reconfigure),
+            Reconfiguration::Restore { reason } => Script::new(EntryPoint::RestoreConfiguration).with("reason", reason),
         };
         let manifest = self.edits().iter().find_map(|edit| static_pod::replaced_by(&edit.path));
         Ok(script.with("change_id", &self.id).with_optional("replaces", manifest))

@@ -1,6 +1,6 @@
 //! Makes systemd read its files again.
 
-use super::script::Script;
+use super::script::{EntryPoint, Script};
 use super::{ManualContext, Op};
 use crate::cluster::host::Host;
 use crate::host::service::Intent;
@@ -13,8 +13,8 @@ impl Op for Reload {
         "reload systemd".to_owned()
     }
 
-    fn script(&self, host: &Host) -> Result<Script, String> {
-        Ok(Script::for_service(host, "op_reload"))
+    fn script(&self, _host: &Host) -> Result<Script, String> {
+        Ok(Script::new(EntryPoint::Reload))
     }
 
     fn manual_commands(&self, prompt: &ManualContext<'_>) -> Option<Vec<String>> {

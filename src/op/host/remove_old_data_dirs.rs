@@ -1,7 +1,7 @@
 //! Deletes old data directories. Only paths that `ListOldDataDirs` reports can be deleted.
 
-use super::old_data_dirs::{old_data_script, search_variables};
-use super::script::{Script, ScriptVariables};
+use super::old_data_dirs::search_variables;
+use super::script::{EntryPoint, Script, ScriptVariables};
 use super::{Inspection, Op};
 use crate::cluster::host::Host;
 use crate::host::service::ServiceState;
@@ -16,9 +16,8 @@ impl Op for RemoveOldDataDirs {
         "remove old data directories".to_owned()
     }
 
-    fn script(&self, host: &Host) -> Result<Script, String> {
-        Ok(old_data_script(host, include_str!("remove_copies.sh"), "op_remove_copies")
-            .with("paths", self.paths.join("\n")))
+    fn script(&self, _host: &Host) -> Result<Script, String> {
+        Ok(Script::new(EntryPoint::RemoveOldDataDirs).with("paths", self.paths.join("\n")))
     }
 
     fn inspection(&self) -> Option<Inspection> {

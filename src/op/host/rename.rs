@@ -1,11 +1,9 @@
 //! Renames a path, by rename(2) only.
 
-use super::script::{FILE, Script};
+use super::script::{EntryPoint, Script};
 use super::{ManualContext, Op};
 use crate::base::quote::join;
 use crate::cluster::host::Host;
-
-pub(super) const FUNCTIONS: &str = include_str!("rename.sh");
 
 #[derive(Clone, Debug, PartialEq)]
 pub struct Rename {
@@ -19,7 +17,7 @@ impl Op for Rename {
     }
 
     fn script(&self, _host: &Host) -> Result<Script, String> {
-        Ok(Script::new(&[FILE, FUNCTIONS], "op_rename").with("from", &self.from).with("to", &self.to))
+        Ok(Script::new(EntryPoint::Rename).with("from", &self.from).with("to", &self.to))
     }
 
     fn manual_commands(&self, _prompt: &ManualContext<'_>) -> Option<Vec<String>> {

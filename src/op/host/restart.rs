@@ -1,6 +1,6 @@
 //! Restarts etcd with `--no-block` and a /run drop-in that removes the start limit.
 
-use super::script::Script;
+use super::script::{EntryPoint, Script};
 use super::{ManualContext, Op};
 use crate::cluster::host::Host;
 use crate::host::service::Intent;
@@ -13,8 +13,8 @@ impl Op for Restart {
         "restart etcd".to_owned()
     }
 
-    fn script(&self, host: &Host) -> Result<Script, String> {
-        Ok(Script::for_service(host, "op_restart"))
+    fn script(&self, _host: &Host) -> Result<Script, String> {
+        Ok(Script::new(EntryPoint::Restart))
     }
 
     fn manual_commands(&self, prompt: &ManualContext<'_>) -> Option<Vec<String>> {

@@ -1,6 +1,6 @@
 //! Removes the named override, if it exists, and restarts etcd.
 
-use super::script::Script;
+use super::script::{EntryPoint, Script};
 use super::{ManualContext, Op};
 use crate::cluster::host::Host;
 use crate::host::service::Intent;
@@ -15,8 +15,8 @@ impl Op for RestartWithout {
         "restart etcd".to_owned()
     }
 
-    fn script(&self, host: &Host) -> Result<Script, String> {
-        Script::for_override(host, "op_drop_override\nop_restart", &self.name)
+    fn script(&self, _host: &Host) -> Result<Script, String> {
+        Script::for_override(EntryPoint::RestartWithout, &self.name)
     }
 
     fn manual_commands(&self, prompt: &ManualContext<'_>) -> Option<Vec<String>> {

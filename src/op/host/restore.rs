@@ -1,16 +1,12 @@
 //! Restores a data directory from a snapshot, with or without etcd's own tool. The directory is renamed into place once
 //! it is complete.
 
-use super::rename;
-use super::script::{FILE, RUNNABLE, Script};
+use super::script::{EntryPoint, Fragment, Script};
 use super::{ManualContext, Op};
 use crate::base::frame::encode_base64;
 use crate::base::hash::sha256_hex;
 use crate::base::quote::join;
 use crate::cluster::host::Host;
-
-/// The only code that unpacks an archive on a host.
-const EXTRACT: &str = include_str!("extract.sh");
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Restore {
@@ -83,7 +79,7 @@ impl Op for Restore {
 
     fn script(&self, host: &Host) -> Result<Script, String> {
         let inside = self.archive_subdir.clone().unwrap_or_default();
-        Ok(Script::new(&[FILE, RUNNABLE, rename::FUNCTIONS, EXTRACT, include_str!("restore.sh")], "op_restore")
+        Ok(Script::new(EntryPoint::Restore)
             .with("tool", &self.tool)
             .with("file", &self.file)
             .with("sha256", &self.sha256)
@@ -112,9 +108,10 @@ impl Op for Restore {
     }
 }
 
-/// The body of the function in `EXTRACT`, for `--manual`.
+/// The body of the function in `extract.sh`, for `--manual`.
 fn extract_on_one_line() -> String {
-    let statements: Vec<&str> = EXTRACT.lines().filter(|line| line.starts_with(' ')).map(str::trim).collect();
+    let statements: Vec<&str> =
+        Fragment::Extract.text().lines().filter(|line| line.starts_with(' ')).map(str::trim).collect();
     statements.join("; ").replace("; do; ", "; do ").replace("|| return", "|| exit")
 }
 

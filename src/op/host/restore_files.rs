@@ -1,8 +1,7 @@
 //! Restores files that this run has replaced.
 
 use super::Op;
-use super::script::{FILE, Script};
-use super::write_file;
+use super::script::{EntryPoint, Script};
 use crate::cluster::host::Host;
 
 #[derive(Clone, Debug, PartialEq)]
@@ -16,7 +15,6 @@ impl Op for RestoreFiles {
     }
 
     fn script(&self, _host: &Host) -> Result<Script, String> {
-        Ok(Script::new(&[FILE, write_file::FUNCTIONS, include_str!("put_back.sh")], "op_put_back")
-            .with("files", self.paths.join("\n")))
+        Ok(Script::new(EntryPoint::RestoreFiles).with("files", self.paths.join("\n")))
     }
 }

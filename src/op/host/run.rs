@@ -1,6 +1,6 @@
 //! Runs a command from a runbook, and returns its output regardless of the exit status.
 
-use super::script::{COMMAND, Script};
+use super::script::{EntryPoint, Script};
 use super::{Command, ManualContext, Op};
 use crate::cluster::host::Host;
 
@@ -16,13 +16,11 @@ impl Op for Run {
     }
 
     fn script(&self, _host: &Host) -> Result<Script, String> {
-        let call = match self.command {
-            Command::WithSecrets { .. } => "op_run_secretly",
-            _ => "cd /; as_asked sh -c \"$command\"",
+        let entry_point = match self.command {
+            Command::WithSecrets { .. } => EntryPoint::RunWithSecrets,
+            _ => EntryPoint::Run,
         };
-        Ok(Script::new(&[COMMAND, include_str!("run.sh")], call)
-            .with("command", self.command.text())
-            .flag("elevate", self.become_root))
+        Ok(Script::new(entry_point).with("command", self.command.text()).flag("elevate", self.become_root))
     }
 
     fn manual_commands(&self, _prompt: &ManualContext<'_>) -> Option<Vec<String>> {

@@ -1,6 +1,6 @@
 //! Runs a command that changes nothing.
 
-use super::script::{COMMAND, Script};
+use super::script::{EntryPoint, Script};
 use super::{Command, HostQuery, ManualContext, Op, RunOutput};
 use crate::base::frame::Frame;
 use crate::cluster::host::Host;
@@ -17,9 +17,7 @@ impl Op for RunQuery {
     }
 
     fn script(&self, _host: &Host) -> Result<Script, String> {
-        Ok(Script::new(&[COMMAND, include_str!("run_look.sh")], "op_run_look")
-            .with("command", self.command.text())
-            .flag("elevate", self.become_root))
+        Ok(Script::new(EntryPoint::RunQuery).with("command", self.command.text()).flag("elevate", self.become_root))
     }
 
     fn manual_commands(&self, _prompt: &ManualContext<'_>) -> Option<Vec<String>> {

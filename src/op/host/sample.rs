@@ -2,14 +2,13 @@
 
 use serde::Serialize;
 
-use super::script::Script;
-use super::{HostQuery, Op, inspect_service};
+use super::script::{EntryPoint, Script};
+use super::{HostQuery, Op};
 use crate::base::duration::Span;
 use crate::base::frame::Frame;
 use crate::base::printable::escape_line;
 use crate::cluster::host::Host;
 use crate::cluster::metrics::{OpenFiles, to_integer};
-use crate::host::service::manager;
 
 /// A control group says nothing about throttling unless it was active in this many periods.
 const MIN_PERIODS: f64 = 3.0;
@@ -73,9 +72,9 @@ impl Op for Sample {
         "sample the host".to_owned()
     }
 
-    fn script(&self, host: &Host) -> Result<Script, String> {
+    fn script(&self, _host: &Host) -> Result<Script, String> {
         let ports: Vec<String> = self.peer_ports.iter().map(u16::to_string).collect();
-        Ok(Script::new(&[manager(host).script(), inspect_service::FUNCTIONS, include_str!("sample.sh")], "op_sample")
+        Ok(Script::new(EntryPoint::Sample)
             .with("centiseconds", self.length.0.as_millis() / 10)
             .with("client_port", self.client_port)
             .with("peer_ports", ports.join(" ")))

@@ -1,11 +1,10 @@
 //! Searches the recent log for the messages that tell of elections, restarts and slow requests.
 
-use super::script::Script;
-use super::search_log::{FUNCTIONS, SearchLog};
+use super::script::{EntryPoint, Script};
+use super::search_log::SearchLog;
 use super::{HostQuery, Op, RecentLog};
 use crate::base::frame::Frame;
 use crate::cluster::host::Host;
-use crate::host::service::manager;
 
 #[derive(Clone, Debug, PartialEq)]
 pub struct SearchEvents {
@@ -20,11 +19,8 @@ impl Op for SearchEvents {
         "search the log".to_owned()
     }
 
-    fn script(&self, host: &Host) -> Result<Script, String> {
-        let functions = [manager(host).script(), FUNCTIONS, include_str!("search_events.sh")];
-        Ok(Script::new(&functions, "op_search_events")
-            .with("since", self.within)
-            .with("event_words", self.texts.join("\n")))
+    fn script(&self, _host: &Host) -> Result<Script, String> {
+        Ok(Script::new(EntryPoint::SearchEvents).with("since", self.within).with("event_words", self.texts.join("\n")))
     }
 }
 

@@ -2,14 +2,11 @@
 
 use jiff::Timestamp;
 
-use super::script::Script;
+use super::script::{EntryPoint, Script};
 use super::{HostQuery, ManualContext, Op, log};
 use crate::base::frame::Frame;
 use crate::cluster::host::Host;
-use crate::host::service::{Intent, ServiceState, manager, signs};
-
-/// The functions that select lines of a log.
-pub(super) const FUNCTIONS: &str = include_str!("log_search.sh");
+use crate::host::service::{Intent, ServiceState, signs};
 
 /// The age in seconds of the oldest line that counts. etcd repeats the message about a lasting fault at least every 30 seconds.
 pub const RECENT_SECONDS: u64 = 40;
@@ -60,14 +57,13 @@ impl Op for SearchLog {
         "search the log".to_owned()
     }
 
-    fn script(&self, host: &Host) -> Result<Script, String> {
-        let functions = [manager(host).script(), FUNCTIONS, include_str!("search_log.sh")];
+    fn script(&self, _host: &Host) -> Result<Script, String> {
         let patterns = if self.streams {
             format!("{}\n{}", STREAM_READER.join("\t"), FAILED_PROBE.join("\n"))
         } else {
             signs::runtime_patterns()
         };
-        Ok(Script::new(&functions, "op_search_log").with("since", self.within).with("sign_words", patterns))
+        Ok(Script::new(EntryPoint::SearchLog).with("since", self.within).with("sign_words", patterns))
     }
 
     fn manual_commands(&self, prompt: &ManualContext<'_>) -> Option<Vec<String>> {

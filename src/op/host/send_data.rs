@@ -3,10 +3,7 @@
 
 use super::Op;
 use super::old_data::data_dir_script;
-use super::script::{FILE, Script};
-use crate::cluster::host::Host;
-
-const FUNCTIONS: &str = include_str!("send_data.sh");
+use super::script::{EntryPoint, Script};
 
 #[derive(Clone, Debug, PartialEq)]
 pub struct SendData {
@@ -27,12 +24,12 @@ impl Op for SendData {
 
 impl SendData {
     /// The step that writes the archive to its output.
-    pub fn pack_script(&self, host: &Host) -> Script {
-        data_dir_script(host, FUNCTIONS, "op_pack_data", &self.data_dir, self.wal_dir.as_deref())
+    pub fn pack_script(&self) -> Script {
+        data_dir_script(EntryPoint::PackData, &self.data_dir, self.wal_dir.as_deref())
     }
 
     /// A script for the destination host, which stages the archive next to its final path.
-    pub fn receive_script(&self, call: &'static str) -> Script {
-        Script::new(&[FILE, FUNCTIONS], call).with("path", &self.path)
+    pub fn receive_script(&self, entry_point: EntryPoint) -> Script {
+        Script::new(entry_point).with("path", &self.path)
     }
 }

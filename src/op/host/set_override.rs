@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use super::script::{Script, ScriptVariables};
+use super::script::{EntryPoint, Script, ScriptVariables};
 use super::{Inspection, ManualContext, Op};
 use crate::base::frame::encode_base64;
 use crate::cluster::host::Host;
@@ -21,8 +21,8 @@ impl Op for SetOverride {
         format!("set the override {}", self.name)
     }
 
-    fn script(&self, host: &Host) -> Result<Script, String> {
-        Script::for_override(host, "op_override", &self.name)
+    fn script(&self, _host: &Host) -> Result<Script, String> {
+        Script::for_override(EntryPoint::SetOverride, &self.name)
     }
 
     fn inspection(&self) -> Option<Inspection> {

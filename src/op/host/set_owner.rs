@@ -1,6 +1,6 @@
 //! Sets the owner of a path and of everything in it, and the mode of the path itself.
 
-use super::script::{FILE, Script};
+use super::script::{EntryPoint, Script};
 use super::{ManualContext, Op};
 use crate::base::quote::join;
 use crate::cluster::host::Host;
@@ -18,7 +18,7 @@ impl Op for SetOwner {
     }
 
     fn script(&self, _host: &Host) -> Result<Script, String> {
-        Ok(Script::new(&[FILE, include_str!("own.sh")], "op_own")
+        Ok(Script::new(EntryPoint::SetOwner)
             .with("path", &self.path)
             .with_optional("mode", self.mode.as_ref())
             .with("owner", &self.owner))

@@ -1,6 +1,6 @@
 //! Starts etcd with `--no-block` and a /run drop-in that removes the start limit. Returns once the job is queued.
 
-use super::script::Script;
+use super::script::{EntryPoint, Script};
 use super::{ManualContext, Op};
 use crate::cluster::host::Host;
 use crate::host::service::Intent;
@@ -17,8 +17,8 @@ impl Op for Start {
         if self.unfence { "lift the fence and start etcd" } else { "start etcd" }.to_owned()
     }
 
-    fn script(&self, host: &Host) -> Result<Script, String> {
-        Ok(Script::for_service(host, "op_start").flag("enable", self.enable).flag("unfence", self.unfence))
+    fn script(&self, _host: &Host) -> Result<Script, String> {
+        Ok(Script::new(EntryPoint::Start).flag("enable", self.enable).flag("unfence", self.unfence))
     }
 
     fn manual_commands(&self, prompt: &ManualContext<'_>) -> Option<Vec<String>> {

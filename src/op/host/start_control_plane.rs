@@ -1,6 +1,6 @@
 //! Starts the static pods of the Kubernetes control plane again, and restarts kubelet to reset their back-off.
 
-use super::script::{CONTROL_PLANE, Script};
+use super::script::{EntryPoint, Script};
 use super::stop_control_plane::HELD_MANIFESTS_DIR;
 use super::{ManualContext, Op};
 use crate::cluster::host::Host;
@@ -17,8 +17,7 @@ impl Op for StartControlPlane {
     }
 
     fn script(&self, _host: &Host) -> Result<Script, String> {
-        let functions = [CONTROL_PLANE, include_str!("start_control_plane.sh")];
-        Ok(Script::new(&functions, "op_start_control_plane").flag("fresh", self.fresh))
+        Ok(Script::new(EntryPoint::StartControlPlane).flag("fresh", self.fresh))
     }
 
     fn manual_commands(&self, _prompt: &ManualContext<'_>) -> Option<Vec<String>> {

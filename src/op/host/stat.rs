@@ -1,6 +1,6 @@
 //! Reads a path's type, size, mode and owner, and the content of a small file.
 
-use super::script::{FILE, Script};
+use super::script::{EntryPoint, Script};
 use super::{HostQuery, ManualContext, Op};
 use crate::base::frame::Frame;
 use crate::base::quote::join;
@@ -21,7 +21,7 @@ impl Op for Stat {
     }
 
     fn script(&self, _host: &Host) -> Result<Script, String> {
-        Ok(Script::new(&[FILE, include_str!("stat.sh")], "op_stat").with("path", &self.path))
+        Ok(Script::new(EntryPoint::Stat).with("path", &self.path))
     }
 
     fn manual_commands(&self, _prompt: &ManualContext<'_>) -> Option<Vec<String>> {

@@ -1,6 +1,6 @@
 //! Stops etcd.
 
-use super::script::Script;
+use super::script::{EntryPoint, Script};
 use super::{ManualContext, Op};
 use crate::base::duration::Span;
 use crate::cluster::host::Host;
@@ -18,9 +18,9 @@ impl Op for Stop {
         "stop etcd".to_owned()
     }
 
-    fn script(&self, host: &Host) -> Result<Script, String> {
+    fn script(&self, _host: &Host) -> Result<Script, String> {
         let again = self.start_again.map_or(0, |after| after.0.as_secs().max(1));
-        Ok(Script::for_service(host, "op_stop").flag("disable", self.disable).with("again", again))
+        Ok(Script::new(EntryPoint::Stop).flag("disable", self.disable).with("again", again))
     }
 
     fn manual_commands(&self, prompt: &ManualContext<'_>) -> Option<Vec<String>> {

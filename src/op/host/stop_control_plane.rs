@@ -1,9 +1,10 @@
 //! Stops the static pods of the Kubernetes control plane, and arms a timer that starts them again.
 
-use super::script::{CONTROL_PLANE, Script};
+use super::script::{EntryPoint, Script};
 use super::{ManualContext, Op};
 use crate::base::quote::quote;
 use crate::cluster::host::Host;
+use crate::host::service::manager;
 
 /// The host starts the pods again after this many minutes without a sign of the run.
 pub const IDLE_MINUTES: u64 = 2;
@@ -23,8 +24,9 @@ impl Op for StopControlPlane {
     }
 
     fn script(&self, host: &Host) -> Result<Script, String> {
-        let return_script = format!("root={}\n{CONTROL_PLANE}return_unattended \"$1\"\n", quote(&host.state_root()));
-        Ok(Script::new(&[CONTROL_PLANE, include_str!("stop_control_plane.sh")], "op_stop_control_plane")
+        let return_pods = EntryPoint::ReturnControlPlane.assemble(manager(host));
+        let return_script = format!("root={}\n{return_pods}", quote(&host.state_root()));
+        Ok(Script::new(EntryPoint::StopControlPlane)
             .with("return_script", return_script)
             .with("idle_minutes", IDLE_MINUTES))
     }

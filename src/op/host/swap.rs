@@ -1,8 +1,7 @@
 //! Renames `path` to `old` and `new` to `path`. For a mount point, the contents are moved instead.
 
-use super::script::{FILE, Script};
+use super::script::{EntryPoint, Script};
 use super::{ManualContext, Op};
-use super::{move_aside, rename};
 use crate::base::quote::join;
 use crate::cluster::host::Host;
 
@@ -19,8 +18,7 @@ impl Op for Swap {
     }
 
     fn script(&self, _host: &Host) -> Result<Script, String> {
-        let functions = [FILE, rename::FUNCTIONS, move_aside::FUNCTIONS, include_str!("swap.sh")];
-        Ok(Script::new(&functions, "op_swap").with("path", &self.path).with("new", &self.new).with("to", &self.old))
+        Ok(Script::new(EntryPoint::Swap).with("path", &self.path).with("new", &self.new).with("to", &self.old))
     }
 
     fn manual_commands(&self, _prompt: &ManualContext<'_>) -> Option<Vec<String>> {

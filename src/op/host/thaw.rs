@@ -1,7 +1,7 @@
 //! Thaws configuration management with the inventory's command.
 
 use super::freeze;
-use super::script::{COMMAND, Script};
+use super::script::{EntryPoint, Script};
 use super::{ManualContext, Op};
 use crate::cluster::host::Host;
 
@@ -15,9 +15,7 @@ impl Op for Thaw {
 
     fn script(&self, host: &Host) -> Result<Script, String> {
         let freeze = freeze::commands(host)?;
-        Ok(Script::new(&[COMMAND, include_str!("thaw.sh")], "op_thaw")
-            .with("command", &freeze.off)
-            .with_optional("check", freeze.check.as_ref()))
+        Ok(Script::new(EntryPoint::Thaw).with("command", &freeze.off).with_optional("check", freeze.check.as_ref()))
     }
 
     fn manual_commands(&self, prompt: &ManualContext<'_>) -> Option<Vec<String>> {

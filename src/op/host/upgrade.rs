@@ -1,17 +1,12 @@
 //! Replaces etcd's binaries and settings, and restarts it. If etcd does not start, the host restores both from the run's directory.
 
-use super::script::{FILE, Script};
-use super::{FileState, check_flags, inspect_service, read_data_dir, write_file};
-use super::{ManualContext, Op};
+use super::script::{EntryPoint, Script};
+use super::{FileState, ManualContext, Op};
 use crate::base::frame::encode_base64;
 use crate::base::quote::{join, quote};
 use crate::cluster::host::{Host, Install};
-use crate::host::service::manager;
 use crate::host::settings::ConfigState;
 use crate::host::settings::writer::Edit;
-
-pub const FUNCTIONS: &str = include_str!("upgrade.sh");
-pub const SETTINGS: &str = include_str!("upgrade_settings.sh");
 
 /// The override that makes etcd write Raft snapshots frequently. The upgrade removes it. Without an upgrade, the next
 /// restart does.
@@ -63,23 +58,13 @@ impl Op for Upgrade {
         format!("install etcd {} and restart with it", self.version)
     }
 
-    fn script(&self, host: &Host) -> Result<Script, String> {
-        let functions = [
-            manager(host).script(),
-            FILE,
-            inspect_service::FUNCTIONS,
-            read_data_dir::FUNCTIONS,
-            check_flags::FUNCTIONS,
-            write_file::FUNCTIONS,
-            SETTINGS,
-            FUNCTIONS,
-        ];
+    fn script(&self, _host: &Host) -> Result<Script, String> {
         let (method, source) = match &self.from {
             Install::Binaries(dir) => ("programs", dir),
             Install::Package(name) => ("package", name),
             Install::Command(command) => ("command", command),
         };
-        Ok(Script::new(&functions, "op_upgrade")
+        Ok(Script::new(EntryPoint::Upgrade)
             .with("version", &self.version)
             .with("way", method)
             .with("what", source)

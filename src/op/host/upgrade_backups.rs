@@ -5,8 +5,6 @@ use jiff::Timestamp;
 use super::{HostQuery, Op};
 use crate::op::DataDirState;
 
-pub const FUNCTIONS: &str = include_str!("upgrade_backups.sh");
-
 /// The name of such a copy starts with this, and ends with the time of the upgrade.
 pub const NAME_PREFIX: &str = "kubeadm-backup-etcd-";
 

@@ -1,13 +1,11 @@
 //! Replaces a file atomically. The old file is kept in the run's directory on the host.
 
-use super::script::{FILE, Script};
+use super::script::{EntryPoint, Script};
 use super::{ManualContext, Op};
 use crate::base::hash::sha256_hex;
 use crate::base::quote::{join, quote};
 use crate::cluster::host::Host;
 use crate::host::service::static_pod;
-
-pub const FUNCTIONS: &str = include_str!("write_file.sh");
 
 #[derive(Clone, Debug, PartialEq)]
 pub struct WriteFile {
@@ -30,7 +28,7 @@ impl Op for WriteFile {
             Some(FileState::Absent) => "-",
             Some(FileState::File(sha256)) => sha256,
         };
-        Ok(Script::new(&[FILE, FUNCTIONS], "op_write")
+        Ok(Script::new(EntryPoint::WriteFile)
             .with("path", &self.path)
             .with_optional("mode", self.mode.as_ref())
             .with_optional("owner", self.owner.as_ref())

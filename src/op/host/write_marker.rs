@@ -1,7 +1,7 @@
 //! Writes the run marker, unless another run holds the host.
 
 use super::marker::in_marker;
-use super::script::{RECORD, Script};
+use super::script::{EntryPoint, Script};
 use super::{Marker, Op};
 use crate::base::id::RunId;
 use crate::cluster::host::Host;
@@ -20,8 +20,7 @@ impl Op for WriteMarker {
 
     fn script(&self, _host: &Host) -> Result<Script, String> {
         let only = (!self.adopt).then(|| self.marker.attempt());
-        Ok(Script::new(&[RECORD, include_str!("write_marker.sh")], "op_write_marker")
-            .with("life", in_marker(only.as_ref())?))
+        Ok(Script::new(EntryPoint::WriteMarker).with("life", in_marker(only.as_ref())?))
     }
 
     fn stdin(&self) -> Result<Option<String>, String> {

@@ -14,14 +14,10 @@ use super::transfer::with_codec;
 use super::wire::{Flow, Portion};
 use super::{HostCall, Hosts};
 use crate::cluster::version::Version;
-use crate::host::service::manager;
 use crate::op::data_dir::replay_space;
-use crate::op::host::script::{FILE, Script};
-use crate::op::host::{inspect_service, read_data_dir, upgrade};
+use crate::op::host::script::{EntryPoint, Script};
 use crate::op::{CallError, Fault, ProgressSink};
 use crate::transport::compression::Codec;
-
-const FUNCTIONS: &str = include_str!("script/apply_wal.sh");
 
 pub struct TemporaryEtcd<'a> {
     /// A tar archive of the data directory.
@@ -56,15 +52,7 @@ impl HostCall<'_> {
             |error: io::Error| self.error(Fault::from_disk_error(&error), format!("on this machine: {error}"));
         let input = ChunkedFile::for_host(etcd.input.try_clone().map_err(local_error)?, self, local_error).await?;
 
-        let functions = [
-            manager(&self.state.host).script(),
-            FILE,
-            inspect_service::FUNCTIONS,
-            upgrade::FUNCTIONS,
-            read_data_dir::TEMPORARY_ETCD,
-            FUNCTIONS,
-        ];
-        let script = Script::new(&functions, "op_apply_wal")
+        let script = Script::new(EntryPoint::ApplyWal)
             .with_optional("version", etcd.version.map(|version| format!("{}.{}", version.major, version.minor)))
             .with_optional("data", self.inspect().await?.storage.data_dir)
             .with("needed", replay_space(input.size))

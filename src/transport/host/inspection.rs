@@ -9,11 +9,11 @@ use super::binaries::BinaryVersions;
 use super::frame::Frame;
 use super::{HostCall, ScriptVariables, inspect};
 use crate::base::clock;
-use crate::host::service::{ServiceState, UnitStatus, boot, kubelet, manager, requirements, signs};
+use crate::host::service::{ServiceState, UnitStatus, requirements, signs};
 use crate::host::settings::flag_check::FlagReport;
+use crate::op::host::Op as _;
 use crate::op::host::check_flags::EtcdBinary;
-use crate::op::host::script::{FILE, OLD_DATA_DIRS, OWNER, Script};
-use crate::op::host::{Op as _, inspect_service};
+use crate::op::host::script::{EntryPoint, Script};
 use crate::op::{self, CallError, Fault};
 use crate::transport::lock;
 
@@ -79,22 +79,12 @@ impl HostCall<'_> {
     ) -> Result<ServiceState, CallError> {
         let host = &self.state.host;
         let mut dirs: Vec<String> = [&host.data_dir, &host.wal_dir].into_iter().flatten().cloned().collect();
-        let functions = [
-            kubelet::FUNCTIONS,
-            manager(host).script(),
-            FILE,
-            inspect_service::FUNCTIONS,
-            inspect_service::OWN_FUNCTIONS,
-            OWNER,
-            OLD_DATA_DIRS,
-            boot::FUNCTIONS,
-        ];
 
         let mut peer_links = Vec::new();
         let mut leftovers = None;
         loop {
             let known = lock(&self.state.binary_versions).clone();
-            let inspect = Script::new(&functions, "op_inspect")
+            let inspect = Script::new(EntryPoint::Inspect)
                 .with("dirs", dirs.join("\n"))
                 .with("sign_words", signs::startup_patterns())
                 .with("lasting_words", signs::persistent_patterns())
@@ -103,8 +93,7 @@ impl HostCall<'_> {
                 .with("programs_then", known.files)
                 .with("versions_then", known.versions);
             let inspect = match links {
-                Some(op) if op.leftovers => op::Leftovers::extend(host, op.extend(inspect, self.left())),
-                Some(op) => op.extend(inspect, self.left()),
+                Some(op) => op.extend(host, inspect, self.left()),
                 None => inspect,
             };
 

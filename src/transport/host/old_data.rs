@@ -7,6 +7,7 @@ use super::transfer::relay::stream;
 use super::{HostCall, ScriptVariables};
 use crate::base::timeouts::Instant;
 use crate::op::host::HostResponse;
+use crate::op::host::script::EntryPoint;
 use crate::op::{self, CallError, Fault};
 
 /// The time limit for removing an incomplete archive.
@@ -19,22 +20,24 @@ pub(super) async fn send(
     from: &HostCall<'_>,
     to: &HostCall<'_>,
 ) -> Result<HostResponse, CallError> {
-    let pack = data.pack_script(&from.state.host);
+    let pack = data.pack_script();
     // These are queries: until the archive has its name, nothing has changed anywhere.
     let reading = from.subquery(from.state, "pack what is sent");
     let writing = to.subquery(to.state, "take in what is sent");
-    let (sha256, size) = match stream((&reading, pack), (&writing, data.receive_script("take_in"))).await {
-        Ok(sent) => sent,
-        Err(error) => {
-            // An incomplete archive only takes up space. If this fails, the next attempt removes it.
-            let clearing =
-                HostCall { deadline: Instant::now() + CLEARING, ..to.subquery(to.state, "clear what arrived") };
-            let script = clearing.scripts().step(&data.receive_script("let_go"), Feed::Bytes(Vec::new()));
-            let _ = clearing.exchange(script).await;
-            return Err(error);
-        }
-    };
-    let keep = data.receive_script("keep_archive").with("sha256", sha256).with("size", size);
+    let (sha256, size) =
+        match stream((&reading, pack), (&writing, data.receive_script(EntryPoint::ReceiveArchive))).await {
+            Ok(sent) => sent,
+            Err(error) => {
+                // An incomplete archive only takes up space. If this fails, the next attempt removes it.
+                let clearing =
+                    HostCall { deadline: Instant::now() + CLEARING, ..to.subquery(to.state, "clear what arrived") };
+                let script =
+                    clearing.scripts().step(&data.receive_script(EntryPoint::DiscardArchive), Feed::Bytes(Vec::new()));
+                let _ = clearing.exchange(script).await;
+                return Err(error);
+            }
+        };
+    let keep = data.receive_script(EntryPoint::KeepArchive).with("sha256", sha256).with("size", size);
     to.run(to.scripts().step(&keep, Feed::Bytes(Vec::new()))).await?;
     Ok(HostResponse::Done)
 }

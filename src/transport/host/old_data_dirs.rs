@@ -30,7 +30,7 @@ impl Hosts {
         let call = self.new_call(&state, description, MOVE_TIMEOUT, &queued, watch);
 
         let service = call.inspected(RECENT).await?;
-        Box::pin(relay::receive(&call, data.pack_script(&state.host, &service), to)).await
+        Box::pin(relay::receive(&call, data.pack_script(&service), to)).await
     }
 
     /// Deletes old data, unless it differs from the download that had this digest.
@@ -41,7 +41,7 @@ impl Hosts {
         let call = self.new_call(&state, description, MOVE_TIMEOUT, &queued, &NoProgress);
 
         let service = call.inspected(RECENT).await?;
-        let script = call.scripts().step(&data.delete_script(&state.host, &service, sha256), Feed::Bytes(Vec::new()));
+        let script = call.scripts().step(&data.delete_script(&service, sha256), Feed::Bytes(Vec::new()));
         let deleted = call.run(script).await;
         // The free space in the last inspection is outdated.
         state.change_count.fetch_add(1, Ordering::Relaxed);

@@ -15,7 +15,7 @@ impl HostCall<'_> {
         let Some(patch) = self.missing_patch(raise).await? else { return Ok(HostResponse::Done) };
         let (metas, _) = self.read_range(&raise.database(), 0, patch.page_size * 2).await?;
         let input = [patch.pages.as_slice(), &patch.meta].concat();
-        let write = raise.patch_script(&self.state.host, &patch);
+        let write = raise.patch_script(&patch);
         let write = write.with("sha256", sha256_hex(&input)).with("metas", sha256_hex(&metas));
         self.run(self.scripts().step(&write, Feed::Bytes(input))).await?;
         match self.missing_patch(raise).await? {

@@ -4,16 +4,15 @@ use std::collections::BTreeMap;
 
 use super::ScriptVariables;
 use super::frame::encode_base64;
-use super::script::REVERT_TIMER;
 use super::shell::{Feed, Scripts};
 use crate::base::duration::Span;
 use crate::base::quote::quote;
 use crate::cluster::inventory::address::on_its_host;
+use crate::host::service::ServiceState;
 use crate::host::service::log_level::to_set;
-use crate::host::service::{ServiceState, manager};
 use crate::host::settings::Setting;
 use crate::host::settings::tls::{known_by_key, tls_file};
-use crate::op::host::script::Script;
+use crate::op::host::script::{EntryPoint, Script};
 
 /// etcd's settings for the CA, the certificate and its key; those for peers begin with `peer-`.
 const FILES: [&str; 3] = ["trusted-ca-file", "cert-file", "key-file"];
@@ -60,7 +59,7 @@ pub(super) fn values(
     };
 
     let tls = |of, flags| tls_flags(settings, of, flags);
-    let revert_timer = Script::new(&[manager(host).script(), REVERT_TIMER], "")
+    let revert_timer = Script::new(EntryPoint::RevertTimer)
         .with("way", method)
         .with("name", name)
         .with("turn", turn.0.as_secs())

@@ -16,15 +16,14 @@
 mod secrets;
 
 use super::frame::encode_base64;
-use super::script::COMMON;
 use crate::base::hash::sha256_hex;
 use crate::base::id::RunId;
 use crate::base::quote::quote;
 use crate::cluster::host::{Host, cluster_word};
 use crate::host::service;
 use crate::op;
-use crate::op::host::script::{Script, ScriptVariables};
-use crate::op::host::{HostOp, Tag, detached};
+use crate::op::host::script::{EntryPoint, Fragment, Script, ScriptVariables, strip_comments};
+use crate::op::host::{HostOp, Tag};
 
 /// What a script reads from its input.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -88,7 +87,7 @@ impl Scripts<'_> {
         self.name_tag(&mut text, tag)?;
         set(&mut text, "bound", &bound.to_string())?;
         set(&mut text, "body", &encode_base64(body.as_bytes()))?;
-        append(&mut text, detached::FUNCTIONS);
+        text.extend(strip_comments(Fragment::Detached.text()));
 
         let feed = match op.stdin()? {
             Some(content) => {
@@ -105,7 +104,8 @@ impl Scripts<'_> {
             },
         };
 
-        text.push_str("begin\n");
+        text.push_str(EntryPoint::StartDetached.command());
+        text.push('\n');
         Ok(Payload { text, feed, is_repeatable: false })
     }
 
@@ -113,7 +113,7 @@ impl Scripts<'_> {
     pub(super) fn step(&self, step: &Script, feed: Feed) -> Result<Payload, String> {
         let mut text = self.preamble(None)?;
         set_all(&mut text, &step.values)?;
-        append_call(&mut text, step);
+        self.append_call(&mut text, step);
         Ok(Payload { text, is_repeatable: feed == Feed::Lifeline, feed })
     }
 
@@ -148,7 +148,7 @@ impl Scripts<'_> {
             set(&mut text, name, value)?;
         }
         text.push_str("login=${SUDO_USER:-}\n");
-        append(&mut text, COMMON);
+        text.extend(strip_comments(Fragment::Common.text()));
         Ok(text)
     }
 
@@ -173,8 +173,12 @@ impl Scripts<'_> {
             HostOp::Detached(op::Detached { tag }) => self.name_tag(&mut text, tag)?,
             _ => {}
         }
-        append_call(&mut text, &script);
+        self.append_call(&mut text, &script);
         Ok(text)
+    }
+
+    fn append_call(&self, text: &mut String, script: &Script) {
+        text.push_str(&script.entry_point.assemble(service::manager(self.host)));
     }
 }
 
@@ -189,20 +193,6 @@ fn take(content: &str) -> String {
         "cat >\"$input\" || fail disk-full \"cannot write $input\"\n\
          [ \"$(digest \"$input\")\" = {sha256} ] || fail lost 'only a part of the content arrived'\n"
     )
-}
-
-fn append_call(text: &mut String, script: &Script) {
-    for functions in &script.functions {
-        append(text, functions);
-    }
-    text.push_str(script.call);
-    text.push('\n');
-}
-
-/// Adds functions without their comments, to keep scripts short. A script that another one contains counts several times.
-fn append(text: &mut String, functions: &str) {
-    let lines = functions.split_inclusive('\n');
-    text.extend(lines.filter(|line| !line.trim_start().starts_with("# ")));
 }
 
 fn set_all(text: &mut String, values: &ScriptVariables) -> Result<(), String> {

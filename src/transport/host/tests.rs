@@ -30,6 +30,7 @@ use std::time::Duration;
 use super::Hosts;
 use crate::base::duration::Span;
 use crate::cluster::host::{Become, ClusterConfig, FreezeCommands, Host, Service, ServiceKind, Shell};
+use crate::op::host::script::Fragment;
 use crate::op::host::{
     Command, DetachedState, FileState, HostOp, HostResponse, Marker, PathState, Restore, RunOutput, Tag,
 };
@@ -41,6 +42,11 @@ const TIMEOUT: Duration = Duration::from_mins(2);
 
 fn write(path: impl AsRef<Path>, content: impl AsRef<[u8]>) {
     std::fs::File::create(path).and_then(|mut file| std::io::Write::write_all(&mut file, content.as_ref())).unwrap();
+}
+
+/// The functions of these fragments alone, without their dependencies.
+fn join_fragments(fragments: &[Fragment]) -> String {
+    fragments.iter().map(|fragment| fragment.text()).collect()
 }
 
 fn cluster(dir: &Path) -> Arc<ClusterConfig> {

@@ -7,8 +7,7 @@ use crate::cluster::inventory::address::{Address, parse_url};
 use crate::host::service::ServiceState;
 use crate::op::CallError;
 use crate::op::data_dir::DataDirState;
-use crate::op::host::read_data_dir;
-use crate::op::host::script::Script;
+use crate::op::host::script::{EntryPoint, Script};
 
 impl HostCall<'_> {
     /// The peer URL at which the others look for this member, if it no longer leads here. The host is asked only if the settings or the
@@ -38,8 +37,7 @@ impl HostCall<'_> {
     }
 
     async fn leads_here(&self, name: &str) -> Result<bool, CallError> {
-        let frame =
-            self.run_query(&Script::new(&[read_data_dir::FUNCTIONS], "op_addresses").with("name", name)).await?;
+        let frame = self.run_query(&Script::new(EntryPoint::ResolveAddresses).with("name", name)).await?;
         let addresses = |key: &str| -> Vec<IpAddr> {
             let text = frame.text(key).unwrap_or_default();
             text.split_whitespace().filter_map(|word| word.parse().ok()).collect()

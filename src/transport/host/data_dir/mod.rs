@@ -20,11 +20,10 @@ use crate::etcd_files::judge::Judged;
 use crate::etcd_files::summary;
 use crate::etcd_files::voters::Voters;
 use crate::etcd_files::wal::{self, Position, ReplayedLog, SegmentName, Snap, V2OnDisk, V2Paths};
-use crate::host::service::{ServiceState, manager};
+use crate::host::service::ServiceState;
 use crate::op::CallError;
 use crate::op::data_dir::DataDirState;
-use crate::op::host::read_data_dir;
-use crate::op::host::script::Script;
+use crate::op::host::script::{EntryPoint, Script};
 
 pub(super) use listing::Listing;
 pub(super) use on_host::Judgements;
@@ -233,8 +232,7 @@ impl HostCall<'_> {
 
     /// Also finds out whether `etcd` can run on temporary data.
     async fn list_files_with_binary(&self, member: &str, log: &str, etcd: Option<&str>) -> Result<Listing, CallError> {
-        let functions = [manager(&self.state.host).script(), read_data_dir::FUNCTIONS, read_data_dir::TEMPORARY_ETCD];
-        let list = Script::new(&functions, "op_list").with("member", member).with("log", log);
+        let list = Script::new(EntryPoint::ListDataFiles).with("member", member).with("log", log);
         Ok(Listing::read(&self.run_query(&list.with_optional("etcd", etcd)).await?))
     }
 

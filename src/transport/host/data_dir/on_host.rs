@@ -8,8 +8,7 @@ use crate::etcd_files::judge::{Judged, Lookup, Task};
 use crate::etcd_files::key_sample::KeySample;
 use crate::etcd_files::summary::Summary;
 use crate::etcd_files::wal::{EntryId, SegmentName};
-use crate::op::host::read_data_dir;
-use crate::op::host::script::Script;
+use crate::op::host::script::{EntryPoint, Script};
 use crate::op::{self, CallError, Fault};
 use crate::transport::host::shell::Feed;
 use crate::transport::host::transfer::with_codec;
@@ -129,7 +128,7 @@ impl HostCall<'_> {
 
     /// The output is empty if the reader cannot run.
     async fn run_reader(&self, reader: &[u8], argv: Vec<String>) -> Result<String, CallError> {
-        let script = Script::new(&[read_data_dir::FUNCTIONS], "eval \"op_judge $words\"").with("words", join(argv));
+        let script = Script::new(EntryPoint::RunReader).with("words", join(argv));
         let codec = self.best_codec().await?;
         let reader = codec.compress(reader).map_err(|error| self.not_sent(Fault::Unsupported, error.to_string()))?;
 

@@ -9,8 +9,7 @@ use crate::cluster::inventory::address::parse_url;
 use crate::host::service::{ServiceState, titled};
 use crate::op::CallError;
 use crate::op::data_dir::{DataDirState, MemberRole, SetAsideData};
-use crate::op::host::read_data_dir;
-use crate::op::host::script::{OWNER, Script};
+use crate::op::host::script::{EntryPoint, Script};
 use crate::transport::host::frame::Frame;
 
 /// The most ignored directories that are named.
@@ -89,7 +88,7 @@ impl HostCall<'_> {
     ) -> Result<(), CallError> {
         let separate = service.storage.wal_dir.as_ref().filter(|_| service.nested_wal_dir().is_none());
         let log = separate.map_or("", String::as_str);
-        let query = Script::new(&[OWNER, read_data_dir::FUNCTIONS], "op_old_data")
+        let query = Script::new(EntryPoint::FindSetAsideData)
             .with("data", data)
             .with("log", log)
             .with("user", service.unit.user.as_deref().unwrap_or_default());

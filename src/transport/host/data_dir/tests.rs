@@ -6,6 +6,7 @@ use crate::etcd_files::judge::Judged;
 use crate::etcd_files::summary::Summary;
 use crate::etcd_files::wal::{HardState, MemberChange, ReplayedLog};
 use crate::op::data_dir::MemberRole;
+use crate::op::host::script::Fragment;
 
 fn joined(index: u64, member: u64) -> MemberChange {
     MemberChange {
@@ -58,7 +59,7 @@ fn intact_data_dir_reports_last_entry_and_voters() {
 #[expect(clippy::disallowed_methods, reason = "the shell function is under test")]
 fn damage_after_panic(message: &str, error: &str) -> Option<String> {
     let log = format!("{{\"level\":\"panic\",\"msg\":\"{message}\",\"error\":\"{error}\"}}\npanic: {message}\n");
-    let script = format!("{}\nprintf %s \"$0\" | why_ended", read_data_dir::FUNCTIONS);
+    let script = format!("{}\nprintf %s \"$0\" | why_ended", Fragment::ReadDataDir.text());
     let output = std::process::Command::new("sh").args(["-c", &script, &log]).output().unwrap();
 
     let exit_message = String::from_utf8(output.stdout).ok();

@@ -8,9 +8,8 @@ use super::HostCall;
 use crate::base::sort::StableSort;
 use crate::op::CallError;
 use crate::op::data_dir::DataDirState;
-use crate::op::host::read_data_dir;
-use crate::op::host::script::{OWNER, Script};
-use crate::op::host::upgrade_backups::{self, UpgradeBackup};
+use crate::op::host::script::{EntryPoint, Script};
+use crate::op::host::upgrade_backups::UpgradeBackup;
 
 /// The most copies that are read in search of an intact one.
 const MOST: usize = 4;
@@ -27,8 +26,7 @@ impl HostCall<'_> {
         &self,
         prefix: &str,
     ) -> Result<Vec<UpgradeBackup>, CallError> {
-        let functions = [OWNER, read_data_dir::FUNCTIONS, upgrade_backups::FUNCTIONS];
-        let frame = self.run_query(&Script::new(&functions, "op_upgrade_backups").with("prefix", prefix)).await?;
+        let frame = self.run_query(&Script::new(EntryPoint::FindUpgradeBackups).with("prefix", prefix)).await?;
         let mut listed: Vec<_> = frame.all_texts("backup").iter().filter_map(|record| parse(record)).collect();
         listed.stable_sort_by_key(|(taken, path, _)| Reverse((*taken, path.clone())));
         let mut found = Vec::new();

@@ -6,8 +6,7 @@ use futures_util::FutureExt;
 use futures_util::future::join_all;
 
 use super::*;
-use crate::op::host::script::Script;
-use crate::transport::host::shell::Feed;
+use crate::transport::host::shell::{Feed, Payload};
 
 impl World {
     fn count_requests(&self) -> u64 {
@@ -62,7 +61,7 @@ async fn a_script_that_exits_on_the_host_does_not_end_the_others_of_its_request(
     let state = world.hosts.host_state("h", "exit").unwrap();
     let queued_ms = AtomicU64::new(0);
     let call = world.hosts.new_call(&state, "exit".to_owned(), TIMEOUT, &queued_ms, &NoProgress);
-    let exit = call.scripts().step(&Script::new(&[], "exit 7"), Feed::Lifeline);
+    let exit = Ok(Payload { text: "exit 7\n".to_owned(), feed: Feed::Lifeline, is_repeatable: true });
 
     let (exited, other) = tokio::join!(biased; call.run_batched(exit), world.stat(&paths[0]));
     assert_eq!(exited.unwrap_err().message, "the host's shell exited with status 7");

@@ -10,10 +10,8 @@ use super::*;
 use crate::base::hash::sha256_hex;
 use crate::base::quote::quote;
 use crate::etcd_files::archive::head;
-use crate::op::host::script::OWNER;
-use crate::op::host::{ManualContext, read_data_dir};
+use crate::op::host::ManualContext;
 use crate::transport::host::frame::Frame;
-use crate::transport::host::script::COMMON;
 use crate::transport::process;
 
 /// Accounts that do not exist on this machine.
@@ -94,8 +92,8 @@ fn data_directory(world: &World, name: &str, owner: u32) -> String {
 /// The records of a search for old data, limited to this test's directory, with paths relative to it.
 async fn search(world: &World, user: &str, key: &str) -> Vec<String> {
     let [data, log] = ["lib/etcd/data", "lib/etcd/wal"].map(|name| quote(&world.path(name)));
-    let functions = read_data_dir::FUNCTIONS;
-    let script = format!("{COMMON}{OWNER}{functions}data={data} log={log} user={user}\nop_old_data\necho end N 0");
+    let functions = join_fragments(&[Fragment::Common, Fragment::Owner, Fragment::ReadDataDir]);
+    let script = format!("{functions}data={data} log={log} user={user}\nop_old_data\necho end N 0");
     let ended = process::run(&["sh", "-c", &script], &[], TIMEOUT).await.unwrap();
     let records = Frame::parse(ended.stdout.as_bytes(), "N").unwrap().all_texts(key);
     let relative = |record: &String| Some(record.split_once(&world.path("lib/"))?.1.trim_end().to_owned());

@@ -3,7 +3,6 @@
 use super::links::runs_as_root;
 use super::*;
 use crate::base::quote::quote;
-use crate::transport::host::script::COMMON;
 use crate::transport::process;
 
 const CONTAINER: &str =
@@ -32,7 +31,8 @@ start() {
 /// Runs the script, and returns the lines of its output.
 async fn lines_of(script: &str) -> Vec<String> {
     let world = World::new();
-    let script = format!("cd {} || exit\n{COMMON}{SETUP}{script}", quote(&world.path("")));
+    let common = Fragment::Common.text();
+    let script = format!("cd {} || exit\n{common}{SETUP}{script}", quote(&world.path("")));
     let argv = ["unshare", "--pid", "--kill-child", "--mount-proc", "sh", "-c", &script];
     let ended = process::run(&argv, &[], TIMEOUT).await.unwrap();
     assert_eq!((ended.code, ended.stderr.as_str()), (Some(0), ""), "{}", ended.stdout);

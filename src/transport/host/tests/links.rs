@@ -6,9 +6,6 @@ use std::os::unix::fs::{MetadataExt, chown, symlink};
 use super::*;
 use crate::base::hash::sha256_hex;
 use crate::op;
-use crate::op::host::script::FILE;
-use crate::op::host::upgrade;
-use crate::transport::host::script::COMMON;
 use crate::transport::process;
 
 /// An account that does not exist on this machine.
@@ -217,7 +214,8 @@ async fn upgrade_does_not_follow_links() {
     let sent = planted.world.path("sent");
     write(&sent, "a newer etcd");
     planted.link(&["new", "bin.etcdops-new", "bin"]);
-    let script = [COMMON, FILE, upgrade::FUNCTIONS, "exchange \"$1\" \"$2\""].join("\n");
+    let script = [Fragment::Common.text(), Fragment::Files.text(), Fragment::Upgrade.text(), "exchange \"$1\" \"$2\""]
+        .join("\n");
     let binary = planted.path("bin");
     let argv = ["bash", "-c", &script, "upgrade", &sent, &binary];
     let ended = process::run(&argv, &[], Duration::from_secs(60)).await.unwrap();
@@ -242,7 +240,8 @@ async fn upgrade_replaces_all_binaries_or_none() {
     let around = "go_back() { again='etcd still runs'; }; place_of() { printf %s \"$programs/$1\"; }\n\
                   way=programs what=$1 version=1 old=$1/kept programs=$2; mkdir \"$old\"\n\
                   case $3 in none) place_of() { [ \"$1\" = etcd ] || set -- none/x; printf %s \"$programs/$1\"; } ;; esac";
-    let script = [COMMON, FILE, upgrade::FUNCTIONS, around, "install_version"].join("\n");
+    let script = [Fragment::Common.text(), Fragment::Files.text(), Fragment::Upgrade.text(), around, "install_version"]
+        .join("\n");
     let dir = planted.path("");
     let install = async |tools: &str| {
         let argv = ["bash", "-c", &script, "upgrade", &sent, dir.trim_end_matches('/'), tools];

@@ -1,25 +1,16 @@
 //! The shell functions of an upgrade that need root.
 
 use super::*;
-use crate::op::host::script::FILE;
-use crate::op::host::{check_flags, upgrade, write_file};
-use crate::transport::host::script::COMMON;
+use crate::op::host::script::Fragment::{
+    CheckFlags, Common, Files, FlagProbe, Runnable, Upgrade, UpgradeSettings, WriteFile,
+};
 use crate::transport::process;
 
 /// The output of a script that root runs in a new directory, which only root can enter.
 async fn as_root(steps: &str) -> String {
     let begin = "directory=$(mktemp -d) && cd \"$directory\" || exit 1; at_end 'rm -rf \"$directory\"'";
-    let script = [
-        COMMON,
-        FILE,
-        check_flags::FUNCTIONS,
-        write_file::FUNCTIONS,
-        upgrade::SETTINGS,
-        upgrade::FUNCTIONS,
-        begin,
-        steps,
-    ]
-    .join("\n");
+    let functions = [Common, Files, Runnable, FlagProbe, CheckFlags, WriteFile, UpgradeSettings, Upgrade];
+    let script = format!("{}{begin}\n{steps}", join_fragments(&functions));
     let argv = ["sudo", "-n", "sh", "-c", &script];
     let argv = if rustix::process::geteuid().is_root() { &argv[2..] } else { &argv };
     let ended = process::run(argv, &[], Duration::from_secs(60)).await.unwrap();

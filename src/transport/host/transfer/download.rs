@@ -2,8 +2,7 @@
 
 use super::{TYPICAL_PERCENT, choose_codec, with_codec};
 use crate::base::frame::Frame;
-use crate::op::host::read_data_dir;
-use crate::op::host::script::Script;
+use crate::op::host::script::{EntryPoint, Script};
 use crate::op::{CallError, Fault};
 use crate::transport::compression::Codec;
 use crate::transport::host::HostCall;
@@ -20,7 +19,7 @@ impl HostCall<'_> {
         length: u64,
     ) -> Result<(Vec<u8>, u64), CallError> {
         let script = |codec| {
-            let read = Script::new(&[read_data_dir::FUNCTIONS], "op_range");
+            let read = Script::new(EntryPoint::ReadRange);
             with_codec(read.with("path", path).with("offset", offset).with("length", length), codec)
         };
         let parse = |frame: Frame, codec: Codec| {

@@ -6,7 +6,7 @@
 use std::time::{Duration, Instant};
 
 use crate::op::CallError;
-use crate::op::host::script::Script;
+use crate::op::host::script::{EntryPoint, Script};
 use crate::transport::host::HostCall;
 use crate::transport::host::shell::{Feed, Payload};
 
@@ -46,7 +46,7 @@ impl HostCall<'_> {
     /// `max_speedup` is above 1 if the earlier probes have shared the link with other hosts, and these do not.
     pub(super) async fn measure_link(&self, probe_count: u32, max_speedup: u32) -> Result<u64, CallError> {
         let call = self.subquery(self.state, "measure the link");
-        let discard = Script::new(&[], "cat >/dev/null");
+        let discard = Script::new(EntryPoint::DiscardInput);
 
         let mut link = self.state.transfer.link.lock().await;
         while link.probe_count < probe_count {

@@ -16,9 +16,8 @@ use self::estimate::Transfer;
 use self::link::{LinkSpeed, MAX_PROBES};
 use super::HostCall;
 use super::request::nonce;
-use super::script::COMPRESSION;
 use crate::op::CallError;
-use crate::op::host::script::Script;
+use crate::op::host::script::{EntryPoint, Script};
 use crate::transport::compression::Codec;
 use crate::transport::lock;
 
@@ -81,9 +80,8 @@ async fn choose_codec(hosts: &[&HostCall<'_>], size: u64, percent: u64) -> Resul
     Ok(codec)
 }
 
-/// Gives a script the functions of `compression.sh`.
-pub(super) fn with_codec(mut script: Script, codec: Codec) -> Script {
-    script.functions.push(COMPRESSION);
+/// Sets the variables of `compression.sh`.
+pub(super) fn with_codec(script: Script, codec: Codec) -> Script {
     script.with("codec", codec.name()).with("boundary", nonce())
 }
 
@@ -98,7 +96,7 @@ impl HostCall<'_> {
             if self.state.ssh.is_none() {
                 return Ok(Vec::new());
             }
-            let names = self.run_query(&Script::new(&[COMPRESSION], "list_codecs")).await?.all_texts("codec");
+            let names = self.run_query(&Script::new(EntryPoint::ListCodecs)).await?.all_texts("codec");
             let is_listed = |codec: &Codec| names.iter().any(|name| name == codec.name());
             Ok(CODECS.into_iter().filter(is_listed).collect())
         };

@@ -11,12 +11,10 @@ use tokio::sync::{Mutex, mpsc, oneshot};
 use super::{TYPICAL_PERCENT, choose_codec, with_codec};
 use crate::base::hash::{Sha256, hex};
 use crate::base::timeouts;
-use crate::op::host::read_data_dir;
-use crate::op::host::script::{FILE, Script};
+use crate::op::host::script::{EntryPoint, Script};
 use crate::op::{CallError, Fault, ProgressSink};
 use crate::transport::compression::Codec;
 use crate::transport::host::HostCall;
-use crate::transport::host::script::RECEIVE;
 use crate::transport::host::shell::Feed;
 use crate::transport::host::wire::{Flow, Portion};
 
@@ -35,8 +33,8 @@ pub(in super::super) async fn copy(
     (to, path): (&HostCall<'_>, &str),
     sha256: &str,
 ) -> Result<(), CallError> {
-    let read = Script::new(&[read_data_dir::FUNCTIONS], "op_stream").with("path", file);
-    let receive = Script::new(&[FILE, RECEIVE], "receive").with("path", path).with("sha256", sha256);
+    let read = Script::new(EntryPoint::StreamFile).with("path", file);
+    let receive = Script::new(EntryPoint::ReceiveFile).with("path", path).with("sha256", sha256);
     let to = to.subquery(to.state, "receive the file");
     stream((from, read), (&to, receive)).await.map(drop)
 }

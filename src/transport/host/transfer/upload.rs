@@ -16,11 +16,10 @@ use super::estimate::Transfer;
 use super::{TYPICAL_PERCENT, choose_codec, with_codec};
 use crate::base::directory;
 use crate::op::host::UploadEstimate;
-use crate::op::host::script::{FILE, Script};
+use crate::op::host::script::{EntryPoint, Script};
 use crate::op::{self, CallError, Fault, ProgressSink, Tag};
 use crate::transport::compression::{Codec, CompressionEstimate};
 use crate::transport::host::HostCall;
-use crate::transport::host::script::RECEIVE;
 use crate::transport::host::shell::Feed;
 use crate::transport::host::wire::Flow;
 use crate::transport::lock;
@@ -171,7 +170,7 @@ impl HostCall<'_> {
         let file = ChunkedFile::for_host(file, self, |error| unreadable(Fault::Missing, error)).await?;
         let file = uploads.share(&put.local, file);
 
-        let receive = Script::new(&[FILE, RECEIVE], "receive").with("path", &put.path).with("sha256", &put.sha256);
+        let receive = Script::new(EntryPoint::ReceiveFile).with("path", &put.path).with("sha256", &put.sha256);
         let receive = with_codec(receive.with("size", file.size), file.codec);
         let (sender, receiver) = mpsc::channel(1);
         let flow = Flow::In(receiver.into());
