@@ -1,26 +1,40 @@
-//! The state of a member's data directory.
+//! The state of a member's data directory, and every judgment about it.
+//!
+//! - Can etcd start from it? See `integrity`.
+//! - Which of two has the newer data? See `relation`.
+//! - Does the host have better data elsewhere? See `set_aside`.
 
 mod entry_evidence;
+mod exit_message;
+mod integrity;
 mod key_evidence;
+mod listing;
+mod member_dir;
+mod membership;
+mod peer_address;
 mod raft_evidence;
 mod relation;
+mod set_aside;
 
-use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
-use jiff::Timestamp;
 use serde::Serialize;
 
+pub use self::integrity::{CheckedFiles, SegmentSelection};
 pub use self::key_evidence::MIN_BUMP;
+pub use self::listing::Listing;
+pub use self::member_dir::{MemberDir, MemberPaths};
+pub use self::peer_address::{DoubtedPeerUrl, resolves_to_host};
 pub use self::raft_evidence::MIN_COMMON_VOTERS;
 pub use self::relation::{Proof, Relation};
-use crate::base::sort::StableSort;
+pub use self::set_aside::{FoundData, SetAsideData, SetAsideSearch};
 use crate::cluster::member::{Id, Member};
 use crate::cluster::version::Version;
 use crate::etcd_files::Manifest;
 use crate::etcd_files::key_sample::KeySample;
 use crate::etcd_files::leased::Leased;
 use crate::etcd_files::wal::{EntryId, Position, WalSample, WalSpan};
+use crate::host::service::ServiceState;
 
 /// The content of a host's data directory. Read without changing it; while etcd runs it may be a moment old.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -126,77 +140,6 @@ pub struct WalEnd {
     pub request: u64,
 }
 
-/// An intact data directory that was moved aside, by hand or by an earlier run.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct SetAsideData {
-    pub path: String,
-    pub member: Option<Id>,
-    pub cluster: Option<Id>,
-    pub voters: Vec<Id>,
-    pub commit: u64,
-    pub last_term: u64,
-    pub last_index: u64,
-    /// The highest revision that it can have after a start.
-    pub revision: u64,
-    /// When its database was written to last, in seconds since the epoch.
-    pub modified: i64,
-    /// It depends on the separate WAL directory that etcd currently uses.
-    pub uses_current_wal: bool,
-    /// Its separate WAL directory, if that was moved aside too.
-    pub wal_dir: Option<String>,
-    /// `path` is the `member` subdirectory rather than a full data directory.
-    pub is_member_subdir: bool,
-    pub leased: Leased,
-    pub members: Vec<Member>,
-    /// The size of the database file in bytes.
-    pub db_size: u64,
-    /// It contains keys of Kubernetes.
-    pub kubernetes: bool,
-    /// The committed requests in its WAL that its database has not applied. `revision` counts each as a write.
-    pub unapplied: u64,
-    /// It has an alarm or authentication, either of which can keep etcdops from changing its membership.
-    pub is_restricted: bool,
-    /// The oldest version of etcd that can start from it.
-    pub needed_version: Option<Version>,
-    pub samples: Vec<KeySample>,
-}
-
-impl SetAsideData {
-    /// A sort key for voters of the same cluster. Newer data ranks higher.
-    pub fn rank(&self) -> (u64, u64, u64) {
-        (self.commit, self.last_term, self.last_index)
-    }
-
-    /// Whether a restore has built it, and has not put it in place yet.
-    pub fn is_staged(&self) -> bool {
-        self.path.rsplit_once('.').is_some_and(|(stem, suffix)| suffix == "new" && stem.contains(".etcdops-"))
-    }
-
-    /// A lower bound on the revision. Unapplied requests, such as lease grants and failed transactions, may not raise
-    /// it.
-    pub fn stored_revision(&self) -> u64 {
-        self.revision.saturating_sub(self.unapplied)
-    }
-
-    /// Sorts by cluster, the most recently written first, and then by descending rank.
-    pub fn sort_newest_first(found: &mut [Self]) {
-        let mut last_written: BTreeMap<Option<Id>, i64> = BTreeMap::new();
-        for data in &*found {
-            let latest = last_written.entry(data.cluster).or_default();
-            *latest = data.modified.max(*latest);
-        }
-
-        found.stable_sort_by_key(|data| Reverse((last_written[&data.cluster], data.cluster, data.rank())));
-    }
-
-    /// `cluster 9 (revision 36, last written 2026-11-20 03:00 UTC)`
-    pub fn describe_origin(&self) -> String {
-        let cluster = self.cluster.map_or_else(|| "an unknown cluster".to_owned(), |id| format!("cluster {id}"));
-        let written = Timestamp::from_second(self.modified).unwrap_or_default();
-        format!("{cluster} (revision {}, last written {})", self.revision, written.strftime("%Y-%m-%d %H:%M UTC"))
-    }
-}
-
 /// The member's role, according to its data directory.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
@@ -217,6 +160,20 @@ pub fn replay_space(data_size: u64) -> u64 {
 }
 
 impl DataDirState {
+    /// What is known before any file is read.
+    pub fn from_service(service: &ServiceState) -> Self {
+        Self {
+            data_dir: service.storage.data_dir.clone(),
+            wal_dir: service.storage.wal_dir.clone(),
+            has_data: service.storage.data_dir_exists && !service.storage.data_dir_empty,
+            running: service.process.main_pid.is_some() || !service.storage.holders.is_empty(),
+            has_unit: service.unit.exists,
+            fenced: service.changes.fenced,
+            version: service.software.version,
+            ..Self::default()
+        }
+    }
+
     /// A database outside a data directory, for [`Self::relation_to`].
     pub fn from_database(cluster: Option<Id>, revision: u64, samples: Vec<KeySample>) -> Self {
         Self { has_data: true, database_intact: true, cluster, revision, samples, ..Self::default() }
@@ -232,20 +189,6 @@ impl DataDirState {
             last_index: wal_end.index,
             alarms: content.alarms.clone(),
             ..Self::from_database(manifest.source.cluster_id, content.store_revision(), samples)
-        }
-    }
-
-    /// etcd can start from it.
-    pub fn is_intact(&self) -> bool {
-        self.has_data && self.damage.is_empty() && self.member.is_some()
-    }
-
-    /// The reason why the data is not intact; empty if it is.
-    pub fn describe_damage(&self) -> String {
-        if self.has_data {
-            self.damage.join("; ")
-        } else {
-            format!("no data in {}", self.data_dir.as_deref().unwrap_or("its data directory"))
         }
     }
 

@@ -31,7 +31,7 @@ impl ServiceState {
                     "write it as a literal path",
                 );
             }
-            if let Some(source) = self.bound_over(path) {
+            if let Some(source) = self.find_bind_mount_source(path) {
                 let message = format!("the unit mounts {source} over the {what} directory {path}");
                 return doubt(message, "remove that BindPaths= entry, and give etcd the path on the host");
             }
@@ -52,7 +52,7 @@ impl ServiceState {
     }
 
     /// The other directory that the unit's `BindPaths=` mounts at or above this path.
-    fn bound_over(&self, path: &str) -> Option<&str> {
+    fn find_bind_mount_source(&self, path: &str) -> Option<&str> {
         let units = self.config.files.iter().filter(|file| matches!(file.kind, ConfigKind::Unit | ConfigKind::DropIn));
         let lines = units.filter_map(|file| file.text.as_deref()).flat_map(str::lines);
         // An empty assignment resets the list.

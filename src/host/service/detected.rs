@@ -28,9 +28,9 @@ impl ServiceManager for Detected {
         )
     }
 
-    fn read(&self, host: &Host, records: &Frame, service: &mut ServiceState) -> ConfigState {
+    fn read_service(&self, host: &Host, records: &Frame, service: &mut ServiceState) -> ConfigState {
         let kind = records.text("kind").as_deref().and_then(ServiceKind::named);
-        manager_for_kind(kind.unwrap_or_default()).read(host, records, service)
+        manager_for_kind(kind.unwrap_or_default()).read_service(host, records, service)
     }
 
     fn manual_commands(

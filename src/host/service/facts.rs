@@ -7,15 +7,23 @@ use crate::base::frame::Frame;
 use crate::cluster::metrics::OpenFiles;
 
 /// Clock ticks per second in /proc, on every Linux that etcd runs on.
-const TICKS: u64 = 100;
+const TICKS_PER_SECOND: u64 = 100;
 
-/// The state of a running service, and of a stopped one, in systemd's words.
-pub(super) const RUNNING: (&str, &str) = ("active", "running");
-pub(super) const STOPPED: (&str, &str) = ("inactive", "dead");
+/// The state of a service in systemd's terms, to which the other managers map theirs.
+#[derive(Clone, Copy)]
+pub(super) struct RunState {
+    pub(super) active: &'static str,
+    pub(super) sub: &'static str,
+}
 
-pub(super) fn set_state(service: &mut ServiceState, (active, sub): (&str, &str)) {
-    service.unit.active = active.into();
-    service.unit.sub = sub.to_owned();
+pub(super) const RUNNING: RunState = RunState { active: "active", sub: "running" };
+pub(super) const RESTARTING: RunState = RunState { active: "activating", sub: "auto-restart" };
+pub(super) const STOPPING: RunState = RunState { active: "deactivating", sub: "stop" };
+pub(super) const STOPPED: RunState = RunState { active: "inactive", sub: "dead" };
+
+pub(super) fn set_state(service: &mut ServiceState, state: RunState) {
+    service.unit.active = state.active.into();
+    service.unit.sub = state.sub.to_owned();
 }
 
 /// The records of this key, each split into its first line, the title, and the rest.
@@ -27,9 +35,8 @@ pub fn titled(records: &Frame, key: &str) -> Vec<(String, String)> {
     records.all_texts(key).iter().map(split).collect()
 }
 
-/// Reads the start time of the process and the end of its log.
-pub(super) fn read_run(service: &mut ServiceState, records: &Frame) {
-    let started = boot_to_start(records);
+pub(super) fn read_process_and_log(service: &mut ServiceState, records: &Frame) {
+    let started = parse_uptime_at_start(records);
     let since = |clock: &str| records.number::<u64>(clock).zip(started);
     service.process.started_at = since("btime").map(|(boot, started)| boot + started);
     service.process.age = since("uptime").map(|(uptime, started)| uptime.saturating_sub(started));
@@ -43,26 +50,33 @@ pub(super) fn read_run(service: &mut ServiceState, records: &Frame) {
     }
 }
 
-/// Seconds from the host's boot to the start of the process.
-fn boot_to_start(records: &Frame) -> Option<u64> {
+/// In seconds.
+fn parse_uptime_at_start(records: &Frame) -> Option<u64> {
     // Field 22 of /proc/PID/stat; the record begins with field 3.
     let ticks: u64 = records.text("stat")?.split_ascii_whitespace().nth(19)?.parse().ok()?;
-    Some(ticks / TICKS)
+    Some(ticks / TICKS_PER_SECOND)
 }
 
-/// Returns the expiry times of revert timers, and the times at which the host abandoned them, both by name.
-pub fn parse_revert_timers(frame: &Frame) -> (BTreeMap<String, String>, BTreeMap<String, String>) {
-    let mut due = BTreeMap::new();
-    let mut given_up = BTreeMap::new();
-    for (first, second) in titled(frame, "lease") {
-        let Some((name, when)) = first.trim().split_once(' ') else {
+/// Times in RFC 3339, by the name of the timer.
+#[derive(Default)]
+pub struct RevertTimers {
+    pub due: BTreeMap<String, String>,
+    /// When the host stopped retrying a revert that kept failing.
+    pub abandoned: BTreeMap<String, String>,
+}
+
+pub fn parse_revert_timers(frame: &Frame) -> RevertTimers {
+    let mut timers = RevertTimers::default();
+    for (title, abandoned_at) in titled(frame, "lease") {
+        let Some((name, due_at)) = title.trim().split_once(' ') else {
             continue;
         };
-        due.insert(name.to_owned(), when.to_owned());
-        let since = second.trim();
-        if !since.is_empty() {
-            given_up.insert(name.to_owned(), since.to_owned());
+        timers.due.insert(name.to_owned(), due_at.to_owned());
+
+        let abandoned_at = abandoned_at.trim();
+        if !abandoned_at.is_empty() {
+            timers.abandoned.insert(name.to_owned(), abandoned_at.to_owned());
         }
     }
-    (due, given_up)
+    timers
 }

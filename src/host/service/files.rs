@@ -12,7 +12,7 @@ pub struct Files(Vec<ConfigText>);
 
 impl Files {
     pub fn of(frame: &Frame) -> Self {
-        let sources = frame.all_bytes("source").iter().filter_map(|bytes| source(bytes));
+        let sources = frame.all_bytes("source").iter().filter_map(|bytes| parse_source(bytes));
         let named = [
             ("part", ConfigKind::Unit),
             ("env_file", ConfigKind::EnvFile),
@@ -37,7 +37,7 @@ impl Files {
 }
 
 /// Reads a record: four lines (kind, existence, path, resolved path), then the file.
-fn source(bytes: &[u8]) -> Option<ConfigText> {
+fn parse_source(bytes: &[u8]) -> Option<ConfigText> {
     let mut parts = bytes.splitn(5, |byte| *byte == b'\n');
     let mut line = || parts.next().and_then(|part| std::str::from_utf8(part).ok());
     let kind = match line()? {

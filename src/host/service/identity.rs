@@ -158,7 +158,7 @@ impl MemberUrls {
 }
 
 impl ServiceState {
-    /// The server that listens at these URLs. `None`: there is none, or several fit equally well.
+    /// The server that listens at these URLs, unless several match equally well.
     pub fn server_at(&self, urls: &MemberUrls) -> Option<&Server> {
         let servers = &self.identity.servers;
         let own = servers.iter().find(|server| server.is_own);
@@ -169,14 +169,16 @@ impl ServiceState {
         // The member is stopped, and another cluster uses the same ports at another address.
         let is_neighbor =
             |server: &Server| is_configured && self.network.ports_open.is_empty() && server.published.is_empty();
-        let fit = |server: &Server| {
-            let is_at = |at: &Address| server.listens.iter().chain(&server.published).any(|open| self.leads(at, open));
+        let score = |server: &Server| {
+            let is_at = |at: &Address| {
+                server.listens.iter().chain(&server.published).any(|open| self.can_reach_listener(at, open))
+            };
             // A client URL may belong to a load balancer.
             2 * u8::from(urls.peer.iter().any(is_at)) + u8::from(urls.client.iter().any(is_at))
         };
         let possible = || servers.iter().filter(|server| !is_neighbor(server));
-        let best = possible().map(fit).max().filter(|best| *best > 0)?;
-        let found: Vec<&Server> = possible().filter(|server| fit(server) == best).collect();
+        let best = possible().map(score).max().filter(|best| *best > 0)?;
+        let found: Vec<&Server> = possible().filter(|server| score(server) == best).collect();
         match found[..] {
             [only] => Some(only),
             _ => found.into_iter().find(|server| server.is_own),
@@ -226,7 +228,7 @@ impl ServiceState {
     }
 
     /// Whether a connection to this address can arrive at this listener. Names and translated addresses are not resolved.
-    fn leads(&self, at: &Address, listener: &SocketAddr) -> bool {
+    fn can_reach_listener(&self, at: &Address, listener: &SocketAddr) -> bool {
         let is_local = |ip: &IpAddr| self.start_environment.addresses.as_ref().is_none_or(|all| all.contains(ip));
         let fits = match at.host.parse::<IpAddr>() {
             Ok(ip) if ip.is_loopback() || is_local(&ip) => ip == listener.ip(),

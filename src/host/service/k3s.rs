@@ -1,7 +1,7 @@
 //! etcd as a part of k3s or rke2. Their service rewrites etcd's settings and manifest at each start, so etcdops only reads them and leaves
 //! changes to the commands of k3s and rke2.
 
-use super::facts::{RUNNING, STOPPED, read_run, set_state};
+use super::facts::{RUNNING, STOPPED, read_process_and_log, set_state};
 use super::files::Files;
 use super::{Frame, Host, Intent, ServiceManager, ServiceState};
 use crate::cluster::host::ServiceKind;
@@ -26,7 +26,7 @@ impl ServiceManager for K3s {
         concat!(include_str!("timers.sh"), include_str!("k3s.sh"))
     }
 
-    fn read(&self, _host: &Host, records: &Frame, service: &mut ServiceState) -> ConfigState {
+    fn read_service(&self, _host: &Host, records: &Frame, service: &mut ServiceState) -> ConfigState {
         let files = Files::of(records);
         service.kind = ServiceKind::K3s;
         service.unit.exists = true;
@@ -34,7 +34,7 @@ impl ServiceManager for K3s {
         set_state(service, if records.is_yes("active") { RUNNING } else { STOPPED });
         service.unit.invocation = records.text("invocation");
         service.process.main_pid = records.number("process");
-        read_run(service, records);
+        read_process_and_log(service, records);
         let command = format!("etcd\n--config-file={}", records.text("settings").unwrap_or_default());
         let read = reader::read_process(None, Vec::new(), &command, service.software.version, &|path, kind| {
             files.get(path, kind)

@@ -3,8 +3,7 @@
 use super::ServiceState;
 use crate::cluster::host::ServiceKind;
 
-/// The most characters of a reason.
-const LONGEST: usize = 300;
+const MAX_REASON_CHARS: usize = 300;
 
 /// The reason in a line of kubelet's log, such as `CrashLoopBackOff: back-off 5m0s restarting failed container=etcd`.
 pub fn reason(line: &str) -> Option<String> {
@@ -18,7 +17,7 @@ pub fn reason(line: &str) -> Option<String> {
         None if error.is_empty() => summary,
         None => format!("{summary}: {error}"),
     };
-    (!reason.is_empty()).then(|| reason.chars().take(LONGEST).collect())
+    (!reason.is_empty()).then(|| reason.chars().take(MAX_REASON_CHARS).collect())
 }
 
 /// The state of a pod that has a manifest but no process.
@@ -28,7 +27,7 @@ pub fn not_started(what: &str, reason: Option<&str>) -> String {
 }
 
 impl ServiceState {
-    /// The state of a static pod, for a wait. `None`: etcd is not a static pod.
+    /// The state in words, if etcd is a static pod.
     pub fn pod_state(&self) -> Option<String> {
         (self.kind == ServiceKind::StaticPod).then(|| match (self.is_active(), self.process.main_pid.is_some()) {
             (true, false) => not_started("etcd", self.kubernetes.kubelet_reason.as_deref()),

@@ -44,7 +44,7 @@ use crate::host::settings::overriding::OverridePath;
 pub use active_state::ActiveState;
 pub use clock::{ClockState, HostClock, WrongClock};
 pub use directories::{Directories, DirectoryObstacle, NewDirectory};
-pub use facts::{parse_revert_timers, titled};
+pub use facts::{RevertTimers, parse_revert_timers, titled};
 pub use files::Files;
 pub use leftovers::LeftoversState;
 pub use moved::AddressChange;
@@ -116,7 +116,7 @@ pub trait ServiceManager: Sync {
 
     /// Parses the output of `facts` and `sources`. Stores the current state in `service`, and returns the configuration
     /// for the next start.
-    fn read(&self, host: &Host, records: &Frame, service: &mut ServiceState) -> ConfigState;
+    fn read_service(&self, host: &Host, records: &Frame, service: &mut ServiceState) -> ConfigState;
 
     /// The commands that an operator would run on the host for `intent`, if any. `fence` is the path of the file that
     /// prevents etcd from starting.

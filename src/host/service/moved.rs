@@ -19,18 +19,18 @@ pub struct AddressChange {
     pub new: IpAddr,
 }
 
-/// The addresses in a list of URLs that identify one machine.
-fn addresses(urls: &str) -> impl Iterator<Item = IpAddr> {
+/// Skips the addresses that do not identify one machine.
+fn parse_addresses(urls: &str) -> impl Iterator<Item = IpAddr> {
     let all = urls.split(',').filter_map(|url| parse_url(url)?.host.parse::<IpAddr>().ok());
     all.filter(|address| !address.is_loopback() && !address.is_unspecified())
 }
 
 impl ServiceState {
     fn configured_addresses(&self, keys: [&'static str; 2]) -> impl Iterator<Item = IpAddr> {
-        keys.into_iter().flat_map(|key| addresses(self.config.value(key).unwrap_or_default()))
+        keys.into_iter().flat_map(|key| parse_addresses(self.config.value(key).unwrap_or_default()))
     }
 
-    /// `None`: unknown. A container may have addresses of its own.
+    /// This is unknown for a container, which may have addresses of its own.
     fn has_address(&self, address: IpAddr) -> Option<bool> {
         let own = self.start_environment.addresses.as_ref().filter(|_| self.config.container.is_none())?;
         Some(own.contains(&address))
@@ -46,7 +46,7 @@ impl ServiceState {
     /// An address in another network is not stale, because a router may forward it. kubeadm does not set up such
     /// forwarding, so for a static pod this applies only if one address is public and the other private.
     pub fn address_change(&self, urls: &str) -> Option<AddressChange> {
-        let old = addresses(urls).find(|address| self.has_address(*address) == Some(false))?;
+        let old = parse_addresses(urls).find(|address| self.has_address(*address) == Some(false))?;
         let is_pod = self.kind == ServiceKind::StaticPod;
         let replaces = |new: &IpAddr| match (old, *new) {
             (IpAddr::V4(old), IpAddr::V4(new)) => {
@@ -61,7 +61,8 @@ impl ServiceState {
 
     /// How to replace a lost address in etcd's configuration, with a template variable for the host.
     pub fn replace_address(&self, old: IpAddr, new: Option<IpAddr>) -> Hint {
-        let has_old = |key: &&str| addresses(self.config.value(key).unwrap_or_default()).any(|address| address == old);
+        let has_old =
+            |key: &&str| parse_addresses(self.config.value(key).unwrap_or_default()).any(|address| address == old);
         let places =
             LISTEN.into_iter().chain(ADVERTISE).filter(has_old).filter_map(|key| self.config.locate_setting(key));
         let mut files: Vec<String> = places.map(|place| place.path).collect();

@@ -3,7 +3,7 @@
 
 use std::path::Path;
 
-use super::facts::{RUNNING, STOPPED, read_run, set_state, titled};
+use super::facts::{RUNNING, STOPPED, read_process_and_log, set_state, titled};
 use super::files::Files;
 use super::{Frame, Host, Intent, ServiceManager, ServiceState};
 use crate::base::quote::{join, quote};
@@ -12,12 +12,12 @@ use crate::host::settings::{ConfigKind, ConfigState, ConfigText, reader};
 
 pub(super) struct Process;
 
-fn dir(host: &Host) -> &Path {
+fn process_dir(host: &Host) -> &Path {
     host.service.process_dir.as_deref().unwrap_or(Path::new(""))
 }
 
-fn file(host: &Host, name: &str) -> String {
-    dir(host).join(name).display().to_string()
+fn process_file(host: &Host, name: &str) -> String {
+    process_dir(host).join(name).display().to_string()
 }
 
 impl ServiceManager for Process {
@@ -29,11 +29,11 @@ impl ServiceManager for Process {
         false
     }
 
-    fn read(&self, host: &Host, records: &Frame, service: &mut ServiceState) -> ConfigState {
+    fn read_service(&self, host: &Host, records: &Frame, service: &mut ServiceState) -> ConfigState {
         read_state(service, records);
         let files = Files::of(records);
         let argv = records.text("argv");
-        let argv = argv.map(|text| ConfigText::new(&file(host, "argv"), ConfigKind::Unit, Some(text)));
+        let argv = argv.map(|text| ConfigText::new(&process_file(host, "argv"), ConfigKind::Unit, Some(text)));
         let env_files = titled(records, "env_file").into_iter();
         let env_files = env_files.map(|(path, _)| files.get(&path, ConfigKind::EnvFile)).collect();
         let added = records.all_texts("args").join("\n");
@@ -48,9 +48,9 @@ impl ServiceManager for Process {
         _service: Option<&ServiceState>,
     ) -> Option<Vec<String>> {
         Some(vec![match intent {
-            Intent::Inspect => join(["cat", &file(host, "pid")]),
-            Intent::ReadConfig => join(["cat", &file(host, "argv"), &file(host, "env")]),
-            Intent::Log { lines } => join(["tail", "-n", &lines.to_string(), &file(host, "log")]),
+            Intent::Inspect => join(["cat", &process_file(host, "pid")]),
+            Intent::ReadConfig => join(["cat", &process_file(host, "argv"), &process_file(host, "env")]),
+            Intent::Log { lines } => join(["tail", "-n", &lines.to_string(), &process_file(host, "log")]),
             _ => return None,
         }])
     }
@@ -73,7 +73,7 @@ impl ServiceManager for Process {
     }
 
     fn log_command(&self, host: &Host, _since: &str, _until: &str) -> String {
-        format!("less {}", quote(&file(host, "log")))
+        format!("less {}", quote(&process_file(host, "log")))
     }
 }
 
@@ -84,6 +84,6 @@ fn read_state(service: &mut ServiceState, records: &Frame) {
     set_state(service, if pid.is_some() { RUNNING } else { STOPPED });
     service.process.main_pid = pid.as_ref().and_then(|text| text.split(' ').next()?.parse().ok());
     service.unit.invocation = pid.or_else(|| records.text("ended")).map(|text| text.trim().replace(' ', "-"));
-    read_run(service, records);
+    read_process_and_log(service, records);
     service.changes.fenced = records.text("fence").is_some();
 }

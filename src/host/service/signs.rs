@@ -110,23 +110,23 @@ pub fn contains_all(line: &str, fragments: &[&str]) -> bool {
 /// The messages that an inspection keeps from the log of the last start.
 pub fn startup_patterns() -> String {
     let others = [READY, START_TIMED_OUT, STOP_TIMED_OUT].into_iter().chain(STOPPING);
-    list(SIGNS.iter().map(|sign| sign.fragments), others)
+    format_patterns(SIGNS.iter().map(|sign| sign.fragments), others)
 }
 
 /// The messages that an inspection keeps however old they are.
 pub fn persistent_patterns() -> String {
-    list(SIGNS.iter().filter(|sign| sign.when == When::Always).map(|sign| sign.fragments), [RAFT_STATE])
+    format_patterns(SIGNS.iter().filter(|sign| sign.when == When::Always).map(|sign| sign.fragments), [RAFT_STATE])
 }
 
 /// The messages that are searched in the recent log of a running member.
 pub fn runtime_patterns() -> String {
     let own = SIGNS.iter().filter(|sign| sign.when.includes_running()).map(|sign| sign.fragments);
     let links = LINK_SIGNS.iter().map(|sign| sign.fragments);
-    list(own.chain(links), [READY, PEER_ACTIVE, RAFT_STATE].into_iter().chain(HAS_LEADER))
+    format_patterns(own.chain(links), [READY, PEER_ACTIVE, RAFT_STATE].into_iter().chain(HAS_LEADER))
 }
 
 /// One message on each line, with tabs between its words, as `log_search.sh` reads them.
-fn list(
+fn format_patterns(
     signs: impl Iterator<Item = &'static [&'static str]>,
     others: impl IntoIterator<Item = &'static str>,
 ) -> String {

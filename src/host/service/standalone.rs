@@ -2,9 +2,9 @@
 
 use serde_json::Value;
 
-use super::facts::{RUNNING, STOPPED, read_run, set_state};
+use super::facts::{RESTARTING, RUNNING, RunState, STOPPED, STOPPING, read_process_and_log, set_state};
 use super::files::Files;
-use super::systemd::running_version;
+use super::systemd::parse_container_version;
 use super::{Frame, Host, Intent, ServiceManager, ServiceState};
 use crate::base::quote::{join, quote};
 use crate::cluster::host::{Engine, ServiceKind};
@@ -39,12 +39,15 @@ impl ServiceManager for Standalone {
         }
     }
 
-    fn read(&self, host: &Host, records: &Frame, service: &mut ServiceState) -> ConfigState {
+    fn read_service(&self, host: &Host, records: &Frame, service: &mut ServiceState) -> ConfigState {
         service.kind = ServiceKind::StandaloneContainer;
         set_state(service, STOPPED);
         let json = |key: &str| serde_json::from_slice::<Value>(records.bytes(key)?).ok();
         let Some(container) = json("container") else {
-            return records.non_empty_text("engine_error").map(|error| unreachable_engine(&error)).unwrap_or_default();
+            return records
+                .non_empty_text("engine_error")
+                .map(|error| describe_unreachable_engine(&error))
+                .unwrap_or_default();
         };
         read_state(service, records, &container);
         let volumes = json("volumes").unwrap_or_default();
@@ -57,9 +60,9 @@ impl ServiceManager for Standalone {
             has_fixed_policy: records.is_yes("fixed_policy"),
         };
         let files = Files::of(records);
-        let runs = running_version(records);
-        let config = standalone::read(&inspected, runs, &|path, kind| files.get(path, kind));
-        service.software.version = runs.or_else(|| config.container.as_ref()?.version());
+        let running_version = parse_container_version(records);
+        let config = standalone::read(&inspected, running_version, &|path, kind| files.get(path, kind));
+        service.software.version = running_version.or_else(|| config.container.as_ref()?.version());
         service.unit.user.clone_from(&config.user);
         config
     }
@@ -72,7 +75,7 @@ impl ServiceManager for Standalone {
         service: Option<&ServiceState>,
     ) -> Option<Vec<String>> {
         let found = service.and_then(|service| service.config.container.as_ref());
-        let engine = found.map_or(engine_of(host), |container| container.engine.as_str());
+        let engine = found.map_or(engine_name(host), |container| container.engine.as_str());
         let name = host.service.unit.as_str();
         let fence = format!("{}/container-{name}.fence", host.state_root());
         let keep_stopped = || vec![join([engine, "update", "--restart=no", name]), join([engine, "stop", name])];
@@ -101,12 +104,12 @@ impl ServiceManager for Standalone {
     }
 
     fn start_hint(&self, host: &Host) -> String {
-        format!("on {0}: {1} logs {2}, then {1} start {2}", host.name, engine_of(host), quote(&host.service.unit))
+        format!("on {0}: {1} logs {2}, then {1} start {2}", host.name, engine_name(host), quote(&host.service.unit))
     }
 
     fn log_command(&self, host: &Host, since: &str, until: &str) -> String {
         let time = |text: &str| text.replace(" UTC", "Z").replace(' ', "T");
-        join([engine_of(host), "logs", "--since", &time(since), "--until", &time(until), &host.service.unit])
+        join([engine_name(host), "logs", "--since", &time(since), "--until", &time(until), &host.service.unit])
     }
 
     fn unsupported_reason(&self, action: &str, _service: &ServiceState) -> Option<String> {
@@ -116,12 +119,12 @@ impl ServiceManager for Standalone {
     }
 }
 
-fn engine_of(host: &Host) -> &'static str {
+fn engine_name(host: &Host) -> &'static str {
     host.service.engine.unwrap_or(Engine::Docker).name()
 }
 
 /// The container may exist, and may even be running.
-fn unreachable_engine(error: &str) -> ConfigState {
+fn describe_unreachable_engine(error: &str) -> ConfigState {
     let message = format!("the container engine does not respond: {error}");
     let remedy = "start the container engine, for example with `systemctl start docker`".to_owned();
     ConfigState {
@@ -137,11 +140,11 @@ fn read_state(service: &mut ServiceState, records: &Frame, container: &Value) {
     let status = text("/State/Status");
     let state = match status {
         "running" => RUNNING,
-        "paused" => ("active", "paused"),
-        "restarting" => ("activating", "auto-restart"),
-        "stopping" | "removing" => ("deactivating", "stop"),
+        "paused" => RunState { active: "active", sub: "paused" },
+        "restarting" => RESTARTING,
+        "stopping" | "removing" => STOPPING,
         _ if code.is_none_or(|code| STOPPED_CLEANLY.contains(&code)) => STOPPED,
-        _ => ("failed", "failed"),
+        _ => RunState { active: "failed", sub: "failed" },
     };
     set_state(service, state);
     service.unit.exists = true;
@@ -152,5 +155,5 @@ fn read_state(service: &mut ServiceState, records: &Frame, container: &Value) {
     service.unit.enabled =
         if records.is_yes("boots") { Some(true) } else { records.is_yes("policy_saved").then_some(false) };
     service.changes.fenced = records.text("fence").is_some();
-    read_run(service, records);
+    read_process_and_log(service, records);
 }

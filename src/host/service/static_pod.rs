@@ -1,6 +1,6 @@
 //! A static pod. Kubelet runs etcd as long as its manifest is in kubelet's directory, so etcdops starts and stops etcd by moving that file.
 
-use super::facts::{RUNNING, STOPPED, read_run, set_state};
+use super::facts::{RESTARTING, RUNNING, STOPPED, STOPPING, read_process_and_log, set_state};
 use super::files::Files;
 use super::{Frame, Host, Intent, ServiceManager, ServiceState};
 use crate::base::quote::{join, quote};
@@ -23,7 +23,7 @@ impl ServiceManager for StaticPod {
         )
     }
 
-    fn read(&self, _host: &Host, records: &Frame, service: &mut ServiceState) -> ConfigState {
+    fn read_service(&self, _host: &Host, records: &Frame, service: &mut ServiceState) -> ConfigState {
         let files = Files::of(records);
         let manifests: Vec<ConfigText> = files.all(ConfigKind::Manifest).cloned().collect();
         let aside = records.text("aside").unwrap_or_default();
@@ -57,7 +57,7 @@ impl ServiceManager for StaticPod {
     ) -> Option<Vec<String>> {
         let manifest = service.and_then(|service| service.unit.file.as_deref()).unwrap_or(DEFAULT_MANIFEST);
         let logs = service.and_then(|service| service.kubernetes.pod_logs_dir.as_deref()).unwrap_or("/var/log/pods");
-        Some(commands_for(fence, intent, manifest, logs))
+        Some(list_manual_commands(fence, intent, manifest, logs))
     }
 
     fn settings_hint(&self) -> (&'static str, Option<&'static str>) {
@@ -87,14 +87,14 @@ pub fn home(path: &str, aside: &str) -> String {
 
 /// The path of a changed manifest until etcd is restarted. Kubelet does not read that directory, and the hidden name keeps starts from using it as
 /// a manifest.
-fn later(path: &str, aside: &str) -> String {
+fn pending_manifest_path(path: &str, aside: &str) -> String {
     let name = path.rsplit('/').next().unwrap_or_default();
     format!("{aside}/.{name}.later")
 }
 
-/// The manifest that this file is to replace. `None`: it is not a changed manifest.
-pub fn replaced_by(later: &str) -> Option<String> {
-    let (aside, name) = later.rsplit_once('/')?;
+/// The inverse of `pending_manifest_path`.
+pub fn replaced_by(pending: &str) -> Option<String> {
+    let (aside, name) = pending.rsplit_once('/')?;
     let name = name.strip_prefix('.')?.strip_suffix(".later")?;
     aside.ends_with(".etcdops").then(|| home(&format!("{aside}/{name}"), aside))
 }
@@ -130,12 +130,15 @@ pub fn config(
     };
 
     let version = version.or_else(|| manifest::version(chosen.text.as_deref()?));
-    let later = |file: &&ConfigText| PendingManifest { path: later(&file.path, dir.aside), exists: dir.changed };
+    let to_pending = |file: &&ConfigText| PendingManifest {
+        path: pending_manifest_path(&file.path, dir.aside),
+        exists: dir.changed,
+    };
     let read = manifest::read((*chosen).clone(), version, file);
     ConfigState {
-        pending_manifest: live.first().filter(|_| !dir.linked).map(later),
+        pending_manifest: live.first().filter(|_| !dir.linked).map(to_pending),
         live: !live.is_empty(),
-        blocked: blocked(&live, dir.kubelet).or(read.blocked),
+        blocked: find_obstacle(&live, dir.kubelet).or(read.blocked),
         ..read
     }
 }
@@ -147,51 +150,50 @@ fn read_state(service: &mut ServiceState, records: &Frame, live: bool) {
     let running = records.non_empty_text("process");
     let state = match (running.is_some(), live, records.is_yes("kubelet")) {
         (true, true, _) => RUNNING,
-        (true, false, _) => ("deactivating", "stop"),
-        (false, true, true) => ("activating", "auto-restart"),
+        (true, false, _) => STOPPING,
+        (false, true, true) => RESTARTING,
         (false, ..) => STOPPED,
     };
     set_state(service, state);
     service.unit.invocation = running.as_ref().map(|process| process.trim().replace(' ', "-"));
     service.process.main_pid = running.and_then(|process| process.split(' ').next()?.parse().ok());
-    read_run(service, records);
+    read_process_and_log(service, records);
     service.kubernetes.kubelet_reason = records.text("kubelet_error").and_then(|line| super::kubelet::reason(&line));
     service.changes.fenced = records.text("fence").is_some() && !live;
 }
 
 /// A reason to change nothing on this host.
-fn blocked(live: &[&ConfigText], kubelet: bool) -> Option<Blocked> {
+fn find_obstacle(live: &[&ConfigText], has_kubelet: bool) -> Option<Blocked> {
     if let [first, others @ ..] = live
         && !others.is_empty()
     {
         // kubeadm maintains the manifest with the default name.
-        let right = live.iter().find(|file| file.path.ends_with("/etcd.yaml")).unwrap_or(first);
-        let others = live.iter().filter(|file| file.path != right.path);
+        let intended = live.iter().find(|file| file.path.ends_with("/etcd.yaml")).unwrap_or(first);
+        let others = live.iter().filter(|file| file.path != intended.path);
         let others: Vec<&str> = others.map(|file| file.path.as_str()).collect();
         return Some(Blocked {
             message: format!(
                 "kubelet runs every file in its manifest directory, and {} defines etcd as well as {}: either one may run",
                 others.join(" and "),
-                right.path
+                intended.path
             ),
             remedy: join([&["mv"][..], &others, &["/root/"]].concat()),
         });
     }
-    (!kubelet).then(|| Blocked {
+    (!has_kubelet).then(|| Blocked {
         message: "kubelet does not run, and nothing else starts and stops etcd there".to_owned(),
         remedy: "systemctl start kubelet".to_owned(),
     })
 }
 
 /// A `sed` command for the manifest, which may have been moved away.
-fn sed(script: &str, path: &str, aside: &str) -> String {
+fn format_sed_command(script: &str, path: &str, aside: &str) -> String {
     let name = path.rsplit('/').next().unwrap_or_default();
     let places = join(["ls", path, &format!("{aside}/{name}")]);
     format!("sed -i {} $({places} 2>/dev/null)", quote(script))
 }
 
-/// The commands with which an operator achieves `intent` by hand.
-fn commands_for(fence: &str, intent: Intent<'_>, path: &str, logs: &str) -> Vec<String> {
+fn list_manual_commands(fence: &str, intent: Intent<'_>, path: &str, logs: &str) -> Vec<String> {
     let (dir, name) = path.rsplit_once('/').unwrap_or(("", path));
     let aside = format!("{dir}.etcdops");
     let move_aside = || {
@@ -218,7 +220,7 @@ fn commands_for(fence: &str, intent: Intent<'_>, path: &str, logs: &str) -> Vec<
         Intent::Override { settings, .. } => {
             let flags = settings.iter().map(|(key, value)| format!("\\n\\1- --{key}={value}"));
             let flags: String = flags.collect();
-            vec![sed(&format!("s|^\\( *\\)- etcd$|&{flags}|"), path, &aside)]
+            vec![format_sed_command(&format!("s|^\\( *\\)- etcd$|&{flags}|"), path, &aside)]
         }
         Intent::DropOverride { name } => vec![format!("# take the settings of {name} out of {path} again")],
         Intent::Reload => Vec::new(),

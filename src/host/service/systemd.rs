@@ -4,7 +4,7 @@ mod manual_commands;
 
 use std::collections::BTreeMap;
 
-use super::facts::{read_run, titled};
+use super::facts::{read_process_and_log, titled};
 use super::files::Files;
 use super::{Frame, Host, Intent, ServiceManager, ServiceState};
 use crate::base::sort::CollectMap;
@@ -27,13 +27,13 @@ impl ServiceManager for Systemd {
         )
     }
 
-    fn read(&self, host: &Host, records: &Frame, service: &mut ServiceState) -> ConfigState {
+    fn read_service(&self, host: &Host, records: &Frame, service: &mut ServiceState) -> ConfigState {
         let properties = Properties(records.text("show").unwrap_or_default());
         read_state(service, records, &properties);
         let config = read_files(host, records, &properties, service);
         if let Some(container) = &config.container {
             service.kind = ServiceKind::Container;
-            service.software.version = running_version(records).or_else(|| container.version());
+            service.software.version = parse_container_version(records).or_else(|| container.version());
             // The unit's main process is the engine's.
             service.process.main_pid = records.number("process");
         }
@@ -47,7 +47,7 @@ impl ServiceManager for Systemd {
         intent: Intent<'_>,
         service: Option<&ServiceState>,
     ) -> Option<Vec<String>> {
-        Some(manual_commands::commands(host, fence, intent, service))
+        Some(manual_commands::list_commands(host, fence, intent, service))
     }
 
     fn settings_hint(&self) -> (&'static str, Option<&'static str>) {
@@ -67,7 +67,7 @@ impl ServiceManager for Systemd {
 }
 
 /// The version that the binary in a running container reports.
-pub(super) fn running_version(records: &Frame) -> Option<Version> {
+pub(super) fn parse_container_version(records: &Frame) -> Option<Version> {
     records.text("container_version")?.rsplit(' ').next()?.trim().parse().ok()
 }
 
@@ -108,9 +108,9 @@ fn read_state(service: &mut ServiceState, records: &Frame, properties: &Properti
     service.unit.restarts = property("NRestarts").and_then(|count| count.parse().ok()).unwrap_or(0);
     service.unit.has_job = property("Job").is_some_and(|job| job != "0");
 
-    read_run(service, records);
+    read_process_and_log(service, records);
     if !service.is_active() || service.is_restarting() {
-        service.process.exit_status = exit_status(&property);
+        service.process.exit_status = parse_exit_status(&property);
     }
     service.process.failed_for = measure_failure(records, properties);
     service.changes.fenced = records.text("fence").is_some_and(|path| service.unit.drop_ins.contains(&path));
@@ -124,7 +124,7 @@ fn measure_failure(records: &Frame, properties: &Properties) -> Option<u64> {
 }
 
 /// The exit status as shells report it: 128 plus the signal's number if a signal ended the process.
-fn exit_status(property: &dyn Fn(&str) -> Option<String>) -> Option<i32> {
+fn parse_exit_status(property: &dyn Fn(&str) -> Option<String>) -> Option<i32> {
     let status: i32 = property("ExecMainStatus")?.parse().ok()?;
     match property("ExecMainCode").as_deref() {
         Some("1") => Some(status),

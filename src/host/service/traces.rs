@@ -94,7 +94,7 @@ pub struct ClientCertificate<'a> {
 }
 
 impl ServiceState {
-    /// Why the host has no etcd. `None`: it has one, or something there suggests one under another name.
+    /// Why the host has no etcd, unless something there suggests one under another name.
     pub fn absence(&self) -> Option<Absence> {
         // The volumes of a removed container may still have the data.
         let leaves_no_traces = matches!(self.kind, ServiceKind::Process | ServiceKind::StandaloneContainer);

@@ -53,7 +53,7 @@ impl HostQuery for Leftovers {
     type Response = LeftoversState;
 
     fn parse_response(records: &Frame) -> Result<LeftoversState, String> {
-        let (timers, abandoned_timers) = parse_revert_timers(records);
+        let timers = parse_revert_timers(records);
         let lines = records.text("summaries").unwrap_or_default();
         let summaries: Vec<_> = lines.lines().filter(|line| !line.is_empty()).map(RunSummary::parse).collect();
         Ok(LeftoversState {
@@ -61,8 +61,8 @@ impl HostQuery for Leftovers {
             departed: records.is_yes("departed"),
             no_start_limit: records.is_yes("no_start_limit"),
             frozen: records.text("frozen").map(|text| text == "yes"),
-            revert_timers: timers,
-            abandoned_revert_timers: abandoned_timers,
+            revert_timers: timers.due,
+            abandoned_revert_timers: timers.abandoned,
             overrides: records.all_texts("override"),
             marker: ReadMarker::parse_response(records)?,
             unreadable_runs: summaries.iter().filter(|summary| summary.is_none()).count(),

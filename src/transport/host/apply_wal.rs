@@ -64,8 +64,11 @@ impl HostCall<'_> {
         let (to_file, from_host) = mpsc::channel(16);
         // Dropping the flow ends both transfers.
         let exchange = async { self.exchange_with(script, &Flow::Both(from_file.into(), to_file)).await };
-        let (response, sent, received) =
-            tokio::join!(exchange, input.send(to_host, self.watch), receive(from_host, input.codec, etcd.output));
+        let (response, sent, received) = tokio::join!(
+            exchange,
+            input.send(to_host, self.watch),
+            receive_database(from_host, input.codec, etcd.output)
+        );
 
         sent.map_err(local_error)?;
         let frame = response?;
@@ -75,7 +78,7 @@ impl HostCall<'_> {
     }
 }
 
-async fn receive(mut portions: mpsc::Receiver<Portion>, codec: Codec, file: &File) -> io::Result<()> {
+async fn receive_database(mut portions: mpsc::Receiver<Portion>, codec: Codec, file: &File) -> io::Result<()> {
     let mut expected_size = 0;
     let mut decoder = codec.decompress_into(file)?;
     while let Some((bytes, size)) = portions.recv().await {

@@ -5,10 +5,10 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
-use super::binaries::BinaryVersions;
 use super::frame::Frame;
-use super::{HostCall, ScriptVariables, inspect};
+use super::{HostCall, ScriptVariables};
 use crate::base::clock;
+use crate::host::inspection::{self, BinaryVersions};
 use crate::host::service::{ServiceState, UnitStatus, requirements, signs};
 use crate::host::settings::flag_check::FlagReport;
 use crate::op::host::Op as _;
@@ -40,25 +40,26 @@ impl HostCall<'_> {
     pub(super) async fn inspect_unit(&self) -> Result<UnitStatus, CallError> {
         let frame = self.run(self.scripts().direct(&op::InspectUnit.into(), &ScriptVariables::new())).await?;
         self.check_complete(&frame)?;
-        Ok(inspect::read_unit(&self.state.host, &frame))
+        Ok(inspection::parse_unit_status(&self.state.host, &frame))
     }
 
     pub(super) async fn inspect_for_upgrade(&self) -> Result<ServiceState, CallError> {
-        self.inspect_again(true, None).await
+        self.inspect_again(&op::InspectWithLinks { for_upgrade: true, ..Default::default() }).await
     }
 
     pub(super) async fn inspect_with_links(&self, op: &op::InspectWithLinks) -> Result<ServiceState, CallError> {
-        self.inspect_again(op.for_upgrade, Some(op)).await
+        self.inspect_again(op).await
     }
 
     /// The state of the service. The last inspection is reused if it started at most `max_age` before this call and nothing was changed
     /// since.
     pub(super) async fn inspected(&self, max_age: Duration) -> Result<ServiceState, CallError> {
-        let asked = Instant::now();
+        let requested = Instant::now();
         let changes = &self.state.change_count;
         let mut last = self.state.last_inspection.lock().await;
-        let is_valid =
-            |last: &&LastInspection| last.started + max_age >= asked && last.changes == changes.load(Ordering::Relaxed);
+        let is_valid = |last: &&LastInspection| {
+            last.started + max_age >= requested && last.changes == changes.load(Ordering::Relaxed)
+        };
         if let Some(last) = last.as_ref().filter(is_valid) {
             return Ok(last.service.clone());
         }
@@ -67,19 +68,16 @@ impl HostCall<'_> {
         tokio::task::yield_now().await;
         let started = Instant::now();
         let changes = changes.load(Ordering::Relaxed);
-        let service = self.inspect_again(false, None).await?;
+        let service = self.inspect_again(&op::InspectWithLinks::default()).await?;
         *last = Some(LastInspection { started, changes, service: service.clone() });
         Ok(service)
     }
 
-    async fn inspect_again(
-        &self,
-        for_upgrade: bool,
-        mut links: Option<&op::InspectWithLinks>,
-    ) -> Result<ServiceState, CallError> {
+    async fn inspect_again(&self, options: &op::InspectWithLinks) -> Result<ServiceState, CallError> {
         let host = &self.state.host;
         let mut dirs: Vec<String> = [&host.data_dir, &host.wal_dir].into_iter().flatten().cloned().collect();
 
+        let mut is_first_round = true;
         let mut peer_links = Vec::new();
         let mut leftovers = None;
         loop {
@@ -88,14 +86,11 @@ impl HostCall<'_> {
                 .with("dirs", dirs.join("\n"))
                 .with("sign_words", signs::startup_patterns())
                 .with("lasting_words", signs::persistent_patterns())
-                .flag("for_upgrade", for_upgrade)
+                .flag("for_upgrade", options.for_upgrade)
                 .with_optional("tool_probes", (!known.meets_requirements).then(requirements::build_probes))
                 .with("programs_then", known.files)
                 .with("versions_then", known.versions);
-            let inspect = match links {
-                Some(op) => op.extend(host, inspect, self.left()),
-                None => inspect,
-            };
+            let inspect = if is_first_round { options.extend(host, inspect, self.left()) } else { inspect };
 
             let started = Instant::now();
             let sent = clock::now();
@@ -103,24 +98,25 @@ impl HostCall<'_> {
             let received = clock::now();
             self.check_complete(&frame)?;
 
-            *lock(&self.state.binary_versions) = BinaryVersions::read(&frame);
-            let mut service = inspect::read(host, &frame);
-            service.clock = inspect::read_clock(sent, &frame, received);
+            *lock(&self.state.binary_versions) = BinaryVersions::parse(&frame);
+            let mut service = inspection::parse_service(host, &frame);
+            service.clock = inspection::measure_clock(sent, &frame, received);
             if let Some(listener) = *lock(&self.state.abandoned_listener) {
                 listener.hide_from(&mut service, started);
             }
-            if let Some(op) = links.take() {
-                peer_links = op.parse_links(&frame, &service);
-                leftovers = op.leftovers.then(|| op::Leftovers::parse_from_inspection(&frame).map(Arc::new));
+            if is_first_round {
+                peer_links = options.parse_links(&frame, &service);
+                leftovers = options.leftovers.then(|| op::Leftovers::parse_from_inspection(&frame).map(Arc::new));
+                is_first_round = false;
             }
 
             // A directory that the script could not guess is inspected in a second round.
-            let missed: Vec<String> = inspect::find_uninspected_paths(host, &service, &frame, &dirs);
+            let missed: Vec<String> = inspection::find_uninspected_paths(host, &service, &frame, &dirs);
             if missed.is_empty() {
                 service.network.peer_links = peer_links;
                 service.changes.leftovers = leftovers;
                 service.start_environment.needs.rejected_flags =
-                    self.rejected_flags(inspect::new_flags(&service, &frame)).await?;
+                    self.find_rejected_flags(inspection::list_new_flags(&service, &frame)).await?;
                 return Ok(service);
             }
             dirs.extend(missed);
@@ -136,8 +132,8 @@ impl HostCall<'_> {
         Err(self.error(Fault::Missing, reason))
     }
 
-    /// Those of these flags that the installed binary rejects, each with its message.
-    async fn rejected_flags(&self, flags: Vec<String>) -> Result<BTreeMap<String, String>, CallError> {
+    /// Maps each flag that the installed binary rejects to its message.
+    async fn find_rejected_flags(&self, flags: Vec<String>) -> Result<BTreeMap<String, String>, CallError> {
         if flags.is_empty() {
             return Ok(BTreeMap::new());
         }

@@ -13,29 +13,29 @@ use crate::op::host::{HostOp, ManualContext};
 use crate::op::http::HttpRequest;
 use crate::op::{self, Call, CallTarget};
 
-/// The call as shell commands, one per line. A line with `#` describes a step without a short command. `service`: the service on the host,
-/// if it was inspected; it decides the form of an override.
+/// The call as shell commands, one per line. A line with `#` describes a step without a short command. If the service was inspected, it
+/// decides the form of an override.
 pub fn manual(call: &Call, cluster: &ClusterConfig, service: Option<&ServiceState>) -> String {
     match &call.to {
         CallTarget::Host { host, op, .. } => match cluster.host(host) {
-            Some(host) => on_host(host, cluster, op, service),
+            Some(host) => format_host_call(host, cluster, op, service),
             None => format!("# {} on {}", op.description(), quote(host)),
         },
-        CallTarget::Etcd { endpoint, op } => etcdctl(cluster, endpoint, op),
-        CallTarget::Http(request) => curl(cluster, request),
+        CallTarget::Etcd { endpoint, op } => format_etcd_call(cluster, endpoint, op),
+        CallTarget::Http(request) => format_curl_command(cluster, request),
         CallTarget::V2(op) => format!("# {}", op.description()),
         CallTarget::Bastion { command, .. } => command.clone(),
         CallTarget::Local { command, .. } => command.manual_commands().join("\n"),
-        CallTarget::BackupStore(op) => backup_store::manual(cluster, op),
+        CallTarget::BackupStore(op) => backup_store::format_store_call(cluster, op),
     }
 }
 
-fn on_host(host: &Host, cluster: &ClusterConfig, op: &HostOp, service: Option<&ServiceState>) -> String {
+fn format_host_call(host: &Host, cluster: &ClusterConfig, op: &HostOp, service: Option<&ServiceState>) -> String {
     if let HostOp::PutFile(op::PutFile { local, path, .. }) = op
         && let Shell::Ssh { destination, .. } = &host.shell
     {
-        let put = as_root(host, &join(["tee", path]));
-        let ssh = ssh_command(host).unwrap_or_else(|| quote(destination));
+        let put = wrap_in_sudo(host, &join(["tee", path]));
+        let ssh = format_ssh_prefix(host).unwrap_or_else(|| quote(destination));
         let put = quote(&put);
         let in_backup_store = cluster.backup_store_dir().is_some_and(|dir| Path::new(local).starts_with(dir));
         if in_backup_store && Path::new(local).extension().is_some_and(|ending| ending == "age") {
@@ -50,25 +50,25 @@ fn on_host(host: &Host, cluster: &ClusterConfig, op: &HostOp, service: Option<&S
     if let HostOp::RelayFile(op::RelayFile { from, file, path, .. }) = op
         && let Some(source) = cluster.host(from)
     {
-        let read = typed(source, vec![join(["cat", file])]);
-        return format!("{read} | {}", typed(host, vec![format!("tee {} >/dev/null", quote(path))]));
+        let read = wrap_in_ssh(source, vec![join(["cat", file])]);
+        return format!("{read} | {}", wrap_in_ssh(host, vec![format!("tee {} >/dev/null", quote(path))]));
     }
 
     if let HostOp::SendData(op::SendData { data_dir, wal_dir, to, path }) = op
-        && let Some(goal) = cluster.host(to)
+        && let Some(destination) = cluster.host(to)
     {
-        let pack = typed(host, vec![packed(data_dir, wal_dir.as_deref())]);
+        let pack = wrap_in_ssh(host, vec![format_pack_command(data_dir, wal_dir.as_deref())]);
         let keep = format!("(umask 077; cat >{})", quote(path));
-        return format!("{pack} | {}", typed(goal, vec![keep]));
+        return format!("{pack} | {}", wrap_in_ssh(destination, vec![keep]));
     }
 
     let fence = format!("{}/{}.fenced", host.state_root(), cluster_word(&cluster.name));
     let lines = op.manual_commands(&ManualContext { host, fence: &fence, service });
-    typed(host, lines.unwrap_or_else(|| vec![format!("# {}", op.description())]))
+    wrap_in_ssh(host, lines.unwrap_or_else(|| vec![format!("# {}", op.description())]))
 }
 
-/// Packs a data directory; a separate log gets its default place in the archive.
-fn packed(data_dir: &str, wal_dir: Option<&str>) -> String {
+/// Packs a data directory; a separate WAL gets its default place in the archive.
+fn format_pack_command(data_dir: &str, wal_dir: Option<&str>) -> String {
     let pack = join(["tar", "-C", data_dir, "-cf", "-", "."]);
     let Some((above, log)) = wal_dir.and_then(|log| log.trim_end_matches('/').rsplit_once('/')) else {
         return pack;
@@ -78,20 +78,20 @@ fn packed(data_dir: &str, wal_dir: Option<&str>) -> String {
 }
 
 /// The lines as they are typed on the bastion.
-fn typed(host: &Host, lines: Vec<String>) -> String {
+fn wrap_in_ssh(host: &Host, lines: Vec<String>) -> String {
     let lines: Vec<String> = lines
         .into_iter()
-        .map(|line| match ssh_command(host) {
+        .map(|line| match format_ssh_prefix(host) {
             _ if line.starts_with('#') => format!("{line} (on {})", host.name),
-            Some(ssh) => format!("{ssh} {}", quote(&as_root(host, &line))),
+            Some(ssh) => format!("{ssh} {}", quote(&wrap_in_sudo(host, &line))),
             None => line,
         })
         .collect();
     lines.join("\n")
 }
 
-/// `ssh …` up to the command; `None`: the host is this machine.
-fn ssh_command(host: &Host) -> Option<String> {
+/// `ssh …` up to the command, unless the host is this machine.
+fn format_ssh_prefix(host: &Host) -> Option<String> {
     let Shell::Ssh { destination, user, port, config } = &host.shell else {
         return None;
     };
@@ -105,7 +105,7 @@ fn ssh_command(host: &Host) -> Option<String> {
     Some(join(argv))
 }
 
-fn as_root(host: &Host, line: &str) -> String {
+fn wrap_in_sudo(host: &Host, line: &str) -> String {
     let simple = !line.contains(['|', ';', '>', '<', '&']);
     match host.elevate {
         Become::None => line.to_owned(),
@@ -114,54 +114,55 @@ fn as_root(host: &Host, line: &str) -> String {
     }
 }
 
-fn tls_args(tls: &TlsFiles) -> Vec<String> {
+fn list_tls_flags(tls: &TlsFiles) -> Vec<String> {
     [("--cacert", &tls.ca), ("--cert", &tls.cert), ("--key", &tls.key)]
         .into_iter()
         .filter_map(|(flag, path)| path.as_ref().map(|path| format!("{flag}={}", path.display())))
         .collect()
 }
 
-/// Up to 3.3 etcdctl uses the old API unless a variable is set; from 3.6 on that variable only causes a warning.
-fn etcdctl(cluster: &ClusterConfig, endpoint: &str, op: &EtcdOp) -> String {
+fn format_etcd_call(cluster: &ClusterConfig, endpoint: &str, op: &EtcdOp) -> String {
     let Some(verb) = op.etcdctl_args(cluster) else { return String::new() };
     match op {
-        EtcdOp::Compact { revision: 0 } => compact(cluster, endpoint),
-        EtcdOp::LogEntries { count } => format!("# {count} times: {}", etcdctl_command(cluster, endpoint, &verb)),
-        _ => etcdctl_command(cluster, endpoint, &verb),
+        EtcdOp::Compact { revision: 0 } => format_compaction(cluster, endpoint),
+        EtcdOp::LogEntries { count } => format!("# {count} times: {}", format_etcdctl_line(cluster, endpoint, &verb)),
+        _ => format_etcdctl_line(cluster, endpoint, &verb),
     }
 }
 
 /// The revision is read when the typed line runs.
-fn compact(cluster: &ClusterConfig, endpoint: &str) -> String {
+fn format_compaction(cluster: &ClusterConfig, endpoint: &str) -> String {
     let status = ["endpoint", "status", "--write-out=json"].map(str::to_owned);
     let compact = ["compact", "--physical"].map(str::to_owned);
-    let (status, _) = etcdctl_call(cluster, endpoint, &status);
-    let (compact, remark) = etcdctl_call(cluster, endpoint, &compact);
+    let status = format_etcdctl_command(cluster, endpoint, &status);
+    let compact = format_etcdctl_command(cluster, endpoint, &compact);
     let revision = "grep -o '\"revision\":[0-9]*' | cut -d: -f2 | sort -n | tail -n 1";
-    format!("{compact} \"$({status} | {revision})\"{remark}")
+    format!("{compact} \"$({status} | {revision})\"{}", format_etcdctl_comment(cluster))
 }
 
-fn etcdctl_command(cluster: &ClusterConfig, endpoint: &str, verb: &[String]) -> String {
-    let (call, remark) = etcdctl_call(cluster, endpoint, verb);
-    format!("{call}{remark}")
+fn format_etcdctl_line(cluster: &ClusterConfig, endpoint: &str, verb: &[String]) -> String {
+    format_etcdctl_command(cluster, endpoint, verb) + &format_etcdctl_comment(cluster)
 }
 
-/// The command, and a comment for the end of its line.
-fn etcdctl_call(cluster: &ClusterConfig, endpoint: &str, verb: &[String]) -> (String, String) {
+fn format_etcdctl_command(cluster: &ClusterConfig, endpoint: &str, verb: &[String]) -> String {
     let tls = cluster.host_of_url(endpoint).map_or(&cluster.tls, |host| cluster.tls_for(host));
     let mut argv = vec!["etcdctl".to_owned(), format!("--endpoints={endpoint}")];
-    argv.extend(tls_args(tls));
+    argv.extend(list_tls_flags(tls));
     argv.extend(UrlPolicy::of(cluster).user_for(endpoint).map(|user| format!("--user={user}")));
     argv.extend_from_slice(verb);
-    let old = "  # etcdctl 3.3: with ETCDCTL_API=3";
-    let password = if cluster.auth.user.is_some() { ", asks for the password" } else { "" };
-    (join(argv), format!("{old}{password}"))
+    join(argv)
 }
 
-fn curl(cluster: &ClusterConfig, request: &HttpRequest) -> String {
+/// Up to 3.3 etcdctl uses the old API unless a variable is set. From 3.6 on, that variable only causes a warning.
+fn format_etcdctl_comment(cluster: &ClusterConfig) -> String {
+    let password = if cluster.auth.user.is_some() { ", asks for the password" } else { "" };
+    format!("  # etcdctl 3.3: with ETCDCTL_API=3{password}")
+}
+
+fn format_curl_command(cluster: &ClusterConfig, request: &HttpRequest) -> String {
     let mut argv = vec!["curl".to_owned(), "-X".to_owned(), request.method.clone()];
     if request.cluster_tls {
-        for word in tls_args(&cluster.tls) {
+        for word in list_tls_flags(&cluster.tls) {
             argv.extend(word.splitn(2, '=').map(str::to_owned));
         }
     }

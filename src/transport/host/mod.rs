@@ -2,10 +2,8 @@
 
 pub mod apply_wal;
 mod batch;
-mod binaries;
 mod data_dir;
 mod forwarder;
-mod inspect;
 mod inspection;
 mod launcher;
 mod local;
@@ -41,8 +39,9 @@ use self::login::{LoginError, Logins};
 use crate::base::frame;
 use crate::base::timeouts::{self, Freshness, Instant};
 use crate::cluster::host::{Become, ClusterConfig, Host, Route, Shell};
+use crate::host::inspection::BinaryVersions;
 use crate::op::host::script::ScriptVariables;
-use crate::op::host::{FilePart, HostOp, HostResponse, Tag};
+use crate::op::host::{HostOp, HostResponse, Tag};
 use crate::op::{self, CallError, Fault, HostQuery, NoProgress, ProgressSink, Reply, extract_response};
 use crate::transport::dial::silent::Silent;
 use crate::transport::lock;
@@ -55,9 +54,6 @@ pub use ssh::{Forward, SshAliases, run_as_askpass};
 
 /// The limit per host. This many calls fit on one connection with sshd's default `MaxSessions` of 10.
 const MAX_CONCURRENT_CALLS: usize = 8;
-
-/// The timeout for a host's first response, before a long query begins, unless the operator has set a longer one.
-const FIRST_CONTACT_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The hosts of one cluster. Connects to each on first use.
 pub struct Hosts {
@@ -86,9 +82,9 @@ struct HostState {
     change_count: AtomicU64,
     has_read_certificates: AtomicBool,
     /// The versions of etcd's binaries, and the files that they were read from.
-    binary_versions: PlainMutex<binaries::BinaryVersions>,
+    binary_versions: PlainMutex<BinaryVersions>,
     /// The results for data directories, valid while their files are unchanged.
-    data_dir_cache: PlainMutex<data_dir::Judgements>,
+    data_dir_cache: PlainMutex<data_dir::ReadCache>,
 }
 
 /// One call to one host.
@@ -156,35 +152,16 @@ impl Hosts {
             HostOp::InspectWithLinks(op) => request.inspect_with_links(op).await.map(Into::into),
             HostOp::ReadConfig(_) => request.read_config().await.map(|config| HostResponse::Config(Box::new(config))),
             HostOp::PeerListen(listen) => Box::pin(request.listen_on_peer_port(listen)).await,
-            HostOp::Clock(_) => request.clock().await,
-            HostOp::Certificates(_) => request.certificates().await,
+            HostOp::Clock(_) => request.measure_clock().await,
+            HostOp::Certificates(_) => request.read_certificates().await,
             HostOp::ReadPart(op::ReadPart { path, offset, length }) => {
-                let (bytes, size) = request.read_range(path, *offset, *length).await?;
-                Ok(HostResponse::Part(FilePart { bytes, size }))
+                request.read_range(path, *offset, *length).await.map(HostResponse::Part)
             }
             HostOp::LookUpEntries(op) => Box::pin(request.look_up_entries(op)).await.map(Into::into),
             HostOp::SampleKeys(op) => Box::pin(request.sample_keys(op)).await.map(Into::into),
-            HostOp::UpgradeBackups(op) => request.upgrade_backups(&op.prefix).await.map(Into::into),
+            HostOp::UpgradeBackups(op) => request.read_upgrade_backups(&op.prefix).await.map(Into::into),
             HostOp::ReadDataDir(_) | HostOp::ReadCurrentData(_) | HostOp::VerifyDataDir(_) | HostOp::ReadV2Names(_) => {
-                // An unreachable host must not delay the others for the full read timeout.
-                let first = HostCall {
-                    deadline: Instant::now() + timeout.min(FIRST_CONTACT_TIMEOUT.max(self.cluster.call_timeout.0)),
-                    description: request.description.clone(),
-                    ..request
-                };
-
-                let read = async {
-                    let service = first.inspect().await?;
-                    if matches!(op, HostOp::ReadV2Names(_)) {
-                        return request.read_v2_names(&service).await.map(HostResponse::from);
-                    }
-                    if matches!(op, HostOp::VerifyDataDir(_)) {
-                        request.verify_database(&service).await?;
-                    }
-                    let finds_old_data = !matches!(op, HostOp::ReadCurrentData(_));
-                    request.read_data_dir(service, finds_old_data).await.map(HostResponse::from)
-                };
-                Box::pin(read).await
+                Box::pin(request.query_data_dir(op, timeout)).await
             }
             HostOp::EstimateUpload(op) => Box::pin(request.estimate_upload(op)).await.map(Into::into),
             HostOp::PutFile(put) => {
@@ -195,14 +172,14 @@ impl Hosts {
                 let owner = self.host_state(from, &request.description)?;
                 let other_call = request.subquery(&owner, format!("read {file}, to carry it over to {host}"));
                 if request.is_not_started(tag).await? {
-                    transfer::relay::copy((&other_call, file), (&request, path), sha256).await?;
+                    transfer::relay::copy_file(&other_call, file, &request, path, sha256).await?;
                 }
                 request.perform(op, tag).await
             }
             HostOp::SendData(send) => {
                 let other = self.host_state(&send.to, &request.description)?;
                 let other_call = HostCall { state: &other, description: request.description.clone(), ..request };
-                old_data::send(send, &request, &other_call).await
+                old_data::send_archive(send, &request, &other_call).await
             }
             HostOp::DeleteData(op::DeleteData { archive_host, archive_path, sha256, size, .. }) => {
                 let other = self.host_state(archive_host, &request.description)?;
@@ -212,7 +189,7 @@ impl Hosts {
             }
             HostOp::RaiseRevision(raise) => request.raise_revision(raise).await,
             HostOp::ListOldDataDirs(op::ListOldDataDirs { read_contents: true }) => {
-                old_data_dirs::with_content(&request, op).await
+                old_data_dirs::list_with_contents(&request, op).await
             }
             _ => request.perform(op, tag).await,
         }

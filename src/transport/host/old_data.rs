@@ -3,19 +3,19 @@
 use std::time::Duration;
 
 use super::shell::Feed;
-use super::transfer::relay::stream;
+use super::transfer::relay::{StreamSummary, pipe_scripts};
 use super::{HostCall, ScriptVariables};
 use crate::base::timeouts::Instant;
 use crate::op::host::HostResponse;
 use crate::op::host::script::EntryPoint;
 use crate::op::{self, CallError, Fault};
 
-/// The time limit for removing an incomplete archive.
-const CLEARING: Duration = Duration::from_secs(10);
+/// For removing an incomplete archive.
+const CLEANUP_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Packs the data on one host and stores it on the other. The archive gets its name when its digest is that of the bytes that were
 /// sent.
-pub(super) async fn send(
+pub(super) async fn send_archive(
     data: &op::SendData,
     from: &HostCall<'_>,
     to: &HostCall<'_>,
@@ -24,34 +24,34 @@ pub(super) async fn send(
     // These are queries: until the archive has its name, nothing has changed anywhere.
     let reading = from.subquery(from.state, "pack what is sent");
     let writing = to.subquery(to.state, "take in what is sent");
-    let (sha256, size) =
-        match stream((&reading, pack), (&writing, data.receive_script(EntryPoint::ReceiveArchive))).await {
-            Ok(sent) => sent,
-            Err(error) => {
-                // An incomplete archive only takes up space. If this fails, the next attempt removes it.
-                let clearing =
-                    HostCall { deadline: Instant::now() + CLEARING, ..to.subquery(to.state, "clear what arrived") };
-                let script =
-                    clearing.scripts().step(&data.receive_script(EntryPoint::DiscardArchive), Feed::Bytes(Vec::new()));
-                let _ = clearing.exchange(script).await;
-                return Err(error);
-            }
-        };
+    let receive = data.receive_script(EntryPoint::ReceiveArchive);
+    let StreamSummary { sha256, size } = match pipe_scripts(&reading, pack, &writing, receive).await {
+        Ok(sent) => sent,
+        Err(error) => {
+            // An incomplete archive only takes up space. If this fails, the next attempt removes it.
+            let cleanup =
+                HostCall { deadline: Instant::now() + CLEANUP_TIMEOUT, ..to.subquery(to.state, "clear what arrived") };
+            let script =
+                cleanup.scripts().step(&data.receive_script(EntryPoint::DiscardArchive), Feed::Bytes(Vec::new()));
+            let _ = cleanup.exchange(script).await;
+            return Err(error);
+        }
+    };
     let keep = data.receive_script(EntryPoint::KeepArchive).with("sha256", sha256).with("size", size);
     to.run(to.scripts().step(&keep, Feed::Bytes(Vec::new()))).await?;
     Ok(HostResponse::Done)
 }
 
 /// Checks, right before the deletion, that the archive exists and is what was sent.
-pub(super) async fn verify_archive(there: &HostCall<'_>, kept: &str, sha256: &str, size: u64) -> Result<(), CallError> {
-    let query = op::Stat { path: kept.to_owned() };
-    let frame = there.run(there.scripts().direct(&query.into(), &ScriptVariables::new())).await?;
+pub(super) async fn verify_archive(host: &HostCall<'_>, path: &str, sha256: &str, size: u64) -> Result<(), CallError> {
+    let query = op::Stat { path: path.to_owned() };
+    let frame = host.run(host.scripts().direct(&query.into(), &ScriptVariables::new())).await?;
     let is_intact = frame.text("kind").as_deref() == Some("file")
         && frame.text("sha256").as_deref() == Some(sha256)
         && frame.number("size") == Some(size);
     if is_intact {
         return Ok(());
     }
-    let reason = format!("{kept} is not what was sent any more: nothing was deleted");
-    Err(there.error(Fault::Refused, reason))
+    let reason = format!("{path} is not what was sent any more: nothing was deleted");
+    Err(host.error(Fault::Refused, reason))
 }

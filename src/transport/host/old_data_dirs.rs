@@ -4,6 +4,7 @@ use std::io::Write;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use super::data_dir::Scope;
 use super::inspection::RECENT;
 use super::shell::Feed;
 use super::transfer::relay;
@@ -17,7 +18,7 @@ use crate::op::{CallError, DataDirState, NoProgress, ProgressSink};
 const MOVE_TIMEOUT: Duration = Duration::from_secs(12 * 3600);
 
 impl Hosts {
-    /// Writes old data to `to`, a directory as an archive, and returns its SHA-256. `None`: it is empty.
+    /// Writes old data to `to`, a directory as an archive, and returns its SHA-256. Empty data has none.
     pub async fn download_old_data(
         &self,
         data: &LeavingData,
@@ -30,7 +31,7 @@ impl Hosts {
         let call = self.new_call(&state, description, MOVE_TIMEOUT, &queued, watch);
 
         let service = call.inspected(RECENT).await?;
-        Box::pin(relay::receive(&call, data.pack_script(&service), to)).await
+        Box::pin(relay::download_output(&call, data.pack_script(&service), to)).await
     }
 
     /// Deletes old data, unless it differs from the download that had this digest.
@@ -50,36 +51,38 @@ impl Hosts {
 }
 
 /// Lists the leftover data, and reads the content of each data directory in it.
-pub(super) async fn with_content(request: &HostCall<'_>, op: &HostOp) -> Result<HostResponse, CallError> {
+pub(super) async fn list_with_contents(request: &HostCall<'_>, op: &HostOp) -> Result<HostResponse, CallError> {
     let response = request.perform(op, None).await?;
     let HostResponse::OldDataDirs(mut state) = response else {
         return Ok(response);
     };
-    let logs: Vec<String> = state.entries.iter().map(|data_dir| data_dir.path.clone()).collect();
+    let paths: Vec<String> = state.entries.iter().map(|data_dir| data_dir.path.clone()).collect();
     for data_dir in state.entries.iter_mut().filter(|data_dir| data_dir.backup.is_none() && !data_dir.is_binary) {
-        let own_log = logs.iter().find(|log| **log != data_dir.path && ending(log) == ending(&data_dir.path));
-        let place = ServiceState {
+        let own_wal = paths
+            .iter()
+            .find(|path| **path != data_dir.path && find_run_suffix(path) == find_run_suffix(&data_dir.path));
+        let service = ServiceState {
             unit: UnitState { exists: true, ..UnitState::default() },
             storage: StorageState {
                 data_dir: Some(data_dir.path.clone()),
                 data_dir_exists: true,
-                wal_dir: own_log.cloned(),
+                wal_dir: own_wal.cloned(),
                 ..StorageState::default()
             },
             ..ServiceState::default()
         };
-        let held = match request.read_data_dir(place, true).await {
-            Ok(held) => held,
+        let contents = match request.read_data_dir(service, Scope::WithSetAsideData).await {
+            Ok(contents) => contents,
             Err(error) if error.is_connection_fault() => return Err(error),
             // One unreadable directory must not hide itself and the others.
             Err(error) => DataDirState { has_data: true, damage: vec![error.message], ..DataDirState::default() },
         };
-        data_dir.contents = Some(held).filter(|held| held.has_data);
+        data_dir.contents = Some(contents).filter(|contents| contents.has_data);
     }
     Ok(HostResponse::OldDataDirs(state))
 }
 
-/// Data and log that were moved away together have names with the same ending.
-fn ending(path: &str) -> Option<&str> {
-    path.rsplit_once(".etcdops-").map(|(_, ending)| ending)
+/// A data directory and a WAL that were moved aside together have the same suffix.
+fn find_run_suffix(path: &str) -> Option<&str> {
+    path.rsplit_once(".etcdops-").map(|(_, suffix)| suffix)
 }

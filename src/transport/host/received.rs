@@ -1,12 +1,11 @@
 //! Gives any bytes to every reader of hosts' responses, for tests.
 
-use super::binaries::BinaryVersions;
-use super::data_dir::Listing;
 use super::frame::Frame;
-use super::inspect;
 use crate::base::id::RunId;
 use crate::cluster::host::{Host, ServiceKind};
+use crate::host::inspection::{self, BinaryVersions};
 use crate::op;
+use crate::op::data_dir::Listing;
 use crate::op::host::{Command, HostOp, Tag, certificates};
 
 /// Reads the output as if it were the response to each operation.
@@ -35,16 +34,16 @@ pub fn read_all(output: &[u8]) {
     let mut host = Host::named("x");
     for (_, kind) in ServiceKind::NAMES {
         host.service.kind = kind;
-        let service = inspect::read(&host, &frame);
-        let _ = inspect::find_uninspected_paths(&host, &service, &frame, &[]);
+        let service = inspection::parse_service(&host, &frame);
+        let _ = inspection::find_uninspected_paths(&host, &service, &frame, &[]);
         let _ = certificates::parse_response(
             &certificates::list_certificate_files(&service),
             &service.config.settings,
             &frame,
         );
-        let _ = inspect::read_config(&host, &frame);
+        let _ = inspection::parse_config(&host, &frame);
     }
 
-    let _ = BinaryVersions::read(&frame);
-    let _ = Listing::read(&frame);
+    let _ = BinaryVersions::parse(&frame);
+    let _ = Listing::parse(&frame);
 }

@@ -12,9 +12,10 @@ use super::inspection::{PARALLEL, RECENT, SAME_PLAN};
 use super::shell::{Feed, Payload, Scripts};
 use super::wire::encoding::{EncodedScript, NO_GZIP};
 use super::wire::{Exchange, ExchangeError, Flow, explain_missing_shell};
-use super::{HostCall, ScriptVariables, inspect, local, revert_timer, ssh, sudo};
+use super::{HostCall, ScriptVariables, local, revert_timer, ssh, sudo};
 use crate::base::clock;
 use crate::base::timeouts::{self, Instant};
+use crate::host::inspection;
 use crate::host::settings::ConfigState;
 use crate::op::host::script::Script;
 use crate::op::host::{
@@ -49,7 +50,7 @@ impl HostCall<'_> {
     }
 
     pub(super) async fn perform(&self, op: &HostOp, tag: Option<&Tag>) -> Result<HostResponse, CallError> {
-        let values = self.values(op).await?;
+        let values = self.prepare_variables(op).await?;
         // Counted before and after the change, so that no inspection from during the change is reused.
         let changes = u64::from(self.is_change && !is_bookkeeping(op));
         self.state.change_count.fetch_add(changes, Ordering::Relaxed);
@@ -65,7 +66,7 @@ impl HostCall<'_> {
         values: &ScriptVariables,
     ) -> Result<HostResponse, CallError> {
         match tag {
-            Some(tag) if self.is_change && !is_bookkeeping(op) => self.detached(op, tag, values).await,
+            Some(tag) if self.is_change && !is_bookkeeping(op) => self.run_detached(op, tag, values).await,
             _ => {
                 let script = self.scripts().direct(op, values);
                 let frame = if op.is_brief() { self.run_batched(script).await? } else { self.run(script).await? };
@@ -75,17 +76,12 @@ impl HostCall<'_> {
     }
 
     /// Shell variables whose values depend on an inspection of the service.
-    async fn values(&self, op: &HostOp) -> Result<ScriptVariables, CallError> {
+    async fn prepare_variables(&self, op: &HostOp) -> Result<ScriptVariables, CallError> {
         let values = match (op, op.inspection()) {
             (HostOp::ArmRevertTimer(revert_timer), _) => {
                 let service = self.inspected(RECENT).await?;
                 let sent = ("sent", clock::now().as_second().to_string());
-                let values = revert_timer::values(
-                    self.scripts(),
-                    &service,
-                    &revert_timer.name,
-                    (revert_timer.turn, revert_timer.round),
-                );
+                let values = revert_timer::list_variables(self.scripts(), &service, revert_timer);
                 values.map(|values| [values, vec![sent]].concat())
             }
             (_, Some(Inspection::Simultaneous)) => {
@@ -106,10 +102,10 @@ impl HostCall<'_> {
         Ok(frame.text("state").as_deref() == Some("absent"))
     }
 
-    async fn detached(&self, op: &HostOp, tag: &Tag, values: &ScriptVariables) -> Result<HostResponse, CallError> {
+    async fn run_detached(&self, op: &HostOp, tag: &Tag, values: &ScriptVariables) -> Result<HostResponse, CallError> {
         // The host reports "still running" shortly before our time limit.
-        let bound = self.left().saturating_sub(Duration::from_millis(500)).as_secs().max(1);
-        let frame = self.run(self.scripts().detached(op, tag, values, bound)).await?;
+        let wait_seconds = self.left().saturating_sub(Duration::from_millis(500)).as_secs().max(1);
+        let frame = self.run(self.scripts().detached(op, tag, values, wait_seconds)).await?;
         match op::Detached::parse_response(&frame).map_err(|reason| self.error(Fault::InvalidResponse, reason))? {
             DetachedState::Ended(ran) => {
                 let (response, frame) =
@@ -126,7 +122,7 @@ impl HostCall<'_> {
         }
     }
 
-    pub(super) async fn clock(&self) -> Result<HostResponse, CallError> {
+    pub(super) async fn measure_clock(&self) -> Result<HostResponse, CallError> {
         let script = self.scripts().direct(&op::Clock.into(), &ScriptVariables::new());
         // The first exchange may have to connect; only the second is timed.
         self.exchange(script.clone()).await?;
@@ -134,37 +130,37 @@ impl HostCall<'_> {
         let began = clock::now();
         let frame = self.exchange(script).await?;
         let round_trip_ms = before.elapsed().as_secs_f64() * 1000.0;
-        let there: Option<i128> = frame.number("nanos");
-        let there =
-            there.ok_or_else(|| self.error(Fault::InvalidResponse, "the host's `date` shows no nanoseconds"))?;
-        let offset_ms = milliseconds(there - began.as_nanosecond()) - round_trip_ms / 2.0;
+        let host_nanos: Option<i128> = frame.number("nanos");
+        let host_nanos =
+            host_nanos.ok_or_else(|| self.error(Fault::InvalidResponse, "the host's `date` shows no nanoseconds"))?;
+        let offset_ms = to_milliseconds(host_nanos - began.as_nanosecond()) - round_trip_ms / 2.0;
         Ok(HostResponse::Clock(ClockState { round_trip_ms, offset_ms }))
     }
 
-    pub(super) async fn certificates(&self) -> Result<HostResponse, CallError> {
+    pub(super) async fn read_certificates(&self) -> Result<HostResponse, CallError> {
         // The first query is a check of the plan, and may share its inspection. Later ones must see changed settings.
         let is_repeated = self.state.has_read_certificates.swap(true, Ordering::Relaxed);
         let service = self.inspected(if is_repeated { PARALLEL } else { SAME_PLAN }).await?;
         let named = certificates::list_certificate_files(&service);
         let script = self.scripts().direct(&op::Certificates.into(), &certificates::script_variables(&named));
         let frame = self.run_batched(script).await?;
-        let completed = |state: CertificatesState| CertificatesState {
+        let add_service_files = |state: CertificatesState| CertificatesState {
             now: state.now,
             files: [state.files, certificates::list_client_certificates(&service)].concat(),
             unusable: certificates::find_unusable_files(&service),
         };
         certificates::parse_response(&named, &service.config.settings, &frame)
-            .map(completed)
+            .map(add_service_files)
             .map(HostResponse::Certificates)
             .ok_or_else(|| self.error(Fault::InvalidResponse, "the host's `date` shows no time"))
     }
 
     pub(super) async fn read_config(&self) -> Result<ConfigState, CallError> {
         let frame = self.run_batched(self.scripts().direct(&op::ReadConfig.into(), &ScriptVariables::new())).await?;
-        Ok(inspect::read_config(&self.state.host, &frame))
+        Ok(inspection::parse_config(&self.state.host, &frame))
     }
 
-    /// Fails if the script reported a fault, or did not end well.
+    /// Fails if the script reported a fault, or exited with an error.
     pub(super) fn check(&self, frame: &Frame) -> Result<(), CallError> {
         if let Some(fault) = frame.text("fault") {
             let fault = serde_json::from_value(serde_json::Value::String(fault)).unwrap_or(Fault::Refused);
@@ -181,7 +177,7 @@ impl HostCall<'_> {
         }
     }
 
-    /// Carries out a step that changes nothing and reads no input.
+    /// Runs a step that changes nothing and reads no input.
     pub(super) async fn run_query(&self, step: &Script) -> Result<Frame, CallError> {
         self.run(self.scripts().step(step, Feed::Lifeline)).await
     }
@@ -200,7 +196,7 @@ impl HostCall<'_> {
 
     pub(super) async fn exchange_with(&self, script: Result<Payload, String>, flow: &Flow) -> Result<Frame, CallError> {
         let script = script.map_err(|reason| self.not_sent(Fault::Unsupported, reason))?;
-        let _slot = self.slot().await?;
+        let _slot = self.acquire_slot().await?;
         let _traced = TracedRequest::start("host", &self.state.host.name, &self.description);
         let sent = AtomicBool::new(false);
         match timeouts::timeout(self.left(), self.exchange_in_slot(&script, flow, &sent)).await {
@@ -220,8 +216,8 @@ impl HostCall<'_> {
     }
 
     /// Waits for a free slot of the host. Earlier calls free theirs within their own time limits, so this keeps waiting as long as the host
-    /// answers them: a host under load takes long for many queries.
-    async fn slot(&self) -> Result<SemaphorePermit<'_>, CallError> {
+    /// responds to them: a host under load takes long for many queries.
+    async fn acquire_slot(&self) -> Result<SemaphorePermit<'_>, CallError> {
         let begun = Instant::now();
         let timeout = self.left();
         let mut next = pin!(self.state.slots.acquire());
@@ -314,7 +310,7 @@ impl HostCall<'_> {
 }
 
 #[expect(clippy::cast_precision_loss, reason = "a difference of clocks needs no 53 bits")]
-fn milliseconds(nanoseconds: i128) -> f64 {
+fn to_milliseconds(nanoseconds: i128) -> f64 {
     nanoseconds as f64 / 1_000_000.0
 }
 

@@ -5,13 +5,13 @@ use std::collections::BTreeMap;
 use super::ScriptVariables;
 use super::frame::encode_base64;
 use super::shell::{Feed, Scripts};
-use crate::base::duration::Span;
 use crate::base::quote::quote;
 use crate::cluster::inventory::address::on_its_host;
 use crate::host::service::ServiceState;
 use crate::host::service::log_level::to_set;
 use crate::host::settings::Setting;
 use crate::host::settings::tls::{known_by_key, tls_file};
+use crate::op::ArmRevertTimer;
 use crate::op::host::script::{EntryPoint, Script};
 
 /// etcd's settings for the CA, the certificate and its key; those for peers begin with `peer-`.
@@ -24,12 +24,11 @@ const BY_KEY: &str = r#"-k --pinnedpubkey "$keys""#;
 /// The flags of `openssl s_client` for these files.
 const OPENSSL_FLAGS: [&str; 3] = ["-CAfile", "-cert", "-key"];
 
-/// The shell variables of `op_arm_lease`. This host's turn begins `turn` after the beginning of each `round`.
-pub(super) fn values(
+/// The shell variables of `op_arm_lease`.
+pub(super) fn list_variables(
     scripts: Scripts<'_>,
     service: &ServiceState,
-    name: &str,
-    (turn, round): (Span, Span),
+    timer: &ArmRevertTimer,
 ) -> Result<ScriptVariables, String> {
     let version = service.software.version.ok_or("the version of etcd on this host is not known")?;
     let by_restart = version.log_level_needs_restart();
@@ -37,8 +36,8 @@ pub(super) fn values(
     let settings = &service.settings;
     let host = scripts.host;
     let own_client =
-        first_url(settings, "advertise-client-urls").or_else(|| host.client_url.as_deref().map(on_its_host));
-    let own_peer = first_url(settings, "initial-advertise-peer-urls").or_else(|| host.peer_url.clone());
+        find_first_url(settings, "advertise-client-urls").or_else(|| host.client_url.as_deref().map(on_its_host));
+    let own_peer = find_first_url(settings, "initial-advertise-peer-urls").or_else(|| host.peer_url.clone());
     let own_client = own_client.ok_or("it is not known under which client URL this member is reached")?;
     let own_peer = match own_peer {
         Some(url) => url,
@@ -51,19 +50,18 @@ pub(super) fn values(
     if by_key && !service.software.utilities.iter().any(|program| program == "curl") {
         return Err("curl is missing, and only curl can recognise etcd by the key of its certificate".to_owned());
     }
-    // The program that is used if curl is missing.
-    let instead = match (by_restart, own_client.starts_with("https:")) {
+    let curl_substitute = match (by_restart, own_client.starts_with("https:")) {
         (true, _) => service.tool_command("etcdctl"),
         (false, true) => "openssl",
         (false, false) => "bash",
     };
 
-    let tls = |of, flags| tls_flags(settings, of, flags);
+    let tls = |prefix, flags| format_tls_flags(settings, prefix, flags);
     let revert_timer = Script::new(EntryPoint::RevertTimer)
         .with("way", method)
-        .with("name", name)
-        .with("turn", turn.0.as_secs())
-        .with("round", round.0.as_secs())
+        .with("name", &timer.name)
+        .with("turn", timer.turn.0.as_secs())
+        .with("round", timer.round.0.as_secs())
         .with("own_client", own_client)
         .with("own_peer", own_peer)
         .with("etcdctl", service.tool_command("etcdctl"))
@@ -78,23 +76,23 @@ pub(super) fn values(
     let script = scripts.step(&revert_timer, Feed::Lifeline)?.text;
     Ok(vec![
         ("way", method.to_owned()),
-        ("instead", instead.to_owned()),
+        ("instead", curl_substitute.to_owned()),
         ("lease_script", encode_base64(script.as_bytes())),
     ])
 }
 
-fn first_url(settings: &BTreeMap<String, Setting>, key: &str) -> Option<String> {
+fn find_first_url(settings: &BTreeMap<String, Setting>, key: &str) -> Option<String> {
     let urls = &settings.get(key)?.value;
     let url = urls.split(',').next()?.trim().trim_end_matches('/');
     (!url.is_empty()).then(|| url.to_owned())
 }
 
-/// The flags of curl, etcdctl or openssl with the files that etcd uses for clients (`of` is empty) or for peers (`peer-`), quoted for a
+/// The flags of curl, etcdctl or openssl with the files that etcd uses for clients (`prefix` is empty) or for peers (`peer-`), quoted for a
 /// shell that reads them twice. Without a CA curl compares keys instead.
-fn tls_flags(settings: &BTreeMap<String, Setting>, of: &str, flags: [&str; 3]) -> String {
-    let by_key = known_by_key(settings, of);
+fn format_tls_flags(settings: &BTreeMap<String, Setting>, prefix: &str, flags: [&str; 3]) -> String {
+    let by_key = known_by_key(settings, prefix);
     let files = std::iter::zip(flags, FILES).filter(|(_, file)| !by_key || *file != FILES[0]);
-    let files = files.filter_map(|(flag, file)| Some(format!("{flag} {}", quote(tls_file(settings, of, file)?))));
+    let files = files.filter_map(|(flag, file)| Some(format!("{flag} {}", quote(tls_file(settings, prefix, file)?))));
     let key = (by_key && flags == FLAGS).then(|| BY_KEY.to_owned());
     files.chain(key).collect::<Vec<_>>().join(" ")
 }
@@ -103,12 +101,11 @@ fn tls_flags(settings: &BTreeMap<String, Setting>, of: &str, flags: [&str; 3]) -
 mod tests {
     use super::super::frame::decode_base64;
     use super::*;
+    use crate::base::duration::Span;
     use crate::cluster::host::Host;
     use crate::cluster::version::Version;
     use crate::host::service::SoftwareState;
     use crate::host::settings::SettingFrom;
-
-    const ALONE: (Span, Span) = (Span::seconds(0), Span::seconds(15));
 
     fn service_state(version: Version) -> ServiceState {
         let setting = |value: &str| Setting { value: value.to_owned(), from: SettingFrom::Process };
@@ -126,7 +123,13 @@ mod tests {
     fn revert_timer_values(service: &ServiceState) -> Result<ScriptVariables, String> {
         let host = Host::named("h");
         let scripts = Scripts { host: &host, cluster: "c" };
-        values(scripts, service, "debug-log", ALONE)
+        let timer = ArmRevertTimer {
+            name: "debug-log".to_owned(),
+            after: Span::seconds(60),
+            turn: Span::seconds(0),
+            round: Span::seconds(15),
+        };
+        list_variables(scripts, service, &timer)
     }
 
     #[test]
@@ -156,20 +159,20 @@ mod tests {
     fn only_known_keys_are_accepted_without_a_ca() {
         let mut service = service_state(Version::new(3, 5, 0));
         let ca = service.settings.remove("trusted-ca-file").unwrap();
-        assert_eq!(tls_flags(&service.settings, "", FLAGS), "", "no TLS at all");
+        assert_eq!(format_tls_flags(&service.settings, "", FLAGS), "", "no TLS at all");
         service.settings.insert("cert-file".to_owned(), ca.clone());
         let by_key = format!("--cert '/etc/etcd/ca file.pem' {BY_KEY}");
-        assert_eq!(tls_flags(&service.settings, "", FLAGS), by_key);
+        assert_eq!(format_tls_flags(&service.settings, "", FLAGS), by_key);
         assert!(revert_timer_values(&service).is_err(), "only curl compares keys");
         service.software.utilities = vec!["curl".to_owned()];
         assert!(revert_timer_values(&service).is_ok());
         service.settings.insert("trusted-ca-file".to_owned(), ca);
-        assert!(!tls_flags(&service.settings, "", FLAGS).contains("-k"));
+        assert!(!format_tls_flags(&service.settings, "", FLAGS).contains("-k"));
     }
 
     #[test]
     fn paths_with_spaces_stay_one_word() {
         let service = service_state(Version::new(3, 5, 0));
-        assert_eq!(tls_flags(&service.settings, "", FLAGS), "--cacert '/etc/etcd/ca file.pem'");
+        assert_eq!(format_tls_flags(&service.settings, "", FLAGS), "--cacert '/etc/etcd/ca file.pem'");
     }
 }

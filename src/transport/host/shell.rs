@@ -42,7 +42,7 @@ pub(super) struct Payload {
     pub(super) is_repeatable: bool,
 }
 
-/// Makes scripts for one host.
+/// Builds the scripts for one host.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Scripts<'a> {
     pub(super) host: &'a Host,
@@ -57,7 +57,7 @@ impl Scripts<'_> {
             None if op.is_change() => Feed::Bytes(Vec::new()),
             None => Feed::Lifeline,
         };
-        let mut text = self.body(op, None, values)?;
+        let mut text = self.build_body(op, None, values)?;
         if let (
             HostOp::WriteFile(_)
             | HostOp::Upgrade(_)
@@ -67,38 +67,38 @@ impl Scripts<'_> {
             Some(content),
         ) = (op, op.stdin()?)
         {
-            let place = "scratch=$(new_scratch) || fail disk-full 'no temporary folder'\nat_end 'rm -rf -- \"$scratch\"'\ninput=$scratch/input\n";
-            text = text.replacen(INPUT, &format!("{place}{}", take(&content)), 1);
+            let create_scratch = "scratch=$(new_scratch) || fail disk-full 'no temporary folder'\nat_end 'rm -rf -- \"$scratch\"'\ninput=$scratch/input\n";
+            text = text.replacen(LOCATE_INPUT, &format!("{create_scratch}{}", store_input(&content)), 1);
         }
         let is_repeatable = !op.is_change() || matches!(op, HostOp::AppendJournal(append) if append.requires_marker);
         Ok(Payload { text, feed, is_repeatable })
     }
 
-    /// Starts the change detached, unless it was started already, and waits at most `timeout` seconds for its end.
+    /// Starts the change detached, unless it was started already, and waits at most `wait_seconds` for its end.
     pub(super) fn detached(
         &self,
         op: &HostOp,
         tag: &Tag,
         values: &ScriptVariables,
-        bound: u64,
+        wait_seconds: u64,
     ) -> Result<Payload, String> {
-        let body = self.body(op, Some(&tag.run), values)?;
-        let mut text = self.preamble(Some(&tag.run))?;
-        self.name_tag(&mut text, tag)?;
-        set(&mut text, "bound", &bound.to_string())?;
-        set(&mut text, "body", &encode_base64(body.as_bytes()))?;
+        let body = self.build_body(op, Some(&tag.run), values)?;
+        let mut text = self.build_preamble(Some(&tag.run))?;
+        self.set_tag_variables(&mut text, tag)?;
+        assign_variable(&mut text, "bound", &wait_seconds.to_string())?;
+        assign_variable(&mut text, "body", &encode_base64(body.as_bytes()))?;
         text.extend(strip_comments(Fragment::Detached.text()));
 
         let feed = match op.stdin()? {
             Some(content) => {
                 text.push_str("umask 077; private_dir \"$root\"; try mkdir -p \"$dir\"; input=$dir/input\n");
-                text.push_str(&format!("if [ ! -e \"$dir/started\" ]; then\n{}fi\n", take(&content)));
+                text.push_str(&format!("if [ ! -e \"$dir/started\" ]; then\n{}fi\n", store_input(&content)));
                 Feed::Bytes(content.into_bytes())
             }
-            None => match secrets::apart(op, self.host)? {
-                Some(apart) => {
-                    text.push_str(secrets::TAKE);
-                    Feed::Bytes(apart.into_bytes())
+            None => match secrets::format_assignments(op, self.host)? {
+                Some(assignments) => {
+                    text.push_str(secrets::STORE);
+                    Feed::Bytes(assignments.into_bytes())
                 }
                 None => Feed::Lifeline,
             },
@@ -111,13 +111,13 @@ impl Scripts<'_> {
 
     /// One step of an operation that takes several.
     pub(super) fn step(&self, step: &Script, feed: Feed) -> Result<Payload, String> {
-        let mut text = self.preamble(None)?;
-        set_all(&mut text, &step.values)?;
+        let mut text = self.build_preamble(None)?;
+        assign_variables(&mut text, &step.values)?;
         self.append_call(&mut text, step);
         Ok(Payload { text, is_repeatable: feed == Feed::Lifeline, feed })
     }
 
-    fn name_tag(&self, text: &mut String, tag: &Tag) -> Result<(), String> {
+    fn set_tag_variables(&self, text: &mut String, tag: &Tag) -> Result<(), String> {
         let safe = |c: char| c.is_ascii_alphanumeric() || "_.,@+=-".contains(c);
         if tag.key.is_empty() || tag.key.starts_with('.') || tag.key.len() > 150 || !tag.key.chars().all(safe) {
             return Err(format!("`{}` is not a valid directory name for the host", tag.key));
@@ -125,11 +125,11 @@ impl Scripts<'_> {
         // An `@` would make the unit an instance of a template.
         let unit = tag.key.replace(|c: char| !c.is_ascii_alphanumeric() && !"-._".contains(c), "_");
         let job = format!("etcdops-{}-{}-{unit}", tag.run, cluster_word(self.cluster));
-        set(text, "key", &tag.key)?;
-        set(text, "job", &job)
+        assign_variable(text, "key", &tag.key)?;
+        assign_variable(text, "job", &job)
     }
 
-    fn preamble(&self, run: Option<&RunId>) -> Result<String, String> {
+    fn build_preamble(&self, run: Option<&RunId>) -> Result<String, String> {
         let service = &self.host.service;
         let dir = service.process_dir.as_ref().map(|path| path.display().to_string());
         let init = if service::manager(self.host).has_systemd() { "systemd" } else { "" };
@@ -145,32 +145,36 @@ impl Scripts<'_> {
             ("run", run.map_or("", RunId::as_str)),
             ("keep", &keep),
         ] {
-            set(&mut text, name, value)?;
+            assign_variable(&mut text, name, value)?;
         }
         text.push_str("login=${SUDO_USER:-}\n");
         text.extend(strip_comments(Fragment::Common.text()));
         Ok(text)
     }
 
-    /// The script that carries out the operation and reports its response. With a `run` it is stored on the host.
-    fn body(&self, op: &HostOp, run: Option<&RunId>, values: &ScriptVariables) -> Result<String, String> {
+    /// The script that runs the operation and reports its response. With a `run` it is stored on the host.
+    fn build_body(&self, op: &HostOp, run: Option<&RunId>, values: &ScriptVariables) -> Result<String, String> {
         let script = op.script(self.host)?;
-        let mut text = self.preamble(run.or(op.run_id()))?;
-        text.push_str(INPUT);
+        let mut text = self.build_preamble(run.or(op.run_id()))?;
+        text.push_str(LOCATE_INPUT);
         // All values of these two are among those that a stored script must not contain.
         if !matches!(op, HostOp::Freeze(_) | HostOp::Thaw(_)) {
-            set_all(&mut text, &script.values)?;
+            assign_variables(&mut text, &script.values)?;
         }
-        if let Some(apart) = secrets::apart(op, self.host)? {
-            text.push_str(if run.is_some() { secrets::LOAD } else { &apart });
+        if let Some(assignments) = secrets::format_assignments(op, self.host)? {
+            text.push_str(if run.is_some() { secrets::LOAD } else { &assignments });
         }
-        set_all(&mut text, values)?;
+        assign_variables(&mut text, values)?;
         match op {
             HostOp::Stop(op::Stop { start_again: Some(_), .. }) => {
                 let start = op::Start { enable: false, unfence: false };
-                set(&mut text, "start_script", &self.body(&start.into(), None, &ScriptVariables::new())?)?;
+                assign_variable(
+                    &mut text,
+                    "start_script",
+                    &self.build_body(&start.into(), None, &ScriptVariables::new())?,
+                )?;
             }
-            HostOp::Detached(op::Detached { tag }) => self.name_tag(&mut text, tag)?,
+            HostOp::Detached(op::Detached { tag }) => self.set_tag_variables(&mut text, tag)?,
             _ => {}
         }
         self.append_call(&mut text, &script);
@@ -183,11 +187,11 @@ impl Scripts<'_> {
 }
 
 /// Finds the files that were sent for a change: a detached script gets the path of their directory.
-const INPUT: &str =
+const LOCATE_INPUT: &str =
     "if [ -n \"${1:-}\" ]; then dir=$1 input=$1/input reserve=$1/reserve login=$(cat \"$1/login\"); fi\n";
 
 /// Stores the rest of the input in `$input`. A broken connection looks like the end of the input, so the digest must match.
-fn take(content: &str) -> String {
+fn store_input(content: &str) -> String {
     let sha256 = sha256_hex(content.as_bytes());
     format!(
         "cat >\"$input\" || fail disk-full \"cannot write $input\"\n\
@@ -195,11 +199,11 @@ fn take(content: &str) -> String {
     )
 }
 
-fn set_all(text: &mut String, values: &ScriptVariables) -> Result<(), String> {
-    values.iter().try_for_each(|(name, value)| set(text, name, value))
+fn assign_variables(text: &mut String, values: &ScriptVariables) -> Result<(), String> {
+    values.iter().try_for_each(|(name, value)| assign_variable(text, name, value))
 }
 
-fn set(text: &mut String, name: &str, value: &str) -> Result<(), String> {
+fn assign_variable(text: &mut String, name: &str, value: &str) -> Result<(), String> {
     if value.contains('\0') {
         return Err(format!("the value of {name} holds a NUL byte, which no shell can take"));
     }

@@ -54,8 +54,8 @@ impl When {
 /// The log line is the same whether another process has the port or etcd itself, through another setting.
 pub const PORT_IN_USE: &str = "address already in use";
 
-/// The meaning of log lines about a raft log that does not belong to the data.
-const FOREIGN_LOG: &str =
+/// The meaning of log lines about a WAL that does not belong to the data.
+const FOREIGN_WAL: &str =
     "the WAL is missing or does not match the database. A restore may have left a separate WAL directory unchanged";
 
 /// The disk with the data may only be unmounted. If it were mounted later, it would hide the new data.
@@ -68,7 +68,7 @@ fn correct_initial_cluster() -> Hint {
 }
 
 /// A sign of unusable data.
-const fn lost(fragments: &'static [&'static str], text: &'static str) -> Sign {
+const fn data_lost(fragments: &'static [&'static str], text: &'static str) -> Sign {
     Sign {
         fragments,
         text,
@@ -82,21 +82,21 @@ const fn lost(fragments: &'static [&'static str], text: &'static str) -> Sign {
 }
 
 /// A sign of corrupt pages in the database.
-const fn damaged(fragments: &'static [&'static str]) -> Sign {
+const fn corrupt_database(fragments: &'static [&'static str]) -> Sign {
     let text = "the database is corrupt, possibly after a power failure or a disk fault";
-    Sign { reason: Reason::DatabaseCorrupt, ..lost(fragments, text) }
+    Sign { reason: Reason::DatabaseCorrupt, ..data_lost(fragments, text) }
 }
 
 /// A sign of a member that was removed from the cluster.
 const fn removed(fragments: &'static [&'static str]) -> Sign {
     let text = "the member was removed from the cluster. Its data directory must not be reused";
     let hint = || etcdops("add-member").arg(SINGLE_HOST).into();
-    Sign { hint, reason: Reason::Removed, when: When::Always, ..lost(fragments, text) }
+    Sign { hint, reason: Reason::Removed, when: When::Always, ..data_lost(fragments, text) }
 }
 
 /// A sign of intact data.
 const fn fixable(fragments: &'static [&'static str], text: &'static str, hint: fn() -> Hint) -> Sign {
-    Sign { hint, reason: Reason::CannotStart, rules_out_host: true, ..lost(fragments, text) }
+    Sign { hint, reason: Reason::CannotStart, rules_out_host: true, ..data_lost(fragments, text) }
 }
 
 /// A sign of a fault that the start checks find for as long as it exists, or that a recovery repairs.
@@ -121,7 +121,7 @@ const fn blocks_start(fragments: &'static [&'static str], text: &'static str, hi
 }
 
 /// A sign of a setting that etcd rejects.
-const fn invalid(fragments: &'static [&'static str]) -> Sign {
+const fn invalid_setting(fragments: &'static [&'static str]) -> Sign {
     fixable(fragments, "etcd rejected its configuration", || {
         Hint::when("Find the invalid setting", logs()).line(then_start("Fix the setting on {host}"))
     })
@@ -152,27 +152,30 @@ const fn needs_newer_version(fragments: &'static [&'static str]) -> Sign {
 }
 
 pub const SIGNS: &[Sign] = &[
-    damaged(&["assertion failed: "]),
-    damaged(&["invalid page type"]),
-    damaged(&["unexpected page type"]),
-    damaged(&["invalid freelist page"]),
-    damaged(&["already freed"]),
-    damaged(&["failed to get all reachable pages"]),
-    damaged(&["unexpected fault address"]),
-    damaged(&["invalid database"]),
-    damaged(&["checksum error"]),
-    lost(&["crc mismatch"], "the WAL is corrupt, possibly after a power failure or a disk fault"),
-    lost(&["wal: file not found"], FOREIGN_LOG),
-    lost(&["conflicting metadata found"], FOREIGN_LOG),
-    lost(&["wal: snapshot not found"], FOREIGN_LOG),
-    lost(&["wal: snapshot mismatch"], FOREIGN_LOG),
-    lost(&["wal: slice bounds out of range"], FOREIGN_LOG),
-    lost(&["state.commit ", "is out of range"], FOREIGN_LOG),
-    lost(&["wal: max entry size limit exceeded"], "the WAL is corrupt, possibly after a power failure or a disk fault"),
-    lost(&["snapshot file doesn't exist"], "the last raft snapshot is missing from the data directory"),
-    lost(&["database file", "is missing"], "the database file is missing from the data directory"),
-    lost(&["database file", "does not match with snapshot"], "the database is older than the last raft snapshot"),
-    lost(
+    corrupt_database(&["assertion failed: "]),
+    corrupt_database(&["invalid page type"]),
+    corrupt_database(&["unexpected page type"]),
+    corrupt_database(&["invalid freelist page"]),
+    corrupt_database(&["already freed"]),
+    corrupt_database(&["failed to get all reachable pages"]),
+    corrupt_database(&["unexpected fault address"]),
+    corrupt_database(&["invalid database"]),
+    corrupt_database(&["checksum error"]),
+    data_lost(&["crc mismatch"], "the WAL is corrupt, possibly after a power failure or a disk fault"),
+    data_lost(&["wal: file not found"], FOREIGN_WAL),
+    data_lost(&["conflicting metadata found"], FOREIGN_WAL),
+    data_lost(&["wal: snapshot not found"], FOREIGN_WAL),
+    data_lost(&["wal: snapshot mismatch"], FOREIGN_WAL),
+    data_lost(&["wal: slice bounds out of range"], FOREIGN_WAL),
+    data_lost(&["state.commit ", "is out of range"], FOREIGN_WAL),
+    data_lost(
+        &["wal: max entry size limit exceeded"],
+        "the WAL is corrupt, possibly after a power failure or a disk fault",
+    ),
+    data_lost(&["snapshot file doesn't exist"], "the last raft snapshot is missing from the data directory"),
+    data_lost(&["database file", "is missing"], "the database file is missing from the data directory"),
+    data_lost(&["database file", "does not match with snapshot"], "the database is older than the last raft snapshot"),
+    data_lost(
         &["found data inconsistency with peers"],
         "the initial corruption check found data that differs from the other members",
     ),
@@ -203,11 +206,11 @@ pub const SIGNS: &[Sign] = &[
             },
         ),
     ),
-    lost(&["conflict with committed entry"], "the WAL belongs to another history than that of the leader"),
-    lost(&["tocommit(", "is out of range"], "the disk was rolled back, so the WAL lacks acknowledged entries"),
+    data_lost(&["conflict with committed entry"], "the WAL belongs to another history than that of the leader"),
+    data_lost(&["tocommit(", "is out of range"], "the disk was rolled back, so the WAL lacks acknowledged entries"),
     Sign {
         hint: replace_empty,
-        ..lost(&["has already been bootstrapped"], "the data directory of an existing member is empty")
+        ..data_lost(&["has already been bootstrapped"], "the data directory of an existing member is empty")
     },
     removed(&["permanently removed from the cluster"]),
     removed(&["data-dir used by this member must be removed"]),
@@ -341,9 +344,9 @@ pub const SIGNS: &[Sign] = &[
         "initial-cluster did not match the member's own peer URL",
         || then_start("Fix ETCD_INITIAL_CLUSTER or ETCD_INITIAL_ADVERTISE_PEER_URLS on {host}"),
     ),
-    invalid(&["failed to verify flags"]),
-    invalid(&["error verifying flags"]),
-    invalid(&["invalid value \"", "for flag"]),
+    invalid_setting(&["failed to verify flags"]),
+    invalid_setting(&["error verifying flags"]),
+    invalid_setting(&["invalid value \"", "for flag"]),
     fixable(&["bind: permission denied"], "etcd lacked permission to listen on a port", || {
         Hint::when(
             "For a port below 1024, add AmbientCapabilities=CAP_NET_BIND_SERVICE to the unit on {host}, then run",

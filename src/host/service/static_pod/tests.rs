@@ -19,7 +19,7 @@ fn found(manifests: &[&str], process: Option<&str>, kubelet: bool) -> (ServiceSt
     records += &record("kubelet", if kubelet { "yes" } else { "" });
     let frame = Frame::parse(format!("{records}end x 0\n").as_bytes(), "x").unwrap();
     let mut service = ServiceState::default();
-    let config = StaticPod.read(&Host::named("cp-1"), &frame, &mut service);
+    let config = StaticPod.read_service(&Host::named("cp-1"), &frame, &mut service);
     (service, config)
 }
 
@@ -50,7 +50,7 @@ fn the_state_follows_from_manifest_and_process() {
 fn a_changed_manifest_names_the_one_that_it_replaces() {
     for aside in [format!("{DIR}.etcdops"), format!("{DIR}/.etcdops")] {
         let manifest = format!("{DIR}/etcd.yaml");
-        assert_eq!(replaced_by(&later(&manifest, &aside)), Some(manifest));
+        assert_eq!(replaced_by(&pending_manifest_path(&manifest, &aside)), Some(manifest));
     }
     for other in ["/etc/kubernetes/manifests/etcd.yaml", "/etc/default/.etcd.later"] {
         assert_eq!(replaced_by(other), None);
@@ -67,7 +67,7 @@ fn with_temporary_settings_kubelet_runs_a_copy_of_the_manifest() {
         + &record("kubelet", "yes");
     let frame = Frame::parse(format!("{records}end x 0\n").as_bytes(), "x").unwrap();
     let mut service = ServiceState::default();
-    let config = StaticPod.read(&Host::named("cp-1"), &frame, &mut service);
+    let config = StaticPod.read_service(&Host::named("cp-1"), &frame, &mut service);
     assert!(config.live && config.blocked.is_none());
     assert_eq!(service.unit.active.as_str(), "active");
 }

@@ -8,8 +8,12 @@ use crate::cluster::host::Host;
 use crate::host::settings::env_var_name;
 use crate::host::settings::overriding::draft;
 
-/// One command on each line.
-pub(super) fn commands(host: &Host, fence: &str, intent: Intent<'_>, service: Option<&ServiceState>) -> Vec<String> {
+pub(super) fn list_commands(
+    host: &Host,
+    fence: &str,
+    intent: Intent<'_>,
+    service: Option<&ServiceState>,
+) -> Vec<String> {
     let unit = host.service.unit.as_str();
     let drop_in = |name: &str| format!("/run/systemd/system/{unit}.service.d/zz-etcdops-{name}.conf");
     let fence_conf = format!("/etc/systemd/system/{unit}.service.d/zz-etcdops-fence.conf");
@@ -51,7 +55,7 @@ pub(super) fn commands(host: &Host, fence: &str, intent: Intent<'_>, service: Op
         ],
         Intent::Override { name, settings } => {
             if let Some(service) = service {
-                return override_of(host, name, settings, service);
+                return list_override_commands(host, name, settings, service);
             }
             let variables =
                 settings.iter().map(|(key, value)| quote(&format!("Environment={}={value}", env_var_name(key))));
@@ -69,13 +73,18 @@ pub(super) fn commands(host: &Host, fence: &str, intent: Intent<'_>, service: Op
 }
 
 /// Commands that write the same files as etcdops itself.
-fn override_of(host: &Host, name: &str, settings: &BTreeMap<String, String>, service: &ServiceState) -> Vec<String> {
+fn list_override_commands(
+    host: &Host,
+    name: &str,
+    settings: &BTreeMap<String, String>,
+    service: &ServiceState,
+) -> Vec<String> {
     let to = override_target(host, name);
     let draft = match draft(&service.config, to, settings) {
         Ok(draft) => draft,
         Err(reason) => return vec![format!("# {reason}")],
     };
-    let written = |text: &str, path: &str| {
+    let write_command = |text: &str, path: &str| {
         let words: Vec<String> = text.lines().map(quote).collect();
         format!("printf '%s\\n' {} >{}", words.join(" "), quote(path))
     };
@@ -84,21 +93,21 @@ fn override_of(host: &Host, name: &str, settings: &BTreeMap<String, String>, ser
     if let Some((original, text)) = &draft.config {
         // The copy keeps owner and mode.
         lines.push(join(["cp", "-p", original, &to.config_file()]));
-        lines.push(written(text, &to.config_file()));
+        lines.push(write_command(text, &to.config_file()));
     }
     if let Some((original, text)) = &draft.wrapper {
         if !original.is_empty() {
             lines.push(join(["cp", "-p", original, &to.wrapper_file()]));
         }
-        lines.push(written(text, &to.wrapper_file()));
+        lines.push(write_command(text, &to.wrapper_file()));
     }
 
     lines.push(if draft.environment.is_empty() {
         join(["touch", &to.env_file()])
     } else {
-        written(&draft.env_text(to), &to.env_file())
+        write_command(&draft.env_text(to), &to.env_file())
     });
-    lines.push(written(&draft.drop_in_text(to), &to.drop_in()));
+    lines.push(write_command(&draft.drop_in_text(to), &to.drop_in()));
     lines.push("systemctl daemon-reload".to_owned());
     lines
 }
@@ -121,7 +130,7 @@ mod tests {
             };
             let service = ServiceState { config: Arc::new(config), ..ServiceState::default() };
             let wanted = BTreeMap::from([("log-level".to_owned(), "debug".to_owned())]);
-            override_of(&Host::named("etcd-1"), "debug-log", &wanted, &service).join("\n")
+            list_override_commands(&Host::named("etcd-1"), "debug-log", &wanted, &service).join("\n")
         };
         let flag = typed("log-level", "/usr/bin/etcd --log-level info");
         assert!(flag.contains("'ExecStart=/usr/bin/etcd --log-level debug'"), "{flag}");

@@ -2,27 +2,26 @@
 
 use std::io::{self, Write};
 
-use super::{HostCall, MemberDir};
+use super::HostCall;
+use super::on_host::Cached;
 use crate::etcd_files::judge::Judged;
 use crate::etcd_files::source::FileSource;
 use crate::etcd_files::summary::{self, ReadingDepth};
 use crate::host::service::ServiceState;
+use crate::op::data_dir::{MemberDir, MemberPaths};
+use crate::op::host::FilePart;
 use crate::op::{CallError, Fault};
 use crate::transport::lock;
 
-/// The number of bytes that are requested at a time.
-const PART: u64 = 16 << 20;
+const BYTES_PER_REQUEST: u64 = 16 << 20;
 
 impl HostCall<'_> {
     /// Downloads the database into a file without a name and verifies it. The result counts until the database changes.
     pub(in super::super) async fn verify_database(&self, service: &ServiceState) -> Result<(), CallError> {
         let Some(data) = &service.storage.data_dir else { return Ok(()) };
-        let member = format!("{data}/member");
-        let log = service.storage.wal_dir.clone().unwrap_or_else(|| format!("{member}/wal"));
-        let state = self.list_files(&member, &log).await?.database_state;
-        if state.is_empty()
-            || lock(&self.state.data_dir_cache).downloaded.get(&member).is_some_and(|(then, _)| *then == state)
-        {
+        let paths = MemberPaths::new(data, service.storage.wal_dir.as_deref());
+        let file_state = self.list_files(&paths).await?.database_state;
+        if file_state.is_empty() || lock(&self.state.data_dir_cache).find_download(&paths, &file_state).is_some() {
             return Ok(());
         }
 
@@ -35,7 +34,7 @@ impl HostCall<'_> {
         let mut file = tempfile::tempfile().map_err(failed)?;
         let mut offset = 0;
         loop {
-            let (bytes, size) = self.read_range(&format!("{member}/snap/db"), offset, PART).await?;
+            let FilePart { bytes, size } = self.read_range(&paths.database(), offset, BYTES_PER_REQUEST).await?;
             file.write_all(&bytes).map_err(failed)?;
             offset += bytes.len() as u64;
             self.watch.bytes(offset, Some(size));
@@ -48,19 +47,20 @@ impl HostCall<'_> {
         let depth = ReadingDepth::All(std::time::Instant::now() + self.left());
         let read =
             tokio::task::spawn_blocking(move || summary::read(&source, depth).map_err(|damage| damage.to_string()));
-        let found = read.await.map_err(|error| failed(io::Error::other(error)))?;
-        lock(&self.state.data_dir_cache).downloaded.insert(member, (state, found));
+        let result = read.await.map_err(|error| failed(io::Error::other(error)))?;
+        lock(&self.state.data_dir_cache).downloaded.insert(paths.member, Cached { file_state, result });
         Ok(())
     }
 
     /// Completes a partial read. A database that has changed since the download began stays unverified.
-    pub(super) fn apply_download(&self, dir: &MemberDir<'_>, judged: &mut Judged) {
-        let known = lock(&self.state.data_dir_cache);
-        let found = known.downloaded.get(dir.member).filter(|(then, _)| *then == dir.listing.database_state);
-        if let Some((_, found)) =
-            found.filter(|_| judged.database.as_ref().is_some_and(|summary| !summary.fully_verified))
-        {
-            (judged.database, judged.database_damage) = (found.clone().ok(), found.clone().err());
+    pub(super) fn apply_download(&self, dir: &MemberDir, judged: &mut Judged) {
+        if judged.database.as_ref().is_none_or(|summary| summary.fully_verified) {
+            return;
+        }
+
+        if let Some(result) = lock(&self.state.data_dir_cache).find_download(&dir.paths, &dir.listing.database_state) {
+            judged.database = result.clone().ok();
+            judged.database_damage = result.clone().err();
         }
     }
 }

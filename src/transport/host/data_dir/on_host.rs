@@ -2,12 +2,13 @@
 
 use std::collections::HashMap;
 
-use super::{HostCall, MemberDir};
+use super::HostCall;
 use crate::base::quote::join;
 use crate::etcd_files::judge::{Judged, Lookup, Task};
 use crate::etcd_files::key_sample::KeySample;
 use crate::etcd_files::summary::Summary;
 use crate::etcd_files::wal::{EntryId, SegmentName};
+use crate::op::data_dir::{MemberDir, MemberPaths};
 use crate::op::host::script::{EntryPoint, Script};
 use crate::op::{self, CallError, Fault};
 use crate::transport::host::shell::Feed;
@@ -17,25 +18,34 @@ use crate::transport::lock;
 /// The binaries that check a data directory, by architecture. `build.rs` decides which are included.
 const READERS: &[(&str, &[u8])] = include!(concat!(env!("OUT_DIR"), "/readers.rs"));
 
-/// A third of a call's time, but at least 5 seconds, is left for the log and everything else.
-const REST: (u64, u64) = (3, 5);
+/// A third of a call's time, but at least this, is left for the WAL and everything else.
+const MIN_RESERVED_SECONDS: u64 = 5;
 
-/// The results, valid while their files are unchanged.
+pub(super) struct Cached<T> {
+    /// The result is valid while the files have this state.
+    pub(super) file_state: String,
+    pub(super) result: T,
+}
+
 #[derive(Default)]
-pub(in super::super) struct Judgements {
-    /// The reader cannot run on this host.
-    unable: bool,
-    /// By the directory and its log: the state of their files, and the result.
-    known: HashMap<(String, String), (String, Judged)>,
-    /// By the directory: the state of its database file, and the result of a download.
-    pub(super) downloaded: HashMap<String, (String, Result<Summary, String>)>,
+pub(in super::super) struct ReadCache {
+    cannot_run_reader: bool,
+    judged: HashMap<MemberPaths, Cached<Judged>>,
+    /// By `member` directory.
+    pub(super) downloaded: HashMap<String, Cached<Result<Summary, String>>>,
+}
+
+impl ReadCache {
+    pub(super) fn find_download(&self, paths: &MemberPaths, file_state: &str) -> Option<&Result<Summary, String>> {
+        self.downloaded.get(&paths.member).filter(|cached| cached.file_state == file_state).map(|cached| &cached.result)
+    }
 }
 
 impl HostCall<'_> {
-    /// `None`: the reader cannot run there.
-    pub(super) async fn on_host(
+    /// Gives no result if the reader cannot run there.
+    pub(super) async fn try_check_on_host(
         &self,
-        dir: &MemberDir<'_>,
+        dir: &MemberDir,
         names: &[SegmentName],
     ) -> Result<Option<Judged>, CallError> {
         let listing = &dir.listing;
@@ -43,58 +53,58 @@ impl HostCall<'_> {
             return Ok(None);
         };
 
-        let state = format!("{} {} {} {names:?}", listing.database_state, dir.snapshot_index(), listing.log_state);
-        let place = (dir.member.to_owned(), dir.log.to_owned());
+        let file_state = format!("{} {} {} {names:?}", listing.database_state, dir.snapshot_index(), listing.wal_state);
         {
-            let judged = lock(&self.state.data_dir_cache);
-            if judged.unable {
+            let cache = lock(&self.state.data_dir_cache);
+            if cache.cannot_run_reader {
                 return Ok(None);
             }
-            if let Some((_, known)) = judged.known.get(&place).filter(|(then, _)| *then == state) {
-                return Ok(Some(known.clone()));
+            if let Some(cached) = cache.judged.get(&dir.paths).filter(|cached| cached.file_state == file_state) {
+                return Ok(Some(cached.result.clone()));
             }
         }
 
         let has_database = listing.database.is_some();
         let seconds = self.left().as_secs();
         let task = Task {
-            seconds: seconds.saturating_sub((seconds / REST.0).max(REST.1)).max(1),
-            live: dir.live,
+            seconds: seconds.saturating_sub((seconds / 3).max(MIN_RESERVED_SECONDS)).max(1),
+            live: dir.is_live,
             covered: dir.snapshot_index(),
-            database: if has_database { format!("{}/snap/db", dir.member) } else { String::new() },
-            log: dir.log.to_owned(),
+            database: if has_database { dir.paths.database() } else { String::new() },
+            log: dir.paths.wal.clone(),
             indexes: Vec::new(),
             segments: names.iter().map(ToString::to_string).collect(),
         };
         let response = self.run_reader(reader, task.to_argv()).await?;
         let Ok(found) = serde_json::from_str::<Judged>(&response) else {
-            lock(&self.state.data_dir_cache).unable = true;
+            lock(&self.state.data_dir_cache).cannot_run_reader = true;
             return Ok(None);
         };
 
         // Parts that were skipped for lack of time are read again.
-        let is_intact =
+        let is_complete =
             found.database.as_ref().map_or(found.database_damage.is_some(), |summary| summary.fully_verified);
-        if is_intact && !listing.database_state.is_empty() {
-            lock(&self.state.data_dir_cache).known.insert(place, (state, found.clone()));
+        if is_complete && !listing.database_state.is_empty() {
+            lock(&self.state.data_dir_cache)
+                .judged
+                .insert(dir.paths.clone(), Cached { file_state, result: found.clone() });
         }
         Ok(Some(found))
     }
 
     pub(in super::super) async fn sample_keys(&self, op: &op::SampleKeys) -> Result<Vec<KeySample>, CallError> {
-        let member = format!("{}/member", op.data_dir);
-        let listing = self.list_files(&member, &format!("{member}/wal")).await?;
+        let paths = MemberPaths::new(&op.data_dir, None);
+        let listing = self.list_files(&paths).await?;
         let reader = self.require_reader(&listing.machine)?;
 
-        let lookup = Lookup { database: format!("{member}/snap/db"), revisions: op.revisions.clone() };
+        let lookup = Lookup { database: paths.database(), revisions: op.revisions.clone() };
         let response = self.run_reader(reader, lookup.to_argv()).await?;
         serde_json::from_str(&response).map_err(|_| self.error(Fault::InvalidResponse, "the reader returned no result"))
     }
 
     pub(in super::super) async fn look_up_entries(&self, op: &op::LookUpEntries) -> Result<Vec<EntryId>, CallError> {
-        let member = format!("{}/member", op.data_dir);
-        let log = op.wal_dir.clone().unwrap_or_else(|| format!("{member}/wal"));
-        let listing = self.list_files(&member, &log).await?;
+        let paths = MemberPaths::new(&op.data_dir, op.wal_dir.as_deref());
+        let listing = self.list_files(&paths).await?;
         let reader = self.require_reader(&listing.machine)?;
 
         // etcd may have purged the segments of some indexes.
@@ -106,7 +116,7 @@ impl HostCall<'_> {
         let task = Task {
             // Nothing has to be applied, so no request is decoded.
             covered: u64::MAX,
-            log,
+            log: paths.wal,
             indexes: op.indexes.clone(),
             segments: names[first..].iter().map(ToString::to_string).collect(),
             ..Task::default()

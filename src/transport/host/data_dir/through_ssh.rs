@@ -1,40 +1,39 @@
-//! Reads a data directory in parts through ssh, if our reader cannot run on the host: a few pages of the database, and the log.
+//! Reads a data directory in parts through ssh, if our reader cannot run on the host: a few pages of the database, and the WAL.
 
-use super::{HostCall, MemberDir};
+use super::HostCall;
 use crate::etcd_files::Damage;
 use crate::etcd_files::judge::Judged;
 use crate::etcd_files::ranges::Ranges;
 use crate::etcd_files::summary::{self, ReadingDepth, Summary};
 use crate::etcd_files::wal::{self, Demand, SegmentName};
 use crate::op::CallError;
+use crate::op::data_dir::{CheckedFiles, MemberDir};
+use crate::op::host::FilePart;
 
-/// The bytes of the database that are read first: of a small one nearly all.
-const FIRST: u64 = 64 << 10;
-/// The bytes of each further part of it.
-const PAGES: u64 = 16 << 10;
-/// The most that is read of it, in bytes: a tree that needs more is damaged.
-const MOST: u64 = 16 << 20;
-/// The number of attempts to read a database in use, which may change in the meantime.
-const TRIES: usize = 6;
+/// This is nearly all of a small database.
+const FIRST_DATABASE_READ: u64 = 64 << 10;
+const LATER_DATABASE_READ: u64 = 16 << 10;
+/// A tree that needs more is damaged.
+const MAX_DATABASE_BYTES: u64 = 16 << 20;
+/// A database that is in use may change during a read.
+const LIVE_READ_ATTEMPTS: usize = 6;
 
-/// The bytes of a segment that are requested first: most logs of small clusters end within them.
-const FIRST_PIECE: u64 = 256 << 10;
-/// The bytes of each further part.
-const PIECE: u64 = 4 << 20;
-/// If more than this would have to be read of the log, in bytes, only its last two segments are read.
-pub(super) const LONGEST_LOG: u64 = 512 << 20;
+/// Most WALs of small clusters end within this.
+const FIRST_SEGMENT_READ: u64 = 256 << 10;
+const LATER_SEGMENT_READ: u64 = 4 << 20;
+/// Of a larger WAL, only the last two segments are read.
+pub(super) const MAX_WAL_BYTES: u64 = 512 << 20;
 
 impl HostCall<'_> {
-    /// The result, and a note on parts that were not read.
-    pub(super) async fn through_ssh(
+    pub(super) async fn check_through_ssh(
         &self,
-        dir: &MemberDir<'_>,
+        dir: &MemberDir,
         names: &[SegmentName],
         max_wal_bytes: u64,
-    ) -> Result<(Judged, Option<String>), CallError> {
+    ) -> Result<CheckedFiles, CallError> {
         let mut found = Judged::default();
         if let Some(size) = dir.listing.database {
-            match self.database(&format!("{}/snap/db", dir.member), size, dir.live).await? {
+            match self.read_database(dir, size).await? {
                 Ok(summary) => found.database = Some(summary),
                 Err(reason) => found.database_damage = Some(reason),
             }
@@ -48,11 +47,11 @@ impl HostCall<'_> {
         let names = if is_too_large { &names[names.len().saturating_sub(2)..] } else { names };
 
         let mut reader = wal::SegmentReader::new(dir.snapshot_index(), applied);
-        for (place, name) in names.iter().enumerate() {
+        for (position, name) in names.iter().enumerate() {
             let size = sizes.get(name).copied().unwrap_or_default();
-            reader.open(*name, size, place + 1 == names.len());
-            let path = format!("{}/{name}", dir.log);
-            if let Err(broken) = self.segment(&mut reader, &path, size).await? {
+            reader.open(*name, size, position + 1 == names.len());
+            let path = format!("{}/{name}", dir.paths.wal);
+            if let Err(broken) = self.read_segment(&mut reader, &path, size).await? {
                 found.log_damage = Some(broken.to_string());
                 found.damaged_segment = Some(name.to_string());
                 break;
@@ -60,7 +59,7 @@ impl HostCall<'_> {
         }
         found.log = reader.finish();
         if !is_too_large {
-            return Ok((found, None));
+            return Ok(CheckedFiles { judged: found, skipped_note: None });
         }
 
         // Each skipped entry that the database lacks may be a write.
@@ -71,24 +70,24 @@ impl HostCall<'_> {
             "the WAL has {} MiB, so only its last two segments were checked for corruption and v2 keys",
             total >> 20
         );
-        Ok((found, Some(note)))
+        Ok(CheckedFiles { judged: found, skipped_note: Some(note) })
     }
 
-    async fn segment(
+    async fn read_segment(
         &self,
         reader: &mut wal::SegmentReader,
         path: &str,
         size: u64,
     ) -> Result<Result<(), wal::Broken>, CallError> {
         let mut offset = 0;
-        let mut piece = FIRST_PIECE;
+        let mut length = FIRST_SEGMENT_READ;
         while offset < size {
-            let (bytes, _) = self.read_range(path, offset, piece.min(size - offset)).await?;
+            let bytes = self.read_range(path, offset, length.min(size - offset)).await?.bytes;
             if bytes.is_empty() {
                 break;
             }
             offset += bytes.len() as u64;
-            piece = PIECE;
+            length = LATER_SEGMENT_READ;
             match reader.feed(&bytes) {
                 Ok(Demand::More) => self.watch.bytes(offset, Some(size)),
                 Ok(Demand::Ended) => return Ok(Ok(())),
@@ -98,20 +97,21 @@ impl HostCall<'_> {
         Ok(reader.close())
     }
 
-    async fn database(&self, path: &str, size: u64, live: bool) -> Result<Result<Summary, String>, CallError> {
+    async fn read_database(&self, dir: &MemberDir, size: u64) -> Result<Result<Summary, String>, CallError> {
+        let path = dir.paths.database();
         let read = |pages: &Ranges| summary::read(pages, ReadingDepth::Few);
-        let mut found = self.pages(path, size, read).await?;
-        for _ in 1..TRIES {
-            if found.is_ok() || !live {
+        let mut found = self.read_pages(&path, size, read).await?;
+        for _ in 1..LIVE_READ_ATTEMPTS {
+            if found.is_ok() || !dir.is_live {
                 break;
             }
-            found = self.pages(path, size, read).await?;
+            found = self.read_pages(&path, size, read).await?;
         }
         Ok(found)
     }
 
-    /// Fetches pages of a database until `read` has all that it needs. `size`: that of the file, or 0 if it is unknown.
-    pub(in super::super) async fn pages<T>(
+    /// Fetches pages of a database until `read` has all that it needs. The size of the file may be given as 0.
+    pub(in super::super) async fn read_pages<T>(
         &self,
         path: &str,
         size: u64,
@@ -119,9 +119,9 @@ impl HostCall<'_> {
     ) -> Result<Result<T, String>, CallError> {
         let mut ranges = Ranges::of(size);
         let mut offset = 0;
-        let mut length = FIRST;
+        let mut length = FIRST_DATABASE_READ;
         loop {
-            let (bytes, size) = self.read_range(path, offset, length).await?;
+            let FilePart { bytes, size } = self.read_range(path, offset, length).await?;
             if bytes.is_empty() {
                 return Ok(Err("it ends before its pages do".to_owned()));
             }
@@ -131,11 +131,11 @@ impl HostCall<'_> {
             let Some((wanted, least)) = ranges.wanted() else {
                 return Ok(found.map_err(|damage| damage.to_string()));
             };
-            if ranges.held() > MOST {
+            if ranges.held() > MAX_DATABASE_BYTES {
                 return Ok(Err("its tree refers to more pages than it should".to_owned()));
             }
             offset = wanted;
-            length = least.max(PAGES);
+            length = least.max(LATER_DATABASE_READ);
         }
     }
 }

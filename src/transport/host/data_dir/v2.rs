@@ -1,8 +1,9 @@
 //! Reads the names in the v2 store. The database is not needed for that.
 
-use super::{HostCall, Listing, MemberDir};
+use super::HostCall;
 use crate::etcd_files::wal::{self, V2OnDisk};
 use crate::host::service::ServiceState;
+use crate::op::data_dir::{MemberDir, MemberPaths};
 use crate::op::{CallError, Fault};
 
 impl HostCall<'_> {
@@ -13,18 +14,15 @@ impl HostCall<'_> {
         }
         let data =
             service.storage.data_dir.as_ref().ok_or_else(|| self.error(Fault::Missing, "data directory not found"))?;
-        let member = format!("{data}/member");
-        let log = service.storage.wal_dir.clone().unwrap_or_else(|| format!("{member}/wal"));
-        let listing =
-            Listing { database: None, database_state: String::new(), ..self.list_files(&member, &log).await? };
-        let (snap, _) = self.newest_snap(&format!("{member}/snap"), &listing, u64::MAX).await?;
-        let dir = MemberDir { member: &member, log: &log, live: true, listing, snap };
-        let mut segments: Vec<_> = dir.listing.segments.keys().copied().collect();
+
+        let paths = MemberPaths::new(data, service.storage.wal_dir.as_deref());
+        let listing = self.list_files(&paths).await?.without_database();
+        let snap = self.read_newest_snap(&paths, &listing, u64::MAX).await?.snap;
+        let dir = MemberDir { paths, is_live: true, listing, snap };
+
+        let mut segments = dir.list_segments();
         wal::needed(&mut segments, dir.snapshot_index()).map_err(|reason| self.error(Fault::Refused, reason))?;
-        let judged = match self.on_host(&dir, &segments).await? {
-            Some(judged) => judged,
-            None => self.through_ssh(&dir, &segments, u64::MAX).await?.0,
-        };
+        let judged = self.check_files(&dir, &segments, u64::MAX).await?.judged;
         match judged.log_damage {
             Some(reason) => Err(self.error(Fault::Refused, format!("the WAL is corrupt: {reason}"))),
             None => Ok(dir.list_v2_names(&judged.log)),

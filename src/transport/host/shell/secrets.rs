@@ -3,22 +3,22 @@
 
 use std::collections::BTreeMap;
 
-use super::set;
+use super::assign_variable;
 use crate::base::quote::quote;
 use crate::base::secret::{SecretSource, find_in_command, lookup};
 use crate::cluster::host::Host;
 use crate::op;
 use crate::op::host::{Command, HostOp};
 
-/// Names the file in which they wait for the script, which reads it once and deletes it. It is in memory if the host has systemd.
+/// Names the file in which the values wait for the script, which reads it once and deletes it. It is in memory if the host has systemd.
 macro_rules! secrets_file {
     () => {
         "secrets=$dir/secrets; [ \"$init\" != systemd ] || secrets=/run/etcdops-secrets/$run.${dir##*/}\n"
     };
 }
 
-/// Stores them from the input.
-pub(super) const TAKE: &str = concat!(
+/// Stores the values from the input.
+pub(super) const STORE: &str = concat!(
     "umask 077; private_dir \"$root\"; try mkdir -p \"$dir\"\n",
     secrets_file!(),
     "if [ ! -e \"$dir/started\" ]; then\n",
@@ -27,31 +27,31 @@ pub(super) const TAKE: &str = concat!(
     "fi\n"
 );
 
-/// Reads them, once.
+/// Reads the stored values, and deletes their file.
 pub(super) const LOAD: &str = concat!(secrets_file!(), ". \"$secrets\" || exit 126\nrm -f \"$secrets\"\n");
 
-/// Shell text with the values that the script of this operation must not contain; `None`: there are none.
-pub(super) fn apart(op: &HostOp, host: &Host) -> Result<Option<String>, String> {
+/// Assigns the values that the script of this operation must not contain, if it has any.
+pub(super) fn format_assignments(op: &HostOp, host: &Host) -> Result<Option<String>, String> {
     match op {
         HostOp::Run(op::Run { command: Command::WithSecrets { secrets, .. }, .. })
         | HostOp::RunQuery(op::RunQuery { command: Command::WithSecrets { secrets, .. }, .. }) => {
-            exported(secrets).map(Some)
+            format_exports(secrets).map(Some)
         }
         HostOp::Freeze(_) | HostOp::Thaw(_) => {
             let mut text = String::new();
             let mut names = Vec::new();
             for (name, value) in op.script(host)?.values {
-                set(&mut text, name, &value)?;
+                assign_variable(&mut text, name, &value)?;
                 // The output of the command is stored on the host, too: its secrets are hidden there.
                 for secret in find_in_command(&value) {
                     let name = format!("etcdops_secret_{}", names.len());
-                    set(&mut text, &name, secret.expose())?;
+                    assign_variable(&mut text, &name, secret.expose())?;
                     names.push(name);
                 }
             }
 
             if !names.is_empty() {
-                set(&mut text, "veiled", &names.join(" "))?;
+                assign_variable(&mut text, "veiled", &names.join(" "))?;
                 text.push_str(&format!("export veiled {}\n", names.join(" ")));
             }
             Ok(Some(text))
@@ -60,8 +60,8 @@ pub(super) fn apart(op: &HostOp, host: &Host) -> Result<Option<String>, String> 
     }
 }
 
-/// The secrets as shell variables. `veiled` has their names.
-fn exported(secrets: &BTreeMap<String, String>) -> Result<String, String> {
+/// `veiled` gets the names of the variables.
+fn format_exports(secrets: &BTreeMap<String, String>) -> Result<String, String> {
     let mut text = String::new();
     for (name, from) in secrets {
         let secret = from.parse::<SecretSource>().ok().and_then(|source| lookup(&source));

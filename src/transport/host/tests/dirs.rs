@@ -4,10 +4,10 @@ use std::fs;
 use std::os::unix::fs::{PermissionsExt, symlink};
 
 use super::super::frame::Frame;
-use super::super::inspect;
 use super::*;
 use crate::base::hash::sha256_hex;
 use crate::base::quote::quote;
+use crate::host::inspection::parse_service;
 use crate::host::service::ServiceState;
 use crate::op;
 
@@ -144,7 +144,7 @@ fn a_masked_unit_is_neither_missing_nor_without_data() {
     let shown = "LoadState=masked\nActiveState=inactive\nUnitFileState=masked\nNames=etcd.service\n";
     let records = format!("show:{}\n{shown}\nend x 0\n", shown.len());
     let frame = Frame::parse(records.as_bytes(), "x").unwrap();
-    let service = inspect::read(&Host::named("h"), &frame);
+    let service = parse_service(&Host::named("h"), &frame);
     assert!(!service.unit.exists);
     let (fault, hidden) = service.unknown_data_reason().unwrap();
     assert_eq!(fault, Fault::Masked);
@@ -153,7 +153,7 @@ fn a_masked_unit_is_neither_missing_nor_without_data() {
     }
     // The inventory names its data directory, which does not exist.
     let host = Host { data_dir: Some("/srv/etcd".to_owned()), ..Host::named("h") };
-    assert_eq!(inspect::read(&host, &frame).unknown_data_reason(), None);
+    assert_eq!(parse_service(&host, &frame).unknown_data_reason(), None);
 }
 
 #[tokio::test]

@@ -7,7 +7,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio_rustls::TlsAcceptor;
 
 use super::super::frame::decode_base64;
-use super::super::revert_timer::values;
+use super::super::revert_timer::list_variables;
 use super::super::shell::Scripts;
 use super::*;
 use crate::base::quote::quote;
@@ -56,8 +56,12 @@ fn revert_script_with(world: &World, version: Version, turn: u64, settings: &[(&
             .collect(),
         ..ServiceState::default()
     };
-    let made = values(scripts, &service, "debug-log", (Span::seconds(turn), Span::seconds(30))).unwrap();
+    let made = list_variables(scripts, &service, &debug_log_timer(Span::seconds(turn))).unwrap();
     String::from_utf8(decode_base64(made[2].1.as_bytes()).unwrap()).unwrap()
+}
+
+fn debug_log_timer(turn: Span) -> op::ArmRevertTimer {
+    op::ArmRevertTimer { name: "debug-log".to_owned(), after: Span::seconds(60), turn, round: Span::seconds(30) }
 }
 
 async fn time_is_up(world: &World, key: &str) {
@@ -223,7 +227,7 @@ fn longest_revert_script_fits_in_an_argument() {
         settings: urls.map(|key| (key.to_owned(), setting("https://etcd-1.example.org:2379"))).into(),
         ..ServiceState::default()
     };
-    let values = values(scripts, &service, "debug-log", (Span::seconds(1), Span::seconds(30))).unwrap();
+    let values = list_variables(scripts, &service, &debug_log_timer(Span::seconds(1))).unwrap();
     let script = decode_base64(values[2].1.as_bytes()).unwrap();
     assert!(script.len() < 120 * 1024, "{} bytes", script.len());
 }

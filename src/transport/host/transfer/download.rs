@@ -2,6 +2,7 @@
 
 use super::{TYPICAL_PERCENT, choose_codec, with_codec};
 use crate::base::frame::Frame;
+use crate::op::host::FilePart;
 use crate::op::host::script::{EntryPoint, Script};
 use crate::op::{CallError, Fault};
 use crate::transport::compression::Codec;
@@ -11,13 +12,13 @@ use crate::transport::host::HostCall;
 const MIN_COMPRESSED_LENGTH: u64 = 2 << 20;
 
 impl HostCall<'_> {
-    /// Reads `length` bytes of a file from `offset` on, fewer at its end. Also returns the size of the file.
+    /// Reads `length` bytes of a file from `offset` on, fewer at its end.
     pub(in super::super) async fn read_range(
         &self,
         path: &str,
         offset: u64,
         length: u64,
-    ) -> Result<(Vec<u8>, u64), CallError> {
+    ) -> Result<FilePart, CallError> {
         let script = |codec| {
             let read = Script::new(EntryPoint::ReadRange);
             with_codec(read.with("path", path).with("offset", offset).with("length", length), codec)
@@ -25,7 +26,7 @@ impl HostCall<'_> {
         let parse = |frame: Frame, codec: Codec| {
             let bytes = codec.decompress(frame.bytes("bytes")?, length).ok()?;
             let size = frame.number::<u64>("size")?;
-            (bytes.len() as u64 == length.min(size.saturating_sub(offset))).then_some((bytes, size))
+            (bytes.len() as u64 == length.min(size.saturating_sub(offset))).then_some(FilePart { bytes, size })
         };
 
         if length >= MIN_COMPRESSED_LENGTH

@@ -20,39 +20,47 @@ use crate::transport::host::wire::{Flow, Portion};
 
 /// The source announces the size only after the codec is chosen. This is etcd's default quota.
 const TYPICAL_SIZE: u64 = 2 << 30;
-/// How many portions one side may be ahead of the other.
-const AHEAD: usize = 16;
+const MAX_BUFFERED_PORTIONS: usize = 16;
 /// The longest time without any transfer.
-const STALLED: Duration = Duration::from_secs(120);
+const STALL_TIMEOUT: Duration = Duration::from_secs(120);
 /// How long the receiver may take to clean up after the source has failed.
 const RECEIVER_EXIT_TIMEOUT: Duration = Duration::from_secs(30);
 
+pub(in super::super) struct StreamSummary {
+    pub(in super::super) sha256: String,
+    pub(in super::super) size: u64,
+}
+
 /// Copies `file` of one host next to `path` on the other. It gets that name once its digest has been checked there.
-pub(in super::super) async fn copy(
-    (from, file): (&HostCall<'_>, &str),
-    (to, path): (&HostCall<'_>, &str),
+pub(in super::super) async fn copy_file(
+    from: &HostCall<'_>,
+    file: &str,
+    to: &HostCall<'_>,
+    path: &str,
     sha256: &str,
 ) -> Result<(), CallError> {
     let read = Script::new(EntryPoint::StreamFile).with("path", file);
     let receive = Script::new(EntryPoint::ReceiveFile).with("path", path).with("sha256", sha256);
     let to = to.subquery(to.state, "receive the file");
-    stream((from, read), (&to, receive)).await.map(drop)
+    pipe_scripts(from, read, &to, receive).await.map(drop)
 }
 
-/// Pipes the output of one script into another, which finds the expected length in `$size`. Returns the digest and the length.
+/// Pipes the output of one script into another, which finds the expected length in `$size`.
 ///
 /// The receiver starts when the source delivers data. If the source then fails, this waits for the receiver to exit, because the
 /// next attempt writes to the same partial file.
-pub(in super::super) async fn stream(
-    (from, read): (&HostCall<'_>, Script),
-    (to, receive): (&HostCall<'_>, Script),
-) -> Result<(String, u64), CallError> {
+pub(in super::super) async fn pipe_scripts(
+    from: &HostCall<'_>,
+    read: Script,
+    to: &HostCall<'_>,
+    receive: Script,
+) -> Result<StreamSummary, CallError> {
     let codec = choose_codec(&[from, to], TYPICAL_SIZE, TYPICAL_PERCENT).await?;
     let read = with_codec(read, codec);
     let receive = with_codec(receive, codec);
 
-    let (out, portions) = mpsc::channel(AHEAD);
-    let (hand_on, handed) = mpsc::channel(AHEAD);
+    let (out, portions) = mpsc::channel(MAX_BUFFERED_PORTIONS);
+    let (to_receiver, forwarded) = mpsc::channel(MAX_BUFFERED_PORTIONS);
     let (announce_size, expected_size) = oneshot::channel();
 
     let reading = async {
@@ -61,7 +69,8 @@ pub(in super::super) async fn stream(
         from.check(&frame)
     };
     let sending = pin!(async {
-        let (read, digest) = tokio::try_join!(reading.map(Ok), relay(from, codec, portions, announce_size, hand_on))?;
+        let (read, digest) =
+            tokio::try_join!(reading.map(Ok), forward_portions(from, codec, portions, announce_size, to_receiver))?;
         read?;
         if digest.size == 0 {
             return Err(from.error(Fault::InvalidResponse, "the source sent no data"));
@@ -73,7 +82,7 @@ pub(in super::super) async fn stream(
         let Ok(size) = expected_size.await else {
             return Ok(());
         };
-        let flow = Flow::In(Mutex::new(handed));
+        let flow = Flow::In(Mutex::new(forwarded));
         let script = to.scripts().step(&receive.with("size", size), Feed::Bytes(Vec::new()));
         to.check(&to.exchange_with(script, &flow).await?)
     });
@@ -90,15 +99,15 @@ pub(in super::super) async fn stream(
     }
 }
 
-/// Writes the output of a script to `to`, and returns its digest. `None`: the script has sent nothing.
-pub(in super::super) async fn receive(
+/// Writes the output of a script to `to`, and returns its digest. An empty output has none.
+pub(in super::super) async fn download_output(
     from: &HostCall<'_>,
     read: Script,
     to: impl Write + Send,
 ) -> Result<Option<String>, CallError> {
     let codec = choose_codec(&[from], TYPICAL_SIZE, TYPICAL_PERCENT).await?;
     let read = with_codec(read, codec);
-    let (out, mut portions) = mpsc::channel(AHEAD);
+    let (out, mut portions) = mpsc::channel(MAX_BUFFERED_PORTIONS);
 
     let reading = async {
         let flow = Flow::Out(out);
@@ -125,7 +134,7 @@ pub(in super::super) async fn receive(
 
     let (read, digest) = tokio::try_join!(reading.map(Ok), writing)?;
     read?;
-    let (sha256, size) = digest.finish(from)?;
+    let StreamSummary { sha256, size } = digest.finish(from)?;
     Ok((size > 0).then_some(sha256))
 }
 
@@ -143,12 +152,12 @@ impl<'a, W> StreamDigest<'a, W> {
         Self { to, sha256: Sha256::default(), size: 0, expected_size: 0, watch }
     }
 
-    /// Returns the digest and the length. Fails if the stream was shorter than announced.
-    fn finish(self, from: &HostCall<'_>) -> Result<(String, u64), CallError> {
+    /// Fails if the stream was shorter than announced.
+    fn finish(self, from: &HostCall<'_>) -> Result<StreamSummary, CallError> {
         if self.size != self.expected_size {
             return Err(from.error(Fault::Refused, format!("received {} of {} bytes", self.size, self.expected_size)));
         }
-        Ok((hex(&self.sha256.finish()), self.size))
+        Ok(StreamSummary { sha256: hex(&self.sha256.finish()), size: self.size })
     }
 }
 
@@ -170,7 +179,7 @@ impl<W: Write> Write for StreamDigest<'_, W> {
 }
 
 /// Forwards the portions until the source closes. They stay compressed.
-async fn relay<'a>(
+async fn forward_portions<'a>(
     request: &HostCall<'a>,
     codec: Codec,
     mut portions: mpsc::Receiver<Portion>,
@@ -197,8 +206,8 @@ async fn relay<'a>(
 
 async fn unless_stalled<T>(request: &HostCall<'_>, step: impl Future<Output = T>) -> Result<T, CallError> {
     let stalled = || {
-        let reason = format!("nothing has moved for {} s", STALLED.as_secs());
+        let reason = format!("nothing has moved for {} s", STALL_TIMEOUT.as_secs());
         request.error(Fault::Timeout, reason)
     };
-    timeouts::timeout(STALLED, step).await.map_err(|_| stalled())
+    timeouts::timeout(STALL_TIMEOUT, step).await.map_err(|_| stalled())
 }

@@ -3,24 +3,24 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
-use super::super::frame::Frame;
-use super::listener;
+use super::sockets::parse_proc_address;
+use crate::base::frame::Frame;
 use crate::base::sort::CollectMap;
 use crate::cluster::inventory::address;
 use crate::host::service::identity::{Candidate, Identity, Server, ServiceName};
 
-pub(super) fn read(frame: &Frame) -> Identity {
+pub(super) fn parse_identity(frame: &Frame) -> Identity {
     let text = |key: &str| frame.text(key).unwrap_or_default();
     let listening = text("listen");
     let sockets = listening.lines().filter_map(|line| line.strip_prefix("socket ")?.split_once('='));
     let sockets: BTreeMap<&str, SocketAddr> =
-        sockets.filter_map(|(at, inode)| Some((inode, SocketAddr::from(listener(at)?)))).collect_map();
+        sockets.filter_map(|(at, inode)| Some((inode, parse_proc_address(at)?))).collect_map();
 
     let shown = text("show");
     let aliases = shown.lines().find_map(|line| line.strip_prefix("Names=")).unwrap_or_default();
     let mut identity = Identity {
-        servers: frame.all_texts("server").iter().filter_map(|record| server(record, &sockets)).collect(),
-        units: frame.text("unit_names").map(|names| installed(&names)),
+        servers: frame.all_texts("server").iter().filter_map(|record| parse_server(record, &sockets)).collect(),
+        units: frame.text("unit_names").map(|names| parse_unmasked_units(&names)),
         aliases: aliases.split(' ').filter_map(|name| name.strip_suffix(".service")).map(str::to_owned).collect(),
         ..Identity::default()
     };
@@ -28,12 +28,15 @@ pub(super) fn read(frame: &Frame) -> Identity {
     let units = text("other_units");
     let units = units.lines().filter_map(|line| {
         let name = line.strip_suffix(" enabled");
-        Some(Candidate { service: ServiceName::Unit(valid(name.unwrap_or(line))?), enabled: name.is_some() })
+        Some(Candidate {
+            service: ServiceName::Unit(parse_service_name(name.unwrap_or(line))?),
+            enabled: name.is_some(),
+        })
     });
     let containers = text("other_containers");
-    let containers = containers
-        .lines()
-        .filter_map(|name| Some(Candidate { service: ServiceName::Container(valid(name)?), enabled: true }));
+    let containers = containers.lines().filter_map(|name| {
+        Some(Candidate { service: ServiceName::Container(parse_service_name(name)?), enabled: true })
+    });
 
     let is_running = |name: &ServiceName| identity.servers.iter().any(|server| server.service.as_ref() == Some(name));
     let is_idle = |candidate: &Candidate| !is_running(&candidate.service) && !identity.lacks(&candidate.service);
@@ -46,29 +49,29 @@ pub(super) fn read(frame: &Frame) -> Identity {
     identity
 }
 
-/// A name from the host, if an inventory can hold it.
-fn valid(name: &str) -> Option<String> {
+/// Accepts only a name that an inventory can hold.
+fn parse_service_name(name: &str) -> Option<String> {
     address::name("service", name).ok().map(|()| name.to_owned())
 }
 
-/// The names of unit files. A masked one is listed again, after a dash.
-fn installed(names: &str) -> BTreeSet<String> {
+/// A masked unit is listed again, after a dash.
+fn parse_unmasked_units(names: &str) -> BTreeSet<String> {
     let names = names.split(' ').filter_map(|name| name.strip_suffix(".service"));
     let masked: Vec<&str> = names.clone().filter_map(|name| name.strip_prefix('-')).collect();
     names.filter(|name| !name.starts_with('-') && !masked.contains(name)).map(str::to_owned).collect()
 }
 
-/// `None`: it is a temporary etcd of a run.
-fn server(record: &str, sockets: &BTreeMap<&str, SocketAddr>) -> Option<Server> {
+/// Skips the temporary etcd of a run.
+fn parse_server(record: &str, sockets: &BTreeMap<&str, SocketAddr>) -> Option<Server> {
     let mut server = Server::default();
     for line in record.lines() {
         match line.split_once(' ').unwrap_or((line, "")) {
             ("pid", pid) => server.pid = pid.parse().ok()?,
             ("own", _) => server.is_own = true,
             ("socket", inode) => server.listens.extend(sockets.get(inode)),
-            ("published", ports) => server.published = ports.split(' ').filter_map(published).collect(),
-            ("unit", name) => server.service = valid(name).map(ServiceName::Unit),
-            ("container", name) => server.service = valid(name).map(ServiceName::Container),
+            ("published", ports) => server.published = ports.split(' ').filter_map(parse_published_port).collect(),
+            ("unit", name) => server.service = parse_service_name(name).map(ServiceName::Unit),
+            ("container", name) => server.service = parse_service_name(name).map(ServiceName::Container),
             ("pod", _) => server.service = Some(ServiceName::StaticPod),
             ("k3s", _) => server.service = Some(ServiceName::K3s),
             ("temporary", _) => return None,
@@ -79,7 +82,7 @@ fn server(record: &str, sockets: &BTreeMap<&str, SocketAddr>) -> Option<Server> 
 }
 
 /// `ADDRESS:PORT`. podman leaves out the address that means all.
-fn published(text: &str) -> Option<SocketAddr> {
+fn parse_published_port(text: &str) -> Option<SocketAddr> {
     let (address, port) = text.rsplit_once(':')?;
     let address = if address.is_empty() { IpAddr::from(Ipv4Addr::UNSPECIFIED) } else { address.parse().ok()? };
     Some(SocketAddr::new(address, port.parse().ok()?))
@@ -92,7 +95,7 @@ mod tests {
     fn identity(records: &[(&str, &str)]) -> Identity {
         let records: Vec<String> =
             records.iter().map(|(key, text)| format!("{key}:{}\n{text}\n", text.len())).collect();
-        read(&Frame::parse(format!("{}end x 0\n", records.concat()).as_bytes(), "x").unwrap())
+        parse_identity(&Frame::parse(format!("{}end x 0\n", records.concat()).as_bytes(), "x").unwrap())
     }
 
     #[test]

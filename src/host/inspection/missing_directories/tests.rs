@@ -1,4 +1,4 @@
-use super::super::read as inspect;
+use super::super::parse_service;
 use super::*;
 
 const UNIT: &str = "/etc/systemd/system/etcd.service";
@@ -21,7 +21,7 @@ fn service_state_on(host: &Host, lines: &str, records: &[(&str, &str)]) -> (Serv
         text.push_str(&format!("{key}:{}\n{value}\n", value.len()));
     }
     let frame = Frame::parse(format!("{text}end x 0\n").as_bytes(), "x").unwrap();
-    (inspect(host, &frame), frame)
+    (parse_service(host, &frame), frame)
 }
 
 fn service_state(lines: &str, records: &[(&str, &str)]) -> ServiceState {
@@ -119,7 +119,7 @@ fn other_paths_of_the_unit_are_requested_and_a_file_is_not_created() {
     let lines = "ReadWritePaths=/var/log/etcd.log -/opt/x\nExecStart=/usr/bin/etcd --data-dir /data";
     let host = Host::named("h");
     let (service, frame) = service_state_on(&host, lines, &[]);
-    assert_eq!(not_tested(&host, &service, &frame), ["m/var/log/etcd.log"]);
+    assert_eq!(list_untested_paths(&host, &service, &frame), ["m/var/log/etcd.log"]);
     let service = service_state(lines, &[("place", &place("/var/log/etcd.log", "/var/log"))]);
     assert!(matches!(service.storage.directories.obstacle, Some(DirectoryObstacle::UnknownKind { .. })));
 }

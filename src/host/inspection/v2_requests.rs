@@ -1,11 +1,10 @@
-//! Requests of the v2 API that are in the log after the last raft snapshot.
+//! Requests of the v2 API that are in the WAL after the last Raft snapshot.
 
-use super::super::frame::Frame;
+use crate::base::frame::Frame;
 use crate::cluster::version::Version;
 use crate::cluster::version::table::{V3_6, V3_7};
 use crate::host::service::ServiceState;
 
-/// A request in the log.
 #[derive(Debug, PartialEq, Eq)]
 struct LoggedRequest {
     index: u64,
@@ -14,27 +13,27 @@ struct LoggedRequest {
 }
 
 /// A request that keeps the installed version from starting.
-pub(super) fn refused(service: &ServiceState, frame: &Frame) -> Option<String> {
+pub(super) fn find_start_obstacle(service: &ServiceState, frame: &Frame) -> Option<String> {
     let version = service.software.version.filter(|version| !version.has_v2_api())?;
-    refused_by(version, service, frame)
+    find_request_rejected_by(version, service, frame)
 }
 
 /// A request with which the installed version starts, but the next stricter version would not.
-pub(super) fn before_upgrade(service: &ServiceState, frame: &Frame) -> Option<String> {
+pub(super) fn find_upgrade_obstacle(service: &ServiceState, frame: &Frame) -> Option<String> {
     let next = match service.software.version? {
         version if version.has_v2_api() => V3_6,
         version if version.replays_own_v2_requests() => V3_7,
         _ => return None,
     };
-    refused_by(next, service, frame)
+    find_request_rejected_by(next, service, frame)
 }
 
-fn refused_by(version: Version, service: &ServiceState, frame: &Frame) -> Option<String> {
+fn find_request_rejected_by(version: Version, service: &ServiceState, frame: &Frame) -> Option<String> {
     let usual = format!("{}/member/wal", service.storage.data_dir.as_ref()?);
     let log = service.storage.wal_dir.as_ref().unwrap_or(&usual);
     let found = frame.all_bytes("v2_entries").iter().find_map(|bytes| {
-        let (dir, rest) = line(bytes)?;
-        let (snapshot, entries) = line(rest)?;
+        let (dir, rest) = split_first_line(bytes)?;
+        let (snapshot, entries) = split_first_line(rest)?;
         (dir == log.as_bytes()).then_some((snapshot, entries))
     });
     let (snapshot, entries) = found?;
@@ -55,22 +54,22 @@ impl LoggedRequest {
     }
 }
 
-fn line(bytes: &[u8]) -> Option<(&[u8], &[u8])> {
+fn split_first_line(bytes: &[u8]) -> Option<(&[u8], &[u8])> {
     let end = bytes.iter().position(|byte| *byte == b'\n')?;
     Some((&bytes[..end], &bytes[end + 1..]))
 }
 
 /// Parses term, index and length of an entry, then ID, method and path of its request. The path may be cut off.
 fn parse_request(mut bytes: &[u8]) -> Option<LoggedRequest> {
-    field(&mut bytes, 0x10)?;
-    let index = field(&mut bytes, 0x18)?;
-    field(&mut bytes, 0x22)?;
-    field(&mut bytes, 0x08)?;
-    let length = usize::try_from(field(&mut bytes, 0x12)?).ok()?;
+    take_varint_field(&mut bytes, 0x10)?;
+    let index = take_varint_field(&mut bytes, 0x18)?;
+    take_varint_field(&mut bytes, 0x22)?;
+    take_varint_field(&mut bytes, 0x08)?;
+    let length = usize::try_from(take_varint_field(&mut bytes, 0x12)?).ok()?;
     let (method, rest) = bytes.split_at_checked(length)?;
     bytes = rest;
     // An empty path has no length, either.
-    let length = usize::try_from(field(&mut bytes, 0x1a).unwrap_or(0)).ok()?;
+    let length = usize::try_from(take_varint_field(&mut bytes, 0x1a).unwrap_or(0)).ok()?;
     let path = &bytes[..length.min(bytes.len())];
     Some(LoggedRequest {
         index,
@@ -80,7 +79,7 @@ fn parse_request(mut bytes: &[u8]) -> Option<LoggedRequest> {
 }
 
 /// The number that follows this protobuf key.
-fn field(bytes: &mut &[u8], key: u8) -> Option<u64> {
+fn take_varint_field(bytes: &mut &[u8], key: u8) -> Option<u64> {
     let mut rest = bytes.strip_prefix(&[key])?;
     let mut number = 0;
     for shift in (0..64).step_by(7) {
@@ -97,8 +96,8 @@ fn field(bytes: &mut &[u8], key: u8) -> Option<u64> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::super::frame::encode_base64;
     use super::*;
+    use crate::base::frame::encode_base64;
     use crate::host::service::{SoftwareState, StorageState};
 
     fn entry(index: u8, method: &str, path: &str) -> Vec<u8> {
@@ -114,7 +113,7 @@ mod tests {
     }
 
     /// The result for a log with these requests and a raft snapshot at entry 16: for the next start, and for an upgrade.
-    fn found(version: Version, entries: &[Vec<u8>]) -> [Option<String>; 2] {
+    fn find_obstacles(version: Version, entries: &[Vec<u8>]) -> [Option<String>; 2] {
         let text = [b"/d/member/wal\n0000000000000002-0000000000000010.snap\n".to_vec(), entries.concat()].concat();
         let records = format!("v2_entries!{}\nend x 0\n", encode_base64(&text));
         let frame = Frame::parse(records.as_bytes(), "x").unwrap();
@@ -123,7 +122,7 @@ mod tests {
             storage: StorageState { data_dir: Some("/d".to_owned()), ..StorageState::default() },
             ..ServiceState::default()
         };
-        [refused(&service, &frame), before_upgrade(&service, &frame)]
+        [find_start_obstacle(&service, &frame), find_upgrade_obstacle(&service, &frame)]
     }
 
     #[test]
@@ -133,12 +132,12 @@ mod tests {
         let (six, seven) = (Version::new(3, 6, 16), Version::new(3, 7, 3));
         let health = || Some("QGET /health".to_owned());
         let members = Some("PUT /0/members/8e9e05c52164694d/attributes".to_owned());
-        assert_eq!(found(six, &[old.clone(), own.clone()]), [None, members]);
-        assert_eq!(found(six, &[old.clone(), new.clone()]), [health(), health()]);
+        assert_eq!(find_obstacles(six, &[old.clone(), own.clone()]), [None, members]);
+        assert_eq!(find_obstacles(six, &[old.clone(), new.clone()]), [health(), health()]);
         let five = Version::new(3, 5, 35);
-        assert_eq!(found(five, &[old.clone(), new]), [None, health()]);
-        assert_eq!(found(five, &[old.clone(), own.clone()]), [None, None]);
-        let [refused, _] = found(seven, &[old, own]);
+        assert_eq!(find_obstacles(five, &[old.clone(), new]), [None, health()]);
+        assert_eq!(find_obstacles(five, &[old.clone(), own.clone()]), [None, None]);
+        let [refused, _] = find_obstacles(seven, &[old, own]);
         assert!(refused.unwrap().starts_with("PUT /0/members/"));
     }
 }

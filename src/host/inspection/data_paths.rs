@@ -1,10 +1,10 @@
-//! Where etcd's data and log are: as configured, and as found on the disk.
+//! Where etcd's data and WAL are: as configured, and as found on the disk.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
-use super::super::frame::Frame;
-use super::{directories, v2_log};
+use super::{missing_directories, v2_requests};
+use crate::base::frame::Frame;
 use crate::base::sort::CollectMap;
 use crate::cluster::host::Host;
 use crate::cluster::member::{Id, MemberIds};
@@ -13,69 +13,69 @@ use crate::host::service::{ServiceState, titled};
 use crate::host::settings::next_start::{Ground, ResolvedDir};
 use crate::host::settings::unit_paths::resolve;
 
-/// The path without trailing slashes: names next to it are derived from it.
-fn without_slashes(path: &str) -> &str {
+/// The names of the directories next to a path are derived from it.
+fn trim_trailing_slashes(path: &str) -> &str {
     match path.trim_end_matches('/') {
         "" => path,
         bare => bare,
     }
 }
 
-/// The path without links: it, or a directory above it, may be one.
-fn without_links(path: &str, frame: &Frame) -> String {
+/// The path itself, or a directory above it, may be a link.
+fn resolve_links(path: &str, frame: &Frame) -> String {
     let links: BTreeMap<String, String> = titled(frame, "link").into_iter().collect_map();
-    let led = links.iter().rev().find_map(|(link, to)| match path.strip_prefix(link)? {
+    let resolved = links.iter().rev().find_map(|(link, to)| match path.strip_prefix(link)? {
         "" => Some(to.clone()),
         rest => rest.starts_with('/').then(|| format!("{to}{rest}")),
     });
-    led.unwrap_or_else(|| path.to_owned())
+    resolved.unwrap_or_else(|| path.to_owned())
 }
 
-/// The path of a setting. etcd resolves a relative one against its working directory.
-fn absolute(path: &str, working: Option<&str>) -> String {
+/// etcd resolves a relative path against its working directory.
+fn make_absolute(path: &str, working: Option<&str>) -> String {
     let resolved = resolve(working, path).filter(|_| !path.starts_with('/'));
     resolved.unwrap_or_else(|| path.to_owned())
 }
 
 /// The data directory of a member whose settings have none: the inventory's, or else etcd's default.
-fn unset_data_dir(host: &Host, name: Option<&str>, working: Option<&str>) -> Option<String> {
+fn find_default_data_dir(host: &Host, name: Option<&str>, working: Option<&str>) -> Option<String> {
     let name = name.filter(|name| !name.is_empty()).unwrap_or("default");
     host.data_dir.clone().or_else(|| resolve(working, &format!("./{name}.etcd")))
 }
 
 /// Reads the paths of the data directory and the WAL directory, and what they contain.
-pub(super) fn read(host: &Host, service: &mut ServiceState, frame: &Frame) {
-    let working = directories::working_directory(host, service, frame);
+pub(super) fn read_data_paths(host: &Host, service: &mut ServiceState, frame: &Frame) {
+    let working = missing_directories::find_working_directory(host, service, frame);
     let working = working.as_deref();
     let configured = |key: &str, known: &Option<String>| {
-        let set = service.setting(key).map(without_slashes).filter(|path| !path.is_empty());
-        set.map(|path| absolute(path, working)).or_else(|| known.clone())
+        let set = service.setting(key).map(trim_trailing_slashes).filter(|path| !path.is_empty());
+        set.map(|path| make_absolute(path, working)).or_else(|| known.clone())
     };
 
     // The file that the process has read may be gone, as after a temporary override. It may have set the directory.
     let has_same_file = service.setting("config-file") == service.config.value("config-file");
-    let default = unset_data_dir(host, service.setting("name"), working.filter(|_| has_same_file));
+    let default = find_default_data_dir(host, service.setting("name"), working.filter(|_| has_same_file));
     let data = configured("data-dir", &default);
     let configured_wal = configured("wal-dir", &host.wal_dir);
 
-    service.storage.data_dir = data.as_ref().map(|path| without_links(path, frame));
+    service.storage.data_dir = data.as_ref().map(|path| resolve_links(path, frame));
     service.storage.data_dir_link = data.clone().filter(|_| data != service.storage.data_dir);
-    let usual = service.storage.data_dir.as_ref().map(|data| format!("{data}/member/wal"));
+    let default_wal = service.storage.data_dir.as_ref().map(|data| format!("{data}/member/wal"));
     service.storage.wal_dir =
-        configured_wal.as_ref().map(|path| without_links(path, frame)).filter(|wal| Some(wal) != usual.as_ref());
+        configured_wal.as_ref().map(|path| resolve_links(path, frame)).filter(|wal| Some(wal) != default_wal.as_ref());
 
     if let Some(path) = &service.storage.data_dir {
         service.storage.data_dir_exists = frame.all_texts("dir").contains(path);
         service.storage.data_dir_empty = frame.all_texts("dir_empty").contains(path);
         service.storage.data_dir_is_mount = frame.all_texts("dir_mount").contains(path);
     }
-    service.storage.data_size = data_size(service, frame);
+    service.storage.data_size = measure_data_size(service, frame);
     if let Some(path) = &service.storage.wal_dir {
         service.storage.wal_dir_is_mount = frame.all_texts("dir_mount").contains(path);
     }
 
     let separate_wal = configured_wal.filter(|_| service.storage.wal_dir.is_some());
-    service.storage.directories = directories::read(host, service, frame);
+    service.storage.directories = missing_directories::find_missing_directories(host, service, frame);
     service.storage.create_data_error = explain_create_failure(service, frame, separate_wal.as_ref());
 
     let ours = [service.storage.data_dir.as_ref(), service.storage.wal_dir.as_ref()];
@@ -89,11 +89,11 @@ pub(super) fn read(host: &Host, service: &mut ServiceState, frame: &Frame) {
         (service.storage.data_dir.as_ref() == Some(&dir)).then_some(index)
     });
     service.storage.has_v2_traces = frame.text("v2_traces").is_some();
-    service.storage.ids = member_ids(service, frame);
+    service.storage.ids = parse_member_ids(service, frame);
     service.start_environment = read_start_environment(host, service, frame, working);
 }
 
-fn member_ids(service: &ServiceState, frame: &Frame) -> Option<MemberIds> {
+fn parse_member_ids(service: &ServiceState, frame: &Frame) -> Option<MemberIds> {
     let on_disk = || {
         let directory = service
             .storage
@@ -113,16 +113,16 @@ fn read_start_environment(host: &Host, service: &ServiceState, frame: &Frame, wo
     let existing = frame.all_texts("dir");
     let empty = frame.all_texts("dir_empty");
     let dir = |key: &str, known: &Option<String>| {
-        let set = service.config.value(key).map(without_slashes).filter(|path| !path.is_empty());
+        let set = service.config.value(key).map(trim_trailing_slashes).filter(|path| !path.is_empty());
         // The inventory counts only if there is no setting.
         let known = known.as_deref().filter(|_| !service.settings.contains_key(key));
-        let path = without_links(&absolute(set.or(known)?, working), frame);
+        let path = resolve_links(&make_absolute(set.or(known)?, working), frame);
         let filled = existing.contains(&path) && !empty.contains(&path);
         Some(ResolvedDir { path, filled })
     };
-    let data = dir("data-dir", &unset_data_dir(host, service.config.value("name"), working));
-    let usual = data.as_ref().map(|data| format!("{}/member/wal", data.path));
-    let log = dir("wal-dir", &host.wal_dir).filter(|log| Some(&log.path) != usual.as_ref());
+    let data = dir("data-dir", &find_default_data_dir(host, service.config.value("name"), working));
+    let default_wal = data.as_ref().map(|data| format!("{}/member/wal", data.path));
+    let log = dir("wal-dir", &host.wal_dir).filter(|log| Some(&log.path) != default_wal.as_ref());
 
     // k3s runs etcd in its own process.
     let runs =
@@ -138,17 +138,17 @@ fn read_start_environment(host: &Host, service: &ServiceState, frame: &Frame, wo
         logs_to: service.storage.wal_dir.clone().filter(|_| runs),
         elsewhere: frame.all_texts("dir_member").into_iter().filter(|path| !named(path)).collect(),
         version: service.software.version,
-        addresses: addresses(frame),
-        v2_request: v2_log::refused(service, frame),
-        v2_before_upgrade: v2_log::before_upgrade(service, frame),
+        addresses: parse_bindable_addresses(frame),
+        v2_request: v2_requests::find_start_obstacle(service, frame),
+        v2_before_upgrade: v2_requests::find_upgrade_obstacle(service, frame),
         data,
         log,
         ..Ground::default()
     }
 }
 
-/// The host's addresses; `None`: they are not known, or etcd may listen on others, too.
-fn addresses(frame: &Frame) -> Option<Vec<IpAddr>> {
+/// All addresses that etcd can listen on. They are unknown if the host allows binding to foreign addresses.
+fn parse_bindable_addresses(frame: &Frame) -> Option<Vec<IpAddr>> {
     let text = frame.text("listen")?;
     if text.lines().any(|line| line == "any") {
         return None;
@@ -161,8 +161,8 @@ fn addresses(frame: &Frame) -> Option<Vec<IpAddr>> {
     (!found.is_empty()).then_some(found)
 }
 
-/// The size of etcd's files in the data directory and in a separate log directory.
-fn data_size(service: &ServiceState, frame: &Frame) -> Option<u64> {
+/// The size of etcd's files in the data directory and in a separate WAL directory.
+fn measure_data_size(service: &ServiceState, frame: &Frame) -> Option<u64> {
     let sizes: BTreeMap<String, String> = titled(frame, "dir_size").into_iter().collect_map();
     let kibibytes = |path: &String| sizes.get(path)?.trim().parse::<u64>().ok();
     let data = service.storage.data_dir.as_ref().and_then(kibibytes)?;

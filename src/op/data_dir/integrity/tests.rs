@@ -1,11 +1,9 @@
 //! The results for the files of a data directory.
 
-use super::verdict::{fill, refused_by_etcd};
 use super::*;
-use crate::etcd_files::judge::Judged;
-use crate::etcd_files::summary::Summary;
-use crate::etcd_files::wal::{HardState, MemberChange, ReplayedLog};
-use crate::op::data_dir::MemberRole;
+use crate::etcd_files::voters::Voters;
+use crate::etcd_files::wal::{HardState, MemberChange, Position};
+use crate::op::data_dir::{Listing, MemberPaths};
 use crate::op::host::script::Fragment;
 
 fn joined(index: u64, member: u64) -> MemberChange {
@@ -18,7 +16,7 @@ fn joined(index: u64, member: u64) -> MemberChange {
 }
 
 /// Three voters; the log calls 8 of 10 entries committed, the database has 9.
-fn sound() -> Judged {
+fn intact_files() -> Judged {
     let member = |id: u64| format!(r#"{{"id":{id},"peerURLs":["http://{id}:2380"],"name":"etcd-{id}"}}"#);
     Judged {
         database: Some(Summary {
@@ -41,15 +39,15 @@ fn sound() -> Judged {
 }
 
 fn data_dir_state(judged: &Judged, snap: Option<Snap>) -> DataDirState {
-    let dir = MemberDir { member: "/d/member", log: "/d/member/wal", live: false, listing: Listing::default(), snap };
+    let dir = MemberDir { paths: MemberPaths::new("/d", None), is_live: false, listing: Listing::default(), snap };
     let mut data_dir = DataDirState { has_data: true, ..DataDirState::default() };
-    fill(&mut data_dir, &dir, judged);
+    fill_from_files(&mut data_dir, &dir, judged);
     data_dir
 }
 
 #[test]
 fn intact_data_dir_reports_last_entry_and_voters() {
-    let data_dir = data_dir_state(&sound(), None);
+    let data_dir = data_dir_state(&intact_files(), None);
     assert!(data_dir.is_intact() && data_dir.database_intact && data_dir.unread_reason.is_none(), "{data_dir:?}");
     assert_eq!((data_dir.role, data_dir.committed(), data_dir.uncommitted()), (MemberRole::Voter, 9, 1));
     assert_eq!(data_dir.voters.len(), 3);
@@ -63,7 +61,7 @@ fn damage_after_panic(message: &str, error: &str) -> Option<String> {
     let output = std::process::Command::new("sh").args(["-c", &script, &log]).output().unwrap();
 
     let exit_message = String::from_utf8(output.stdout).ok();
-    refused_by_etcd(&Listing { changed: Some(1), ended: Some(2), exit_message, ..Listing::default() })
+    find_data_rejection(&Listing { changed: Some(1), ended: Some(2), exit_message, ..Listing::default() })
 }
 
 #[test]
@@ -76,7 +74,7 @@ fn a_panic_on_a_full_disk_is_no_damage() {
 /// Two members were added and have never started; the log does not call the second change committed yet, the database has applied it.
 #[test]
 fn every_member_that_the_database_has_counts() {
-    let mut judged = sound();
+    let mut judged = intact_files();
     judged.log.changes.push(joined(8, 4));
     judged.log.changes.push(joined(9, 5));
     let database = judged.database.as_mut().unwrap();
@@ -88,7 +86,7 @@ fn every_member_that_the_database_has_counts() {
 
 #[test]
 fn a_log_that_ends_before_its_database_is_damaged_but_not_the_database() {
-    let mut judged = sound();
+    let mut judged = intact_files();
     judged.log.last = Some(Position { term: 2, index: 6 });
     let data_dir = data_dir_state(&judged, None);
     assert!(!data_dir.is_intact() && data_dir.database_intact, "{data_dir:?}");
@@ -103,9 +101,10 @@ fn a_database_behind_the_raft_snapshot_and_one_with_a_bad_page_are_damage() {
         members: Voters::default(),
         v2: crate::etcd_files::wal::V2Paths::default(),
     };
-    assert_eq!(data_dir_state(&sound(), Some(Snap { at, ..snap.clone() })).damage, [""; 0]);
-    assert!(data_dir_state(&sound(), Some(snap)).damage[0].contains("before the raft snapshot at 10"));
-    let judged = Judged { database: None, database_damage: Some("page 45: calls itself page 7".to_owned()), ..sound() };
+    assert_eq!(data_dir_state(&intact_files(), Some(Snap { at, ..snap.clone() })).damage, [""; 0]);
+    assert!(data_dir_state(&intact_files(), Some(snap)).damage[0].contains("before the raft snapshot at 10"));
+    let judged =
+        Judged { database: None, database_damage: Some("page 45: calls itself page 7".to_owned()), ..intact_files() };
     let data_dir = data_dir_state(&judged, None);
     assert_eq!(data_dir.damage, ["database: page 45: calls itself page 7"]);
     assert_eq!((data_dir.database_intact, data_dir.voters.len()), (false, 3), "the log still says who votes");
@@ -120,17 +119,17 @@ fn data_that_etcd_has_refused_is_not_intact() {
         ..Listing::default()
     };
     let panic = "panic: assertion failed: Page expected to be: 45, but self identifies as 7";
-    let message = refused_by_etcd(&listing(panic, 100)).unwrap();
+    let message = find_data_rejection(&listing(panic, 100)).unwrap();
     assert!(message.contains("Page expected to be: 45"), "{message}");
     let fatal = r#"{"level":"fatal","msg":"discovery failed","error":"wal: crc mismatch"}"#;
-    let message = refused_by_etcd(&listing(fatal, 100)).unwrap();
+    let message = find_data_rejection(&listing(fatal, 100)).unwrap();
     assert!(message.ends_with("discovery failed: wal: crc mismatch"), "{message}");
-    assert_eq!(refused_by_etcd(&listing(panic, 101)), None, "other data lies there now");
+    assert_eq!(find_data_rejection(&listing(panic, 101)), None, "other data lies there now");
     for of_the_host in [
         "panic: write /var/lib/etcd/x: no space left on device",
         r#"{"level":"fatal","msg":"discovery failed","error":"listen tcp: bind: address already in use"}"#,
         "panic: detected disallowed v2 WAL for stage --v2-deprecation=write-only",
     ] {
-        assert_eq!(refused_by_etcd(&listing(of_the_host, 100)), None, "{of_the_host}");
+        assert_eq!(find_data_rejection(&listing(of_the_host, 100)), None, "{of_the_host}");
     }
 }

@@ -2,13 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use super::super::frame::Frame;
+use crate::base::frame::Frame;
 use crate::base::sort::CollectMap;
 use crate::cluster::version::Version;
 use crate::host::service::{DiskState, DiskUsage, Inodes, ServiceState, StorageState, titled};
 
-/// Measures the disks and the database of the directories that `dirs` has found.
-pub(super) fn read(service: &mut ServiceState, frame: &Frame) {
+/// Measures the disks and the database of the directories that `data_paths` has found.
+pub(super) fn read_disks(service: &mut ServiceState, frame: &Frame) {
     let storage = &service.storage;
     let (data_disk, data_usage) = storage.data_dir.as_ref().and_then(|path| read_disk(path, storage, frame)).unzip();
     let (wal_disk, wal_usage) = storage.wal_dir.as_ref().and_then(|path| read_disk(path, storage, frame)).unzip();
@@ -23,15 +23,15 @@ pub(super) fn read(service: &mut ServiceState, frame: &Frame) {
     storage.defrag_leftovers = defrag_leftovers;
     storage.snapshot_leftovers = snapshot_leftovers;
 
-    let ground = &mut service.start_environment;
-    let Some(data) = &ground.data else { return };
-    ground.data_version = find_record("db_version", &data.path, frame).and_then(|text| parse_data_version(&text));
+    let environment = &mut service.start_environment;
+    let Some(data) = &environment.data else { return };
+    environment.data_version = find_record("db_version", &data.path, frame).and_then(|text| parse_data_version(&text));
     // The data has run on a version that rejects all v2 requests, so they are before the last Raft snapshot. Without a
     // `*.snap` file, the search for them cannot know that.
-    if ground.data_version.is_some_and(|version| !version.replays_own_v2_requests()) {
-        ground.v2_request = None;
+    if environment.data_version.is_some_and(|version| !version.replays_own_v2_requests()) {
+        environment.v2_request = None;
     }
-    ground.database_size = match parse_numbers(find_record("db_pages", &data.path, frame)).as_deref() {
+    environment.database_size = match parse_numbers(find_record("db_pages", &data.path, frame)).as_deref() {
         Some([page_size, pages]) => page_size.checked_mul(*pages),
         _ => None,
     };
@@ -52,8 +52,8 @@ fn read_disk(path: &str, storage: &StorageState, frame: &Frame) -> Option<(DiskS
     };
     let disk = DiskState { free: available.saturating_mul(block), total: total.saturating_mul(block), device: None };
 
-    let used = list_used(path, storage, frame);
-    let sum = |kind: &str| used.iter().filter(|((own, _), _)| own == kind).map(|(_, bytes)| bytes).sum();
+    let used = list_used_space(path, storage, frame);
+    let sum = |kind: &str| used.iter().filter(|(file, _)| file.kind == kind).map(|(_, bytes)| bytes).sum();
     let usage = DiskUsage {
         reserved: free.saturating_sub(available).saturating_mul(block),
         inodes: (inodes > 0).then_some(Inodes { free: free_inodes, total: inodes }),
@@ -64,8 +64,15 @@ fn read_disk(path: &str, storage: &StorageState, frame: &Frame) -> Option<(DiskS
     Some((disk, usage))
 }
 
-/// The bytes of the member's files and old data on the file system of `path`, by kind and path.
-fn list_used(path: &str, storage: &StorageState, frame: &Frame) -> BTreeMap<(String, String), u64> {
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct UsedFile {
+    /// `database`, `wal` or `old`.
+    kind: String,
+    path: String,
+}
+
+/// The bytes of the member's files and old data on the file system of `path`.
+fn list_used_space(path: &str, storage: &StorageState, frame: &Frame) -> BTreeMap<UsedFile, u64> {
     let device = find_record("dir_device", path, frame);
     let own = [storage.data_dir.as_ref(), storage.wal_dir.as_ref()];
 
@@ -76,7 +83,7 @@ fn list_used(path: &str, storage: &StorageState, frame: &Frame) -> BTreeMap<(Str
             && device.as_deref() == Some(on_device)
             && let Ok(kibibytes) = kibibytes.parse::<u64>()
         {
-            used.insert((kind.to_owned(), file.to_owned()), kibibytes.saturating_mul(1024));
+            used.insert(UsedFile { kind: kind.to_owned(), path: file.to_owned() }, kibibytes.saturating_mul(1024));
         }
     }
     used

@@ -1,10 +1,9 @@
 //! Reads the records of `inspect_start.sh`.
 
 use std::collections::BTreeMap;
-use std::net::SocketAddr;
 
-use super::super::frame::Frame;
-use super::listener;
+use super::sockets::parse_proc_address;
+use crate::base::frame::Frame;
 use crate::cluster::certificate::Certificate;
 use crate::cluster::host::ServiceKind;
 use crate::findings::{Check, Gap};
@@ -16,9 +15,9 @@ use crate::host::settings::next_start::tls_files;
 
 const NEEDS_ROOT: &str = "needs root on the host";
 
-pub(super) fn read(unit: &str, service: &ServiceState, frame: &Frame) -> Needs {
-    let mut needs = Needs { unit: unit_fault(unit, service, frame), ..Needs::default() };
-    let files = data_files(service, frame);
+pub(super) fn parse_needs(unit: &str, service: &ServiceState, frame: &Frame) -> Needs {
+    let mut needs = Needs { unit: find_unit_fault(unit, service, frame), ..Needs::default() };
+    let files = list_data_files(service, frame);
     if frame.is_yes("wrapped") || frame.is_yes("private_paths") {
         needs.open_elsewhere = files.as_ref().ok().and_then(|files| Some(files.displaced()?.path.clone()));
     }
@@ -30,10 +29,10 @@ pub(super) fn read(unit: &str, service: &ServiceState, frame: &Frame) -> Needs {
         return needs;
     }
 
-    needs.unusable = frame.all_texts("unusable").iter().filter_map(|record| unusable(record)).collect();
+    needs.unusable = frame.all_texts("unusable").iter().filter_map(|record| parse_unusable_path(record)).collect();
     needs.prepared = frame.is_yes("prepared");
-    needs.pem = pem_files(&frame.text("pem").unwrap_or_default());
-    needs.sockets = sockets(frame).filter(|_| service.config.container.is_none());
+    needs.pem = parse_pem_files(&frame.text("pem").unwrap_or_default());
+    needs.sockets = parse_sockets(frame).filter(|_| service.config.container.is_none());
     needs.outside_unit = frame.text("outside_unit").and_then(|record| {
         let (pid, user) = record.split_once(' ')?;
         let is_holder = service.storage.holders.iter().any(|holder| holder.split(' ').next() == Some(pid));
@@ -55,21 +54,21 @@ pub(super) fn read(unit: &str, service: &ServiceState, frame: &Frame) -> Needs {
         needs.unchecked.push((Check::Configuration, gap));
     }
 
-    if let Some(gap) = unchecked_certificates(service, &needs) {
+    if let Some(gap) = find_certificate_gap(service, &needs) {
         needs.unchecked.push((Check::Certificates, gap));
     }
     needs
 }
 
 /// TLS files that the script did not find in the settings, as needs for a second round.
-pub(super) fn not_tested(service: &ServiceState, frame: &Frame) -> Vec<String> {
+pub(super) fn list_untested_tls_files(service: &ServiceState, frame: &Frame) -> Vec<String> {
     let Some(tested) = frame.text("needs") else { return Vec::new() };
     let paths = tls_files(&service.config).filter(|(_, path)| path.starts_with('/'));
     paths.map(|(_, path)| format!("t{path}")).filter(|need| !tested.lines().any(|line| line == need)).collect()
 }
 
 /// The flags of the next start that the running etcd does not have. Only the binary knows whether they exist.
-pub(in super::super) fn new_flags(service: &ServiceState, frame: &Frame) -> Vec<String> {
+pub fn list_new_flags(service: &ServiceState, frame: &Frame) -> Vec<String> {
     let flag = |word: &str| Some(format!("--{}", word.strip_prefix("--")?.split('=').next()?));
     let command = frame.text("cmdline").unwrap_or_default();
     if service.software.version.is_none()
@@ -84,7 +83,7 @@ pub(in super::super) fn new_flags(service: &ServiceState, frame: &Frame) -> Vec<
     next.filter(|flag| flag.len() > 2 && !running.contains(flag) && !flag.contains(char::is_control)).collect()
 }
 
-fn unit_fault(unit: &str, service: &ServiceState, frame: &Frame) -> Option<UnitFault> {
+fn find_unit_fault(unit: &str, service: &ServiceState, frame: &Frame) -> Option<UnitFault> {
     if let Some(unit) = service.unit.masked.clone().or_else(|| frame.text("unit_masked")) {
         return Some(UnitFault::Masked(unit));
     }
@@ -93,7 +92,7 @@ fn unit_fault(unit: &str, service: &ServiceState, frame: &Frame) -> Option<UnitF
     deleted.map(UnitFault::Deleted).or_else(|| frame.text("no_account").map(UnitFault::NoAccount))
 }
 
-fn unusable(record: &str) -> Option<Unusable> {
+fn parse_unusable_path(record: &str) -> Option<Unusable> {
     let mut lines = record.lines();
     let (purpose, path) = lines.next()?.split_at_checked(1)?;
     let purpose = match purpose {
@@ -122,7 +121,7 @@ fn unusable(record: &str) -> Option<Unusable> {
     Some(Unusable { path: path.to_owned(), purpose, fault, at, owner: owner.to_owned(), mode: mode.to_owned() })
 }
 
-pub(super) fn pem_files(text: &str) -> BTreeMap<String, PemFile> {
+pub(super) fn parse_pem_files(text: &str) -> BTreeMap<String, PemFile> {
     let mut files: BTreeMap<String, PemFile> = BTreeMap::new();
     let mut current = "";
     for (kind, value) in text.lines().filter_map(|line| line.split_once(' ')) {
@@ -144,7 +143,7 @@ pub(super) fn pem_files(text: &str) -> BTreeMap<String, PemFile> {
     files
 }
 
-fn unchecked_certificates(service: &ServiceState, needs: &Needs) -> Option<Gap> {
+fn find_certificate_gap(service: &ServiceState, needs: &Needs) -> Option<Gap> {
     let reason = |(_, path): (&str, &str)| match needs.pem.get(path) {
         _ if needs.unusable.iter().any(|one| one.path == path) => None,
         None if !path.starts_with('/') => Some(format!("{path} is a relative path")),
@@ -154,13 +153,13 @@ fn unchecked_certificates(service: &ServiceState, needs: &Needs) -> Option<Gap> 
     tls_files(&service.config).find_map(reason).map(Gap::Unavailable)
 }
 
-fn sockets(frame: &Frame) -> Option<Sockets> {
+fn parse_sockets(frame: &Frame) -> Option<Sockets> {
     let own = frame.text("own_sockets")?;
     let listening = frame.text("listen")?;
     let mut sockets = Sockets::default();
     for (address, inode) in listening.lines().filter_map(|line| line.strip_prefix("socket ")?.split_once('=')) {
         let list = if own.split(' ').any(|own| own == inode) { &mut sockets.own } else { &mut sockets.foreign };
-        list.extend(listener(address).map(SocketAddr::from));
+        list.extend(parse_proc_address(address));
     }
     // Otherwise etcd listens in another network namespace.
     (!sockets.own.is_empty()).then_some(sockets)
@@ -183,8 +182,7 @@ pub(super) fn list_own_certificates(service: &ServiceState) -> Vec<OwnCertificat
     found
 }
 
-/// The member's files, or why they cannot be listed.
-fn data_files(service: &ServiceState, frame: &Frame) -> Result<DataFiles, &'static str> {
+fn list_data_files(service: &ServiceState, frame: &Frame) -> Result<DataFiles, &'static str> {
     let data = service.storage.data_dir.as_deref().filter(|path| path.starts_with('/'));
     let data = data.ok_or("the data directory is unknown")?;
     let on_disk = frame.text("on_disk").filter(|_| service.process.read_error.is_none()).ok_or(NEEDS_ROOT)?;
@@ -206,15 +204,15 @@ fn data_files(service: &ServiceState, frame: &Frame) -> Result<DataFiles, &'stat
     let open = frame.text("held").map(|held| OpenFiles {
         db: held.lines().any(|path| path == db),
         wal: held.lines().any(|path| wal_name(path).is_some()),
-        stray_db: stray.lines().find(is_db).or_else(|| mapped.lines().next()).map(stray_file),
-        stray_wal: stray.lines().find(|path| !is_db(path)).map(stray_file),
+        stray_db: stray.lines().find(is_db).or_else(|| mapped.lines().next()).map(parse_stray_file),
+        stray_wal: stray.lines().find(|path| !is_db(path)).map(parse_stray_file),
     });
     let needs_no_db = !wal.is_empty() && service.software.version.is_some_and(|version| !version.has_v3_api());
     let has_db = needs_no_db || on_disk.lines().any(|path| path == db);
     Ok(DataFiles { has_db, wal, snapshot: service.storage.raft_snapshot, open })
 }
 
-fn stray_file(link: &str) -> StrayFile {
+fn parse_stray_file(link: &str) -> StrayFile {
     let path = link.strip_suffix(" (deleted)");
     StrayFile { path: path.unwrap_or(link).to_owned(), deleted: path.is_some() }
 }

@@ -1,17 +1,16 @@
 //! The command line and environment of the running process.
 
-use super::super::frame::Frame;
+use crate::base::frame::Frame;
 use crate::host::service::{Files, ServiceState};
 use crate::host::settings::{ConfigState, running};
 
-/// The settings in force: those of the running process, or else those of the unit. If the process cannot be read, that is reported, and
-/// the unit's settings are used.
-pub(super) fn read(service: &mut ServiceState, next: &ConfigState, frame: &Frame) {
+/// The unit's settings are used if there is no process, or if it cannot be read. The latter is reported.
+pub(super) fn read_effective_settings(service: &mut ServiceState, next: &ConfigState, frame: &Frame) {
     service.settings.clone_from(&next.settings);
     let Some(pid) = service.process.main_pid else {
         return;
     };
-    // A process that has ended, and is still listed, has no command line.
+    // A process that has exited, and is still listed, has no command line.
     let command = read_strings(frame, "cmdline").filter(|words| !words.is_empty());
     match read_strings(frame, "environ").zip(command) {
         Some((environment, command)) => {
@@ -51,16 +50,16 @@ mod tests {
             process: ProcessState { main_pid: Some(41), ..ProcessState::default() },
             ..ServiceState::default()
         };
-        read(&mut service, &unit, &frame);
+        read_effective_settings(&mut service, &unit, &frame);
         service.at_next_start = settings::diff_settings(&service.settings, &unit.settings);
         service
     }
 
     #[test]
     fn an_unreadable_process_does_not_count_as_up_to_date() {
-        let whole = service_state("environ:21\nETCD_LOG_LEVEL=debug\0\ncmdline:5\netcd\0\n");
-        assert_eq!(whole.settings["log-level"].value, "debug");
-        assert_eq!((whole.process.read_error.as_ref(), whole.is_outdated("log-level")), (None, Some(true)));
+        let readable = service_state("environ:21\nETCD_LOG_LEVEL=debug\0\ncmdline:5\netcd\0\n");
+        assert_eq!(readable.settings["log-level"].value, "debug");
+        assert_eq!((readable.process.read_error.as_ref(), readable.is_outdated("log-level")), (None, Some(true)));
         for records in ["", "cmdline:5\netcd\0\n", "environ:21\nETCD_LOG_LEVEL=debug\0\n", "environ:0\n\ncmdline:0\n\n"]
         {
             let unread = service_state(records);

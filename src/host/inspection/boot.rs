@@ -1,11 +1,11 @@
 //! Reads the records of `boot.sh`.
 
-use super::super::frame::Frame;
+use crate::base::frame::Frame;
 use crate::findings::{Check, Gap};
 use crate::host::service::boot::{BootFault, StorageFault};
 use crate::host::service::{ServiceState, titled};
 
-pub(super) fn read(service: &mut ServiceState, frame: &Frame) {
+pub(super) fn read_boot_faults(service: &mut ServiceState, frame: &Frame) {
     if let Some(unit) = frame.non_empty_text("not_at_boot") {
         service.boot_faults.push(BootFault::UnitDisabled(unit));
     }
