@@ -102,7 +102,10 @@ fn list_manager_functions() -> Vec<String> {
 
 fn list_parts(entry_point: EntryPoint, manager: &Manager) -> Vec<Part> {
     let mut fragments = entry_point.list_fragments();
-    fragments.insert(0, Fragment::Common);
+    // The host runs this one by itself, so the transport adds nothing.
+    if entry_point != EntryPoint::ReturnControlPlane {
+        fragments.insert(0, Fragment::Common);
+    }
 
     let mut parts = Vec::new();
     for fragment in fragments {

@@ -131,8 +131,8 @@ entry_points! {
 
     // The Kubernetes control plane.
     InspectControlPlane: "op_inspect_control_plane" => [InspectControlPlane],
-    /// The script that starts the pods again if the run is lost. It is stored on the host without `common.sh`.
-    ReturnControlPlane: "return_unattended \"$1\"" => [ControlPlane],
+    /// The script that starts the pods again if the run is lost. The host runs it without the transport.
+    ReturnControlPlane: "return_unattended \"$1\"" => [Common, ControlPlane],
     StartControlPlane: "op_start_control_plane" => [StartControlPlane],
     StopControlPlane: "op_stop_control_plane" => [StopControlPlane],
 

@@ -2,7 +2,7 @@
 //!
 //! A fragment lists what all its users need. If only one of its functions calls another fragment, the entry point lists
 //! that fragment instead, because the size of a script is limited. The transport begins every script with
-//! `Common`, so no fragment lists it.
+//! `Common`, so no fragment lists that.
 
 use crate::host::service::ServiceManager;
 
