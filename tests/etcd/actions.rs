@@ -43,7 +43,7 @@ fn text(path: &Path) -> String {
 }
 
 #[test]
-fn files_are_written_moved_and_put_aside_and_a_member_is_asked_over_http() {
+fn file_and_http_actions_work_and_overwrite_nothing() {
     let world = World::new();
     world.0.write("book.yaml", BOOK);
     world.0.write("files/old/data", "kept\n");
@@ -122,7 +122,7 @@ fn port_of(world: &World, host: &str) -> u16 {
 }
 
 #[test]
-fn an_etcd_that_ends_at_its_start_is_told_at_once_and_started_at_resume() {
+fn failed_start_names_its_cause_and_resume_starts_etcd() {
     let world = World::new();
     let port = port_of(&world, "etcd-3");
     let _ = world.0.run(["stop", "etcd-3", "--yes"]).code(0);

@@ -86,7 +86,7 @@ fn first(text: &str, records: usize) -> String {
 }
 
 #[test]
-fn the_longest_record_counts_and_none_is_written_before_it_is_agreed_to() {
+fn longest_journal_is_adopted_only_after_confirmation() {
     let world = World::new();
     let whole = world.text();
     let (run, from) = (world.run.as_str(), "etcd-1");
@@ -147,7 +147,7 @@ fn the_longest_record_counts_and_none_is_written_before_it_is_agreed_to() {
 }
 
 #[test]
-fn a_host_without_the_record_can_be_named_as_well() {
+fn from_accepts_a_host_that_lacks_the_journal() {
     let world = World::new();
     let run = world.run.as_str();
     fs::remove_file(world.copy(3)).unwrap();
@@ -158,7 +158,7 @@ fn a_host_without_the_record_can_be_named_as_well() {
 }
 
 #[test]
-fn markers_that_stand_before_any_host_has_the_record_are_taken_away_from_every_machine() {
+fn abandon_removes_locks_of_a_run_without_any_journal() {
     let world = World::new();
     let (run, from) = (world.run.as_str(), "etcd-1");
     let marker = |host: usize| world.copy(host).ancestors().nth(2).unwrap().join("playground.run");

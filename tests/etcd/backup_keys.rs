@@ -21,7 +21,7 @@ pub fn on_terminal(cli: &Cli, command: &str) -> String {
 }
 
 #[test]
-fn keys_are_listed_compared_and_printed_as_they_are() {
+fn keys_are_listed_compared_and_printed_verbatim() {
     let etcds = serving(DEFAULT_VERSION, &[]);
     let cli = cli_with(DEFAULT_VERSION);
     for (key, value) in [
@@ -56,7 +56,7 @@ fn keys_are_listed_compared_and_printed_as_they_are() {
 }
 
 #[test]
-fn the_prefixes_that_fill_the_database_come_first() {
+fn top_lists_the_largest_prefixes_first() {
     let etcds = serving(DEFAULT_VERSION, &[]);
     let cli = cli_with(DEFAULT_VERSION);
     let large = "x".repeat(5000);

@@ -23,7 +23,7 @@ fn saved() -> (Etcds, PathBuf) {
 }
 
 #[test]
-fn what_others_made_is_taken_in_proved_by_boot_and_copied_and_a_changed_byte_is_found() {
+fn foreign_snapshot_is_added_booted_and_copied_and_corruption_is_found() {
     let (etcds, path) = saved();
     let mut cli = Cli::new();
     cli.write("etcdops.yaml", INVENTORY);
@@ -167,7 +167,7 @@ fn whose_a_manifest_is_stays(cli: &Cli) {
 
 /// Pages have no checksums: the changed value can be read, and only the digest shows the damage.
 #[test]
-fn a_changed_value_is_told_as_one_and_the_rest_can_be_salvaged() {
+fn corrupt_value_is_reported_and_the_rest_can_be_salvaged() {
     let (_etcds, path) = saved();
     let cli = Cli::new();
     cli.write("etcdops.yaml", INVENTORY);
@@ -180,7 +180,7 @@ fn a_changed_value_is_told_as_one_and_the_rest_can_be_salvaged() {
 }
 
 #[test]
-fn a_timer_is_shown_before_it_is_written_and_needs_nothing_that_it_will_not_have() {
+fn timer_plan_shows_the_units_and_refuses_settings_that_would_not_work() {
     let mut cli = Cli::new();
     cli.write("my etcdops.yaml", INVENTORY);
     let plan = ["--config", "my etcdops.yaml", "backup", "--install-timer", "6h", "--plan"];
@@ -218,7 +218,7 @@ fn a_timer_is_shown_before_it_is_written_and_needs_nothing_that_it_will_not_have
 
 /// ssh gets in by a key that only the agent has: every backup of the timer would fail.
 #[test]
-fn a_timer_whose_way_to_the_members_needs_this_shells_agent_is_refused() {
+fn timer_that_depends_on_the_ssh_agent_is_refused() {
     let mut cli = Cli::new();
     let route = "endpoints: [http://127.0.0.1:1]\n    api: ssh\n    hosts: {h: {client_url: http://127.0.0.1:1}}";
     cli.write("etcdops.yaml", &INVENTORY.replace("endpoints: [http://127.0.0.1:1]", route));
@@ -237,7 +237,7 @@ fn a_timer_whose_way_to_the_members_needs_this_shells_agent_is_refused() {
 
 /// A data directory in three forms, missing and changed parts, and the refusal of one with a running etcd.
 #[test]
-fn data_directories_are_taken_in_whole_and_damage_is_told_with_its_place() {
+fn data_directory_is_added_only_if_intact_and_corruption_is_located() {
     let (mut etcds, _) = saved();
     let cli = Cli::new();
     cli.write("etcdops.yaml", INVENTORY);
@@ -294,7 +294,7 @@ fn change(path: &std::path::Path, at: usize) {
 }
 
 #[test]
-fn without_etcd_here_a_boot_is_not_tried_and_that_is_no_failure() {
+fn boot_test_is_skipped_without_a_local_etcd() {
     let (_etcds, path) = saved();
     let mut cli = Cli::new();
     cli.write("etcdops.yaml", INVENTORY);
@@ -305,7 +305,7 @@ fn without_etcd_here_a_boot_is_not_tried_and_that_is_no_failure() {
 }
 
 #[test]
-fn an_empty_library_and_nonsense_are_told_with_the_next_command() {
+fn empty_store_and_invalid_files_are_reported_with_a_hint() {
     let cli = Cli::new();
     cli.write("etcdops.yaml", INVENTORY);
     let listed = cli.run(["backups", "list"]);

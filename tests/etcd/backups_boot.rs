@@ -80,7 +80,7 @@ pub fn put_v2(etcds: &Etcds) {
 
 /// Nothing here is the backup's fault: its manifest stays as it is, byte for byte, and it stays the newest verified one.
 #[test]
-fn what_is_in_the_way_of_a_boot_is_not_held_against_the_backup() {
+fn local_boot_failure_does_not_mark_the_backup_as_corrupt() {
     let etcds = serving(DEFAULT_VERSION, &[]);
     let cli = cli_with(DEFAULT_VERSION);
     let file = snapshot_of(&etcds, "b.db");
@@ -116,7 +116,7 @@ fn what_is_in_the_way_of_a_boot_is_not_held_against_the_backup() {
 
 /// Another etcd on the PATH proves nothing for the version that the cluster has.
 #[test]
-fn the_programs_that_the_inventory_names_boot_the_backup() {
+fn boot_uses_the_binaries_from_the_inventory() {
     let etcds = serving(DEFAULT_VERSION, &[]);
     let mut cli = cli_with(DEFAULT_VERSION);
     cli.set("PATH", "/usr/bin:/bin");
@@ -135,7 +135,7 @@ fn the_programs_that_the_inventory_names_boot_the_backup() {
 
 /// Neither the etcd that runs on the backup's secrets nor its folder outlives the command.
 #[test]
-fn a_boot_that_is_cut_off_leaves_nothing() {
+fn interrupted_boot_leaves_no_process_or_file() {
     let etcds = serving(DEFAULT_VERSION, &[]);
     let cli = cli_with(DEFAULT_VERSION);
     let file = snapshot_of(&etcds, "b.db");
@@ -169,7 +169,7 @@ fn a_boot_that_is_cut_off_leaves_nothing() {
 
 /// etcd's own answer, and its content: another store of the same size, revision and number of keys has a different hash.
 #[test]
-fn what_etcd_says_of_the_data_is_held_against_the_backup() {
+fn backup_is_marked_as_corrupt_if_etcd_rejects_it_or_its_hash_differs() {
     let etcds = serving(DEFAULT_VERSION, &[]);
     let cli = cli_with(DEFAULT_VERSION);
     for name in ["corrupt", "other"] {
@@ -255,7 +255,7 @@ fn every_version_serves_the_hash_that_is_in_the_file() {
 
 /// A data directory is started as it is, alone; with v2 data by the last version that reads it.
 #[test]
-fn a_cold_copy_is_booted_too() {
+fn offline_backup_boots_on_a_compatible_version() {
     for (wrote, v2) in
         [("3.4.23", true), ("3.4.23", false), (DEFAULT_VERSION, true), (DEFAULT_VERSION, false), ("3.7.3", false)]
     {
@@ -297,7 +297,7 @@ fn old_backup(version: &str, from: &str, to: &std::path::Path, more: &[&str]) {
 
 /// v2 data comes back from starts alone, with its keys; also if there is no other data.
 #[test]
-fn what_etcdctl_backup_made_is_booted_with_its_keys() {
+fn etcdctl_backup_boots_with_its_v2_keys() {
     for wrote in ["3.3.25", "3.4.23"] {
         let mut etcds = serving(wrote, &["--enable-v2"]);
         put_v2(&etcds);

@@ -64,7 +64,7 @@ impl World {
 }
 
 #[test]
-fn an_encrypted_backup_is_read_with_its_key_and_checked_without() {
+fn encrypted_backup_needs_its_key_except_for_the_checksum() {
     let world = World::new();
     let cli = &world.cli;
     let to = key(&world.file("key"));
@@ -117,7 +117,7 @@ fn an_encrypted_backup_is_read_with_its_key_and_checked_without() {
 }
 
 #[test]
-fn a_data_directory_stays_encrypted_and_so_does_what_is_taken_out_of_it() {
+fn offline_backup_and_its_extracted_database_stay_encrypted() {
     let mut world = World::new();
     let to = key(&world.file("key"));
     world.encrypt(&format!(", encrypt: {{to: {to}, identity: key}}"));

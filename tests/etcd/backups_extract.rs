@@ -50,7 +50,7 @@ fn mode(path: &Path) -> u32 {
 
 /// A snapshot makes etcd write its database; what comes after it stays in the log for as long as the interval is.
 #[test]
-fn a_database_is_taken_out_with_what_only_the_log_has() {
+fn extracted_database_includes_the_writes_from_the_wal() {
     let mut etcds = serving(DEFAULT_VERSION, &["--backend-batch-interval=1h"]);
     let saved = etcds.path("saved.db").to_string_lossy().into_owned();
     etcds.control(0, &["snapshot", "save", &saved]);
@@ -132,7 +132,7 @@ fn refused_and_nothing_is_left(cli: &Cli) {
 
 /// What a user with few permissions has asked for is in the log, whether etcd has done it or not.
 #[test]
-fn without_a_matching_etcd_a_log_that_leaves_doubt_is_not_applied() {
+fn ambiguous_wal_is_not_applied_without_a_matching_etcd() {
     let mut etcds = serving(DEFAULT_VERSION, &["--backend-batch-interval=1h"]);
     for words in [
         &["user", "add", "root:secret"][..],
@@ -162,7 +162,7 @@ fn without_a_matching_etcd_a_log_that_leaves_doubt_is_not_applied() {
 
 /// Notes and keys of the v2 API use entries of the log as well, and are not part of the database.
 #[test]
-fn of_a_mixed_copy_the_v3_part_is_taken_and_of_a_v2_copy_nothing() {
+fn extract_takes_only_v3_data_and_refuses_a_v2_only_backup() {
     let mut mixed = serving("3.4.23", &["--enable-v2"]);
     put_v2(&mixed);
     let saved = mixed.path("saved.db").to_string_lossy().into_owned();

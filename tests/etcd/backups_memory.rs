@@ -46,7 +46,7 @@ pub fn forget_reader(manifest: &Path) {
 }
 
 #[test]
-fn a_large_backup_is_read_in_a_small_part_of_its_size() {
+fn large_backup_is_read_with_bounded_memory() {
     let etcds = Etcds::start(DEFAULT_VERSION, 1, false, &["--quota-backend-bytes=140000000"]);
     wait_until("etcd serves", || etcds.etcdctl(0, &["put", "first", "1"]).status.success());
     let save = |name: &str| {

@@ -57,7 +57,7 @@ fn listed(cli: &Cli) -> Vec<Value> {
 }
 
 #[test]
-fn packed_backups_are_taken_in_as_they_are() {
+fn compressed_and_archived_backups_are_added() {
     let (_etcds, snapshot, data) = saved();
     let cli = Cli::new();
     cli.write("etcdops.yaml", INVENTORY);
@@ -90,7 +90,7 @@ fn packed_backups_are_taken_in_as_they_are() {
 
 /// A new name for an unusable file would be typed for nothing.
 #[test]
-fn a_file_is_judged_before_its_name() {
+fn invalid_content_is_reported_before_a_name_conflict() {
     let (_etcds, snapshot, _) = saved();
     let cli = Cli::new();
     cli.write("etcdops.yaml", INVENTORY);

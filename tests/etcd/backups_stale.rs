@@ -35,7 +35,7 @@ async fn behind_proxies() -> (Etcds, Etcds, Vec<Proxy>) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_snapshot_that_lacks_what_was_acknowledged_is_refused_and_another_member_is_asked() {
+async fn stale_snapshot_is_rejected_and_another_member_is_tried() {
     let (_old, etcds, proxies) = behind_proxies().await;
     let cli = Cli::new();
     let urls: Vec<String> = proxies.iter().map(Proxy::url).collect();

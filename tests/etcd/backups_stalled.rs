@@ -50,7 +50,7 @@ fn through(mut from: TcpStream, mut to: TcpStream, number: usize, silenced: &Ato
 
 /// A stream that stalls in the middle is noticed, and the backup is taken from another member. Nothing of it is left.
 #[test]
-fn a_stream_that_stalls_is_given_up_and_another_member_asked() {
+fn stalled_stream_is_retried_on_another_member() {
     let mut etcds = Etcds::start(DEFAULT_VERSION, 3, false, &[]);
     let serves = |etcds: &Etcds, number: usize| {
         wait_until("etcd serves", || etcds.etcdctl(number, &["put", "first", "1"]).status.success());

@@ -153,7 +153,7 @@ fn fish_completes_words_names_and_urls() {
 }
 
 #[test]
-fn nothing_is_ever_printed_on_the_prompt() {
+fn errors_are_never_printed_at_the_prompt() {
     for name in ["bash", "zsh", "fish"] {
         let cli = world();
         let mut shell = Shell::start(&cli, name);
@@ -175,7 +175,7 @@ fn offered(cli: &Cli, words: &[&str]) -> Vec<String> {
 }
 
 #[test]
-fn names_come_from_the_inventory_and_the_folders() {
+fn names_come_from_the_inventory_and_local_directories() {
     let cli = world();
     assert_eq!(offered(&cli, &["config", "--cluster", ""]), ["tools-k8s", "paws"]);
     assert_eq!(offered(&cli, &["config", "--cluster", "zzz"]), [""; 0]);
@@ -195,7 +195,7 @@ fn names_come_from_the_inventory_and_the_folders() {
 
 /// Nothing is known of the members, and what listens never answers.
 #[test]
-fn etcd_is_not_waited_for() {
+fn completion_does_not_wait_for_an_unresponsive_etcd() {
     let cli = world();
     let silent = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let url = format!("http://{}", silent.local_addr().unwrap());
@@ -206,7 +206,7 @@ fn etcd_is_not_waited_for() {
 
 /// An earlier look has told them: etcd is not even connected to, be it out of reach or not.
 #[test]
-fn members_that_are_known_are_not_asked_for() {
+fn known_members_are_completed_without_a_connection() {
     let cli = world();
     let etcd = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     etcd.set_nonblocking(true).unwrap();
@@ -220,7 +220,7 @@ fn members_that_are_known_are_not_asked_for() {
 
 /// Nothing is known of the members, and etcd answers.
 #[test]
-fn members_are_asked_for_where_nothing_is_known() {
+fn unknown_members_are_queried_and_cached() {
     let cli = world();
     let etcd = Etcds::start(DEFAULT_VERSION, 1, false, &[]);
     cli.write("etcdops.yaml", &format!("clusters: {{here: {{endpoints: ['{}']}}}}\n", etcd.url(0)));

@@ -126,7 +126,7 @@ fn the_table_agrees_with_every_etcd_version() {
 }
 
 #[test]
-fn the_parser_decides_and_not_the_help_text() {
+fn flag_support_comes_from_the_parser_and_not_the_help_text() {
     let accepts = |version: &str, flag: &str| {
         let etcd =
             Etcd { version: version.parse().unwrap(), path: binary_dir(version).join("etcd").display().to_string() };

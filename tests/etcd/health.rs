@@ -9,14 +9,14 @@ mod discovery;
 mod document;
 mod fleet;
 mod hashes;
+mod hung_store;
+mod inventory;
 mod leases;
-mod listed;
 mod monitoring;
-mod mute;
 mod not_checked;
 mod proxy;
-mod quiet;
-mod shelf;
+mod read_only;
+mod stalled_member;
 mod widths;
 
 use std::time::{Duration, Instant};
@@ -91,7 +91,7 @@ fn cause(state: &MemberState) -> (CauseKind, &str) {
 }
 
 #[tokio::test]
-async fn three_healthy_members_with_tls_are_seen_whole() {
+async fn three_tls_members_are_discovered_from_one_endpoint() {
     let etcds = Etcds::start(DEFAULT_VERSION, 3, true, &[]);
     let cluster = cluster_of(&etcds);
     until(&cluster, "healthy", all_healthy).await;
@@ -113,7 +113,7 @@ async fn three_healthy_members_with_tls_are_seen_whole() {
 }
 
 #[tokio::test]
-async fn the_oldest_version_tells_less_and_that_is_null() {
+async fn fields_that_etcd_3_3_lacks_are_null() {
     let etcds = Etcds::start("3.3.25", 1, false, &[]);
     let cluster = cluster_of(&etcds);
     until(&cluster, "healthy", all_healthy).await;
@@ -145,7 +145,7 @@ fn etcds_put_old(etcds: &Etcds) {
 }
 
 #[tokio::test]
-async fn a_frozen_member_costs_the_bound_and_is_a_row() {
+async fn frozen_member_times_out_and_is_listed_as_unreachable() {
     let etcds = Etcds::start(DEFAULT_VERSION, 3, false, &[]);
     let cluster = cluster_of(&etcds);
     until(&cluster, "healthy", all_healthy).await;
@@ -162,7 +162,7 @@ async fn a_frozen_member_costs_the_bound_and_is_a_row() {
 }
 
 #[tokio::test]
-async fn an_unstarted_member_and_a_learner_are_rows() {
+async fn unstarted_member_and_learner_are_listed_with_their_roles() {
     let mut etcds = Etcds::start(DEFAULT_VERSION, 1, false, &[]);
     let mut cluster = cluster_of(&etcds);
     until(&cluster, "healthy", all_healthy).await;
@@ -182,7 +182,7 @@ async fn an_unstarted_member_and_a_learner_are_rows() {
 }
 
 #[tokio::test]
-async fn a_full_database_is_an_alarm_of_its_member() {
+async fn full_database_is_reported_as_a_nospace_alarm() {
     let etcds = Etcds::start(DEFAULT_VERSION, 1, false, &["--quota-backend-bytes=200000"]);
     let cluster = cluster_of(&etcds);
     until(&cluster, "healthy", all_healthy).await;
@@ -200,7 +200,7 @@ async fn a_full_database_is_an_alarm_of_its_member() {
 }
 
 #[tokio::test]
-async fn a_snapshot_is_whole_private_and_checked() {
+async fn snapshot_is_intact_private_and_has_its_digests() {
     let etcds = Etcds::start(DEFAULT_VERSION, 1, true, &[]);
     let cluster = cluster_of(&etcds);
     until(&cluster, "healthy", all_healthy).await;

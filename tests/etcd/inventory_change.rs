@@ -85,7 +85,7 @@ fn changed(shown: &str, sign: char, url: &str) -> bool {
 }
 
 #[test]
-fn the_change_is_shown_after_every_way_and_written_only_where_asked() {
+fn change_is_shown_after_every_kind_of_run_and_written_only_on_request() {
     let world = World::new();
     let run = |words: &[&str]| world.0.run(words).code(0);
     let before = fs::read_to_string(world.inventory()).unwrap();

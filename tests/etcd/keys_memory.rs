@@ -129,7 +129,7 @@ fn measured(keys: Size) -> Vec<(String, u64)> {
 
 /// The names alone take more than the difference that is allowed.
 #[test]
-fn six_times_the_keys_take_hardly_more_memory() {
+fn memory_barely_grows_with_six_times_the_keys() {
     let size = |count| Size { count, value: 10, digits: 600 };
     let (few, many) = (measured(size(15_000)), measured(size(90_000)));
     for ((what, few), (_, many)) in few.into_iter().zip(many) {

@@ -70,7 +70,7 @@ impl World {
 }
 
 #[test]
-fn a_full_cluster_comes_back_from_its_backup_with_room_and_without_the_alarm() {
+fn restore_of_a_full_database_needs_a_larger_quota_and_disarms_the_alarm() {
     let world = World::new();
     let cli = &world.0;
     world.set_quota(300_000);
@@ -135,7 +135,7 @@ fn a_defragmentation_that_skips_a_member_which_is_down_is_incomplete() {
 }
 
 #[test]
-fn a_full_survivor_becomes_a_cluster_without_the_alarm() {
+fn survivor_recovery_of_a_full_database_disarms_the_alarm() {
     let world = World::new();
     let cli = &world.0;
     world.set_quota(300_000);

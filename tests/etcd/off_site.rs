@@ -77,7 +77,7 @@ impl World {
 }
 
 #[test]
-fn backups_come_back_from_their_copies_when_the_library_is_lost() {
+fn backups_are_fetched_from_off_site_copies_if_the_store_is_lost() {
     let world = World::new("");
     let cli = &world.cli;
     let _ = cli.run(["config", "check"]).stdout_contains(&["s3://etcd-backups/etcd is readable and writable"]);
@@ -168,7 +168,7 @@ fn a_copy_that_fails_is_reported_until_it_succeeds() {
 }
 
 #[test]
-fn copies_have_rules_of_their_own_and_the_newest_stays() {
+fn off_site_retention_is_separate_and_keeps_the_newest_copy() {
     let world = World::new(", keep: {last: 1}");
     world.backup();
     let first = world.copies();
@@ -190,7 +190,7 @@ fn noise(state: &mut u64) -> Vec<u8> {
 }
 
 #[test]
-fn a_large_backup_goes_up_in_parts_and_half_of_it_is_no_backup() {
+fn large_backup_is_uploaded_in_parts_and_a_partial_upload_is_not_listed() {
     let mut world = World::new("");
     world.storage.down();
     let _ = world.cli.run(["backup", "--yes"]).code(1);
@@ -254,7 +254,7 @@ fn metadata() -> String {
 }
 
 #[test]
-fn the_role_of_this_machine_is_used_only_if_the_inventory_says_so() {
+fn instance_role_is_used_only_if_the_inventory_enables_it() {
     let mut world = World::new("");
     fs::remove_dir_all(world.cli.dir("home").join(".aws")).unwrap();
     world.cli.set("AWS_EC2_METADATA_SERVICE_ENDPOINT", &metadata());

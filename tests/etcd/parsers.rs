@@ -73,7 +73,7 @@ fn made_by_etcd() -> [Vec<u8>; 2] {
 
 /// The first file of each parser stays in `target/tmp/fuzz`, for the fuzzer to begin with.
 #[test]
-fn changed_files_are_refused_without_a_panic() {
+fn mutated_input_causes_no_panic() {
     let top = Path::new(env!("CARGO_MANIFEST_DIR"));
     let read = |path: &str| fs::read(top.join(path)).unwrap();
     let [snapshot, log] = made_by_etcd();

@@ -6,9 +6,9 @@ mod corrupt;
 mod hooks;
 mod json_reference;
 mod leases;
-mod lost;
-mod raised;
+mod lost_data;
 mod recovery;
+mod revision_bump;
 mod team_runbooks;
 mod tour;
 mod without_tools;
@@ -110,7 +110,7 @@ fn wait_for(what: &str, mut holds: impl FnMut() -> bool) {
 }
 
 #[test]
-fn up_twice_status_and_down_twice() {
+fn up_and_down_are_idempotent() {
     let play = Play::new();
     let _ = play
         .up("3.4.23")
@@ -164,7 +164,7 @@ fn a_killed_member_is_shown_and_started_again_with_its_data() {
 
 #[test]
 #[expect(clippy::disallowed_methods, reason = "the test starts a process of its own")]
-fn what_waits_to_undo_something_later_ends_too() {
+fn down_terminates_pending_revert_timers() {
     let play = Play::new();
     let _ = play.up("3.5.35").code(0);
     let mut waiting =
@@ -178,7 +178,7 @@ fn what_waits_to_undo_something_later_ends_too() {
 }
 
 #[test]
-fn every_version_one_member_and_a_spare() {
+fn one_member_and_a_spare_start_on_every_version() {
     for version in ["3.3.25", "3.4.23", "3.5.16", "3.6.16", "3.7.3"] {
         let dir = binary_dir(version);
         let play = Play::new();
@@ -197,7 +197,7 @@ fn every_version_one_member_and_a_spare() {
 }
 
 #[test]
-fn no_etcd_and_no_real_etcd_are_told_and_leave_nothing() {
+fn missing_or_invalid_etcd_binary_is_reported_and_leaves_no_files() {
     let mut play = Play::new();
     let empty = play.cli.work().display().to_string();
     let fake = play.cli.write("etcd", "#!/bin/sh\necho hello\n");
@@ -241,7 +241,7 @@ fn a_port_that_was_taken_meanwhile_is_named() {
 }
 
 #[test]
-fn two_playgrounds_do_not_meet_and_a_member_that_cannot_start_is_told_with_its_log() {
+fn two_playgrounds_are_isolated_and_a_failed_start_is_reported() {
     let (one, two) = (Play::new(), Play::new());
     let _ = one.up("3.5.35").code(0);
     let _ = two.up("3.5.35").code(0);

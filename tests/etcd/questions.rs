@@ -78,7 +78,7 @@ impl World {
 }
 
 #[test]
-fn only_a_clear_yes_begins_a_run() {
+fn only_an_explicit_yes_starts_a_run() {
     let world = World::new();
     let question = PROCEED;
 
@@ -209,7 +209,7 @@ fn a_digit_selects_the_member_whose_name_ends_with_it(world: &World) {
 }
 
 #[test]
-fn the_time_for_typing_a_password_is_not_taken_from_the_members() {
+fn password_prompt_does_not_count_toward_the_timeout() {
     let world = World::new();
     let mut asked = world.terminal("members -K --timeout 3s");
     asked.wait_for_text("Password of sudo on the hosts of playground");
@@ -222,7 +222,7 @@ fn the_time_for_typing_a_password_is_not_taken_from_the_members() {
 
 /// Subcommands, names and values, one after another; the whole command is shown, to be typed the next time.
 #[test]
-fn a_command_asks_for_everything_that_it_was_not_given() {
+fn command_prompts_for_each_missing_argument() {
     let world = World::new();
     let mut menu = world.terminal("runbooks");
     menu.wait_for_text(MENU);
@@ -280,7 +280,7 @@ fn what_cannot_be_reached_differs_all_the_same(world: &World) {
 }
 
 #[test]
-fn what_is_under_way_has_its_line_and_leaves_only_what_was_done() {
+fn progress_lines_are_replaced_by_their_results() {
     let world = World::new();
     for columns in [80, 200] {
         let shown = world.terminal_of(columns, "", "restart etcd-1 --yes").wait_for_exit(0);
@@ -332,7 +332,7 @@ fn colours(text: &str) -> bool {
 }
 
 #[test]
-fn unknown_names_are_told_with_the_nearest_one_and_values_reach_a_shell_as_they_are() {
+fn unknown_names_get_suggestions_and_values_reach_the_shell_verbatim() {
     let world = World::new();
     for (words, message) in [
         ("restart etcd-22 --yes", "host `etcd-22` not found in the inventory (hosts: etcd-1,"),
@@ -362,7 +362,7 @@ fn unknown_names_are_told_with_the_nearest_one_and_values_reach_a_shell_as_they_
 }
 
 #[test]
-fn a_failed_run_is_listed_shown_and_given_up_by_typing_the_cluster() {
+fn failed_run_is_listed_shown_and_abandoned_after_a_typed_confirmation() {
     let world = World::new();
     let _ = world.0.run(["run", "./never.yaml", "--yes"]).code(1).stderr_contains(&["etcdops resume"]);
     let run = &world.runs()[0];
@@ -405,7 +405,7 @@ fn a_failed_run_is_listed_shown_and_given_up_by_typing_the_cluster() {
 }
 
 #[test]
-fn a_run_that_is_given_up_names_the_settings_that_it_has_changed_and_the_way_back() {
+fn abandon_names_the_changed_settings_and_the_command_that_reverts_them() {
     let world = World::new();
     let file = world.0.dir("data").join("etcdops/playground/hosts/etcd-3/env");
     let text = || std::fs::read_to_string(&file).unwrap();

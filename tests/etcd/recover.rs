@@ -1,12 +1,12 @@
 //! `recover` on the playground: what it says of a cluster that is well, asks of one that is dead, and takes for a backup.
 
-mod again;
 mod encrypted;
 mod lagging;
 mod newest;
 mod off_site;
 mod other_inventory;
 mod pins;
+mod repeated;
 mod revision;
 mod upgrade_backup;
 
@@ -135,7 +135,7 @@ impl Play {
 const PLAN: &str = crate::support::terminal::PROCEED;
 
 #[test]
-fn what_is_stopped_is_started_when_the_operator_says_so_and_nothing_else_is_done() {
+fn stopped_members_are_started_only_after_confirmation() {
     let play = Play::up();
     for number in 0..20 {
         play.control(&["put", &format!("key{number}"), "value"]);
@@ -200,7 +200,7 @@ fn foreign(play: &Play, name: &str) -> String {
 }
 
 #[test]
-fn a_file_is_a_backup_once_and_one_that_is_not_ours_is_never_taken_without_a_word() {
+fn file_is_added_once_and_a_foreign_one_needs_accept_backup() {
     let play = Play::up();
     play.control(&["put", "ours", "1"]);
     let quiet = play.run(&["backup", "--yes", "-q"]).code(0);
@@ -263,7 +263,7 @@ fn a_file_is_a_backup_once_and_one_that_is_not_ours_is_never_taken_without_a_wor
 
 /// The keys of every backup, the later ones, and those that only the file has: the restored keys show the source.
 #[test]
-fn a_cold_copy_and_a_file_of_others_bring_their_keys_back() {
+fn offline_backup_and_foreign_files_restore_their_keys() {
     let play = Play::up();
     let keys = |wanted: &[&str]| {
         let listed = play.control(&["get", "--prefix", "--keys-only", ""]);

@@ -106,7 +106,7 @@ fn tools(cli: &Cli, odd: &str, instead: &str) -> String {
 
 /// No end of the command leaves its processes or its files behind: neither while its etcd runs nor while the recovery works.
 #[test]
-fn however_a_rehearsal_ends_nothing_of_it_stays() {
+fn interrupted_rehearsal_leaves_no_process_or_file() {
     let (_etcds, cli) = backed_up();
     let ends = [
         (Signal::INT, Some(4), "etcdutl"),
@@ -134,7 +134,7 @@ fn however_a_rehearsal_ends_nothing_of_it_stays() {
 
 /// The secrets of the backup are in it.
 #[test]
-fn its_cluster_answers_only_with_its_own_certificate() {
+fn temporary_cluster_requires_its_own_client_certificate() {
     let parent = tempfile::tempdir().unwrap();
     // Its lock tells other rehearsals, of tests beside this one, that the cluster is in use.
     let place = DirDraft::begin(parent.path(), "rehearsal").unwrap();
@@ -168,7 +168,7 @@ fn ask(url: &str, pki: &Path, with: &[&str]) -> bool {
 }
 
 #[test]
-fn what_is_missing_is_said_before_anything_is_started() {
+fn missing_backup_or_binary_is_reported_before_any_start() {
     let (_etcds, mut cli) = backed_up();
     let name = backup(&cli);
     let _ = cli

@@ -93,7 +93,7 @@ Keys
 }
 
 #[test]
-fn extra_keys_go_only_if_asked_for_and_keys_of_a_lease_are_left_out() {
+fn extra_keys_are_deleted_and_leased_keys_restored_only_on_request() {
     let (etcds, cli) = backed_up(DEFAULT_VERSION, SHOP);
     let granted = String::from_utf8(etcds.etcdctl(0, &["lease", "grant", "600"]).stdout).unwrap();
     let lease = format!("--lease={}", granted.split_whitespace().nth(1).unwrap());
@@ -246,7 +246,7 @@ fn a_key_that_has_changed_since_the_comparison_is_left_as_it_is() {
 
 /// The archive of a data directory, and an encrypted snapshot; and an operator who says no first.
 #[test]
-fn cold_copies_and_encrypted_backups_are_read_as_well() {
+fn offline_and_encrypted_backups_are_accepted() {
     let (mut etcds, cli) = backed_up(DEFAULT_VERSION, SHOP);
     let to = key(&cli.work().join("key"));
     let plain = std::fs::read_to_string(cli.work().join("etcdops.yaml")).unwrap();

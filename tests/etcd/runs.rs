@@ -73,7 +73,7 @@ fn signal(child: &Child, signal: Signal) {
 }
 
 #[test]
-fn a_terminal_that_goes_away_stops_a_run_after_its_call() {
+fn closed_terminal_stops_a_run_after_its_current_call() {
     let slow = Slow::new();
     let terminal = slow.0.terminal("run ./slow.yaml --yes");
     slow.has_begun();
@@ -85,7 +85,7 @@ fn a_terminal_that_goes_away_stops_a_run_after_its_call() {
 }
 
 #[test]
-fn a_hangup_ends_a_run_with_5() {
+fn sighup_stops_a_run_with_exit_code_5() {
     let slow = Slow::new();
     let mut child = slow.begun();
     // However often it comes: it never means "now".
@@ -104,7 +104,7 @@ fn a_hangup_ends_a_run_with_5() {
 }
 
 #[test]
-fn resume_shows_what_remains_and_what_is_in_doubt_and_asks() {
+fn resume_shows_remaining_and_uncertain_steps_and_prompts() {
     let slow = Slow::new();
     let mut child = slow.begun();
     signal(&child, Signal::KILL);
@@ -128,7 +128,7 @@ fn resume_shows_what_remains_and_what_is_in_doubt_and_asks() {
 }
 
 #[test]
-fn a_marker_that_outlived_its_run_is_taken_away_and_blocks_no_other() {
+fn stale_lock_is_removed_and_blocks_no_run() {
     let slow = Slow::new();
     let cli = &slow.0.0;
     let mut child = slow.begun();
@@ -151,7 +151,7 @@ fn a_marker_that_outlived_its_run_is_taken_away_and_blocks_no_other() {
 }
 
 #[test]
-fn a_kept_plan_is_carried_out_once_and_only_on_the_cluster_that_it_was_made_for() {
+fn saved_plan_is_applied_once_and_only_to_its_cluster() {
     let world = World::new();
     let run = |words: &[&str]| world.0.run(words);
     for file in ["one.plan", "two.plan"] {
@@ -217,7 +217,7 @@ fn a_backup_ends_with_its_name_and_path_and_quiet_runs_print_nothing_else() {
 }
 
 #[test]
-fn an_unknown_guard_and_a_plugin_that_cannot_work() {
+fn usage_errors_give_nagios_unknown_and_a_mistyped_guard_gets_a_suggestion() {
     let cli = Cli::new();
     cli.write("etcdops.yaml", "clusters: {a: {endpoints: ['http://127.0.0.1:1'], bogus: 1}}");
     let missing = ["health", "--endpoints", "https://127.0.0.1:1", "--cacert", "none.pem", "-o", "nagios"];

@@ -171,7 +171,7 @@ fn root(database: &Path) -> u64 {
 }
 
 #[test]
-fn without_its_last_transaction_a_database_has_an_unknown_end() {
+fn lost_last_transaction_is_reported_as_an_open_revision_range() {
     let version = "3.5.35";
     let mut etcds = serving(version, &[]);
     let saved = etcds.path("saved.db").to_string_lossy().into_owned();
@@ -192,7 +192,7 @@ fn without_its_last_transaction_a_database_has_an_unknown_end() {
 
 /// All of it fits on the page that names its buckets.
 #[test]
-fn a_few_keys_are_salvaged_too() {
+fn database_with_an_inline_bucket_is_salvaged() {
     let version = "3.5.35";
     let mut etcds = serving(version, &[]);
     etcds.control(0, &["put", "only", "one"]);
@@ -207,7 +207,7 @@ fn a_few_keys_are_salvaged_too() {
 }
 
 #[test]
-fn the_log_fills_what_the_database_has_lost() {
+fn wal_fills_the_gaps_of_a_corrupt_database() {
     let version = "3.5.35";
     let (mut etcds, known) = stopped(version);
     let cli = cli_with(version);
@@ -244,7 +244,7 @@ fn update(url: &str, key: &str, value: &str) {
 
 /// A restore begins a new log next to a full database.
 #[test]
-fn the_log_of_a_restored_cluster_is_applied_to_what_it_was_restored_from() {
+fn wal_of_a_restored_cluster_is_applied_onto_its_restored_database() {
     for version in ["3.5.35", "3.6.16"] {
         let mut etcds = serving(version, &["--backend-batch-interval=1h"]);
         for number in 0..60 {

@@ -113,7 +113,7 @@ fn a_secret_is_asked_for_and_never_taken_from_a_command_line() {
 }
 
 #[test]
-fn commands_of_the_inventory_are_in_no_record() {
+fn inventory_commands_appear_in_no_plan_or_journal() {
     const FROZEN: &str = "title: Freeze\nsteps:\n  - id: held\n    hosts: etcd-1\n    hold: {config.freeze: {}}\n    steps: [{id: look, do: {service.inspect: {}}}]\n";
     let world = world(FROZEN);
     let cli = &world.0;

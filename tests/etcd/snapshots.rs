@@ -91,7 +91,7 @@ fn as_etcd_says(version: &str, content: &BackupContent) -> Value {
 }
 
 #[test]
-fn hash_revision_keys_and_size_are_what_etcds_own_tools_say() {
+fn hash_revision_keys_and_size_match_the_tools_of_etcd() {
     for version in VERSIONS {
         let (etcds, path) = saved(version);
         let found = read(&path).unwrap();
@@ -117,7 +117,7 @@ fn hash_revision_keys_and_size_are_what_etcds_own_tools_say() {
 }
 
 #[test]
-fn every_flipped_bit_and_every_cut_is_seen() {
+fn every_flipped_bit_and_truncation_is_detected() {
     let (_etcds, path) = saved(DEFAULT_VERSION);
     let whole = fs::read(&path).unwrap();
     let broken = path.with_extension("broken");

@@ -115,7 +115,7 @@ fn outcome<'a>(found: &'a Examined, check: Check, host: &str) -> &'a Outcome {
 }
 
 #[test]
-fn a_sound_cluster_has_no_gaps_and_takes_one_round_trip_per_host() {
+fn healthy_cluster_is_fully_checked_in_one_round_trip_per_host() {
     for version in ["3.4.23", "3.5.35", "3.6.16"] {
         let prod = Delayed::new(version, 0, |_| Duration::ZERO);
         let found = prod.examine(thorough());
@@ -188,7 +188,7 @@ fn a_silent_spare_host_is_no_alarm_and_is_not_waited_for() {
 }
 
 #[test]
-fn skipped_hosts_are_one_line() {
+fn checks_skipped_without_an_inventory_share_one_line() {
     let prod = Delayed::new("3.5.35", 0, |_| Duration::ZERO);
     let found = prod.examine(Request { inventory: false, ..thorough() });
     assert_eq!(headline(&found), "is healthy: 3 of 3 members up, can lose 1 (unverified)");
@@ -198,7 +198,7 @@ fn skipped_hosts_are_one_line() {
 }
 
 #[test]
-fn members_that_are_up_but_serve_nothing_are_not_merely_degraded() {
+fn verdict_is_unknown_if_members_are_up_but_no_read_succeeds() {
     let prod = Delayed::new("3.5.35", 0, |to| on_etcd(to, &[EtcdOp::LinearizableRead, EtcdOp::AlarmList]));
     let found = prod.examine(thorough());
     assert_eq!((found.health.verdict, found.health.writes.accepted), (ClusterVerdict::Unknown, None));

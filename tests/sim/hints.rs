@@ -157,26 +157,26 @@ pub(super) fn in_child(run: impl FnOnce(&Path)) {
 }
 
 #[test]
-fn one_member() {
+fn hints_repair_a_cluster_of_one() {
     check(1);
 }
 
 #[test]
-fn two_members() {
+fn hints_repair_a_cluster_of_two() {
     check(2);
 }
 
 #[test]
-fn three_members() {
+fn hints_repair_a_cluster_of_three() {
     check(3);
 }
 
 #[test]
-fn four_members() {
+fn hints_repair_a_cluster_of_four() {
     check(4);
 }
 
 #[test]
-fn five_members() {
+fn hints_repair_a_cluster_of_five() {
     check(5);
 }

@@ -122,7 +122,7 @@ fn saw(plan: &Plan, condition: &str) -> String {
 const RISING: &str = "they form a second cluster with stale data";
 
 #[test]
-fn the_dead_are_left_out_of_themselves_and_a_refusal_says_that_they_can_be() {
+fn restore_skips_dead_hosts_and_its_refusal_names_the_flag() {
     let (world, cluster) = backed_up(V35);
     world.destroy_host("etcd-3");
     let refusal = Asked::default().refused(&world, &cluster, "etcd-3");
@@ -158,7 +158,7 @@ fn the_dead_are_left_out_of_themselves_and_a_refusal_says_that_they_can_be() {
 }
 
 #[test]
-fn a_v2_backup_goes_without_the_dead_and_says_what_they_could_do() {
+fn v2_restore_skips_dead_hosts_and_warns_of_their_return() {
     let (world, cluster) = World::of(V34, 3).build();
     world.allow_quorum_loss();
     world.take_offline_backup("cold", "etcd-3");
@@ -178,7 +178,7 @@ fn a_v2_backup_goes_without_the_dead_and_says_what_they_could_do() {
 }
 
 #[test]
-fn a_snapshot_does_not_take_the_place_of_v2_data_without_typed_consent() {
+fn snapshot_replaces_v2_data_only_after_a_typed_confirmation() {
     let (world, cluster) = backed_up(V34);
     let _ = Asked::default().planned(&world, &cluster);
     world.add_v2_data();
@@ -194,7 +194,7 @@ fn a_snapshot_does_not_take_the_place_of_v2_data_without_typed_consent() {
 }
 
 #[test]
-fn whose_a_backup_is_is_not_guessed_when_no_member_answers() {
+fn cluster_of_a_backup_is_not_guessed_if_no_member_responds() {
     let (world, cluster) = backed_up(V35);
     let (mut id, mut member) = (None, Id(0));
     world.change_backups(|all| {
@@ -258,7 +258,7 @@ fn whose_a_backup_is_is_not_guessed_when_no_member_answers() {
 }
 
 #[test]
-fn the_question_tells_of_passwords_and_of_keys_that_are_gone() {
+fn plan_warns_of_reverted_passwords_and_of_a_drop_in_keys() {
     let (world, mut cluster) = backed_up(V35);
     let plain = loss(&Asked::default().planned(&world, &cluster));
     assert!(!plain.contains("passwords") && !plain.contains("Check the backup"), "{plain}");

@@ -1,8 +1,8 @@
 //! The simulated world against what real etcd was seen to do.
 
 mod hosts;
-mod looks;
 mod membership;
+mod observation;
 
 use std::time::Duration;
 

@@ -92,7 +92,7 @@ fn all_denied(evidence: &Evidence, words: &str) {
 }
 
 #[tokio::test]
-async fn auth_without_credentials_still_proves_quorum_and_only_then() {
+async fn quorum_is_verified_without_credentials_and_only_if_it_exists() {
     for version in ["3.3.25", "3.4.23", "3.5.30", "3.6.16", "3.7.3"] {
         let etcds = Etcds::start(version, 3, false, &[]);
         let cluster = cluster_of(&etcds);

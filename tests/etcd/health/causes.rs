@@ -11,7 +11,7 @@ use crate::support::etcd::{DEFAULT_VERSION, Etcds, Port};
 use crate::support::fakes::Fake;
 
 #[tokio::test]
-async fn an_endpoint_that_is_no_member_is_a_row() {
+async fn endpoint_without_a_member_is_listed_separately() {
     let etcds = Etcds::start(DEFAULT_VERSION, 1, false, &[]);
     let mut cluster = cluster_of(&etcds);
     until(&cluster, "healthy", all_healthy).await;
@@ -35,7 +35,7 @@ async fn only_cause(url: String, tls: TlsFiles, symptom: Option<Symptom>) -> (Ca
 }
 
 #[tokio::test]
-async fn what_is_no_etcd_has_a_cause() {
+async fn each_endpoint_that_is_not_etcd_has_its_own_cause() {
     let none = TlsFiles::default;
     let hole = Fake::black_hole().await;
     let (kind, message) = only_cause(hole.url("http"), none(), Some(Symptom::Silent)).await;
@@ -68,7 +68,7 @@ async fn what_is_no_etcd_has_a_cause() {
 }
 
 #[tokio::test]
-async fn each_tls_check_that_fails_has_its_own_words() {
+async fn each_tls_failure_has_its_own_message() {
     let dir = tempfile::tempdir().unwrap();
     let ca = CertificateAuthority::new(dir.path(), "the right authority");
     let other = tempfile::tempdir().unwrap();
@@ -97,7 +97,7 @@ async fn each_tls_check_that_fails_has_its_own_words() {
 }
 
 #[tokio::test]
-async fn a_member_that_wants_a_client_certificate_says_so() {
+async fn missing_client_certificate_is_named() {
     let etcds = Etcds::start(DEFAULT_VERSION, 1, true, &[]);
     let cluster = cluster_of(&etcds);
     until(&cluster, "healthy", all_healthy).await;

@@ -58,7 +58,7 @@ fn database(etcds: &Etcds, index: usize) -> std::path::PathBuf {
 }
 
 #[tokio::test]
-async fn the_majority_says_who_is_wrong_and_not_the_alarm() {
+async fn diverged_member_is_identified_by_the_majority_and_not_by_the_alarm() {
     let mut etcds = Etcds::start(DEFAULT_VERSION, 3, false, &[]);
     let cluster = cluster_of(&etcds);
     let observed = until(&cluster, "healthy", all_healthy).await;
@@ -137,7 +137,7 @@ async fn a_large_database_is_compared_after_a_restart_and_before_a_removal() {
 }
 
 #[tokio::test]
-async fn an_alarm_that_names_no_member_refuses_all_writes_and_is_taken_back_as_hinted() {
+async fn alarm_without_a_member_blocks_writes_and_is_disarmed_as_hinted() {
     let etcds = Etcds::start(DEFAULT_VERSION, 3, false, &[]);
     let cluster = cluster_of(&etcds);
     until(&cluster, "healthy", all_healthy).await;

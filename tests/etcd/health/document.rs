@@ -84,7 +84,7 @@ const UNREACHABLE: &str = r#"      "id": <id>,
 
 /// A healthy member, one that has fallen silent, and an address that has never answered.
 #[tokio::test]
-async fn what_could_not_be_learned_is_null() {
+async fn unknown_values_are_null() {
     let mut etcds = Etcds::start(DEFAULT_VERSION, 3, false, &[]);
     let cluster = cluster_of(&etcds);
     until(&cluster, "healthy", all_healthy).await;

@@ -8,7 +8,7 @@ use super::{all_healthy, cluster_of, transport, until};
 use crate::support::etcd::{DEFAULT_VERSION, Etcds};
 
 #[tokio::test]
-async fn members_that_are_written_to_are_not_taken_to_differ() {
+async fn concurrent_writes_do_not_make_hashes_differ() {
     let etcds = Etcds::start(DEFAULT_VERSION, 3, false, &[]);
     let cluster = cluster_of(&etcds);
     until(&cluster, "healthy", all_healthy).await;

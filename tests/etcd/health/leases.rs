@@ -37,7 +37,7 @@ fn has_lost_keys(cli: &Cli) -> bool {
 }
 
 #[tokio::test]
-async fn leases_that_end_are_no_loss() {
+async fn expired_leases_are_not_reported_as_data_loss() {
     let (_etcds, cli, mut client) = cluster(5, "").await;
     // Of more than 128 leases, only a sample is read.
     for (leases, keys_of_each) in [(1, 200), (128, 1), (129, 1), (300, 1)] {
@@ -51,7 +51,7 @@ async fn leases_that_end_are_no_loss() {
 }
 
 #[tokio::test]
-async fn leased_keys_hide_no_loss_and_accepting_it_clears_the_backups_since() {
+async fn leased_keys_hide_no_loss_and_accept_state_clears_disputed_backups() {
     let (_etcds, cli, mut client) = cluster(60, "health: {ignore: [keys-lost]}").await;
     register(&mut client, 2, 100).await;
     assert!(!has_lost_keys(&cli));

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use serde_json::Value;
 
-use super::raised::Cluster;
+use super::revision_bump::Cluster;
 use crate::support::kubernetes::Kubernetes;
 use crate::support::wait_until;
 

@@ -76,7 +76,7 @@ fn hooks_are_shown_run_and_skipped() {
 }
 
 #[test]
-fn after_hooks_hear_of_a_failure_and_of_the_abandonment() {
+fn after_hooks_receive_the_outcome_of_a_failed_or_abandoned_run() {
     let play = start_with_hooks();
     let pid = play.pid(2);
 
@@ -126,7 +126,7 @@ fn another_machine_runs_the_after_hooks_of_a_killed_run() {
 }
 
 #[test]
-fn a_hook_that_stops_etcd_is_rejected_and_a_recovery_goes_on() {
+fn hook_that_stops_etcd_refuses_maintenance_and_is_skipped_in_a_recovery() {
     let play = start_with_hooks();
     let stop = "title: Stop\nparameters: {host: {type: host}}\nsteps:\n  \
                 - {id: stop, hosts: \"${{ host }}\", do: {service.stop: {fence: \"${{ host.up }}\"}}}\n";

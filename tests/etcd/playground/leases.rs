@@ -6,7 +6,7 @@ use std::os::unix::fs::PermissionsExt;
 use serde_json::Value;
 
 use super::binary_dir;
-use super::raised::Cluster;
+use super::revision_bump::Cluster;
 use crate::support::etcd::etcdctl;
 
 const NODE: &str = r#"{"conn_url":"postgres://db/postgres"}"#;
@@ -119,7 +119,7 @@ fn a_survivor_revokes_locks_with_authentication_enabled() {
 }
 
 #[test]
-fn a_restore_and_old_data_revoke_locks_all_leases_or_none() {
+fn restore_and_put_back_revoke_locks_all_leases_or_none() {
     for version in versions("3.4.23") {
         let locked = Locked::up(version);
         let all = locked.keys();

@@ -49,7 +49,7 @@ fn assert_in_order(steps: &[String], ends: &[&str]) {
 }
 
 #[test]
-fn where_all_data_is_lost_nothing_is_started_empty_and_the_backup_brings_it_back() {
+fn after_a_total_loss_start_is_refused_and_the_backup_is_restored() {
     let play = Play::new();
     let _ = play.up("3.5.35").code(0);
     let _ = play.run(&["backup", "--yes"]).code(0);
@@ -97,7 +97,7 @@ fn a_cluster_that_never_had_a_key_is_started_again() {
 /// etcd writes what is committed to its log with the next entry only: after a SIGKILL the database has more than the log says, and a start
 /// with force-new-cluster cuts the log there. Who then joins by the log lacks entries that the survivor has, and etcd says nothing.
 #[test]
-fn who_joins_a_survivor_that_was_killed_gets_all_that_it_has() {
+fn members_that_join_a_killed_survivor_get_all_its_entries() {
     let all = ["3.4.23", "3.7.3", "3.3.25", "3.5.16", "3.5.35", "3.6.16"];
     for version in &all[..if crate::support::soak() { all.len() } else { 1 }] {
         let dir = binary_dir(version);

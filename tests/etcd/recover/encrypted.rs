@@ -1,6 +1,6 @@
 //! A recovery from an encrypted backup: unattended with the configured key, refused without one before anything changes.
 
-use super::again::wiped;
+use super::repeated::wiped;
 use super::*;
 use crate::support::keys::key;
 

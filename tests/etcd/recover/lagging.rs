@@ -86,7 +86,7 @@ impl Play {
 }
 
 #[test]
-fn its_start_loses_nothing_and_neither_does_a_directory_that_never_had_a_member() {
+fn lagging_member_and_unused_directory_are_not_reported_as_data_loss() {
     for version in ["3.4.23", "3.6.16"] {
         let play = Play::with_version(version);
         play.leave_etcd_2_behind();
@@ -109,7 +109,7 @@ fn its_start_loses_nothing_and_neither_does_a_directory_that_never_had_a_member(
 }
 
 #[test]
-fn the_proof_lasts_until_the_wal_is_purged_and_then_its_data_is_saved() {
+fn data_of_a_lagging_member_is_backed_up_once_the_wal_is_purged() {
     let play = Play::up();
     play.leave_etcd_2_behind();
     play.restart_with(&["etcd-1", "etcd-3"], "ETCD_SNAPSHOT_COUNT=10");
@@ -133,7 +133,7 @@ fn the_proof_lasts_until_the_wal_is_purged_and_then_its_data_is_saved() {
 
 /// After the restart of all members and after the rollback, the election begins in the same term.
 #[test]
-fn a_rolled_back_cluster_with_a_longer_log_does_not_prove_anything() {
+fn longer_log_of_a_rolled_back_cluster_does_not_rule_out_data_loss() {
     let play = Play::up();
     play.control(&["put", "kept", "x"]);
     play.stop(&MEMBERS);

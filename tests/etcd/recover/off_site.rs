@@ -1,10 +1,10 @@
 //! A recovery after the machine with the backups was lost, too: straight from the copies in object storage.
 
-use super::again::wiped;
+use super::repeated::wiped;
 use super::*;
 
 #[test]
-fn the_cluster_comes_back_from_a_copy_when_the_library_is_lost() {
+fn cluster_is_restored_from_an_off_site_copy_if_the_store_is_lost() {
     let play = Play::up();
     let storage = Storage::start();
     play.0.write("etcdops.yaml", &play.inventory_with(&format!("store: library, {}", play.copies_in(&storage))));

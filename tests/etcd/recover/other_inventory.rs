@@ -1,6 +1,6 @@
 //! A personal inventory comes before the team's, which has newer backups.
 
-use super::again::wiped;
+use super::repeated::wiped;
 use super::*;
 
 const TEAM: &str = "../config/etcdops/etcdops.yaml";

@@ -4,7 +4,7 @@ use std::fs;
 use std::os::unix::fs::FileExt;
 use std::path::Path;
 
-use super::again::wiped;
+use super::repeated::wiped;
 use super::{MEMBERS, Play};
 use crate::support::wait_until;
 

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use super::{Asked, V34, V35, afterwards, backed_up, loss};
 
 #[test]
-fn the_question_tells_what_a_database_lacks_of_the_copy_that_it_was_taken_out_of() {
+fn plan_warns_of_wal_entries_that_an_extracted_database_lacks() {
     let (world, cluster) = backed_up(V35);
     world.change_backups(|all| {
         all[0].manifest.form = Form::Database;
@@ -26,7 +26,7 @@ fn the_question_tells_what_a_database_lacks_of_the_copy_that_it_was_taken_out_of
 }
 
 #[test]
-fn an_archive_names_what_makes_a_backup_of_it_that_can_be_restored() {
+fn restore_of_an_archive_is_refused_with_a_hint_to_extract_it() {
     let (world, cluster) = backed_up(V35);
     world.change_backups(|all| all[0].manifest.form = Form::DataDir);
     let named = Asked { parameters: json!({"backup": "own", "members": "etcd-1,etcd-2,etcd-3"}), ..Asked::default() };
@@ -60,7 +60,7 @@ fn etcdops_builds_the_data_directories_only_if_no_tool_fits() {
 
 /// Also who resumes it, or reads of it later, learns what remains.
 #[test]
-fn a_survivor_that_is_to_be_restored_from_tells_in_its_plan_what_comes_then() {
+fn survivor_plan_announces_the_restore_that_follows() {
     let (world, cluster) = backed_up(V35);
     for host in ["etcd-2", "etcd-3"] {
         world.stop_etcd(host);

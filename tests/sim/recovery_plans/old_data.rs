@@ -9,7 +9,7 @@ use serde_json::json;
 use super::{Asked, V35, afterwards, backed_up, loss, saw};
 
 #[test]
-fn old_data_leaves_full_disks_before_anything_is_restored_and_the_plan_says_so() {
+fn old_data_moves_off_full_disks_before_the_restore() {
     let (world, cluster) = backed_up(V35);
     world.make_dir("etcd-2", "/srv/old");
     // Enough for new data, once the old is gone.
@@ -59,7 +59,7 @@ fn old_data_leaves_full_disks_before_anything_is_restored_and_the_plan_says_so()
 }
 
 #[test]
-fn old_data_of_another_cluster_than_the_last_returns_only_if_that_is_named() {
+fn put_back_of_another_cluster_needs_of_cluster() {
     let (world, cluster) = backed_up(V35);
     let mut id = None;
     world.change_backups(|all| id = all[0].manifest.source.cluster_id);

@@ -86,17 +86,17 @@ fn a_deliberate_restore_covers_the_writes_up_to_its_stop() {
 }
 
 #[test]
-fn a_manual_restore_stays() {
+fn manual_restore_is_not_undone() {
     play(Setup::THREE, &[()], |cluster, ()| cluster.a_manual_restore_stays());
 }
 
 #[test]
-fn a_manual_restore_stays_if_its_other_hosts_are_dead() {
+fn manual_restore_is_kept_if_its_other_hosts_are_dead() {
     play(Setup::THREE, &[()], |cluster, ()| cluster.a_manual_restore_stays_if_its_other_hosts_are_dead());
 }
 
 #[test]
-fn a_neighbor_is_neither_accepted_nor_recovered() {
+fn unrelated_cluster_is_neither_accepted_nor_recovered() {
     let setup = Setup { lists_neighbor: true, ..Setup::THREE };
     play(setup, &[()], |cluster, ()| cluster.a_neighbor_is_neither_accepted_nor_recovered());
 }

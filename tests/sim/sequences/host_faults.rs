@@ -21,17 +21,17 @@ fn assert_repaired(faults: &[Event], repair: &str) {
 }
 
 #[test]
-fn all_disks_are_full() {
+fn advice_repairs_a_cluster_whose_disks_are_all_full() {
     assert_repaired(&[Write(2), On(vec![1, 2, 3], FillDisk), On(vec![1, 2, 3], Start)], "etcd-1: FreeDisk");
 }
 
 #[test]
-fn all_binaries_are_too_old() {
+fn advice_repairs_a_cluster_whose_binaries_are_all_too_old() {
     assert_repaired(&[Write(2), On(vec![1, 2, 3], Downgrade), On(vec![1, 2, 3], Start)], "etcd-1: Install(5)");
 }
 
 #[test]
-fn only_the_upgraded_member_survives() {
+fn advice_upgrades_the_other_hosts_if_only_the_upgraded_member_survives() {
     assert_repaired(&[On(vec![1], Upgrade), On(vec![1], Start), Write(2), On(vec![2, 3], Wipe)], "etcd-2: Install(6)");
 }
 

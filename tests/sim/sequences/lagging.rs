@@ -21,7 +21,7 @@ fn has_backup_of_etcd_2(cluster: &mut Runner<Simulation>) -> bool {
 }
 
 #[test]
-fn its_start_loses_nothing_if_the_other_wal_has_its_last_request() {
+fn start_loses_nothing_if_another_wal_has_the_last_request() {
     play(BUSY, &["recover", "recover --start", "recover --full"], |cluster, line| {
         leave_behind(cluster);
         cluster.given(&[On(vec![3], Wipe)]);
@@ -34,7 +34,7 @@ fn its_start_loses_nothing_if_the_other_wal_has_its_last_request() {
 }
 
 #[test]
-fn its_data_is_saved_before_its_start_if_the_other_wal_was_purged() {
+fn data_is_backed_up_before_the_start_if_the_other_wal_was_purged() {
     play(BUSY, &["recover", "recover --start", "recover --full"], |cluster, line| {
         leave_behind(cluster);
         cluster.testbed.world.purge_wal("etcd-1");
@@ -48,7 +48,7 @@ fn its_data_is_saved_before_its_start_if_the_other_wal_was_purged() {
 }
 
 #[test]
-fn its_data_is_also_saved_if_it_already_waits_for_a_leader() {
+fn data_is_backed_up_if_the_member_already_waits_for_a_leader() {
     play(BUSY, &["recover", "recover --full"], |cluster, line| {
         leave_behind(cluster);
         cluster.testbed.world.purge_wal("etcd-1");
@@ -62,7 +62,7 @@ fn its_data_is_also_saved_if_it_already_waits_for_a_leader() {
 }
 
 #[test]
-fn its_data_is_saved_before_it_rejoins_a_serving_cluster() {
+fn data_is_backed_up_before_the_member_rejoins_a_serving_cluster() {
     play(BUSY, &["recover --start", "recover --full"], |cluster, line| {
         leave_behind(cluster);
         cluster.testbed.world.purge_wal("etcd-1");
@@ -77,7 +77,7 @@ fn its_data_is_saved_before_it_rejoins_a_serving_cluster() {
 
 /// Both histories have the same cluster ID, voters and terms, and the second one has the longer log.
 #[test]
-fn a_rolled_back_cluster_that_reuses_its_term_does_not_prove_anything() {
+fn reused_term_of_a_rolled_back_cluster_does_not_rule_out_data_loss() {
     play(BUSY, &[false, true], |cluster, is_purged| {
         let all = vec![1, 2, 3];
         cluster.given(&[On(all.clone(), Stop), On(all, Start)]);

@@ -28,7 +28,7 @@ fn the_log_level_is_set_live_up_to_3_4_and_not_at_all_later() {
 }
 
 #[test]
-fn an_override_counts_from_the_next_start_and_its_lease_takes_it_back() {
+fn override_applies_at_the_next_start_and_its_timer_reverts_it() {
     let (world, _) = World::of(V3535, 3).build();
     let settings = [("log-level".to_owned(), "debug".to_owned())].into();
     let name = || "debug-log".to_owned();
@@ -48,7 +48,7 @@ fn an_override_counts_from_the_next_start_and_its_lease_takes_it_back() {
 }
 
 #[test]
-fn a_stop_for_a_while_ends_by_itself_unless_a_later_one_is_to_last() {
+fn timed_stop_expires_unless_a_permanent_stop_follows() {
     let (world, _) = World::of(V3535, 3).build();
     let for_a_while = op::Stop { disable: false, start_again: Some(Span::seconds(60)) };
     on(&world, "etcd-3", for_a_while.clone().into()).unwrap();
@@ -82,7 +82,7 @@ fn a_fence_holds_against_starts_boots_and_agents() {
 }
 
 #[test]
-fn two_majorities_and_lost_writes_are_noticed() {
+fn invariants_detect_two_majorities() {
     let (world, _) = World::of(V3535, 3).build();
     world.allow_quorum_loss();
     for host in ["etcd-1", "etcd-2", "etcd-3"] {
@@ -99,7 +99,7 @@ fn two_majorities_and_lost_writes_are_noticed() {
 }
 
 #[test]
-fn a_stale_survivor_that_is_forced_has_lost_writes() {
+fn invariants_detect_the_lost_writes_of_a_forced_stale_survivor() {
     let (world, _) = World::of(V34, 3).build();
     world.allow_quorum_loss();
     world.stop_etcd("etcd-3");
@@ -115,7 +115,7 @@ fn a_stale_survivor_that_is_forced_has_lost_writes() {
 }
 
 #[test]
-fn renames_never_land_on_something_and_mount_points_stay() {
+fn rename_refuses_an_existing_target_and_a_mount_point() {
     let (world, _) = World::of(V3535, 1).mount().build();
     world.allow_quorum_loss();
     world.stop_etcd("etcd-1");
@@ -154,7 +154,7 @@ fn a_file_that_somebody_else_has_changed_is_not_written_over() {
 }
 
 #[test]
-fn misfortunes_strike_before_or_after_the_effect() {
+fn injected_faults_occur_before_or_after_the_effect() {
     for (when, fault, stopped, maybe_done) in [
         (When::Before, InjectedFault::Refused, false, false),
         (When::Before, InjectedFault::NoResponse, false, true),
@@ -178,7 +178,7 @@ fn misfortunes_strike_before_or_after_the_effect() {
 }
 
 #[test]
-fn pauses_at_the_same_time_end_in_their_order() {
+fn concurrent_pauses_end_in_order() {
     let (world, _) = World::of(V3535, 1).build();
     let began = world.now();
     let long = world.pause(Duration::from_secs(3));

@@ -17,7 +17,7 @@ fn the_leader_dies_and_another_is_elected_after_a_while() {
 }
 
 #[test]
-fn without_quorum_reads_fail_status_answers_and_a_restarted_member_is_mute() {
+fn without_quorum_reads_fail_status_responds_and_a_restarted_member_stalls() {
     let (world, _) = World::of(V3535, 3).build();
     world.allow_quorum_loss();
     world.power_off("etcd-2");
@@ -43,7 +43,7 @@ fn without_quorum_reads_fail_status_answers_and_a_restarted_member_is_mute() {
 }
 
 #[test]
-fn membership_changes_without_quorum_never_answer() {
+fn membership_changes_fail_without_quorum() {
     let (world, _) = World::of(V36, 3).build();
     world.allow_quorum_loss();
     world.power_off("etcd-2");
@@ -91,7 +91,7 @@ fn a_second_voter_in_a_one_member_cluster_costs_the_quorum_until_it_starts() {
 }
 
 #[test]
-fn learners_exist_from_3_4_on_one_at_a_time_and_are_promoted_in_sync_only() {
+fn learners_need_3_4_are_limited_to_one_and_are_promoted_only_in_sync() {
     let (old, _) = World::of(V33, 3).spare(1).build();
     add(&old, "etcd-1", "etcd-4", true).unwrap();
     assert_eq!(old.model().voter_count(), 4, "3.3 does not know the field");
@@ -114,7 +114,7 @@ fn learners_exist_from_3_4_on_one_at_a_time_and_are_promoted_in_sync_only() {
 }
 
 #[test]
-fn a_peer_url_that_cannot_be_read_ends_every_other_member_for_good() {
+fn invalid_peer_url_crashes_every_other_member() {
     let (world, _) = World::of(V3535, 3).build();
     world.allow_quorum_loss();
     let listed = world.members();
@@ -147,7 +147,7 @@ fn removed_members_exit_and_stay_out() {
 }
 
 #[test]
-fn a_live_member_of_three_with_one_down_is_not_removed_and_the_dead_one_is() {
+fn with_one_of_three_down_only_the_dead_member_can_be_removed() {
     let (world, _) = World::of(V36, 3).build();
     world.power_off("etcd-3");
     pass(&world, 10);

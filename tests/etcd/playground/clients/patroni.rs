@@ -1,6 +1,6 @@
 //! Recoveries under a real Patroni whose former leader is now a replica that lacks commits.
 
-use super::super::raised::Cluster;
+use super::super::revision_bump::Cluster;
 use crate::support::patroni::Patroni;
 use crate::support::wait_until;
 

@@ -82,7 +82,7 @@ fn ids(cluster: &Etcds) -> Vec<(String, Id)> {
 }
 
 #[tokio::test]
-async fn the_copies_of_killed_members_are_read_on_every_version() {
+async fn data_directories_of_killed_members_are_read_on_every_version() {
     for version in VERSIONS {
         let mut cluster = Etcds::start(version, 3, false, &["--snapshot-count=20"]);
         wait_for_quorum(&cluster);
@@ -138,7 +138,7 @@ async fn the_copies_of_killed_members_are_read_on_every_version() {
 
 /// The result of a power cut: pages that were never written, and a log that ends too early.
 #[tokio::test]
-async fn a_damaged_page_and_a_cut_log_are_found_before_etcd_finds_them() {
+async fn corrupt_page_and_truncated_wal_are_detected_before_a_start() {
     let mut cluster = Etcds::start(DEFAULT_VERSION, 1, false, &[]);
     wait_for_quorum(&cluster);
     for number in 0..200 {

@@ -34,7 +34,7 @@ fn listed(world: &World) -> Vec<(String, String)> {
 }
 
 #[test]
-fn old_runs_go_by_the_inventorys_rule_and_unfinished_ones_stay() {
+fn retention_removes_old_runs_and_keeps_unfinished_ones() {
     let world = World::new();
     let own = fs::read_to_string(world.0.dir("data").join("etcdops/playground/inventory.yaml")).unwrap();
     world.0.write("etcdops.yaml", &own.replace("    hosts:\n", "    runs: {keep: 2}\n    hosts:\n"));
@@ -55,7 +55,7 @@ fn old_runs_go_by_the_inventorys_rule_and_unfinished_ones_stay() {
 }
 
 #[test]
-fn a_list_reads_each_record_that_is_over_once() {
+fn list_reads_each_finished_journal_only_once() {
     const MANY: usize = 300;
     let world = World::new();
     let _ = world.0.run(["backup", "--yes"]).code(0);

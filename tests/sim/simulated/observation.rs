@@ -1,4 +1,4 @@
-//! Looks at a cluster whose endpoints do not answer in the order that one would wish for.
+//! Observing a cluster whose endpoints respond late, out of order, or never.
 
 use std::pin::Pin;
 
@@ -63,7 +63,7 @@ ETCD_INITIAL_CLUSTER=etcd-4=http://etcd-4:2380
 ";
 
 #[test]
-fn a_spare_host_that_serves_a_cluster_of_its_own_and_answers_first_is_not_taken_for_the_cluster() {
+fn separate_cluster_on_a_spare_host_is_ignored_even_if_it_responds_first() {
     let (world, mut cluster) = World::of(V3535, 3).spare(1).build();
     cluster.endpoints.insert(0, "http://etcd-4:2379".to_owned());
     world.write_file("etcd-4", "/etc/default/etcd", ALONE);
@@ -83,7 +83,7 @@ fn a_spare_host_that_serves_a_cluster_of_its_own_and_answers_first_is_not_taken_
 }
 
 #[test]
-fn a_brief_look_waits_a_second_for_who_says_nothing_and_hardly_at_all_for_who_said_nothing_before_it() {
+fn brief_query_waits_a_second_for_a_silent_member_unless_it_was_already_silent() {
     let (world, cluster) = World::of(V3535, 3).build();
     for (silent, took_at_all) in [(Duration::ZERO, 1000..1020), (Duration::from_secs(5), 20..80)] {
         let transport = Odd { world: &world, endpoint: "etcd-3", silent: Some(silent) };
@@ -133,7 +133,7 @@ impl Transport for Slow<'_> {
 }
 
 #[test]
-fn without_any_answer_in_time_all_are_asked_once_more() {
+fn query_is_retried_if_no_member_responds_in_time() {
     for depth in [Depth::Brief, Depth::Thorough] {
         let (world, cluster) = World::of(V3535, 3).build();
         let slow = Slow { world: &world, asked: std::sync::Mutex::default() };
@@ -173,7 +173,7 @@ impl Transport for Large<'_> {
 }
 
 #[test]
-fn a_large_database_is_given_the_time_that_its_hash_takes() {
+fn hash_timeout_grows_with_the_database_size() {
     let (world, cluster) = World::of(V3535, 3).build();
     let (large, wanted) = (Large(&world), Query::Hashes { revision: 0 });
     let query = observe::execute_query(&wanted, &cluster, &large, Span::seconds(5));

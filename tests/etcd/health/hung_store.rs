@@ -1,4 +1,4 @@
-//! A backup library that never answers, as one on a file server that is gone.
+//! A backup store that hangs, as on an unreachable file server.
 
 use std::io::Read;
 use std::process::Stdio;
@@ -38,7 +38,7 @@ fn a_state_is_accepted_although_the_store_does_not_respond() {
 }
 
 #[test]
-fn etcd_is_told_also_where_the_library_never_answers() {
+fn health_reports_etcd_even_if_the_store_hangs() {
     let nobody = Port::take();
     let cli = with_hung_store(&format!("http://127.0.0.1:{}", nobody.number));
     let mut health = cli.command();

@@ -43,7 +43,7 @@ fn damage(cli: &Cli, name: &str) {
 }
 
 #[test]
-fn a_backup_that_succeeded_removes_what_no_rule_keeps_and_a_failed_one_nothing() {
+fn only_a_successful_backup_prunes_expired_backups() {
     let mut etcds = serving();
     let cli = Cli::new();
     inventory(&cli, &etcds, "{store: library, keep: {last: 2}}");
@@ -63,7 +63,7 @@ fn a_backup_that_succeeded_removes_what_no_rule_keeps_and_a_failed_one_nothing()
 }
 
 #[test]
-fn pruning_is_shown_and_agreed_to_and_the_newest_verified_backup_stays() {
+fn prune_needs_confirmation_and_keeps_the_newest_verified_backup() {
     let etcds = serving();
     let cli = Cli::new();
     inventory(&cli, &etcds, "{store: library}");
@@ -108,7 +108,7 @@ fn declined(cli: &Cli) {
 
 /// No rule ever removes the last one of a cluster, a cold copy, or what others made: a name does.
 #[test]
-fn a_backup_is_removed_by_its_name_alone() {
+fn remove_needs_the_exact_name_and_confirmation() {
     let etcds = serving();
     let cli = Cli::new();
     inventory(&cli, &etcds, "{store: library}");

@@ -1,4 +1,4 @@
-//! Looking writes nothing to etcd's log.
+//! Queries add no entries to etcd's Raft log.
 
 use std::time::Duration;
 
@@ -76,7 +76,7 @@ async fn query_everywhere(cluster: &ClusterConfig) {
 
 /// One member: elections, which write by themselves, cannot disturb.
 #[tokio::test]
-async fn looks_add_nothing_to_the_log_whatever_the_version() {
+async fn queries_add_no_raft_entries_on_any_version() {
     let versions = [("3.3.25", true), ("3.4.23", true), ("3.5.35", false), ("3.7.3", false)];
     let all: Vec<Etcds> = versions.iter().map(|(version, _)| Etcds::start(version, 1, false, &[])).collect();
     let cli = Cli::new();

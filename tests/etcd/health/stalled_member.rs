@@ -1,4 +1,4 @@
-//! A member that was started without a quorum: its client port accepts, and says nothing.
+//! A member that was started without quorum accepts connections, but never responds.
 
 use etcdops::base::duration::Span;
 use etcdops::cluster::host::{Become, ClusterConfig, Host, Shell};
@@ -38,7 +38,7 @@ async fn is_mute(etcds: &mut Etcds, mut cluster: ClusterConfig) {
 }
 
 #[tokio::test]
-async fn lost_quorum_is_told_and_a_restarted_member_is_mute() {
+async fn lost_quorum_is_reported_and_a_restarted_member_stalls() {
     let mut etcds = Etcds::start(DEFAULT_VERSION, 3, false, &[]);
     let cluster = cluster_of(&etcds);
     until(&cluster, "healthy", all_healthy).await;
@@ -55,7 +55,7 @@ async fn lost_quorum_is_told_and_a_restarted_member_is_mute() {
 }
 
 #[tokio::test]
-async fn versions_that_are_mute_are_known_for_it() {
+async fn stalled_member_is_recognized_on_each_version() {
     let all = ["3.4.23", "3.7.3", "3.5.16", "3.5.30", "3.6.16"];
     for version in &all[..if crate::support::soak() { all.len() } else { 2 }] {
         let mut etcds = Etcds::start(version, 2, false, &[]);

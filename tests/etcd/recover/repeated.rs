@@ -28,7 +28,7 @@ pub(super) fn wiped(play: &Play, hosts: &[&str]) {
 
 /// All data is intact: there must be a way back without loss, and each of its steps must be shown.
 #[test]
-fn a_recovery_that_is_given_up_leaves_a_way_back_that_loses_nothing() {
+fn abandoned_recovery_leaves_an_option_without_data_loss() {
     let play = Play::up();
     play.control(&["put", "early", "1"]);
     let _ = play.run(&["backup", "--yes"]).code(0);
@@ -64,7 +64,7 @@ steps:
 
 /// Its plan knows the old cluster, and would take the new one for an accident.
 #[test]
-fn a_failed_run_from_before_a_recovery_is_not_carried_on() {
+fn failed_run_from_before_a_recovery_cannot_be_resumed() {
     let play = Play::up();
     play.control(&["put", "kept", "1"]);
     let _ = play.run(&["backup", "--yes"]).code(0);
@@ -163,7 +163,7 @@ fn a_stopped_cluster_that_never_had_a_key_is_started() {
 
 /// A member was stopped for a reason. The copy is also taken without a quorum, and none of it stays on the host.
 #[test]
-fn a_cold_copy_of_a_stopped_member_starts_nothing() {
+fn offline_backup_of_a_stopped_member_leaves_it_stopped() {
     let play = Play::up();
     play.control(&["put", "kept", "1"]);
     let _ = play.run(&["stop", "etcd-2", "--yes"]).code(0);

@@ -10,7 +10,7 @@ use crate::support::fakes::Fake;
 /// etcd's ports, its peers' ports and the hosts' ssh accept connections and never answer: the command still exits.
 /// `sim::health_timeout` checks the duration on a simulated clock.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn whatever_hangs_the_command_exits_with_unknown() {
+async fn command_exits_with_unknown_if_every_connection_hangs() {
     let mut holes = Vec::new();
     for _ in 0..10 {
         holes.push(Fake::black_hole().await);
@@ -44,7 +44,7 @@ async fn whatever_hangs_the_command_exits_with_unknown() {
 }
 
 #[tokio::test]
-async fn a_member_that_the_inventory_does_not_know_is_told_and_counts() {
+async fn member_missing_from_the_inventory_is_reported_and_counted() {
     let etcds = Etcds::start(DEFAULT_VERSION, 2, false, &[]);
     let cluster = cluster_of(&etcds);
     until(&cluster, "healthy", all_healthy).await;
