@@ -34,7 +34,7 @@ use crate::transport::rejection;
 use crate::transport::target::target_of;
 use crate::transport::tls::{Tls, TlsError};
 use crate::transport::trace::TracedRequest;
-use crate::transport::{FutureLogin, FutureReply, Responsiveness, Transport, local, process, scrub};
+use crate::transport::{AwaitedLogin, FutureLogin, FutureReply, Responsiveness, Transport, local, process, scrub};
 
 /// Added to the time limit of a call to a host, which normally ends by itself.
 const BACKSTOP: Duration = Duration::from_secs(2);
@@ -354,7 +354,10 @@ impl Transport for RealTransport {
     fn await_login<'a>(&'a self, to: &CallTarget, timeout: Duration) -> Option<FutureLogin<'a>> {
         if let Some((forwards, target)) = self.find_forwarded_target(to) {
             return Some(Box::pin(async move {
-                timeouts::timeout(timeout, forwards.resolve(&target)).await.is_ok_and(|opened| opened.is_ok())
+                match timeouts::timeout(timeout, forwards.resolve(&target)).await {
+                    Ok(Ok(_)) => AwaitedLogin::Proxied,
+                    _ => AwaitedLogin::Direct,
+                }
             }));
         }
         let hosts = self.hosts.as_ref().filter(|_| self.simulation.is_none())?;

@@ -85,13 +85,18 @@ impl StatefulSet {
         format!("KUBECONFIG={} {command}", quote(&files.join(":")))
     }
 
-    /// Why something that needs a host is refused, and the hint.
-    pub fn explain_refusal(&self) -> (String, String) {
-        (
-            format!("it needs a host, and etcd runs in the StatefulSet {self}"),
-            format!("to restart, replace or restore pods by hand, see {MANUAL}"),
-        )
+    pub fn explain_refusal(&self) -> HostRefusal {
+        HostRefusal {
+            reason: format!("it needs a host, and etcd runs in the StatefulSet {self}"),
+            hint: format!("to restart, replace or restore pods by hand, see {MANUAL}"),
+        }
     }
+}
+
+/// The refusal of something that needs a host.
+pub struct HostRefusal {
+    pub reason: String,
+    pub hint: String,
 }
 
 /// The command, with `--manual` if a StatefulSet prints a procedure for it instead of running it.

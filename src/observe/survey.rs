@@ -24,7 +24,7 @@ use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::{Id, Member};
 use crate::cluster::metrics::{Metrics, parse_member_id};
 use crate::op::{Call, CallError, EtcdResponse, Fault, HostResponse, NoProgress, Reply, extract_response};
-use crate::transport::{Responsiveness, SILENCE_THRESHOLD, Transport};
+use crate::transport::{AwaitedLogin, Responsiveness, SILENCE_THRESHOLD, Transport};
 
 /// The minimum time that a brief survey gives unresponsive members if the others have confirmed quorum. It includes
 /// the time for which their ports have already ignored connections.
@@ -278,7 +278,7 @@ impl<'a> Survey<'a> {
         let mut delayed = login.is_some().then(|| self.proxied_queries.clone());
         self.pending.push(Box::pin(async move {
             if let Some(login) = login
-                && !login.await
+                && login.await == AwaitedLogin::Direct
             {
                 delayed = None;
             }

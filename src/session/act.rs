@@ -48,7 +48,7 @@ use crate::procedures::recovery::assess::text::{EXCEEDED, PLAN_AGAIN};
 use crate::step::effects::BackupEffect;
 use crate::transport::Transport;
 use crate::ui::live;
-use crate::ui::plan_view::{self, View};
+use crate::ui::plan_view::{self, QuestionText, View};
 use crate::ui::prompt::Prompt;
 
 /// The largest width of a short plan, however wide the terminal is.
@@ -361,7 +361,7 @@ pub(crate) async fn show_plan(
         print(&view());
     } else if options.plan {
         let view = View { columns: ui.screen.prose_width().min(MAX_PLAN_WIDTH), ..view() };
-        ui.data(&plan_view::short::render(with_sequel, &view, false));
+        ui.data(&plan_view::short::render(with_sequel, &view, QuestionText::Full));
     } else if plan.changes_anything() && !options.is_dry_run() && !options.is_previewed {
         if options.is_confirmed && ui.options.verbose == 0 {
             show_plan_warnings(context, plan);
@@ -420,7 +420,8 @@ pub(crate) fn show_before_confirmation(context: &Context, plan: &Plan, progress:
             flags: Some(&flags),
             ..View::new(ui.screen.talk_width().min(MAX_PLAN_WIDTH), ui.paint_stderr())
         };
-        ui.eprint(&plan_view::short::render(plan, &view, will_prompt));
+        let questions = if will_prompt { QuestionText::FirstSentence } else { QuestionText::Full };
+        ui.eprint(&plan_view::short::render(plan, &view, questions));
     }
 
     // A prompt brings its own empty line.

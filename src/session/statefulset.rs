@@ -25,8 +25,10 @@ use crate::transport::kubernetes::Kubectl;
 /// Refuses a command that works on hosts, before it contacts anything.
 pub(super) fn refuse_host_command(command: &str, cluster: &ClusterConfig) -> Result<(), Failure> {
     let Some(set) = cluster.statefulset.as_ref().filter(|_| needs_hosts(command)) else { return Ok(()) };
-    let (reason, hint) = set.explain_refusal();
-    Err(Failure::refused(format!("cannot run {command}: {reason}")).cause("nothing was changed").hint(hint))
+    let refusal = set.explain_refusal();
+    Err(Failure::refused(format!("cannot run {command}: {}", refusal.reason))
+        .cause("nothing was changed")
+        .hint(refusal.hint))
 }
 
 /// Refuses to run a command that can only print its procedure.

@@ -33,8 +33,15 @@ use crate::op::{Call, CallError, CallTarget, HostQuery, NoProgress, ProgressSink
 /// A boxed future, so that `Transport` can be used as a trait object.
 pub type FutureReply<'a> = Pin<Box<dyn Future<Output = Result<Reply, CallError>> + Send + 'a>>;
 
-/// Resolves when an ssh login finishes, to whether it went through a proxy.
-pub type FutureLogin<'a> = Pin<Box<dyn Future<Output = bool> + Send + 'a>>;
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum AwaitedLogin {
+    /// The call goes through a proxy or an open port forward.
+    Proxied,
+    /// There is no proxy, or the port forward has not opened.
+    Direct,
+}
+
+pub type FutureLogin<'a> = Pin<Box<dyn Future<Output = AwaitedLogin> + Send + 'a>>;
 
 /// A port that has not responded for this long may be unreachable. TCP is about to retransmit at this point.
 pub const SILENCE_THRESHOLD: Duration = Duration::from_millis(900);
@@ -66,7 +73,7 @@ pub trait Transport: Send + Sync {
     fn preconnect(&self, _hosts: &[&str]) {}
 
     /// Waits for the login that a call to `to` needs if ssh connects through a proxy, so that the login does not use up the time limit of
-    /// the call. The same applies to opening a port forward. `None`: the call uses neither.
+    /// the call. The same applies to opening a port forward.
     fn await_login<'a>(&'a self, _to: &CallTarget, _timeout: Duration) -> Option<FutureLogin<'a>> {
         None
     }

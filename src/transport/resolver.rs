@@ -20,7 +20,7 @@ impl HostAccess<'_> {
         let what = format!("query DNS for {records}");
         let failed = |fault, reason: String| CallError::new(fault, what.clone(), self.host, reason);
         let settings = self.hosts.read_part(self.host, RESOLV_CONF, 0, 65536, self.timeout, self.watch);
-        let (bytes, _) = settings.await?;
+        let bytes = settings.await?.bytes;
         let query = question(records).map_err(|reason| failed(Fault::Refused, reason))?;
 
         let mut reason = format!("{RESOLV_CONF} names no name server");

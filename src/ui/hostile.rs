@@ -205,9 +205,9 @@ fn plans_and_runs_escape_hostile_names() {
     for columns in [50, 300] {
         let (ui, captured) = capture_ui(columns);
         ui.data(&plan_view::render(&plan, &View::new(columns, Paint { on: true })));
-        for questions_follow in [true, false] {
+        for questions in [plan_view::QuestionText::FirstSentence, plan_view::QuestionText::Full] {
             let view = View::new(columns, Paint { on: true });
-            ui.data(&plan_view::short::render(&plan, &view, questions_follow));
+            ui.data(&plan_view::short::render(&plan, &view, questions));
         }
         assert_harmless("plan", &captured.data());
 

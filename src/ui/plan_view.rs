@@ -11,11 +11,11 @@ pub(super) mod steps;
 mod warnings;
 
 pub use steps::Commands;
+pub use warnings::QuestionText;
 
 use std::fmt::Write as _;
 
 use self::short::render_quorum;
-use self::warnings::QuestionText;
 use super::cluster_flags::ClusterFlags;
 use super::paint::{Paint, Tone};
 use super::table::{Cell, Column, Table};

@@ -13,7 +13,7 @@ use etcdops::engine::runbook::reference::list_examples;
 use etcdops::engine::runbook::types::Runbook;
 use etcdops::session::refusal::failure_from_refusals;
 use etcdops::ui::paint::Paint;
-use etcdops::ui::plan_view::{self, View, short};
+use etcdops::ui::plan_view::{self, QuestionText, View, short};
 use etcdops::ui::prompt::prompt_line;
 use etcdops::ui::screen::Screen;
 use etcdops::ui::{OutputOptions, Ui};
@@ -87,7 +87,7 @@ fn own(size: usize, text: &str) -> Plan {
 fn screen(plan: &Plan, done: &[String]) -> String {
     let [question] = list_questions(plan, &State::default()).try_into().unwrap();
     let view = View { done, ..View::new(80, Paint::PLAIN) };
-    format!("{}\n\n{}", short::render(plan, &view, true), prompt_line(&question).trim_end())
+    format!("{}\n\n{}", short::render(plan, &view, QuestionText::FirstSentence), prompt_line(&question).trim_end())
 }
 
 #[test]

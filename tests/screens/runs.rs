@@ -13,7 +13,7 @@ use etcdops::session::closing::observe_after_run;
 use etcdops::transport::Transport;
 use etcdops::ui::closing::{self, Closing};
 use etcdops::ui::paint::Paint;
-use etcdops::ui::plan_view::{View, short};
+use etcdops::ui::plan_view::{QuestionText, View, short};
 use etcdops::ui::prompt::prompt_line;
 use etcdops::ui::screen::Screen;
 use etcdops::ui::{OutputOptions, Ui, live};
@@ -100,7 +100,8 @@ fn before_the_run(plan: &Plan) -> String {
     if !plan.changes_anything() {
         return String::new();
     }
-    let mut screen = short::render(plan, &View::new(COLUMNS, Paint::PLAIN), true).trim_end().to_owned();
+    let mut screen =
+        short::render(plan, &View::new(COLUMNS, Paint::PLAIN), QuestionText::FirstSentence).trim_end().to_owned();
     for question in confirmation::list_questions(plan, &State::default()) {
         let response = match &question.kind {
             QuestionKind::YesNo | QuestionKind::Plan => "y",

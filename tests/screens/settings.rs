@@ -13,7 +13,7 @@ use etcdops::procedures::settings::effective::{self, Inspected};
 use etcdops::session::refusal::failure_from_refusals;
 use etcdops::transport::query_host;
 use etcdops::ui::paint::Paint;
-use etcdops::ui::plan_view::{View, short};
+use etcdops::ui::plan_view::{QuestionText, View, short};
 use etcdops::ui::settings_view;
 use serde_json::json;
 
@@ -74,7 +74,7 @@ fn list() {
 #[test]
 fn set() {
     let plan = planned(&["quota-backend-bytes=8GiB", "auto-compaction-retention=1h"]).unwrap();
-    insta::assert_snapshot!(short::render(&plan, &View::new(80, Paint::PLAIN), true));
+    insta::assert_snapshot!(short::render(&plan, &View::new(80, Paint::PLAIN), QuestionText::FirstSentence));
 }
 
 #[test]

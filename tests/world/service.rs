@@ -87,8 +87,8 @@ impl State {
             write(to.env_file(), &draft.env_text(to));
             write(to.drop_in(), &draft.drop_in_text(to));
         }
-        if let Some((_, text)) = &draft.config {
-            write(to.config_file(), text);
+        if let Some(copy) = &draft.config {
+            write(to.config_file(), &copy.text);
         }
 
         own.overrides.insert(name.to_owned(), settings.clone());

@@ -28,8 +28,8 @@ fn list_service_ports(service: &ServiceState) -> BTreeSet<u16> {
     // The metrics port does not identify a member.
     let listens = LISTENERS
         .iter()
-        .filter(|(key, _)| *key != "listen-metrics-urls")
-        .map(|(key, default)| service.setting(key).unwrap_or(default));
+        .filter(|listener| listener.key != "listen-metrics-urls")
+        .map(|listener| service.setting(listener.key).unwrap_or(listener.default));
     let advertised = ADVERTISED.iter().filter_map(|key| service.setting(key));
     ports_in(listens.chain(advertised).flat_map(|urls| urls.split(',')))
 }

@@ -14,7 +14,7 @@ use std::fmt;
 use std::net::IpAddr;
 
 pub use files::{tls_files, uses_certificates};
-pub use listen::{LISTENERS, SharedPort, excludes};
+pub use listen::{LISTENERS, Listener, SharedPort, excludes};
 
 use self::needs::Needs;
 use super::quota::{self, LowQuota};
@@ -27,9 +27,9 @@ use crate::findings::problem::Code;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Ground {
     pub data: Option<ResolvedDir>,
-    /// The directory of the write-ahead log, if it is not in the data directory.
+    /// The WAL directory, if it is not in the data directory.
     pub log: Option<ResolvedDir>,
-    /// The data directory of the running etcd, and the directory of its write-ahead log.
+    /// The data directory of the running etcd, and its WAL directory.
     pub runs_on: Option<String>,
     pub logs_to: Option<String>,
     /// Other directories with a member's data that the unit's files name.
@@ -53,7 +53,6 @@ pub struct Ground {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ResolvedDir {
     pub path: String,
-    /// It is not empty.
     pub filled: bool,
 }
 

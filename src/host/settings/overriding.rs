@@ -29,10 +29,16 @@ pub struct Override {
     pub exec: Option<String>,
     /// Flags to add, if etcd is a plain process.
     pub flags: Vec<String>,
-    /// The config file that is copied, and its new text.
-    pub config: Option<(String, String)>,
-    /// The script around the container that is copied (empty if it is no file), and its new text.
-    pub wrapper: Option<(String, String)>,
+    pub config: Option<ChangedCopy>,
+    /// The script around the container.
+    pub wrapper: Option<ChangedCopy>,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ChangedCopy {
+    /// Empty for a script that is part of the unit.
+    pub original_path: String,
+    pub text: String,
 }
 
 impl OverridePath<'_> {
@@ -124,7 +130,7 @@ pub fn attempt(
         && !config.settings.contains_key("config-file")
     {
         let edit = manifest::plan_edits(manifest, &settings.iter().collect_map(), &[], None)?.pop();
-        draft.config = edit.map(|edit| (manifest.path.clone(), edit.after));
+        draft.config = edit.map(|edit| ChangedCopy { original_path: manifest.path.clone(), text: edit.after });
         return Ok(draft);
     }
 
@@ -143,7 +149,7 @@ pub fn attempt(
     }
     let copy = BTreeMap::from([("config-file".to_owned(), to.config_file())]);
     draft.set_all(config, to, &copy, Some(format!("--volume={0}:{0}:ro,z", to.config_file())))?;
-    draft.config = Some((file.to_owned(), text));
+    draft.config = Some(ChangedCopy { original_path: file.to_owned(), text });
     Ok(draft)
 }
 
@@ -206,7 +212,7 @@ impl Override {
         text: String,
     ) -> Option<()> {
         self.exec = Some(wrapper.exec_start_for_copy(config.command.as_ref()?, &to.wrapper_file())?);
-        self.wrapper = Some((wrapper.path.clone().unwrap_or_default(), text));
+        self.wrapper = Some(ChangedCopy { original_path: wrapper.path.clone().unwrap_or_default(), text });
         Some(())
     }
 
@@ -307,7 +313,7 @@ mod tests {
         config.files.push(ConfigText::new(path, ConfigKind::EtcdFile, Some("name: a\n".to_owned())));
         let copied = draft_debug_log(&config);
         let text = "name: a\nlog-level: 'debug'\n".to_owned();
-        assert_eq!(copied.config, Some((path.to_owned(), text)));
+        assert_eq!(copied.config, Some(ChangedCopy { original_path: path.to_owned(), text }));
         let exec = "/usr/bin/etcd --config-file /run/etcdops/etcd/debug-log.yaml";
         assert_eq!(copied.exec.as_deref(), Some(exec));
         assert!(copied.environment.is_empty());
@@ -340,6 +346,9 @@ mod tests {
         let file = ConfigText::new("/m/etcd.yaml", ConfigKind::Manifest, Some(text.to_owned()));
         let config = manifest::read(file, None, &|_, _| panic!("it names no file"));
         let changed = text.replace("--name=a\n", "--name=a\n    - --log-level=debug\n");
-        assert_eq!(draft_debug_log(&config).config, Some(("/m/etcd.yaml".to_owned(), changed)));
+        assert_eq!(
+            draft_debug_log(&config).config,
+            Some(ChangedCopy { original_path: "/m/etcd.yaml".to_owned(), text: changed })
+        );
     }
 }

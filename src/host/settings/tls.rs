@@ -4,24 +4,46 @@ use std::collections::BTreeMap;
 
 use super::{Setting, is_true};
 
-/// Finds a TLS file among the flags or in the config file. The prefix is empty for clients and `peer-` for peers.
-pub fn tls_file<'a>(settings: &'a BTreeMap<String, Setting>, prefix: &str, file: &str) -> Option<&'a str> {
-    Some(find_tls_setting(settings, prefix, file)?.value.as_str())
+/// The connections that a TLS setting applies to.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum TlsSide {
+    Client,
+    Peer,
+}
+
+impl TlsSide {
+    pub fn flag_prefix(self) -> &'static str {
+        match self {
+            Self::Client => "",
+            Self::Peer => "peer-",
+        }
+    }
+
+    fn config_section(self) -> &'static str {
+        match self {
+            Self::Client => "client-transport-security",
+            Self::Peer => "peer-transport-security",
+        }
+    }
+}
+
+/// Searches the flags and the config file.
+pub fn tls_file<'a>(settings: &'a BTreeMap<String, Setting>, side: TlsSide, file: &str) -> Option<&'a str> {
+    Some(find_tls_setting(settings, side, file)?.value.as_str())
 }
 
 /// Whether a boolean TLS setting is on, in any spelling that etcd accepts.
-pub fn tls_switch(settings: &BTreeMap<String, Setting>, prefix: &str, name: &str) -> bool {
-    find_tls_setting(settings, prefix, name).is_some_and(|setting| is_true(&setting.value, &setting.from))
+pub fn tls_switch(settings: &BTreeMap<String, Setting>, side: TlsSide, name: &str) -> bool {
+    find_tls_setting(settings, side, name).is_some_and(|setting| is_true(&setting.value, &setting.from))
 }
 
-fn find_tls_setting<'a>(settings: &'a BTreeMap<String, Setting>, prefix: &str, name: &str) -> Option<&'a Setting> {
-    let section_prefix = if prefix.is_empty() { "client-" } else { prefix };
-    let keys = [format!("{prefix}{name}"), format!("{section_prefix}transport-security.{name}")];
+fn find_tls_setting<'a>(settings: &'a BTreeMap<String, Setting>, side: TlsSide, name: &str) -> Option<&'a Setting> {
+    let keys = [format!("{}{name}", side.flag_prefix()), format!("{}.{name}", side.config_section())];
     keys.iter().filter_map(|key| settings.get(key)).find(|setting| !setting.value.is_empty())
 }
 
 /// Whether etcd's certificate for clients or for peers has no trusted CA, so that only its key identifies it.
-pub fn known_by_key(settings: &BTreeMap<String, Setting>, prefix: &str) -> bool {
-    let file = |file| tls_file(settings, prefix, file);
-    tls_switch(settings, prefix, "auto-tls") || file("cert-file").is_some() && file("trusted-ca-file").is_none()
+pub fn known_by_key(settings: &BTreeMap<String, Setting>, side: TlsSide) -> bool {
+    let file = |file| tls_file(settings, side, file);
+    tls_switch(settings, side, "auto-tls") || file("cert-file").is_some() && file("trusted-ca-file").is_none()
 }

@@ -50,7 +50,8 @@ impl HostQuery for PeerListen {
 fn free_address(PeerListen { address, port, .. }: &PeerListen, service: &ServiceState) -> Option<String> {
     let ip = address.parse().ok()?;
     let wanted = Address { is_https: false, host: address.clone(), port: *port };
-    let urls = LISTENERS.iter().flat_map(|(key, default)| service.setting(key).unwrap_or(default).split(','));
+    let urls =
+        LISTENERS.iter().flat_map(|listener| service.setting(listener.key).unwrap_or(listener.default).split(','));
     let is_taken = urls.filter_map(parse_url).any(|place| excludes(&place, &wanted));
     let is_own = service.start_environment.addresses.as_ref().is_some_and(|own| own.contains(&ip));
     (is_own && !is_taken).then(|| wanted.host_and_port())

@@ -8,7 +8,7 @@ use super::{Inspection, ManualContext, Op};
 use crate::base::frame::encode_base64;
 use crate::cluster::host::Host;
 use crate::host::service::{Intent, ServiceState, override_conflict, override_target};
-use crate::host::settings::overriding::draft;
+use crate::host::settings::overriding::{ChangedCopy, draft};
 
 #[derive(Clone, Debug, PartialEq)]
 pub struct SetOverride {
@@ -43,9 +43,9 @@ impl Op for SetOverride {
             ("exec", encoded(&draft.drop_in_text(to))),
             ("settings", lines.join("\n")),
         ];
-        let (original, copy) = draft.config.unwrap_or_default();
+        let ChangedCopy { original_path: original, text: copy } = draft.config.unwrap_or_default();
         variables.extend([("original", original), ("copy", encoded(&copy))]);
-        if let Some((original, copy)) = draft.wrapper {
+        if let Some(ChangedCopy { original_path: original, text: copy }) = draft.wrapper {
             variables.extend([("wrapper_original", original), ("wrapper_copy", encoded(&copy))]);
         }
         Ok(variables)

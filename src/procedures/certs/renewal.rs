@@ -159,7 +159,7 @@ impl HostAccess<'_> {
                 .map_err(|error| CallError::new(Fault::Missing, READ_KEY, THIS_MACHINE, format!("{place}: {error}")));
         };
         let part = self.hosts.read_part(host, path, 0, LONGEST_KEY, self.timeout, self.watch);
-        part.await.map(|(bytes, _)| bytes)
+        part.await.map(|part| part.bytes)
     }
 
     /// Replaces the certificates that were not replaced yet, and puts the old ones back if etcd does not use the new ones.

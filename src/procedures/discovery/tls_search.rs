@@ -9,7 +9,7 @@ use crate::base::sort::StableSort;
 use crate::cluster::certificate::path::allows_clients;
 use crate::cluster::certificate::{Certificate, chains_to, decode_pem, encode_pem};
 use crate::host::service::ServiceState;
-use crate::host::settings::tls::{tls_file, tls_switch};
+use crate::host::settings::tls::{TlsSide, tls_file, tls_switch};
 
 /// The most that is read of a file. A system's CA bundle is smaller.
 pub(crate) const LARGEST: u64 = 1024 * 1024;
@@ -65,8 +65,8 @@ pub(crate) struct Search<'a, R> {
 }
 
 impl<R: AsyncFn(&str, u64) -> Option<Vec<u8>>> Search<'_, R> {
-    fn setting(&self, of: &str, name: &str) -> Option<String> {
-        tls_file(&self.service.settings, of, name).map(str::to_owned)
+    fn setting(&self, side: TlsSide, name: &str) -> Option<String> {
+        tls_file(&self.service.settings, side, name).map(str::to_owned)
     }
 
     /// etcdctl has one name for API 3 and one for API 2.
@@ -116,20 +116,21 @@ impl<R: AsyncFn(&str, u64) -> Option<Vec<u8>>> Search<'_, R> {
     }
 
     fn client_ca(&self) -> Option<String> {
-        self.setting("", "trusted-ca-file").or_else(|| self.setting("", "ca-file"))
+        self.setting(TlsSide::Client, "trusted-ca-file").or_else(|| self.setting(TlsSide::Client, "ca-file"))
     }
 
     /// etcd asks for a client certificate as soon as it has a trusted CA, even without `client-cert-auth`.
     pub(crate) fn requires_certificate(&self) -> bool {
-        self.client_ca().is_some() || tls_switch(&self.service.settings, "", "client-cert-auth")
+        self.client_ca().is_some() || tls_switch(&self.service.settings, TlsSide::Client, "client-cert-auth")
     }
 
     async fn server_certificate(&self) -> Option<CertificateFile> {
         let generated = || {
             let directory = self.service.storage.data_dir.as_ref()?;
-            tls_switch(&self.service.settings, "", "auto-tls").then(|| format!("{directory}/fixtures/client/cert.pem"))
+            tls_switch(&self.service.settings, TlsSide::Client, "auto-tls")
+                .then(|| format!("{directory}/fixtures/client/cert.pem"))
         };
-        self.certificates(&self.setting("", "cert-file").or_else(generated)?).await
+        self.certificates(&self.setting(TlsSide::Client, "cert-file").or_else(generated)?).await
     }
 
     /// The CA of the server certificate, which need not be the CA that etcd trusts for clients.
@@ -138,8 +139,8 @@ impl<R: AsyncFn(&str, u64) -> Option<Vec<u8>>> Search<'_, R> {
         let configured = [
             self.variable(["ETCDCTL_CACERT", "ETCDCTL_CA_FILE"]),
             self.client_ca(),
-            self.setting("peer-", "trusted-ca-file"),
-            self.setting("peer-", "ca-file"),
+            self.setting(TlsSide::Peer, "trusted-ca-file"),
+            self.setting(TlsSide::Peer, "ca-file"),
         ];
         for path in configured.into_iter().flatten() {
             if let Some(file) = self.certificates(&path).await
@@ -183,20 +184,23 @@ impl<R: AsyncFn(&str, u64) -> Option<Vec<u8>>> Search<'_, R> {
             pair(Owner::Client, Some((format!("{stem}.crt"), format!("{stem}.key"))))
         });
         let of_etcd = [
-            (Owner::Client, "", "client-"),
-            (Owner::Server, "", ""),
-            (Owner::Peer, "peer-", "client-"),
-            (Owner::Peer, "peer-", ""),
+            (Owner::Client, TlsSide::Client, "client-"),
+            (Owner::Server, TlsSide::Client, ""),
+            (Owner::Peer, TlsSide::Peer, "client-"),
+            (Owner::Peer, TlsSide::Peer, ""),
         ];
-        let of_etcd = of_etcd.map(|(owner, of, part)| {
-            pair(owner, self.setting(of, &format!("{part}cert-file")).zip(self.setting(of, &format!("{part}key-file"))))
+        let of_etcd = of_etcd.map(|(owner, side, part)| {
+            pair(
+                owner,
+                self.setting(side, &format!("{part}cert-file")).zip(self.setting(side, &format!("{part}key-file"))),
+            )
         });
 
         let mut pairs: Vec<Pair> = Vec::new();
         for mut next in [pair(Owner::Client, of_etcdctl)].into_iter().chain(usual).chain(of_etcd).flatten() {
             // Installers also point etcdctl at the member's own certificate.
-            for (owner, of) in [(Owner::Server, ""), (Owner::Peer, "peer-")] {
-                if self.setting(of, "key-file").as_ref() == Some(&next.key) {
+            for (owner, side) in [(Owner::Server, TlsSide::Client), (Owner::Peer, TlsSide::Peer)] {
+                if self.setting(side, "key-file").as_ref() == Some(&next.key) {
                     next.owner = owner;
                 }
             }

@@ -17,7 +17,7 @@ use crate::findings::problem::{Code, Problem, critical, warning};
 use crate::findings::{Check, CheckResult};
 use crate::host::service::ServiceState;
 use crate::host::settings::next_start::tls_files;
-use crate::host::settings::tls::tls_file;
+use crate::host::settings::tls::{TlsSide, tls_file};
 use crate::procedures::certs::listing::replace_ca_command;
 
 /// How long before its expiry a certificate is reported.
@@ -76,7 +76,7 @@ impl Peer<'_> {
     }
 
     fn peer_setting(&self, name: &str) -> Option<&str> {
-        tls_file(&self.service.config.settings, "peer-", name)
+        tls_file(&self.service.config.settings, TlsSide::Peer, name)
     }
 
     /// The host of the peer URL, if the next start has another peer certificate that is not valid for it.
@@ -140,18 +140,18 @@ impl Peer<'_> {
                 ends.extend(last.map(|ca| (ca.not_after, path, Some(ca.subject))));
             } else {
                 ends.extend(Certificate::first_from_pem(pem).map(|own| (own.not_after, path, None)));
-                chains.push((if key.starts_with("peer-") { "peer-" } else { "" }, path, pem));
+                chains.push((if key.starts_with("peer-") { TlsSide::Peer } else { TlsSide::Client }, path, pem));
             }
         }
 
         for client in self.service.client_certificates() {
             if client.is_of_api_server {
-                chains.push(("", client.path, client.file.certificates.as_str()));
+                chains.push((TlsSide::Client, client.path, client.file.certificates.as_str()));
             }
         }
 
-        for (prefix, path, pem) in chains {
-            let bundle_path = tls_file(&self.service.config.settings, prefix, "trusted-ca-file").unwrap_or_default();
+        for (side, path, pem) in chains {
+            let bundle_path = tls_file(&self.service.config.settings, side, "trusted-ca-file").unwrap_or_default();
             let bundle = self.certificates(bundle_path).unwrap_or_default();
             if let Some(ca) = find_limiting_ca(&decode_pem(pem), &decode_pem(bundle)) {
                 let path = if Certificate::all_from_pem(bundle).contains(&ca) { bundle_path } else { path };

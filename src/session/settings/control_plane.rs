@@ -14,7 +14,7 @@ use crate::cluster::inventory::address::{self, Address, parse_url};
 use crate::cluster::member::{Id, Member};
 use crate::etcd_files::source::FileSource;
 use crate::etcd_files::summary::{self, ReadingDepth};
-use crate::host::settings::tls::tls_file;
+use crate::host::settings::tls::{TlsSide, tls_file};
 use crate::host::settings::{ConfigKind, ConfigState, ConfigText, manifest};
 use crate::session::Failure;
 
@@ -210,7 +210,7 @@ fn add_hosts(hosts: &mut Vec<Host>, members: &[Member], local_client: &Address, 
 
 /// etcd's CA, and the first of kubeadm's client certificates that is valid. etcd's own certificate is the last resort.
 fn find_tls_files(config: &ConfigState) -> Result<TlsFiles, Failure> {
-    let setting = |name| tls_file(&config.settings, "", name).map(PathBuf::from);
+    let setting = |name| tls_file(&config.settings, TlsSide::Client, name).map(PathBuf::from);
     let ca = setting("trusted-ca-file");
     let directory = ca.as_deref().and_then(Path::parent);
     let stems = [

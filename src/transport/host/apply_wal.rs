@@ -81,9 +81,9 @@ impl HostCall<'_> {
 async fn receive_database(mut portions: mpsc::Receiver<Portion>, codec: Codec, file: &File) -> io::Result<()> {
     let mut expected_size = 0;
     let mut decoder = codec.decompress_into(file)?;
-    while let Some((bytes, size)) = portions.recv().await {
-        decoder.write_all(&bytes)?;
-        expected_size = size;
+    while let Some(portion) = portions.recv().await {
+        decoder.write_all(&portion.bytes)?;
+        expected_size = portion.uncompressed_size;
     }
     decoder.flush()?;
     drop(decoder);

@@ -41,11 +41,11 @@ use crate::base::timeouts::{self, Freshness, Instant};
 use crate::cluster::host::{Become, ClusterConfig, Host, Route, Shell};
 use crate::host::inspection::BinaryVersions;
 use crate::op::host::script::ScriptVariables;
-use crate::op::host::{HostOp, HostResponse, Tag};
+use crate::op::host::{FilePart, HostOp, HostResponse, Tag};
 use crate::op::{self, CallError, Fault, HostQuery, NoProgress, ProgressSink, Reply, extract_response};
 use crate::transport::dial::silent::Silent;
-use crate::transport::lock;
 use crate::transport::target::target_of;
+use crate::transport::{AwaitedLogin, lock};
 
 pub use local::POWERED_OFF_FILE;
 pub use manual::manual;
@@ -227,7 +227,7 @@ impl Hosts {
         extract_response(Box::pin(self.perform(host, &query.into(), None, timeout, watch)).await.map(Reply::Host))
     }
 
-    /// Reads up to `length` bytes at `offset`. Also returns the size of the file.
+    /// Reads up to `length` bytes at `offset`.
     pub async fn read_part(
         &self,
         host: &str,
@@ -236,9 +236,8 @@ impl Hosts {
         length: u64,
         timeout: Duration,
         watch: &dyn ProgressSink,
-    ) -> Result<(Vec<u8>, u64), CallError> {
-        let part = self.query(host, op::ReadPart { path: path.to_owned(), offset, length }, timeout, watch).await?;
-        Ok((part.bytes, part.size))
+    ) -> Result<FilePart, CallError> {
+        self.query(host, op::ReadPart { path: path.to_owned(), offset, length }, timeout, watch).await
     }
 
     /// Forwards a local Unix socket through ssh to `target`, as resolved by the host. The socket is reused while the
@@ -274,10 +273,10 @@ impl Hosts {
         }
     }
 
-    /// Waits for the login to a host behind a proxy. Returns whether the host is behind one.
-    pub async fn await_proxied_login(&self, host: &str, timeout: Duration) -> bool {
-        let Ok(state) = self.host_state(host, "reach it") else { return false };
-        let Some(connection) = &state.ssh else { return false };
+    /// Waits for the login to a host behind a proxy.
+    pub async fn await_proxied_login(&self, host: &str, timeout: Duration) -> AwaitedLogin {
+        let Ok(state) = self.host_state(host, "reach it") else { return AwaitedLogin::Direct };
+        let Some(connection) = &state.ssh else { return AwaitedLogin::Direct };
         connection.await_proxied_login(timeout).await
     }
 

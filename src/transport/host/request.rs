@@ -11,7 +11,7 @@ use super::frame::Frame;
 use super::inspection::{PARALLEL, RECENT, SAME_PLAN};
 use super::shell::{Feed, Payload, Scripts};
 use super::wire::encoding::{EncodedScript, NO_GZIP};
-use super::wire::{Exchange, ExchangeError, Flow, explain_missing_shell};
+use super::wire::{Exchange, ExchangeError, ExchangeOutcome, Flow, explain_missing_shell};
 use super::{HostCall, ScriptVariables, local, revert_timer, ssh, sudo};
 use crate::base::clock;
 use crate::base::timeouts::{self, Instant};
@@ -250,7 +250,7 @@ impl HostCall<'_> {
             encoded: EncodedScript::new(&script.text, may_compress),
             flow,
             nonce: nonce(),
-            limit: self.left().as_secs().max(1) + 1,
+            timeout_seconds: self.left().as_secs().max(1) + 1,
             sent,
         };
 
@@ -263,7 +263,7 @@ impl HostCall<'_> {
                 return Err(CallError::checks_outdated(&self.description, &state.host.name));
             }
 
-            let (response, shell) = exchange.run(shell).await;
+            let ExchangeOutcome { response, idle_shell } = exchange.run(shell).await;
             if may_compress && response.as_ref().is_ok_and(|frame| frame.bytes(NO_GZIP).is_some()) {
                 may_compress = false;
                 state.compresses_scripts.store(false, Ordering::Relaxed);
@@ -271,7 +271,7 @@ impl HostCall<'_> {
                 continue;
             }
 
-            if let Some(shell) = shell {
+            if let Some(shell) = idle_shell {
                 state.shells.keep(shell);
             }
             match response {

@@ -10,7 +10,7 @@ use crate::cluster::inventory::address::on_its_host;
 use crate::host::service::ServiceState;
 use crate::host::service::log_level::to_set;
 use crate::host::settings::Setting;
-use crate::host::settings::tls::{known_by_key, tls_file};
+use crate::host::settings::tls::{TlsSide, known_by_key, tls_file};
 use crate::op::ArmRevertTimer;
 use crate::op::host::script::{EntryPoint, Script};
 
@@ -46,7 +46,7 @@ pub(super) fn list_variables(
     };
 
     let method = if by_restart { "restart" } else { "put" };
-    let by_key = known_by_key(settings, "") || by_restart && known_by_key(settings, "peer-");
+    let by_key = known_by_key(settings, TlsSide::Client) || by_restart && known_by_key(settings, TlsSide::Peer);
     if by_key && !service.software.utilities.iter().any(|program| program == "curl") {
         return Err("curl is missing, and only curl can recognise etcd by the key of its certificate".to_owned());
     }
@@ -56,7 +56,7 @@ pub(super) fn list_variables(
         (false, false) => "bash",
     };
 
-    let tls = |prefix, flags| format_tls_flags(settings, prefix, flags);
+    let tls = |side, flags| format_tls_flags(settings, side, flags);
     let revert_timer = Script::new(EntryPoint::RevertTimer)
         .with("way", method)
         .with("name", &timer.name)
@@ -66,10 +66,10 @@ pub(super) fn list_variables(
         .with("own_peer", own_peer)
         .with("etcdctl", service.tool_command("etcdctl"))
         .flag("by_key", by_key)
-        .with("client_tls", tls("", FLAGS))
-        .with("openssl_client_tls", tls("", OPENSSL_FLAGS))
-        .with("peer_tls", tls("peer-", FLAGS))
-        .with("openssl_peer_tls", tls("peer-", OPENSSL_FLAGS))
+        .with("client_tls", tls(TlsSide::Client, FLAGS))
+        .with("openssl_client_tls", tls(TlsSide::Client, OPENSSL_FLAGS))
+        .with("peer_tls", tls(TlsSide::Peer, FLAGS))
+        .with("openssl_peer_tls", tls(TlsSide::Peer, OPENSSL_FLAGS))
         // The configured level: the present level of a running member cannot be read.
         .with("level", to_set(service));
 
@@ -87,12 +87,12 @@ fn find_first_url(settings: &BTreeMap<String, Setting>, key: &str) -> Option<Str
     (!url.is_empty()).then(|| url.to_owned())
 }
 
-/// The flags of curl, etcdctl or openssl with the files that etcd uses for clients (`prefix` is empty) or for peers (`peer-`), quoted for a
-/// shell that reads them twice. Without a CA curl compares keys instead.
-fn format_tls_flags(settings: &BTreeMap<String, Setting>, prefix: &str, flags: [&str; 3]) -> String {
-    let by_key = known_by_key(settings, prefix);
+/// The flags of curl, etcdctl or openssl with the files that etcd uses, quoted for a shell
+/// that reads them twice. Without a CA curl compares keys instead.
+fn format_tls_flags(settings: &BTreeMap<String, Setting>, side: TlsSide, flags: [&str; 3]) -> String {
+    let by_key = known_by_key(settings, side);
     let files = std::iter::zip(flags, FILES).filter(|(_, file)| !by_key || *file != FILES[0]);
-    let files = files.filter_map(|(flag, file)| Some(format!("{flag} {}", quote(tls_file(settings, prefix, file)?))));
+    let files = files.filter_map(|(flag, file)| Some(format!("{flag} {}", quote(tls_file(settings, side, file)?))));
     let key = (by_key && flags == FLAGS).then(|| BY_KEY.to_owned());
     files.chain(key).collect::<Vec<_>>().join(" ")
 }
@@ -159,20 +159,20 @@ mod tests {
     fn only_known_keys_are_accepted_without_a_ca() {
         let mut service = service_state(Version::new(3, 5, 0));
         let ca = service.settings.remove("trusted-ca-file").unwrap();
-        assert_eq!(format_tls_flags(&service.settings, "", FLAGS), "", "no TLS at all");
+        assert_eq!(format_tls_flags(&service.settings, TlsSide::Client, FLAGS), "", "no TLS at all");
         service.settings.insert("cert-file".to_owned(), ca.clone());
         let by_key = format!("--cert '/etc/etcd/ca file.pem' {BY_KEY}");
-        assert_eq!(format_tls_flags(&service.settings, "", FLAGS), by_key);
+        assert_eq!(format_tls_flags(&service.settings, TlsSide::Client, FLAGS), by_key);
         assert!(revert_timer_values(&service).is_err(), "only curl compares keys");
         service.software.utilities = vec!["curl".to_owned()];
         assert!(revert_timer_values(&service).is_ok());
         service.settings.insert("trusted-ca-file".to_owned(), ca);
-        assert!(!format_tls_flags(&service.settings, "", FLAGS).contains("-k"));
+        assert!(!format_tls_flags(&service.settings, TlsSide::Client, FLAGS).contains("-k"));
     }
 
     #[test]
     fn paths_with_spaces_stay_one_word() {
         let service = service_state(Version::new(3, 5, 0));
-        assert_eq!(format_tls_flags(&service.settings, "", FLAGS), "--cacert '/etc/etcd/ca file.pem'");
+        assert_eq!(format_tls_flags(&service.settings, TlsSide::Client, FLAGS), "--cacert '/etc/etcd/ca file.pem'");
     }
 }

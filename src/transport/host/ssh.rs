@@ -40,6 +40,7 @@ pub(super) use self::transcript::is_instruction;
 use super::login::{LoginError, Logins, Retry};
 use crate::base::timeouts::{self, Instant};
 use crate::op::{CallError, Fault};
+use crate::transport::AwaitedLogin;
 use crate::transport::dial::silent::Silent;
 use crate::transport::lock;
 
@@ -109,13 +110,13 @@ impl Connection {
         self.server.settings().await.is_none_or(SshSettings::is_proxied)
     }
 
-    /// Waits for a login through a proxy. Returns whether the host is behind one.
-    pub(super) async fn await_proxied_login(&self, timeout: Duration) -> bool {
+    /// Waits for a login through a proxy.
+    pub(super) async fn await_proxied_login(&self, timeout: Duration) -> AwaitedLogin {
         if !self.is_proxied().await {
-            return false;
+            return AwaitedLogin::Direct;
         }
         let _reported_by_the_call = self.connect(timeout).await;
-        true
+        AwaitedLogin::Proxied
     }
 
     async fn connect_through_proxy(&self, timeout: Duration) -> Result<Arc<Master>, LoginError> {

@@ -78,8 +78,11 @@ pub(super) enum Flow {
     Both(Mutex<mpsc::Receiver<Vec<u8>>>, mpsc::Sender<Portion>),
 }
 
-/// Bytes of a flow, and the uncompressed length of the whole flow.
-pub(super) type Portion = (Vec<u8>, u64);
+pub(super) struct Portion {
+    pub(super) bytes: Vec<u8>,
+    /// The size of the whole flow.
+    pub(super) uncompressed_size: u64,
+}
 
 /// One script to send.
 pub(super) struct Exchange<'a> {
@@ -88,10 +91,16 @@ pub(super) struct Exchange<'a> {
     pub(super) flow: &'a Flow,
     /// Marks the reply in the output of the shell.
     pub(super) nonce: String,
-    /// The host ends a query itself after this many seconds.
-    pub(super) limit: u64,
+    /// The host itself ends a query after this time.
+    pub(super) timeout_seconds: u64,
     /// Set when the script may have started.
     pub(super) sent: &'a AtomicBool,
+}
+
+pub(super) struct ExchangeOutcome {
+    pub(super) response: Result<Frame, ExchangeError>,
+    /// The shell, if it waits for another script.
+    pub(super) idle_shell: Option<RunningShell>,
 }
 
 /// Why there is no reply.
@@ -163,11 +172,11 @@ impl Exchange<'_> {
             Feed::Bytes(bytes) => bytes.len().to_string(),
             Feed::Lifeline => "look".to_owned(),
         };
-        format!("{shell_nonce} {} {} {input} {}\n", self.nonce, self.encoded.lengths, self.limit)
+        format!("{shell_nonce} {} {} {input} {}\n", self.nonce, self.encoded.lengths, self.timeout_seconds)
     }
 
-    /// Sends the script and reads the reply. Also returns the shell if it waits for another script.
-    pub(super) async fn run(&self, shell: RunningShell) -> (Result<Frame, ExchangeError>, Option<RunningShell>) {
+    /// Sends the script and reads the reply.
+    pub(super) async fn run(&self, shell: RunningShell) -> ExchangeOutcome {
         let RunningShell { mut pipes, nonce, responded_at } = shell;
         let has_responded = responded_at.is_some();
         let has_just_responded = responded_at.is_some_and(|at| at.elapsed() < RECENT_RESPONSE);
@@ -199,22 +208,25 @@ impl Exchange<'_> {
             }
         };
 
-        match (result, stdin) {
+        let mut idle_shell = None;
+        let response = match (result, stdin) {
             (Ok(Response { frame, is_shell_idle: true }), Some(stdin)) if !self.is_last_script() => {
                 let responded_at = Some(Instant::now());
-                (Ok(frame), Some(RunningShell { pipes: Pipes { stdin, ..pipes }, nonce, responded_at }))
+                idle_shell = Some(RunningShell { pipes: Pipes { stdin, ..pipes }, nonce, responded_at });
+                Ok(frame)
             }
-            (Ok(Response { frame, .. }), _) => (Ok(frame), None),
+            (Ok(Response { frame, .. }), _) => Ok(frame),
             // The script was sent without a confirmation and may have run, so it must not be sent to another shell.
             (Err(ExchangeError::NotStarted(_)), _) if must_run_once && has_just_responded => {
-                (Err(ExchangeError::Disconnected), None)
+                Err(ExchangeError::Disconnected)
             }
-            (Err(error @ ExchangeError::NotStarted(_)), _) if has_responded => (Err(error), None),
+            (Err(error @ ExchangeError::NotStarted(_)), _) if has_responded => Err(error),
             (Err(ExchangeError::NotStarted(printed)), _) if printed.is_empty() && error_output.is_empty() => {
-                (Err(ExchangeError::NotStarted(describe_exit(pipes.exit_code).await)), None)
+                Err(ExchangeError::NotStarted(describe_exit(pipes.exit_code).await))
             }
-            (Err(error), _) => (Err(add_error_output(error, String::from_utf8_lossy(&error_output).trim())), None),
-        }
+            (Err(error), _) => Err(add_error_output(error, String::from_utf8_lossy(&error_output).trim())),
+        };
+        ExchangeOutcome { response, idle_shell }
     }
 
     /// With `confirmation`, the shell must first show that it still runs, which costs a round trip.
@@ -386,13 +398,13 @@ mod tests {
             encoded: EncodedScript::new(CHANGE, false),
             flow: &Flow::Nothing,
             nonce: "2".to_owned(),
-            limit: 9,
+            timeout_seconds: 9,
             sent: &AtomicBool::new(false),
         };
         let shell = RunningShell { pipes, nonce: "1".to_owned(), responded_at };
 
-        let ((result, _), has_script) = tokio::join!(exchange.run(shell), die);
-        (has_script, result.unwrap_err())
+        let (outcome, has_script) = tokio::join!(exchange.run(shell), die);
+        (has_script, outcome.response.unwrap_err())
     }
 
     #[tokio::test]

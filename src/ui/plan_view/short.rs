@@ -13,11 +13,10 @@ use crate::ui::text;
 const MAX_DOTS: usize = 9;
 
 /// The short plan, without a line feed at its end.
-pub fn render(plan: &Plan, view: &View<'_>, questions_follow: bool) -> String {
+pub fn render(plan: &Plan, view: &View<'_>, questions: QuestionText) -> String {
     let pending = plan.pending_steps(|path| view.done.contains(path));
     let outline = Outline::new(plan, &pending);
 
-    let questions = if questions_follow { QuestionText::FirstSentence } else { QuestionText::Full };
     let mut remarks = warnings::render_lines(plan, &pending, view, questions);
     remarks.extend(render_passed_checks(plan, view));
 

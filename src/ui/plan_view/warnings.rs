@@ -15,7 +15,7 @@ const HOST: &str = "\u{1}";
 
 /// How much of the question of a `confirm` step becomes a warning.
 #[derive(Clone, Copy)]
-pub(super) enum QuestionText {
+pub enum QuestionText {
     Full,
     /// The question itself follows the plan, with its whole text.
     FirstSentence,

@@ -7,7 +7,7 @@ use etcdops::observe::known_runs::KnownRuns;
 use etcdops::step::effects::ChangeLevel;
 use etcdops::ui::cluster_flags::ClusterFlags;
 use etcdops::ui::paint::Paint;
-use etcdops::ui::plan_view::{View, short};
+use etcdops::ui::plan_view::{QuestionText, View, short};
 
 use super::*;
 
@@ -20,7 +20,7 @@ fn three_members() -> (World, ClusterConfig) {
 }
 
 fn render(plan: &Plan) -> String {
-    short::render(plan, &View::new(200, Paint { on: false }), false)
+    short::render(plan, &View::new(200, Paint { on: false }), QuestionText::Full)
 }
 
 /// A built-in runbook with one more step at its end.
@@ -173,7 +173,8 @@ steps:
     let plan = planned_with_files(&world, &cluster, "scripts", &[("scripts", text)]).unwrap();
 
     let flags = etcdops::ui::cluster_flags::ClusterFlags::default().of_cluster("b");
-    let shown = short::render(&plan, &View { flags: Some(&flags), ..View::new(200, Paint { on: false }) }, false);
+    let shown =
+        short::render(&plan, &View { flags: Some(&flags), ..View::new(200, Paint { on: false }) }, QuestionText::Full);
     for script in ["uname -r", "test -d /srv", "df -h", "etcdops health", "rm '/tmp/a b'"] {
         assert_eq!(shown.matches(&format!("\n    {script}\n")).count(), 1, "{script}:\n{shown}");
     }

@@ -17,7 +17,7 @@ use etcdops::engine::run::state::State;
 
 use self::leftover_lock::LeftoverLock;
 use etcdops::ui::paint::Paint;
-use etcdops::ui::plan_view::{View, short};
+use etcdops::ui::plan_view::{QuestionText, View, short};
 
 use super::harness::{
     Checkpoint, Interruption, MemoryJournal, auto_confirm, continue_run, is_auto_abandoned, is_done,
@@ -374,7 +374,7 @@ impl Sweep<'_> {
         if world.have_dead_hosts_served() {
             let questions = list_questions(self.plan, &State::default());
             let needs_typed_name = questions.iter().any(|question| matches!(question.kind, QuestionKind::TypedPlan(_)));
-            let text = short::render(self.plan, &View::new(1000, Paint::PLAIN), true);
+            let text = short::render(self.plan, &View::new(1000, Paint::PLAIN), QuestionText::FirstSentence);
             let is_declared =
                 |host: &String| text.lines().any(|line| line.contains("You declare") && line.contains(host.as_str()));
             if dead.is_empty() || !needs_typed_name || !dead.iter().all(is_declared) {

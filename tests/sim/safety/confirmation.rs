@@ -5,7 +5,7 @@ use etcdops::cluster::version::Version;
 use etcdops::engine::run::confirmation::{QuestionKind, list_questions};
 use etcdops::engine::run::state::State;
 use etcdops::ui::paint::Paint;
-use etcdops::ui::plan_view::{View, short};
+use etcdops::ui::plan_view::{QuestionText, View, short};
 use serde_json::{Value, json};
 
 use super::members::plan;
@@ -25,7 +25,7 @@ fn render_with_prompt(
     prepare(&world);
     let plan = plan(&world, &cluster, runbook, parameters).unwrap();
     let [question] = list_questions(&plan, &State::default()).try_into().unwrap();
-    (short::render(&plan, &View::new(200, Paint::PLAIN), true), question.kind)
+    (short::render(&plan, &View::new(200, Paint::PLAIN), QuestionText::FirstSentence), question.kind)
 }
 
 /// Returns the short plan of a command that needs only `y` as confirmation.
@@ -63,7 +63,7 @@ fn the_plan_warns_if_it_leaves_no_voter_to_spare() {
     let (world, cluster) = World::of(VERSION, 3).build();
     world.destroy_host("etcd-3");
     let backup = plan(&world, &cluster, "backup", json!({})).unwrap();
-    for text in [restarted, short::render(&backup, &View::new(200, Paint::PLAIN), true)] {
+    for text in [restarted, short::render(&backup, &View::new(200, Paint::PLAIN), QuestionText::FirstSentence)] {
         assert!(!text.contains(NO_TOLERANCE_WARNING), "{text}");
     }
 }

@@ -4,7 +4,7 @@ use etcdops::cluster::version::Version;
 use etcdops::engine::plan::types::Plan;
 use etcdops::engine::runbook::catalogue::Catalogue;
 use etcdops::ui::paint::Paint;
-use etcdops::ui::plan_view::{View, short};
+use etcdops::ui::plan_view::{QuestionText, View, short};
 
 use super::scenarios::{self, Clusters, Outline};
 
@@ -38,7 +38,7 @@ fn the_short_plan_has_every_loss_and_fits_on_a_screen() {
     for scenario in scenarios::build(&catalogue, Clusters::All, wanted) {
         let planned = scenario.job().plan(&scenario.world.fork(), 1);
         let plan = planned.unwrap_or_else(|refusals| panic!("{scenario}: {refusals:#?}"));
-        let text = short::render(&plan, &View::new(80, Paint::PLAIN), true);
+        let text = short::render(&plan, &View::new(80, Paint::PLAIN), QuestionText::FirstSentence);
         println!("# {scenario}, {} steps\n{text}\n", plan.steps.len());
 
         let words = unwrap_lines(&text);
@@ -47,8 +47,11 @@ fn the_short_plan_has_every_loss_and_fits_on_a_screen() {
         violations.extend(missing.map(|loss| format!("{scenario}: `{loss}` is not in\n{text}")));
 
         // A plan from a file has no phases, and shows what each step loses instead.
-        let from_file =
-            unwrap_lines(&short::render(&plan.regenerate_descriptions().unwrap(), &View::new(80, Paint::PLAIN), true));
+        let from_file = unwrap_lines(&short::render(
+            &plan.regenerate_descriptions().unwrap(),
+            &View::new(80, Paint::PLAIN),
+            QuestionText::FirstSentence,
+        ));
         let missing = list_loss_fragments(&plan).into_iter().filter(|loss| !from_file.contains(&unwrap_lines(loss)));
         violations.extend(missing.map(|loss| format!("{scenario}: `{loss}` is not in\n{from_file}")));
 

@@ -17,7 +17,7 @@ use etcdops::engine::run::prepare::prepare_plan;
 use etcdops::engine::run::state::State;
 use etcdops::engine::runbook::catalogue::Catalogue;
 use etcdops::ui::paint::Paint;
-use etcdops::ui::plan_view::{View, short};
+use etcdops::ui::plan_view::{QuestionText, View, short};
 use serde_json::{Value, json};
 
 use super::harness::{MemoryJournal, auto_confirm, is_done, run_observed};
@@ -96,7 +96,7 @@ fn the_forecast_of_a_start_counts_a_member_that_only_lacks_a_quorum() {
     world.advance(Duration::from_secs(10));
 
     let plan = plan(&world, &cluster, "start", json!({ "hosts": "etcd-3" })).unwrap();
-    let text = short::render(&plan, &View::new(200, Paint::PLAIN), true);
+    let text = short::render(&plan, &View::new(200, Paint::PLAIN), QuestionText::FirstSentence);
     assert!(text.contains("Downtime   until step 1 is done"), "{text}");
     assert!(text.contains("●●○ 2 of 3 afterwards"), "{text}");
     let after = plan.steps[0].model_after.as_ref().unwrap();
@@ -145,7 +145,7 @@ fn stopping_a_whole_cluster_needs_the_cluster_name() {
         assert_eq!(plan.accepted, ["quorum"]);
         let questions = list_questions(&plan, &State::default());
         assert_eq!(questions[0].kind, QuestionKind::TypedPlan("sim".to_owned()));
-        let text = short::render(&plan, &View::new(200, Paint::PLAIN), true);
+        let text = short::render(&plan, &View::new(200, Paint::PLAIN), QuestionText::FirstSentence);
         assert!(text.contains("○○○ 0 of 3 afterwards"), "{text}");
 
         world.allow_quorum_loss();

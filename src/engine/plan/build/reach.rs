@@ -62,8 +62,8 @@ impl Builder<'_> {
         let set = self.request.cluster.statefulset.as_ref()?;
         let needs_host = |refusal: &Refusal| refusal.detail.is_on_host || !refusal.detail.unresponsive_hosts.is_empty();
         if !self.hosts().is_empty() || self.refusals.iter().any(needs_host) {
-            let (reason, hint) = set.explain_refusal();
-            return Some(Refusal { hint: Some(hint), ..Refusal::at("", reason) });
+            let refusal = set.explain_refusal();
+            return Some(Refusal { hint: Some(refusal.hint), ..Refusal::at("", refusal.reason) });
         }
 
         let model = self.observed.model();

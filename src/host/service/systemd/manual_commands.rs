@@ -6,7 +6,7 @@ use super::super::{Intent, ServiceState, override_target};
 use crate::base::quote::{join, quote};
 use crate::cluster::host::Host;
 use crate::host::settings::env_var_name;
-use crate::host::settings::overriding::draft;
+use crate::host::settings::overriding::{ChangedCopy, draft};
 
 pub(super) fn list_commands(
     host: &Host,
@@ -90,14 +90,14 @@ fn list_override_commands(
     };
 
     let mut lines = vec![join(["mkdir", "-p", &to.dir(), &to.drop_in_dir()])];
-    if let Some((original, text)) = &draft.config {
+    if let Some(ChangedCopy { original_path, text }) = &draft.config {
         // The copy keeps owner and mode.
-        lines.push(join(["cp", "-p", original, &to.config_file()]));
+        lines.push(join(["cp", "-p", original_path, &to.config_file()]));
         lines.push(write_command(text, &to.config_file()));
     }
-    if let Some((original, text)) = &draft.wrapper {
-        if !original.is_empty() {
-            lines.push(join(["cp", "-p", original, &to.wrapper_file()]));
+    if let Some(ChangedCopy { original_path, text }) = &draft.wrapper {
+        if !original_path.is_empty() {
+            lines.push(join(["cp", "-p", original_path, &to.wrapper_file()]));
         }
         lines.push(write_command(text, &to.wrapper_file()));
     }

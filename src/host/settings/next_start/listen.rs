@@ -7,11 +7,18 @@ use super::{Ground, StartFault, name_in_source};
 use crate::cluster::inventory::address::{Address, parse_url};
 use crate::host::settings::ConfigState;
 
-/// The settings with the URLs at which etcd listens: for peers, for clients and for metrics. Each with etcd's own default.
-pub const LISTENERS: [(&str, &str); 3] = [
-    ("listen-peer-urls", "http://localhost:2380"),
-    ("listen-client-urls", "http://localhost:2379"),
-    ("listen-metrics-urls", ""),
+/// A setting with URLs at which etcd listens.
+#[derive(Clone, Copy, Debug)]
+pub struct Listener {
+    pub key: &'static str,
+    /// etcd's own default.
+    pub default: &'static str,
+}
+
+pub const LISTENERS: [Listener; 3] = [
+    Listener { key: "listen-peer-urls", default: "http://localhost:2380" },
+    Listener { key: "listen-client-urls", default: "http://localhost:2379" },
+    Listener { key: "listen-metrics-urls", default: "" },
 ];
 
 /// A port that etcd would have to open twice: it does not start.
@@ -30,7 +37,7 @@ impl SharedPort {
             return None;
         }
         let mut known: Vec<(&'static str, Address)> = Vec::new();
-        for (setting, default) in LISTENERS {
+        for Listener { key: setting, default } in LISTENERS {
             let addresses: Vec<Address> =
                 setting_value(setting).unwrap_or(default).split(',').filter_map(parse_url).collect();
             for address in &addresses {
@@ -67,7 +74,7 @@ pub fn excludes(one: &Address, other: &Address) -> bool {
 
 pub(super) fn find_faults(config: &ConfigState, ground: &Ground) -> Vec<StartFault> {
     let mut found = Vec::new();
-    for (key, _) in LISTENERS {
+    for Listener { key, .. } in LISTENERS {
         for url in config.value(key).unwrap_or_default().split(',') {
             let Some(reason) = find_listen_error(url.trim(), ground.addresses.as_deref()) else {
                 continue;

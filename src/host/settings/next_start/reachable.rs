@@ -2,7 +2,7 @@
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
-use super::listen::{LISTENERS, excludes};
+use super::listen::{LISTENERS, Listener, excludes};
 use super::{Start, StartFault, name_in_source};
 use crate::cluster::inventory::address::{Address, parse_url};
 use crate::host::settings::ConfigKind;
@@ -52,7 +52,7 @@ fn serves(listener: &Address, url: &Address) -> bool {
 }
 
 /// Whether these URLs are served now, and would not be after a restart.
-fn would_cut_off(start: &Start<'_>, (key, default): (&str, &str), urls: &[String]) -> bool {
+fn would_cut_off(start: &Start<'_>, Listener { key, default }: Listener, urls: &[String]) -> bool {
     if start.running_settings().is_some_and(|running| running.get(key) == start.config.settings.get(key)) {
         return false;
     }
@@ -92,7 +92,12 @@ fn would_cut_off(start: &Start<'_>, (key, default): (&str, &str), urls: &[String
     !next.iter().any(is_serving) || by_name && moves
 }
 
-fn report_cut_off(start: &Start<'_>, (key, default): (&str, &str), consequence: &str, if_intended: &str) -> StartFault {
+fn report_cut_off(
+    start: &Start<'_>,
+    Listener { key, default }: Listener,
+    consequence: &str,
+    if_intended: &str,
+) -> StartFault {
     let config = start.config;
     let name = name_in_source(config, key);
     let lost_file = config.files.iter().find(|file| file.kind == ConfigKind::EnvFile && !file.exists);
@@ -127,7 +132,7 @@ fn is_known_closed(start: &Start<'_>, listener: &Address) -> bool {
 }
 
 /// A new listener whose port another process holds.
-fn find_taken_port(start: &Start<'_>, (key, default): (&str, &str)) -> Option<StartFault> {
+fn find_taken_port(start: &Start<'_>, Listener { key, default }: Listener) -> Option<StartFault> {
     let config = start.config;
     let sockets = start.ground.needs.sockets.as_ref().filter(|_| config.value("socket-reuse-port").is_none())?;
     let is_taken = |listener: &&Address| {

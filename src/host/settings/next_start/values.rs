@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::{Start, StartFault, name_in_source};
-use crate::host::settings::tls::tls_file;
+use crate::host::settings::tls::{TlsSide, tls_file};
 use crate::host::settings::value::Kind;
 use crate::host::settings::{Setting, catalog};
 
@@ -79,11 +79,12 @@ fn find_conflicts(settings: &Settings) -> Vec<Invalid<'static>> {
         found.push(Invalid { key, reason });
     }
 
-    for (key, prefix) in [("listen-peer-urls", "peer-"), ("listen-client-urls", "")] {
-        let is_set = |file: &str| tls_file(settings, prefix, file).is_some();
-        let is_automatic = tls_file(settings, prefix, "auto-tls").is_some_and(|set| !matches!(set, "false" | "0"));
+    for (key, side) in [("listen-peer-urls", TlsSide::Peer), ("listen-client-urls", TlsSide::Client)] {
+        let is_set = |file: &str| tls_file(settings, side, file).is_some();
+        let is_automatic = tls_file(settings, side, "auto-tls").is_some_and(|set| !matches!(set, "false" | "0"));
         let has_certificate = is_automatic || is_set("cert-file") && is_set("key-file");
         if value(key).is_some_and(|urls| urls.contains("https://")) && !has_certificate {
+            let prefix = side.flag_prefix();
             found.push(Invalid { key, reason: format!("https needs both {prefix}cert-file and {prefix}key-file") });
         }
     }

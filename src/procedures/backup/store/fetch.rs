@@ -14,6 +14,7 @@ use crate::base::hash::{Blake3Writer, Sha256Writer};
 use crate::cluster::member::Id;
 use crate::etcd_files::{BackupSource, How, Inspected, Manifest, StoredBackup, WantedDigests};
 use crate::op::backup_store::Fetch;
+use crate::op::host::FilePart;
 use crate::op::{CallError, Fault, ProgressSink};
 use crate::transport::host::Hosts;
 
@@ -115,7 +116,7 @@ async fn download(
 
     loop {
         let part = hosts.read_part(&fetch.host, &fetch.path, done, PART, PART_TIMEOUT, watch);
-        let (bytes, size) = Box::pin(part).await?;
+        let FilePart { bytes, size } = Box::pin(part).await?;
         writer.write_all(&bytes).map_err(failed)?;
         done += bytes.len() as u64;
         watch.bytes(done, Some(size));

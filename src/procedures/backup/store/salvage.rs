@@ -298,7 +298,7 @@ impl HostCopier<'_> {
 
     async fn part(&self, path: &str, offset: u64, length: u64) -> Result<(Vec<u8>, u64), CallError> {
         let part = self.hosts.read_part(self.host, path, offset, length, PART_TIMEOUT, self.watch);
-        Box::pin(part).await
+        Box::pin(part).await.map(|part| (part.bytes, part.size))
     }
 }
 

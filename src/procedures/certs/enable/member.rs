@@ -88,7 +88,7 @@ impl<'a> TlsMember<'a> {
     }
 
     fn list_urls(&self, flag: &str) -> Vec<String> {
-        let default = LISTENERS.iter().find(|(name, _)| *name == flag).map_or("", |(_, default)| default);
+        let default = LISTENERS.iter().find(|listener| listener.key == flag).map_or("", |listener| listener.default);
         let value = self.configured(flag).unwrap_or_else(|| default.to_owned());
         value.split(',').map(str::trim).filter(|url| !url.is_empty()).map(str::to_owned).collect()
     }

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use crate::cluster::inventory::address::{Address, parse_url};
 use crate::host::service::ServiceState;
 use crate::host::settings::called::{FOR_PEERS, hears, reaches};
-use crate::host::settings::next_start::{LISTENERS, excludes};
+use crate::host::settings::next_start::{LISTENERS, Listener, excludes};
 use crate::op::Observations;
 use crate::step::{Action, ActionKind, Effects, NotDone, Output, Probe, Risk, StepContext, unknown};
 
@@ -91,8 +91,8 @@ fn listen_urls(
 
 /// Where etcd listens for others than peers, each place with its setting.
 fn other_listeners(service: &ServiceState) -> Vec<(&'static str, Address)> {
-    let others = LISTENERS.into_iter().filter(|(setting, _)| *setting != FOR_PEERS);
-    let places = others.flat_map(|(setting, default)| {
+    let others = LISTENERS.into_iter().filter(|listener| listener.key != FOR_PEERS);
+    let places = others.flat_map(|Listener { key: setting, default }| {
         let urls = service.setting(setting).unwrap_or(default).split(',');
         urls.filter_map(parse_url).map(move |place| (setting, place))
     });

@@ -60,8 +60,8 @@ async fn uploads_relays_and_downloads_deliver_the_original_bytes() {
         assert_eq!(sent.0.into_inner(), content.len() as u64);
     }
     for offset in [5, content.len() - 7, content.len()] {
-        let (bytes, _) =
-            world.hosts.read_part("h", &local, offset as u64, 4 << 20, TIMEOUT, &NoProgress).await.unwrap();
+        let bytes =
+            world.hosts.read_part("h", &local, offset as u64, 4 << 20, TIMEOUT, &NoProgress).await.unwrap().bytes;
         assert!(bytes == content[offset..content.len().min(offset + (4 << 20))], "{offset}");
     }
 }

@@ -120,10 +120,10 @@ pub(in super::super) async fn download_output(
         };
         let mut digest = StreamDigest::new(to, from.watch);
         let mut next = unless_stalled(from, portions.recv()).await?;
-        if let Some((_, size)) = next {
+        if let Some(Portion { uncompressed_size: size, .. }) = next {
             digest.expected_size = size;
             let mut decoder = codec.decompress_into(&mut digest).map_err(failed)?;
-            while let Some((bytes, _)) = next {
+            while let Some(Portion { bytes, .. }) = next {
                 decoder.write_all(&bytes).map_err(failed)?;
                 next = unless_stalled(from, portions.recv()).await?;
             }
@@ -189,11 +189,11 @@ async fn forward_portions<'a>(
     let invalid = |error: io::Error| request.error(Fault::InvalidResponse, format!("invalid stream: {error}"));
     let mut digest = StreamDigest::new(io::sink(), request.watch);
     let mut next = unless_stalled(request, portions.recv()).await?;
-    if let Some((_, size)) = next {
+    if let Some(Portion { uncompressed_size: size, .. }) = next {
         digest.expected_size = size;
         let _ = announce_size.send(size);
         let mut decoder = codec.decompress_into(&mut digest).map_err(invalid)?;
-        while let Some((bytes, _)) = next {
+        while let Some(Portion { bytes, .. }) = next {
             decoder.write_all(&bytes).map_err(invalid)?;
             // If the receiver stops reading, its own response has the reason.
             let _ = unless_stalled(request, to.send(bytes)).await?;

@@ -49,14 +49,14 @@ impl Outflow {
         let end = memmem::find(&output[start..], boundary.as_bytes());
         // The last bytes may be the beginning of the boundary.
         let length = end.unwrap_or((output.len() - start).saturating_sub(boundary.len()));
-        let portion: Vec<u8> = output.drain(start..start + length).collect();
+        let bytes: Vec<u8> = output.drain(start..start + length).collect();
         if end.is_some() {
             output.drain(start..start + boundary.len());
             *self = Self::Closed;
         }
 
         // A receiver that stops reading has given the reason.
-        sender.send((portion, size)).await.map_err(|_| ExchangeError::Disconnected)
+        sender.send(Portion { bytes, uncompressed_size: size }).await.map_err(|_| ExchangeError::Disconnected)
     }
 
     fn parse_header(header: &[u8]) -> Option<Self> {
@@ -79,7 +79,8 @@ mod tests {
                 output.extend(read);
                 stream.extract(&mut output, 0, &sender).await.unwrap();
             }
-            let data: Vec<u8> = std::iter::from_fn(|| receiver.try_recv().ok()).flat_map(|(bytes, _)| bytes).collect();
+            let data: Vec<u8> =
+                std::iter::from_fn(|| receiver.try_recv().ok()).flat_map(|portion| portion.bytes).collect();
             assert_eq!((&data[..], &output[..]), (&b"EN\ndataEN"[..], &b"\nrest\n"[..]), "{step}");
         }
     }

@@ -53,7 +53,7 @@ impl Files {
     /// Writes an override, checks that etcd gets it, and returns the copy of the script.
     fn write_override(&mut self, settings: &[(&str, &str)]) -> Result<String, String> {
         let drafted = draft(&self.read_config(), OVERRIDE_PATH, &pairs(settings))?;
-        let (_, copy) = drafted.wrapper.clone().unwrap();
+        let copy = drafted.wrapper.clone().unwrap().text;
         self.0.extend([
             (OVERRIDE_PATH.drop_in(), drafted.drop_in_text(OVERRIDE_PATH)),
             (OVERRIDE_PATH.wrapper_file(), copy.clone()),
