@@ -47,6 +47,7 @@ pub fn entries<S: ReadAt + ?Sized>(source: &S) -> Result<Vec<ArchiveFile>, Damag
     }
 }
 
+/// Includes sparse files, which cannot be read in place.
 pub fn files<S: ReadAt + ?Sized>(source: &S) -> Result<Vec<ArchiveFile>, Damage> {
     Ok(scan_archive(source)?.files)
 }

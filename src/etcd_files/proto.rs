@@ -1,6 +1,6 @@
 //! A minimal reader for protocol buffers, which reads etcd's records without copying them.
 //!
-//! Every function returns `None` for a malformed message.
+//! A function returns `None` if the part of the message that it reads is malformed.
 
 /// The value of a field. `Other`: a type that etcd's records do not use.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

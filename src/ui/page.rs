@@ -4,13 +4,13 @@ use super::text::width;
 
 const CURSOR_TO_TOP: &str = "\x1b[H";
 /// Clears the rest of each line, and everything below the last one. Clearing the whole screen would leave each page in the scrollback.
-const CLEAR_REST_OF_LINE: &str = "\x1b[K\n";
+const CLEAR_AND_END_LINE: &str = "\x1b[K\n";
 const CLEAR_BELOW: &str = "\x1b[J";
 
 /// The page for a terminal of this size.
 pub(super) fn render(text: &str, rows: usize, columns: usize, is_first_page: bool) -> String {
     let scroll = "\n".repeat(if is_first_page { rows } else { 0 });
-    let shown = truncate_to_screen(text, rows, columns).replace('\n', CLEAR_REST_OF_LINE);
+    let shown = truncate_to_screen(text, rows, columns).replace('\n', CLEAR_AND_END_LINE);
     format!("{scroll}{CURSOR_TO_TOP}{shown}{CLEAR_BELOW}")
 }
 

@@ -116,7 +116,7 @@ fn set_global_color_choice(when: ColorWhen) {
     console::set_colors_enabled_stderr(when == ColorWhen::Always);
 }
 
-/// A terminal whose size was never set reports 0.
+/// Uses the default size for a terminal that reports 0, as one does whose size was never set.
 pub(super) fn query_terminal_size(stream: &(impl IsTerminal + std::os::fd::AsFd)) -> Option<TerminalSize> {
     if !stream.is_terminal() {
         return None;

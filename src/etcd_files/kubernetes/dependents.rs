@@ -17,7 +17,7 @@ impl Object {
     }
 }
 
-/// The stored value of an object without its owner references. The value must be a readable object.
+/// The stored value of an object without its owner references, if it is a readable object.
 pub fn without_owners(value: &[u8]) -> Option<Vec<u8>> {
     if let Some(envelope) = value.strip_prefix(MAGIC) {
         return Some([MAGIC, remove_field(envelope, &OWNER_REFERENCES)?.as_slice()].concat());

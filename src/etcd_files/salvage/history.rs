@@ -15,7 +15,7 @@ use super::replay::{Base, Replay, StoreContent};
 use super::replica::{AllEntries, Replica, hash_value};
 use super::request::{Put, RaftRequest, Txn};
 
-/// The last entry that a database has applied. It must be intact and have no alarm, which may have made etcd refuse
+/// The last entry that a database has applied, if it is intact and has no alarm. An alarm may have made etcd refuse
 /// later entries.
 pub fn applied_index(database: &FileSource) -> Option<u64> {
     let found = summary::read(database, ReadingDepth::All(Instant::now() + Duration::from_hours(1))).ok()?;

@@ -39,7 +39,7 @@ impl<'b> LogRecord<'b> {
         Some(found)
     }
 
-    /// The length of the whole record according to its first fields. `head` must have all of them.
+    /// The length of the whole record according to its first fields, if `head` has all of them.
     pub(super) fn read_declared_length(mut head: &[u8]) -> Option<u64> {
         const TAGS: [u8; 3] = [1 << 3, 2 << 3, 3 << 3 | 2];
         let all = head.len();
