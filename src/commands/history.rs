@@ -2,7 +2,7 @@
 
 use crate::base::printable::escape_key;
 use crate::etcd_files::keys::{DatabasePart, Selection};
-use crate::etcd_files::{BackupList, How, StoredBackup};
+use crate::etcd_files::{BackupList, BackupMethod, StoredBackup};
 use crate::procedures::keys::history::{HistoryQuery, Listing, search};
 use crate::procedures::keys::lookup::{Among, Found, find};
 use crate::session::backups::history_snapshot;
@@ -56,7 +56,8 @@ pub async fn run(context: &Context, args: &HistoryArgs) -> Result<Exit, Failure>
 
     let is_one_key = selection.key.is_some();
     let listing = Listing { limit: usize::from(args.rows), all: args.all || is_one_key, by_revision: is_one_key };
-    let taken = (matches!(manifest.how, How::Live | How::History) && !manifest.is_altered()).then_some(manifest.taken);
+    let taken = (matches!(manifest.how, BackupMethod::Live | BackupMethod::History) && !manifest.is_altered())
+        .then_some(manifest.taken);
     let history = search(&source, &query, listing, taken).map_err(damaged)?;
     ui.status(None);
 

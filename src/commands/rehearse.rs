@@ -89,7 +89,7 @@ fn build_argv(args: &RehearseArgs) -> Result<Vec<String>, Failure> {
 fn headline(context: &Context, settings: &Settings, chosen: &Rehearsed) -> String {
     let manifest = &chosen.kept.manifest;
     let name = &manifest.name;
-    let age = manifest.age(context.now());
+    let age = manifest.format_age(context.now());
     let cluster = &settings.cluster.name;
     let members = format_count(chosen.members as u64, "member", "members");
     let place = format!("on this machine, with {members} on etcd {}", chosen.binaries.version);

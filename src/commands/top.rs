@@ -7,7 +7,7 @@ use crate::base::duration::Span;
 use crate::base::id::RunId;
 use crate::base::printable::escape_key;
 use crate::base::sort::StableSort;
-use crate::etcd_files::keys::{DatabasePart, Selection, SpaceUsage, Weight, Weights, weigh};
+use crate::etcd_files::keys::{DatabasePart, Selection, SpaceUsage, Weight, Weights, measure_space_usage};
 use crate::op::{Call, CallTarget, EtcdOp, NoProgress};
 use crate::procedures::keys::lookup::Among;
 use crate::session::backups::reader::{BackupReader, unreadable_backup_error};
@@ -61,7 +61,7 @@ pub async fn run(context: &Context, args: &TopArgs) -> Result<Exit, Failure> {
 
     let weighed = |name: &str, source: &DatabasePart, selection: &Selection| {
         context.ui.status(Some(&format!("Reading {name}")));
-        let weights = weigh(source, selection, depth);
+        let weights = measure_space_usage(source, selection, depth);
         context.ui.status(None);
         weights
     };

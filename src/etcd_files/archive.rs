@@ -36,8 +36,8 @@ pub fn is_archive<S: ReadAt + ?Sized>(source: &S) -> bool {
 }
 
 /// Lists the regular files in the archive's order. A sparse file is an error, because it cannot be read in place.
-pub fn entries<S: ReadAt + ?Sized>(source: &S) -> Result<Vec<ArchiveFile>, Damage> {
-    let found = files(source)?;
+pub fn list_contiguous_files<S: ReadAt + ?Sized>(source: &S) -> Result<Vec<ArchiveFile>, Damage> {
+    let found = list_all_files(source)?;
     match found.iter().find(|entry| entry.sparse) {
         Some(entry) => Err(Damage::file(format!(
             "archive: {} is packed as a sparse file, which cannot be read in place",
@@ -48,7 +48,7 @@ pub fn entries<S: ReadAt + ?Sized>(source: &S) -> Result<Vec<ArchiveFile>, Damag
 }
 
 /// Includes sparse files, which cannot be read in place.
-pub fn files<S: ReadAt + ?Sized>(source: &S) -> Result<Vec<ArchiveFile>, Damage> {
+pub fn list_all_files<S: ReadAt + ?Sized>(source: &S) -> Result<Vec<ArchiveFile>, Damage> {
     Ok(scan_archive(source)?.files)
 }
 
@@ -95,7 +95,7 @@ fn scan_archive<S: ReadAt + ?Sized>(source: &S) -> Result<Listing, Damage> {
         io::ErrorKind::Other | io::ErrorKind::InvalidData => {
             corrupt_at(offset, &format!("no file begins there ({error})"))
         }
-        _ => Damage::reading(None, error),
+        _ => Damage::from_read_error(None, error),
     };
 
     let mut listing = Listing::default();
@@ -144,7 +144,7 @@ fn scan_archive<S: ReadAt + ?Sized>(source: &S) -> Result<Listing, Damage> {
 }
 
 /// Encodes the header of a file, or of a directory if there is no size. The path must fit into 99 bytes.
-pub fn head(path: &str, size: Option<u64>, modified: u64) -> Option<[u8; 512]> {
+pub fn encode_header(path: &str, size: Option<u64>, modified: u64) -> Option<[u8; 512]> {
     let mut header = Header::new_gnu();
     // `set_path` would drop the `./`, which hosts need when they unpack.
     header.as_old_mut().name[..99].get_mut(..path.len())?.copy_from_slice(path.as_bytes());
@@ -204,34 +204,34 @@ mod tests {
     use super::*;
 
     fn add(archive: &mut Vec<u8>, name: &str, content: &[u8]) {
-        archive.extend_from_slice(&head(name, Some(content.len() as u64), 7).unwrap());
+        archive.extend_from_slice(&encode_header(name, Some(content.len() as u64), 7).unwrap());
         archive.extend_from_slice(content);
         archive.resize(archive.len().next_multiple_of(512), 0);
     }
 
     #[test]
     fn files_are_found_and_a_truncated_archive_is_reported() {
-        let mut archive = head("./member/", None, 7).unwrap().to_vec();
+        let mut archive = encode_header("./member/", None, 7).unwrap().to_vec();
         add(&mut archive, "./member/wal/0.wal", &[7; 700]);
         add(&mut archive, "./member/snap/db", b"database");
         let intact = [archive.clone(), vec![0; 1024]].concat();
-        let found = entries(intact.as_slice()).unwrap();
+        let found = list_contiguous_files(intact.as_slice()).unwrap();
         let names: Vec<&str> = found.iter().map(|entry| entry.path.as_str()).collect();
         assert_eq!(names, ["member/wal/0.wal", "member/snap/db"]);
         let start = usize::try_from(found[1].offset).unwrap();
         assert_eq!((&intact[start..start + 8], found[1].size), (&b"database"[..], 8));
         assert!(is_archive(intact.as_slice()) && !is_archive(&[0_u8; 600][..]));
 
-        let cut = |end: usize| entries(&archive[..end]).unwrap_err().to_string();
+        let cut = |end: usize| list_contiguous_files(&archive[..end]).unwrap_err().to_string();
         assert_eq!(cut(archive.len()), format!("archive, byte {}: it is cut off", archive.len()));
         assert_eq!(cut(1500), "archive, byte 512: it is cut off in ./member/wal/0.wal");
         for junk in [vec![0xff; 4000], vec![b'x'; 511], vec![]] {
-            assert!(entries(junk.as_slice()).is_err());
+            assert!(list_contiguous_files(junk.as_slice()).is_err());
         }
         let mut changed = intact.clone();
         changed[600] ^= 1;
         assert_eq!(
-            entries(changed.as_slice()).unwrap_err().to_string(),
+            list_contiguous_files(changed.as_slice()).unwrap_err().to_string(),
             "archive, byte 512: no file begins there (archive header checksum mismatch)"
         );
     }
@@ -241,7 +241,7 @@ mod tests {
         let with = |name: &str, kind: EntryType, mode: u32| {
             let mut archive = Vec::new();
             add(&mut archive, "./member/snap/db", b"database");
-            let mut header = Header::from_byte_slice(&head(name, Some(0), 7).unwrap()).clone();
+            let mut header = Header::from_byte_slice(&encode_header(name, Some(0), 7).unwrap()).clone();
             header.set_entry_type(kind);
             header.set_mode(mode);
             header.set_cksum();
@@ -261,7 +261,11 @@ mod tests {
             let archive = with(name, kind, mode);
             let refused = check_safe(archive.as_slice()).unwrap_err().to_string();
             assert!(refused.contains(&format!("{name} {reason}")), "{refused}");
-            assert_eq!(entries(archive.as_slice()).unwrap()[0].path, "member/snap/db", "a stored backup still opens");
+            assert_eq!(
+                list_contiguous_files(archive.as_slice()).unwrap()[0].path,
+                "member/snap/db",
+                "a stored backup still opens"
+            );
         }
         assert_eq!(check_safe(with("./member/", EntryType::Directory, 0o2750).as_slice()), Ok(()));
         assert_eq!(check_safe(with("./member/a..b", EntryType::Regular, 0o644).as_slice()), Ok(()));
@@ -269,8 +273,8 @@ mod tests {
 
     #[test]
     fn a_header_holds_a_size_above_8_gib_but_no_name_of_100_bytes() {
-        let head = head("x", Some(9 << 30), 0).unwrap();
+        let head = encode_header("x", Some(9 << 30), 0).unwrap();
         assert_eq!(Header::from_byte_slice(&head).entry_size().unwrap(), 9 << 30);
-        assert!(super::head(&"x".repeat(100), None, 0).is_none());
+        assert!(super::encode_header(&"x".repeat(100), None, 0).is_none());
     }
 }

@@ -61,17 +61,17 @@ impl BackupList {
     }
 
     /// The database that was extracted from this backup.
-    pub fn extracted_from(&self, name: &str) -> Option<&StoredBackup> {
+    pub fn find_extracted_from(&self, name: &str) -> Option<&StoredBackup> {
         self.find_good_copy(name, |extracted| !extracted.logical && extracted.rewound.is_none())
     }
 
     /// The copy of this backup that was rewritten for every version of etcd.
-    pub fn rewritten_from(&self, name: &str) -> Option<&StoredBackup> {
+    pub fn find_rewritten_from(&self, name: &str) -> Option<&StoredBackup> {
         self.find_good_copy(name, |extracted| extracted.logical)
     }
 
     /// The copy of this backup with authentication disabled.
-    pub fn without_auth_from(&self, name: &str) -> Option<&StoredBackup> {
+    pub fn find_copy_without_auth(&self, name: &str) -> Option<&StoredBackup> {
         self.find_good_copy(name, |extracted| extracted.auth_disabled)
     }
 

@@ -19,7 +19,7 @@ impl Damage {
     }
 
     /// The file could not be read. A file that ends too early counts as damaged, not as unreadable.
-    pub fn reading(page: Option<u64>, error: &io::Error) -> Self {
+    pub fn from_read_error(page: Option<u64>, error: &io::Error) -> Self {
         Self {
             page,
             reason: format!("cannot be read: {error}"),
@@ -33,14 +33,14 @@ impl Damage {
 
     /// Prefixes the reason with the file, for when there are several.
     #[must_use]
-    pub fn within(self, path: &str) -> Self {
+    pub fn in_file(self, path: &str) -> Self {
         Self { page: None, reason: format!("{path}: {self}"), unreadable: self.unreadable }
     }
 }
 
 impl From<io::Error> for Damage {
     fn from(error: io::Error) -> Self {
-        Self::reading(None, &error)
+        Self::from_read_error(None, &error)
     }
 }
 

@@ -37,7 +37,11 @@ pub struct DataDir {
 }
 
 /// Reads the data directory whose paths begin with `prefix`. Damage names the file and the position in it.
-pub fn read<S: ReadAt + ?Sized>(source: &S, entries: &[ArchiveFile], prefix: &str) -> Result<DataDir, Damage> {
+pub fn read_archived_data_dir<S: ReadAt + ?Sized>(
+    source: &S,
+    entries: &[ArchiveFile],
+    prefix: &str,
+) -> Result<DataDir, Damage> {
     let reader = DataDirReader { source, entries, prefix };
     let mut snap = reader.read_newest_snap()?;
     let content = reader.read_database()?;
@@ -140,8 +144,8 @@ impl<'a, S: ReadAt + ?Sized> DataDirReader<'a, S> {
     fn select_segments(&self, start: WalStart) -> Result<Vec<SegmentName>, Damage> {
         let mut names = self.list_segments().into_iter().map(|(name, _)| name).collect();
         let selected = match start {
-            WalStart::AfterSnapshot(index) => wal::needed(&mut names, index),
-            WalStart::FirstSegment => wal::needed_without_snap(&mut names),
+            WalStart::AfterSnapshot(index) => wal::retain_needed_segments(&mut names, index),
+            WalStart::FirstSegment => wal::retain_segments_without_snap(&mut names),
         };
         selected.map_err(|reason| Damage::file(format!("{}member/wal: {reason}", self.prefix)))?;
         Ok(names)
@@ -168,7 +172,7 @@ impl<'a, S: ReadAt + ?Sized> DataDirReader<'a, S> {
     }
 
     fn feed_segment(&self, reader: &mut wal::SegmentReader, entry: &ArchiveFile) -> Result<(), Damage> {
-        let broken = |error: wal::Broken| Damage::file(format!("{}member/wal/{error}", self.prefix));
+        let broken = |error: wal::CorruptWal| Damage::file(format!("{}member/wal/{error}", self.prefix));
         let part = self.open_file(entry);
         let mut buffer = vec![0; CHUNK_SIZE];
         let mut done = 0;
@@ -191,7 +195,7 @@ impl<'a, S: ReadAt + ?Sized> DataDirReader<'a, S> {
         let part = self.open_file(entry);
         let required = if self.prefix == V2_DIR { content::V2_BACKUP_BUCKETS } else { content::REQUIRED_BUCKETS };
         let read = Database::open(&part).and_then(|database| content::read_content(&database, required));
-        read.map(Some).map_err(|damage| damage.within(&path))
+        read.map(Some).map_err(|damage| damage.in_file(&path))
     }
 }
 

@@ -9,13 +9,13 @@ use super::damage::Damage;
 use super::data_dir::V2_DIR;
 use super::data_dir::{self, DATABASE};
 use super::digests::{self, FileSha256, WantedDigests};
-use super::manifest::{BackupContent, Forced, Form};
+use super::manifest::{BackupContent, ForcedIds, Form};
 use super::source::{FileSource, ReadAt, SourcePart};
 use super::wal::Unapplied;
 use crate::cluster::member::Id;
 
 /// The version of this module's checks and results. Raise it when they change: files that an earlier version checked are then read again.
-pub const READER: u32 = 2;
+pub const READER_VERSION: u32 = 2;
 
 /// Bytes of the digest at the end of a snapshot.
 pub const TRAILER: u64 = 32;
@@ -36,7 +36,7 @@ pub struct Inspected {
     /// It has keys of the v2 API.
     pub v2_data: bool,
     /// The result of a start with `force-new-cluster` from its `etcdctl backup`.
-    pub forced: Option<Forced>,
+    pub forced: Option<ForcedIds>,
     /// Requests in a log next to the database that the database has not applied.
     pub unapplied: Unapplied,
 }
@@ -51,7 +51,7 @@ impl Inspected {
 }
 
 /// The form of a file by its size. A database consists of whole pages; a snapshot has 32 more bytes.
-pub fn form_of(size: u64) -> Result<Form, Damage> {
+pub fn infer_form_from_size(size: u64) -> Result<Form, Damage> {
     match size % 512 {
         _ if size == 0 => Err(Damage::file("the file is empty")),
         0 => Ok(Form::Database),
@@ -77,10 +77,10 @@ pub fn inspect(file: File, wanted: WantedDigests) -> Result<Inspected, Damage> {
     let file_to_hash = file.try_clone()?;
     let source = FileSource::new(file)?;
     let size = source.size();
-    let form = form_of(size)?;
+    let form = infer_form_from_size(size)?;
 
     let body = if form == Form::Snapshot { size - TRAILER } else { size };
-    let read = || content_of(&SourcePart::of(&source, 0, body));
+    let read = || read_database_content(&SourcePart::of(&source, 0, body));
     let (digests, content) = digests::hash_while(&file_to_hash, body, size, wanted, read)?;
 
     // Damage of the content is reported first, because it names the page.
@@ -105,7 +105,7 @@ pub fn inspect(file: File, wanted: WantedDigests) -> Result<Inspected, Damage> {
 }
 
 /// Returns the digest in hex.
-pub fn blake3_of(file: &File) -> Result<String, Damage> {
+pub fn compute_blake3(file: &File) -> Result<String, Damage> {
     let size = file.metadata()?.len();
     let (digests, ()) = digests::hash_while(file, size, size, WantedDigests::Blake3, || ())?;
     Ok(digests.blake3)
@@ -122,10 +122,10 @@ pub fn inspect_archive(file: File, wanted: WantedDigests) -> Result<Inspected, D
 
 /// Reads a data directory, the output of `etcdctl backup` under `v2/`, or both. The digests are not computed here.
 fn read_data_dirs(source: &FileSource) -> Result<Inspected, Damage> {
-    let entries = archive::entries(source)?;
+    let entries = archive::list_contiguous_files(source)?;
     let read = |dir: &str, prefix: &str| {
         let exists = entries.iter().any(|entry| entry.path.starts_with(dir));
-        exists.then(|| data_dir::read(source, &entries, prefix)).transpose()
+        exists.then(|| data_dir::read_archived_data_dir(source, &entries, prefix)).transpose()
     };
     let own = read("member/", "")?;
     let v2 = read(V2_DIR, V2_DIR)?;
@@ -139,7 +139,7 @@ fn read_data_dirs(source: &FileSource) -> Result<Inspected, Damage> {
     let mut content = main.content.unwrap_or_default();
     content.term = content.term.or(main.log_end.map(|last| last.term));
     content.log_end = own.as_ref().and_then(|found| found.log_end);
-    let forced = v2.as_ref().and_then(|found| Some(Forced { member_id: found.member?, cluster_id: found.cluster? }));
+    let forced = v2.as_ref().and_then(|found| Some(ForcedIds { member_id: found.member?, cluster_id: found.cluster? }));
     Ok(Inspected {
         form: if v2.is_some() { Form::V2Backup } else { Form::DataDir },
         size: source.size(),
@@ -154,6 +154,6 @@ fn read_data_dirs(source: &FileSource) -> Result<Inspected, Damage> {
     })
 }
 
-pub fn content_of<S: ReadAt + ?Sized>(source: &S) -> Result<BackupContent, Damage> {
+pub fn read_database_content<S: ReadAt + ?Sized>(source: &S) -> Result<BackupContent, Damage> {
     content::read_content(&Database::open(source)?, content::REQUIRED_BUCKETS)
 }

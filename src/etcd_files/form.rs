@@ -5,9 +5,9 @@ use super::bolt::Database;
 use super::content::{self, PLACEHOLDER_MEMBER};
 use super::damage::Damage;
 use super::data_dir::{self, DATABASE, V2_DIR};
-use super::file::form_of;
+use super::file::infer_form_from_size;
 use super::manifest::Form;
-use super::packing::Foreign;
+use super::packing::UnsupportedFormat;
 use super::source::{FileSource, ReadAt, SourcePart};
 use super::wal::Unapplied;
 use crate::cluster::member::Member;
@@ -23,9 +23,10 @@ pub fn detect_form(source: &FileSource) -> Result<Form, UnknownForm> {
     let unknown = |reason: &str| Err(UnknownForm(reason.to_owned()));
 
     if archive::is_archive(source) {
-        return archive::entries(source).map_or(Ok(Form::DataDir), |entries| detect_archive_form(source, &entries));
+        return archive::list_contiguous_files(source)
+            .map_or(Ok(Form::DataDir), |entries| detect_archive_form(source, &entries));
     }
-    if let Some(kind) = Foreign::of(source) {
+    if let Some(kind) = UnsupportedFormat::of(source) {
         return unknown(&format!("it is {}, which etcdops does not read", kind.what));
     }
     if source.size() > 0 && !Database::has_valid_meta(source) {
@@ -39,7 +40,7 @@ pub fn detect_form(source: &FileSource) -> Result<Form, UnknownForm> {
         Ok(names) if !names.iter().any(|name| content::REQUIRED_BUCKETS.contains(&name.as_str())) => {
             unknown("it is a bbolt database, but not of etcd")
         }
-        _ => Ok(form_of(source.size()).unwrap_or(Form::Database)),
+        _ => Ok(infer_form_from_size(source.size()).unwrap_or(Form::Database)),
     }
 }
 
@@ -87,7 +88,7 @@ fn has_stripped_membership<S: ReadAt + ?Sized>(source: &S) -> Result<bool, Damag
 
 /// Whether the WAL has no v3 requests, and the two consecutive IDs that `etcdctl backup` generates up to 3.4.
 fn has_generated_ids(source: &FileSource, entries: &[ArchiveFile]) -> bool {
-    let Ok(found) = data_dir::read(source, entries, "") else { return false };
+    let Ok(found) = data_dir::read_archived_data_dir(source, entries, "") else { return false };
     let is_consecutive =
         found.member.zip(found.cluster).is_some_and(|(member, cluster)| cluster.0.wrapping_sub(member.0) == 1);
     is_consecutive && found.unapplied == Unapplied::default()

@@ -13,7 +13,11 @@ use super::source::ReadAt;
 /// The hash at `revision`, as a member computes it that has compacted up to `compacted`. Entries that the compaction will drop are not hashed,
 /// so its progress does not matter. If nothing survives the compaction, there is no hash, because versions of etcd then
 /// disagree.
-pub fn hash_kv<S: ReadAt + ?Sized>(source: &S, revision: u64, compacted: Option<u64>) -> Result<Option<u32>, Damage> {
+pub fn compute_hash_kv<S: ReadAt + ?Sized>(
+    source: &S,
+    revision: u64,
+    compacted: Option<u64>,
+) -> Result<Option<u32>, Damage> {
     let database = Database::open(source)?;
     let (bucket, _) = find_key_bucket(&database)?;
     let compacted = compacted.unwrap_or(0);

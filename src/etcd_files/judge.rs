@@ -27,7 +27,7 @@ const MAX_ATTEMPTS: usize = 4;
 
 /// The files to read.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Task {
+pub struct DataDirCheck {
     /// The time limit for the pages of the database, in seconds.
     pub seconds: u64,
     /// etcd may be running.
@@ -47,7 +47,7 @@ pub struct Task {
 /// The summary of a data directory.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[cfg_attr(not(etcdops_reader), derive(serde::Deserialize))]
-pub struct Judged {
+pub struct DataDirReport {
     /// `None`: there is no database, or it is damaged.
     pub database: Option<Summary>,
     pub database_damage: Option<String>,
@@ -57,7 +57,7 @@ pub struct Judged {
     pub damaged_segment: Option<String>,
 }
 
-impl Task {
+impl DataDirCheck {
     /// Encodes the request as command-line arguments.
     pub fn to_argv(&self) -> Vec<String> {
         let mut argv = vec![
@@ -86,8 +86,8 @@ impl Task {
     }
 
     /// Reads the files. The database comes first, so that a running etcd can only make the log longer, never shorter than the database.
-    pub fn run(&self) -> Judged {
-        let mut found = Judged::default();
+    pub fn run(&self) -> DataDirReport {
+        let mut found = DataDirReport::default();
         if !self.database.is_empty() {
             match self.check_database() {
                 Ok(summary) => found.database = Some(summary),
@@ -123,7 +123,7 @@ impl Task {
     fn read_database(&self, path: &Path, until: Instant) -> Result<Summary, String> {
         let read = |depth| {
             let source = File::open(path).and_then(FileSource::new).map_err(|error| error.to_string())?;
-            summary::read(&source, depth).map_err(|damage| damage.to_string())
+            summary::read_summary(&source, depth).map_err(|damage| damage.to_string())
         };
         if !self.live {
             return read(ReadingDepth::All(until));
@@ -157,12 +157,12 @@ impl Task {
 }
 
 /// The reader's other task, which samples a database at earlier revisions.
-pub struct Lookup {
+pub struct SampleLookup {
     pub database: String,
     pub revisions: Vec<u64>,
 }
 
-impl Lookup {
+impl SampleLookup {
     const COMMAND: &str = "lookup";
 
     pub fn to_argv(&self) -> Vec<String> {
@@ -238,9 +238,9 @@ fn array_json<'a, T: 'a>(values: impl IntoIterator<Item = &'a T>, to_json: impl 
     format!("[{}]", values.join(","))
 }
 
-impl Judged {
+impl DataDirReport {
     /// One line of JSON, which serde can read.
-    pub fn json(&self) -> String {
+    pub fn to_json(&self) -> String {
         object_json(&[
             ("database", &option_json(self.database.as_ref(), summary_json)),
             ("database_damage", &option_json(self.database_damage.as_deref(), string_json)),

@@ -70,7 +70,7 @@ impl KeySample {
         let mut seen = HashSet::new();
         let mut scanned = 0;
 
-        let end = Revision::first_of(revision.saturating_add(1)).written();
+        let end = Revision::first_of(revision.saturating_add(1)).encode();
         database.walk_bucket_backwards(keys, &end, &mut |position, entry| {
             let (Some(RevisionKey { revision: at, .. }), Some(stored)) =
                 (RevisionKey::parse(position), KeyValue::decode(entry))
@@ -123,7 +123,7 @@ pub(crate) mod tests {
         for modified in 2..count + 2 {
             let key = (modified % keys).to_string();
             let stored = KeyValue { key: key.as_bytes(), created: 2, modified, version: 1, value, lease: 0 };
-            writer.put(&Revision::first_of(modified).written(), &stored.written()).unwrap();
+            writer.put(&Revision::first_of(modified).encode(), &stored.encode()).unwrap();
         }
         writer.end_bucket(b"key").unwrap();
         writer.end_bucket(b"meta").unwrap();

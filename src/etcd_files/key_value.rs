@@ -22,7 +22,7 @@ impl Revision {
     }
 
     /// The key of its entry in the bucket, without a tombstone mark.
-    pub fn written(self) -> Vec<u8> {
+    pub fn encode(self) -> Vec<u8> {
         [&self.main.to_be_bytes()[..], b"_", &self.sub.to_be_bytes()].concat()
     }
 }
@@ -48,7 +48,7 @@ impl RevisionKey {
     }
 
     pub fn encode(self) -> Vec<u8> {
-        let mut key = self.revision.written();
+        let mut key = self.revision.encode();
         if self.deleted {
             key.push(TOMBSTONE_MARK);
         }
@@ -94,7 +94,7 @@ impl<'b> KeyValue<'b> {
         Some(found)
     }
 
-    pub fn written(&self) -> Vec<u8> {
+    pub fn encode(&self) -> Vec<u8> {
         let mut message = Vec::with_capacity(self.key.len() + self.value.len() + 48);
         push_bytes_field(&mut message, 0x0a, self.key);
         push_number_field(&mut message, 0x10, self.created);
@@ -136,7 +136,7 @@ mod tests {
     #[test]
     fn a_revision_and_a_value_are_read_as_they_are_written() {
         let revision = Revision { main: 300, sub: 2 };
-        let mut key = revision.written();
+        let mut key = revision.encode();
         assert_eq!(RevisionKey::parse(&key), Some(RevisionKey { revision, deleted: false }));
         key.push(b't');
         assert_eq!(RevisionKey::parse(&key), Some(RevisionKey { revision, deleted: true }));
@@ -149,7 +149,7 @@ mod tests {
             value: &[0; 200],
             lease: u64::MAX,
         };
-        assert_eq!(KeyValue::decode(&stored.written()), Some(stored));
-        assert_eq!(KeyValue::decode(&stored.written()[1..]), None);
+        assert_eq!(KeyValue::decode(&stored.encode()), Some(stored));
+        assert_eq!(KeyValue::decode(&stored.encode()[1..]), None);
     }
 }

@@ -100,7 +100,7 @@ impl Leased {
         scan.finish(&database, &buckets)
     }
 
-    pub fn patroni_at(&self, prefix: &str) -> Option<&Patroni> {
+    pub fn find_patroni_cluster(&self, prefix: &str) -> Option<&Patroni> {
         self.patroni.iter().find(|cluster| cluster.prefix == prefix)
     }
 
@@ -208,7 +208,7 @@ impl LeaseScan {
         for cluster in &mut leased.patroni {
             for name in RULE_KEYS {
                 let Some(revision) = self.rules.get(format!("{}{name}", cluster.prefix).as_bytes()) else { continue };
-                let stored = database.get(bucket, &revision.written())?;
+                let stored = database.get(bucket, &revision.encode())?;
                 let entry = stored.as_deref().and_then(KeyValue::decode);
                 let entry = entry.ok_or_else(|| Damage::file(format!("revision {} was not found", revision.main)))?;
                 cluster.values.insert(name.to_owned(), String::from_utf8_lossy(entry.value).into_owned());
@@ -340,10 +340,10 @@ mod tests {
     fn scan(entries: &[(&str, &str, u64)]) -> Leased {
         let mut scan = LeaseScan::default();
         for (main, &(key, value, lease)) in (2..).zip(entries) {
-            let mut revision = Revision::first_of(main).written();
+            let mut revision = Revision::first_of(main).encode();
             revision.extend((value == "-").then_some(b't'));
             let entry = KeyValue { key: key.as_bytes(), value: value.as_bytes(), lease, ..KeyValue::default() };
-            scan.add(b"key", &revision, &entry.written());
+            scan.add(b"key", &revision, &entry.encode());
         }
         scan.add(b"lease", b"", &[0x08, 1, 0x10, 20]);
         scan.classify_keys()

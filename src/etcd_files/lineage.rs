@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::backup_list::BackupList;
-use super::manifest::{How, Manifest};
+use super::manifest::{BackupMethod, Manifest};
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::{Id, Member};
 use crate::cluster::observed::{AcceptedState, LastKnownState};
@@ -109,7 +109,9 @@ fn was_taken_from(manifest: &Manifest, cluster: &ClusterConfig, known: &LastKnow
         member.peer_urls.iter().any(|url| urls.contains(&url))
             || urls.is_empty() && cluster.host_of_member(member).is_some()
     };
-    manifest.how != How::Added && manifest.cluster == cluster.name && manifest.content.members.iter().any(is_own)
+    manifest.how != BackupMethod::Added
+        && manifest.cluster == cluster.name
+        && manifest.content.members.iter().any(is_own)
 }
 
 #[cfg(test)]
@@ -145,7 +147,7 @@ mod tests {
         assert!(lineage(vec![backup(1, "here")]).includes(Id(1)));
         assert!(!lineage(vec![backup(1, "elsewhere")]).includes(Id(1)));
         let (mut added, mut renamed) = (backup(1, "here"), backup(2, "here"));
-        added.manifest.how = How::Added;
+        added.manifest.how = BackupMethod::Added;
         renamed.manifest.cluster = "staging".to_owned();
         let found = lineage(vec![added, renamed]);
         assert!(!found.includes(Id(1)) && !found.includes(Id(2)));

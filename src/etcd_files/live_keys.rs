@@ -6,7 +6,7 @@ use std::io;
 
 use super::damage::Damage;
 use super::key_value::Revision;
-use super::keys::{Mark, Sorter, sort_error};
+use super::keys::{EntrySummary, Sorter, sort_error};
 
 /// The most hashes that are kept in memory. They take 38 MB.
 const MAX_IN_MEMORY: usize = 3_000_000;
@@ -54,7 +54,8 @@ impl LiveKeys {
                 }
             }
             Some(Ok(sorter)) if !self.hashes.contains(&key_hash) => {
-                if let Err(error) = sorter.push(&key_hash.to_be_bytes(), Mark { revision, deleted, ..Mark::default() })
+                if let Err(error) =
+                    sorter.push(&key_hash.to_be_bytes(), EntrySummary { revision, deleted, ..EntrySummary::default() })
                 {
                     self.overflow = Some(Err(error));
                 }
@@ -65,7 +66,7 @@ impl LiveKeys {
 
     pub(super) fn count(self) -> Result<u64, Damage> {
         let count_sorted = |sorter: io::Result<Sorter>| -> io::Result<u64> {
-            let mut sorted = sorter?.sorted()?;
+            let mut sorted = sorter?.into_sorted()?;
             let mut count = 0;
             while let Some((hash, mark)) = sorted.next().transpose()? {
                 count += u64::from(!mark.deleted && sorted.peek() != Some(hash.as_slice()));

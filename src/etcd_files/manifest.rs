@@ -10,7 +10,7 @@ use crate::base::id::RunId;
 use crate::cluster::member::{Id, Member};
 use crate::cluster::version::Version;
 
-pub use self::verified::{BootVerification, Compared, Verified};
+pub use self::verified::{BootVerification, DigestAlgorithm, Verified};
 use super::client_data::ClientData;
 use super::origin::Origin;
 pub use super::rewound::Rewound;
@@ -35,7 +35,7 @@ const CLOCK_SKEW: SignedDuration = SignedDuration::from_mins(10);
 /// The origin of a backup.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum How {
+pub enum BackupMethod {
     /// Streamed over etcd's API while the member served.
     Live,
     /// Copied from the disk of a member that was verified to be stopped.
@@ -160,7 +160,7 @@ impl BackupContent {
 
 /// The IDs that a start with `force-new-cluster` from a backup leads to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Forced {
+pub struct ForcedIds {
     pub member_id: Id,
     pub cluster_id: Id,
 }
@@ -228,7 +228,7 @@ pub struct Manifest {
     /// The dates of the backups that already existed and are dated later, because a clock was wrong.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub taken_after: Vec<Timestamp>,
-    pub how: How,
+    pub how: BackupMethod,
     pub form: Form,
     pub run: Option<RunId>,
     pub step: Option<String>,
@@ -253,7 +253,7 @@ pub struct Manifest {
     pub v2_data: bool,
     /// Set if it has the output of `etcdctl backup`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub forced: Option<Forced>,
+    pub forced: Option<ForcedIds>,
     /// Set if it was extracted from another backup.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub extracted: Option<Extracted>,
@@ -283,7 +283,7 @@ impl Manifest {
 
     /// The data was already corrupt on its host, so no other copy of this backup is intact.
     pub fn was_taken_damaged(&self) -> bool {
-        self.damage.is_some() && self.verified.is_none() && self.how == How::Cold
+        self.damage.is_some() && self.verified.is_none() && self.how == BackupMethod::Cold
     }
 
     /// The warning for such a backup.
@@ -347,7 +347,7 @@ impl Manifest {
 
     /// Whether it has only the output of `etcdctl backup`, without the data directory of a member.
     pub fn is_etcdctl_backup(&self) -> bool {
-        self.form == Form::V2Backup && self.how != How::Cold && self.content.log_end.is_none()
+        self.form == Form::V2Backup && self.how != BackupMethod::Cold && self.content.log_end.is_none()
     }
 
     /// Whether it is the output of `etcdctl backup` and has no v3 data, as without `--with-v3`.
@@ -356,7 +356,7 @@ impl Manifest {
     }
 
     /// The IDs after a forced start from it. `etcdctl backup` invents new ones; a data directory keeps its own.
-    pub fn forced_ids(&self) -> Option<Forced> {
+    pub fn forced_ids(&self) -> Option<ForcedIds> {
         match self.form {
             Form::V2Backup => self.forced,
             Form::DataDir if self.v2_data && self.source.version.is_none_or(Version::has_v2_api) => self.source_ids(),
@@ -368,12 +368,12 @@ impl Manifest {
     ///
     /// The output of `etcdctl backup` is the second choice. It omits the membership entries of the WAL, which shifts the
     /// v2 index. A replay then loses writes with `prevIndex`, and gives in-order keys other names.
-    pub fn own_v2_ids(&self) -> Option<Forced> {
+    pub fn own_v2_ids(&self) -> Option<ForcedIds> {
         self.source_ids().filter(|_| self.v2_data && !self.is_etcdctl_backup())
     }
 
-    fn source_ids(&self) -> Option<Forced> {
-        Some(Forced { member_id: self.source.member_id?, cluster_id: self.source.cluster_id? })
+    fn source_ids(&self) -> Option<ForcedIds> {
+        Some(ForcedIds { member_id: self.source.member_id?, cluster_id: self.source.cluster_id? })
     }
 
     /// The version of the member that it is from, or else that of the data.
@@ -392,33 +392,38 @@ impl Manifest {
     }
 
     /// Whether it is dated in the future, by more than a normal difference of clocks. Its age is then unknown.
-    pub fn is_ahead(&self, now: Timestamp) -> bool {
+    pub fn is_dated_in_future(&self, now: Timestamp) -> bool {
         self.taken.duration_since(now) > CLOCK_SKEW
     }
 
     /// Its age as text, to go before "ago". For files of other tools only the file's time is known, which copying may have changed. Of the
     /// moment at which a plan was begun, only the minute is known.
-    pub fn age(&self, now: Timestamp) -> String {
-        if self.is_ahead(now) {
+    pub fn format_age(&self, now: Timestamp) -> String {
+        if self.is_dated_in_future(now) {
             return "an unknown time".to_owned();
         }
         match (self.how, now.duration_since(self.taken).as_secs().max(0)) {
-            (How::Added, age) if self.source.origin.dated_by.is_some() => format_seconds(age),
-            (How::Added, age) => format!("at least {} (by the time of its file)", format_seconds(age)),
-            (How::Live | How::Cold | How::History, ..120) => "less than 2 minutes".to_owned(),
-            (How::Live | How::Cold | How::History, age) => format_seconds(age),
+            (BackupMethod::Added, age) if self.source.origin.dated_by.is_some() => format_seconds(age),
+            (BackupMethod::Added, age) => format!("at least {} (by the time of its file)", format_seconds(age)),
+            (BackupMethod::Live | BackupMethod::Cold | BackupMethod::History, ..120) => {
+                "less than 2 minutes".to_owned()
+            }
+            (BackupMethod::Live | BackupMethod::Cold | BackupMethod::History, age) => format_seconds(age),
         }
     }
 
     /// Describes how it falls short of a complete and trusted backup.
-    pub fn lacks(&self) -> Option<String> {
-        let warnings =
-            self.suspicion().into_iter().chain(self.missing_parts()).chain(self.source.origin.list_omissions());
+    pub fn describe_shortcomings(&self) -> Option<String> {
+        let warnings = self
+            .describe_suspicion()
+            .into_iter()
+            .chain(self.describe_missing_parts())
+            .chain(self.source.origin.list_omissions());
         warnings.reduce(|first, second| format!("{first}; {second}"))
     }
 
     /// Describes the parts that it lacks, compared with a complete backup.
-    pub fn missing_parts(&self) -> Option<String> {
+    pub fn describe_missing_parts(&self) -> Option<String> {
         if let Some(salvaged) = &self.salvaged {
             return Some(salvaged.describe());
         }
@@ -429,7 +434,7 @@ impl Manifest {
             let content = if self.v2_data { "only v2 data" } else { "no keys at all" };
             return Some(format!("it has {content}, and `etcdctl backup` omits all v3 keys without --with-v3"));
         }
-        if (self.form, self.how, &self.extracted) == (Form::Database, How::Added, &None) {
+        if (self.form, self.how, &self.extracted) == (Form::Database, BackupMethod::Added, &None) {
             let text = "it is a bare database: if it was copied while etcd ran, its last changes may be missing; a restore skips its hash check";
             return Some(text.to_owned());
         }

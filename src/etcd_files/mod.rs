@@ -45,11 +45,11 @@ pub use backup_list::{BackupList, StoredBackup};
 pub use client_data::ClientData;
 pub use damage::Damage;
 pub use digests::WantedDigests;
-pub use file::{Inspected, READER, blake3_of, inspect, inspect_any, inspect_archive};
+pub use file::{Inspected, READER_VERSION, compute_blake3, inspect, inspect_any, inspect_archive};
 pub use lineage::Lineage;
 pub use manifest::{
-    BackupContent, BackupSource, BootVerification, Compared, Encrypted, Extracted, Forced, Form, How, Manifest,
-    Verified,
+    BackupContent, BackupMethod, BackupSource, BootVerification, DigestAlgorithm, Encrypted, Extracted, ForcedIds,
+    Form, Manifest, Verified,
 };
 pub use origin::Origin;
 pub use rewound::Rewound;

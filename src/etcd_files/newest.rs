@@ -20,7 +20,7 @@ impl Manifest {
     }
 
     /// Whether both have the same cluster ID, and this one has the higher revision.
-    pub fn goes_beyond(&self, other: &Self) -> bool {
+    pub fn has_higher_revision_than(&self, other: &Self) -> bool {
         self.source.cluster_id.is_some()
             && self.source.cluster_id == other.source.cluster_id
             && self.content.store_revision() > other.content.store_revision()
@@ -100,7 +100,8 @@ impl BackupList {
     /// The backup whose age a monitor reports. Only dates count, because no other backup has a known age that is lower.
     pub fn newest_for_monitoring(&self, clusters: impl ClusterFilter, now: Timestamp) -> Option<&StoredBackup> {
         let candidates = keep_least_flawed(&self.list_usable(clusters, |_| true)).into_iter();
-        candidates.min_by_key(|backup| (backup.manifest.is_ahead(now), backup.manifest.source.cluster_id.is_none()))
+        candidates
+            .min_by_key(|backup| (backup.manifest.is_dated_in_future(now), backup.manifest.source.cluster_id.is_none()))
     }
 
     /// The regular backup that was taken last, whatever its cluster and condition.
@@ -111,7 +112,7 @@ impl BackupList {
 
     /// The verified backup of this cluster with the highest revision that is dated before `time`. A cluster that is
     /// bootstrapped again with the same settings gets the same ID, so the newest backup may be empty.
-    pub fn furthest(&self, clusters: impl ClusterFilter, time: Timestamp) -> Option<&StoredBackup> {
+    pub fn find_highest_revision_before(&self, clusters: impl ClusterFilter, time: Timestamp) -> Option<&StoredBackup> {
         let fits = |manifest: &Manifest| manifest.taken < time && manifest.restores_as_snapshot();
         let newest = self.select_newest(clusters, time, fits)?;
         let id = newest.manifest.source.cluster_id;
@@ -166,13 +167,13 @@ fn find_latest(backups: Vec<&StoredBackup>, clusters: impl ClusterFilter, now: T
 
     // The first of equal ones has the latest date.
     let by_date = backups.iter().copied().min_by_key(|StoredBackup { manifest, .. }| {
-        (is_superseded(manifest), manifest.is_ahead(now), manifest.source.cluster_id.is_none())
+        (is_superseded(manifest), manifest.is_dated_in_future(now), manifest.source.cluster_id.is_none())
     })?;
 
     // A higher revision alone proves nothing. It counts if the cluster was seen there, or if the date is later too.
     let further = backups.into_iter().filter(|StoredBackup { manifest, .. }| {
-        let is_dated_later = manifest.is_ahead(now) && !is_superseded(manifest);
-        manifest.goes_beyond(&by_date.manifest) && (clusters.has_reached(manifest) || is_dated_later)
+        let is_dated_later = manifest.is_dated_in_future(now) && !is_superseded(manifest);
+        manifest.has_higher_revision_than(&by_date.manifest) && (clusters.has_reached(manifest) || is_dated_later)
     });
     further.rev().max_by_key(|backup| backup.manifest.content.store_revision()).or(Some(by_date))
 }

@@ -20,15 +20,15 @@ pub fn is_url(text: &str) -> bool {
 
 /// The last known state of the copies, by place. With it, `health` does not need to query the places.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Sent {
+pub struct OffSiteRecord {
     pub schema: String,
     #[serde(default)]
-    pub places: BTreeMap<String, SentTo>,
+    pub places: BTreeMap<String, DestinationRecord>,
 }
 
 /// The copies at one place.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct SentTo {
+pub struct DestinationRecord {
     /// The names of the intact copies.
     pub backups: Vec<String>,
     /// The time at which the newest of them was taken.
@@ -46,7 +46,7 @@ pub struct Failed {
     pub why: String,
 }
 
-impl SentTo {
+impl DestinationRecord {
     /// The state after a successful attempt.
     pub fn of(copies: &[StoredBackup]) -> Self {
         let intact = || copies.iter().filter(|backup| backup.manifest.damage.is_none());
@@ -73,14 +73,14 @@ pub type Deletions = BTreeMap<String, Vec<String>>;
 
 /// The backups to send to a place, and the copies to remove there, by name.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Due {
+pub struct SyncPlan {
     /// Verified backups that the rules keep and that have no intact copy there. The newest, which matters most, comes first.
     pub send: Vec<String>,
     /// Copies that the rules no longer keep once those are sent.
     pub remove: Vec<String>,
 }
 
-impl Due {
+impl SyncPlan {
     /// The expired copies, and the abandoned uploads that are not about to be repeated.
     pub fn deletions(&self, abandoned: &[String]) -> Vec<String> {
         self.remove.iter().chain(abandoned.iter().filter(|name| !self.send.contains(name))).cloned().collect()
@@ -88,7 +88,7 @@ impl Due {
 }
 
 /// Sorts backups as a backup store lists them.
-pub fn newest_first(backups: &mut [StoredBackup]) {
+pub fn sort_newest_first(backups: &mut [StoredBackup]) {
     backups.stable_sort_by(|one, other| {
         (other.manifest.taken, &other.manifest.name).cmp(&(one.manifest.taken, &one.manifest.name))
     });

@@ -56,7 +56,7 @@ fn read_magic<S: ReadAt + ?Sized>(source: &S) -> Option<Vec<u8>> {
 
 /// A kind of file that etcdops does not open.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Foreign {
+pub struct UnsupportedFormat {
     magic: &'static [u8],
     /// Its name, with an article.
     pub what: &'static str,
@@ -65,15 +65,15 @@ pub struct Foreign {
     unpack_command: Option<&'static str>,
 }
 
-const fn packed(magic: &'static [u8], what: &'static str, unpack_command: &'static str) -> Foreign {
-    Foreign { magic, what, unpack_command: Some(unpack_command) }
+const fn packed(magic: &'static [u8], what: &'static str, unpack_command: &'static str) -> UnsupportedFormat {
+    UnsupportedFormat { magic, what, unpack_command: Some(unpack_command) }
 }
 
-const fn non_backup(magic: &'static [u8], what: &'static str) -> Foreign {
-    Foreign { magic, what, unpack_command: None }
+const fn non_backup(magic: &'static [u8], what: &'static str) -> UnsupportedFormat {
+    UnsupportedFormat { magic, what, unpack_command: None }
 }
 
-const FOREIGN: &[Foreign] = &[
+const FOREIGN: &[UnsupportedFormat] = &[
     packed(b"\xfd7zXZ\0", "an xz file", "xz -dc"),
     packed(b"BZh", "a bzip2 file", "bzip2 -dc"),
     packed(b"\x04\x22\x4d\x18", "an lz4 file", "lz4 -dc"),
@@ -88,7 +88,7 @@ const FOREIGN: &[Foreign] = &[
     non_backup(b"apiVersion:", "a text file (YAML of Kubernetes)"),
 ];
 
-impl Foreign {
+impl UnsupportedFormat {
     pub fn of<S: ReadAt + ?Sized>(source: &S) -> Option<Self> {
         let start = read_magic(source)?;
         FOREIGN.iter().find(|kind| start.starts_with(kind.magic)).copied()
@@ -100,9 +100,9 @@ impl Foreign {
 }
 
 /// The commands that unpack a file that etcdops cannot open, and continue with `next_command` and the new file.
-pub fn unpack_hint(file: &Path, next_command: &str) -> Option<String> {
+pub fn suggest_unpack_command(file: &Path, next_command: &str) -> Option<String> {
     let source = FileSource::new(File::open(file).ok()?).ok()?;
-    let unpack_command = Foreign::of(&source)?.unpack_command?;
+    let unpack_command = UnsupportedFormat::of(&source)?.unpack_command?;
     let stem = file.file_stem().unwrap_or_default().to_string_lossy();
     let name = if Path::new(stem.as_ref()).extension().is_some() { stem.into_owned() } else { format!("{stem}.db") };
     let from = quote(&file.display().to_string());
@@ -122,7 +122,7 @@ mod tests {
         assert_eq!(packing(&[0x28, 0xb5, 0x2f, 0xfd, 0]), Some(Packing::Zstd));
         assert_eq!(packing(&[0; 600]), None);
         assert_eq!(packing(b""), None);
-        let what = |bytes: &[u8]| Foreign::of(bytes).map(|kind| kind.what);
+        let what = |bytes: &[u8]| UnsupportedFormat::of(bytes).map(|kind| kind.what);
         assert_eq!(what(b"\xfd7zXZ\0more"), Some("an xz file"));
         assert_eq!(what(b"{\"a\":1}"), Some("a text file (JSON)"));
         assert_eq!((what(b""), what(&[0; 64])), (None, None));
@@ -135,10 +135,10 @@ mod tests {
         crate::base::files::write_private(&file, b"\xfd7zXZ\0").unwrap();
         let shown = quote(&file.display().to_string());
         assert_eq!(
-            unpack_hint(&file, "etcdops backups add").unwrap(),
+            suggest_unpack_command(&file, "etcdops backups add").unwrap(),
             format!("xz -dc {shown} >'my snap.db' && etcdops backups add 'my snap.db'")
         );
         crate::base::files::write_private(&file, b"{}").unwrap();
-        assert_eq!(unpack_hint(&file, "x"), None);
+        assert_eq!(suggest_unpack_command(&file, "x"), None);
     }
 }

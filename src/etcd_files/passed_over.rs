@@ -8,7 +8,7 @@ use jiff::Timestamp;
 
 use super::backup_list::{BackupList, StoredBackup};
 use super::lineage::ClusterFilter;
-use super::manifest::{How, Manifest};
+use super::manifest::{BackupMethod, Manifest};
 use crate::base::sort::StableSort;
 
 impl Manifest {
@@ -36,11 +36,11 @@ impl Manifest {
             _ if self.source.diverges_from.is_some() => "with another history",
             Some(reason) if self.may_have_wrong_data() => reason.label(),
             _ if !self.is_good() => "not verified",
-            _ if self.how == How::History => "saved to undo a change",
+            _ if self.how == BackupMethod::History => "saved to undo a change",
             _ if self.is_incomplete() => "salvaged or converted",
-            _ if self.is_ahead(now) => "dated in the future",
+            _ if self.is_dated_in_future(now) => "dated in the future",
             _ if !self.restores_as_snapshot() && !self.is_v2_backup() => "without v3 keys",
-            _ if chosen.is_some_and(|chosen| chosen.goes_beyond(self)) => "with a lower revision",
+            _ if chosen.is_some_and(|chosen| chosen.has_higher_revision_than(self)) => "with a lower revision",
             _ if chosen.is_some_and(|chosen| !self.is_newer_than(chosen)) => "dated earlier",
             Some(reason) => reason.label(),
             None if self.source.cluster_id.is_none() => "without a cluster ID",
@@ -52,7 +52,7 @@ impl Manifest {
 impl BackupList {
     /// The verified backups of this cluster with writes that `chosen` lacks, from the highest revision down. Writes that
     /// the operator has abandoned do not count.
-    pub fn list_further(&self, chosen: Option<&Manifest>, clusters: impl ClusterFilter) -> Vec<&StoredBackup> {
+    pub fn list_with_more_writes(&self, chosen: Option<&Manifest>, clusters: impl ClusterFilter) -> Vec<&StoredBackup> {
         let mut further = Vec::new();
         for backup in &self.backups {
             let manifest = &backup.manifest;
@@ -71,7 +71,7 @@ impl BackupList {
     }
 
     /// The backups that are newer than the chosen one, by the reason why a restore does not select them.
-    pub fn newer_than(
+    pub fn group_newer_by_skip_reason(
         &self,
         chosen: &Manifest,
         clusters: impl ClusterFilter,

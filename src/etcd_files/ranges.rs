@@ -7,13 +7,13 @@ use super::source::ReadAt;
 
 /// The fetched parts of a remote file.
 #[derive(Debug, Default)]
-pub struct Ranges {
+pub struct PartialFile {
     size: u64,
     parts: Vec<(u64, Vec<u8>)>,
     missing: Cell<Option<(u64, u64)>>,
 }
 
-impl Ranges {
+impl PartialFile {
     /// A file of `size` bytes of which nothing was fetched yet.
     pub fn of(size: u64) -> Self {
         Self { size, ..Self::default() }
@@ -26,16 +26,16 @@ impl Ranges {
     }
 
     /// Offset and length of the part that the last read lacked, if any.
-    pub fn wanted(&self) -> Option<(u64, u64)> {
+    pub fn take_missing_range(&self) -> Option<(u64, u64)> {
         self.missing.take()
     }
 
-    pub fn held(&self) -> u64 {
+    pub fn fetched_bytes(&self) -> u64 {
         self.parts.iter().map(|(_, bytes)| bytes.len() as u64).sum()
     }
 }
 
-impl ReadAt for Ranges {
+impl ReadAt for PartialFile {
     fn size(&self) -> u64 {
         self.size
     }
@@ -64,16 +64,16 @@ mod tests {
 
     #[test]
     fn a_missing_part_is_requested() {
-        let mut ranges = Ranges::of(100);
+        let mut ranges = PartialFile::of(100);
         let mut buffer = [0; 4];
         assert!(ranges.read_at(10, &mut buffer).is_err());
-        assert_eq!(ranges.wanted(), Some((10, 4)));
-        assert_eq!(ranges.wanted(), None);
+        assert_eq!(ranges.take_missing_range(), Some((10, 4)));
+        assert_eq!(ranges.take_missing_range(), None);
         ranges.add(8, vec![7; 8], 100);
         ranges.read_at(10, &mut buffer).unwrap();
-        assert_eq!((buffer, ranges.wanted()), ([7; 4], None));
+        assert_eq!((buffer, ranges.take_missing_range()), ([7; 4], None));
         // There is nothing to fetch beyond the end.
         assert!(ranges.read_at(98, &mut buffer).is_err());
-        assert_eq!(ranges.wanted(), None);
+        assert_eq!(ranges.take_missing_range(), None);
     }
 }

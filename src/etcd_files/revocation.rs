@@ -54,7 +54,7 @@ impl Patroni {
 
 impl Rules {
     /// The keys that must be written to the recovered data, with their values.
-    pub fn writes(&self, recovered: Option<&Patroni>) -> Vec<(&str, String)> {
+    pub fn list_writes(&self, recovered: Option<&Patroni>) -> Vec<(&str, String)> {
         let mut writes = Vec::new();
         for (name, value) in &self.keys {
             if recovered.and_then(|cluster| cluster.values.get(name)) != Some(value) {
@@ -87,7 +87,7 @@ impl Revocation {
     }
 
     /// The encoded requests. Their IDs are `base + 1`, `base + 2` and so on, and so are those of new leases.
-    pub fn requests(&self, base: u64, recovered: &Leased) -> Vec<Vec<u8>> {
+    pub fn encode_requests(&self, base: u64, recovered: &Leased) -> Vec<Vec<u8>> {
         let disarm = self.alarms.iter().map(|&(member, kind)| Request {
             alarm: Some(Numbers { first: DISARM_ALARM, second: member, third: kind }),
             ..Request::default()
@@ -96,10 +96,9 @@ impl Revocation {
             .leases
             .iter()
             .map(|&id| Request { revoke: Some(Numbers { first: id, ..Numbers::default() }), ..Request::default() });
-        let reset =
-            self.patroni.iter().zip(base + 1..).flat_map(|(cluster, lease)| {
-                build_election_reset(cluster, recovered.patroni_at(&cluster.prefix), lease)
-            });
+        let reset = self.patroni.iter().zip(base + 1..).flat_map(|(cluster, lease)| {
+            build_election_reset(cluster, recovered.find_patroni_cluster(&cluster.prefix), lease)
+        });
 
         let all = disarm.chain(revoke).chain(reset).zip(base + 1..);
         // With authentication enabled, etcd checks the user when it applies a request. `root` exists then, and a request
@@ -123,7 +122,9 @@ fn build_election_reset(cluster: &Election, recovered: Option<&Patroni>, lease: 
 
     let mut requests = vec![delete("leader"), delete("failover")];
     match &cluster.rules {
-        Some(rules) => requests.extend(rules.writes(recovered).into_iter().map(|(name, value)| put(name, value, 0))),
+        Some(rules) => {
+            requests.extend(rules.list_writes(recovered).into_iter().map(|(name, value)| put(name, value, 0)))
+        }
         // Other members may have this entry already, and all WALs must agree.
         None => requests.push(delete("sync")),
     }

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::keys::REVIVED_LEASE_TTL;
-use super::manifest::{How, Manifest};
+use super::manifest::{BackupMethod, Manifest};
 
 /// The origin of a copy as of an earlier revision.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -31,7 +31,7 @@ impl Manifest {
 
     /// Whether a command may choose it by default. A history snapshot has the state after an accident, and a rewound copy is older than its date.
     pub fn is_regular(&self) -> bool {
-        self.how != How::History && self.rewound().is_none()
+        self.how != BackupMethod::History && self.rewound().is_none()
     }
 
     /// Whether it can replace an older backup.

@@ -60,7 +60,7 @@ pub struct Summary {
 type KeyVisitor<'t> = &'t mut dyn FnMut(&[u8], &[u8]) -> Result<(), String>;
 
 /// Reads a summary, and checks as many pages as `depth` says.
-pub fn read<S: ReadAt + ?Sized>(source: &S, depth: ReadingDepth) -> Result<Summary, Damage> {
+pub fn read_summary<S: ReadAt + ?Sized>(source: &S, depth: ReadingDepth) -> Result<Summary, Damage> {
     let database = Database::open(source)?;
     let mut visited = database.new_visited_set();
     let buckets = database.read_buckets(&mut visited)?;

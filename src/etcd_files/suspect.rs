@@ -56,7 +56,7 @@ impl Manifest {
     }
 
     /// Why the data was in doubt, as in `taken during a CORRUPT alarm`. Only meaningful if there is an agreement.
-    pub fn occasion(&self) -> &'static str {
+    pub fn describe_occasion(&self) -> &'static str {
         match self.source.agreement {
             _ if self.moved_from.is_some() => "from an old data directory",
             Some(Agreement::Disputed) => "after a data loss or split",
@@ -83,7 +83,7 @@ impl Manifest {
     }
 
     /// The warning for a suspect backup.
-    pub fn suspicion(&self) -> Option<String> {
+    pub fn describe_suspicion(&self) -> Option<String> {
         let name = &self.name;
         let reason = self.suspect_reason()?;
         let source = match reason {
@@ -100,7 +100,7 @@ impl Manifest {
 
         let member =
             self.source.host.as_ref().map_or_else(|| "a member that".to_owned(), |host| format!("{host}, which"));
-        let occasion = self.occasion();
+        let occasion = self.describe_occasion();
         Some(format!("backup {name} is {}: it was taken {occasion} from {member} {source}", reason.label()))
     }
 }
@@ -122,9 +122,9 @@ pub(crate) mod tests {
 
     #[test]
     fn only_a_backup_from_the_majority_is_trusted_during_an_alarm() {
-        assert_eq!(during_alarm("b", 1, Some(Agreement::Majority)).manifest.lacks(), None);
+        assert_eq!(during_alarm("b", 1, Some(Agreement::Majority)).manifest.describe_shortcomings(), None);
         for agreement in [None, Some(Agreement::Minority), Some(Agreement::Unknown)] {
-            let warning = during_alarm("b", 1, agreement).manifest.lacks().unwrap();
+            let warning = during_alarm("b", 1, agreement).manifest.describe_shortcomings().unwrap();
             assert!(warning.starts_with("backup b is possibly corrupt"), "{warning}");
         }
     }

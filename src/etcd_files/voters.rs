@@ -60,7 +60,13 @@ impl Voters {
     ///
     /// etcd writes each proposed change to the log, and accepts or refuses it when it applies it, for example if another member has the same URL.
     /// Refused members must not be counted. Up to its index the database shows the result; for later changes this follows etcd's rules.
-    pub fn after(log: &ReplayedLog, base: &Self, from: u64, commit: u64, applied: AppliedMembers<'_>) -> Option<Self> {
+    pub fn replay_changes(
+        log: &ReplayedLog,
+        base: &Self,
+        from: u64,
+        commit: u64,
+        applied: AppliedMembers<'_>,
+    ) -> Option<Self> {
         if log.first.is_some_and(|first| first > from + 1) {
             return None;
         }
@@ -116,7 +122,7 @@ impl Voters {
 }
 
 /// The JSON with which each member was last added or updated, without the removed ones.
-pub fn added_members(changes: &[MemberChange]) -> BTreeMap<u64, String> {
+pub fn collect_added_members(changes: &[MemberChange]) -> BTreeMap<u64, String> {
     let mut members = BTreeMap::new();
     for change in changes {
         if change.kind == REMOVE {
@@ -158,7 +164,7 @@ mod tests {
     }
 
     fn voters(log: &ReplayedLog, commit: u64, applied: AppliedMembers<'_>) -> Vec<u64> {
-        let found = Voters::after(log, &Voters::default(), 0, commit, applied).unwrap();
+        let found = Voters::replay_changes(log, &Voters::default(), 0, commit, applied).unwrap();
         found.voters.into_iter().collect()
     }
 
@@ -191,13 +197,15 @@ mod tests {
             change(2, 3, 2, r#"{"peerURLs":["http://b"]}"#),
             change(3, 2, 2, r#"{"peerURLs":["http://c"]}"#),
         ]);
-        let found = |commit| Voters::after(&log, &Voters::default(), 0, commit, AppliedMembers::default()).unwrap();
+        let found =
+            |commit| Voters::replay_changes(&log, &Voters::default(), 0, commit, AppliedMembers::default()).unwrap();
         assert_eq!(found(3).learners, BTreeSet::from([2]));
         let mut log = log.clone();
         log.changes.push(change(4, 0, 2, r#"{"peerURLs":["http://c"],"isPromote":true}"#));
         log.changes.push(change(5, 1, 2, ""));
         log.changes.push(joins(6, 2, "http://d"));
-        let found = |commit| Voters::after(&log, &Voters::default(), 0, commit, AppliedMembers::default()).unwrap();
+        let found =
+            |commit| Voters::replay_changes(&log, &Voters::default(), 0, commit, AppliedMembers::default()).unwrap();
         assert_eq!(found(4).voters, BTreeSet::from([1, 2]), "promoted");
         assert_eq!(found(5).voters, BTreeSet::from([1]));
         assert_eq!(found(6).voters, BTreeSet::from([1]), "one that was removed never returns");

@@ -11,7 +11,7 @@ use crate::base::id::RunId;
 use crate::cluster::version::Version;
 use crate::etcd_files::key_sample::KeySample;
 use crate::etcd_files::leased::Leased;
-use crate::etcd_files::off_site::{Deletions, OffSiteCopies, Sent};
+use crate::etcd_files::off_site::{Deletions, OffSiteCopies, OffSiteRecord};
 use crate::etcd_files::{Agreement, BackupList, BackupSource, Form, StoredBackup};
 
 /// An operation on the backup store of the transport's cluster.
@@ -230,7 +230,7 @@ pub enum BackupStoreResponse {
     KeysCompared(Box<KeysCompared>),
     KeysRestored(KeysRestored),
     Tool(Option<LocalTool>),
-    UploadRecord(Sent),
+    UploadRecord(OffSiteRecord),
     OffSiteCopies(Vec<OffSiteCopies>),
     Done,
 }

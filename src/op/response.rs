@@ -20,7 +20,7 @@ use super::v2::{V2Content, V2Report};
 use crate::cluster::observed::Observed;
 use crate::etcd_files::key_sample::KeySample;
 use crate::etcd_files::leased::Leased;
-use crate::etcd_files::off_site::{OffSiteCopies, Sent};
+use crate::etcd_files::off_site::{OffSiteCopies, OffSiteRecord};
 use crate::etcd_files::wal::EntryId;
 use crate::etcd_files::wal::V2OnDisk;
 use crate::etcd_files::{BackupList, StoredBackup};
@@ -119,7 +119,7 @@ responses! {
     Report: Observation::Health(value) => value,
     HealthSummary: Observation::HealthSummary(value) => value,
     BackupList: Observation::BackupStore(BackupStoreResponse::BackupList(value)) => value,
-    Sent: Observation::BackupStore(BackupStoreResponse::UploadRecord(value)) => value,
+    OffSiteRecord: Observation::BackupStore(BackupStoreResponse::UploadRecord(value)) => value,
     Vec<OffSiteCopies>: Observation::BackupStore(BackupStoreResponse::OffSiteCopies(value)) => value,
     Option<Box<StoredBackup>>: Observation::BackupStore(BackupStoreResponse::Found(value)) => value,
     Option<LocalTool>: Observation::BackupStore(BackupStoreResponse::Tool(value)) => value,

@@ -51,7 +51,7 @@ pub(crate) fn newest_or_named<'s>(
         Some(name) => find(cluster, backup_list, name)?,
         None => backup_list.last_taken().or(backup_list.backups.first()).ok_or_else(|| no_backups_error(cluster))?,
     };
-    if let Some(warning) = backup.manifest.suspicion() {
+    if let Some(warning) = backup.manifest.describe_suspicion() {
         ui.warn(&warning);
     }
     Ok(backup)

@@ -8,7 +8,7 @@ use super::{Context, Failure};
 use crate::base::clock::rfc3339;
 use crate::base::quote::quote;
 use crate::cluster::host::{Backups, ClusterConfig};
-use crate::etcd_files::off_site::newest_first;
+use crate::etcd_files::off_site::sort_newest_first;
 use crate::etcd_files::{BackupList, StoredBackup};
 use crate::procedures::backup::other_stores::{KnownBackups, find_newer, is_same_cluster};
 use crate::procedures::backup::store::{BackupStore, STORE_TIMEOUT, list};
@@ -118,7 +118,7 @@ async fn list_backups(cluster: &ClusterConfig) -> BackupListing {
             Err(reason) => listing.errors.push(reason),
         }
     }
-    newest_first(&mut listing.backup_list.backups);
+    sort_newest_first(&mut listing.backup_list.backups);
     listing
 }
 

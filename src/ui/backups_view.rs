@@ -11,7 +11,7 @@ use crate::base::clock::rfc3339;
 use crate::base::humanize::format_count;
 use crate::cluster::host::ClusterConfig;
 use crate::etcd_files::off_site::OffSiteCopies;
-use crate::etcd_files::{BackupList, BootVerification, Form, How, Manifest, StoredBackup};
+use crate::etcd_files::{BackupList, BackupMethod, BootVerification, Form, Manifest, StoredBackup};
 use crate::procedures::backup::retention::BackupDecision;
 
 /// Names the form of `backups list -o json`.
@@ -92,22 +92,22 @@ pub fn tables_by_cluster_id(ui: &Ui, backups: &[StoredBackup], now: jiff::Timest
 
 fn describe_type(manifest: &Manifest) -> String {
     if let Some(salvaged) = &manifest.salvaged {
-        return format!("salvaged, {}", salvaged.short());
+        return format!("salvaged, {}", salvaged.summarize_loss());
     }
     let description = match (manifest.how, manifest.form) {
         _ if manifest.has_auth_disabled() => "no auth",
         _ if manifest.is_logical() => "logical",
         _ if manifest.rewound().is_some() => "rewound",
         _ if manifest.moved_from.is_some() => "old data",
-        (How::Live, _) => "snapshot",
-        (How::History, _) => "history",
-        (How::Added, _) if manifest.is_v2_backup() => "added, v2",
-        (How::Added, Form::Database) => "added, bare db",
-        (How::Added, Form::DataDir | Form::V2Backup) => "added, data dir",
-        (How::Added, Form::Snapshot) => "added",
-        (How::Cold, _) if manifest.is_v2_backup() => "offline, v2",
-        (How::Cold, Form::Database) => "offline, bare db",
-        (How::Cold, _) => "offline",
+        (BackupMethod::Live, _) => "snapshot",
+        (BackupMethod::History, _) => "history",
+        (BackupMethod::Added, _) if manifest.is_v2_backup() => "added, v2",
+        (BackupMethod::Added, Form::Database) => "added, bare db",
+        (BackupMethod::Added, Form::DataDir | Form::V2Backup) => "added, data dir",
+        (BackupMethod::Added, Form::Snapshot) => "added",
+        (BackupMethod::Cold, _) if manifest.is_v2_backup() => "offline, v2",
+        (BackupMethod::Cold, Form::Database) => "offline, bare db",
+        (BackupMethod::Cold, _) => "offline",
     };
     description.to_owned()
 }
@@ -116,7 +116,7 @@ fn summarize_verification(manifest: &Manifest, detail: Detail) -> Cell {
     let (result, explanation, tone) = if let Some(damage) = &manifest.damage {
         ("DAMAGED".to_owned(), format!(": {damage}"), Tone::Bad)
     } else if let Some(reason) = manifest.suspect_reason() {
-        (reason.label().to_uppercase(), format!(": taken {}", manifest.occasion()), Tone::Warning)
+        (reason.label().to_uppercase(), format!(": taken {}", manifest.describe_occasion()), Tone::Warning)
     } else if let Some(verification) = &manifest.verified {
         let boot = match &verification.boot {
             Some(BootVerification::Booted { version, .. }) => format!(", booted by etcd {version}"),
@@ -186,7 +186,7 @@ pub fn one(backup: &StoredBackup) -> String {
     lines.extend(members.into_iter().map(|member| ("member", member)));
     if let Some(extracted) = &manifest.extracted {
         lines.push(("extracted from", extracted.from.clone()));
-        lines.push(("missing", manifest.missing_parts().unwrap_or_else(|| "nothing".to_owned())));
+        lines.push(("missing", manifest.describe_missing_parts().unwrap_or_else(|| "nothing".to_owned())));
     }
     if let Some(encrypted) = &manifest.encrypted {
         lines.extend(encrypted.to.iter().map(|key| ("encrypted to", key.clone())));
@@ -218,9 +218,9 @@ pub fn one(backup: &StoredBackup) -> String {
 fn describe_time_taken(manifest: &Manifest) -> String {
     let at = rfc3339(manifest.taken);
     match manifest.how {
-        How::Added if let Some(source) = &manifest.source.origin.dated_by => format!("{at} (from {source})"),
-        How::Added => format!("{at} or earlier (file modification time)"),
-        How::Live | How::Cold | How::History => at,
+        BackupMethod::Added if let Some(source) = &manifest.source.origin.dated_by => format!("{at} (from {source})"),
+        BackupMethod::Added => format!("{at} or earlier (file modification time)"),
+        BackupMethod::Live | BackupMethod::Cold | BackupMethod::History => at,
     }
 }
 
@@ -233,7 +233,7 @@ fn describe_verification(manifest: &Manifest) -> String {
     };
     let boot = verification.boot.as_ref().map_or_else(String::new, BootVerification::describe);
     let digest = verification.digest.map_or_else(String::new, |digest| format!(" ({})", digest.name()));
-    let suspicion = manifest.suspicion().map_or_else(String::new, |warning| format!("; {warning}"));
+    let suspicion = manifest.describe_suspicion().map_or_else(String::new, |warning| format!("; {warning}"));
     format!("{}{digest}{boot}{suspicion}", rfc3339(verification.at))
 }
 
@@ -254,7 +254,7 @@ pub fn render_verified(backup: &StoredBackup) -> String {
         lines.push("Only the checksum was verified. Reading the content needs the private key.".to_owned());
     }
     lines.extend(manifest.damage.iter().map(|damage| format!("DAMAGED: {damage}")));
-    lines.extend(manifest.suspicion());
+    lines.extend(manifest.describe_suspicion());
     lines.extend(manifest.source.origin.describe_choice().map(|choice| text::escape_line(&choice)));
     lines.join("\n  ")
 }

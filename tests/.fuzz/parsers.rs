@@ -35,11 +35,11 @@ pub const ALL: [(&str, Parser); 9] = [
 ];
 
 pub fn snapshot(bytes: &[u8]) {
-    let _ = file::content_of(bytes);
-    let _ = summary::read(bytes, ReadingDepth::Few);
-    let _ = summary::read(bytes, ReadingDepth::All(Instant::now() + Duration::from_secs(1)));
-    if let Ok(entries) = archive::entries(bytes) {
-        let _ = data_dir::read(bytes, &entries, "");
+    let _ = file::read_database_content(bytes);
+    let _ = summary::read_summary(bytes, ReadingDepth::Few);
+    let _ = summary::read_summary(bytes, ReadingDepth::All(Instant::now() + Duration::from_secs(1)));
+    if let Ok(entries) = archive::list_contiguous_files(bytes) {
+        let _ = data_dir::read_archived_data_dir(bytes, &entries, "");
     }
 }
 
@@ -60,7 +60,7 @@ pub fn kubernetes(bytes: &[u8]) {
     let _ = KeyPath::parse(bytes);
     if let Value::Object(object) = Value::parse(bytes) {
         let _ = object_view::object(&object, 80);
-        let _ = object.manifest().map(|manifest| to_yaml(&manifest));
+        let _ = object.to_manifest().map(|manifest| to_yaml(&manifest));
     }
 }
 

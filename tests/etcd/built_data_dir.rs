@@ -11,7 +11,7 @@ use etcdops::base::hash::sha256_hex;
 use etcdops::cluster::host::{Become, ClusterConfig, Host, ServiceKind, Shell};
 use etcdops::cluster::inventory::ClusterEntry;
 use etcdops::cluster::version::Version;
-use etcdops::etcd_files::keys::rewrite;
+use etcdops::etcd_files::keys::write_logical_copy;
 use etcdops::etcd_files::source::FileSource;
 use etcdops::op::host::restore::Build;
 use etcdops::op::{HostOp, NoProgress, Restore};
@@ -226,7 +226,7 @@ fn data_of_other_versions_and_logical_backups_start_and_can_be_raised_twice() {
         if is_logical {
             let source = FileSource::new(File::open(&file).unwrap()).unwrap();
             file = etcds.path("logical.db");
-            rewrite(&source, File::create_new(&file).unwrap()).unwrap();
+            write_logical_copy(&source, File::create_new(&file).unwrap()).unwrap();
         }
         on.clone_into(&mut etcds.version);
         for round in 1..=2 {

@@ -7,7 +7,7 @@ use std::path::Path;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use etcd_client::{Client, CompactionOptions, Compare, CompareOp, DeleteOptions, GetOptions, PutOptions, Txn, TxnOp};
-use etcdops::etcd_files::keys::{DatabasePart, KeyValues, Keys, Selection, revisions};
+use etcdops::etcd_files::keys::{DatabasePart, KeyValues, Keys, Selection, read_revision_range};
 use serde_json::Value;
 
 use crate::etcd::backups_boot::serving;
@@ -106,7 +106,7 @@ async fn compare_every_revision(client: &mut Client, file: &Path, available: Ran
                 (expected.key(), expected.mod_revision(), expected.lease() != 0),
                 "revision {revision}"
             );
-            assert!(values.at(mark.revision, &key).unwrap() == expected.value(), "revision {revision}");
+            assert!(values.read_at_revision(mark.revision, &key).unwrap() == expected.value(), "revision {revision}");
         }
         assert_eq!(keys.next_present().unwrap(), None, "revision {revision}");
     }
@@ -124,7 +124,7 @@ pub fn check_random_history(cli: &Cli, (version, endpoint): (&str, &str), seed: 
     let (oldest, newest) = (history["oldest_revision"].as_u64().unwrap(), history["revision"].as_u64().unwrap());
     let shown = json(cli, &["backups", "show", backup]);
     let file = cli.work().join(shown["path"].as_str().unwrap().replace("$ROOT", ".."));
-    assert_eq!(revisions(&DatabasePart::open(&file).unwrap()).unwrap(), oldest..=newest);
+    assert_eq!(read_revision_range(&DatabasePart::open(&file).unwrap()).unwrap(), oldest..=newest);
     runtime.block_on(compare_every_revision(&mut client, &file, oldest..=newest));
 
     assert!(oldest > 1, "the seed has no compaction");

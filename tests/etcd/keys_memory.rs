@@ -6,9 +6,11 @@ use std::time::Instant;
 
 use etcdops::base::clock::now;
 use etcdops::etcd_files::bolt::Writer;
-use etcdops::etcd_files::file::content_of;
+use etcdops::etcd_files::file::read_database_content;
 use etcdops::etcd_files::key_value::{KeyValue, Revision};
-use etcdops::etcd_files::{BackupContent, BackupSource, Form, How, Manifest, READER, Verified, blake3_of, manifest};
+use etcdops::etcd_files::{
+    BackupContent, BackupMethod, BackupSource, Form, Manifest, READER_VERSION, Verified, compute_blake3, manifest,
+};
 
 use crate::etcd::backups_boot::serving;
 use crate::etcd::backups_memory::{forget_reader, most};
@@ -44,7 +46,7 @@ pub fn write_database(path: &Path, size: Size) {
         let key = name(number, size);
         let stored =
             KeyValue { key: key.as_bytes(), created: main, modified: main, version: 1, value: &value, lease: 0 };
-        writer.put(&Revision { main, sub: 0 }.written(), &stored.written()).unwrap();
+        writer.put(&Revision { main, sub: 0 }.encode(), &stored.encode()).unwrap();
     }
     writer.end_bucket(b"key").unwrap();
     writer.end_bucket(b"members").unwrap();
@@ -60,15 +62,15 @@ fn keep(cli: &Cli, name: &str, content: BackupContent) {
         name: name.to_owned(),
         cluster: "c".to_owned(),
         taken: now(),
-        how: How::Added,
+        how: BackupMethod::Added,
         form: Form::Database,
         run: None,
         step: None,
         file: "snapshot.db".to_owned(),
         size: file.metadata().unwrap().len(),
         sha256: String::new(),
-        blake3: Some(blake3_of(&file).unwrap()),
-        reader: Some(READER),
+        blake3: Some(compute_blake3(&file).unwrap()),
+        reader: Some(READER_VERSION),
         source: BackupSource::default(),
         content,
         v2_data: false,
@@ -150,15 +152,15 @@ fn the_history_of_eight_gigabytes_is_read_in_200_megabytes() {
     let value = vec![b'x'; size.value];
     for number in 0..2 * size.count {
         let (key, deleted) = (name(number % size.count, size), number >= size.count);
-        let mut revision = Revision::first_of(number + 2).written();
+        let mut revision = Revision::first_of(number + 2).encode();
         revision.extend(deleted.then_some(b't'));
         let stored = KeyValue { key: key.as_bytes(), value: if deleted { &[] } else { &value }, ..KeyValue::default() };
-        writer.put(&revision, &stored.written()).unwrap();
+        writer.put(&revision, &stored.encode()).unwrap();
     }
     writer.end_bucket(b"key").unwrap();
     writer.end_bucket(b"meta").unwrap();
     writer.finish().unwrap();
-    let content = content_of(&File::open(dir.join("snapshot.db")).unwrap()).unwrap();
+    let content = read_database_content(&File::open(dir.join("snapshot.db")).unwrap()).unwrap();
     keep(&cli, "large", content);
     forget_reader(&dir.join("manifest.json"));
     let (revision, change) = (size.count.to_string(), (size.count + 2).to_string());

@@ -4,7 +4,7 @@ use std::fs::File;
 use std::path::PathBuf;
 
 use etcd_client::{Client, Txn, TxnOp};
-use etcdops::etcd_files::keys::rewrite;
+use etcdops::etcd_files::keys::write_logical_copy;
 use etcdops::etcd_files::source::FileSource;
 
 use crate::etcd::backups_boot::{cli_with, serving};
@@ -41,7 +41,7 @@ fn filled(version: &str) -> (Etcds, Keys) {
 fn rewritten(etcds: &Etcds, from: PathBuf) -> PathBuf {
     let source = FileSource::new(File::open(from).unwrap()).unwrap();
     let path = etcds.path("logical.db");
-    rewrite(&source, File::create_new(&path).unwrap()).unwrap();
+    write_logical_copy(&source, File::create_new(&path).unwrap()).unwrap();
     path
 }
 

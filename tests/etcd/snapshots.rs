@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use etcd_client::{Client, DeleteOptions};
-use etcdops::etcd_files::file::content_of;
+use etcdops::etcd_files::file::read_database_content;
 use etcdops::etcd_files::source::ReadAt;
 use etcdops::etcd_files::{BackupContent, Damage, Form, Inspected, WantedDigests, inspect};
 use proptest::prelude::*;
@@ -207,7 +207,7 @@ fn told_of(body: &[u8], kind: u8, change: impl Fn(&mut [u8])) -> (u64, Damage) {
     let told = |page: usize| {
         let mut changed = body.to_vec();
         change(&mut changed[page * SIZE..(page + 1) * SIZE]);
-        Some((page as u64, content_of(changed.as_slice()).err()?))
+        Some((page as u64, read_database_content(changed.as_slice()).err()?))
     };
     let mut pages = (2..body.len() / SIZE).filter(fits);
     pages.find_map(told).expect("a page of this kind is in use")
@@ -220,7 +220,7 @@ fn damage_names_its_page() {
     let (_etcds, path) = saved(DEFAULT_VERSION);
     let whole = fs::read(&path).unwrap();
     let body = &whole[..whole.len() - 32];
-    content_of(body).expect("it is whole");
+    read_database_content(body).expect("it is whole");
     for kind in [BRANCH, LEAF] {
         let (page, damage) = told_of(body, kind, |page| page[0] ^= 0x40);
         assert!(damage.to_string().contains("calls itself page"), "{damage}");
@@ -287,7 +287,7 @@ proptest! {
             bytes.truncate(cut.index(bytes.len()));
         }
         let source = Counted { bytes: &bytes, read: std::cell::Cell::default() };
-        let _told = content_of(&source);
+        let _told = read_database_content(&source);
         prop_assert!(source.read.get() <= 2 * bytes.len() as u64 + 1000, "{} of {}", source.read.get(), bytes.len());
     }
 
@@ -304,7 +304,7 @@ proptest! {
             bytes[page * 4096 + place] = byte;
         }
         let source = Counted { bytes: &bytes, read: std::cell::Cell::default() };
-        let _told = content_of(&source);
+        let _told = read_database_content(&source);
         prop_assert!(source.read.get() <= 2 * bytes.len() as u64 + 1000);
     }
 }

@@ -28,10 +28,10 @@ fn write_database(path: &Path) {
     let mut writer = Writer::new(File::create_new(path).unwrap()).unwrap();
     // Version 0 is a deletion.
     let mut write = |main: u64, sub: u64, key: &str, version: u64, value: &str| {
-        let mut revision = Revision { main, sub }.written();
+        let mut revision = Revision { main, sub }.encode();
         revision.extend((version == 0).then_some(b't'));
         let stored = KeyValue { key: key.as_bytes(), version, value: value.as_bytes(), ..KeyValue::default() };
-        writer.put(&revision, &stored.written()).unwrap();
+        writer.put(&revision, &stored.encode()).unwrap();
     };
     let namespace = |deleted: Option<&str>| json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "shop", "deletionTimestamp": deleted}});
     let billing: Vec<String> = (10..56).map(|number| format!("/registry/configmaps/billing/{number}")).collect();
@@ -49,7 +49,7 @@ fn write_database(path: &Path) {
         write(main, 0, key, 0, "");
     }
     writer.end_bucket(b"key").unwrap();
-    writer.put(b"finishedCompactRev", &Revision::first_of(COMPACTED).written()).unwrap();
+    writer.put(b"finishedCompactRev", &Revision::first_of(COMPACTED).encode()).unwrap();
     writer.end_bucket(b"meta").unwrap();
     writer.finish().unwrap();
 }

@@ -207,7 +207,7 @@ fn cluster_of_a_backup_is_not_guessed_if_no_member_responds() {
         let mut strange = all[0].clone();
         strange.manifest.name = "strange".to_owned();
         strange.manifest.source.cluster_id = None;
-        strange.manifest.how = etcdops::etcd_files::How::Added;
+        strange.manifest.how = etcdops::etcd_files::BackupMethod::Added;
         for member in &mut strange.manifest.content.members {
             member.id.0 ^= 0xf00d;
             member.name = format!("elsewhere-{}", member.name);

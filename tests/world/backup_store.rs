@@ -7,11 +7,11 @@ use super::state::{FileEntry, State};
 use super::traffic::KeyHistory;
 use etcdops::cluster::member::Id;
 use etcdops::cluster::version::Version;
-use etcdops::etcd_files::off_site::SentTo;
+use etcdops::etcd_files::off_site::DestinationRecord;
 use etcdops::etcd_files::wal::Position;
 use etcdops::etcd_files::{
-    BackupContent, BackupList, BackupSource, BootVerification, ClientData, Extracted, Forced, Form, How, Manifest,
-    StoredBackup, Verified, manifest,
+    BackupContent, BackupList, BackupMethod, BackupSource, BootVerification, ClientData, Extracted, ForcedIds, Form,
+    Manifest, StoredBackup, Verified, manifest,
 };
 use etcdops::op::backup_store::{Fetch, Salvage, TakeSnapshot};
 use etcdops::op::{BackupStoreOp, BackupStoreResponse, CallError, EtcdOp, Fault};
@@ -54,7 +54,7 @@ impl State {
             BackupStoreOp::SyncOffSite { .. } => {
                 let good: Vec<StoredBackup> =
                     self.backups.iter().filter(|backup| backup.manifest.is_good()).cloned().collect();
-                self.upload_record.places.insert(OFF_SITE.to_owned(), SentTo::of(&good));
+                self.upload_record.places.insert(OFF_SITE.to_owned(), DestinationRecord::of(&good));
             }
             BackupStoreOp::Take(take) | BackupStoreOp::SaveHistory(take) => self.take_backup(take)?,
             BackupStoreOp::Fetch(fetch) => self.fetch_backup(fetch)?,
@@ -68,7 +68,7 @@ impl State {
                 manifest.verified = Some(Verified { at, run: run.clone(), digest: None, boot });
             }
             BackupStoreOp::Add(add) => {
-                let manifest = self.manifest(&add.name, How::Added);
+                let manifest = self.manifest(&add.name, BackupMethod::Added);
                 self.store_backup(manifest);
             }
             BackupStoreOp::Salvage(salvage) => {
@@ -181,7 +181,7 @@ impl State {
         self.backups.retain(|backup| !names.contains(&backup.manifest.name));
     }
 
-    fn manifest(&self, name: &str, how: How) -> Manifest {
+    fn manifest(&self, name: &str, how: BackupMethod) -> Manifest {
         Manifest {
             schema: manifest::SCHEMA.to_owned(),
             made_by: None,
@@ -255,7 +255,7 @@ impl State {
             source,
             content: self.with_alarms(content(data)),
             verified: Some(Verified { at: self.bastion_time(), run: take.run.clone(), digest: None, boot: None }),
-            ..self.manifest(&take.name, How::Live)
+            ..self.manifest(&take.name, BackupMethod::Live)
         };
         self.store_backup(manifest);
         Ok(())
@@ -288,7 +288,7 @@ impl State {
             content,
             salvaged: (!salvage.replay).then(Box::default),
             verified: Some(Verified { at: self.bastion_time(), run: salvage.run.clone(), digest: None, boot: None }),
-            ..self.manifest(&salvage.name, How::Cold)
+            ..self.manifest(&salvage.name, BackupMethod::Cold)
         })
     }
 
@@ -341,7 +341,7 @@ impl State {
                 digest: None,
                 boot: None,
             }),
-            ..self.manifest(&fetch.name, How::Cold)
+            ..self.manifest(&fetch.name, BackupMethod::Cold)
         };
 
         if let Some(data) = archived.filter(|_| fetch.form == Form::Database) {
@@ -378,8 +378,8 @@ impl State {
 }
 
 /// Simulates the IDs from `etcdctl backup`, which differ from those of every cluster.
-pub(super) fn forced_ids(data: &super::data::MemberData) -> Forced {
-    Forced { member_id: Id(data.member ^ 0x5a5a), cluster_id: Id(data.cluster ^ 0x5a5a) }
+pub(super) fn forced_ids(data: &super::data::MemberData) -> ForcedIds {
+    ForcedIds { member_id: Id(data.member ^ 0x5a5a), cluster_id: Id(data.cluster ^ 0x5a5a) }
 }
 
 /// The content of a whole data directory.

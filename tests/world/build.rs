@@ -15,7 +15,7 @@ use etcdops::base::duration::Span;
 use etcdops::cluster::host::{Clients, ClusterConfig, FreezeCommands, Host, Service, ServiceKind};
 use etcdops::cluster::inventory::ClusterEntry;
 use etcdops::cluster::version::Version;
-use etcdops::etcd_files::off_site::Sent;
+use etcdops::etcd_files::off_site::OffSiteRecord;
 
 /// The data directory of every member.
 pub(super) const DATA_DIR: &str = "/var/lib/etcd/default";
@@ -189,7 +189,7 @@ impl Builder {
             alarms: BTreeSet::new(),
             backups: Shared::default(),
             backup_store_free_space: super::backup_store::FREE_SPACE,
-            upload_record: Sent::default(),
+            upload_record: OffSiteRecord::default(),
             compacted: 0,
             history_bytes: 0,
             free_pages: BTreeMap::new(),

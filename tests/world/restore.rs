@@ -80,7 +80,7 @@ impl State {
         let version = if snapshot.version.minor < 7 { snapshot.version.min(target.version) } else { snapshot.version };
         let mut data = bootstrap_member_data(&listed, own_urls, &restore.token, version);
         let members: Vec<_> = listed.into_iter().collect();
-        data.cluster = etcdops::etcd_files::restore::cluster_id(&members, &restore.token)
+        data.cluster = etcdops::etcd_files::restore::predict_cluster_id(&members, &restore.token)
             .map_err(|reason| (Fault::Refused, reason))?;
 
         let writes = snapshot.writes.iter().copied().map(Change::Write);

@@ -7,7 +7,7 @@ use etcdops::cluster::host::ServiceKind;
 use etcdops::cluster::member::Member;
 use etcdops::cluster::version::Version;
 use etcdops::etcd_files::StoredBackup;
-use etcdops::etcd_files::off_site::Sent;
+use etcdops::etcd_files::off_site::OffSiteRecord;
 use etcdops::host::settings::Setting;
 use etcdops::op::host::{CertificateState, DetachedState, Marker};
 
@@ -82,7 +82,7 @@ pub(super) struct State {
     /// In bytes.
     pub(super) backup_store_free_space: u64,
     /// The record of off-site copies.
-    pub(super) upload_record: Sent,
+    pub(super) upload_record: OffSiteRecord,
     /// The revision up to which every store and every backup is compacted.
     pub(super) compacted: u64,
     /// Bytes of old revisions in every store.

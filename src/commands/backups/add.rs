@@ -24,7 +24,7 @@ impl BackupCommands<'_> {
         if let BackupStoreResponse::Found(Some(backup)) = added {
             let ui = &self.context.ui;
             ui.info(&backups_view::render_verified(&backup));
-            if let Some(lacks) = backup.manifest.lacks() {
+            if let Some(lacks) = backup.manifest.describe_shortcomings() {
                 ui.warn(&lacks);
             }
             if backup.manifest.is_cold() {

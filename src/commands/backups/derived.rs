@@ -5,7 +5,7 @@ use std::path::Path;
 use super::{BackupCommands, NOTHING_ADDED};
 use crate::base::files::sanitize_file_name;
 use crate::base::quote::quote;
-use crate::etcd_files::packing::unpack_hint;
+use crate::etcd_files::packing::suggest_unpack_command;
 use crate::op::backup_store::{DamagedData, Salvage};
 use crate::op::{BackupStoreOp, BackupStoreResponse};
 use crate::procedures::backup::store::is_path;
@@ -39,7 +39,7 @@ impl BackupCommands<'_> {
         let from =
             vec![DamagedData { host: None, data: data.clone(), wal_dir: log.map(|log| log.display().to_string()) }];
         let salvage = Salvage { name, from, replay: false, etcd_hosts: Vec::new(), source, run: None, step: None };
-        let unpack = unpack_hint(path, "etcdops backups salvage");
+        let unpack = suggest_unpack_command(path, "etcdops backups salvage");
         self.derive(BackupStoreOp::Salvage(salvage), &data, unpack.as_deref().unwrap_or(NOTHING_ADDED)).await
     }
 
@@ -63,7 +63,7 @@ impl BackupCommands<'_> {
         if let Some(reason) = made.manifest.replay_error() {
             ui.warn(&format!("no etcd could apply the WAL: {reason}"));
         }
-        match made.manifest.lacks() {
+        match made.manifest.describe_shortcomings() {
             Some(lacks) => ui.warn(&lacks),
             None => ui.info("The backup contains every write in the WAL."),
         }

@@ -131,7 +131,7 @@ impl Entry<'_> {
             }
             Value::Object(object) => {
                 ui.data(&object_view::object(&object, ui.screen.data_width()));
-                ui.hint(&match object.manifest() {
+                ui.hint(&match object.to_manifest() {
                     Some(_) => {
                         format!("print it for kubectl apply: {}", self.command("backups get", &["-o", "yaml"]))
                     }
@@ -160,7 +160,7 @@ impl Entry<'_> {
             }
         };
 
-        let Some(manifest) = object.manifest() else {
+        let Some(manifest) = object.to_manifest() else {
             return Err(refusal(&format!("unsupported kind {}", escape_line(&object.kind)))
                 .cause("-o yaml supports Secrets, ConfigMaps and custom resources.")
                 .hint(self.decode_hint()));

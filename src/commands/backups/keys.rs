@@ -8,7 +8,7 @@ use super::changes::ResourceChanges;
 use crate::base::hint::etcdops;
 use crate::base::printable::escape_key;
 use crate::etcd_files::Damage;
-use crate::etcd_files::keys::{KeyDifference, Keys, Mark, Sorted, Sorter, difference, sort_error};
+use crate::etcd_files::keys::{EntrySummary, KeyDifference, Keys, Sorted, Sorter, diff_keys, sort_error};
 use crate::procedures::keys::lookup::Among;
 use crate::session::backups::reader::{BackupReader, unreadable_backup_error};
 use crate::session::backups::revision::describe_backup;
@@ -112,12 +112,12 @@ pub(super) async fn diff(
     // A program that reads the list gets every key.
     let mut resources =
         ResourceChanges::new(ui.is_stdout_terminal() && selection.prefix.is_none() && !ui.options.quiet);
-    let compared = difference(&one, &other, &selection, |change, key| {
+    let compared = diff_keys(&one, &other, &selection, |change, key| {
         let kind = KINDS.iter().position(|(kind, ..)| *kind == change).unwrap_or_default();
         counts[kind] += 1;
         if ui.is_json() {
             let marked = [&[u8::try_from(kind).unwrap_or_default()], key].concat();
-            return by_kind.push(&marked, Mark::default()).map_err(|error| sort_error(&error));
+            return by_kind.push(&marked, EntrySummary::default()).map_err(|error| sort_error(&error));
         }
         if resources.count(key, kind) {
             lines.push(format!("{} {}", KINDS[kind].2, escape_key(key)));
@@ -129,7 +129,7 @@ pub(super) async fn diff(
     compared.map_err(damaged)?;
 
     if ui.is_json() {
-        let sorted = by_kind.sorted().map_err(|error| damaged(sort_error(&error)))?;
+        let sorted = by_kind.into_sorted().map_err(|error| damaged(sort_error(&error)))?;
         let names = [("from", old), ("to", new)].map(|(name, backup)| (name, backup.manifest.name.as_str()));
         differences(ui, &names, sorted).map_err(damaged)?;
         return Ok(Exit::Done);

@@ -141,7 +141,7 @@ impl BackupCommands<'_> {
             }
         }
 
-        crate::etcd_files::off_site::newest_first(&mut all.backups);
+        crate::etcd_files::off_site::sort_newest_first(&mut all.backups);
         all.backups.dedup_by(|one, other| one.manifest.name == other.manifest.name);
         if all.backups.is_empty() {
             return Err(Failure::refused("no off-site copies found").hint("etcdops config check"));

@@ -120,7 +120,7 @@ fn is_newest(backup_list: &BackupList, backup: &StoredBackup, now: Timestamp) ->
     let newest = |fits: fn(&Manifest) -> bool| {
         let good = |other: &Manifest| other.source.cluster_id == cluster && other.is_good() && fits(other);
         let good = || backup_list.regular().filter(|other| good(&other.manifest));
-        let dated = good().find(|other| !other.manifest.is_ahead(now));
+        let dated = good().find(|other| !other.manifest.is_dated_in_future(now));
         dated.or_else(|| good().next())
     };
     [newest(|_| true), newest(Manifest::is_restorable), backup_list.default_for_restore(cluster, now)]

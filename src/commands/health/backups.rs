@@ -7,7 +7,7 @@ use tokio::task::JoinHandle;
 use crate::base::hint::etcdops;
 use crate::cluster::inventory::Origin;
 use crate::cluster::observed::Observed;
-use crate::etcd_files::off_site::Sent;
+use crate::etcd_files::off_site::OffSiteRecord;
 use crate::etcd_files::{BackupList, Lineage};
 use crate::findings::problem::{Code, Problem, warning};
 use crate::op::CallError;
@@ -19,7 +19,7 @@ use crate::session::settings::Settings;
 /// The backup store, read in parallel: it may be on a file server that never responds.
 #[derive(Default)]
 pub(super) struct BackupStoreReading {
-    reading: Option<JoinHandle<Result<(BackupList, Sent), CallError>>>,
+    reading: Option<JoinHandle<Result<(BackupList, OffSiteRecord), CallError>>>,
     /// It did not respond in time before, and is no longer waited for.
     late: bool,
     /// What it has; nothing if there is no backup store. `None`: not known.

@@ -2,7 +2,7 @@
 
 use super::from_backup::Chosen;
 use super::{BACKUP_TIMEOUT, Restorer};
-use crate::etcd_files::off_site::{is_url, newest_first};
+use crate::etcd_files::off_site::{is_url, sort_newest_first};
 use crate::etcd_files::{BackupList, StoredBackup};
 use crate::op::{BackupStoreOp, BackupStoreResponse};
 use crate::session::backups::backup_list_of;
@@ -82,7 +82,7 @@ pub(super) async fn with_copies(restorer: &Restorer<'_>, mut all: BackupList) ->
         }
     }
 
-    newest_first(&mut all.backups);
+    sort_newest_first(&mut all.backups);
     all
 }
 

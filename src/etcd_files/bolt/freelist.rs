@@ -27,7 +27,7 @@ impl<S: ReadAt + ?Sized> Database<'_, S> {
             self.source
                 .read_at(id * size, &mut bytes)
                 .map(|()| bytes)
-                .map_err(|error| Damage::reading(Some(id), &error))
+                .map_err(|error| Damage::from_read_error(Some(id), &error))
         };
         let header = read(HEADER_SIZE)?;
         if u64_at(&header, 0) != id || u16_at(&header, 8) != FREELIST {

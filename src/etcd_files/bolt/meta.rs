@@ -84,7 +84,7 @@ pub(super) fn guess_page_size<S: ReadAt + ?Sized>(source: &S) -> u32 {
 fn read_page<S: ReadAt + ?Sized>(source: &S, offset: u32, number: u64) -> Result<Meta, Damage> {
     let offset = u64::from(offset);
     let mut bytes = [0; HEADER_SIZE + BODY_SIZE];
-    source.read_at(offset, &mut bytes).map_err(|error| Damage::reading(Some(number), &error))?;
+    source.read_at(offset, &mut bytes).map_err(|error| Damage::from_read_error(Some(number), &error))?;
     parse(&bytes, offset, number).map_err(|reason| Damage::page(number, reason))
 }
 

@@ -132,7 +132,7 @@ impl<'a, S: ReadAt + ?Sized> Database<'a, S> {
         let mut first_page = vec![0; usize::try_from(size).unwrap_or_default()];
         let read = |offset: u64, part: &mut [u8]| {
             let read = self.source.read_at(id * size + offset, part);
-            read.map_err(|error| Damage::reading(Some(id), &error))
+            read.map_err(|error| Damage::from_read_error(Some(id), &error))
         };
         self.check_id(id)?;
         read(0, &mut first_page)?;
@@ -154,7 +154,7 @@ impl<'a, S: ReadAt + ?Sized> Database<'a, S> {
         // The buffer never shrinks, because growing it again would fill it with zeros again.
         buffer.resize(buffer.len().max(first), 0);
         let read = |offset: u64, part: &mut [u8]| {
-            self.source.read_at(offset, part).map_err(|error| Damage::reading(Some(id), &error))
+            self.source.read_at(offset, part).map_err(|error| Damage::from_read_error(Some(id), &error))
         };
         read(id * size, &mut buffer[..first])?;
         let node_size = page::read_node_size(id, &buffer[..first], &self.meta)?;

@@ -16,7 +16,7 @@ pub enum KeyDifference {
 }
 
 /// Visits every changed key, in order. Compares values, not revisions: a key that was written again with the same value has not changed.
-pub fn difference<A: ReadAt + ?Sized, B: ReadAt + ?Sized>(
+pub fn diff_keys<A: ReadAt + ?Sized, B: ReadAt + ?Sized>(
     from: &A,
     to: &B,
     selection: &Selection,

@@ -24,22 +24,22 @@ use super::damage::Damage;
 use super::key_value::{KeyValue, Revision, RevisionKey};
 use super::source::ReadAt;
 
-pub use difference::{KeyDifference, difference};
-pub use revisions::revisions;
+pub use difference::{KeyDifference, diff_keys};
+pub use revisions::read_revision_range;
 pub use rewind::{REVIVED_LEASE_TTL, write_rewound};
-pub use rewrite::rewrite;
-pub use selection::{Selection, namespace_of};
-pub use sorter::{Mark, Sorted, Sorter};
+pub use rewrite::write_logical_copy;
+pub use selection::{Selection, parse_namespace};
+pub use sorter::{EntrySummary, Sorted, Sorter};
 pub use stored::DatabasePart;
 pub use values::KeyValues;
-pub use weight::{SpaceUsage, Weight, Weights, weigh};
+pub use weight::{SpaceUsage, Weight, Weights, measure_space_usage};
 
 /// A key with its history.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct KeyHistory {
     pub key: Vec<u8>,
     /// Its last entry; `None`: the key was deleted.
-    pub latest: Option<Mark>,
+    pub latest: Option<EntrySummary>,
     /// The number of superseded revisions and tombstones.
     pub old_entries: u64,
     pub old_bytes: u64,
@@ -69,17 +69,18 @@ impl Keys {
     ) -> Result<Self, Damage> {
         let mut sorter = Sorter::default();
         for_each_entry(source, |DatabaseEntry { revision, deleted, stored, bytes }| {
-            if !selection.has(stored.key) {
+            if !selection.contains(stored.key) {
                 return Ok(());
             }
-            let mark = Mark { revision, deleted, leased: stored.lease != 0, bytes, value: fingerprint(&stored) };
+            let mark =
+                EntrySummary { revision, deleted, leased: stored.lease != 0, bytes, value: fingerprint(&stored) };
             sorter.push(stored.key, mark).map_err(|error| sort_error(&error))
         })?;
-        sorter.sorted().map(Self).map_err(|error| sort_error(&error))
+        sorter.into_sorted().map(Self).map_err(|error| sort_error(&error))
     }
 
     /// The next key that exists at the last revision.
-    pub fn next_present(&mut self) -> Result<Option<(Vec<u8>, Mark)>, Damage> {
+    pub fn next_present(&mut self) -> Result<Option<(Vec<u8>, EntrySummary)>, Damage> {
         for history in &mut *self {
             let history = history?;
             if let Some(latest) = history.latest {

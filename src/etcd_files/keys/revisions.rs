@@ -9,7 +9,7 @@ use crate::etcd_files::manifest::Manifest;
 use crate::etcd_files::source::ReadAt;
 
 /// The revisions for which etcd would serve a read: from the compacted one to the last one.
-pub fn revisions<S: ReadAt + ?Sized>(source: &S) -> Result<RangeInclusive<u64>, Damage> {
+pub fn read_revision_range<S: ReadAt + ?Sized>(source: &S) -> Result<RangeInclusive<u64>, Damage> {
     let database = Database::open(source)?;
     let main = |key: Option<Vec<u8>>| key.as_deref().map_or(0, parse_main_revision);
     let mut oldest = 1;

@@ -3,7 +3,7 @@
 use std::fs::File;
 use std::io;
 
-use super::{Keys, Mark, Selection, Sorted, Sorter, sort_error};
+use super::{EntrySummary, Keys, Selection, Sorted, Sorter, sort_error};
 use crate::etcd_files::bolt::{Database, Writer};
 use crate::etcd_files::damage::Damage;
 use crate::etcd_files::key_value::push_varint;
@@ -45,11 +45,11 @@ fn collect_leases_in_use<S: ReadAt + ?Sized>(source: &S) -> Result<Sorted, Damag
         if mark.leased {
             let lease = mark.value;
             leases
-                .push(&lease.to_be_bytes(), Mark { value: lease, ..Mark::default() })
+                .push(&lease.to_be_bytes(), EntrySummary { value: lease, ..EntrySummary::default() })
                 .map_err(|error| sort_error(&error))?;
         }
     }
-    leases.sorted().map_err(|error| sort_error(&error))
+    leases.into_sorted().map_err(|error| sort_error(&error))
 }
 
 /// Writes the needed leases that sort before the stored lease `next`, or all remaining ones.

@@ -6,7 +6,7 @@
 use std::fs::File;
 use std::io;
 
-use super::{Keys, Mark, Selection, Sorted, Sorter, sort_error};
+use super::{EntrySummary, Keys, Selection, Sorted, Sorter, sort_error};
 use crate::etcd_files::bolt::{Database, Writer};
 use crate::etcd_files::damage::Damage;
 use crate::etcd_files::key_value::{Revision, parse_main_revision};
@@ -17,7 +17,7 @@ use crate::etcd_files::source::ReadAt;
 const KEPT_BUCKETS: [&[u8]; 5] = [b"auth", b"authRoles", b"authUsers", b"lease", b"members"];
 
 /// Writes a snapshot into the empty file `to`.
-pub fn rewrite<S: ReadAt + ?Sized>(source: &S, to: File) -> Result<File, Damage> {
+pub fn write_logical_copy<S: ReadAt + ?Sized>(source: &S, to: File) -> Result<File, Damage> {
     let database = Database::open(source)?;
     let mut visited = database.new_visited_set();
     let buckets = database.read_buckets(&mut visited)?;
@@ -64,10 +64,10 @@ fn collect_latest_revisions<S: ReadAt + ?Sized>(source: &S) -> Result<Sorted, Da
     let mut keys = Keys::read(source, &Selection::default())?;
     let mut revisions = Sorter::default();
     while let Some((_, mark)) = keys.next_present()? {
-        let written = revisions.push(&mark.revision.written(), Mark::default());
+        let written = revisions.push(&mark.revision.encode(), EntrySummary::default());
         written.map_err(|error| sort_error(&error))?;
     }
-    revisions.sorted().map_err(|error| sort_error(&error))
+    revisions.into_sorted().map_err(|error| sort_error(&error))
 }
 
 /// Marks the history as compacted, so that clients that watch from an earlier revision read everything again. If a compaction has dropped the last
@@ -75,8 +75,8 @@ fn collect_latest_revisions<S: ReadAt + ?Sized>(source: &S) -> Result<Sorted, Da
 fn mark_compacted(writer: &mut Writer, last_key: &[u8], old_compaction: &[u8]) -> io::Result<()> {
     let before_last = parse_main_revision(last_key).saturating_sub(1);
     let compacted = Revision::first_of(before_last.max(parse_main_revision(old_compaction)));
-    writer.put(b"finishedCompactRev", &compacted.written())?;
-    writer.put(b"scheduledCompactRev", &compacted.written())
+    writer.put(b"finishedCompactRev", &compacted.encode())?;
+    writer.put(b"scheduledCompactRev", &compacted.encode())
 }
 
 fn write_error(error: &io::Error) -> Damage {

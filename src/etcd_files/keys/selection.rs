@@ -16,12 +16,12 @@ pub struct Selection {
 }
 
 impl Selection {
-    pub fn has(&self, key: &[u8]) -> bool {
+    pub fn contains(&self, key: &[u8]) -> bool {
         self.prefix.as_ref().is_none_or(|prefix| key.starts_with(&unescape_key(prefix)))
             && self.key.as_ref().is_none_or(|only| *key == *unescape_key(only))
             && self.namespace.as_ref().is_none_or(|name| {
                 key.strip_prefix(NAMESPACES_PREFIX) == Some(name.as_bytes())
-                    || namespace_of(key) == Some(name.as_bytes())
+                    || parse_namespace(key) == Some(name.as_bytes())
             })
     }
 
@@ -56,7 +56,7 @@ const NAMESPACES_PREFIX: &[u8] = b"/registry/namespaces/";
 
 /// The namespace in the key of a Kubernetes object, `/registry/KIND/NAMESPACE/OBJECT`. KIND has two parts for services and for kinds with a group,
 /// whose name has a dot.
-pub fn namespace_of(key: &[u8]) -> Option<&[u8]> {
+pub fn parse_namespace(key: &[u8]) -> Option<&[u8]> {
     let rest = key.strip_prefix(REGISTRY_PREFIX.as_bytes())?;
     let parts: Vec<&[u8]> = rest.split(|byte| *byte == b'/').collect();
     match parts.as_slice() {
@@ -81,7 +81,7 @@ mod tests {
             "/registry/services/endpoints/shop/web",
             "/registry/stable.example.com/crontabs/shop/nightly",
         ] {
-            assert!(shop.has(key.as_bytes()), "{key}");
+            assert!(shop.contains(key.as_bytes()), "{key}");
         }
         for key in [
             "/registry/namespaces/shopping",
@@ -91,18 +91,18 @@ mod tests {
             "/registry/services/specs/other/shop",
             "/shop/pods/shop/web",
         ] {
-            assert!(!shop.has(key.as_bytes()), "{key}");
+            assert!(!shop.contains(key.as_bytes()), "{key}");
         }
     }
 
     #[test]
     fn a_key_that_is_not_utf8_is_named_as_it_is_shown() {
         let below = |prefix: &str| Selection { prefix: Some(prefix.to_owned()), ..Selection::default() };
-        assert!(below("\\xff").has(b"\xff\xff") && !below("\\xff").has(b"\\xff"));
+        assert!(below("\\xff").contains(b"\xff\xff") && !below("\\xff").contains(b"\\xff"));
         assert_eq!(below("\\xff\\xff").range(), (b"\xff\xff".to_vec(), Vec::new()));
         assert_eq!(below("a\\xff").range(), (b"a\xff".to_vec(), b"b".to_vec()));
         let one = Selection { key: Some("a\\xfe".to_owned()), ..Selection::default() };
-        assert!(one.has(b"a\xfe") && !one.has(b"a\\xfe"));
+        assert!(one.contains(b"a\xfe") && !one.contains(b"a\\xfe"));
         assert_eq!(one.range(), (b"a\xfe".to_vec(), b"a\xfe\0".to_vec()));
     }
 

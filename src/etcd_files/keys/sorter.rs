@@ -18,7 +18,7 @@ const BUFFER_SIZE: usize = 64 << 10;
 
 /// One entry of a key, without its value.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Mark {
+pub struct EntrySummary {
     pub revision: Revision,
     pub deleted: bool,
     /// It disappears with a lease.
@@ -32,7 +32,7 @@ pub struct Mark {
 /// Bytes of a mark in the temporary file.
 const MARK_SIZE: usize = 33;
 
-impl Mark {
+impl EntrySummary {
     fn encode(&self) -> [u8; MARK_SIZE] {
         let mut bytes = [0; MARK_SIZE];
         let numbers = [self.revision.main, self.revision.sub, self.bytes, self.value];
@@ -71,7 +71,7 @@ pub struct Sorter {
 struct BufferedEntry {
     /// The bytes of its key in `names`.
     key: Range<usize>,
-    mark: Mark,
+    mark: EntrySummary,
 }
 
 /// The sorted parts that no longer fit into memory.
@@ -92,7 +92,7 @@ impl Sorter {
         Self { memory_limit, names: Vec::new(), entries: Vec::new(), spilled: None }
     }
 
-    pub fn push(&mut self, key: &[u8], mark: Mark) -> io::Result<()> {
+    pub fn push(&mut self, key: &[u8], mark: EntrySummary) -> io::Result<()> {
         let used = self.names.len() + self.entries.len() * size_of::<BufferedEntry>();
         if used + key.len() > self.memory_limit && !self.entries.is_empty() {
             self.spill()?;
@@ -133,7 +133,7 @@ impl Sorter {
     }
 
     /// All entries, sorted by key and revision.
-    pub fn sorted(mut self) -> io::Result<Sorted> {
+    pub fn into_sorted(mut self) -> io::Result<Sorted> {
         self.sort();
         let mut parts: Vec<SortedPart> = Vec::new();
         if let Some(spilled) = self.spilled.take() {
@@ -176,7 +176,7 @@ enum SortedPart {
 }
 
 impl SortedPart {
-    fn next(&mut self) -> io::Result<Option<(Vec<u8>, Mark)>> {
+    fn next(&mut self) -> io::Result<Option<(Vec<u8>, EntrySummary)>> {
         match self {
             Self::Memory { names, entries } => {
                 let next = entries.next();
@@ -192,7 +192,7 @@ impl SortedPart {
                 file.read_exact(&mut mark)?;
                 let mut key = vec![0; usize::try_from(u32::from_le_bytes(length)).map_err(io::Error::other)?];
                 file.read_exact(&mut key)?;
-                Ok(Some((key, Mark::decode(&mark))))
+                Ok(Some((key, EntrySummary::decode(&mark))))
             }
         }
     }
@@ -202,7 +202,7 @@ impl SortedPart {
 pub struct Sorted {
     parts: Vec<SortedPart>,
     /// The next entry of each part.
-    heads: BinaryHeap<Reverse<(Vec<u8>, Mark, usize)>>,
+    heads: BinaryHeap<Reverse<(Vec<u8>, EntrySummary, usize)>>,
 }
 
 impl Sorted {
@@ -213,7 +213,7 @@ impl Sorted {
 }
 
 impl Iterator for Sorted {
-    type Item = io::Result<(Vec<u8>, Mark)>;
+    type Item = io::Result<(Vec<u8>, EntrySummary)>;
 
     fn next(&mut self) -> Option<Self::Item> {
         let Reverse((key, mark, number)) = self.heads.pop()?;
@@ -231,7 +231,7 @@ mod tests {
 
     #[test]
     fn entries_are_sorted_in_memory_and_in_the_file() {
-        let mark = |main| Mark {
+        let mark = |main| EntrySummary {
             revision: Revision { main, sub: 1 },
             deleted: main % 3 == 0,
             leased: main % 2 == 0,
@@ -240,7 +240,7 @@ mod tests {
         };
         // A key, one that continues it, an empty one, and one with bytes that are not text.
         let keys: [&[u8]; 5] = [b"b", b"a", b"", b"a/b", b"a\xff\x00"];
-        let mut expected: Vec<(Vec<u8>, Mark)> = Vec::new();
+        let mut expected: Vec<(Vec<u8>, EntrySummary)> = Vec::new();
         for main in 0..200 {
             let place = usize::try_from(main * 7 % 5).unwrap();
             expected.push((keys[place].to_vec(), mark(main)));
@@ -251,7 +251,7 @@ mod tests {
                 sorter.push(key, *mark).unwrap();
             }
             assert_eq!(sorter.spilled.is_some(), memory_limit < MEMORY_LIMIT);
-            let found: Vec<_> = sorter.sorted().unwrap().map(Result::unwrap).collect();
+            let found: Vec<_> = sorter.into_sorted().unwrap().map(Result::unwrap).collect();
             let mut expected = expected.clone();
             expected.sort();
             assert_eq!(found, expected, "{memory_limit}");

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::io;
 use std::path::Path;
 
-use super::revisions;
+use super::read_revision_range;
 use crate::base::directory;
-use crate::etcd_files::archive::{entries, is_archive};
+use crate::etcd_files::archive::{is_archive, list_contiguous_files};
 use crate::etcd_files::bolt::{Database, Edit, Patch};
 use crate::etcd_files::damage::Damage;
 use crate::etcd_files::data_dir::find_database;
@@ -43,12 +43,12 @@ impl DatabasePart {
     /// history, and stay as they are.
     pub fn as_of(self, revision: Option<u64>) -> Result<Self, Damage> {
         let Some(revision) = revision else { return Ok(self) };
-        let available = revisions(&self.part)?;
+        let available = read_revision_range(&self.part)?;
         if !available.contains(&revision) {
             let (oldest, newest) = available.into_inner();
             return Err(Damage::file(format!("it has the revisions {oldest} to {newest}, but not {revision}")));
         }
-        let end = Edit::Truncate(Revision::first_of(revision.saturating_add(1)).written());
+        let end = Edit::Truncate(Revision::first_of(revision.saturating_add(1)).encode());
         let patch = Database::open(&self.part)?.patch_buckets(&BTreeMap::from([(&b"key"[..], end)]))?;
         Ok(Self { patch: Some(patch), ..self })
     }
@@ -61,7 +61,7 @@ impl DatabasePart {
             return Ok(Self::new(file, 0, size));
         }
 
-        let entries = entries(&file)?;
+        let entries = list_contiguous_files(&file)?;
         let database = find_database(&entries).ok_or_else(|| Damage::file("the archive has no database"))?;
         Ok(Self::new(file, database.offset, database.size))
     }

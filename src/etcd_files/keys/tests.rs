@@ -8,7 +8,7 @@ use super::*;
 fn build_database(entries: &[(&str, Option<&str>)]) -> FileSource {
     let mut writer = Writer::new(tempfile::tempfile().unwrap()).unwrap();
     for (main, (key, value)) in (2..).zip(entries) {
-        let mut revision = Revision { main, sub: 0 }.written();
+        let mut revision = Revision { main, sub: 0 }.encode();
         let stored = KeyValue {
             key: key.as_bytes(),
             created: main,
@@ -20,7 +20,7 @@ fn build_database(entries: &[(&str, Option<&str>)]) -> FileSource {
         if value.is_none() {
             revision.push(b't');
         }
-        writer.put(&revision, &stored.written()).unwrap();
+        writer.put(&revision, &stored.encode()).unwrap();
     }
     writer.end_bucket(b"key").unwrap();
     FileSource::new(writer.finish().unwrap()).unwrap()
@@ -31,8 +31,8 @@ fn list_keys(source: &FileSource) -> Vec<String> {
     let values = KeyValues::open(source).unwrap();
     let mut found = Vec::new();
     while let Some((key, latest)) = keys.next_present().unwrap() {
-        let value = values.at(latest.revision, &key).unwrap();
-        assert!(values.at(latest.revision, b"/another").is_err());
+        let value = values.read_at_revision(latest.revision, &key).unwrap();
+        assert!(values.read_at_revision(latest.revision, b"/another").is_err());
         let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
         found.push(format!("{}={}", text(&key), text(&value)));
     }
@@ -74,7 +74,7 @@ fn a_database_is_read_and_copied_as_of_any_revision() {
         for main in 2..count + 2 {
             let (key, value) = (main.to_be_bytes(), vec![7; value]);
             let stored = KeyValue { key: &key, value: &value, lease: main, ..KeyValue::default() };
-            writer.put(&Revision::first_of(main).written(), &stored.written()).unwrap();
+            writer.put(&Revision::first_of(main).encode(), &stored.encode()).unwrap();
         }
         writer.end_bucket(b"key").unwrap();
         for lease in (2..count + 2).step_by(2) {
@@ -90,7 +90,7 @@ fn a_database_is_read_and_copied_as_of_any_revision() {
         assert!(as_of(count + 2).is_err());
 
         let copy = write_rewound(&as_of(count).unwrap(), tempfile::tempfile().unwrap()).unwrap();
-        assert_eq!(revisions(&copy).unwrap(), 1..=count);
+        assert_eq!(read_revision_range(&copy).unwrap(), 1..=count);
         let database = Database::open(&copy).unwrap();
         let leases = database.read_buckets(&mut database.new_visited_set()).unwrap().remove(1);
         let record = |lease: u64| database.get(&leases, &lease.to_be_bytes()).unwrap();
@@ -104,7 +104,7 @@ fn a_database_is_read_and_copied_as_of_any_revision() {
 fn a_difference_compares_values_not_revisions() {
     let selection = Selection { prefix: Some("/a/".to_owned()), ..Selection::default() };
     let mut found = Vec::new();
-    difference(&build_database(OLD), &build_database(NEW), &selection, |change, key| {
+    diff_keys(&build_database(OLD), &build_database(NEW), &selection, |change, key| {
         let sign = match change {
             KeyDifference::Added => '+',
             KeyDifference::Changed => '~',
@@ -119,7 +119,7 @@ fn a_difference_compares_values_not_revisions() {
 
 #[test]
 fn the_size_of_a_prefix_includes_its_history() {
-    let weights = weigh(&build_database(OLD), &Selection::default(), 1).unwrap().prefixes;
+    let weights = measure_space_usage(&build_database(OLD), &Selection::default(), 1).unwrap().prefixes;
     let below = weights[&b"/a/"[..]];
     assert_eq!((below.keys, below.old, weights[&b"/b/"[..]].keys), (3, 2, 1));
     assert!(below.bytes > 3 * 17 && below.old_bytes > 0);

@@ -18,8 +18,8 @@ impl<'a, S: ReadAt + ?Sized> KeyValues<'a, S> {
     }
 
     /// Reads the value that this key got at this revision. It is an error if the revision has another key: then the file was replaced.
-    pub fn at(&self, revision: Revision, key: &[u8]) -> Result<Vec<u8>, Damage> {
-        let found = self.database.get(&self.bucket, &revision.written())?;
+    pub fn read_at_revision(&self, revision: Revision, key: &[u8]) -> Result<Vec<u8>, Damage> {
+        let found = self.database.get(&self.bucket, &revision.encode())?;
         let stored = found.as_deref().and_then(KeyValue::decode);
         match stored.filter(|stored| stored.key == key) {
             Some(stored) => Ok(stored.value.to_vec()),

@@ -51,7 +51,11 @@ pub struct SpaceUsage {
 }
 
 /// Adds up the entries of a database. A prefix consists of up to `prefix_depth` parts of a key, each ended by `/`.
-pub fn weigh<S: ReadAt + ?Sized>(source: &S, selection: &Selection, prefix_depth: usize) -> Result<SpaceUsage, Damage> {
+pub fn measure_space_usage<S: ReadAt + ?Sized>(
+    source: &S,
+    selection: &Selection,
+    prefix_depth: usize,
+) -> Result<SpaceUsage, Damage> {
     let mut weights = Weights::new();
     let mut largest_keys: Vec<(Vec<u8>, Weight)> = Vec::new();
     for history in Keys::read(source, selection)? {

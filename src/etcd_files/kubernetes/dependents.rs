@@ -11,14 +11,14 @@ const OWNER_REFERENCES: [u64; 3] = [2, 1, 13];
 
 impl Object {
     /// The claim of a bound PersistentVolume whose storage is erased when that claim is missing.
-    pub fn reclaimed_without(&self) -> Option<ClaimReference> {
+    pub fn find_claim_guarding_storage(&self) -> Option<ClaimReference> {
         let claim = self.claim_reference().filter(|claim| !claim.uid.is_empty())?;
         matches!(self.reclaim_policy()?.as_str(), "Delete" | "Recycle").then_some(claim)
     }
 }
 
 /// The stored value of an object without its owner references, if it is a readable object.
-pub fn without_owners(value: &[u8]) -> Option<Vec<u8>> {
+pub fn remove_owner_references(value: &[u8]) -> Option<Vec<u8>> {
     if let Some(envelope) = value.strip_prefix(MAGIC) {
         return Some([MAGIC, remove_field(envelope, &OWNER_REFERENCES)?.as_slice()].concat());
     }
@@ -82,12 +82,13 @@ mod tests {
     #[test]
     fn only_the_owner_references_are_removed() {
         assert_eq!(Object::parse(&claim(2)).unwrap().metadata.owner_references.len(), 2);
-        assert_eq!(without_owners(&claim(2)), Some(claim(0)));
-        assert_eq!(without_owners(&claim(2)[..60]), None);
-        assert_eq!(without_owners(b"k8s:enc:aescbc:v1:key1:x"), None);
+        assert_eq!(remove_owner_references(&claim(2)), Some(claim(0)));
+        assert_eq!(remove_owner_references(&claim(2)[..60]), None);
+        assert_eq!(remove_owner_references(b"k8s:enc:aescbc:v1:key1:x"), None);
 
         let owned = json!({"kind": "K", "metadata": {"name": "a", "ownerReferences": [{"uid": "1"}]}});
-        let stripped: Json = serde_json::from_slice(&without_owners(owned.to_string().as_bytes()).unwrap()).unwrap();
+        let stripped: Json =
+            serde_json::from_slice(&remove_owner_references(owned.to_string().as_bytes()).unwrap()).unwrap();
         assert_eq!(stripped, json!({"kind": "K", "metadata": {"name": "a"}}));
     }
 }

@@ -59,8 +59,11 @@ impl Edition {
 
     pub fn of_object(object: &Object) -> Self {
         let metadata = object.body.message().get((METADATA, "metadata"));
-        let mut edition =
-            Self { content: hash_content(object, metadata), identity: digest(&object.metadata.uid), ..Self::default() };
+        let mut edition = Self {
+            content: hash_content(object, metadata),
+            identity: compute_stable_hash(&object.metadata.uid),
+            ..Self::default()
+        };
         let is_controlled = object.metadata.owner_references.iter().any(|owner| owner.controller);
         for entry in metadata.map(|metadata| metadata.list((17, "managedFields"))).unwrap_or_default() {
             let manager = entry.text((1, "manager"));
@@ -73,8 +76,8 @@ impl Edition {
                 // The API server reorders the entries, which does not change a sum.
                 let sum = if is_user { &mut edition.users } else { &mut edition.controllers };
                 *sum = sum.wrapping_add(match entry {
-                    Message::Protobuf(bytes) => digest(bytes),
-                    Message::Json(json) => digest(json.to_string()),
+                    Message::Protobuf(bytes) => compute_stable_hash(bytes),
+                    Message::Json(json) => compute_stable_hash(json.to_string()),
                 });
             }
         }
@@ -99,7 +102,7 @@ impl Edition {
 }
 
 /// A 64-bit hash that is the same in every process.
-pub fn digest(bytes: impl AsRef<[u8]>) -> u64 {
+pub fn compute_stable_hash(bytes: impl AsRef<[u8]>) -> u64 {
     truncate_hash(&blake3::hash(bytes.as_ref()))
 }
 

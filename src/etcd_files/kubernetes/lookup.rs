@@ -66,7 +66,7 @@ impl<'n> ObjectName<'n> {
     }
 
     /// `None`: the key is not worth suggesting.
-    pub fn likeness(&self, path: KeyPath<'_>) -> Option<Likeness> {
+    pub fn rate_likeness(&self, path: KeyPath<'_>) -> Option<Likeness> {
         let same_namespace = path.namespace.is_none_or(|namespace| namespace == self.namespace);
         match (path.name == self.name, self.is_resource_of(path), same_namespace) {
             (true, true, true) if path.group.is_none() => Some(Likeness::Same),
@@ -125,7 +125,7 @@ mod tests {
             ("cm/conf", "secrets/other/conf", None),
         ] {
             let name = ObjectName::parse(text, Some("shop")).unwrap();
-            assert_eq!(name.likeness(path(&format!("/registry/{key}"))), expected, "{text}");
+            assert_eq!(name.rate_likeness(path(&format!("/registry/{key}"))), expected, "{text}");
         }
         for text in ["conf", "/conf", "cm/", "cm/shop/conf"] {
             assert_eq!(ObjectName::parse(text, None), None, "{text}");
@@ -136,7 +136,7 @@ mod tests {
     fn a_guessed_key_names_the_same_object() {
         for (guess, key) in [("services/shop/a", "services/specs/shop/a"), ("nodes/a", "minions/a")] {
             let (guess, key) = (format!("/registry/{guess}"), format!("/registry/{key}"));
-            assert_eq!(ObjectName::of(path(&guess)).likeness(path(&key)), Some(Likeness::Same));
+            assert_eq!(ObjectName::of(path(&guess)).rate_likeness(path(&key)), Some(Likeness::Same));
         }
     }
 }

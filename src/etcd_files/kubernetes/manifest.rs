@@ -17,7 +17,7 @@ impl Object {
     /// The object without its status. Of its metadata, only the name, namespace, labels and annotations remain.
     ///
     /// `None`: converting it needs the schema of its kind.
-    pub fn manifest(&self) -> Option<Json> {
+    pub fn to_manifest(&self) -> Option<Json> {
         let message = self.body.message();
         let fields: Vec<(&str, Json)> = match &self.body {
             _ if STORAGE_ONLY.contains(&self.api_version.as_str()) => return None,

@@ -17,9 +17,9 @@ mod yaml;
 #[cfg(test)]
 mod tests;
 
-pub use dependents::without_owners;
+pub use dependents::remove_owner_references;
 pub use detect::has_kubernetes;
-pub use edition::{Edition, digest};
+pub use edition::{Edition, compute_stable_hash};
 pub use key_path::{KeyPath, REGISTRY};
 pub use lookup::{Likeness, ObjectName};
 pub use metadata::{Metadata, OwnerReference};

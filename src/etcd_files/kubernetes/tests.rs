@@ -104,7 +104,7 @@ fn volumes_claims_and_definitions_name_their_counterparts() {
 fn a_manifest_keeps_the_data_and_drops_what_the_server_assigned() {
     let entry = |field, key: &str, value: &[u8]| nested(field, &[bytes(1, key), bytes(2, value)]);
     let manifest = |kind, fields: &[Vec<u8>]| {
-        Object::parse(&stored("v1", kind, &[full_metadata(), fields.concat()])).unwrap().manifest()
+        Object::parse(&stored("v1", kind, &[full_metadata(), fields.concat()])).unwrap().to_manifest()
     };
     let metadata = json!({"name": "web-1", "namespace": "shop", "labels": {"app": "web"}, "annotations": {"note": ""}});
     let secret = json!({
@@ -166,7 +166,7 @@ fn read_everything(value: &[u8]) {
     if let Value::Object(object) = Value::parse(value) {
         let _service = (object.cluster_ips(), object.node_ports(), object.health_check_node_port());
         let _references = (object.volume_name(), object.claim_reference(), object.custom_resource());
-        let _content = (object.data_sizes(), object.manifest().map(|manifest| to_yaml(&manifest)));
+        let _content = (object.data_sizes(), object.to_manifest().map(|manifest| to_yaml(&manifest)));
     }
 }
 

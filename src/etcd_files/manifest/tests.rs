@@ -10,7 +10,7 @@ pub(crate) fn sample(name: &str, taken: Timestamp) -> StoredBackup {
         name: name.to_owned(),
         cluster: "c".to_owned(),
         taken,
-        how: How::Live,
+        how: BackupMethod::Live,
         form: Form::Snapshot,
         run: None,
         step: None,
@@ -60,7 +60,7 @@ fn the_store_revision_is_at_least_the_compacted_one() {
 #[test]
 fn entries_that_a_database_lacks_are_described() {
     let mut backup = sample("x-db", Timestamp::UNIX_EPOCH);
-    assert_eq!(backup.manifest.lacks(), None);
+    assert_eq!(backup.manifest.describe_shortcomings(), None);
     let mut lacks = |missing_entries, uncertain_entries| {
         let (from, applied_entries, logical) = ("x".to_owned(), 0, false);
         backup.manifest.extracted = Some(Extracted {
@@ -71,7 +71,7 @@ fn entries_that_a_database_lacks_are_described() {
             logical,
             ..Extracted::default()
         });
-        backup.manifest.lacks()
+        backup.manifest.describe_shortcomings()
     };
     let warning = |entries: &str| {
         Some(format!(
@@ -92,9 +92,9 @@ fn extracted_backup_reports_wal_replay() {
     let old = r#"{"from":"x","missing_entries":0,"uncertain_entries":0}"#;
     let extracted: Extracted = serde_json::from_str(old).unwrap();
     backup.manifest.extracted = Some(extracted.clone());
-    assert_eq!(backup.manifest.lacks(), None);
+    assert_eq!(backup.manifest.describe_shortcomings(), None);
     backup.manifest.extracted = Some(Extracted { applied_entries: 101, ..extracted });
-    let lacks = backup.manifest.lacks().unwrap();
+    let lacks = backup.manifest.describe_shortcomings().unwrap();
     assert!(lacks.contains("estimated the effect of 101 entries in the WAL of backup x"), "{lacks}");
 }
 
@@ -102,15 +102,16 @@ fn extracted_backup_reports_wal_replay() {
 fn the_age_of_an_added_file_is_a_minimum() {
     let mut backup = sample("b", Timestamp::UNIX_EPOCH);
     let now = Timestamp::from_second(7200).unwrap();
-    assert_eq!(backup.manifest.age(now), "2 hours");
-    assert_eq!(backup.manifest.age(Timestamp::from_second(59).unwrap()), "less than 2 minutes");
-    backup.manifest.how = How::Added;
-    assert_eq!(backup.manifest.age(now), "at least 2 hours (by the time of its file)");
+    assert_eq!(backup.manifest.format_age(now), "2 hours");
+    assert_eq!(backup.manifest.format_age(Timestamp::from_second(59).unwrap()), "less than 2 minutes");
+    backup.manifest.how = BackupMethod::Added;
+    assert_eq!(backup.manifest.format_age(now), "at least 2 hours (by the time of its file)");
 }
 
 #[test]
 fn a_backup_may_be_ten_minutes_ahead_of_the_clock() {
-    let is_ahead =
-        |seconds| sample("b", Timestamp::from_second(seconds).unwrap()).manifest.is_ahead(Timestamp::UNIX_EPOCH);
+    let is_ahead = |seconds| {
+        sample("b", Timestamp::from_second(seconds).unwrap()).manifest.is_dated_in_future(Timestamp::UNIX_EPOCH)
+    };
     assert_eq!([600, 601].map(is_ahead), [false, true]);
 }

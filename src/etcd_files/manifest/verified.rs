@@ -14,7 +14,7 @@ pub struct Verified {
     pub run: Option<RunId>,
     /// The digest that the whole file was compared with; `None`: SHA-256, because older versions did not record it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub digest: Option<Compared>,
+    pub digest: Option<DigestAlgorithm>,
     /// The result of starting a temporary etcd from it; `None`: not requested.
     pub boot: Option<BootVerification>,
 }
@@ -22,12 +22,12 @@ pub struct Verified {
 /// The digest of the whole file that matched.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub enum Compared {
+pub enum DigestAlgorithm {
     Sha256,
     Blake3,
 }
 
-impl Compared {
+impl DigestAlgorithm {
     /// The name for texts.
     pub fn name(self) -> &'static str {
         match self {

@@ -3,7 +3,7 @@ use crate::cluster::inventory::ClusterEntry;
 use crate::cluster::member::{Id, Member};
 use crate::cluster::observed::{AcceptedState, LastKnownState};
 use crate::etcd_files::manifest::tests::sample;
-use crate::etcd_files::{Agreement, Forced, Form, Lineage};
+use crate::etcd_files::{Agreement, ForcedIds, Form, Lineage};
 
 #[test]
 fn the_newest_verified_backup_of_the_cluster_is_found() {
@@ -30,24 +30,24 @@ fn a_copy_with_authentication_disabled_is_never_the_default() {
     (extracted.from, extracted.auth_disabled) = ("b".to_owned(), true);
     let backup_list = BackupList { backups: vec![copy], ..BackupList::default() };
     assert_eq!(backup_list.newest_of_any_form(None, now), None);
-    assert_eq!(backup_list.without_auth_from("b"), backup_list.backups.first());
+    assert_eq!(backup_list.find_copy_without_auth("b"), backup_list.backups.first());
 }
 
 #[test]
 fn history_snapshots_and_earlier_revisions_are_never_the_default() {
     let at = |second| Timestamp::from_second(second).unwrap();
     let (mut history, mut rewound) = (sample("history", at(9)), sample("b-rev-7", at(8)));
-    (history.manifest.how, history.manifest.content.revision) = (crate::etcd_files::How::History, 99);
+    (history.manifest.how, history.manifest.content.revision) = (crate::etcd_files::BackupMethod::History, 99);
     let extracted = rewound.manifest.extracted.get_or_insert_default();
     extracted.from = "b".to_owned();
     extracted.rewound = Some(crate::etcd_files::manifest::Rewound { revision: 7, source_revision: 9 });
     let mut backup_list = BackupList { backups: vec![history, rewound, sample("b", at(8))], ..BackupList::default() };
     assert_eq!(
-        [backup_list.newest_verified(None, at(10)), backup_list.furthest(None, at(10))],
+        [backup_list.newest_verified(None, at(10)), backup_list.find_highest_revision_before(None, at(10))],
         [backup_list.find("b"); 2]
     );
     backup_list.backups.pop();
-    assert_eq!([backup_list.newest_of_any_form(None, at(10)), backup_list.extracted_from("b")], [None; 2]);
+    assert_eq!([backup_list.newest_of_any_form(None, at(10)), backup_list.find_extracted_from("b")], [None; 2]);
 }
 
 #[test]
@@ -80,7 +80,9 @@ fn the_backup_from_before_a_second_bootstrap_is_found() {
     foreign.manifest.source.cluster_id = Some(Id(0x2b));
     let backups = vec![reaching("empty", 9, 1), foreign, reaching("full", 4, 500), reaching("older", 3, 500)];
     let backup_list = BackupList { backups, broken: Vec::new() };
-    let found = |time| backup_list.furthest(Some(Id(0x1a)), at(time)).map(|backup| backup.manifest.name.as_str());
+    let found = |time| {
+        backup_list.find_highest_revision_before(Some(Id(0x1a)), at(time)).map(|backup| backup.manifest.name.as_str())
+    };
     assert_eq!(found(10), Some("full"));
     assert_eq!(found(4), Some("older"));
     assert_eq!(found(3), None);
@@ -96,7 +98,7 @@ fn a_backup_from_the_future_is_the_last_choice() {
     };
     let found = |backup_list: &BackupList| {
         let found = backup_list.newest_verified(None, at(0)).unwrap();
-        (found.manifest.name.clone(), found.manifest.age(at(0)))
+        (found.manifest.name.clone(), found.manifest.format_age(at(0)))
     };
     assert_eq!(found(&backup_list).0, "askew", "the clocks of two machines differ a little");
     backup_list.backups.truncate(1);
@@ -122,7 +124,7 @@ fn snapshot(name: &str, taken: i64, revision: u64) -> StoredBackup {
 fn offline(taken: i64, revision: u64, v2_data: bool) -> StoredBackup {
     let mut backup = snapshot("offline", taken, revision);
     (backup.manifest.form, backup.manifest.v2_data) = (Form::V2Backup, v2_data);
-    backup.manifest.forced = Some(Forced { member_id: Id(1), cluster_id: Id(2) });
+    backup.manifest.forced = Some(ForcedIds { member_id: Id(1), cluster_id: Id(2) });
     backup
 }
 
@@ -158,7 +160,7 @@ fn a_backup_from_a_slow_clock_is_the_newest_if_it_recorded_the_order() {
     let store = BackupList { backups: backups.into(), broken: Vec::new() };
     assert_eq!(store.last_taken(), store.find("slow"));
     assert_eq!(store.newest_for_monitoring(None, hour(20)), store.find("before"));
-    assert!(store.newer_than(&store.backups[1].manifest, None, hour(20)).is_empty());
+    assert!(store.group_newer_by_skip_reason(&store.backups[1].manifest, None, hour(20)).is_empty());
 }
 
 #[test]

@@ -27,12 +27,12 @@ mod summary;
 mod wal;
 
 fn main() {
-    if let Some(lookup) = judge::Lookup::from_argv(std::env::args().skip(1)) {
+    if let Some(lookup) = judge::SampleLookup::from_argv(std::env::args().skip(1)) {
         return println!("{}", lookup.run());
     }
 
-    match judge::Task::from_argv(std::env::args().skip(1)) {
-        Some(task) => println!("{}", task.run().json()),
+    match judge::DataDirCheck::from_argv(std::env::args().skip(1)) {
+        Some(check) => println!("{}", check.run().to_json()),
         // This call only checks that the binary runs here.
         None => println!("ready"),
     }

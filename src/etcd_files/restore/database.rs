@@ -38,10 +38,10 @@ pub(super) fn build_restore_patch<S: ReadAt + ?Sized>(
             return Err(Damage::file(format!("revision {last} raised by {bump} is too large for etcd")));
         }
         // etcd takes its revision from the last entry. No client can read this one, because it has no key.
-        edits.insert(b"key", Edit::Append(Entries::from([(Revision::first_of(raised).written(), Vec::new())])));
+        edits.insert(b"key", Edit::Append(Entries::from([(Revision::first_of(raised).encode(), Vec::new())])));
         // etcdutl compacts one revision more, but older versions of etcd compute no hash at the compacted revision.
         let scheduled = meta.entry(SCHEDULED_COMPACTION.to_vec()).or_default();
-        *scheduled = Revision::first_of(parse_main_revision(scheduled).max(raised - 1)).written();
+        *scheduled = Revision::first_of(parse_main_revision(scheduled).max(raised - 1)).encode();
     }
 
     let stored = members.iter().map(|member| (format!("{:x}", member.id).into_bytes(), member.to_json().into_bytes()));
@@ -75,9 +75,9 @@ mod tests {
     /// A compaction has removed the entries after revision 7.
     fn snapshot() -> Vec<u8> {
         let mut writer = Writer::new(tempfile::tempfile().unwrap()).unwrap();
-        writer.put(&Revision::first_of(7).written(), &KeyValue { key: b"a", ..KeyValue::default() }.written()).unwrap();
+        writer.put(&Revision::first_of(7).encode(), &KeyValue { key: b"a", ..KeyValue::default() }.encode()).unwrap();
         writer.end_bucket(b"key").unwrap();
-        writer.put(SCHEDULED_COMPACTION, &Revision::first_of(9).written()).unwrap();
+        writer.put(SCHEDULED_COMPACTION, &Revision::first_of(9).encode()).unwrap();
         writer.end_bucket(b"meta").unwrap();
         let (mut file, mut bytes) = (writer.finish().unwrap(), Vec::new());
         file.rewind().unwrap();

@@ -49,7 +49,7 @@ pub fn build_data_dir_archive<S: ReadAt + ?Sized>(backup: &S, spec: &RestoreSpec
 }
 
 /// The ID of a cluster that is restored with these members and this token, by etcdops or by etcd's own tools.
-pub fn cluster_id(members: &[(String, Vec<String>)], token: &str) -> Result<u64, String> {
+pub fn predict_cluster_id(members: &[(String, Vec<String>)], token: &str) -> Result<u64, String> {
     Ok(members::derive_cluster_id(&members::derive_members(members, token)?))
 }
 

@@ -18,7 +18,7 @@ use crate::etcd_files::salvage::read_checks::keep_read_checks;
 use crate::etcd_files::salvage::{BUCKETS, append_digest};
 use crate::etcd_files::source::FileSource;
 use crate::etcd_files::summary::{self, ReadingDepth};
-use crate::etcd_files::voters::added_members;
+use crate::etcd_files::voters::collect_added_members;
 use crate::etcd_files::wal::{Bootstrap, Entries, SegmentWriter, is_store_request};
 
 /// Nothing listens on these sockets.
@@ -35,8 +35,8 @@ pub struct WalReplay<'a> {
 
 impl<'a> WalReplay<'a> {
     pub fn new(wal: &'a Entries<'a, FileSource>, base: &'a FileSource) -> io::Result<Self> {
-        let applied_index = summary::read(base, ReadingDepth::Few).map_err(invalid_data)?.applied_index;
-        if wal.begins().is_none_or(|first| first.saturating_sub(1) > applied_index) {
+        let applied_index = summary::read_summary(base, ReadingDepth::Few).map_err(invalid_data)?.applied_index;
+        if wal.find_first_contiguous_index().is_none_or(|first| first.saturating_sub(1) > applied_index) {
             return Err(io::Error::other("the WAL does not reach back to the database"));
         }
 
@@ -103,7 +103,7 @@ impl<'a> WalReplay<'a> {
 
     /// Whether etcd has written this database after its last entry.
     pub fn is_applied_in(&self, result: &FileSource) -> bool {
-        summary::read(result, ReadingDepth::Few).is_ok_and(|found| found.removed.contains(&self.members[0].id))
+        summary::read_summary(result, ReadingDepth::Few).is_ok_and(|found| found.removed.contains(&self.members[0].id))
     }
 
     /// Writes `result` as a snapshot that has the real members and Raft position again.
@@ -128,7 +128,7 @@ impl<'a> WalReplay<'a> {
 
 /// The base for a WAL that begins at the bootstrap of its cluster. It has only the members.
 pub fn write_empty_database(wal: &Entries<'_, FileSource>, to: File) -> io::Result<FileSource> {
-    let members = added_members(&wal.changes).into_iter();
+    let members = collect_added_members(&wal.changes).into_iter();
     let members: BucketEntries =
         members.map(|(id, json)| (format!("{id:x}").into_bytes(), json.into_bytes())).collect_map();
 

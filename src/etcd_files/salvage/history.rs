@@ -17,16 +17,16 @@ use super::request::{Put, RaftRequest, Txn};
 
 /// The last entry that a database has applied, if it is intact and has no alarm. An alarm may have made etcd refuse
 /// later entries.
-pub fn applied_index(database: &FileSource) -> Option<u64> {
-    let found = summary::read(database, ReadingDepth::All(Instant::now() + Duration::from_hours(1))).ok()?;
+pub fn find_replay_index(database: &FileSource) -> Option<u64> {
+    let found = summary::read_summary(database, ReadingDepth::All(Instant::now() + Duration::from_hours(1))).ok()?;
     found.alarms.is_empty().then_some(found.applied_index)
 }
 
 /// Whether the WAL reaches back to this intact database, and agrees with it on the entries that both have.
-pub fn continues(wal: &Entries<'_, FileSource>, database: &FileSource) -> bool {
+pub fn wal_continues_database(wal: &Entries<'_, FileSource>, database: &FileSource) -> bool {
     let mut found = AllEntries::default();
     let replica = Replica::read(database, 0, &mut found);
-    let Some(first_index) = wal.begins() else { return false };
+    let Some(first_index) = wal.find_first_contiguous_index() else { return false };
 
     let stored = |bucket: &str, key: &str| replica.small_buckets.get(bucket.as_bytes())?.entries.get(key.as_bytes());
     // etcd stores the term from 3.5 on.
@@ -46,7 +46,7 @@ pub fn continues(wal: &Entries<'_, FileSource>, database: &FileSource) -> bool {
     let mut has_newest = newest.is_none();
 
     let mut replay =
-        Replay::new(wal.has_whole_history(), Base { applied: u64::MAX, revision: None, known: &lookup_nothing })
+        Replay::new(wal.has_full_history(), Base { applied: u64::MAX, revision: None, known: &lookup_nothing })
             .with_state(
                 wal,
                 StoreContent { admission: Admission::read_if_intact(&replica), ..StoreContent::default() },

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::super::key_value::KeyValue;
 use super::super::source::FileSource;
-use super::super::voters::added_members;
+use super::super::voters::collect_added_members;
 use super::super::wal::Entries;
 use super::admission::Admission;
 use super::replay::{Base, KeyLookup, Replay, StoreContent};
@@ -153,7 +153,7 @@ pub(super) fn collect_wal_changes(
     lost: &[RevisionRange],
     found: &mut AllEntries,
 ) -> WalChanges {
-    let first_index = entries.begins().unwrap_or_default();
+    let first_index = entries.find_first_contiguous_index().unwrap_or_default();
     let mut databases = AppliedIndex::from_replicas(replicas, first_index);
     let has_gap = databases.index.is_none_or(|index| index + 1 < first_index);
     databases.revision = databases.revision.filter(|_| !has_gap);
@@ -228,7 +228,7 @@ pub(super) fn collect_wal_changes(
         let before_log = databases.revision.map(|revision| revision.saturating_sub(replay.changes));
         result.covered_from = if replay.has_full_history { Some(0) } else { before_log };
     }
-    result.members = (replay.has_full_history && replicas.is_empty()).then(|| added_members(&entries.changes));
+    result.members = (replay.has_full_history && replicas.is_empty()).then(|| collect_added_members(&entries.changes));
     result.added.stable_sort_by_key(|(index, _)| *index);
     result.granted = std::mem::take(&mut replay.granted);
     result.revoked = replay.list_ended_leases();
@@ -289,7 +289,9 @@ fn replay_log<'k>(
         let stored = if databases.index.is_some() { stored.clone() } else { StoreContent::default() };
         let mut replay = Replay::new(has_full_history, base).with_state(entries, stored);
 
-        entries.for_each_request(entries.begins().unwrap_or_default(), |index, request| replay.apply(index, request));
+        entries.for_each_request(entries.find_first_contiguous_index().unwrap_or_default(), |index, request| {
+            replay.apply(index, request)
+        });
         if base.applied <= entries.last.1 {
             replay.pass_databases();
         }
@@ -303,7 +305,7 @@ fn replay_log<'k>(
         (_, Some(revision)) => highest_stored_revision <= revision,
     };
 
-    if entries.has_whole_history() {
+    if entries.has_full_history() {
         let replay = run(true);
         if matches_databases(&replay) {
             return replay;

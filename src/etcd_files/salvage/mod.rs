@@ -38,7 +38,7 @@ use unreferenced::add_unreferenced;
 
 use crate::base::sort::CollectMap;
 
-pub use history::{applied_index, continues};
+pub use history::{find_replay_index, wal_continues_database};
 pub use report::Salvaged;
 pub(super) use write::{BUCKETS, append_digest};
 
@@ -60,7 +60,7 @@ impl DamagedReplica {
         if !archive::is_archive(&file) {
             return Ok(Self { name, database: Some(FileSource::new(file)?), log: Vec::new() });
         }
-        let entries = archive::entries(&file)
+        let entries = archive::list_contiguous_files(&file)
             .map_err(|damage| io::Error::other(format!("{damage}: unpack it (tar -xf), then salvage the directory")))?;
         let open = |entry: &ArchiveFile| file.try_clone().map(|file| FileSource::of(file, entry.offset, entry.size));
         let wal_dir = format!("{}member/wal/", find_root(&entries));
@@ -105,7 +105,7 @@ pub fn salvage(inputs: &[DamagedReplica], to: File) -> io::Result<SalvagedBackup
     let logs = inputs.iter().map(|input| Entries::read(input.log.iter().collect()));
     let log = logs.max_by_key(|entries| entries.last);
     let is_truncated = log.as_ref().is_some_and(|entries| !entries.complete);
-    let entries = log.filter(|entries| entries.begins().is_some());
+    let entries = log.filter(|entries| entries.find_first_contiguous_index().is_some());
     let replayed = entries.as_ref().map(|entries| collect_wal_changes(entries, &replicas, &lost, &mut found));
     let replayed = replayed.unwrap_or_default();
     lost = replayed.subtract_covered(lost);

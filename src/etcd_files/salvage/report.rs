@@ -49,7 +49,7 @@ pub struct Salvaged {
 
 impl Salvaged {
     /// `37 keys missing`, for lists.
-    pub fn short(&self) -> String {
+    pub fn summarize_loss(&self) -> String {
         let about = if self.estimated { "about " } else { "" };
         let more = if self.has_open_end() { " or more" } else { "" };
         let missing = match self.missing {
@@ -79,7 +79,8 @@ impl Salvaged {
 
     /// A sentence for the question before it is restored.
     pub fn describe(&self) -> String {
-        let mut text = format!("it was salvaged from damaged data ({}): {}", self.from.join(", "), self.short());
+        let mut text =
+            format!("it was salvaged from damaged data ({}): {}", self.from.join(", "), self.summarize_loss());
         let ranges: Vec<String> = self.revisions.iter().take(SHOWN).map(format_range).collect();
         if !ranges.is_empty() {
             text.push_str(&format!("; unreadable: {}", ranges.join(", ")));
@@ -161,11 +162,11 @@ mod tests {
     #[test]
     fn the_missing_parts_are_described_in_one_sentence() {
         let mut salvaged = Salvaged { from: vec!["etcd-1".to_owned()], ..Salvaged::default() };
-        assert_eq!(salvaged.short(), "no key missing");
+        assert_eq!(salvaged.summarize_loss(), "no key missing");
         salvaged.uncertain = 2;
-        assert_eq!(salvaged.short(), "no key missing, 2 uncertain");
+        assert_eq!(salvaged.summarize_loss(), "no key missing, 2 uncertain");
         salvaged.revisions = vec![(90, None)];
-        assert_eq!(salvaged.short(), "an unknown number of keys may be missing, 2 uncertain");
+        assert_eq!(salvaged.summarize_loss(), "an unknown number of keys may be missing, 2 uncertain");
         salvaged.uncertain_keys = vec!["b".to_owned(), "c".to_owned()];
         salvaged.missing = 1204;
         salvaged.estimated = true;

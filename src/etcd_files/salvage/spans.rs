@@ -149,7 +149,7 @@ mod tests {
 
     #[test]
     fn gaps_become_ranges_of_revisions() {
-        let key = at(7).written();
+        let key = at(7).encode();
         let gap = Gap {
             page: 3,
             from: key.clone(),

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::io::{Read, Seek, SeekFrom, Write};
 
 use super::super::bolt::{Database, Writer};
-use super::super::file::content_of;
+use super::super::file::read_database_content;
 use super::super::key_value::{KeyValue, Revision, RevisionKey};
 use super::*;
 use crate::base::printable::escape_invalid_utf8;
@@ -32,7 +32,7 @@ pub(super) fn database(values: &Values, applied: u64) -> Vec<u8> {
             lease: 0,
         };
         let revision = Revision { main: number, sub: 0 };
-        writer.put(&revision.written(), &stored.written()).unwrap();
+        writer.put(&revision.encode(), &stored.encode()).unwrap();
     }
     writer.end_bucket(b"key").unwrap();
     writer.put(b"consistent_index", &applied.to_be_bytes()).unwrap();
@@ -68,7 +68,7 @@ pub(super) fn salvage_and_read(replicas: &[DamagedReplica]) -> (BTreeMap<String,
     let bytes = read(made.file);
     let body = &bytes[..bytes.len() - 32];
     assert_eq!(crate::base::hash::Sha256::digest(body), bytes[bytes.len() - 32..]);
-    let content = content_of(body).unwrap();
+    let content = read_database_content(body).unwrap();
     let database = Database::open(body).unwrap();
     let mut visited = database.new_visited_set();
     let buckets = database.read_buckets(&mut visited).unwrap();
@@ -112,7 +112,7 @@ fn an_intact_database_is_salvaged_completely() {
     let known = values(700);
     let (found, salvaged) = salvage_databases(&[database(&known, 9)]);
     assert!(found == known);
-    assert_eq!((salvaged.short().as_str(), salvaged.pages), ("no key missing", 0));
+    assert_eq!((salvaged.summarize_loss().as_str(), salvaged.pages), ("no key missing", 0));
 }
 
 #[test]
@@ -139,7 +139,7 @@ fn keys_that_are_overwritten_are_reported() {
     let known = values(700);
     let intact = database(&known, 9);
     for main in [2, 3, 350, 700, 701] {
-        let key = Revision { main, sub: 0 }.written();
+        let key = Revision { main, sub: 0 }.encode();
         let places: Vec<usize> = (0..intact.len() - key.len()).filter(|at| intact[*at..].starts_with(&key)).collect();
         assert!(!places.is_empty());
         for at in places {
@@ -198,11 +198,11 @@ fn bumped_database() -> Vec<u8> {
             value: value.as_bytes(),
             lease: 0,
         };
-        let stored = if main == BUMPED { Vec::new() } else { stored.written() };
-        writer.put(&Revision { main, sub: 0 }.written(), &stored).unwrap();
+        let stored = if main == BUMPED { Vec::new() } else { stored.encode() };
+        writer.put(&Revision { main, sub: 0 }.encode(), &stored).unwrap();
     }
     writer.end_bucket(b"key").unwrap();
-    writer.put(b"finishedCompactRev", &Revision { main: BUMPED, sub: 0 }.written()).unwrap();
+    writer.put(b"finishedCompactRev", &Revision { main: BUMPED, sub: 0 }.encode()).unwrap();
     writer.end_bucket(b"meta").unwrap();
     read(writer.finish().unwrap())
 }

@@ -131,11 +131,11 @@ fn write_keys(
                     value: &added.value,
                     lease: added.lease,
                 };
-                writer.put(&key, &stored.written())?;
+                writer.put(&key, &stored.encode())?;
             }
             EntryToWrite::Deleted(name) => {
                 let stored = KeyValue { key: name, ..KeyValue::default() };
-                writer.put(&key, &stored.written())?;
+                writer.put(&key, &stored.encode())?;
             }
             EntryToWrite::At(position) => {
                 let mut written = Err(io::Error::other("a page that was read before cannot be read any more"));
@@ -205,7 +205,7 @@ fn update_leases(small: &mut SmallBucket, log: &WalChanges) {
 fn mark_compacted(small: &mut SmallBucket, compacted: u64) {
     for name in ["finishedCompactRev", "scheduledCompactRev"] {
         let revision = Revision::first_of(compacted);
-        small.entries.insert(name.as_bytes().to_vec(), revision.written());
+        small.entries.insert(name.as_bytes().to_vec(), revision.encode());
     }
 }
 

@@ -28,7 +28,7 @@ pub struct Appendix {
 
 impl Appendix {
     /// The frames that follow a record with the checksum `crc`.
-    pub fn frames(&self, mut crc: u32) -> Vec<u8> {
+    pub fn encode_frames(&self, mut crc: u32) -> Vec<u8> {
         let HardState { term, vote, commit } = self.state;
         let removals =
             self.removed.iter().map(|&id| (ENTRY_CONF_CHANGE, encode_fields(0, REMOVE_NODE, id, Vec::new())));
@@ -74,7 +74,7 @@ impl<'w> SegmentWriter<'w> {
         let index = self.last_index + 1;
         let state = HardState { term: FIRST_TERM, vote: 0, commit: index };
         let end = Appendix { first: index, removed: vec![member], requests: Vec::new(), state };
-        self.out.write_all(&end.frames(self.crc))
+        self.out.write_all(&end.encode_frames(self.crc))
     }
 }
 

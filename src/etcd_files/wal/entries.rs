@@ -143,12 +143,12 @@ impl<'a, S: ReadAt> Entries<'a, S> {
 
     /// Whether the log has every request since the cluster was created without any key. The log of a restored member also begins with entry 1, but
     /// its database was full before. The restore writes a snapshot right after the members.
-    pub fn has_whole_history(&self) -> bool {
-        self.began_with_snapshot == Some(false) && self.begins() == Some(1)
+    pub fn has_full_history(&self) -> bool {
+        self.began_with_snapshot == Some(false) && self.find_first_contiguous_index() == Some(1)
     }
 
     /// The first index after which no entry is missing. `None`: there are no entries.
-    pub fn begins(&self) -> Option<u64> {
+    pub fn find_first_contiguous_index(&self) -> Option<u64> {
         let mut indices = self.locations.keys().rev().copied();
         let mut first = indices.next()?;
         for index in indices {

@@ -38,8 +38,8 @@ pub use bootstrap::{Bootstrap, FIRST_TERM};
 pub use entries::{Entries, check_segment_size};
 pub use entry_ids::{EntryId, WalSample};
 pub use message::{HardState, MemberChange};
-pub use name::{SegmentName, SnapName, needed, needed_without_snap};
-pub use reader::{Broken, Demand, SegmentReader};
+pub use name::{SegmentName, SnapName, retain_needed_segments, retain_segments_without_snap};
+pub use reader::{CorruptWal, Demand, SegmentReader};
 #[cfg(not(etcdops_reader))]
 pub use replay::{AUTH_READS, is_store_request};
 pub use replay::{Position, ReplayedLog, Unapplied};

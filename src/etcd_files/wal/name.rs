@@ -58,7 +58,7 @@ fn parse_hex_pair(stem: &str) -> Result<(u64, u64), ()> {
 
 /// Keeps only the segments that etcd reads when it starts from a raft snapshot at `index` (0: none), in order. The first is the last one that
 /// begins at or before the index. An error names a missing segment.
-pub fn needed(names: &mut Vec<SegmentName>, index: u64) -> Result<(), String> {
+pub fn retain_needed_segments(names: &mut Vec<SegmentName>, index: u64) -> Result<(), String> {
     names.sort_unstable();
     let Some(first) = names.iter().rposition(|name| name.index <= index) else {
         return Err(match names.first() {
@@ -77,9 +77,9 @@ pub fn needed(names: &mut Vec<SegmentName>, index: u64) -> Result<(), String> {
 }
 
 /// Like [`retain_needed_segments`], if the position of the raft snapshot is in the log itself. etcd then reads every segment.
-pub fn needed_without_snap(names: &mut Vec<SegmentName>) -> Result<(), String> {
+pub fn retain_segments_without_snap(names: &mut Vec<SegmentName>) -> Result<(), String> {
     let first = names.iter().min().map_or(0, |name| name.index);
-    needed(names, first)
+    retain_needed_segments(names, first)
 }
 
 #[cfg(test)]
@@ -111,11 +111,15 @@ mod tests {
     #[test]
     fn reading_starts_with_the_segment_that_etcd_starts_with() {
         let mut found = names(&[(2, 200), (0, 0), (1, 100)]);
-        needed(&mut found, 150).unwrap();
+        retain_needed_segments(&mut found, 150).unwrap();
         assert_eq!(found, names(&[(1, 100), (2, 200)]));
         let mut found = names(&[(1, 100), (3, 300)]);
-        assert!(needed(&mut found, 120).unwrap_err().contains("missing between"));
-        assert!(needed(&mut names(&[(4, 400)]), 0).unwrap_err().contains("no raft snapshot that can be read covers"));
-        assert!(needed(&mut Vec::new(), 0).unwrap_err().contains("no segment"));
+        assert!(retain_needed_segments(&mut found, 120).unwrap_err().contains("missing between"));
+        assert!(
+            retain_needed_segments(&mut names(&[(4, 400)]), 0)
+                .unwrap_err()
+                .contains("no raft snapshot that can be read covers")
+        );
+        assert!(retain_needed_segments(&mut Vec::new(), 0).unwrap_err().contains("no segment"));
     }
 }

@@ -11,20 +11,20 @@ use super::span::WalSpan;
 
 /// A log that etcd would not start with.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Broken {
+pub struct CorruptWal {
     pub segment: String,
     /// The position in the segment, in bytes.
     pub offset: u64,
     pub reason: String,
 }
 
-impl fmt::Display for Broken {
+impl fmt::Display for CorruptWal {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(out, "{}, byte {}: {}", self.segment, self.offset, self.reason)
     }
 }
 
-impl std::error::Error for Broken {}
+impl std::error::Error for CorruptWal {}
 
 /// Whether more bytes of the segment are wanted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -91,7 +91,7 @@ impl SegmentReader {
     }
 
     /// Processes the next bytes of the segment.
-    pub fn feed(&mut self, bytes: &[u8]) -> Result<Demand, Broken> {
+    pub fn feed(&mut self, bytes: &[u8]) -> Result<Demand, CorruptWal> {
         if self.ended {
             return Ok(Demand::Ended);
         }
@@ -111,7 +111,7 @@ impl SegmentReader {
     }
 
     /// Ends the segment after all its bytes were fed.
-    pub fn close(&mut self) -> Result<(), Broken> {
+    pub fn close(&mut self) -> Result<(), CorruptWal> {
         if self.ended || self.buffer.is_empty() {
             return Ok(());
         }
@@ -130,7 +130,7 @@ impl SegmentReader {
     }
 
     /// Returns the length of the frame at the buffer's start, unless more bytes are needed or the WAL ends there.
-    fn consume_frame(&mut self, buffer: &[u8]) -> Result<Option<usize>, Broken> {
+    fn consume_frame(&mut self, buffer: &[u8]) -> Result<Option<usize>, CorruptWal> {
         let Some(header) = buffer.first_chunk::<8>() else {
             return Ok(None);
         };
@@ -203,7 +203,7 @@ impl SegmentReader {
     }
 
     /// Ends the log at a torn record. This is normal after a crash at the end of the last segment, and an error anywhere else.
-    fn end_torn(&mut self, reason: &str) -> Result<(), Broken> {
+    fn end_torn(&mut self, reason: &str) -> Result<(), CorruptWal> {
         if !self.is_last_segment {
             return Err(self.error_here(reason.to_owned()));
         }
@@ -212,8 +212,8 @@ impl SegmentReader {
         Ok(())
     }
 
-    fn error_here(&self, reason: String) -> Broken {
-        Broken { segment: self.segment.clone(), offset: self.offset, reason }
+    fn error_here(&self, reason: String) -> CorruptWal {
+        CorruptWal { segment: self.segment.clone(), offset: self.offset, reason }
     }
 }
 

@@ -12,15 +12,15 @@ use crate::etcd_files::voters::{AppliedMembers, Voters};
 
 /// The voters, from the log alone.
 fn voters(log: &ReplayedLog, from: u64, commit: u64) -> Option<Voters> {
-    Voters::after(log, &Voters::default(), from, commit, AppliedMembers::default())
+    Voters::replay_changes(log, &Voters::default(), from, commit, AppliedMembers::default())
 }
 
-fn read(segments: &[Vec<u8>], piece: usize) -> Result<ReplayedLog, Broken> {
+fn read(segments: &[Vec<u8>], piece: usize) -> Result<ReplayedLog, CorruptWal> {
     read_from(0, segments, piece)
 }
 
 /// The first segment's name contains the number of its first entry.
-fn read_from(index: u64, segments: &[Vec<u8>], piece: usize) -> Result<ReplayedLog, Broken> {
+fn read_from(index: u64, segments: &[Vec<u8>], piece: usize) -> Result<ReplayedLog, CorruptWal> {
     let mut reader = SegmentReader::default();
     for (seq, bytes) in segments.iter().enumerate() {
         let name = SegmentName { seq: seq as u64, index };
@@ -185,7 +185,7 @@ fn a_request_is_unapplied_only_if_it_can_write() {
 fn only_a_log_that_began_without_a_database_has_the_whole_history() {
     let has_full_history = |writer: Writer| {
         let segment = writer.with_tail(4096);
-        Entries::read(vec![&segment.as_slice()]).has_whole_history()
+        Entries::read(vec![&segment.as_slice()]).has_full_history()
     };
     let members = || {
         let mut writer = Writer::begin(0);
@@ -406,7 +406,7 @@ fn a_torn_raft_snapshot_is_skipped_if_the_log_goes_back_far_enough() {
             });
             bytes.extend_from_slice(content);
         }
-        crate::etcd_files::data_dir::read(bytes.as_slice(), &entries, "")
+        crate::etcd_files::data_dir::read_archived_data_dir(bytes.as_slice(), &entries, "")
     };
     let first = "wal/0000000000000000-0000000000000000.wal";
     assert!(found(first, &intact).unwrap().v2_data, "the one before it was read");

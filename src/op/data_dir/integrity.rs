@@ -14,9 +14,9 @@ use super::membership::fill_membership;
 use super::{DataDirState, MemberDir, MemberRole, WalEnd};
 use crate::cluster::member::{Id, Member};
 use crate::cluster::version::Version;
-use crate::etcd_files::judge::Judged;
+use crate::etcd_files::judge::DataDirReport;
 use crate::etcd_files::summary::{Summary, alarm_name};
-use crate::etcd_files::voters::{AppliedMembers, added_members};
+use crate::etcd_files::voters::{AppliedMembers, collect_added_members};
 use crate::etcd_files::wal::{self, FIRST_TERM, ReplayedLog, SegmentName, Snap};
 
 /// The WAL segments that etcd would read at its start.
@@ -29,7 +29,7 @@ pub struct SegmentSelection {
 
 /// The result of reading a database and WAL segments.
 pub struct CheckedFiles {
-    pub judged: Judged,
+    pub judged: DataDirReport,
     /// Says which part of the WAL was not read, if any.
     pub skipped_note: Option<String>,
 }
@@ -52,14 +52,14 @@ impl DataDirState {
     /// Records missing segments as damage. The last segment is then still read, because it identifies the member.
     pub fn select_segments(&mut self, dir: &MemberDir) -> SegmentSelection {
         let has_usable_snap_file =
-            dir.snap.is_some() && wal::needed(&mut dir.list_segments(), dir.snapshot_index()).is_ok();
+            dir.snap.is_some() && wal::retain_needed_segments(&mut dir.list_segments(), dir.snapshot_index()).is_ok();
         let searches_wal = !has_usable_snap_file && !self.version.is_some_and(Version::needs_snap_files);
 
         let mut names = dir.list_segments();
         let selected = if searches_wal {
-            wal::needed_without_snap(&mut names)
+            wal::retain_segments_without_snap(&mut names)
         } else {
-            wal::needed(&mut names, dir.snapshot_index())
+            wal::retain_needed_segments(&mut names, dir.snapshot_index())
         };
 
         let is_complete = selected.is_ok();
@@ -83,7 +83,8 @@ impl DataDirState {
                 dir.snap = Snap::take_from_log(&mut judged.log);
                 self.restored = judged.log.is_restored;
             }
-            if is_wal_read && let Err(reason) = wal::needed(&mut selection.names, dir.snapshot_index()) {
+            if is_wal_read && let Err(reason) = wal::retain_needed_segments(&mut selection.names, dir.snapshot_index())
+            {
                 self.damage.push(reason);
             }
         }
@@ -125,7 +126,7 @@ impl DataDirState {
             self.unapplied = span.writes_after(self.consistent_index);
         }
         if self.members.is_empty() {
-            let added = added_members(&log.changes);
+            let added = collect_added_members(&log.changes);
             // Only the first members are added with their names.
             let named = |id: &Id| Member::from_json(added.get(&id.0)?.as_bytes()).ok().filter(Member::started);
             self.members = self.voters.iter().map(named).collect::<Option<_>>().unwrap_or_default();
@@ -138,7 +139,7 @@ impl DataDirState {
     }
 }
 
-fn fill_from_files(data_dir: &mut DataDirState, dir: &MemberDir, judged: &Judged) {
+fn fill_from_files(data_dir: &mut DataDirState, dir: &MemberDir, judged: &DataDirReport) {
     let log = &judged.log;
     if let Some(reason) = &judged.log_damage {
         data_dir.damage.push(format!("log: {reason}"));

@@ -23,7 +23,7 @@ pub(super) fn fill_membership(
     let commit = log.state.commit.max(applied.index);
     // A WAL that ends before the database lacks the later changes of the membership.
     let is_outdated = data_dir.last_index < applied.index;
-    if let Some(known) = Voters::after(log, &base, from, commit, applied) {
+    if let Some(known) = Voters::replay_changes(log, &base, from, commit, applied) {
         data_dir.voters = known.voters.iter().copied().map(Id).collect();
         data_dir.role = match log.identity {
             Some((own, _)) if known.voters.contains(&own) => MemberRole::Voter,

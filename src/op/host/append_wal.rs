@@ -27,6 +27,6 @@ impl Op for AppendWal {
     }
 
     fn stdin(&self) -> Result<Option<String>, String> {
-        Ok(Some(encode_base64(&self.appendix.frames(self.end.crc))))
+        Ok(Some(encode_base64(&self.appendix.encode_frames(self.end.crc))))
     }
 }

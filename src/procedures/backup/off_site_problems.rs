@@ -6,11 +6,11 @@ use super::problems::too_old;
 use crate::base::hint::etcdops;
 use crate::base::humanize::format_seconds;
 use crate::cluster::host::OffSite;
-use crate::etcd_files::off_site::Sent;
+use crate::etcd_files::off_site::OffSiteRecord;
 use crate::findings::problem::{Code, Problem, warning};
 
 /// Reports places whose last copy failed, is missing or is old.
-pub fn problems(places: &[OffSite], sent: &Sent, now: Timestamp) -> Vec<Problem> {
+pub fn problems(places: &[OffSite], sent: &OffSiteRecord, now: Timestamp) -> Vec<Problem> {
     let lack = |place: &OffSite| {
         let to = &place.to;
         let known = sent.places.get(to).cloned().unwrap_or_default();
@@ -38,22 +38,25 @@ mod tests {
     use jiff::SignedDuration;
 
     use super::*;
-    use crate::etcd_files::off_site::{Failed, SentTo};
+    use crate::etcd_files::off_site::{DestinationRecord, Failed};
 
     #[test]
     fn a_failed_a_missing_and_an_old_copy_are_reported() {
         let now: Timestamp = "2026-11-20T12:00:00Z".parse().unwrap();
         let places = [OffSite { to: "s3://b/p".to_owned(), ..OffSite::default() }];
-        let reported = |known: Option<SentTo>| {
-            let mut sent = Sent::default();
+        let reported = |known: Option<DestinationRecord>| {
+            let mut sent = OffSiteRecord::default();
             sent.places.extend(known.map(|known| ("s3://b/p".to_owned(), known)));
             problems(&places, &sent, now).into_iter().next().map(|problem| problem.text)
         };
-        let taken = |hours| SentTo { newest: Some(now - SignedDuration::from_hours(hours)), ..SentTo::default() };
+        let taken = |hours| DestinationRecord {
+            newest: Some(now - SignedDuration::from_hours(hours)),
+            ..DestinationRecord::default()
+        };
         assert_eq!(reported(Some(taken(24))), None);
         assert_eq!(reported(None).unwrap(), "No backup has been copied to s3://b/p yet.");
         assert_eq!(reported(Some(taken(30))).unwrap(), "The newest off-site copy in s3://b/p is 30 hours old.");
-        let failed = SentTo {
+        let failed = DestinationRecord {
             failed: Some(Failed { at: now - SignedDuration::from_mins(5), why: "there is no such bucket".to_owned() }),
             ..taken(1)
         };

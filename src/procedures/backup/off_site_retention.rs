@@ -5,9 +5,9 @@ use jiff::Timestamp;
 use super::retention;
 use crate::cluster::host::Keep;
 use crate::etcd_files::backup_list::{Protection, StoredBackup};
-use crate::etcd_files::off_site::{Due, newest_first};
+use crate::etcd_files::off_site::{SyncPlan, sort_newest_first};
 
-pub fn due(backup_store: &[StoredBackup], there: &[StoredBackup], keep: &Keep, now: Timestamp) -> Due {
+pub fn due(backup_store: &[StoredBackup], there: &[StoredBackup], keep: &Keep, now: Timestamp) -> SyncPlan {
     let intact = || there.iter().filter(|copy| copy.manifest.damage.is_none());
     let is_there = |kept: &StoredBackup| intact().any(|copy| copy.manifest.name == kept.manifest.name);
     let missing = || backup_store.iter().filter(|kept| !is_there(kept));
@@ -17,7 +17,7 @@ pub fn due(backup_store: &[StoredBackup], there: &[StoredBackup], keep: &Keep, n
         backup.protection.take_if(|protection| *protection != Protection::OtherCluster);
     }
     all.extend(intact().cloned());
-    newest_first(&mut all);
+    sort_newest_first(&mut all);
     let fates = retention::decide(&all, keep, now);
     let is_wanted = |kept: &&StoredBackup| {
         let name = &kept.manifest.name;
@@ -27,14 +27,14 @@ pub fn due(backup_store: &[StoredBackup], there: &[StoredBackup], keep: &Keep, n
     };
     let send: Vec<String> = missing().filter(is_wanted).map(|kept| kept.manifest.name.clone()).collect();
     all.retain(|kept| is_there(kept) || send.contains(&kept.manifest.name));
-    Due { remove: retention::leaving(&all, keep, now), send }
+    SyncPlan { remove: retention::leaving(&all, keep, now), send }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::etcd_files::manifest::tests::{keep_last, sample};
-    use crate::etcd_files::off_site::SentTo;
+    use crate::etcd_files::off_site::DestinationRecord;
 
     #[test]
     fn missing_copies_that_the_rules_keep_are_sent() {
@@ -55,7 +55,7 @@ mod tests {
         assert_eq!(due(&there, &three), (names(&[9, 6]), names(&[2])));
         there[0].manifest.damage = Some("it has 512 bytes".to_owned());
         assert_eq!(due(&there, &all).0, names(&[9, 7, 6]), "what was cut off goes again");
-        let known = SentTo::of(&there);
+        let known = DestinationRecord::of(&there);
         assert_eq!((known.backups, known.newest), (names(&[2]), Some(at(2))));
     }
 }

@@ -16,7 +16,7 @@ pub fn problems(backup_list: &BackupList, whose: impl ClusterFilter, now: Timest
     let mut problems = Vec::new();
 
     match backup_list.newest_for_monitoring(whose, now) {
-        Some(newest) if newest.manifest.is_ahead(now) => {}
+        Some(newest) if newest.manifest.is_dated_in_future(now) => {}
         Some(newest) => {
             if let Some(age) = too_old(now.duration_since(newest.manifest.taken).as_hours()) {
                 let text = format!("The newest verified backup is {age} old.");
@@ -29,7 +29,7 @@ pub fn problems(backup_list: &BackupList, whose: impl ClusterFilter, now: Timest
         }
     }
 
-    if let Some(backup) = backup_list.backups.iter().find(|backup| backup.manifest.is_ahead(now)) {
+    if let Some(backup) = backup_list.backups.iter().find(|backup| backup.manifest.is_dated_in_future(now)) {
         let Manifest { name, taken, .. } = &backup.manifest;
         problems.push(warning(
             Code::BackupInFuture,

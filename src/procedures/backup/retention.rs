@@ -8,8 +8,8 @@ use jiff::{SignedDuration, Timestamp};
 use crate::base::sort::StableSort;
 use crate::cluster::host::Keep;
 use crate::etcd_files::backup_list::{Protection, StoredBackup, Upcoming};
-use crate::etcd_files::manifest::{How, Manifest};
-use crate::etcd_files::off_site::newest_first;
+use crate::etcd_files::manifest::{BackupMethod, Manifest};
+use crate::etcd_files::off_site::sort_newest_first;
 
 /// The number of days for which a history snapshot is kept.
 const HISTORY_DAYS: i64 = 14;
@@ -136,7 +136,7 @@ impl Upcoming {
                 placeholder
             }));
         }
-        newest_first(&mut all);
+        sort_newest_first(&mut all);
         all
     }
 }
@@ -189,7 +189,7 @@ fn describe_protection(backup: &StoredBackup) -> Option<String> {
 fn counts(backup: &StoredBackup) -> bool {
     let manifest = &backup.manifest;
     is_own(backup)
-        && manifest.how == How::Live
+        && manifest.how == BackupMethod::Live
         && manifest.is_good()
         && !manifest.is_altered()
         && manifest.suspect_reason().is_none()
@@ -203,13 +203,13 @@ fn exempt(backup: &StoredBackup, now: Timestamp) -> Option<String> {
         _ if let Some(reason) = backup.manifest.suspect_reason() => {
             return Some(format!("{} (never pruned)", reason.label()));
         }
-        How::Cold => "offline backup (never pruned)",
-        How::Added => "imported (never pruned)",
-        How::Live if backup.manifest.verified.is_none() => "not verified (never pruned)",
-        How::History if now.duration_since(backup.manifest.taken).as_hours() < HISTORY_DAYS * 24 => {
+        BackupMethod::Cold => "offline backup (never pruned)",
+        BackupMethod::Added => "imported (never pruned)",
+        BackupMethod::Live if backup.manifest.verified.is_none() => "not verified (never pruned)",
+        BackupMethod::History if now.duration_since(backup.manifest.taken).as_hours() < HISTORY_DAYS * 24 => {
             return Some(format!("history snapshot (kept for {HISTORY_DAYS} days)"));
         }
-        How::Live | How::History => return None,
+        BackupMethod::Live | BackupMethod::History => return None,
     };
     Some(reason.to_owned())
 }
@@ -283,7 +283,11 @@ mod tests {
     #[test]
     fn the_newest_restorable_backup_stays_behind_a_newer_unrestorable_one() {
         let none = keep_last(0);
-        for (how, form) in [(How::Cold, Form::DataDir), (How::Cold, Form::V2Backup), (How::Added, Form::DataDir)] {
+        for (how, form) in [
+            (BackupMethod::Cold, Form::DataDir),
+            (BackupMethod::Cold, Form::V2Backup),
+            (BackupMethod::Added, Form::DataDir),
+        ] {
             let mut backups = hourly(4);
             (backups[0].manifest.how, backups[0].manifest.form) = (how, form);
             backups[1].manifest.damage = Some("page 3".to_owned());
@@ -294,7 +298,7 @@ mod tests {
         }
         // A bare database comes back: it is both.
         let mut backups = hourly(3);
-        (backups[0].manifest.how, backups[0].manifest.form) = (How::Cold, Form::Database);
+        (backups[0].manifest.how, backups[0].manifest.form) = (BackupMethod::Cold, Form::Database);
         assert_eq!(kept(&backups, &none), ["b0"]);
     }
 
@@ -302,7 +306,7 @@ mod tests {
     #[test]
     fn a_newer_file_of_another_tool_does_not_replace_our_newest_backup() {
         let mut backups = hourly(3);
-        backups[0].manifest.how = How::Added;
+        backups[0].manifest.how = BackupMethod::Added;
         backups[0].manifest.source.cluster_id = None;
         let none = keep_last(0);
         assert_eq!(kept(&backups, &none), ["b0", "b1"]);
@@ -342,8 +346,8 @@ mod tests {
     #[test]
     fn added_and_cold_backups_stay_and_without_rules_everything_stays() {
         let mut backups = hourly(5);
-        backups[2].manifest.how = How::Added;
-        backups[3].manifest.how = How::Cold;
+        backups[2].manifest.how = BackupMethod::Added;
+        backups[3].manifest.how = BackupMethod::Cold;
         let one = keep_last(1);
         assert_eq!(kept(&backups, &one), ["b0", "b2", "b3"]);
         assert!(leaving(&backups, &Keep::default(), NOW).is_empty());
@@ -354,7 +358,7 @@ mod tests {
     fn history_snapshots_displace_no_backup_and_expire_by_age() {
         let mut backups = hourly(4);
         for backup in &mut backups[..2] {
-            (backup.manifest.how, backup.manifest.content.revision) = (How::History, 99);
+            (backup.manifest.how, backup.manifest.content.revision) = (BackupMethod::History, 99);
         }
         let after = |days: i64| backups[0].manifest.taken + SignedDuration::from_hours(days * 24);
         assert_eq!(leaving(&backups, &keep_last(2), after(13)), [""; 0]);
@@ -373,7 +377,7 @@ mod tests {
         let keep = Keep { last: Some(2), ..Keep::default() };
         assert_eq!(leaving(&backup_list.backups, &keep, now), Vec::<String>::new());
         assert_eq!(backup_list.newest_verified(None, now).unwrap().manifest.name, "good");
-        assert_eq!(backup_list.furthest(None, now).unwrap().manifest.name, "good");
+        assert_eq!(backup_list.find_highest_revision_before(None, now).unwrap().manifest.name, "good");
         backup_list.backups.truncate(1);
         assert_eq!(backup_list.newest_verified(None, now).unwrap().manifest.name, "suspect");
     }

@@ -67,7 +67,7 @@ fn closest(source: &DatabasePart, meant: &ObjectName<'_>, among: Among) -> Resul
     for known in Keys::read(source, &Selection { prefix: Some(REGISTRY.to_owned()), ..Selection::default() })? {
         let known = known?;
         let path = KeyPath::parse(&known.key).filter(|_| known.latest.is_some() || among == Among::History);
-        let Some(likeness) = path.and_then(|path| meant.likeness(path)) else { continue };
+        let Some(likeness) = path.and_then(|path| meant.rate_likeness(path)) else { continue };
         match &mut closest {
             Some((best, found)) if likeness == *best && found.len() < SUGGESTIONS => found.push(known.key),
             Some((best, _)) if likeness >= *best => {}

@@ -93,9 +93,9 @@ impl Conversion {
     /// The result of an earlier conversion of the same backup.
     pub fn existing<'s>(self, store: &'s BackupList, from: &Manifest) -> Option<&'s StoredBackup> {
         match self {
-            Self::Extract => store.extracted_from(&from.name),
-            Self::Logical => store.rewritten_from(&from.name),
-            Self::DisableAuth => store.without_auth_from(&from.name),
+            Self::Extract => store.find_extracted_from(&from.name),
+            Self::Logical => store.find_rewritten_from(&from.name),
+            Self::DisableAuth => store.find_copy_without_auth(&from.name),
             Self::Rewind(revision) => {
                 let found = store.find(&self.name(&from.name))?;
                 is_rewound_from(&found.manifest, from, revision).then_some(found)

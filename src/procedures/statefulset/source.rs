@@ -99,10 +99,10 @@ impl<'a> Sources<'a> {
         });
 
         if let Source::Backup(backup) = source {
-            if let Some(flaw) = backup.lacks() {
+            if let Some(flaw) = backup.describe_shortcomings() {
                 procedure.note(format!("Check the backup: {flaw}."));
             }
-            if let Some(further) = self.store.list_further(Some(backup), self.lineage).first() {
+            if let Some(further) = self.store.list_with_more_writes(Some(backup), self.lineage).first() {
                 let Manifest { name, content, .. } = &further.manifest;
                 let reason = further.manifest.explain_skip(Some(backup), self.lineage, self.now);
                 procedure.note(format!(

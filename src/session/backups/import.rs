@@ -6,7 +6,7 @@ use crate::base::quote::quote;
 use crate::etcd_files::Manifest;
 use crate::etcd_files::bolt::Database;
 use crate::etcd_files::origin::KOPS_METADATA;
-use crate::etcd_files::packing::unpack_hint;
+use crate::etcd_files::packing::suggest_unpack_command;
 use crate::etcd_files::source::FileSource;
 use crate::op::{CallError, Fault};
 use crate::procedures::backup::store::list_backups_in;
@@ -27,7 +27,7 @@ pub(crate) fn import_hint(file: &Path, error: &CallError, retry_command: &str) -
     };
     let salvage =
         || format!("to recover the readable parts: etcdops backups salvage {}", quote(&file.display().to_string()));
-    unpack_hint(file, retry_command).or_else(|| is_damaged().then(salvage))
+    suggest_unpack_command(file, retry_command).or_else(|| is_damaged().then(salvage))
 }
 
 /// Says which backup of a directory or archive is used.
@@ -46,7 +46,7 @@ fn suggest_backup_in(dir: &Path, retry_command: &str) -> Option<String> {
         return Some(format!("to use the first of them: {command}"));
     }
     let has_manifest = first.with_file_name("manifest.json").is_file();
-    unpack_hint(first, retry_command).or(has_manifest.then_some(command))
+    suggest_unpack_command(first, retry_command).or(has_manifest.then_some(command))
 }
 
 /// The extensions that are removed from the name.

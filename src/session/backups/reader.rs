@@ -47,7 +47,7 @@ pub(crate) fn unusable_file_error(path: &str, error: &CallError) -> Failure {
 /// Says what the operator must know about a backup that is read by its path.
 pub(crate) fn report_file(ui: &Ui, manifest: &Manifest) {
     report_choice(ui, manifest);
-    for warning in manifest.suspicion().into_iter().chain(manifest.source.origin.list_omissions()) {
+    for warning in manifest.describe_suspicion().into_iter().chain(manifest.source.origin.list_omissions()) {
         ui.warn(&warning);
     }
 }

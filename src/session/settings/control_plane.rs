@@ -149,7 +149,7 @@ fn read_stored_members(config: &ConfigState) -> Vec<Member> {
         let database = Path::new(config.value("data-dir")?).join("member/snap/db");
         let source = FileSource::new(File::open(database).ok()?).ok()?;
         // A running etcd may reuse a page while it is read.
-        (0..3).find_map(|_| summary::read(&source, ReadingDepth::Few).ok())
+        (0..3).find_map(|_| summary::read_summary(&source, ReadingDepth::Few).ok())
     };
     let members = read().map(|summary| summary.members).unwrap_or_default();
     members.iter().filter_map(|text| Member::from_json(text.as_bytes()).ok()).collect()

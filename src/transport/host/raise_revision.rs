@@ -5,7 +5,7 @@ use super::shell::Feed;
 use crate::base::hash::sha256_hex;
 use crate::etcd_files::bolt::Patch;
 use crate::etcd_files::raise_in_place;
-use crate::etcd_files::ranges::Ranges;
+use crate::etcd_files::ranges::PartialFile;
 use crate::op::host::HostResponse;
 use crate::op::{self, CallError, Fault};
 
@@ -25,8 +25,9 @@ impl HostCall<'_> {
     }
 
     async fn compute_missing_patch(&self, raise: &op::RaiseRevision) -> Result<Option<Patch>, CallError> {
-        let found =
-            self.read_pages(&raise.database(), 0, |pages: &Ranges| raise_in_place::patch(pages, raise.to)).await?;
+        let found = self
+            .read_pages(&raise.database(), 0, |pages: &PartialFile| raise_in_place::build_raise_patch(pages, raise.to))
+            .await?;
         found.map_err(|reason| self.error(Fault::Refused, format!("the database is corrupt: {reason}")))
     }
 }

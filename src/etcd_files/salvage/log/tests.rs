@@ -100,7 +100,7 @@ fn lost_keys_from_before_the_wal_of_a_restored_member_are_reported() {
     // An entry without a key raises the revision.
     let named = found.keys().filter(|key| !key.is_empty());
     assert_eq!((named.count(), salvaged.revisions.as_slice()), (2, &[(2, None)][..]));
-    assert!(salvaged.short().starts_with("an unknown number of keys may be missing"), "{salvaged:?}");
+    assert!(salvaged.summarize_loss().starts_with("an unknown number of keys may be missing"), "{salvaged:?}");
 }
 
 #[test]
@@ -108,7 +108,7 @@ fn the_log_of_a_member_that_began_empty_replaces_a_lost_database() {
     let known = values(30);
     let requests: Vec<RaftRequest> = known.iter().map(|(key, value)| written(key, value)).collect();
     let (found, revision, salvaged) = salvage_and_read(&make_replica(None, &log(Began::Empty, &requests)));
-    assert_eq!((found.len(), revision, salvaged.short().as_str()), (30, 31, "no key missing"));
+    assert_eq!((found.len(), revision, salvaged.summarize_loss().as_str()), (30, 31, "no key missing"));
     assert_eq!(found["key-00031"].1, 31);
 }
 

@@ -16,9 +16,9 @@ fn joined(index: u64, member: u64) -> MemberChange {
 }
 
 /// Three voters; the log calls 8 of 10 entries committed, the database has 9.
-fn intact_files() -> Judged {
+fn intact_files() -> DataDirReport {
     let member = |id: u64| format!(r#"{{"id":{id},"peerURLs":["http://{id}:2380"],"name":"etcd-{id}"}}"#);
-    Judged {
+    DataDirReport {
         database: Some(Summary {
             applied_index: 9,
             revision: 5,
@@ -34,11 +34,11 @@ fn intact_files() -> Judged {
             changes: (1..=3).map(|member| joined(member, member)).collect(),
             ..ReplayedLog::default()
         },
-        ..Judged::default()
+        ..DataDirReport::default()
     }
 }
 
-fn data_dir_state(judged: &Judged, snap: Option<Snap>) -> DataDirState {
+fn data_dir_state(judged: &DataDirReport, snap: Option<Snap>) -> DataDirState {
     let dir = MemberDir { paths: MemberPaths::new("/d", None), is_live: false, listing: Listing::default(), snap };
     let mut data_dir = DataDirState { has_data: true, ..DataDirState::default() };
     fill_from_files(&mut data_dir, &dir, judged);
@@ -103,8 +103,11 @@ fn a_database_behind_the_raft_snapshot_and_one_with_a_bad_page_are_damage() {
     };
     assert_eq!(data_dir_state(&intact_files(), Some(Snap { at, ..snap.clone() })).damage, [""; 0]);
     assert!(data_dir_state(&intact_files(), Some(snap)).damage[0].contains("before the raft snapshot at 10"));
-    let judged =
-        Judged { database: None, database_damage: Some("page 45: calls itself page 7".to_owned()), ..intact_files() };
+    let judged = DataDirReport {
+        database: None,
+        database_damage: Some("page 45: calls itself page 7".to_owned()),
+        ..intact_files()
+    };
     let data_dir = data_dir_state(&judged, None);
     assert_eq!(data_dir.damage, ["database: page 45: calls itself page 7"]);
     assert_eq!((data_dir.database_intact, data_dir.voters.len()), (false, 3), "the log still says who votes");

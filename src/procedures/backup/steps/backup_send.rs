@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 
 use crate::base::humanize::format_count;
 use crate::etcd_files::backup_list::Upcoming;
-use crate::etcd_files::off_site::{Deletions, OffSiteCopies, Sent};
+use crate::etcd_files::off_site::{Deletions, OffSiteCopies, OffSiteRecord};
 use crate::etcd_files::{BackupList, StoredBackup};
 use crate::op::{BackupStoreOp, Call, CallTarget, Observations, Query};
 use crate::procedures::backup::off_site_retention::due;
@@ -93,7 +93,7 @@ impl Action for BackupSend {
 
     fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
         // This machine's own record of the copies, which is written when they are complete.
-        let record = observations.read::<Sent>(&Query::BackupStore(BackupStoreOp::UploadRecord));
+        let record = observations.read::<OffSiteRecord>(&Query::BackupStore(BackupStoreOp::UploadRecord));
         let backup_store = observations.backup_list();
         let record = record?;
         let backup_store = backup_store?;
@@ -133,7 +133,7 @@ fn places<'a>(context: &StepContext<'a>) -> impl Iterator<Item = &'a str> {
 }
 
 /// The last update of this place succeeded, and included the newest complete backup.
-fn is_current(record: &Sent, place: &str, backup_list: &BackupList) -> bool {
+fn is_current(record: &OffSiteRecord, place: &str, backup_list: &BackupList) -> bool {
     let newest = |backup: &&StoredBackup| backup.manifest.is_good() && backup.manifest.is_original();
     let newest = backup_list.backups.iter().find(newest).map(|backup| &backup.manifest.name);
     let known = record.places.get(place).filter(|known| known.failed.is_none());

@@ -81,15 +81,16 @@ pub(super) fn output(backup: &StoredBackup) -> Value {
 
 /// What the operator must know about a backup that was taken while the data was in doubt.
 fn alarm_warning(manifest: &Manifest) -> Option<String> {
-    let from_majority = |_| format!("The backup has the majority's data. It was taken {}.", manifest.occasion());
-    manifest.suspicion().or_else(|| manifest.agreement().map(from_majority))
+    let from_majority =
+        |_| format!("The backup has the majority's data. It was taken {}.", manifest.describe_occasion());
+    manifest.describe_suspicion().or_else(|| manifest.agreement().map(from_majority))
 }
 
 /// The end of a step's result if the backup was taken while the data was in doubt.
 pub(super) fn alarm_note(manifest: &Manifest) -> String {
-    match (manifest.suspicion(), manifest.agreement()) {
+    match (manifest.describe_suspicion(), manifest.agreement()) {
         (Some(warning), _) => format!("; {warning}"),
-        (None, Some(_)) => format!("; taken {} from a member with the majority's hash", manifest.occasion()),
+        (None, Some(_)) => format!("; taken {} from a member with the majority's hash", manifest.describe_occasion()),
         (None, None) => String::new(),
     }
 }

@@ -10,7 +10,7 @@ use super::sharing::HOW_TO_SHARE;
 use crate::base::directory::{self, Directory};
 use crate::base::files::read_limited;
 use crate::base::format;
-use crate::etcd_files::off_site::newest_first;
+use crate::etcd_files::off_site::sort_newest_first;
 use crate::etcd_files::{BackupList, Manifest, StoredBackup, manifest};
 use crate::op::{CallError, Fault};
 
@@ -64,7 +64,7 @@ pub fn list(dir: &Path) -> Result<BackupList, CallError> {
         }
     }
 
-    newest_first(&mut backup_list.backups);
+    sort_newest_first(&mut backup_list.backups);
     backup_list.broken.sort();
     Ok(backup_list)
 }

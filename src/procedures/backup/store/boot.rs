@@ -15,7 +15,7 @@ use client::{Hashed, ServedContent};
 use tools::Tools;
 
 use super::{BackupStore, disk_error, file_error, link_or_copy, unreadable, workspace};
-use crate::etcd_files::hash_kv::hash_kv;
+use crate::etcd_files::hash_kv::compute_hash_kv;
 use crate::etcd_files::keys::DatabasePart;
 use crate::etcd_files::{BootVerification, StoredBackup};
 use crate::op::{CallError, Fault, ProgressSink, THIS_MACHINE};
@@ -131,7 +131,7 @@ async fn own_hash(kept: &StoredBackup, revision: u64, theirs: Hashed) -> Result<
 
     let path = kept.path.clone();
     let reading = tokio::task::spawn_blocking(move || {
-        hash_kv(&DatabasePart::open(Path::new(&path))?, revision, theirs.compacted)
+        compute_hash_kv(&DatabasePart::open(Path::new(&path))?, revision, theirs.compacted)
     });
     let backup = Path::new(&kept.path);
     let read = reading.await.map_err(|error| unreadable(backup, format!("cannot be read: {error}")))?;

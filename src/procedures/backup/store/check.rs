@@ -10,12 +10,13 @@ use crate::base::clock;
 use crate::base::files::replace;
 use crate::base::id::RunId;
 use crate::cluster::member::Id;
-use crate::etcd_files::file::content_of;
+use crate::etcd_files::file::read_database_content;
 use crate::etcd_files::keys::DatabasePart;
 use crate::etcd_files::manifest::Encrypted;
 use crate::etcd_files::wal::Position;
 use crate::etcd_files::{
-    BootVerification, ClientData, Compared, Inspected, Manifest, READER, StoredBackup, Verified, WantedDigests,
+    BootVerification, ClientData, DigestAlgorithm, Inspected, Manifest, READER_VERSION, StoredBackup, Verified,
+    WantedDigests,
 };
 use crate::op::{CallError, Fault, NoProgress, ProgressSink};
 
@@ -103,7 +104,7 @@ impl BackupStore {
         if manifest.damage.is_none() {
             // This digest was computed in the same pass as a matching SHA-256, so it is equally trustworthy.
             manifest.blake3 = manifest.blake3.or(checked.blake3);
-            manifest.reader = Some(READER);
+            manifest.reader = Some(READER_VERSION);
             manifest.content.log_end = manifest.content.log_end.or(checked.log_end);
             let now = clock::now();
 
@@ -146,7 +147,7 @@ impl BackupStore {
         let backup = backup.clone();
         let read = move || {
             let plain = backup_store.plain(&backup).ok()?;
-            content_of(&DatabasePart::open(plain.path()).ok()?).ok()?.clients
+            read_database_content(&DatabasePart::open(plain.path()).ok()?).ok()?.clients
         };
         tokio::task::spawn_blocking(read).await.ok()?
     }
@@ -157,7 +158,7 @@ impl BackupStore {
         let Some(encrypted) = &backup.manifest.encrypted else {
             return checked(&backup.manifest, self.plain(backup)?.path()).await;
         };
-        let damaged = |reason: String| CheckResult::new(Compared::Blake3, Some(reason));
+        let damaged = |reason: String| CheckResult::new(DigestAlgorithm::Blake3, Some(reason));
         if let Some(reason) = changed(path, encrypted).await? {
             return Ok(damaged(reason));
         }
@@ -166,7 +167,7 @@ impl BackupStore {
                 let found = checked(&backup.manifest, plain.path()).await?;
                 Ok(CheckResult { plain: Some(plain), ..found })
             }
-            Err(error) if error.fault == Fault::Auth => Ok(CheckResult::new(Compared::Blake3, None)),
+            Err(error) if error.fault == Fault::Auth => Ok(CheckResult::new(DigestAlgorithm::Blake3, None)),
             Err(error) if error.fault == Fault::InvalidResponse => Ok(damaged(error.message)),
             Err(error) => Err(error),
         }
@@ -239,7 +240,7 @@ pub(super) fn damaged_error(what: String, path: String, reason: String) -> CallE
 
 /// The result of a check.
 struct CheckResult {
-    compared: Compared,
+    compared: DigestAlgorithm,
     blake3: Option<String>,
     /// Of a data directory that was read.
     log_end: Option<Position>,
@@ -249,7 +250,7 @@ struct CheckResult {
 }
 
 impl CheckResult {
-    fn new(compared: Compared, damage: Option<String>) -> Self {
+    fn new(compared: DigestAlgorithm, damage: Option<String>) -> Self {
         Self { compared, blake3: None, log_end: None, damage, plain: None }
     }
 }
@@ -259,15 +260,15 @@ impl CheckResult {
 async fn checked(manifest: &Manifest, path: &Path) -> Result<CheckResult, CallError> {
     // Older versions did not record where the log of a data directory ends.
     let is_described = !manifest.form.is_archive() || manifest.content.log_end.is_some();
-    let known = manifest.blake3.as_ref().filter(|_| manifest.reader == Some(READER) && is_described);
+    let known = manifest.blake3.as_ref().filter(|_| manifest.reader == Some(READER_VERSION) && is_described);
     if let Some(known) = known
         && digest(path).await?.is_ok_and(|found| found == *known)
     {
-        return Ok(CheckResult::new(Compared::Blake3, None));
+        return Ok(CheckResult::new(DigestAlgorithm::Blake3, None));
     }
     let (wanted, compared) = match manifest.blake3 {
-        Some(_) => (WantedDigests::Blake3, Compared::Blake3),
-        None => (WantedDigests::Both, Compared::Sha256),
+        Some(_) => (WantedDigests::Blake3, DigestAlgorithm::Blake3),
+        None => (WantedDigests::Both, DigestAlgorithm::Sha256),
     };
     Ok(match read(path, manifest.form, wanted).await? {
         Ok(found) => {

@@ -15,7 +15,7 @@ use crate::base::files::nearest_existing_dir;
 use crate::base::hash::{Blake3Writer, Sha256Writer};
 use crate::etcd_files::kubernetes::has_kubernetes;
 use crate::etcd_files::manifest::{ENCRYPTED_SCHEMA, Encrypted};
-use crate::etcd_files::{Manifest, StoredBackup, blake3_of};
+use crate::etcd_files::{Manifest, StoredBackup, compute_blake3};
 use crate::op::{CallError, Fault, ProgressSink};
 use crate::transport::lock;
 
@@ -95,7 +95,7 @@ impl BackupStore {
         encrypted.content_read = manifest.verified.as_ref().map(|verified| verified.at);
 
         let written = directory::open(&path).map_err(|error| disk_error(what, &path, &error))?;
-        let digest = blake3_of(&written).map_err(|damage| refused(what, damage))?;
+        let digest = compute_blake3(&written).map_err(|damage| refused(what, damage))?;
         check_written(digest == encrypted.blake3, what, &path)?;
 
         manifest.encrypted = Some(encrypted);

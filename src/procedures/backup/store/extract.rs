@@ -15,7 +15,7 @@ use super::take::check_written;
 use super::{BackupStore, SNAPSHOT, unnamed_file, unreadable};
 use crate::base::directory;
 use crate::base::hint::etcdops;
-use crate::etcd_files::archive::{ArchiveFile, entries};
+use crate::etcd_files::archive::{ArchiveFile, list_contiguous_files};
 use crate::etcd_files::data_dir::find_database;
 use crate::etcd_files::salvage::{DamagedReplica, salvage};
 use crate::etcd_files::source::FileSource;
@@ -137,7 +137,7 @@ fn read(archive: &Path, manifest: &Manifest) -> Result<(Inspected, Vec<ArchiveFi
     };
     let inspected = inspect_archive(open()?, wanted).map_err(|damage| unreadable(archive, damage))?;
     let source = FileSource::new(open()?).map_err(|error| unreadable(archive, error))?;
-    let entries = entries(&source).map_err(|damage| unreadable(archive, damage))?;
+    let entries = list_contiguous_files(&source).map_err(|damage| unreadable(archive, damage))?;
     Ok((inspected, entries))
 }
 

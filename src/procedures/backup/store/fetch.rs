@@ -12,7 +12,7 @@ use crate::base::directory;
 use crate::base::draft::DirDraft;
 use crate::base::hash::{Blake3Writer, Sha256Writer};
 use crate::cluster::member::Id;
-use crate::etcd_files::{BackupSource, How, Inspected, Manifest, StoredBackup, WantedDigests};
+use crate::etcd_files::{BackupMethod, BackupSource, Inspected, Manifest, StoredBackup, WantedDigests};
 use crate::op::backup_store::Fetch;
 use crate::op::host::FilePart;
 use crate::op::{CallError, Fault, ProgressSink};
@@ -64,7 +64,7 @@ impl BackupStore {
             step: fetch.step.clone(),
             sha256: fetch.sha256.clone(),
             source: with_identity(&fetch.source, found.identity),
-            ..self.new_manifest(&fetch.name, How::Cold, fetch.run.as_ref(), ARCHIVE, found)
+            ..self.new_manifest(&fetch.name, BackupMethod::Cold, fetch.run.as_ref(), ARCHIVE, found)
         };
         // Outside of a run, the data may be much older than its download.
         if fetch.run.is_some() {

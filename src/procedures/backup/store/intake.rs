@@ -17,7 +17,9 @@ use crate::base::clock;
 use crate::base::files::{free_space, nearest_existing_dir};
 use crate::base::hash::{Sha256Writer, sha256_reader};
 use crate::etcd_files::form::{UnknownForm, detect_form};
-use crate::etcd_files::{BackupList, BackupSource, Form, How, Inspected, Manifest, Origin, StoredBackup, inspect_any};
+use crate::etcd_files::{
+    BackupList, BackupMethod, BackupSource, Form, Inspected, Manifest, Origin, StoredBackup, inspect_any,
+};
 use crate::op::backup_store::Add;
 use crate::op::{CallError, Fault, ProgressSink, THIS_MACHINE};
 
@@ -100,7 +102,7 @@ impl BackupStore {
         }
 
         backup.manifest.name = free(&self.dir, &add.name);
-        if backup.manifest.how == How::Added
+        if backup.manifest.how == BackupMethod::Added
             && let Ok(plain) = self.plain(&backup)
         {
             backup.manifest.source.diverges_from = self.find_divergence(&backup.manifest, plain.path());
@@ -165,7 +167,7 @@ impl BackupStore {
         Manifest {
             taken: date.map_or(modified, |date| date.at),
             source: BackupSource { origin, ..with_identity(&BackupSource::default(), found.identity) },
-            ..self.new_manifest(name, How::Added, None, if is_data_dir { ARCHIVE } else { SNAPSHOT }, found)
+            ..self.new_manifest(name, BackupMethod::Added, None, if is_data_dir { ARCHIVE } else { SNAPSHOT }, found)
         }
     }
 }

@@ -67,7 +67,9 @@ use crate::base::id::RunId;
 use crate::cluster::host::{ClusterConfig, Encrypt, Keep, OffSite};
 use crate::etcd_files::backup_list::Protection;
 use crate::etcd_files::manifest::{HISTORY_SCHEMA, SCHEMA};
-use crate::etcd_files::{BackupSource, Compared, How, Inspected, Manifest, READER, StoredBackup, Verified};
+use crate::etcd_files::{
+    BackupMethod, BackupSource, DigestAlgorithm, Inspected, Manifest, READER_VERSION, StoredBackup, Verified,
+};
 use crate::op::{BackupStoreOp, BackupStoreResponse, CallError, Fault, ProgressSink, THIS_MACHINE};
 
 use crate::transport::etcd::Etcd;
@@ -182,8 +184,10 @@ impl BackupStore {
             BackupStoreOp::OffSiteCopies => Ok(BackupStoreResponse::OffSiteCopies(self.copies(timeout).await)),
             BackupStoreOp::SyncOffSite { only } => self.send(only.as_ref(), watch).await.map(done),
             BackupStoreOp::Download { name } => self.bring(name, watch).await.map(found),
-            BackupStoreOp::Take(take) => self.take(take, How::Live, etcd, timeout, watch).await.map(done),
-            BackupStoreOp::SaveHistory(take) => self.take(take, How::History, etcd, timeout, watch).await.map(done),
+            BackupStoreOp::Take(take) => self.take(take, BackupMethod::Live, etcd, timeout, watch).await.map(done),
+            BackupStoreOp::SaveHistory(take) => {
+                self.take(take, BackupMethod::History, etcd, timeout, watch).await.map(done)
+            }
             BackupStoreOp::Rewind { from, revision, name } => {
                 self.rewind(from, *revision, name, watch).await.map(found)
             }
@@ -227,9 +231,16 @@ impl BackupStore {
     }
 
     /// The manifest of a new backup whose file has just been read.
-    fn new_manifest(&self, name: &str, how: How, run: Option<&RunId>, file: &str, found: Inspected) -> Manifest {
+    fn new_manifest(
+        &self,
+        name: &str,
+        how: BackupMethod,
+        run: Option<&RunId>,
+        file: &str,
+        found: Inspected,
+    ) -> Manifest {
         let now = clock::now();
-        let compared = if found.sha256.is_some() { Compared::Sha256 } else { Compared::Blake3 };
+        let compared = if found.sha256.is_some() { DigestAlgorithm::Sha256 } else { DigestAlgorithm::Blake3 };
         Manifest {
             schema: SCHEMA.to_owned(),
             made_by: None,
@@ -244,7 +255,7 @@ impl BackupStore {
             size: found.size,
             sha256: found.sha256.unwrap_or_default(),
             blake3: Some(found.blake3),
-            reader: Some(READER),
+            reader: Some(READER_VERSION),
             source: BackupSource::default(),
             content: found.content,
             v2_data: found.v2_data,

@@ -15,7 +15,9 @@ use crate::base::files::{MAX_TEXT_FILE_SIZE, read_limited, write_private};
 use crate::base::join::join_all;
 use crate::base::{clock, format};
 use crate::cluster::host::OffSite;
-use crate::etcd_files::off_site::{Deletions, Failed, OffSiteCopies, SENT_FORMAT, SENT_SCHEMA, Sent, SentTo};
+use crate::etcd_files::off_site::{
+    Deletions, DestinationRecord, Failed, OffSiteCopies, OffSiteRecord, SENT_FORMAT, SENT_SCHEMA,
+};
 use crate::etcd_files::{Manifest, StoredBackup};
 use crate::op::{CallError, Fault, ProgressSink, THIS_MACHINE};
 use crate::procedures::backup::off_site_retention::due;
@@ -60,7 +62,7 @@ impl BackupStore {
     }
 
     /// Saves the record of copies. The caller holds the lock.
-    fn record(&self, mut sent: Sent) -> Result<(), CallError> {
+    fn record(&self, mut sent: OffSiteRecord) -> Result<(), CallError> {
         // Places that the inventory no longer names are forgotten.
         sent.places.retain(|to, _| self.off_site.iter().any(|place| place.to == *to));
         SENT_SCHEMA.clone_into(&mut sent.schema);
@@ -93,7 +95,7 @@ impl BackupStore {
         &self,
         place: &OffSite,
         only: Option<&[String]>,
-        record: &mut SentTo,
+        record: &mut DestinationRecord,
         watch: &dyn ProgressSink,
     ) -> Result<(), CallError> {
         let bucket = self.bucket(place).await?;
@@ -127,7 +129,7 @@ impl BackupStore {
             }
         }
 
-        *record = SentTo { deleted, ..SentTo::of(&listing.backup_list.backups) };
+        *record = DestinationRecord { deleted, ..DestinationRecord::of(&listing.backup_list.backups) };
         result
     }
 
@@ -301,11 +303,11 @@ impl BackupStore {
 }
 
 /// The last known state of the copies. A record that cannot be read counts as empty: the places themselves have the facts.
-pub fn sent(dir: &Path) -> Sent {
+pub fn sent(dir: &Path) -> OffSiteRecord {
     let text = read_limited(&dir.join(RECORD), MAX_TEXT_FILE_SIZE).unwrap_or_default();
-    let found: Sent = serde_json::from_slice(&text).unwrap_or_default();
+    let found: OffSiteRecord = serde_json::from_slice(&text).unwrap_or_default();
     match format::parse_format_version(Some(&found.schema), SENT_FORMAT, None) {
         Ok(_) => found,
-        Err(_) => Sent::default(),
+        Err(_) => OffSiteRecord::default(),
     }
 }

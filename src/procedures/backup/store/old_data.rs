@@ -8,7 +8,7 @@ use jiff::Timestamp;
 use super::{ARCHIVE, BackupStore, disk_error, intake};
 use crate::base::directory;
 use crate::base::hash::Blake3Writer;
-use crate::etcd_files::file::form_of;
+use crate::etcd_files::file::infer_form_from_size;
 use crate::etcd_files::source::{FileSource, ReadAt};
 use crate::etcd_files::{Agreement, BackupSource, Form, Manifest, StoredBackup, archive};
 use crate::op::backup_store::Fetch;
@@ -80,11 +80,11 @@ impl BackupStore {
 fn detect_form_and_age(path: &Path) -> io::Result<(Form, Option<Timestamp>)> {
     let source = FileSource::new(directory::open(path)?)?;
     if !archive::is_archive(&source) {
-        return Ok((form_of(source.size()).unwrap_or(Form::Database), None));
+        return Ok((infer_form_from_size(source.size()).unwrap_or(Form::Database), None));
     }
 
     // The inspection reports a damaged archive.
-    let files = archive::files(&source).unwrap_or_default();
+    let files = archive::list_all_files(&source).unwrap_or_default();
     let newest = files.iter().filter_map(|file| i64::try_from(file.modified).ok()).max();
     Ok((Form::DataDir, newest.and_then(|second| Timestamp::from_second(second).ok())))
 }

@@ -10,7 +10,7 @@ use jiff::Timestamp;
 use super::CHUNK_SIZE;
 use crate::base::hash::Sha256Writer;
 use crate::base::sort::StableSort;
-use crate::etcd_files::archive::{ArchiveFile, BLOCK, head};
+use crate::etcd_files::archive::{ArchiveFile, BLOCK, encode_header};
 use crate::etcd_files::data_dir::V2_DIR;
 use crate::etcd_files::wal::check_segment_size;
 use crate::op::ProgressSink;
@@ -184,6 +184,6 @@ fn is_spare(name: &str) -> bool {
 }
 
 fn header(name: &str, size: Option<u64>, modified: u64) -> io::Result<[u8; 512]> {
-    head(name, size, modified)
+    encode_header(name, size, modified)
         .ok_or_else(|| io::Error::new(io::ErrorKind::InvalidFilename, format!("{name}: too long a name")))
 }

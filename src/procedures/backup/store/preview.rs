@@ -4,7 +4,7 @@ use std::pin::Pin;
 use std::time::Duration;
 
 use super::{BackupStore, SNAPSHOT};
-use crate::etcd_files::{BackupContent, ClientData, Form, How, Inspected, StoredBackup};
+use crate::etcd_files::{BackupContent, BackupMethod, ClientData, Form, Inspected, StoredBackup};
 use crate::op::{BackupStoreOp, BackupStoreResponse, Call, CallTarget, DataDirState, ProgressSink, Reply};
 use crate::transport::{FutureLogin, FutureReply, Responsiveness, Transport};
 
@@ -23,7 +23,7 @@ impl BackupStore {
         let found = Inspected { content, ..Inspected::unread(Form::Database, data_dir.db_size, String::new()) };
 
         let name = format!("database-{host}");
-        let mut manifest = self.new_manifest(&name, How::Cold, None, SNAPSHOT, found);
+        let mut manifest = self.new_manifest(&name, BackupMethod::Cold, None, SNAPSHOT, found);
         manifest.source.cluster_id = data_dir.cluster;
         manifest.source.member_id = data_dir.member;
         manifest.source.host = Some(host.to_owned());

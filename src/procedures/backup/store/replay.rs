@@ -8,7 +8,7 @@ use super::apply_wal::EtcdSearch;
 use super::{BackupStore, backup_list, refused};
 use crate::base::sort::StableSort;
 use crate::cluster::member::Id;
-use crate::etcd_files::salvage::{DamagedReplica, Salvaged, SalvagedBackup, applied_index, continues};
+use crate::etcd_files::salvage::{DamagedReplica, Salvaged, SalvagedBackup, find_replay_index, wal_continues_database};
 use crate::etcd_files::wal::Entries;
 use crate::op::{CallError, ProgressSink};
 
@@ -42,11 +42,14 @@ impl BackupStore {
         let source = DamagedReplica { name: first.name.clone(), database: None, log: std::mem::take(&mut first.log) };
         let wal = Entries::read(source.log.iter().collect());
         let is_continued = |data_dir: &DamagedReplica| {
-            tokio::task::block_in_place(|| data_dir.database.as_ref().is_some_and(|database| continues(&wal, database)))
+            tokio::task::block_in_place(|| {
+                data_dir.database.as_ref().is_some_and(|database| wal_continues_database(&wal, database))
+            })
         };
 
-        let intact =
-            data_dirs.into_iter().filter_map(|data_dir| Some((applied_index(data_dir.database.as_ref()?)?, data_dir)));
+        let intact = data_dirs
+            .into_iter()
+            .filter_map(|data_dir| Some((find_replay_index(data_dir.database.as_ref()?)?, data_dir)));
         let mut intact: Vec<(u64, DamagedReplica)> = tokio::task::block_in_place(|| intact.collect());
         intact.stable_sort_by_key(|(index, _)| Reverse(*index));
         let mut base = intact.iter().position(|(_, data_dir)| is_continued(data_dir)).map(|at| intact.remove(at).1);
@@ -54,7 +57,7 @@ impl BackupStore {
         // If the WAL continues no database on these hosts, try the backups.
         let mut unreadable = None;
         let cluster = wal.identity.map(|(_, id)| Id(id));
-        let reach = wal.begins().unwrap_or(u64::MAX).saturating_sub(1)..=wal.last.1;
+        let reach = wal.find_first_contiguous_index().unwrap_or(u64::MAX).saturating_sub(1)..=wal.last.1;
         for kept in backup_list::list(&self.dir)?.backups {
             let manifest = &kept.manifest;
             let may_fit = manifest.source.cluster_id == cluster
@@ -76,7 +79,7 @@ impl BackupStore {
         match base {
             Some(base) if base.name == source.name => Ok(vec![DamagedReplica { database: base.database, ..source }]),
             Some(base) => Ok(vec![source, DamagedReplica { log: Vec::new(), ..base }]),
-            None if wal.has_whole_history() => Ok(vec![source]),
+            None if wal.has_full_history() => Ok(vec![source]),
             None => {
                 let host = &source.name;
                 let own = intact.into_iter().find(|(index, data_dir)| *index > 0 && data_dir.name == *host);

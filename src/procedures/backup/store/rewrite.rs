@@ -2,7 +2,7 @@
 
 use super::derived::Derived;
 use super::{BackupStore, SNAPSHOT, backup_list, disk_error, refused, unnamed_file, unreadable};
-use crate::etcd_files::keys::{DatabasePart, rewrite};
+use crate::etcd_files::keys::{DatabasePart, write_logical_copy};
 use crate::etcd_files::{Extracted, StoredBackup, WantedDigests, inspect};
 use crate::op::{CallError, ProgressSink};
 
@@ -22,7 +22,7 @@ impl BackupStore {
         let source = DatabasePart::open(plain.path()).map_err(|damage| unreadable(plain.path(), damage))?;
         let dir = draft.dir();
         let to = unnamed_file::create(dir).map_err(|error| disk_error(&what, dir, &error))?;
-        let file = rewrite(&source, to).map_err(|damage| refused(&what, damage))?;
+        let file = write_logical_copy(&source, to).map_err(|damage| refused(&what, damage))?;
 
         let read = file.try_clone().map_err(|error| refused(&what, error))?;
         let found = inspect(read, WantedDigests::Both).map_err(|damage| unreadable(&dir.join(SNAPSHOT), damage))?;

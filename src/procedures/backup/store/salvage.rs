@@ -19,7 +19,7 @@ use crate::etcd_files::packing::Packing;
 use crate::etcd_files::salvage::{DamagedReplica, SalvagedBackup, salvage};
 use crate::etcd_files::source::{FileSource, ReadAt};
 use crate::etcd_files::wal::{SegmentName, check_segment_size};
-use crate::etcd_files::{BackupSource, How, Manifest, StoredBackup, WantedDigests, inspect};
+use crate::etcd_files::{BackupMethod, BackupSource, Manifest, StoredBackup, WantedDigests, inspect};
 use crate::op::backup_store::{Add, DamagedData, Salvage};
 use crate::op::host::Command;
 use crate::op::{self, CallError, Fault, ProgressSink};
@@ -85,7 +85,7 @@ impl BackupStore {
             step: wanted.step.clone(),
             source: source(wanted, &made),
             salvaged: (!is_exact || !made.salvaged.is_complete()).then(|| Box::new(made.salvaged)),
-            ..self.new_manifest(&wanted.name, How::Cold, wanted.run.as_ref(), SNAPSHOT, found)
+            ..self.new_manifest(&wanted.name, BackupMethod::Cold, wanted.run.as_ref(), SNAPSHOT, found)
         };
         tokio::task::block_in_place(|| self.store(&made.file, draft.dir(), &[], &mut manifest, what, watch))?;
         publish_backup(draft, manifest, what)

@@ -14,7 +14,7 @@ use crate::etcd_files::bolt::Database;
 use crate::etcd_files::origin::{
     KOPS_METADATA, RecordedDate, is_kops_snapshot, parse_delta_revision, parse_full_revision,
 };
-use crate::etcd_files::packing::{Foreign, Packing};
+use crate::etcd_files::packing::{Packing, UnsupportedFormat};
 
 /// The levels of subdirectories that are searched. A copy of the state store of kOps needs five.
 const SEARCH_DEPTH: usize = 6;
@@ -145,7 +145,8 @@ fn scan(content: &mut dyn Read, depth: usize) -> io::Result<bool> {
     let head = head.as_slice();
 
     let Some(packing) = Packing::of(head) else {
-        return Ok(Database::has_valid_meta(head) || Foreign::of(head).is_some_and(Foreign::may_contain_backup));
+        return Ok(Database::has_valid_meta(head)
+            || UnsupportedFormat::of(head).is_some_and(UnsupportedFormat::may_contain_backup));
     };
     let Some(depth) = depth.checked_sub(1) else { return Ok(true) };
 

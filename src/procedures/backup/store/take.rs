@@ -9,7 +9,8 @@ use super::{BackupStore, SNAPSHOT, backup_list, disk_error, publish_backup, unre
 use crate::base::directory;
 use crate::cluster::member::Id;
 use crate::etcd_files::{
-    BackupSource, Damage, Form, How, Inspected, Manifest, WantedDigests, blake3_of, inspect, inspect_archive,
+    BackupMethod, BackupSource, Damage, Form, Inspected, Manifest, WantedDigests, compute_blake3, inspect,
+    inspect_archive,
 };
 use crate::op::backup_store::TakeSnapshot;
 use crate::op::etcd::EndpointStatus;
@@ -23,7 +24,7 @@ impl BackupStore {
     pub(super) async fn take(
         &self,
         take: &TakeSnapshot,
-        how: How,
+        how: BackupMethod,
         etcd: &Etcd,
         timeout: Duration,
         watch: &dyn ProgressSink,
@@ -87,13 +88,13 @@ impl BackupStore {
 /// quorum, needs only that of the member.
 async fn current(
     take: &TakeSnapshot,
-    how: How,
+    how: BackupMethod,
     etcd: &Etcd,
     timeout: Duration,
     watch: &dyn ProgressSink,
 ) -> Result<(EndpointStatus, u64), CallError> {
     let read = match how {
-        How::History => None,
+        BackupMethod::History => None,
         _ if take.without_quorum => None,
         _ => Some(etcd.perform(&take.endpoint, &EtcdOp::LinearizableRead, timeout, watch).await?),
     };
@@ -139,7 +140,7 @@ pub(super) async fn read(
 
 /// Computes the BLAKE3 digest of a stored file, outside the threads of the async runtime.
 pub(super) async fn digest(path: &Path) -> Result<Result<String, Damage>, CallError> {
-    in_background(path, |file| blake3_of(&file)).await
+    in_background(path, |file| compute_blake3(&file)).await
 }
 
 async fn in_background<T: Send + 'static>(
@@ -151,7 +152,7 @@ async fn in_background<T: Send + 'static>(
         Ok(file) => work(file),
         // The manifest exists without the file: this is permanent.
         Err(error) if error.kind() == io::ErrorKind::NotFound => Err(Damage::file("the file is gone")),
-        Err(error) => Err(Damage::reading(None, &error)),
+        Err(error) => Err(Damage::from_read_error(None, &error)),
     });
     let ended = reading.await.map_err(|error| unreadable(path, format!("cannot be read: {error}")))?;
     match ended {

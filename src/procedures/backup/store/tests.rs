@@ -30,7 +30,7 @@ fn put(dir: &Path, name: &str, second: i64) {
     manifest.size = 544;
     manifest.sha256 = hex(&Sha256::digest(&content));
     manifest.blake3 = Some(blake3::hash(&content).to_hex().to_string());
-    manifest.reader = Some(READER);
+    manifest.reader = Some(READER_VERSION);
     std::fs::create_dir_all(dir.join(name)).unwrap();
     write_private(&dir.join(name).join(backup_list::MANIFEST), &take::to_json(&manifest)).unwrap();
     write_private(&dir.join(name).join("snapshot.db"), &content).unwrap();
@@ -76,7 +76,7 @@ fn a_backup_of_etcdops_from_elsewhere_keeps_what_is_known_of_it() {
     for (backup, second) in [(dir, 1), (file, 2)] {
         let there = list(root.path()).unwrap().find(&backup.manifest.name).cloned().unwrap();
         assert_eq!(there, backup);
-        assert_eq!((there.manifest.taken.as_second(), there.manifest.how), (second, How::Live));
+        assert_eq!((there.manifest.taken.as_second(), there.manifest.how), (second, BackupMethod::Live));
         assert!(there.manifest.source.cluster_id.is_some() && there.manifest.damage.is_none());
     }
     let again = add(&usb.path().join("b"), "b", false).unwrap_err();

@@ -12,7 +12,7 @@ use crate::base::draft::DirDraft;
 use crate::base::id::RunId;
 use crate::base::ownership::{self, Kind};
 use crate::etcd_files::wal::Unapplied;
-use crate::etcd_files::{BackupContent, Form, How, Inspected, StoredBackup, blake3_of};
+use crate::etcd_files::{BackupContent, BackupMethod, Form, Inspected, StoredBackup, compute_blake3};
 use crate::op::{CallError, ProgressSink};
 
 const SAVE: &str = "save the previous state of the keys";
@@ -80,14 +80,15 @@ impl UndoDraft {
             form: Form::Database,
             size: file.metadata().map_err(|error| self.error(&error))?.len(),
             sha256: None,
-            blake3: blake3_of(&reopened).map_err(|damage| refused(SAVE, damage))?,
+            blake3: compute_blake3(&reopened).map_err(|damage| refused(SAVE, damage))?,
             content: BackupContent::default(),
             identity: None,
             v2_data: false,
             forced: None,
             unapplied: Unapplied::default(),
         };
-        let mut manifest = self.records.new_manifest(self.run.as_str(), How::Added, Some(&self.run), SNAPSHOT, found);
+        let mut manifest =
+            self.records.new_manifest(self.run.as_str(), BackupMethod::Added, Some(&self.run), SNAPSHOT, found);
         self.records.store(file, self.draft.dir(), &[], &mut manifest, SAVE, watch)?;
         publish_backup(self.draft, manifest, SAVE).map(drop)
     }

@@ -200,7 +200,7 @@ impl<'a> Unpacker<'a> {
 
     /// An archive in the layout of the backup store stays unchanged, unless a snapshot in it has more data.
     fn open_tar(&self, outer: &Unpacked, depth: usize) -> Result<Unpacked, String> {
-        let entries = archive::files(&outer.source()?).map_err(|damage| damage.to_string())?;
+        let entries = archive::list_all_files(&outer.source()?).map_err(|damage| damage.to_string())?;
         let is_ours = is_ours(&entries);
         let mut tar = Tar { file: &outer.file, entries };
         if !is_ours {
@@ -275,7 +275,7 @@ impl<'a> Unpacker<'a> {
         if !archive::is_archive(&source) {
             return Err("--v2-backup needs the directory that `etcdctl backup` wrote, or an archive of it".to_owned());
         }
-        let entries = archive::entries(&source).map_err(|damage| damage.to_string())?;
+        let entries = archive::list_contiguous_files(&source).map_err(|damage| damage.to_string())?;
         if entries.iter().any(|entry| entry.path.starts_with(V2_DIR)) {
             return Ok(content);
         }

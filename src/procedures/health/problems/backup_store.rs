@@ -17,7 +17,7 @@ pub(crate) fn complete(health: &mut Health, evidence: &Evidence, backup_list: &B
     let Some(record) = &evidence.state_before_loss else { return };
     // A backup that was taken after the loss has only the present state.
     let lost_at = record.findings.iter().filter_map(|finding| finding.found.parse().ok());
-    let backup = lost_at.min().and_then(|at| backup_list.furthest(record.cluster_id, at));
+    let backup = lost_at.min().and_then(|at| backup_list.find_highest_revision_before(record.cluster_id, at));
     let restore_hint = match backup {
         Some(backup) => from_backup(Some(&backup.manifest.name)),
         None => Hint::when(

@@ -10,8 +10,8 @@ use super::rows::MAX_GAP;
 use super::scope::directory;
 use super::times::Times;
 use crate::etcd_files::Damage;
-use crate::etcd_files::keys::{DatabasePart, KeyValues, Selection, namespace_of};
-use crate::etcd_files::kubernetes::{KeyPath, Object, digest};
+use crate::etcd_files::keys::{DatabasePart, KeyValues, Selection, parse_namespace};
+use crate::etcd_files::kubernetes::{KeyPath, Object, compute_stable_hash};
 use crate::procedures::keys::role::{Role, containers_of};
 
 /// The number of recently deleted objects that are remembered at least.
@@ -57,14 +57,14 @@ impl Command {
         let is_over = next.first > self.latest.saturating_add(MAX_GAP)
             || self.last.next.is_some_and(|recreated| recreated <= next.first)
             || times.least_seconds(self.last.first, next.first) >= MAX_PAUSE;
-        let namespace = namespace_of(&next.key);
+        let namespace = parse_namespace(&next.key);
         // kubectl deletes the objects of one resource in the order of their names.
         let is_next_in_list = directory(&next.key) == directory(&self.last.key) && next.key > self.last.key;
         let is_by_label = self.readable > 1 && !self.labels.is_empty();
         !is_over
             && match labels.filter(|_| self.readable > 0) {
                 Some(labels) => !self.labels.is_disjoint(labels) || (is_next_in_list && !is_by_label),
-                None => is_next_in_list || (namespace.is_some() && namespace == namespace_of(&self.last.key)),
+                None => is_next_in_list || (namespace.is_some() && namespace == parse_namespace(&self.last.key)),
             }
     }
 
@@ -115,7 +115,7 @@ impl<'a> Actions<'a> {
         }
 
         let object = match change.before {
-            Some(before) if change.is_object => Object::parse(&self.values.at(before, &change.key)?),
+            Some(before) if change.is_object => Object::parse(&self.values.read_at_revision(before, &change.key)?),
             _ => None,
         };
         let cause = owners_of(&change.key, object.as_ref()).iter().find_map(|owner| self.cause(owner, change));
@@ -125,7 +125,7 @@ impl<'a> Actions<'a> {
             None if change.is_routine => change.first,
             None => self.command_of(change, object.as_ref()),
         };
-        let is_selected = cause.is_some_and(|cause| cause.is_selected) || self.selection.has(&change.key);
+        let is_selected = cause.is_some_and(|cause| cause.is_selected) || self.selection.contains(&change.key);
 
         // The garbage collector stops when the owner is back with the same UID.
         let until = change.next.filter(|_| change.is_undone).unwrap_or(u64::MAX);
@@ -152,7 +152,7 @@ impl<'a> Actions<'a> {
     }
 
     fn cause(&self, name: &str, change: &Change) -> Option<Cause> {
-        let name = digest(name);
+        let name = compute_stable_hash(name);
         self.causes.iter().find_map(|causes| causes.get(&name)).copied().filter(|cause| change.first <= cause.until)
     }
 
@@ -160,7 +160,7 @@ impl<'a> Actions<'a> {
         if self.causes[0].len() == REMEMBERED {
             self.causes[1] = std::mem::take(&mut self.causes[0]);
         }
-        self.causes[0].insert(digest(name), cause);
+        self.causes[0].insert(compute_stable_hash(name), cause);
     }
 
     /// Notes the deletion of a dependent, and returns its row.
@@ -193,7 +193,7 @@ impl<'a> Actions<'a> {
 /// The UIDs or keys of the objects whose deletion makes Kubernetes delete this object.
 fn owners_of(key: &[u8], object: Option<&Object>) -> Vec<String> {
     let references = object.into_iter().flat_map(|object| &object.metadata.owner_references);
-    let claim = object.and_then(Object::reclaimed_without).map(|claim| claim.uid);
+    let claim = object.and_then(Object::find_claim_guarding_storage).map(|claim| claim.uid);
     let endpoints = KeyPath::parse(key).filter(|path| (path.group, path.resource) == (None, "endpoints"));
     let service = endpoints.map(|path| KeyPath { resource: "services", ..path }.key());
     references.map(|owner| owner.uid.clone()).chain(claim).chain(service).collect()

@@ -7,7 +7,7 @@ use super::change::{Change, ChangeKind, Place};
 use super::rows::MAX_GAP;
 use super::scope::{Group, directory, keep_common};
 use crate::base::sort::StableSort;
-use crate::etcd_files::kubernetes::digest;
+use crate::etcd_files::kubernetes::compute_stable_hash;
 
 /// The most bursts that can still grow, and the most patterns that are counted.
 const MAX_TRACKED: usize = 10_000;
@@ -112,7 +112,7 @@ impl Bursts {
 fn pattern(key: &[u8], is_bulk: bool) -> u64 {
     let segments = key.split(|byte| *byte == b'/');
     let names = segments.map(|name| if name.iter().any(u8::is_ascii_digit) { &b"#"[..] } else { name });
-    digest(names.collect::<Vec<_>>().join(&b'/')) ^ u64::from(is_bulk)
+    compute_stable_hash(names.collect::<Vec<_>>().join(&b'/')) ^ u64::from(is_bulk)
 }
 
 /// For each pattern, its largest rows with their sizes.

@@ -4,7 +4,7 @@ use serde::Serialize;
 
 use crate::etcd_files::Damage;
 use crate::etcd_files::key_value::Revision;
-use crate::etcd_files::keys::{Mark, Sorted, Sorter, sort_error};
+use crate::etcd_files::keys::{EntrySummary, Sorted, Sorter, sort_error};
 
 /// What happened to a key. Within one revision, changes are sorted in this order.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -105,7 +105,7 @@ impl Change {
 
         let mut record = [&rank.0.to_be_bytes()[..], &[rank.1], &self.key, &[0]].concat();
         record.extend(numbers.iter().flat_map(|number| number.to_be_bytes()));
-        sorter.push(&record, Mark::default()).map_err(|error| sort_error(&error))
+        sorter.push(&record, EntrySummary::default()).map_err(|error| sort_error(&error))
     }
 
     fn read(record: &[u8]) -> Option<Self> {
@@ -142,7 +142,7 @@ pub(super) struct SortedChanges {
 
 impl SortedChanges {
     pub(super) fn of(sorter: Sorter) -> Result<Self, Damage> {
-        Ok(Self { sorted: sorter.sorted().map_err(|error| sort_error(&error))?, ahead: None })
+        Ok(Self { sorted: sorter.into_sorted().map_err(|error| sort_error(&error))?, ahead: None })
     }
 
     /// The next change, if it is wanted.

@@ -8,7 +8,9 @@ use super::scope::namespace_named;
 use super::times::Times;
 use crate::etcd_files::Damage;
 use crate::etcd_files::key_value::Revision;
-use crate::etcd_files::keys::{DatabaseEntry, DatabasePart, KeyValues, Mark, Sorter, for_each_entry, sort_error};
+use crate::etcd_files::keys::{
+    DatabaseEntry, DatabasePart, EntrySummary, KeyValues, Sorter, for_each_entry, sort_error,
+};
 use crate::etcd_files::kubernetes::{Edition, Object, REGISTRY, Value};
 use crate::procedures::keys::role::{Role, containers_of, is_housekeeping};
 
@@ -46,11 +48,11 @@ pub(super) fn read(
         let may_be_object = stored.key.starts_with(REGISTRY.as_bytes())
             && (stored.value.starts_with(b"k8s") || stored.value.starts_with(b"{"));
         let value = Edition::checksum(stored.value) | if may_be_object { MAY_BE_OBJECT } else { 0 };
-        let mark = Mark { revision, deleted, leased: stored.lease != 0, bytes, value };
+        let mark = EntrySummary { revision, deleted, leased: stored.lease != 0, bytes, value };
         by_key.push(stored.key, mark).map_err(|error| sort_error(&error))
     })?;
 
-    let mut sorted = by_key.sorted().map_err(|error| sort_error(&error))?;
+    let mut sorted = by_key.into_sorted().map_err(|error| sort_error(&error))?;
 
     let mut out = Output { sorter: Sorter::default(), revisions: (*query.revisions.start(), *query.revisions.end()) };
     let mut walk = None;
@@ -101,9 +103,9 @@ enum Form {
 }
 
 impl Entry {
-    fn read(key: &[u8], mark: Mark, values: Option<&KeyValues<'_, DatabasePart>>) -> Result<Self, Damage> {
+    fn read(key: &[u8], mark: EntrySummary, values: Option<&KeyValues<'_, DatabasePart>>) -> Result<Self, Damage> {
         let value = match values.filter(|_| mark.value & MAY_BE_OBJECT != 0) {
-            Some(values) => Value::parse(&values.at(mark.revision, key)?),
+            Some(values) => Value::parse(&values.read_at_revision(mark.revision, key)?),
             None => Value::Other,
         };
         let raw_edition = Edition::of_checksum(mark.value & !MAY_BE_OBJECT);

@@ -23,7 +23,7 @@ use std::ops::RangeInclusive;
 
 use jiff::Timestamp;
 
-use crate::etcd_files::keys::{DatabasePart, KeyValues, Selection, revisions};
+use crate::etcd_files::keys::{DatabasePart, KeyValues, Selection, read_revision_range};
 use crate::etcd_files::{Damage, Manifest};
 
 pub use change::{Change, ChangeKind};
@@ -43,7 +43,7 @@ pub struct HistoryQuery<'a> {
 impl<'a> HistoryQuery<'a> {
     /// Searches the whole history of a backup.
     pub fn for_backup(manifest: &Manifest, source: &DatabasePart, selection: &'a Selection) -> Result<Self, Damage> {
-        let revisions = if manifest.lacks_history() { manifest.revisions() } else { revisions(source)? };
+        let revisions = if manifest.lacks_history() { manifest.revisions() } else { read_revision_range(source)? };
         Ok(Self { selection, revisions })
     }
 }

@@ -72,7 +72,7 @@ pub(super) fn assign(
         let place = place.filter(|place| only.is_none_or(|row| row == place.row));
 
         let mut keep = |change: Change| match place {
-            Some(place) if is_selected || query.selection.has(&change.key) => {
+            Some(place) if is_selected || query.selection.contains(&change.key) => {
                 Change { place, ..change }.push_to(&mut sorter, (place.row, 0))
             }
             _ => Ok(()),

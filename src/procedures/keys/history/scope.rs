@@ -1,7 +1,7 @@
 //! Decides which keys are related, and describes a set of keys.
 
 use crate::base::printable::escape_invalid_utf8;
-use crate::etcd_files::keys::namespace_of;
+use crate::etcd_files::keys::parse_namespace;
 use crate::etcd_files::kubernetes::REGISTRY;
 
 /// The narrowest description that covers all keys of a row. It may cover other keys too.
@@ -30,7 +30,7 @@ impl Extent {
     }
 
     pub(super) fn scope(&self, keys: u64) -> Scope {
-        let is_of_one_resource = namespace_of(&[self.prefix.as_slice(), b"x"].concat()).is_some();
+        let is_of_one_resource = parse_namespace(&[self.prefix.as_slice(), b"x"].concat()).is_some();
         match &self.group {
             _ if keys == 1 => Scope::Key(self.prefix.clone()),
             Some(Group::Namespace(name)) if !is_of_one_resource => Scope::Namespace(escape_invalid_utf8(name)),
@@ -52,7 +52,7 @@ pub(super) enum Group {
 
 impl Group {
     pub(super) fn of(key: &[u8]) -> Self {
-        if let Some(name) = namespace_named(key).or_else(|| namespace_of(key)) {
+        if let Some(name) = namespace_named(key).or_else(|| parse_namespace(key)) {
             return Self::Namespace(name.to_vec());
         }
         if key.starts_with(REGISTRY.as_bytes()) {

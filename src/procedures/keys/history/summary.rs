@@ -278,7 +278,7 @@ pub(super) fn rank(
 /// `deployment shop/web`
 fn object_name(change: &Change, values: &KeyValues<'_, DatabasePart>) -> Result<String, Damage> {
     let Some(path) = KeyPath::parse(&change.key) else { return Ok(format!("key {}", escape_key(&change.key))) };
-    let value = change.before.map(|before| values.at(before, &change.key)).transpose()?;
+    let value = change.before.map(|before| values.read_at_revision(before, &change.key)).transpose()?;
     let kind = match value.and_then(|value| Object::parse(&value)) {
         Some(object) if object.custom_resource().is_some() => "crd".to_owned(),
         Some(object) => object.kind.to_lowercase(),

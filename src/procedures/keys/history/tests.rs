@@ -26,7 +26,7 @@ impl Store {
         self.revisions += 1;
         let main = self.revisions + 1;
         for (sub, (key, value)) in (0..).zip(writes) {
-            let mut revision = Revision { main, sub }.written();
+            let mut revision = Revision { main, sub }.encode();
             let mut stored = KeyValue { key: key.as_bytes(), ..KeyValue::default() };
             if let Some(value) = value {
                 let version = self.versions.entry((*key).to_owned()).or_default();
@@ -37,7 +37,7 @@ impl Store {
                 self.versions.remove(*key);
                 revision.push(b't');
             }
-            self.entries.push((revision, stored.written()));
+            self.entries.push((revision, stored.encode()));
         }
         main
     }

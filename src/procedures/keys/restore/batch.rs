@@ -5,7 +5,7 @@ use super::list::{Difference, KeyChangeList};
 use super::{MAX_TXN_OPS, refused};
 use crate::base::secret::Secret;
 use crate::etcd_files::keys::{DatabasePart, KeyValues};
-use crate::etcd_files::kubernetes::without_owners;
+use crate::etcd_files::kubernetes::remove_owner_references;
 use crate::op::CallError;
 use crate::op::keys::KeyWrite;
 
@@ -22,10 +22,10 @@ pub(super) struct ListedWrite {
 
 impl ListedWrite {
     fn read(difference: Difference, place: u64, values: &KeyValues<'_, DatabasePart>) -> Result<Self, CallError> {
-        let value = difference.revision().map(|revision| values.at(revision, &difference.key));
+        let value = difference.revision().map(|revision| values.read_at_revision(revision, &difference.key));
         let mut value = value.transpose().map_err(|damage| refused("write keys", damage))?;
         if difference.object.reserve {
-            value = value.map(|value| without_owners(&value).unwrap_or(value));
+            value = value.map(|value| remove_owner_references(&value).unwrap_or(value));
         }
         let write = KeyWrite {
             lease: None,

@@ -13,7 +13,7 @@ use super::live::LiveKeys;
 use super::tally::Tally;
 use super::{KeyRestorer, MAX_TXN_OPS, MemberClient, objects, refused, revert, undo};
 use crate::etcd_files::StoredBackup;
-use crate::etcd_files::keys::{DatabasePart, Keys, Mark};
+use crate::etcd_files::keys::{DatabasePart, EntrySummary, Keys};
 use crate::op::keys::{CompareKeys, KeyState, KeysCompared};
 use crate::op::{BackupStoreResponse, CallError, Rejection};
 use crate::procedures::keys::argument::{Resolved, resolve};
@@ -159,7 +159,7 @@ struct KeyComparison<'a> {
     hasher: RandomState,
     tally: Tally,
     /// Possible differences. Those whose key is in the cluster are open: their value and lease are not read yet.
-    waiting: Vec<(Difference, Mark)>,
+    waiting: Vec<(Difference, EntrySummary)>,
     open_keys: usize,
     /// The size of the open keys' values in the backup.
     open_bytes: u64,
@@ -168,14 +168,18 @@ struct KeyComparison<'a> {
 
 impl KeyComparison<'_> {
     /// Takes a key of the backup, of the cluster, or of both.
-    async fn take(&mut self, wanted: Option<(Vec<u8>, Mark)>, state: Option<KeyState>) -> Result<(), CallError> {
+    async fn take(
+        &mut self,
+        wanted: Option<(Vec<u8>, EntrySummary)>,
+        state: Option<KeyState>,
+    ) -> Result<(), CallError> {
         let modified = state.as_ref().map_or(0, |state| state.mod_revision);
         let (key, mark) = match (wanted, state) {
             (Some(wanted), _) => wanted,
-            (None, Some(state)) if self.compare.delete_extra => (state.key, Mark::default()),
+            (None, Some(state)) if self.compare.delete_extra => (state.key, EntrySummary::default()),
             _ => return Ok(()),
         };
-        let exists = mark != Mark::default();
+        let exists = mark != EntrySummary::default();
         self.tally.found.in_backup += u64::from(exists);
 
         if self.leased.withholds(&key, mark.leased).map_err(|damage| refused(WHAT, damage))? {

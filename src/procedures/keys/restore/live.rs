@@ -53,7 +53,7 @@ impl<'a> LiveKeys<'a> {
                 self.from = [last.key.as_slice(), b"\0"].concat();
             }
             self.more = more && !keys.is_empty();
-            self.page.extend(keys.into_iter().filter(|state| self.selection.has(&state.key)));
+            self.page.extend(keys.into_iter().filter(|state| self.selection.contains(&state.key)));
         }
     }
 }

@@ -134,7 +134,8 @@ async fn read_live(member: MemberClient<'_>, batch: &[Change]) -> Result<HashMap
 impl Reversal<'_> {
     fn add(&mut self, change: &Change, live: Option<LiveKey>) -> Result<KeyOutcome, CallError> {
         self.tally.found.in_backup += 1;
-        let [before, after] = [change.restored, change.after].map(|at| at.map(|at| self.values.at(at, &change.key)));
+        let [before, after] =
+            [change.restored, change.after].map(|at| at.map(|at| self.values.read_at_revision(at, &change.key)));
         let [before, after] = [before.transpose().map_err(damaged)?, after.transpose().map_err(damaged)?];
         let editions = [&before, &after].map(|value| value.as_ref().map(|value| Edition::of(&change.key, value)));
         let verdict = judge(change, editions, live.as_ref());

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use super::MemberClient;
 use super::list::{Difference, ListDraft};
 use crate::base::printable::escape_key;
-use crate::etcd_files::keys::{Selection, namespace_of};
+use crate::etcd_files::keys::{Selection, parse_namespace};
 use crate::etcd_files::kubernetes::REGISTRY;
 use crate::op::CallError;
 use crate::op::keys::KeysCompared;
@@ -37,7 +37,7 @@ impl Tally {
             (true, Some(_)) => self.found.changed += 1,
             (false, Some(_)) => {
                 self.found.added += 1;
-                let namespace = namespace_of(key).filter(|_| self.needed.len() < MAX_NEEDED);
+                let namespace = parse_namespace(key).filter(|_| self.needed.len() < MAX_NEEDED);
                 self.needed.extend(namespace.map(|name| [NAMESPACES, name].concat()));
                 if key.starts_with(NAMESPACES) && self.restored.len() < MAX_RESTORED {
                     self.restored.insert(key.clone());
@@ -59,7 +59,7 @@ impl Tally {
         let list_digest = self.draft.finish()?;
         let needed = self.needed.difference(&self.restored);
         let mut missing: Vec<Vec<u8>> =
-            needed.filter(|key| !compared.is_some_and(|keys| keys.has(key))).cloned().collect();
+            needed.filter(|key| !compared.is_some_and(|keys| keys.contains(key))).cloned().collect();
         let existing = member.find_existing(missing.clone()).await?;
         missing.retain(|key| !existing.contains(key));
         let without_namespace = missing.iter().map(|key| escape_key(&key[NAMESPACES.len()..])).collect();

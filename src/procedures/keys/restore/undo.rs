@@ -70,7 +70,7 @@ pub(super) async fn save(
         let existing = batch.iter().filter(|one| one.is_in_cluster()).map(|one| one.key.clone()).collect();
         let live = read_live(member, existing).await?;
         for difference in &batch {
-            let written = difference.revision().map(|revision| values.at(revision, &difference.key));
+            let written = difference.revision().map(|revision| values.read_at_revision(revision, &difference.key));
             let written = written.transpose().map_err(|damage| refused(READ, damage))?;
             record.add(difference, written.as_deref(), live.get(&difference.key)).map_err(failed)?;
         }
@@ -106,7 +106,7 @@ impl Record {
 
     fn put(&mut self, sub: u64, key: &[u8], value: &[u8]) -> std::io::Result<()> {
         let entry = KeyValue { key, value, ..KeyValue::default() };
-        self.writer.put(&Revision { main: self.keys, sub }.written(), &entry.written())
+        self.writer.put(&Revision { main: self.keys, sub }.encode(), &entry.encode())
     }
 
     fn finish(mut self) -> std::io::Result<File> {
@@ -206,7 +206,7 @@ impl Undo {
         values: &KeyValues<'_, DatabasePart>,
         live: Option<&LiveKey>,
     ) -> Result<(), CallError> {
-        let read = |revision| values.at(revision, &key).map_err(|damage| refused(COMPARE, damage));
+        let read = |revision| values.read_at_revision(revision, &key).map_err(|damage| refused(COMPARE, damage));
         let note: Note =
             serde_json::from_slice(&read(Revision::first_of(last.main))?).map_err(|error| refused(COMPARE, error))?;
         format::parse_format_version(Some(&note.schema), 1, None).map_err(|reason| refused(COMPARE, reason))?;

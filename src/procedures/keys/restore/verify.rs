@@ -74,7 +74,7 @@ fn next_expected(
             && difference.object.verify
             && !unwritten.contains(&place)
         {
-            let value = values.at(revision, &difference.key).map_err(|damage| refused(WHAT, damage))?;
+            let value = values.read_at_revision(revision, &difference.key).map_err(|damage| refused(WHAT, damage))?;
             expected.insert(difference.key.clone(), (difference, uid_of(&value)));
         }
     }

@@ -138,7 +138,7 @@ pub(super) struct FurtherBackup {
 
 impl LaterWrites {
     pub fn of(backup: &Manifest, store: &BackupList, lineage: &Lineage, now: Timestamp) -> Self {
-        let others = store.list_further(Some(backup), lineage).into_iter().map(|other| &other.manifest);
+        let others = store.list_with_more_writes(Some(backup), lineage).into_iter().map(|other| &other.manifest);
         let (diverging, further): (Vec<&Manifest>, Vec<&Manifest>) =
             others.partition(|other| other.source.diverges_from.as_ref() == Some(&backup.name));
 
@@ -227,8 +227,10 @@ fn find_newest<'a>(store: &'a BackupList, lineage: &Lineage, now: Timestamp) -> 
 
 /// Of the backups with more writes than `newest`, the furthest credible one and the furthest doubted one.
 fn find_passed_over<'a>(store: &'a BackupList, newest: Option<&Manifest>, lineage: &Lineage) -> Vec<&'a StoredBackup> {
-    let (doubted, credible): (Vec<&StoredBackup>, Vec<&StoredBackup>) =
-        store.list_further(newest, lineage).into_iter().partition(|backup| is_doubted(&backup.manifest, newest));
+    let (doubted, credible): (Vec<&StoredBackup>, Vec<&StoredBackup>) = store
+        .list_with_more_writes(newest, lineage)
+        .into_iter()
+        .partition(|backup| is_doubted(&backup.manifest, newest));
     credible.first().into_iter().chain(doubted.first()).copied().collect()
 }
 
@@ -238,7 +240,7 @@ fn is_doubted(backup: &Manifest, newest: Option<&Manifest>) -> bool {
 
 /// The backup with the highest revision under either of these cluster IDs.
 fn find_furthest(store: &BackupList, ids: [Option<Id>; 2], now: Timestamp) -> Option<&StoredBackup> {
-    let furthest = ids.into_iter().flatten().filter_map(|id| store.furthest(Some(id), now));
+    let furthest = ids.into_iter().flatten().filter_map(|id| store.find_highest_revision_before(Some(id), now));
     furthest.filter(|backup| backup.manifest.source.cluster_id.is_some()).max_by_key(|backup| revision_of(backup))
 }
 

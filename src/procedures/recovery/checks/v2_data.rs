@@ -74,7 +74,7 @@ mod tests {
     use crate::cluster::member::Id;
     use crate::cluster::version::Version;
     use crate::etcd_files::manifest::tests::sample;
-    use crate::etcd_files::{Forced, Form};
+    use crate::etcd_files::{ForcedIds, Form};
     use crate::op::data_dir::DataDirState;
     use crate::op::host::HostResponse;
     use crate::op::{BackupStoreResponse, Observation};
@@ -110,7 +110,7 @@ mod tests {
         backup.manifest.source.version = Some(Version::new(3, 6, 16));
         assert!(matches!(judged(&backup, true), Err(Unmet::Failed { .. })), "3.6 serves none of it");
         backup.manifest.form = Form::V2Backup;
-        backup.manifest.forced = Some(Forced { member_id: Id(1), cluster_id: Id(2) });
+        backup.manifest.forced = Some(ForcedIds { member_id: Id(1), cluster_id: Id(2) });
         assert!(judged(&backup, true).is_ok());
     }
 }

@@ -58,14 +58,14 @@ impl BackupFound {
             found.push(Self {
                 name: backup.manifest.name.clone(),
                 taken: backup.manifest.taken,
-                age: backup.manifest.age(now),
+                age: backup.manifest.format_age(now),
                 revision,
                 v2: backup.manifest.is_v2_backup(),
                 doubt: candidate.doubt,
                 passed_over: candidate.passed_over,
                 later: LaterWrites::of(&backup.manifest, backup_list, &lineage, now),
                 fell: backup_list.key_loss_warning(backup),
-                lacks: backup.manifest.lacks(),
+                lacks: backup.manifest.describe_shortcomings(),
                 members: backup.manifest.content.members.clone(),
                 data: DataDirState::from_backup(&backup.manifest, Vec::new()),
             });

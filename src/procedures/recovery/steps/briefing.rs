@@ -72,7 +72,9 @@ impl<'a> RecoveryBriefing<'a> {
         let cluster = self.context.cluster;
         if let Some(store) = self.remains.backup_store {
             let lineage = Lineage::of(store, cluster, known);
-            for (reason, names) in store.newer_than(&backup.manifest, &lineage, self.context.run.reference_time()) {
+            for (reason, names) in
+                store.group_newer_by_skip_reason(&backup.manifest, &lineage, self.context.run.reference_time())
+            {
                 let backups = if names.len() == 1 { "backup" } else { "backups" };
                 self.warn(format!("Skips the newer {backups} {} ({reason}).", names.join(", ")));
             }
@@ -112,13 +114,13 @@ impl<'a> RecoveryBriefing<'a> {
 
     /// Names an earlier backup that goes further. Only the operator knows whether its date is wrong.
     fn warn_of_higher_revision(&mut self, store: &BackupList, chosen: &Manifest, known: &LastKnownState) {
-        let Some(furthest) = store.furthest(chosen.source.cluster_id, chosen.taken) else { return };
+        let Some(furthest) = store.find_highest_revision_before(chosen.source.cluster_id, chosen.taken) else { return };
         let Manifest { name, taken, source, content, .. } = &furthest.manifest;
         let revision = content.store_revision();
         let is_abandoned = known.accepted.is_some_and(|state| state.abandons(source.cluster_id, *taken, revision));
 
         let is_in_loss = self.loss.is_in_other_backup();
-        if chosen.is_original() && furthest.manifest.goes_beyond(chosen) && !is_abandoned && !is_in_loss {
+        if chosen.is_original() && furthest.manifest.has_higher_revision_than(chosen) && !is_abandoned && !is_in_loss {
             let own = chosen.content.store_revision();
             self.warn(format!("Backup {name} is dated earlier, but has a higher revision ({revision}, not {own})."));
         }

@@ -70,7 +70,9 @@ pub(super) fn token(context: &StepContext<'_>) -> String {
 
 /// The ID of the cluster that this run restores from a snapshot.
 pub fn cluster_id(context: &StepContext<'_>, initial_cluster: &str) -> Option<Id> {
-    crate::etcd_files::restore::cluster_id(&parse_initial_cluster(initial_cluster).ok()?, &token(context)).ok().map(Id)
+    crate::etcd_files::restore::predict_cluster_id(&parse_initial_cluster(initial_cluster).ok()?, &token(context))
+        .ok()
+        .map(Id)
 }
 
 /// The tool for archives, which are only unpacked.

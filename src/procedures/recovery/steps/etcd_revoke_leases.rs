@@ -63,7 +63,7 @@ impl EtcdRevokeLeases {
     ) -> Option<Appendix> {
         // The request IDs are the same on all hosts, and identify this run's entries after an interruption.
         let base = u64::from(crc32c::crc32c(context.run.as_str().as_bytes())) << 30;
-        let requests = self.revoke.known()?.requests(base, recovered);
+        let requests = self.revoke.known()?.encode_requests(base, recovered);
         let count = requests.len() as u64;
 
         // The last request in the WAL shows how many are written. An ID outside the range is not from this run.

@@ -93,7 +93,7 @@ impl<'a> LastState<'a> {
         let mut decisions: Vec<Decision> = Vec::new();
         for cluster in recovered.patroni.iter().chain(self.newest).chain(self.everywhere.iter().copied()) {
             if decisions.iter().all(|known| known.election.prefix != cluster.prefix) {
-                decisions.push(self.decide_one(cluster, recovered.patroni_at(&cluster.prefix)));
+                decisions.push(self.decide_one(cluster, recovered.find_patroni_cluster(&cluster.prefix)));
             }
         }
         decisions
@@ -285,7 +285,7 @@ mod tests {
         let leased = Leased { patroni: recovered.cloned().into_iter().collect(), ..Leased::default() };
         let decision = LastState { newest, evidence, everywhere: newest.iter().collect() }.decide(&leased).remove(0);
         assert!(!serde_json::to_string(&decision.election).unwrap().contains("hidden"));
-        let writes = decision.election.rules.as_ref().unwrap().writes(recovered);
+        let writes = decision.election.rules.as_ref().unwrap().list_writes(recovered);
         let values = writes.into_iter().map(|(_, value)| value).collect();
         (decision, values)
     }
@@ -332,6 +332,6 @@ mod tests {
         let stored = r#"{"alarms":[],"leases":[1],"patroni":[{"prefix":"/a/","system":7,"optime":9,"ttl":30}]}"#;
         let revocation: Revocation = serde_json::from_str(stored).unwrap();
         assert_eq!(serde_json::to_string(&revocation).unwrap(), stored);
-        assert_eq!(revocation.requests(0, &Leased::default()).len(), 7);
+        assert_eq!(revocation.encode_requests(0, &Leased::default()).len(), 7);
     }
 }

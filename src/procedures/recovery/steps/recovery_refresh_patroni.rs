@@ -52,7 +52,8 @@ impl Action for RecoveryRefreshPatroni {
 
             let assessment =
                 Assessment::from_observations(context.cluster, observations, &self.among, History::of(&self.known));
-            let last = assessment.survivor().and_then(|(_, data_dir)| data_dir.leased.patroni_at(&election.prefix));
+            let last =
+                assessment.survivor().and_then(|(_, data_dir)| data_dir.leased.find_patroni_cluster(&election.prefix));
 
             // Another PostgreSQL system, or keys that the WAL may still change, do not show the final state.
             let final_state = last.filter(|last| last.system == election.system && !last.unsettled);

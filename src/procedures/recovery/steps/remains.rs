@@ -159,11 +159,11 @@ impl<'a> Remains<'a> {
         let mut loss = assessment.backup_loss(RestoredBackup {
             data,
             revision: self.revision_of(context, known, backup),
-            age: manifest.age(context.run.reference_time()),
+            age: manifest.format_age(context.run.reference_time()),
             rewound: manifest.rewound(),
             empty_hosts: voters.empty_hosts,
             drops_v2_data: has_v2_data && !manifest.is_v2_backup(),
-            gaps: fewer_keys.into_iter().chain(manifest.lacks()).collect(),
+            gaps: fewer_keys.into_iter().chain(manifest.describe_shortcomings()).collect(),
             later,
         });
         if manifest.has_estimated_writes() {

@@ -4,7 +4,7 @@ use std::io::{self, Write};
 
 use super::HostCall;
 use super::on_host::Cached;
-use crate::etcd_files::judge::Judged;
+use crate::etcd_files::judge::DataDirReport;
 use crate::etcd_files::source::FileSource;
 use crate::etcd_files::summary::{self, ReadingDepth};
 use crate::host::service::ServiceState;
@@ -45,15 +45,16 @@ impl HostCall<'_> {
 
         let source = FileSource::new(file).map_err(failed)?;
         let depth = ReadingDepth::All(std::time::Instant::now() + self.left());
-        let read =
-            tokio::task::spawn_blocking(move || summary::read(&source, depth).map_err(|damage| damage.to_string()));
+        let read = tokio::task::spawn_blocking(move || {
+            summary::read_summary(&source, depth).map_err(|damage| damage.to_string())
+        });
         let result = read.await.map_err(|error| failed(io::Error::other(error)))?;
         lock(&self.state.data_dir_cache).downloaded.insert(paths.member, Cached { file_state, result });
         Ok(())
     }
 
     /// Completes a partial read. A database that has changed since the download began stays unverified.
-    pub(super) fn apply_download(&self, dir: &MemberDir, judged: &mut Judged) {
+    pub(super) fn apply_download(&self, dir: &MemberDir, judged: &mut DataDirReport) {
         if judged.database.as_ref().is_none_or(|summary| summary.fully_verified) {
             return;
         }

@@ -4,7 +4,7 @@ use std::collections::HashMap;
 
 use super::HostCall;
 use crate::base::quote::join;
-use crate::etcd_files::judge::{Judged, Lookup, Task};
+use crate::etcd_files::judge::{DataDirCheck, DataDirReport, SampleLookup};
 use crate::etcd_files::key_sample::KeySample;
 use crate::etcd_files::summary::Summary;
 use crate::etcd_files::wal::{EntryId, SegmentName};
@@ -30,7 +30,7 @@ pub(super) struct Cached<T> {
 #[derive(Default)]
 pub(in super::super) struct ReadCache {
     cannot_run_reader: bool,
-    judged: HashMap<MemberPaths, Cached<Judged>>,
+    judged: HashMap<MemberPaths, Cached<DataDirReport>>,
     /// By `member` directory.
     pub(super) downloaded: HashMap<String, Cached<Result<Summary, String>>>,
 }
@@ -47,7 +47,7 @@ impl HostCall<'_> {
         &self,
         dir: &MemberDir,
         names: &[SegmentName],
-    ) -> Result<Option<Judged>, CallError> {
+    ) -> Result<Option<DataDirReport>, CallError> {
         let listing = &dir.listing;
         let Some(reader) = find_reader(&listing.machine) else {
             return Ok(None);
@@ -66,7 +66,7 @@ impl HostCall<'_> {
 
         let has_database = listing.database.is_some();
         let seconds = self.left().as_secs();
-        let task = Task {
+        let task = DataDirCheck {
             seconds: seconds.saturating_sub((seconds / 3).max(MIN_RESERVED_SECONDS)).max(1),
             live: dir.is_live,
             covered: dir.snapshot_index(),
@@ -76,7 +76,7 @@ impl HostCall<'_> {
             segments: names.iter().map(ToString::to_string).collect(),
         };
         let response = self.run_reader(reader, task.to_argv()).await?;
-        let Ok(found) = serde_json::from_str::<Judged>(&response) else {
+        let Ok(found) = serde_json::from_str::<DataDirReport>(&response) else {
             lock(&self.state.data_dir_cache).cannot_run_reader = true;
             return Ok(None);
         };
@@ -97,7 +97,7 @@ impl HostCall<'_> {
         let listing = self.list_files(&paths).await?;
         let reader = self.require_reader(&listing.machine)?;
 
-        let lookup = Lookup { database: paths.database(), revisions: op.revisions.clone() };
+        let lookup = SampleLookup { database: paths.database(), revisions: op.revisions.clone() };
         let response = self.run_reader(reader, lookup.to_argv()).await?;
         serde_json::from_str(&response).map_err(|_| self.error(Fault::InvalidResponse, "the reader returned no result"))
     }
@@ -113,16 +113,16 @@ impl HostCall<'_> {
         let Some(first) = op.indexes.iter().filter_map(find_segment).min() else { return Ok(Vec::new()) };
 
         // The WAL is read to its end, because a later leader may have replaced the entries or the whole database.
-        let task = Task {
+        let task = DataDirCheck {
             // Nothing has to be applied, so no request is decoded.
             covered: u64::MAX,
             log: paths.wal,
             indexes: op.indexes.clone(),
             segments: names[first..].iter().map(ToString::to_string).collect(),
-            ..Task::default()
+            ..DataDirCheck::default()
         };
         let response = self.run_reader(reader, task.to_argv()).await?;
-        let judged: Judged = serde_json::from_str(&response)
+        let judged: DataDirReport = serde_json::from_str(&response)
             .map_err(|_| self.error(Fault::InvalidResponse, "the reader returned no result"))?;
 
         match judged.log_damage {

@@ -2,8 +2,8 @@
 
 use super::HostCall;
 use crate::etcd_files::Damage;
-use crate::etcd_files::judge::Judged;
-use crate::etcd_files::ranges::Ranges;
+use crate::etcd_files::judge::DataDirReport;
+use crate::etcd_files::ranges::PartialFile;
 use crate::etcd_files::summary::{self, ReadingDepth, Summary};
 use crate::etcd_files::wal::{self, Demand, SegmentName};
 use crate::op::CallError;
@@ -31,7 +31,7 @@ impl HostCall<'_> {
         names: &[SegmentName],
         max_wal_bytes: u64,
     ) -> Result<CheckedFiles, CallError> {
-        let mut found = Judged::default();
+        let mut found = DataDirReport::default();
         if let Some(size) = dir.listing.database {
             match self.read_database(dir, size).await? {
                 Ok(summary) => found.database = Some(summary),
@@ -78,7 +78,7 @@ impl HostCall<'_> {
         reader: &mut wal::SegmentReader,
         path: &str,
         size: u64,
-    ) -> Result<Result<(), wal::Broken>, CallError> {
+    ) -> Result<Result<(), wal::CorruptWal>, CallError> {
         let mut offset = 0;
         let mut length = FIRST_SEGMENT_READ;
         while offset < size {
@@ -99,7 +99,7 @@ impl HostCall<'_> {
 
     async fn read_database(&self, dir: &MemberDir, size: u64) -> Result<Result<Summary, String>, CallError> {
         let path = dir.paths.database();
-        let read = |pages: &Ranges| summary::read(pages, ReadingDepth::Few);
+        let read = |pages: &PartialFile| summary::read_summary(pages, ReadingDepth::Few);
         let mut found = self.read_pages(&path, size, read).await?;
         for _ in 1..LIVE_READ_ATTEMPTS {
             if found.is_ok() || !dir.is_live {
@@ -115,9 +115,9 @@ impl HostCall<'_> {
         &self,
         path: &str,
         size: u64,
-        read: impl Fn(&Ranges) -> Result<T, Damage>,
+        read: impl Fn(&PartialFile) -> Result<T, Damage>,
     ) -> Result<Result<T, String>, CallError> {
-        let mut ranges = Ranges::of(size);
+        let mut ranges = PartialFile::of(size);
         let mut offset = 0;
         let mut length = FIRST_DATABASE_READ;
         loop {
@@ -128,10 +128,10 @@ impl HostCall<'_> {
             ranges.add(offset, bytes, size);
 
             let found = read(&ranges);
-            let Some((wanted, least)) = ranges.wanted() else {
+            let Some((wanted, least)) = ranges.take_missing_range() else {
                 return Ok(found.map_err(|damage| damage.to_string()));
             };
-            if ranges.held() > MAX_DATABASE_BYTES {
+            if ranges.fetched_bytes() > MAX_DATABASE_BYTES {
                 return Ok(Err("its tree refers to more pages than it should".to_owned()));
             }
             offset = wanted;

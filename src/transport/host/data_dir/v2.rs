@@ -21,7 +21,8 @@ impl HostCall<'_> {
         let dir = MemberDir { paths, is_live: true, listing, snap };
 
         let mut segments = dir.list_segments();
-        wal::needed(&mut segments, dir.snapshot_index()).map_err(|reason| self.error(Fault::Refused, reason))?;
+        wal::retain_needed_segments(&mut segments, dir.snapshot_index())
+            .map_err(|reason| self.error(Fault::Refused, reason))?;
         let judged = self.check_files(&dir, &segments, u64::MAX).await?.judged;
         match judged.log_damage {
             Some(reason) => Err(self.error(Fault::Refused, format!("the WAL is corrupt: {reason}"))),

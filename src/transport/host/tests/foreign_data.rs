@@ -9,7 +9,7 @@ use super::links::runs_as_root;
 use super::*;
 use crate::base::hash::sha256_hex;
 use crate::base::quote::quote;
-use crate::etcd_files::archive::head;
+use crate::etcd_files::archive::encode_header;
 use crate::op::host::ManualContext;
 use crate::transport::host::frame::Frame;
 use crate::transport::process;
@@ -31,7 +31,7 @@ fn unsafe_archive(outside: &str) -> Vec<u8> {
         ("./v2/member/snap/device", EntryType::Char, ""),
         ("./v2/member/snap/../../../escaped", EntryType::Regular, "x"),
     ] {
-        let mut header = Header::from_byte_slice(&head(name, Some(content.len() as u64), 7).unwrap()).clone();
+        let mut header = Header::from_byte_slice(&encode_header(name, Some(content.len() as u64), 7).unwrap()).clone();
         header.set_entry_type(kind);
         header.set_mode(0o6777);
         header.set_uid(OTHER_UID.into());

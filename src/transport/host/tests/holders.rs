@@ -90,7 +90,7 @@ async fn a_query_does_not_block_a_change_of_the_wal() {
         let world = fenced();
         let segment = world.path("data/member/wal/0.wal");
         let appendix = Appendix { first: 2, requests: vec![b"request".to_vec()], ..Appendix::default() };
-        let appended = if reader.is_holder { Vec::new() } else { appendix.frames(0) };
+        let appended = if reader.is_holder { Vec::new() } else { appendix.encode_frames(0) };
         let end = WalEnd { segment: segment.clone(), offset: 8, ..WalEnd::default() };
         let append = op::AppendWal { data_dir: world.path("data"), end, appendix };
         reader.assert_outcome(reader.during(&world, &segment, Box::pin(world.change(append.into(), "append"))).await);

@@ -171,7 +171,7 @@ async fn a_wal_is_appended_to_only_if_it_is_unused_and_unchanged_and_keeps_its_s
     assert!(fs::read(&segment).unwrap() == before);
 
     append(&segment, true, "torn").await.unwrap();
-    assert!(fs::read(&segment).unwrap() == preallocated([vec![1; 8], appendix.frames(0)].concat()));
+    assert!(fs::read(&segment).unwrap() == preallocated([vec![1; 8], appendix.encode_frames(0)].concat()));
 }
 
 #[tokio::test]

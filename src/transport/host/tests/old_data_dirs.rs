@@ -110,7 +110,7 @@ async fn any_old_directory_is_downloaded_and_deleted_only_if_unchanged() {
     let mut archive = Vec::new();
     let sha256 = world.hosts.download_old_data(&data, &mut archive, &NoProgress).await.unwrap();
     assert_eq!(sha256, Some(crate::base::hash::sha256_hex(&archive)));
-    let files = crate::etcd_files::archive::entries(archive.as_slice()).unwrap();
+    let files = crate::etcd_files::archive::list_contiguous_files(archive.as_slice()).unwrap();
     assert_eq!(files.iter().map(|file| &file.path).collect::<Vec<_>>(), ["lost+found/1", "member/wal/0.wal"]);
 
     write(format!("{}/new", data.path), "written since");

@@ -57,7 +57,7 @@ pub(super) async fn restore(backup: &StoredBackup, dir: &Path, tools: &Tools) ->
 /// Unpacks the data directory in the directory `of` of the archive.
 fn unpack(from: &Path, of: &str, data: &Path) -> io::Result<()> {
     let source = FileSource::new(directory::open(from)?)?;
-    let entries = archive::entries(&source).map_err(|damage| io::Error::other(damage.to_string()))?;
+    let entries = archive::list_contiguous_files(&source).map_err(|damage| io::Error::other(damage.to_string()))?;
     // Only created here: if the caller stops waiting, it removes these directories, and no file may appear after that.
     for dir in ["member/snap", "member/wal"] {
         DirBuilder::new().recursive(true).mode(0o700).create(data.join(dir))?;

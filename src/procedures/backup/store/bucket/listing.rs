@@ -10,7 +10,7 @@ use super::ObjectBucket;
 use super::owned::OwnedCopy;
 use crate::base::id::RunId;
 use crate::base::ownership::{Kind, MARKER_FILE};
-use crate::etcd_files::off_site::newest_first;
+use crate::etcd_files::off_site::sort_newest_first;
 use crate::etcd_files::{BackupList, StoredBackup};
 use crate::op::CallError;
 use crate::procedures::backup::store::backup_list::{MANIFEST, is_name};
@@ -82,7 +82,7 @@ impl ObjectBucket {
             }
         }
 
-        newest_first(&mut listing.backup_list.backups);
+        sort_newest_first(&mut listing.backup_list.backups);
         listing.backup_list.broken.sort();
         Ok(listing)
     }

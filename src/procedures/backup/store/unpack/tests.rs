@@ -24,7 +24,7 @@ fn pack(files: &[(&str, &[u8])]) -> File {
 
 fn find(files: &[(&str, &[u8])]) -> Vec<String> {
     let file = pack(files);
-    let entries = archive::files(&FileSource::new(file.try_clone().unwrap()).unwrap()).unwrap();
+    let entries = archive::list_all_files(&FileSource::new(file.try_clone().unwrap()).unwrap()).unwrap();
     list_candidates(&mut Tar { file: &file, entries }).into_iter().map(|candidate| candidate.path).collect()
 }
 

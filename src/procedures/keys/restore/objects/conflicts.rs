@@ -143,7 +143,7 @@ async fn erased_volumes(survey: &Survey, member: MemberClient<'_>) -> Result<Opt
     }
     let mut erased = BTreeSet::new();
     any_live(member, "/registry/persistentvolumes/", |key, value| {
-        if let Some(claim) = Object::parse(value).and_then(|volume| volume.reclaimed_without()) {
+        if let Some(claim) = Object::parse(value).and_then(|volume| volume.find_claim_guarding_storage()) {
             let claim = format!("/registry/persistentvolumeclaims/{}/{}", claim.namespace, claim.name);
             if survey.deleted.contains(claim.as_bytes()) && !survey.deleted.contains(key) {
                 erased.insert(kubectl_name(key));

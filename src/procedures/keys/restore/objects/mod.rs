@@ -23,7 +23,7 @@ use self::survey::Survey;
 use super::list::{Difference, KeyChangeList, ListDraft};
 use super::{MemberClient, refused};
 use crate::base::humanize::{and_list, format_thousands};
-use crate::etcd_files::keys::{DatabasePart, KeyValues, Mark, Sorter, sort_error};
+use crate::etcd_files::keys::{DatabasePart, EntrySummary, KeyValues, Sorter, sort_error};
 use crate::etcd_files::kubernetes::{REGISTRY, Value};
 use crate::op::CallError;
 use crate::op::keys::{CompareKeys, KeysCompared};
@@ -86,7 +86,9 @@ impl Changes<'_> {
 
 fn read_value(values: &KeyValues<'_, DatabasePart>, difference: &Difference) -> Result<Vec<u8>, CallError> {
     match difference.revision().filter(|_| difference.key.starts_with(REGISTRY.as_bytes())) {
-        Some(revision) => values.at(revision, &difference.key).map_err(|damage| refused(OPERATION, damage)),
+        Some(revision) => {
+            values.read_at_revision(revision, &difference.key).map_err(|damage| refused(OPERATION, damage))
+        }
         None => Ok(Vec::new()),
     }
 }
@@ -186,7 +188,7 @@ fn write_in_order(
         for (position, write) in order.place(difference, value) {
             // Append the write to its sort key, and record the offset in `mark`.
             let mut entry = position.sort_key(&write.key);
-            let mark = Mark { bytes: entry.len() as u64, ..Mark::default() };
+            let mark = EntrySummary { bytes: entry.len() as u64, ..EntrySummary::default() };
             serde_json::to_writer(&mut entry, &write).map_err(|error| refused(OPERATION, error))?;
             sorter.push(&entry, mark).map_err(failed)?;
         }
@@ -195,7 +197,7 @@ fn write_in_order(
 
     let mut draft = ListDraft::begin_ordered(changes.dir)?;
     let mut previous = None;
-    for entry in sorter.sorted().map_err(failed)? {
+    for entry in sorter.into_sorted().map_err(failed)? {
         let (entry, mark) = entry.map_err(failed)?;
         let json = usize::try_from(mark.bytes).ok().and_then(|start| entry.get(start..)).unwrap_or_default();
         let mut write: Difference = serde_json::from_slice(json).map_err(|error| refused(OPERATION, error))?;

@@ -140,7 +140,7 @@ impl Order<'_> {
             difference.object.edition = None;
         }
 
-        let needed = object.reclaimed_without().map(|claim| claim.uid);
+        let needed = object.find_claim_guarding_storage().map(|claim| claim.uid);
         let missing = parents.iter().chain(&needed).find_map(|uid| self.owners.key_if(uid, State::Missing));
         difference.object.missing_owner = missing.map(escape_key);
         difference.object.verify = (is_stable || missing.is_some()) && object.metadata.deletion_time.is_none();
@@ -154,7 +154,7 @@ impl Order<'_> {
         match role {
             Role::Namespace => Position::at(NAMESPACES, 0),
             Role::Definition => Position::at(DEFINITIONS, 0),
-            Role::Volume => match object.reclaimed_without() {
+            Role::Volume => match object.find_claim_guarding_storage() {
                 None => Position::at(DEFINITIONS, 0),
                 // Kubernetes erases the storage if it sees the volume without its claim.
                 Some(claim) => match self.owners.get(&claim.uid).filter(|claim| claim.state == State::New) {

@@ -61,7 +61,7 @@ impl Owners {
                 owner.dependent.get_or_insert_with(|| key.to_vec());
             }
         }
-        if let Some(claim) = object.reclaimed_without()
+        if let Some(claim) = object.find_claim_guarding_storage()
             && let Some(owner) = self.track(&claim.uid, "PersistentVolumeClaim", &claim.name, Some(claim.namespace))
         {
             owner.is_vital = true;

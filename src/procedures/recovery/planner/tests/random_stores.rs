@@ -3,7 +3,7 @@
 use proptest::prelude::*;
 
 use super::*;
-use crate::etcd_files::{Agreement, Extracted, How, Lineage, Manifest, StoredBackup};
+use crate::etcd_files::{Agreement, BackupMethod, Extracted, Lineage, Manifest, StoredBackup};
 use crate::procedures::recovery::assess::OtherLoss;
 
 const ID: Id = Id(0x1a);
@@ -32,8 +32,8 @@ fn make_backup(number: usize, kind: Kind, revision: u64) -> StoredBackup {
 
     match kind {
         Kind::Live => {}
-        Kind::Imported => (manifest.how, manifest.source.cluster_id) = (How::Added, None),
-        Kind::History => manifest.how = How::History,
+        Kind::Imported => (manifest.how, manifest.source.cluster_id) = (BackupMethod::Added, None),
+        Kind::History => manifest.how = BackupMethod::History,
         Kind::Behind | Kind::Forked => {
             (manifest.source.agreement, manifest.source.possibly_behind) = (Some(Agreement::Unknown), true);
             manifest.source.diverges_from = (kind == Kind::Forked).then(|| "b0".to_owned());
