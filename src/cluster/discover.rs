@@ -19,7 +19,7 @@ use hickory_resolver::proto::op::ResponseCode;
 use hickory_resolver::proto::rr::{RData, RecordType};
 
 use super::inventory::Discovery;
-use super::inventory::address::{Address, host_name};
+use super::inventory::address::{Address, check_host_name};
 use crate::base::duration::Span;
 
 /// The endpoints that were found in DNS.
@@ -45,7 +45,7 @@ pub enum LookupError {
 }
 
 /// Looks up the endpoints of a domain. Without `resolver`, the resolvers of the system are used.
-pub async fn endpoints(
+pub async fn lookup_endpoints(
     discovery: &Discovery,
     resolver: Option<SocketAddr>,
     timeout: Duration,
@@ -86,7 +86,7 @@ fn describe_failed_query(records: &str, reason: &str) -> String {
 }
 
 /// The `host:port` of each SRV record with this name. Missing records are not an error.
-pub async fn service_records(
+pub async fn lookup_srv_targets(
     records: &str,
     resolver: Option<SocketAddr>,
     timeout: Duration,
@@ -141,7 +141,7 @@ async fn lookup_srv(resolver: &TokioResolver, records: &str) -> Result<Vec<Addre
         }
 
         let unusable = |reason: &str| format!("the SRV record {records} is unusable: {reason}");
-        host_name(host).map_err(|error| unusable(&error.message))?;
+        check_host_name(host).map_err(|error| unusable(&error.message))?;
         if srv.port == 0 {
             return Err(unusable(&format!("it gives port 0 for {host}")));
         }

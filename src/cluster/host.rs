@@ -11,8 +11,8 @@ use std::path::PathBuf;
 use serde::{Deserialize, Serialize};
 
 pub use cluster::{
-    AuthUser, Backups, Clients, ClusterConfig, Credentials, Discovery, Encrypt, Keep, Route, TlsFiles, cluster_word,
-    is_on_host,
+    AuthUser, Backups, Clients, ClusterConfig, Credentials, Discovery, Encrypt, Keep, Route, TlsFiles,
+    encode_cluster_name, is_host_location,
 };
 pub use engine::Engine;
 pub use freeze::FreezeCommands;

@@ -135,7 +135,7 @@ impl Inventory {
     }
 
     /// The name that was probably meant.
-    pub fn nearest(&self, name: &str) -> Option<&str> {
+    pub fn closest_name(&self, name: &str) -> Option<&str> {
         closest_match(name, self.names())
     }
 }

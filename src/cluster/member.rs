@@ -94,7 +94,7 @@ impl Member {
         serde_json::from_slice::<EtcdMember>(text).map(Self::from)
     }
 
-    pub fn started(&self) -> bool {
+    pub fn has_started(&self) -> bool {
         !self.name.is_empty()
     }
 }

@@ -69,7 +69,7 @@ impl<'a> MemberHosts<'a> {
 }
 
 /// The only host that has this client URL. A URL that several hosts share belongs to a load balancer.
-pub fn host_at_client_url<'a>(cluster: &'a ClusterConfig, url: &str) -> Option<&'a Host> {
+pub fn find_host_by_client_url<'a>(cluster: &'a ClusterConfig, url: &str) -> Option<&'a Host> {
     let is_url = |own: &String| own.trim_end_matches('/') == url.trim_end_matches('/');
     find_only_host(cluster, |host| host.client_url.as_ref().is_some_and(is_url))
 }
@@ -97,7 +97,7 @@ fn find_host_by_peer_url<'a>(cluster: &'a ClusterConfig, member: &Member) -> Opt
         if peer.is_local() || clients.iter().any(|client| client.host == peer.host) {
             return None;
         }
-        cluster.host_of_url(url).or_else(|| find_host_on_machine(cluster, &peer).filter(|_| member.started()))
+        cluster.host_of_url(url).or_else(|| find_host_on_machine(cluster, &peer).filter(|_| member.has_started()))
     })
 }
 
@@ -106,9 +106,9 @@ fn find_host_by_peer_url<'a>(cluster: &'a ClusterConfig, member: &Member) -> Opt
 fn find_host_by_machine<'a>(cluster: &'a ClusterConfig, member: &Member) -> Option<&'a Host> {
     let addresses: Vec<Address> = list_urls(member).filter_map(|url| parse_url(url)).collect();
     find_only_host(cluster, |host| {
-        addresses
-            .iter()
-            .any(|address| is_on_machine(host, &address.host) || !member.started() && has_client_url_at(host, address))
+        addresses.iter().any(|address| {
+            is_on_machine(host, &address.host) || !member.has_started() && has_client_url_at(host, address)
+        })
     })
 }
 

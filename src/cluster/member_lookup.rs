@@ -67,7 +67,7 @@ pub fn find<'a, M: MemberNames>(members: &'a [M], selector: &str) -> Result<Opti
 }
 
 /// Like [`find`], but the member on a host is found even if another member has the name of that host.
-pub fn find_at<'a, M: MemberNames>(members: &'a [M], selector: &str) -> Result<Option<&'a M>, Ambiguous> {
+pub fn find_preferring_host<'a, M: MemberNames>(members: &'a [M], selector: &str) -> Result<Option<&'a M>, Ambiguous> {
     if let Some(member) = find_by_id(members, selector) {
         return Ok(Some(member));
     }
@@ -78,7 +78,7 @@ pub fn find_at<'a, M: MemberNames>(members: &'a [M], selector: &str) -> Result<O
 }
 
 /// Keeps an ID whose member has an ambiguous name, and an ID in parentheses, because it follows its name.
-pub fn in_names<M: MemberNames>(members: &[M], text: &str) -> String {
+pub fn replace_ids_with_names<M: MemberNames>(members: &[M], text: &str) -> String {
     /// Anything shorter may be a number. Only one ID in a million is shorter.
     const SHORTEST_ID: usize = 11;
 
@@ -139,14 +139,18 @@ fn find_only<'a, M: MemberNames>(
 }
 
 /// The host of a member, as its responses show it, or else its URLs.
-pub(crate) fn host_of<'a>(config: &'a ClusterConfig, member: &Member, observed: &'a Observed) -> Option<&'a str> {
+pub(crate) fn find_observed_host<'a>(
+    config: &'a ClusterConfig,
+    member: &Member,
+    observed: &'a Observed,
+) -> Option<&'a str> {
     let observed_host = observed.by_id(member.id).and_then(|state| state.host.as_deref());
     observed_host.or_else(|| config.host_of_member(member).map(|host| host.name.as_str()))
 }
 
 /// The hosts that get a member from a backup. These are the hosts of the last known voters, unless the backup has more.
 /// Members may have been added since it was taken, and removed only because they were lost.
-pub fn restored_hosts<'c, 'm>(
+pub fn list_hosts_to_restore<'c, 'm>(
     config: &'c ClusterConfig,
     last_known: impl IntoIterator<Item = &'m Member>,
     in_backup: &[Member],
@@ -159,7 +163,7 @@ pub fn restored_hosts<'c, 'm>(
 
 /// The hosts of the observed members, if none of them is at an endpoint of the inventory. Either the cluster has moved,
 /// or it is down and another cluster responds on spare hosts.
-pub fn spare_hosts_serving<'a>(config: &ClusterConfig, observed: &'a Observed) -> Vec<&'a String> {
+pub fn list_serving_spare_hosts<'a>(config: &ClusterConfig, observed: &'a Observed) -> Vec<&'a String> {
     if observed.cluster_id.is_none() || !observed.proxies.is_empty() {
         return Vec::new();
     }
@@ -188,7 +192,7 @@ fn is_endpoint_of_cluster(config: &ClusterConfig, observed: &Observed, url: &str
 
 #[cfg(test)]
 mod tests {
-    use super::{find, find_at, in_names};
+    use super::{find, find_preferring_host, replace_ids_with_names};
     use crate::cluster::member::Id;
     use crate::cluster::model::ModelMember;
 
@@ -228,12 +232,12 @@ mod tests {
     #[test]
     fn a_host_name_finds_the_member_on_that_host() {
         let members = [member(1, "etcd-a", "etcd-c"), member(2, "etcd-b", "etcd-a")];
-        let id = |word: &str| find_at(&members, word).map(|found| found.and_then(|found| found.id));
+        let id = |word: &str| find_preferring_host(&members, word).map(|found| found.and_then(|found| found.id));
         assert_eq!(id("etcd-a"), Ok(Some(Id(2))));
         assert_eq!(id("etcd-b"), Ok(Some(Id(2))));
         assert_eq!(id("1"), Ok(Some(Id(1))));
         let one_name = [member(1, "etcd-a", "etcd-c"), member(2, "etcd-a", "etcd-d")];
-        assert!(find_at(&one_name, "etcd-a").is_err());
+        assert!(find_preferring_host(&one_name, "etcd-a").is_err());
     }
 
     #[test]
@@ -243,12 +247,12 @@ mod tests {
             member(0x6fc5_0ee8_0c63_b580, "etcd-3", "etcd-3"),
             member(0x4fd6_7930_f0e1_3402, "", "etcd-4"),
         ];
-        let replace_ids = |text: &str| in_names(&members, text);
+        let replace_ids = |text: &str| replace_ids_with_names(&members, text);
         assert_eq!(replace_ids("if 6bd43525b328f75c leads, 6fc50ee80c63b580"), "if etcd-2 leads, etcd-3");
         for same in ["Remove etcd-2 (6bd43525b328f75c)", "remove 4fd67930f0e13402", "/x6bd43525b328f75c"] {
             assert_eq!(replace_ids(same), same);
         }
         let twins = [0x6bd4_3525_b328_f75c, 0x6fc5_0ee8_0c63_b580].map(|id| member(id, "etcd-2", "etcd-2"));
-        assert_eq!(in_names(&twins, "6bd43525b328f75c leads"), "6bd43525b328f75c leads");
+        assert_eq!(replace_ids_with_names(&twins, "6bd43525b328f75c leads"), "6bd43525b328f75c leads");
     }
 }

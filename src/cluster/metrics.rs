@@ -132,7 +132,7 @@ pub fn to_integer(value: f64) -> u64 {
 }
 
 /// For example `294 ms` or `1.2 s`, but never `0 ms`.
-pub fn milliseconds(ms: f64) -> String {
+pub fn format_milliseconds(ms: f64) -> String {
     if ms < 999.5 { format!("{:.0} ms", ms.max(1.0)) } else { format!("{:.1} s", ms / 1000.0) }
 }
 

@@ -45,6 +45,6 @@ macro_rules! impl_string_conversions {
 
 impl_string_conversions! {
     member::Id: member::InvalidId,
-    version::Version: version::NoVersion,
-    upgrade::WantedVersion: version::NoVersion,
+    version::Version: version::InvalidVersion,
+    upgrade::WantedVersion: version::InvalidVersion,
 }

@@ -131,7 +131,7 @@ impl Model {
     /// # Errors
     /// Fails if `selector` matches several members.
     pub fn find_preferring_host(&self, selector: &str) -> Result<Option<&ModelMember>, Ambiguous> {
-        member_lookup::find_at(&self.members, selector)
+        member_lookup::find_preferring_host(&self.members, selector)
     }
 
     /// The lowest version among members that are up, which determines the cluster's behaviour.

@@ -462,7 +462,7 @@ impl Observed {
     }
 
     /// The leader's version, if it has no call to transfer leadership.
-    pub fn leader_without_transfer(&self) -> Option<Version> {
+    pub fn leader_version_without_transfer(&self) -> Option<Version> {
         self.by_id(self.leader?)?.version.filter(|version| !version.can_transfer_leadership())
     }
 
@@ -481,14 +481,15 @@ impl Observed {
     /// Whether etcd on this host has never had data: it has no member, or one that has never started.
     pub fn is_new_on(&self, host: &str) -> bool {
         if let Some((_, member)) = self.listed_members().find(|(state, _)| state.host.as_deref() == Some(host)) {
-            return !member.started();
+            return !member.has_started();
         }
         // A started member whose host is unknown may be on this one.
-        self.member_list_known && self.listed_members().all(|(state, member)| state.host.is_some() || !member.started())
+        self.member_list_known
+            && self.listed_members().all(|(state, member)| state.host.is_some() || !member.has_started())
     }
 
     /// The current member list, falling back to the last known one.
-    pub fn members_or<'a>(&'a self, before: &'a LastKnownState) -> Vec<&'a Member> {
+    pub fn members_or_last_known<'a>(&'a self, before: &'a LastKnownState) -> Vec<&'a Member> {
         let listed: Vec<&Member> = self.listed_members().map(|(_, member)| member).collect();
         if listed.is_empty() {
             return before.members.iter().collect();
@@ -502,7 +503,7 @@ impl Observed {
     }
 
     /// Merges this observation into the last known state.
-    pub fn or_last_known(&self, before: &LastKnownState) -> LastKnownState {
+    pub fn merge_with_last_known(&self, before: &LastKnownState) -> LastKnownState {
         let mut earlier = before.earlier.clone();
         if before.cluster_id.zip(self.cluster_id).is_some_and(|(then, now)| then != now) {
             earlier.add(before.cluster_id, &before.members);
@@ -516,7 +517,7 @@ impl Observed {
             authentication: self.authentication.max(before.authentication),
             cluster_id: self.cluster_id.or(before.cluster_id),
             revision: self.highest_revision().unwrap_or_default().max(before.revision),
-            members: self.members_or(before).into_iter().cloned().collect(),
+            members: self.members_or_last_known(before).into_iter().cloned().collect(),
         }
     }
 
@@ -557,8 +558,9 @@ impl Observed {
             let is_separate = matches!(state.own_list, MemberListView::Other(_));
             state.standing == MemberHealth::Unhealthy && state.leader.is_none() && !is_refused && !is_separate
         };
-        let waiting =
-            self.listed_members().filter(|(state, member)| is_waiting(state) && member.started() && !member.learner);
+        let waiting = self
+            .listed_members()
+            .filter(|(state, member)| is_waiting(state) && member.has_started() && !member.learner);
         waiting.map(|(_, member)| member.id).collect()
     }
 }

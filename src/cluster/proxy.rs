@@ -23,7 +23,7 @@ pub fn is_proxy_list(cluster_id: Id, members: &[Member]) -> bool {
 impl Observed {
     /// Describes the proxy, if the cluster is reached only through one. A proxy without a working cluster behind
     /// it does not count if members are configured too, so that they can be recovered.
-    pub fn hidden_by_proxy(&self) -> Option<String> {
+    pub fn describe_hiding_proxy(&self) -> Option<String> {
         let hides = |proxy: &&Proxy| !self.member_list_known && (proxy.serves || self.members.is_empty());
         let proxy = self.proxies.iter().find(hides)?;
         Some(format!("{} is a grpc-proxy, which hides the members of the cluster", proxy.url))
@@ -39,7 +39,7 @@ mod tests {
     fn a_proxy_in_front_of_stopped_members_does_not_block_their_recovery() {
         let hidden = |serves, members| {
             let proxies = vec![Proxy { url: "http://proxy:23790".to_owned(), serves }];
-            Observed { members, proxies, ..Observed::default() }.hidden_by_proxy().is_some()
+            Observed { members, proxies, ..Observed::default() }.describe_hiding_proxy().is_some()
         };
         let silent = || vec![MemberState::unreachable("http://etcd-1:2379")];
         assert!(hidden(true, Vec::new()) && hidden(false, Vec::new()) && hidden(true, silent()));

@@ -110,7 +110,7 @@ pub fn prefer_manual(command: &Command) -> Command {
 }
 
 /// Whether a StatefulSet refuses the command, or one of its flags.
-pub fn refuses(command: &Command) -> bool {
+pub fn refuses_command(command: &Command) -> bool {
     let words = command.name_and_args();
     match words.as_slice() {
         ["backup", flags @ ..] => flags.contains(&"--offline"),

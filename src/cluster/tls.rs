@@ -10,7 +10,7 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::sign::SigningKey;
 
 use super::certificate::Certificate;
-use super::certificate::key::{KeyError, signing_key};
+use super::certificate::key::{KeyError, load_signing_key};
 use super::host::TlsFiles;
 use crate::base::files::{MAX_TEXT_FILE_SIZE, read_limited};
 use crate::base::quote::quote;
@@ -100,7 +100,7 @@ fn read_identity(cert: &Path, key_file: &Path) -> Result<Identity, PemError> {
     let key = parse_private_key(key_file, &text)?;
 
     let leaf = chain.first().map(|leaf| &leaf[..]).unwrap_or_default();
-    let key = signing_key(leaf, key.secret_der()).map_err(|error| {
+    let key = load_signing_key(leaf, key.secret_der()).map_err(|error| {
         let key = key_file.display();
         let cert = cert.display();
         PemError(match error {

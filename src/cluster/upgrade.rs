@@ -6,7 +6,7 @@ use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
-use super::version::{NoVersion, Version};
+use super::version::{InvalidVersion, Version};
 
 /// A release such as `3.6.16`, or a series such as `3.6`, which any of its patch releases satisfies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -26,7 +26,7 @@ impl WantedVersion {
         Self { major: version.major, minor: version.minor, patch: None }
     }
 
-    pub fn is(&self, version: Version) -> bool {
+    pub fn is_satisfied_by(&self, version: Version) -> bool {
         (self.major, self.minor) == version.series() && self.patch.is_none_or(|patch| patch == version.patch)
     }
 
@@ -49,9 +49,9 @@ impl fmt::Display for WantedVersion {
 }
 
 impl FromStr for WantedVersion {
-    type Err = NoVersion;
+    type Err = InvalidVersion;
 
-    fn from_str(text: &str) -> Result<Self, NoVersion> {
+    fn from_str(text: &str) -> Result<Self, InvalidVersion> {
         let version: Version = text.parse()?;
         let numbers = text.trim().trim_start_matches('v').split('.').count();
         Ok(if numbers > 2 { Self::exactly(version) } else { Self::any_patch(version) })
@@ -86,7 +86,7 @@ pub enum Available<'a> {
 /// Chooses the newest available release that satisfies `wanted`, which is a step on the path to `to`.
 fn choose_newest(wanted: WantedVersion, to: WantedVersion, available: Available<'_>) -> Result<WantedVersion, String> {
     let Available::Only(available) = available else { return Ok(wanted) };
-    if let Some(newest) = available.iter().copied().filter(|version| wanted.is(*version)).max() {
+    if let Some(newest) = available.iter().copied().filter(|version| wanted.is_satisfied_by(*version)).max() {
         return Ok(WantedVersion::exactly(newest));
     }
 
@@ -169,7 +169,7 @@ pub fn find_downgrade_path(
     if goal.series() > from.series() || to.patch.is_some() && goal > from {
         return Err(format!("members run etcd {from}: etcdops upgrade --to {to}"));
     }
-    if to.is(from) {
+    if to.is_satisfied_by(from) {
         return Ok(Vec::new());
     }
     if goal.series() != from.series() && goal < Version::new(3, 5, 0) {

@@ -73,7 +73,10 @@ impl UrlPolicy {
     /// Picks the best of a member's advertised client URLs that the policy accepts.
     ///
     /// The order of the list means nothing: etcd sorts it, which puts `http://` before `https://`.
-    pub fn pick<'u, S: AsRef<str> + ?Sized + 'u>(&self, urls: impl IntoIterator<Item = &'u S>) -> Option<&'u str> {
+    pub fn pick_client_url<'u, S: AsRef<str> + ?Sized + 'u>(
+        &self,
+        urls: impl IntoIterator<Item = &'u S>,
+    ) -> Option<&'u str> {
         let accepted = urls.into_iter().map(|url| url.as_ref().trim()).filter(|url| self.accepts(url));
         let ranked = accepted.filter_map(|url| {
             let address = parse_url(url)?;
@@ -88,7 +91,10 @@ impl UrlPolicy {
     ///
     /// A member that offers TLS is never contacted without it, even if its TLS port is down. A member that offers only
     /// plain HTTP is contacted there, and [`Guarded`] withholds the password.
-    pub fn to_contact<'u, S: AsRef<str> + ?Sized + 'u>(&self, urls: impl IntoIterator<Item = &'u S>) -> Vec<&'u str> {
+    pub fn urls_to_contact<'u, S: AsRef<str> + ?Sized + 'u>(
+        &self,
+        urls: impl IntoIterator<Item = &'u S>,
+    ) -> Vec<&'u str> {
         let (accepted, others): (Vec<&str>, Vec<&str>) =
             urls.into_iter().map(AsRef::as_ref).partition(|url| self.accepts(url));
         if accepted.is_empty() { others } else { accepted }
@@ -162,26 +168,26 @@ mod tests {
     #[test]
     fn the_picked_url_has_the_configured_scheme() {
         let advertised = ["http://b:2378", "https://127.0.0.1:2379", "https://b:2379"];
-        assert_eq!(policy(&["https://a:2379"]).pick(advertised), Some("https://b:2379"));
-        assert_eq!(policy(&["https://a:2379", "http://b:2378"]).pick(advertised), Some("https://b:2379"));
-        assert_eq!(policy(&["http://a:2378"]).pick(advertised), Some("http://b:2378"));
-        assert_eq!(policy(&["http://a:2378"]).pick(["https://b:2379"]), Some("https://b:2379"));
-        assert_eq!(policy(&["https://a:2379"]).pick(["http://b:2378"]), None);
+        assert_eq!(policy(&["https://a:2379"]).pick_client_url(advertised), Some("https://b:2379"));
+        assert_eq!(policy(&["https://a:2379", "http://b:2378"]).pick_client_url(advertised), Some("https://b:2379"));
+        assert_eq!(policy(&["http://a:2378"]).pick_client_url(advertised), Some("http://b:2378"));
+        assert_eq!(policy(&["http://a:2378"]).pick_client_url(["https://b:2379"]), Some("https://b:2379"));
+        assert_eq!(policy(&["https://a:2379"]).pick_client_url(["http://b:2378"]), None);
     }
 
     #[test]
     fn a_picked_url_never_becomes_a_new_recipient_of_the_password() {
         let mut found = discovered("http://a:2379");
-        assert_eq!(UrlPolicy::of(&found).pick(["http://b:2379"]), Some("http://b:2379"));
+        assert_eq!(UrlPolicy::of(&found).pick_client_url(["http://b:2379"]), Some("http://b:2379"));
         found.auth.user = Some("root".to_owned());
-        assert_eq!(UrlPolicy::of(&found).pick(["http://b:2379"]), None);
+        assert_eq!(UrlPolicy::of(&found).pick_client_url(["http://b:2379"]), None);
     }
 
     #[test]
     fn a_member_that_offers_tls_is_contacted_only_with_tls() {
         let secure = policy(&["https://a:2379"]);
-        assert_eq!(secure.to_contact(["http://b:2378", "https://b:2379"]), ["https://b:2379"]);
-        assert_eq!(secure.to_contact(["http://b:2378"]), ["http://b:2378"]);
+        assert_eq!(secure.urls_to_contact(["http://b:2378", "https://b:2379"]), ["https://b:2379"]);
+        assert_eq!(secure.urls_to_contact(["http://b:2378"]), ["http://b:2378"]);
     }
 
     #[test]

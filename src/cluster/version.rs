@@ -38,18 +38,18 @@ impl fmt::Display for Version {
 
 #[derive(Debug, thiserror::Error)]
 #[error("`{0}` is not an etcd version (expected something like 3.5.30)")]
-pub struct NoVersion(String);
+pub struct InvalidVersion(String);
 
 impl FromStr for Version {
-    type Err = NoVersion;
+    type Err = InvalidVersion;
 
-    fn from_str(text: &str) -> Result<Self, NoVersion> {
+    fn from_str(text: &str) -> Result<Self, InvalidVersion> {
         let core = text.trim().trim_start_matches('v').split(['-', '+']).next().unwrap_or_default();
         let mut parts = core.split('.').map(str::parse::<u16>);
         match (parts.next(), parts.next(), parts.next(), parts.next()) {
             (Some(Ok(major)), Some(Ok(minor)), Some(Ok(patch)), None) => Ok(Self { major, minor, patch }),
             (Some(Ok(major)), Some(Ok(minor)), None, None) => Ok(Self { major, minor, patch: 0 }),
-            _ => Err(NoVersion(text.to_owned())),
+            _ => Err(InvalidVersion(text.to_owned())),
         }
     }
 }

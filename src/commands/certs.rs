@@ -243,7 +243,7 @@ fn require_key(key: &str, new: &str, file: &Path) -> Result<(), Failure> {
     }
     let read = read_limited(Path::new(key), MAX_TEXT_FILE_SIZE)
         .map_err(|error| Failure::usage(format!("cannot read the CA key {key}: {error}")))?;
-    let found = CertificateAuthority::of(&read, &decode_pem(new));
+    let found = CertificateAuthority::from_key(&read, &decode_pem(new));
     found.map(drop).map_err(|reason| {
         Failure::refused(format!("{key} cannot sign for {}: {reason}", file.display())).cause("nothing was changed")
     })
@@ -285,12 +285,12 @@ mod tests {
     use super::*;
     use crate::base::clock::now;
     use crate::base::files::write_private;
-    use crate::cluster::certificate::new_ca;
+    use crate::cluster::certificate::generate_ca;
 
     #[test]
     fn the_key_of_another_ca_is_refused() {
         let dir = tempfile::tempdir().unwrap();
-        let [old, new] = ["old", "new"].map(|name| new_ca(name, now()).unwrap());
+        let [old, new] = ["old", "new"].map(|name| generate_ca(name, now()).unwrap());
         let judged = |key: &str| {
             let place = dir.path().join("ca.key");
             write_private(&place, key.as_bytes()).unwrap();
@@ -306,7 +306,7 @@ mod tests {
     fn retiring_a_ca_counts_every_client_certificate_and_records_no_key() {
         let dir = tempfile::tempdir().unwrap();
         let [(general, first), (special, second)] = ["general", "special"].map(|name| {
-            let (path, made) = (dir.path().join(name), new_ca(name, now()).unwrap());
+            let (path, made) = (dir.path().join(name), generate_ca(name, now()).unwrap());
             write_private(&path, format!("{}{}", made.certificate, made.key).as_bytes()).unwrap();
             (TlsFiles { cert: Some(path), ..TlsFiles::default() }, made.certificate)
         });

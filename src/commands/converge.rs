@@ -154,7 +154,7 @@ fn differences(observed: &Observed, members: Option<u32>, version: Option<Wanted
 
     if let Some(wanted) = version {
         let versions = observed.members.iter().filter_map(|state| Some((name(state)?, state.version?)));
-        let others = versions.filter(|(_, version)| !wanted.is(*version));
+        let others = versions.filter(|(_, version)| !wanted.is_satisfied_by(*version));
         let others: Vec<String> = others.map(|(name, version)| format!("{version} on {name}")).collect();
         if !others.is_empty() {
             found.push(format!("declared: etcd {wanted}; found: {}", others.join(", ")));
@@ -190,7 +190,7 @@ fn not_as_declared(cluster: &str, found: &[String], refused: Failure) -> Failure
 async fn direction(settings: &Settings, transport: &dyn Transport, wanted: WantedVersion) -> Option<bool> {
     let observed = observe(&settings.cluster, transport, settings.query_timeout(), Depth::Brief).await;
     let versions: Vec<Version> = observed.members.iter().filter_map(|member| member.version).collect();
-    if !versions.is_empty() && versions.iter().all(|version| wanted.is(*version)) {
+    if !versions.is_empty() && versions.iter().all(|version| wanted.is_satisfied_by(*version)) {
         return None;
     }
     Some(versions.into_iter().map(Version::series).max() > Some((wanted.major, wanted.minor)))

@@ -54,7 +54,7 @@ pub async fn run(context: &Context, args: &DiagnoseArgs) -> Result<Exit, Failure
     }
 
     let mut evidence = observe_with_evidence(cluster, &transport, timeout, Depth::Brief).await;
-    if let Some(proxy) = evidence.observed.hidden_by_proxy() {
+    if let Some(proxy) = evidence.observed.describe_hiding_proxy() {
         return Err(Failure::new(Exit::Unknown, proxy).hint(USE_MEMBERS));
     }
     evidence.apply_last_known_members(cluster, &last_known(&cluster.name).members);

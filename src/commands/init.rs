@@ -12,7 +12,7 @@ mod write;
 use self::ask::Questions;
 use self::reach::Reach;
 use crate::cluster::host::{ClusterConfig, ServiceKind};
-use crate::cluster::inventory::address::{self, host_name};
+use crate::cluster::inventory::address::{self, check_host_name};
 use crate::cluster::observed::{Observed, Symptom};
 use crate::cluster::statefulset::StatefulSet;
 use crate::cluster::url_policy::UrlPolicy;
@@ -215,7 +215,7 @@ async fn ask_for_name(
     // A cluster named `etcd` makes sentences such as "Add etcd-3 to etcd" hard to read.
     let default = if derived == FALLBACK_NAME { place.free_name("main".to_owned()) } else { derived.to_owned() };
     let read = |name: &str| {
-        address::name("cluster name", name).map_err(|error| error.message)?;
+        address::check_name("cluster name", name).map_err(|error| error.message)?;
         let is_free = place.free_name(name.to_owned()) == name;
         if is_free { Ok(name.to_owned()) } else { Err(format!("the name {name} is already in use")) }
     };
@@ -233,14 +233,15 @@ async fn ask_for_user(
         return Ok(None);
     }
     questions.explain("All hosts denied the SSH login.");
-    let read = |user: &str| address::name("SSH user", user).map(|()| user.to_owned()).map_err(|error| error.message);
+    let read =
+        |user: &str| address::check_name("SSH user", user).map(|()| user.to_owned()).map_err(|error| error.message);
     questions.valid("SSH user (Enter: skip)", None, read).await
 }
 
 async fn ask_for_spares(questions: &Questions<'_>) -> Result<Option<Vec<String>>, Failure> {
     let read = |answer: &str| -> Result<Vec<String>, String> {
         let names = answer.split([' ', ',']).filter(|name| !name.is_empty());
-        names.map(|name| host_name(name).map(|()| name.to_owned()).map_err(|error| error.message)).collect()
+        names.map(|name| check_host_name(name).map(|()| name.to_owned()).map_err(|error| error.message)).collect()
     };
     questions.valid("Spare hosts for future members (Enter: none)", None, read).await
 }

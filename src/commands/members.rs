@@ -13,7 +13,7 @@ pub async fn run(context: &Context) -> Result<Exit, Failure> {
     }
     let (settings, transport, timeout) = context.load_and_connect_timed().await?;
     let observed = observe_thoroughly(context, &settings.cluster, &transport, timeout).await.observed;
-    if let Some(proxy) = observed.hidden_by_proxy() {
+    if let Some(proxy) = observed.describe_hiding_proxy() {
         return Err(Failure::new(Exit::Unknown, proxy).hint(USE_MEMBERS));
     }
     if ui.is_json() {

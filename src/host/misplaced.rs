@@ -13,7 +13,7 @@ use crate::base::hint::{Hint, etcdops};
 use crate::cluster::host::{ClusterConfig, Host, Shell};
 use crate::cluster::inventory::address::parse_url;
 use crate::cluster::member::Member;
-use crate::cluster::member_lookup::host_of;
+use crate::cluster::member_lookup::find_observed_host;
 use crate::cluster::observed::{LastKnownState, Observed};
 use crate::host::service::ServiceState;
 
@@ -115,8 +115,8 @@ struct Owner<'a> {
 impl<'a> Homes<'a> {
     /// From the member list, or the last known one if no member reports it.
     pub fn new(cluster: &'a ClusterConfig, observed: &'a Observed, before: &'a LastKnownState) -> Self {
-        let members = observed.members_or(before).into_iter();
-        let members = members.map(|member| (member, host_of(cluster, member, observed))).collect();
+        let members = observed.members_or_last_known(before).into_iter();
+        let members = members.map(|member| (member, find_observed_host(cluster, member, observed))).collect();
         Self { cluster, observed, members }
     }
 

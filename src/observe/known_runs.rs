@@ -85,7 +85,7 @@ impl KnownRuns {
     }
 
     pub fn placement(&self) -> Placement {
-        Placement::after(self.summaries().rev())
+        Placement::from_runs(self.summaries().rev())
     }
 
     pub fn find(&self, run: &RunId) -> Option<&KnownRun> {

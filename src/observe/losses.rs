@@ -154,11 +154,11 @@ impl CurrentState<'_> {
         if now.iter().copied().filter(is_voter).count() >= before.members.iter().filter(is_voter).count() {
             return Vec::new();
         }
-        let host_of = |member: &Member| member_lookup::host_of(self.cluster, member, self.observed);
+        let host_of = |member: &Member| member_lookup::find_observed_host(self.cluster, member, self.observed);
         let is_present = |old: &Member| {
             now.iter().any(|member| member.id == old.id || host_of(old).is_some() && host_of(old) == host_of(member))
         };
-        let gone = before.members.iter().filter(|old| old.started() && !old.learner);
+        let gone = before.members.iter().filter(|old| old.has_started() && !old.learner);
         gone.filter(|old| !is_present(old)).map(|old| old.name.clone()).collect()
     }
 
@@ -168,7 +168,8 @@ impl CurrentState<'_> {
         let serves = |state: &&MemberState| state.standing != MemberHealth::Unreachable && state.revision.is_some();
         let serving = self.observed.members.iter().filter(serves);
         let serving: Vec<&str> = serving.filter_map(|state| state.host.as_deref()).collect();
-        let hosts = before.members.iter().filter_map(|old| member_lookup::host_of(self.cluster, old, self.observed));
+        let hosts =
+            before.members.iter().filter_map(|old| member_lookup::find_observed_host(self.cluster, old, self.observed));
         hosts.filter(|host| !serving.contains(host)).map(str::to_owned).collect()
     }
 }

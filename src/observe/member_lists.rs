@@ -164,7 +164,7 @@ pub(super) fn parse_peer_members(response: &HttpResponse) -> Option<Vec<Member>>
 
 /// A member by name, or by ID before it has started.
 pub(crate) fn member_label(member: &Member) -> String {
-    if member.started() { member.name.clone() } else { format!("{} (not started)", member.id) }
+    if member.has_started() { member.name.clone() } else { format!("{} (not started)", member.id) }
 }
 
 #[cfg(test)]

@@ -96,7 +96,7 @@ async fn find_members_lost_during_survey(evidence: &Evidence, transport: &dyn Tr
 /// A TLS error or an accepted connection comes from the member itself, so it does not count.
 pub(super) fn has_no_connection(state: &MemberState) -> bool {
     state.standing == MemberHealth::Unreachable
-        && state.member.as_ref().is_some_and(Member::started)
+        && state.member.as_ref().is_some_and(Member::has_started)
         && state.cause.as_ref().is_none_or(|cause| cause.kind != CauseKind::Tls)
         && state.symptom() != Some(Symptom::Silent)
 }

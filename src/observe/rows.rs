@@ -73,7 +73,9 @@ impl RowBuilder<'_> {
             rows.push(row);
         }
         if rows.iter().any(|row| row.listed_as.is_some()) {
-            rows.stable_sort_by_key(|row| row.member.as_ref().map(|member| (!member.started(), member.name.clone())));
+            rows.stable_sort_by_key(|row| {
+                row.member.as_ref().map(|member| (!member.has_started(), member.name.clone()))
+            });
         }
 
         for (index, endpoint) in self.endpoints.iter().enumerate().filter(|(index, _)| !used[*index]) {
@@ -136,7 +138,7 @@ impl RowBuilder<'_> {
 
         let url = best
             .map(|endpoint| endpoint.url.clone())
-            .or_else(|| Some((*UrlPolicy::of(self.cluster).to_contact(&member.client_urls).first()?).to_owned()))
+            .or_else(|| Some((*UrlPolicy::of(self.cluster).urls_to_contact(&member.client_urls).first()?).to_owned()))
             .or_else(|| host.and_then(|host| host.client_url.clone()))
             .unwrap_or_default();
         let mut row = best.map_or_else(|| MemberState::unreachable(&url), row_from_endpoint);
@@ -154,7 +156,7 @@ impl RowBuilder<'_> {
         if row.alarms.is_none() {
             row.alarms = self.alarms_reported_by_peers(member);
         }
-        if !member.started() {
+        if !member.has_started() {
             row.standing = MemberHealth::Unhealthy;
             row.cause = Some(etcd_cause("the member was added, but has never started"));
         }
@@ -225,7 +227,7 @@ pub(super) fn most_reported_leader(rows: &[MemberState]) -> Option<Id> {
 
 fn set_role(row: &mut MemberState, leader: Option<Id>) {
     let Some(member) = &row.member else { return };
-    row.role = if !member.started() {
+    row.role = if !member.has_started() {
         Some(Role::Unstarted)
     } else if member.learner {
         Some(Role::Learner)

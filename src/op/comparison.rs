@@ -16,7 +16,7 @@ pub fn host_or_endpoint(state: &MemberState) -> String {
 
 /// Whether the member's data counts toward a majority. A member that has never started has none.
 pub fn is_started_voter(state: &MemberState) -> bool {
-    state.member.as_ref().is_some_and(|member| member.started() && !member.learner)
+    state.member.as_ref().is_some_and(|member| member.has_started() && !member.learner)
 }
 
 /// A group of members with identical data.

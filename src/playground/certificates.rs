@@ -6,7 +6,7 @@ use super::PlaygroundError;
 use crate::base::clock::now;
 use crate::base::duration::Span;
 use crate::base::files::{create_private_dir, write_private};
-use crate::cluster::certificate::{CertificateAuthority, Issued, Terms, decode_pem, new_ca};
+use crate::cluster::certificate::{CertificateAuthority, Issued, Terms, decode_pem, generate_ca};
 
 /// Longer than any playground with certificates exists.
 const VALID_FOR: Span = Span::seconds(7 * 24 * 3600);
@@ -45,8 +45,8 @@ pub(super) fn write(root: &Path) -> Result<(), PlaygroundError> {
 }
 
 fn issue() -> Result<(String, Issued), String> {
-    let ca = new_ca("etcdops playground", now())?;
-    let issuing = CertificateAuthority::of(ca.key.as_bytes(), &decode_pem(&ca.certificate))?;
+    let ca = generate_ca("etcdops playground", now())?;
+    let issuing = CertificateAuthority::from_key(ca.key.as_bytes(), &decode_pem(&ca.certificate))?;
     let terms = Terms { names: &["127.0.0.1".to_owned()], now: now(), valid_for: VALID_FOR };
     Ok((ca.certificate, issuing.issue(USER, terms)?))
 }

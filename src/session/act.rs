@@ -386,7 +386,7 @@ fn show_plan_warnings(context: &Context, plan: &Plan) {
 
 /// Adds the inventory's own commands to a plan: its file does not contain them.
 pub(crate) fn fill_inventory_commands(plan: &mut Plan, settings: &Settings) -> Result<(), Failure> {
-    plan.cluster.take_commands(&settings.cluster).map_err(|reason| {
+    plan.cluster.restore_omitted_commands(&settings.cluster).map_err(|reason| {
         Failure::refused(reason)
             .cause("a saved plan takes these commands from the inventory; nothing was changed")
             .hint("etcdops config show")

@@ -7,7 +7,7 @@ use super::settings::Settings;
 use super::slow_members::wait_for_slow_members;
 use super::{Context, Failure, misplaced, runs};
 use crate::base::hint::etcdops;
-use crate::cluster::member_lookup::spare_hosts_serving;
+use crate::cluster::member_lookup::list_serving_spare_hosts;
 use crate::cluster::runs::placement::Placement;
 use crate::engine::plan::types::{Plan, PlannedCall};
 use crate::observe::compare::{LargeDatabasePolicy, finds_new_difference};
@@ -51,7 +51,7 @@ pub(super) async fn refresh_state(
     let current = evidence.current_state(cluster, context.now());
     let is_outdated = last_record(&cluster.name)
         .is_some_and(|before| !observed.is_identified() || !current.unresolved_losses(&before).is_empty());
-    let is_unclear = !observed.quorum_verified || !spare_hosts_serving(cluster, observed).is_empty();
+    let is_unclear = !observed.quorum_verified || !list_serving_spare_hosts(cluster, observed).is_empty();
 
     let mut is_changed = false;
     let mut placement = Placement::default();

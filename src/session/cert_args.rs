@@ -1,7 +1,7 @@
 //! Reads the certificate arguments of `certs` and `create-cluster`.
 
 use crate::base::files::{MAX_TEXT_FILE_SIZE, read_limited};
-use crate::cluster::host::is_on_host;
+use crate::cluster::host::is_host_location;
 use crate::session::Failure;
 use std::path::Path;
 
@@ -10,7 +10,7 @@ pub(crate) const DEFAULT_VALIDITY: &str = "365d";
 
 /// Makes a local path absolute, because the run may be resumed from another directory. `HOST:FILE` is unchanged.
 pub(crate) fn resolve_key_location(given: &str) -> Result<String, Failure> {
-    if is_on_host(given) {
+    if is_host_location(given) {
         return Ok(given.to_owned());
     }
     let absolute = std::fs::canonicalize(given);

@@ -169,7 +169,7 @@ async fn save_edit(
     let is_writable = can_replace(Path::new(file));
     if !is_writable {
         // The operator applies this diff, and needs its context for that.
-        ui.eprint(&format!("\n{}", edit::diff(file, text, edited)));
+        ui.eprint(&format!("\n{}", edit::format_diff(file, text, edited)));
     } else if update != UpdateMode::Ask || ui.options.verbose > 0 || !plan.changes_anything() {
         // A plan with changes has already said what the inventory lacks.
         ui.eprint(&format!("\nChanges to the inventory:\n{}", diff_lines(text, edited).join("\n")));
@@ -264,9 +264,9 @@ fn list_kept_hosts(written: &ClusterConfig, planned: &ClusterConfig, after: &Mod
 
 /// The text of the inventory with all changes.
 fn apply_change(text: &str, cluster: &str, change: &InventoryChange) -> Result<String, String> {
-    let mut text = edit::endpoints(text, cluster, &change.removed_urls, &change.added_urls)?;
+    let mut text = edit::with_endpoints(text, cluster, &change.removed_urls, &change.added_urls)?;
     for (host, url) in &change.peer_urls {
-        text = edit::peer_url(&text, cluster, host, url)?;
+        text = edit::with_peer_url(&text, cluster, host, url)?;
     }
     for host in &change.lost_hosts {
         text = edit::without_host(&text, cluster, host)?;
@@ -318,8 +318,8 @@ fn compute_change(
     let mut without_tls = Vec::new();
     for member in after.voters().filter(|member| !is_among(member, &old_voter_urls) || is_missing(member)) {
         let host = member.host.as_deref().and_then(|name| cluster.host(name));
-        let written = policy.pick(host.and_then(|host| host.client_url.as_ref()));
-        match written.or_else(|| policy.pick(&member.client_urls)) {
+        let written = policy.pick_client_url(host.and_then(|host| host.client_url.as_ref()));
+        match written.or_else(|| policy.pick_client_url(&member.client_urls)) {
             Some(url) => added_urls.push(url.to_owned()),
             None if member.client_urls.is_empty() => {}
             None => without_tls.push(member.name.clone()),

@@ -6,8 +6,8 @@ use super::{Context, Exit, Failure, dirs};
 use crate::base::duration::Span;
 use crate::base::files::{sanitize_file_name, write_private, write_public};
 use crate::base::quote::join;
-use crate::cluster::certificate::{CertificateAuthority, Issued, Terms, decode_pem, new_ca};
-use crate::cluster::host::{ClusterConfig, TlsFiles, is_on_host};
+use crate::cluster::certificate::{CertificateAuthority, Issued, Terms, decode_pem, generate_ca};
+use crate::cluster::host::{ClusterConfig, TlsFiles, is_host_location};
 use crate::cluster::inventory::address::{Address, parse_url};
 
 /// The common name of this machine's client certificate.
@@ -30,7 +30,7 @@ impl PkiPaths {
             |configured: Option<&PathBuf>, file: &str| configured.cloned().unwrap_or_else(|| directory.join(file));
 
         let ca = choose(tls.ca.as_ref(), "ca.crt");
-        let local_key = tls.ca_key.as_ref().filter(|key| !is_on_host(key));
+        let local_key = tls.ca_key.as_ref().filter(|key| !is_host_location(key));
         Self {
             ca_key: local_key.map_or_else(|| ca.with_extension("key"), PathBuf::from),
             ca,
@@ -141,8 +141,9 @@ impl NewCa {
         valid_for: Span,
     ) -> Result<Self, Failure> {
         let to_failure = |reason: String| Failure::new(Exit::Failed, format!("failed to create a CA: {reason}"));
-        let ca = new_ca(&format!("etcd {cluster}"), context.now()).map_err(to_failure)?;
-        let issuer = CertificateAuthority::of(ca.key.as_bytes(), &decode_pem(&ca.certificate)).map_err(to_failure)?;
+        let ca = generate_ca(&format!("etcd {cluster}"), context.now()).map_err(to_failure)?;
+        let issuer =
+            CertificateAuthority::from_key(ca.key.as_bytes(), &decode_pem(&ca.certificate)).map_err(to_failure)?;
         let client =
             issuer.issue(CLIENT_NAME, Terms { names: &[], now: context.now(), valid_for }).map_err(to_failure)?;
 

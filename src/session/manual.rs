@@ -72,7 +72,8 @@ fn format_leader_transfer(plan: &Plan, call: &PlannedCall) -> Option<String> {
     let host = leaving.host.as_deref().and_then(|host| plan.cluster.host(host));
     let endpoint = host.and_then(|host| host.client_url.clone());
     let to = CallTarget::Etcd {
-        endpoint: endpoint.or_else(|| UrlPolicy::of(&plan.cluster).pick(&leaving.client_urls).map(str::to_owned))?,
+        endpoint: endpoint
+            .or_else(|| UrlPolicy::of(&plan.cluster).pick_client_url(&leaving.client_urls).map(str::to_owned))?,
         op: EtcdOp::MoveLeader { to: successor.id? },
     };
     let call = Call { to, timeout: CALL_TIMEOUT };

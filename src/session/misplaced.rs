@@ -8,7 +8,7 @@ use super::settings::Settings;
 use super::{Context, Failure};
 use crate::base::humanize::and_list;
 use crate::cluster::host::Host;
-use crate::cluster::member_lookup::spare_hosts_serving;
+use crate::cluster::member_lookup::list_serving_spare_hosts;
 use crate::cluster::observed::{LastKnownState, Observed};
 use crate::cluster::runs::placement::Placement;
 use crate::host::misplaced::{Homes, IDENTITY, Misplaced, Wrong};
@@ -66,7 +66,7 @@ pub(crate) fn refuse_other_cluster(
         return Ok(());
     }
     let name = &cluster.name;
-    let hosts = and_list(&spare_hosts_serving(cluster, observed));
+    let hosts = and_list(&list_serving_spare_hosts(cluster, observed));
     Err(Failure::refused(format!("cannot confirm that the cluster on {hosts} is {name}"))
         .cause("None of its members is at an endpoint of the inventory.")
         .cause("nothing was changed")

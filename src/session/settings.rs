@@ -447,7 +447,7 @@ fn apply_local_access(planned: &ClusterConfig, own: &ClusterConfig) -> ClusterCo
     }
 
     // A missing inventory command is reported later, if it is needed.
-    let _missing_command = cluster.take_commands(own);
+    let _missing_command = cluster.restore_omitted_commands(own);
     cluster.tls = own.tls.clone();
     cluster.auth = own.auth.clone();
     cluster.route = own.route;

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use super::StepContext;
 use crate::base::duration::Span;
 use crate::base::quote::quote;
-use crate::cluster::inventory::address::address;
+use crate::cluster::inventory::address::parse_address;
 use crate::cluster::member::{Id, Member};
 use crate::cluster::model::{Model, ModelMember};
 use crate::cluster::observed::{MemberHealth, MemberState, Observed, Role};
@@ -86,7 +86,7 @@ pub(crate) fn split_urls(text: &str) -> Vec<String> {
 /// Checks whether etcd can parse these peer URLs. etcd accepts an update of a member without this check, but each of the other members
 /// exits when it receives a URL that it cannot parse, and again at every start (seen with 3.5.35: the whole cluster was lost).
 pub(crate) fn check_url_syntax(urls: &[String]) -> Result<(), String> {
-    let is_valid = |url: &&String| url.contains("://") && address(url, false).is_ok();
+    let is_valid = |url: &&String| url.contains("://") && parse_address(url, false).is_ok();
     match urls.iter().find(|url| !is_valid(url)) {
         Some(url) => Err(format!(
             "etcd cannot read the peer URL `{url}`. Use only scheme, host and port, such as https://etcd-1:2380. Any other form makes members exit at every start"
@@ -148,7 +148,7 @@ pub(crate) fn retry_delay_after_start(error: &CallError) -> Option<Span> {
 pub fn initial_cluster_entries(context: &StepContext<'_>, members: &[&Member], own: &str) -> Vec<String> {
     let with_name = |name: &str| members.iter().filter(|member| member.name == name).count();
     let unique_name = |member: &Member| {
-        if member.started() && member.name != own && with_name(&member.name) == 1 {
+        if member.has_started() && member.name != own && with_name(&member.name) == 1 {
             return member.name.clone();
         }
         let host = member.peer_urls.iter().find_map(|url| context.cluster.host_of_url(url));

@@ -41,7 +41,7 @@ pub fn last_call_succeeded(context: &StepContext<'_>, observations: &Observation
 
 /// Finds a member by hex ID, host or name. A host match takes precedence.
 pub fn find_member<'a>(observed: &'a Observed, selector: &str) -> Result<Option<&'a MemberState>, Ambiguous> {
-    member_lookup::find_at(&observed.members, selector)
+    member_lookup::find_preferring_host(&observed.members, selector)
 }
 
 /// The member that is to be changed, by hex ID, name or host. The name must be unique.

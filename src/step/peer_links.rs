@@ -23,7 +23,7 @@ pub fn responsive_members(observed: &Observed) -> impl Iterator<Item = &MemberSt
         let rejects_tls = state.cause.as_ref().is_some_and(|cause| cause.kind == CauseKind::Tls);
         let responds = state.standing != MemberHealth::Unreachable || state.version.is_some() || rejects_tls;
         let is_foreign = state.cluster_id.zip(observed.cluster_id).is_some_and(|(own, cluster)| own != cluster);
-        responds && !is_foreign && state.member.as_ref().is_some_and(Member::started)
+        responds && !is_foreign && state.member.as_ref().is_some_and(Member::has_started)
     })
 }
 
@@ -33,7 +33,7 @@ pub fn urls_to_test(cluster: &ClusterConfig, members: &[Member], host: &str) -> 
     if members.iter().all(|member| is_here(member) == Some(false)) {
         return Vec::new();
     }
-    let others = members.iter().filter(|member| member.started() && is_here(member) != Some(true));
+    let others = members.iter().filter(|member| member.has_started() && is_here(member) != Some(true));
     others.flat_map(|member| member.peer_urls.clone()).collect()
 }
 

@@ -7,7 +7,7 @@ use tokio::net::{TcpStream, UnixStream};
 
 use super::host_access::HostAccess;
 use super::stream::Socket;
-use crate::cluster::discover::wire::{parse_response, question};
+use crate::cluster::discover::wire::{encode_srv_query, parse_response};
 use crate::op::{CallError, Fault};
 
 const RESOLV_CONF: &str = "/etc/resolv.conf";
@@ -21,7 +21,7 @@ impl HostAccess<'_> {
         let failed = |fault, reason: String| CallError::new(fault, what.clone(), self.host, reason);
         let settings = self.hosts.read_part(self.host, RESOLV_CONF, 0, 65536, self.timeout, self.watch);
         let bytes = settings.await?.bytes;
-        let query = question(records).map_err(|reason| failed(Fault::Refused, reason))?;
+        let query = encode_srv_query(records).map_err(|reason| failed(Fault::Refused, reason))?;
 
         let mut reason = format!("{RESOLV_CONF} names no name server");
         for server in parse_name_servers(&String::from_utf8_lossy(&bytes)) {

@@ -34,7 +34,7 @@ impl ClusterFlags {
 
         let hint = hint.map(str::to_owned, statefulset::prefer_manual);
         let (refused, mut kept): (Vec<Hint>, Vec<Hint>) =
-            hint.lines().partition(|line| line.commands().any(statefulset::refuses));
+            hint.lines().partition(|line| line.commands().any(statefulset::refuses_command));
 
         let manual = statefulset::manual_hint();
         let has_procedure = hint.commands().any(|command| command.name_and_args().contains(&"--manual"));

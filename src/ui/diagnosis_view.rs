@@ -5,7 +5,7 @@ use super::health_view::not_checked_lines;
 use super::paint::{Paint, Tone};
 use super::table::{Column, Table};
 use super::text;
-use crate::cluster::metrics::milliseconds;
+use crate::cluster::metrics::format_milliseconds;
 use crate::procedures::diagnosis::report::{Gap, Report, Row};
 
 const HEADINGS: [&str; 6] = ["FSYNC", "COMMIT", "PEER RTT", "CPU WAIT", "CLIENT IN", "CLIENT OUT"];
@@ -13,9 +13,9 @@ const HEADINGS: [&str; 6] = ["FSYNC", "COMMIT", "PEER RTT", "CPU WAIT", "CLIENT 
 fn format_figures(row: &Row) -> [Option<String>; 6] {
     let rate = |bytes: u64| format!("{}/s", text::format_bytes(bytes));
     [
-        row.fsync_ms.map(milliseconds),
-        row.commit_ms.map(milliseconds),
-        row.peer_rtt_ms.map(milliseconds),
+        row.fsync_ms.map(format_milliseconds),
+        row.commit_ms.map(format_milliseconds),
+        row.peer_rtt_ms.map(format_milliseconds),
         row.cpu_wait_percent.map(|percent| format!("{percent:.0}%")),
         row.client_in_bytes_per_second.map(rate),
         row.client_out_bytes_per_second.map(rate),

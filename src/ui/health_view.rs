@@ -15,7 +15,7 @@ use super::{SCREEN_LINES, Ui, text};
 use crate::base::clock;
 use crate::base::hint::Hint;
 use crate::cluster::host::ClusterConfig;
-use crate::cluster::metrics::milliseconds;
+use crate::cluster::metrics::format_milliseconds;
 use crate::cluster::observed::{MemberHealth, MemberState, Observed, ProcessDown, Role};
 use crate::findings::problem::{Code, Problem, Severity};
 use crate::procedures::health::notes::Note;
@@ -58,7 +58,7 @@ fn format_or_empty<T: ToString>(value: Option<T>) -> String {
 
 fn build_name_cell(state: &MemberState) -> Cell {
     let name = match &state.member {
-        Some(member) if !member.started() => member.id.to_string(),
+        Some(member) if !member.has_started() => member.id.to_string(),
         _ => name(state),
     };
     if state.role == Some(Role::Leader) { Cell::toned(name, Tone::Strong) } else { Cell::new(name) }
@@ -95,7 +95,7 @@ fn list_member_columns() -> Vec<MemberColumn> {
         column(Column::Number("REVISION"), |state| format_or_empty(state.revision).into()),
         if_verbose(column(Column::Number("TERM"), |state| format_or_empty(state.raft_term).into())),
         if_verbose(column(Column::Number("INDEX"), |state| format_or_empty(state.raft_index).into())),
-        column(Column::Number("FSYNC"), |state| format_or_empty(state.fsync_ms.map(milliseconds)).into()),
+        column(Column::Number("FSYNC"), |state| format_or_empty(state.fsync_ms.map(format_milliseconds)).into()),
         column(Column::Number("LATENCY"), build_latency_cell),
         column(Column::Name("ALARMS"), |state| {
             Cell::toned(format_or_empty(state.alarms.as_ref().map(|alarms| alarms.join(","))), Tone::Bad)

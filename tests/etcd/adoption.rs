@@ -173,7 +173,7 @@ fn abandon_removes_locks_of_a_run_without_any_journal() {
         doing: "Write a file and wait in vain".to_owned(),
         unit: None,
     };
-    let left = left.stored().unwrap();
+    let left = left.to_json().unwrap();
     let other = left.replace(run, "2026-01-01-0000-aaaa");
     for (host, text) in [(1, &left), (2, &left), (3, &other)] {
         assert!(!marker(host).exists());

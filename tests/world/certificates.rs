@@ -43,7 +43,7 @@ fn generate_ca(name: &'static str) -> TestCa {
 
 impl TestCa {
     fn ca(&self) -> Result<CertificateAuthority, String> {
-        CertificateAuthority::of(self.key.as_bytes(), &decode_pem(&self.pem))
+        CertificateAuthority::from_key(self.key.as_bytes(), &decode_pem(&self.pem))
     }
 }
 

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{Deref, DerefMut};
 use std::sync::OnceLock;
 
-use etcdops::cluster::inventory::address::address;
+use etcdops::cluster::inventory::address::parse_address;
 use etcdops::cluster::member::Member;
 use etcdops::cluster::version::Version;
 use etcdops::op::etcd::MemberList;
@@ -209,7 +209,7 @@ impl Applied {
                 self.removed.insert(*id);
             }
             Change::Update(id, urls) => {
-                if urls.iter().any(|url| address(url, false).is_err()) {
+                if urls.iter().any(|url| parse_address(url, false).is_err()) {
                     self.member_with_invalid_url = Some(*id);
                 }
                 if let Some(member) = self.members.get_mut(id) {

@@ -3,7 +3,7 @@
 use super::boot::member_id_of;
 use super::data::Change;
 use super::state::{START_TIME, State};
-use etcdops::cluster::inventory::address::address;
+use etcdops::cluster::inventory::address::parse_address;
 use etcdops::cluster::member::{Id, Member};
 use etcdops::cluster::model::quorum_size;
 use etcdops::op::EtcdResponse;
@@ -37,7 +37,7 @@ impl State {
         learner: bool,
     ) -> Result<EtcdResponse, String> {
         // etcd validates the URLs when it adds a member, but not when it updates one.
-        if peer_urls.iter().any(|url| address(url, false).is_err()) {
+        if peer_urls.iter().any(|url| parse_address(url, false).is_err()) {
             return Err("etcdserver: given member URLs are invalid".to_owned());
         }
 
@@ -50,7 +50,7 @@ impl State {
         let applied = &self.data_dirs[process.data].applied;
 
         if !learner {
-            let started = applied.voters().filter(|member| member.started()).count();
+            let started = applied.voters().filter(|member| member.has_started()).count();
             let enlarged = applied.voter_count() + 1;
             let first_growth = started == 1 && enlarged == 2;
             if !first_growth && started < quorum_size(enlarged) {
@@ -102,7 +102,7 @@ impl State {
 
         if !member.learner {
             let rest: Vec<&Member> = applied.voters().filter(|member| member.id.0 != id).collect();
-            let started = rest.iter().filter(|member| member.started()).count();
+            let started = rest.iter().filter(|member| member.has_started()).count();
             if rest.is_empty() || started < quorum_size(rest.len()) {
                 return Err(NOT_STARTED.to_owned());
             }
@@ -175,7 +175,7 @@ impl State {
             return Err("etcdserver: can only promote a learner member which is in sync with leader".to_owned());
         }
 
-        let started = applied.voters().filter(|member| member.started()).count() + 1;
+        let started = applied.voters().filter(|member| member.has_started()).count() + 1;
         if started < quorum_size(applied.voter_count() + 1) {
             return Err(NOT_STARTED.to_owned());
         }

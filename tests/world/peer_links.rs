@@ -55,7 +55,7 @@ impl State {
         let own = self.hosts[host].process.iter();
         let members = own.flat_map(|process| self.data_dirs[process.data].applied.members.values());
         let is_running = |id: Id| self.hosts.iter().flat_map(|host| &host.process).any(|peer| peer.member == id.0);
-        members.filter(|member| member.started()).map(|member| member.id).filter(move |id| !is_running(*id))
+        members.filter(|member| member.has_started()).map(|member| member.id).filter(move |id| !is_running(*id))
     }
 
     pub(super) fn stream_log(&self, host: usize) -> RecentLog {

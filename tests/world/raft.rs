@@ -259,7 +259,7 @@ impl State {
         let leader_length = self.data_dirs[source].entries.len();
 
         let known = self.data_dirs[source].applied.members.get(&member);
-        if own_length == 0 && known.is_some_and(etcdops::cluster::member::Member::started) {
+        if own_length == 0 && known.is_some_and(etcdops::cluster::member::Member::has_started) {
             let line = format!(
                 "tocommit({}) is out of range [lastIndex(0)]. Was the raft log corrupted, truncated, or lost?",
                 self.data_dirs[source].commit

@@ -88,7 +88,7 @@ impl State {
         if matches!(from, Install::Binaries(dir) if !is_uploaded(dir)) {
             return Err((Fault::Missing, format!("etcd {version} was not sent")));
         }
-        let Some(new) = AVAILABLE_VERSIONS.into_iter().rfind(|version| wanted.is(*version)) else {
+        let Some(new) = AVAILABLE_VERSIONS.into_iter().rfind(|version| wanted.is_satisfied_by(*version)) else {
             return Err((Fault::Missing, format!("etcd {version} is not offered")));
         };
 

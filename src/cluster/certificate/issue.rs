@@ -23,7 +23,7 @@ fn make_params(names: &[String], common_name: &str) -> Result<CertificateParams,
     Ok(params)
 }
 
-pub fn new_ca(name: &str, now: jiff::Timestamp) -> Result<Issued, String> {
+pub fn generate_ca(name: &str, now: jiff::Timestamp) -> Result<Issued, String> {
     let make = || {
         let mut params = make_params(&[], name)?;
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
@@ -40,7 +40,7 @@ pub fn new_ca(name: &str, now: jiff::Timestamp) -> Result<Issued, String> {
 }
 
 /// A new key with a self-signed certificate for a client, which a CA then signs as a renewal.
-pub fn draft_client(common_name: Option<&str>) -> Result<Issued, String> {
+pub fn draft_client_certificate(common_name: Option<&str>) -> Result<Issued, String> {
     let make = || {
         let mut params = make_params(&[], common_name.unwrap_or_default())?;
         if common_name.is_none() {

@@ -20,7 +20,7 @@ pub enum KeyError {
 }
 
 /// Loads a PKCS #1, PKCS #8 or SEC 1 key, whatever its PEM label says. The certificate may be of any X.509 version.
-pub fn signing_key(certificate: &[u8], key: &[u8]) -> Result<Arc<dyn SigningKey>, KeyError> {
+pub fn load_signing_key(certificate: &[u8], key: &[u8]) -> Result<Arc<dyn SigningKey>, KeyError> {
     let (_, parsed) = x509_parser::parse_x509_certificate(certificate).map_err(|_| KeyError::Mismatch)?;
     let public = PublicKey::parse(parsed.public_key().raw).ok_or(KeyError::Mismatch)?;
 

@@ -51,7 +51,7 @@ pub struct Terms<'a> {
 
 impl CertificateAuthority {
     /// Finds the CA among `candidates` to which the key belongs. Errors never contain any part of the key.
-    pub fn of(key: &[u8], candidates: &[CertificateDer<'static>]) -> Result<Self, String> {
+    pub fn from_key(key: &[u8], candidates: &[CertificateDer<'static>]) -> Result<Self, String> {
         let key = parse_key_pair(key)?;
         let public = key.subject_public_key_info();
         let is_ca_of_key = |certificate: &&CertificateDer<'static>| {

@@ -53,7 +53,7 @@ fn a_renewed_certificate_keeps_everything_and_gets_the_missing_names() {
     let text = issue_server_certificate(&old_issuer);
     let old = decode_pem(&text).remove(0);
     let trusted = decode_pem(&(old_issuer.pem() + &new_issuer.pem()));
-    let ca = CertificateAuthority::of(new_issuer.key().serialize_pem().as_bytes(), &trusted).unwrap();
+    let ca = CertificateAuthority::from_key(new_issuer.key().serialize_pem().as_bytes(), &trusted).unwrap();
     assert_eq!(ca.certificate, *new_issuer.der());
     let names = ["etcd-1", "10.0.0.1", "2001:db8::1"].map(str::to_owned);
     let new = ca.renew(&old, terms(&names)).unwrap();
@@ -82,7 +82,7 @@ fn no_certificate_outlives_its_ca() {
     let issuer = make_ca("ends soon", 2026);
     let key = issuer.key().serialize_pem();
     let old = decode_pem(&issue_server_certificate(&issuer)).remove(0);
-    let ca = CertificateAuthority::of(key.as_bytes(), &decode_pem(&issuer.pem())).unwrap();
+    let ca = CertificateAuthority::from_key(key.as_bytes(), &decode_pem(&issuer.pem())).unwrap();
     let renewed = ca.renew(&old, terms(&[])).unwrap();
     assert_eq!(Certificate::from_der(&renewed).unwrap().not_after, timestamp("2026-01-01T00:00:00Z"));
     let late = Terms { now: timestamp("2026-01-02T00:00:00Z"), ..terms(&[]) };
@@ -107,7 +107,7 @@ fn keys_are_read_in_the_three_forms_of_openssl() {
         let read = |ending: &str| std::fs::read_to_string(dir.path().join(format!("{name}.{ending}"))).unwrap();
         assert!(read("key").contains(form), "{name}");
         let trusted = decode_pem(&read("crt"));
-        let ca = CertificateAuthority::of(read("key").as_bytes(), &trusted).unwrap();
+        let ca = CertificateAuthority::from_key(read("key").as_bytes(), &trusted).unwrap();
         let old = decode_pem(&issue_server_certificate(&test_ca())).remove(0);
         let new = ca.renew(&old, Terms { now: crate::base::clock::now(), ..terms(&[]) }).unwrap();
         crate::base::files::write_public(&dir.path().join("new.crt"), encode_pem(&[new]).as_bytes()).unwrap();
@@ -115,12 +115,12 @@ fn keys_are_read_in_the_three_forms_of_openssl() {
     }
     let [other, another] = ["other", "another"].map(|name| make_ca(name, 2040).pem());
     let rsa = std::fs::read(dir.path().join("rsa.key")).unwrap();
-    let refused = |among: &str| CertificateAuthority::of(&rsa, &decode_pem(among)).err().unwrap();
+    let refused = |among: &str| CertificateAuthority::from_key(&rsa, &decode_pem(among)).err().unwrap();
     assert_eq!(refused(&other), "it is not the key of other");
     assert!(refused(&format!("{other}{another}")).contains("none of the trusted CAs"));
     run("pkey -in rsa.key -aes128 -passout pass:secret -out closed.key");
     let encrypted = std::fs::read(dir.path().join("closed.key")).unwrap();
-    assert!(CertificateAuthority::of(&encrypted, &[]).err().unwrap().contains("passphrase"));
+    assert!(CertificateAuthority::from_key(&encrypted, &[]).err().unwrap().contains("passphrase"));
 }
 
 fn test_ca() -> CertifiedIssuer<'static, KeyPair> {
@@ -129,10 +129,10 @@ fn test_ca() -> CertifiedIssuer<'static, KeyPair> {
 
 #[test]
 fn a_new_ca_issues_certificates_that_it_can_renew() {
-    let made = new_ca("etcd of tools", timestamp("2025-12-20T10:00:00Z")).unwrap();
+    let made = generate_ca("etcd of tools", timestamp("2025-12-20T10:00:00Z")).unwrap();
     let own = Certificate::first_from_pem(&made.certificate).unwrap();
     assert!(own.is_ca && own.not_after > timestamp("2035-01-01T00:00:00Z"), "{own:?}");
-    let ca = CertificateAuthority::of(made.key.as_bytes(), &decode_pem(&made.certificate)).unwrap();
+    let ca = CertificateAuthority::from_key(made.key.as_bytes(), &decode_pem(&made.certificate)).unwrap();
     let names = ["etcd-1".to_owned(), "10.0.0.1".to_owned()];
     let issued = ca.issue("etcd-1", terms(&names)).unwrap();
     let observed = Certificate::first_from_pem(&issued.certificate).unwrap();

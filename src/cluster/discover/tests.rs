@@ -77,7 +77,7 @@ fn encode_reply(query: &[u8], response: &Response) -> Option<Vec<u8>> {
 async fn find(names: &[(&str, Response)], name: Option<&str>) -> Result<Discovered, String> {
     let discovery = Discovery { domain: "example.test.".into(), name: name.map(str::to_owned) };
     let server = serve(names).await;
-    endpoints(&discovery, Some(server), Duration::from_millis(1500)).await.map_err(|error| error.to_string())
+    lookup_endpoints(&discovery, Some(server), Duration::from_millis(1500)).await.map_err(|error| error.to_string())
 }
 
 const SSL: &str = "_etcd-client-ssl._tcp.example.test";

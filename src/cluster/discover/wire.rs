@@ -4,7 +4,7 @@ use hickory_resolver::proto::op::{Message, Query, ResponseCode};
 use hickory_resolver::proto::rr::{Name, RData, RecordType};
 
 /// Encodes the query, preceded by its length.
-pub fn question(records: &str) -> Result<Vec<u8>, String> {
+pub fn encode_srv_query(records: &str) -> Result<Vec<u8>, String> {
     let name = Name::from_ascii(format!("{}.", records.trim_end_matches('.'))).map_err(|error| error.to_string())?;
     let mut message = Message::query();
     message.metadata.recursion_desired = true;
@@ -36,7 +36,7 @@ mod tests {
 
     #[test]
     fn response_records_are_parsed() {
-        let sent = question("_etcd-server._tcp.example.org").unwrap();
+        let sent = encode_srv_query("_etcd-server._tcp.example.org").unwrap();
         assert_eq!(usize::from(u16::from_be_bytes([sent[0], sent[1]])), sent.len() - 2);
         let mut message = Message::from_vec(&sent[2..]).unwrap();
         let name = message.queries[0].name().clone();

@@ -49,7 +49,7 @@ impl TlsFiles {
 }
 
 /// Whether the location of a key has the form `HOST:FILE`.
-pub fn is_on_host(location: &str) -> bool {
+pub fn is_host_location(location: &str) -> bool {
     location.split_once(':').is_some_and(|(host, path)| !host.contains('/') && path.starts_with('/'))
 }
 
@@ -206,7 +206,7 @@ impl ClusterConfig {
     ///
     /// # Errors
     /// The inventory no longer has them.
-    pub fn take_commands(&mut self, inventory: &Self) -> Result<(), String> {
+    pub fn restore_omitted_commands(&mut self, inventory: &Self) -> Result<(), String> {
         let mut missing = None;
         // These run on this machine, so they are replaced even if the record has some.
         if self.clients.is_some() {
@@ -287,7 +287,7 @@ impl ClusterConfig {
     }
 
     /// Whether the voters on these hosts alone are a quorum.
-    pub fn quorum_on<'m>(&self, voters: impl Iterator<Item = &'m Member>, hosts: &[String]) -> bool {
+    pub fn has_quorum_on<'m>(&self, voters: impl Iterator<Item = &'m Member>, hosts: &[String]) -> bool {
         let mut total = 0;
         let mut on_hosts = 0;
         for voter in voters {
@@ -301,7 +301,7 @@ impl ClusterConfig {
 }
 
 /// Encodes the name for use in the names of files and units. The result is unique, because clusters may share a host.
-pub fn cluster_word(cluster: &str) -> String {
+pub fn encode_cluster_name(cluster: &str) -> String {
     let encode = |byte: u8| {
         let is_plain = byte.is_ascii_alphanumeric() || b"-_.".contains(&byte);
         if is_plain { char::from(byte).to_string() } else { format!(":{byte:02x}") }

@@ -35,7 +35,7 @@ impl OffSite {
         self.bucket_and_prefix().1
     }
 
-    pub fn rules<'a>(&'a self, store_rules: &'a Keep) -> &'a Keep {
+    pub fn retention_rules<'a>(&'a self, store_rules: &'a Keep) -> &'a Keep {
         self.keep.as_ref().unwrap_or(store_rules)
     }
 

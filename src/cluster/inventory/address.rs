@@ -72,7 +72,7 @@ impl Address {
 pub const HOST_LOOPBACK: &str = ".localhost";
 
 /// The URL as etcd's own configuration must have it: `NAME.localhost` becomes 127.0.0.1.
-pub fn on_its_host(url: &str) -> String {
+pub fn resolve_host_loopback(url: &str) -> String {
     match parse_url(url).filter(Address::is_host_loopback) {
         Some(address) => Address { host: "127.0.0.1".to_owned(), ..address }.url(),
         None => url.to_owned(),
@@ -93,7 +93,7 @@ pub fn to_https_at(url: &str, port: Option<u16>) -> String {
 }
 
 /// A list of endpoints as etcdctl reads it: empty entries, paths and queries are ignored, and a missing host is `localhost`.
-pub fn etcdctl_endpoints<'a>(given: impl IntoIterator<Item = &'a str>) -> Vec<String> {
+pub fn normalize_etcdctl_endpoints<'a>(given: impl IntoIterator<Item = &'a str>) -> Vec<String> {
     let normalize = |text: &str| {
         let (scheme, rest) = text.split_at(text.find("://").map_or(0, |at| at + 3));
         let is_http = ["http://", "https://"].iter().any(|known| scheme.eq_ignore_ascii_case(known));
@@ -115,7 +115,7 @@ pub fn etcdctl_endpoints<'a>(given: impl IntoIterator<Item = &'a str>) -> Vec<St
 /// Parses `http://host:port`, `https://host:port` or `host:port`.
 ///
 /// etcd accepts a peer URL with a path or without a port, which then crashes the other members at every start.
-pub fn address(text: &str, defaults_to_https: bool) -> Result<Address, AddressError> {
+pub fn parse_address(text: &str, defaults_to_https: bool) -> Result<Address, AddressError> {
     check_plain_word("URL", text)?;
     let (is_https, rest) = match text.split_once("://") {
         Some((scheme, rest)) if scheme.eq_ignore_ascii_case("http") => (false, rest),
@@ -141,7 +141,7 @@ pub fn address(text: &str, defaults_to_https: bool) -> Result<Address, AddressEr
         let message = format!("`{text}` has no port, or an IPv6 address without brackets");
         AddressError::new(message).hint(example.clone())
     })?;
-    host_name(host)?;
+    check_host_name(host)?;
     let port = port.parse::<u16>().ok().filter(|number| *number > 0);
     let port =
         port.ok_or_else(|| AddressError::new(format!("`{text}` has no port from 1 to 65535")).hint(example.clone()))?;
@@ -179,11 +179,11 @@ fn example_host(rest: &str) -> String {
         return format!("[{bare}]");
     }
     let host = bare.split(':').next().unwrap_or_default();
-    if host_name(host).is_ok() { host.to_owned() } else { "etcd-1".to_owned() }
+    if check_host_name(host).is_ok() { host.to_owned() } else { "etcd-1".to_owned() }
 }
 
 /// Accepts a DNS name or an IP address (IPv6 without brackets).
-pub fn host_name(text: &str) -> Result<(), AddressError> {
+pub fn check_host_name(text: &str) -> Result<(), AddressError> {
     check_plain_word("host", text)?;
     if text.contains(':') {
         return match text.parse::<Ipv6Addr>() {
@@ -202,7 +202,7 @@ pub fn host_name(text: &str) -> Result<(), AddressError> {
 }
 
 /// Checks that the name of a cluster, host or user is safe in prompts, file names and command lines.
-pub fn name(what: &str, text: &str) -> Result<(), AddressError> {
+pub fn check_name(what: &str, text: &str) -> Result<(), AddressError> {
     check_plain_word(what, text)?;
     if matches!(text, "." | "..") {
         return Err(AddressError::new(format!("the {what} may not be called `{text}`")));
@@ -216,7 +216,7 @@ pub fn name(what: &str, text: &str) -> Result<(), AddressError> {
 }
 
 /// Checks a name that a server certificate can be valid for.
-pub fn server_name(text: &str) -> Result<(), AddressError> {
+pub fn check_server_name(text: &str) -> Result<(), AddressError> {
     rustls::pki_types::ServerName::try_from(text).map(drop).map_err(|_| {
         AddressError::new("the TLS server name must be a DNS name or an IP address")
             .hint("omit the scheme and the port")
@@ -249,7 +249,7 @@ pub fn parse_destination(text: &str) -> Result<Destination, AddressError> {
         None => (None, rest),
     };
     if let Some(user) = user {
-        name("ssh user", user)?;
+        check_name("ssh user", user)?;
         if user.contains(':') {
             return Err(AddressError::new("an ssh destination must not contain a password"));
         }
@@ -259,7 +259,7 @@ pub fn parse_destination(text: &str) -> Result<Destination, AddressError> {
         Some((host, port)) if is_url => (host, Some(port)),
         _ => (host.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')).unwrap_or(host), None),
     };
-    name("ssh destination", host)?;
+    check_name("ssh destination", host)?;
     if host.contains(':') && host.parse::<Ipv6Addr>().is_err() {
         let message = format!("`{text}` is not an ssh destination: `{host}` is not an IPv6 address");
         return Err(AddressError::new(message).hint("give the port as `ssh: {destination: …, port: 22}`"));
@@ -304,9 +304,9 @@ mod tests {
             ("[::1]:2379", "http://[::1]:2379"),
             ("10.0.0.1:2379", "http://10.0.0.1:2379"),
         ] {
-            assert_eq!(address(text, false).unwrap().url(), url);
+            assert_eq!(parse_address(text, false).unwrap().url(), url);
         }
-        assert_eq!(address("a:1", true).unwrap().url(), "https://a:1");
+        assert_eq!(parse_address("a:1", true).unwrap().url(), "https://a:1");
     }
 
     #[test]
@@ -314,15 +314,15 @@ mod tests {
         let given = [" :2379", "https://:1/", "", "http://a:1/v3?x", "[::1]:1", "unix:///run/etcd", "http://u:p/w@a:1"];
         let read =
             ["localhost:2379", "https://localhost:1", "http://a:1", "[::1]:1", "unix:///run/etcd", "http://u:p/w@a:1"];
-        assert_eq!(etcdctl_endpoints(given), read);
-        assert_eq!(etcdctl_endpoints([""]), [""]);
+        assert_eq!(normalize_etcdctl_endpoints(given), read);
+        assert_eq!(normalize_etcdctl_endpoints([""]), [""]);
     }
 
     #[test]
     fn a_name_under_localhost_is_loopback_on_its_host() {
         assert!(parse_url("http://etcd-2.localhost:2379").unwrap().is_loopback());
-        assert_eq!(on_its_host("https://etcd-2.localhost:2379"), "https://127.0.0.1:2379");
-        assert_eq!(on_its_host("https://etcd-2:2379"), "https://etcd-2:2379");
+        assert_eq!(resolve_host_loopback("https://etcd-2.localhost:2379"), "https://127.0.0.1:2379");
+        assert_eq!(resolve_host_loopback("https://etcd-2:2379"), "https://etcd-2:2379");
     }
 
     #[test]
@@ -346,10 +346,10 @@ mod tests {
             ("https://é:1", "host name"),
             ("https://a$(x):1", "host name"),
         ] {
-            let error = address(text, true).unwrap_err();
+            let error = parse_address(text, true).unwrap_err();
             assert!(error.message.contains(part), "{text}: {error}");
         }
-        let error = address("https://2001:db8::1", true).unwrap_err();
+        let error = parse_address("https://2001:db8::1", true).unwrap_err();
         assert_eq!(error.hint.unwrap(), "write for example `https://[2001:db8::1]:2379`");
     }
 
@@ -393,10 +393,10 @@ mod tests {
     #[test]
     fn dangerous_names_are_refused() {
         for text in ["", "-x", "a b", "a\tb", "a/b", "..", "a'b", "$x", "a\u{0}"] {
-            assert!(name("host", text).is_err(), "{text:?}");
+            assert!(check_name("host", text).is_err(), "{text:?}");
         }
         for text in ["etcd-1", "a.b.c", "été", "::1", "c1_x"] {
-            assert!(name("host", text).is_ok(), "{text:?}");
+            assert!(check_name("host", text).is_ok(), "{text:?}");
         }
     }
 }

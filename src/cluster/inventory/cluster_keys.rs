@@ -68,7 +68,7 @@ pub(super) fn read_install<'a>(reader: &InventoryReader<'a>, node: &Node<'a>) ->
 }
 
 pub(super) fn read_discovery<'a>(reader: &InventoryReader<'a>, node: &Node<'a>) -> Option<Discovery> {
-    let read_name = |node: &Node<'a>| reader.read_valid_text(node, address::host_name);
+    let read_name = |node: &Node<'a>| reader.read_valid_text(node, address::check_host_name);
     if node.value.is_string() {
         return Some(Discovery { domain: read_name(node)?, name: None });
     }
@@ -121,5 +121,5 @@ fn parse_endpoint(text: &str, defaults_to_https: bool) -> Result<String, address
             hint: Some(format!("write `endpoints: [{}]`", words.join(", "))),
         });
     }
-    address::address(text, defaults_to_https).map(|address| address.url())
+    address::parse_address(text, defaults_to_https).map(|address| address.url())
 }

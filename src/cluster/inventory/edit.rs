@@ -4,14 +4,14 @@
 use serde_json::Value;
 
 use super::Inventory;
-use super::address::{address, to_https_at};
+use super::address::{parse_address, to_https_at};
 use crate::base::diff::align_lines;
 use crate::base::yaml::SourceFile;
 use crate::base::yaml::edit::{add_entry, insert_after, pointer, remove, set};
 use crate::cluster::host::{ClusterConfig, Host, Shell, TlsFiles};
 
 /// Removes and adds endpoints of a cluster. Nothing changes if the cluster lists none.
-pub fn endpoints(text: &str, cluster: &str, removed: &[String], added: &[String]) -> Result<String, String> {
+pub fn with_endpoints(text: &str, cluster: &str, removed: &[String], added: &[String]) -> Result<String, String> {
     let list = pointer(["clusters", cluster, "endpoints"]);
     let listed = find_value(text, &list).unwrap_or_default();
     if let Some(joined) = listed.as_str() {
@@ -72,7 +72,7 @@ fn edit_comma_separated_urls(
 }
 
 /// Repointers the peer URL of a host, if the inventory has one.
-pub fn peer_url(text: &str, cluster: &str, host: &str, url: &str) -> Result<String, String> {
+pub fn with_peer_url(text: &str, cluster: &str, host: &str, url: &str) -> Result<String, String> {
     let path = pointer(["clusters", cluster, "hosts", host, "peer_url"]);
     match find_value(text, &path) {
         Some(Value::String(known)) if !is_same_url(&known, url) => {
@@ -96,7 +96,7 @@ pub fn with_tls(text: &str, cluster: &str, files: &TlsFiles, port: Option<u16>) 
         let mut secure = Vec::new();
         for url in &listed {
             // A URL without a scheme means https:// once the cluster has TLS files.
-            let plain = address(url, written.tls.is_used()).ok().filter(|address| !address.is_https);
+            let plain = parse_address(url, written.tls.is_used()).ok().filter(|address| !address.is_https);
             secure.push(plain.map_or_else(|| (*url).to_owned(), |address| to_https_at(&address.url(), port)));
         }
         if secure != listed {
@@ -209,7 +209,7 @@ fn find_value(text: &str, pointer: &str) -> Option<Value> {
 
 fn is_same_url(one: &str, other: &str) -> bool {
     // The file may leave out the scheme or the port.
-    let host_and_port = |url: &str| address(url, false).ok().map(|address| address.host_and_port());
+    let host_and_port = |url: &str| parse_address(url, false).ok().map(|address| address.host_and_port());
     let is_short = !one.contains("://") || !other.contains("://");
     one.trim_end_matches('/').eq_ignore_ascii_case(other.trim_end_matches('/'))
         || is_short && host_and_port(one).is_some() && host_and_port(one) == host_and_port(other)
@@ -220,7 +220,7 @@ fn not_found_error(what: &str) -> String {
 }
 
 /// One hunk, as `diff -u` shows it: from the first line that differs to the last, with three lines around it.
-pub fn diff(name: &str, old: &str, new: &str) -> String {
+pub fn format_diff(name: &str, old: &str, new: &str) -> String {
     const CONTEXT_LINES: usize = 3;
 
     let before: Vec<&str> = old.lines().collect();
@@ -255,7 +255,7 @@ mod tests {
 
     fn edited(text: &str, old: &[&str], new: &[&str]) -> String {
         let urls = |hosts: &[&str]| hosts.iter().map(|host| url(host)).collect::<Vec<_>>();
-        endpoints(text, "c", &urls(old), &urls(new)).unwrap()
+        with_endpoints(text, "c", &urls(old), &urls(new)).unwrap()
     }
 
     const FLOW: &str =
@@ -274,7 +274,7 @@ mod tests {
             );
             let before = read_cluster(&text, "c").unwrap().hosts;
             assert_eq!(with_hosts(&text, "c", &before).unwrap(), text);
-            let left = endpoints(&text, "c", &["http://10.0.0.3:2379".to_owned()], &[]).unwrap();
+            let left = with_endpoints(&text, "c", &["http://10.0.0.3:2379".to_owned()], &[]).unwrap();
             assert!(read_cluster(&left, "c").unwrap().host("10.0.0.3").is_none(), "{left}");
             let kept = with_hosts(&left, "c", &before).unwrap();
             let after = read_cluster(&kept, "c").unwrap();
@@ -332,8 +332,8 @@ mod tests {
     #[test]
     fn nothing_changes_if_the_list_is_correct_or_missing() {
         assert_eq!(edited(FLOW, &[], &["a"]), FLOW);
-        assert_eq!(endpoints(FLOW, "other", &[url("a")], &[url("d")]), Ok(FLOW.to_owned()));
-        assert!(endpoints(FLOW, "c", &[url("a"), url("b")], &[]).is_err());
+        assert_eq!(with_endpoints(FLOW, "other", &[url("a")], &[url("d")]), Ok(FLOW.to_owned()));
+        assert!(with_endpoints(FLOW, "c", &[url("a"), url("b")], &[]).is_err());
     }
 
     #[test]
@@ -352,19 +352,19 @@ mod tests {
 
     #[test]
     fn lines_between_two_changes_are_context() {
-        assert_eq!(diff("f", "a\nb\nc\n", "x\nb\n"), "--- f\n+++ f\n@@ -1,3 +1,2 @@\n-a\n+x\n b\n-c");
+        assert_eq!(format_diff("f", "a\nb\nc\n", "x\nb\n"), "--- f\n+++ f\n@@ -1,3 +1,2 @@\n-a\n+x\n b\n-c");
     }
 
     #[test]
     fn a_new_peer_url_changes_one_line_of_the_diff() {
         let text = "clusters:\n  c:\n    hosts:\n      a: {peer_url: \"https://a:2380\"}\n      b:\n        peer_url: 'https://b:2380' # it's new\n";
-        let found = peer_url(text, "c", "a", "https://a:2390").unwrap();
+        let found = with_peer_url(text, "c", "a", "https://a:2390").unwrap();
         assert_eq!(found, text.replace("a:2380", "a:2390"));
         assert_eq!(
-            diff("etcdops.yaml", text, &found),
+            format_diff("etcdops.yaml", text, &found),
             "--- etcdops.yaml\n+++ etcdops.yaml\n@@ -1,6 +1,6 @@\n clusters:\n   c:\n     hosts:\n-      a: {peer_url: \"https://a:2380\"}\n+      a: {peer_url: \"https://a:2390\"}\n       b:\n         peer_url: 'https://b:2380' # it's new"
         );
-        assert_eq!(peer_url(text, "c", "b", "https://b:2390").unwrap(), text.replace("b:2380", "b:2390"));
-        assert_eq!(peer_url(text, "c", "b", "https://b:2380/").unwrap(), text);
+        assert_eq!(with_peer_url(text, "c", "b", "https://b:2390").unwrap(), text.replace("b:2380", "b:2390"));
+        assert_eq!(with_peer_url(text, "c", "b", "https://b:2380/").unwrap(), text);
     }
 }

@@ -2,11 +2,11 @@
 
 use serde_json::Value;
 
-use super::address::host_name;
+use super::address::check_host_name;
 
 /// The correct form of the key at `pointer`. Plain names in `found` are reused; other text may contain a password.
 pub(super) fn mapping_example(pointer: &str, found: &Value) -> Option<String> {
-    let name = |value: &Value| value.as_str().filter(|text| host_name(text).is_ok()).map(str::to_owned);
+    let name = |value: &Value| value.as_str().filter(|text| check_host_name(text).is_ok()).map(str::to_owned);
     let name_or = |default: &str| name(found).unwrap_or_else(|| default.to_owned());
     let path: Vec<&str> = pointer.split('/').skip(1).collect();
     let endpoints = "{endpoints: [https://etcd-1:2379]}";

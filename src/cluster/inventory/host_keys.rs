@@ -6,7 +6,7 @@ use super::kubernetes::read_file_or_secret;
 use super::reader::{Fields, InventoryReader, Node};
 use crate::base::expr::Template;
 use crate::cluster::host::{
-    Become, Engine, FreezeCommands, Host, Route, Service, ServiceKind, Shell, TlsFiles, is_on_host,
+    Become, Engine, FreezeCommands, Host, Route, Service, ServiceKind, Shell, TlsFiles, is_host_location,
 };
 
 /// Reads the keys of a host and of its cluster. Origins are recorded below the path of its own keys.
@@ -18,7 +18,7 @@ pub(super) struct HostKeys<'r, 'a> {
 
 /// Makes a local path absolute, because a run may be resumed from another directory.
 fn read_key_location<'a>(reader: &InventoryReader<'a>, node: &Node<'a>) -> Option<String> {
-    if node.value.as_str().is_some_and(is_on_host) {
+    if node.value.as_str().is_some_and(is_host_location) {
         return reader.read_text(node);
     }
     let path = reader.read_local_path(node)?;
@@ -49,8 +49,8 @@ impl<'a> HostKeys<'_, 'a> {
         let reader = self.reader;
         let tls = self.read_merged_section("tls", keys::TLS);
         let file = |key| reader.read_key(&tls, key, |reader, node| read_file_or_secret(reader, self.cluster, node));
-        let server_name =
-            reader.read_key(&tls, "server_name", |reader, node| reader.read_valid_text(node, address::server_name));
+        let server_name = reader
+            .read_key(&tls, "server_name", |reader, node| reader.read_valid_text(node, address::check_server_name));
         let ca_key = reader.read_key(&tls, "ca_key", read_key_location);
         TlsFiles { ca: file("ca"), cert: file("cert"), key: file("key"), server_name, ca_key }
     }
@@ -72,7 +72,7 @@ impl<'a> HostKeys<'_, 'a> {
         }
 
         let unit = reader.read_key(&service, "unit", |reader, node| {
-            let name = reader.read_valid_text(node, |text| address::name("unit", text))?;
+            let name = reader.read_valid_text(node, |text| address::check_name("unit", text))?;
             Some(name.strip_suffix(".service").unwrap_or(&name).to_owned())
         });
         let env_file = reader.read_key(&service, "env_file", InventoryReader::read_host_path);
@@ -112,7 +112,7 @@ impl<'a> HostKeys<'_, 'a> {
         }
 
         let name = reader.read_key(service, "container", |reader, node| {
-            reader.read_valid_text(node, |text| address::name("container", text))
+            reader.read_valid_text(node, |text| address::check_name("container", text))
         });
         Some(Service::of_container(&name?, engine))
     }
@@ -131,7 +131,7 @@ impl<'a> HostKeys<'_, 'a> {
         let is_local = reader.read_key(&ssh, "local", InventoryReader::read_boolean) == Some(true);
         let config = reader.read_key(&ssh, "config", InventoryReader::read_local_path);
         let mut user = reader.read_key(&ssh, "user", |reader, node| {
-            reader.read_valid_text(node, |text| address::name("ssh user", text))
+            reader.read_valid_text(node, |text| address::check_name("ssh user", text))
         });
         let mut port = reader.read_key(&ssh, "port", read_port);
 
@@ -266,7 +266,7 @@ pub(super) fn read_hosts<'a>(
 
     let mut hosts = Vec::new();
     for (name, node) in entries {
-        if let Err(error) = address::name("host", &name) {
+        if let Err(error) = address::check_name("host", &name) {
             reader.refuse_key(&node, error.message, error.hint);
             continue;
         }

@@ -37,7 +37,7 @@ impl Inventory {
             if file_problems.len() + syntax_problems.len() > MAX_DIAGNOSTICS {
                 break;
             }
-            if let Err(error) = address::name("cluster", &name) {
+            if let Err(error) = address::check_name("cluster", &name) {
                 reader.refuse_key(&node, error.message, error.hint);
             }
             let entry = resolve::read_cluster_entry(&reader, source, &name, &node, &defaults);

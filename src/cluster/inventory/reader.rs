@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 
 use serde_json::Value;
 
-use super::address::{AddressError, address};
+use super::address::{AddressError, parse_address};
 use super::example::mapping_example;
 use super::keys::{Key, LOCATION, MERGED_SECTIONS, has_key};
 use super::origin::{Origin, Origins};
@@ -301,7 +301,7 @@ impl<'a> InventoryReader<'a> {
     }
 
     pub(super) fn read_url(&self, node: &Node<'a>, defaults_to_https: bool) -> Option<String> {
-        self.parse_with(node, |text| address(text, defaults_to_https).map(|address| address.url()))
+        self.parse_with(node, |text| parse_address(text, defaults_to_https).map(|address| address.url()))
     }
 
     pub(super) fn parse_value<T: std::str::FromStr>(&self, node: &Node<'a>) -> Option<T>

@@ -205,7 +205,7 @@ impl ClusterEntry {
         let is_same_cluster = previous_urls.iter().any(|url| endpoints.contains(url));
         let kept_urls = previous_urls.iter().filter(|url| is_same_cluster && !endpoints.contains(url));
         let addresses: Vec<_> =
-            endpoints.iter().chain(kept_urls).filter_map(|url| address::address(url, false).ok()).collect();
+            endpoints.iter().chain(kept_urls).filter_map(|url| address::parse_address(url, false).ok()).collect();
 
         let mut hosts = Vec::new();
         for address in &addresses {
@@ -223,7 +223,7 @@ impl ClusterEntry {
 }
 
 fn parse_machine_name(url: &str) -> Option<String> {
-    address::address(url, false).ok().map(|address| address.host)
+    address::parse_address(url, false).ok().map(|address| address.host)
 }
 
 /// The names and addresses by which the file knows a host.

@@ -334,15 +334,15 @@ fn endpoints_may_be_one_string_with_commas() {
         assert_eq!(problems(&file(endpoints))[0].hint.as_deref(), Some("write `endpoints: [a:1, b:1]`"));
     }
     let (old, new) = (["http://a:1".to_owned()], ["http://c:1".to_owned()]);
-    let edited = edit::endpoints(&file("HTTP://a:1,http://b:1"), "c", &old, &new).unwrap();
+    let edited = edit::with_endpoints(&file("HTTP://a:1,http://b:1"), "c", &old, &new).unwrap();
     assert_eq!(read(&edited), ["http://b:1", "http://c:1"]);
 }
 
 #[test]
 fn a_misspelled_cluster_name_gets_a_suggestion() {
     let inventory = load(FULL).unwrap();
-    assert_eq!(inventory.nearest("tool-k8s"), Some("tools-k8s"));
-    assert_eq!(inventory.nearest("zzz"), None);
+    assert_eq!(inventory.closest_name("tool-k8s"), Some("tools-k8s"));
+    assert_eq!(inventory.closest_name("zzz"), None);
 }
 
 proptest::proptest! {

@@ -29,7 +29,7 @@ const MARKER_FORMAT: u32 = 1;
 
 impl Marker {
     /// The JSON text of the marker file: the format, the version of etcdops, then the marker's own fields.
-    pub fn stored(&self) -> Result<String, String> {
+    pub fn to_json(&self) -> Result<String, String> {
         #[derive(Serialize)]
         struct MarkerFile<'a> {
             schema: String,
@@ -46,7 +46,7 @@ impl Marker {
     }
 
     /// Reads the text of a marker file of this version or an older one. If a newer version wrote it, the error names the version to install.
-    pub fn read(text: &str) -> Result<Self, String> {
+    pub fn parse(text: &str) -> Result<Self, String> {
         #[derive(Deserialize)]
         struct Header {
             schema: Option<String>,
@@ -75,8 +75,8 @@ pub struct RunAttempt {
 }
 
 /// Describes the run that holds the host, given the text of its marker file.
-pub fn held_by(marker: &str) -> String {
-    match Marker::read(marker) {
+pub fn describe_marker_holder(marker: &str) -> String {
+    match Marker::parse(marker) {
         Ok(marker) => {
             format!("run {} of {} holds this host since {} ({})", marker.run, marker.who, marker.since, marker.doing)
         }
@@ -85,7 +85,7 @@ pub fn held_by(marker: &str) -> String {
 }
 
 /// The text that only the marker of this attempt contains. Without an attempt it is empty, and matches every marker.
-pub fn in_marker(attempt: Option<&RunAttempt>) -> Result<String, String> {
+pub fn format_attempt_pattern(attempt: Option<&RunAttempt>) -> Result<String, String> {
     let Some(attempt) = attempt else {
         return Ok(String::new());
     };
@@ -102,14 +102,14 @@ mod tests {
 
     #[test]
     fn an_old_marker_is_read_and_a_newer_marker_names_the_version_to_install() {
-        let marker = Marker::read(FIRST).unwrap();
-        let stored = marker.stored().unwrap();
+        let marker = Marker::parse(FIRST).unwrap();
+        let stored = marker.to_json().unwrap();
         assert!(stored.contains(r#""schema":"etcdops/marker/v1""#), "{stored}");
         // Scripts on hosts find the process by these words.
         assert!(stored.contains(r#""machine":"m","pid":1,"pid_started":2,"#), "{stored}");
-        assert_eq!(Marker::read(&stored), Ok(marker));
+        assert_eq!(Marker::parse(&stored), Ok(marker));
         let newer = r#"{"schema":"etcdops/marker/v9","etcdops":"7.1.0","lock":"another shape"}"#;
-        let refused = Marker::read(newer).unwrap_err();
+        let refused = Marker::parse(newer).unwrap_err();
         assert!(refused.ends_with("install etcdops 7.1.0 or newer"), "{refused}");
     }
 }

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use super::summary::RunSummary;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::Id;
-use crate::cluster::member_lookup::spare_hosts_serving;
+use crate::cluster::member_lookup::list_serving_spare_hosts;
 use crate::cluster::observed::Observed;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -20,7 +20,7 @@ pub struct Placement {
 
 impl Placement {
     /// `runs` must be ordered from the oldest to the newest.
-    pub fn after<'r>(runs: impl Iterator<Item = &'r RunSummary>) -> Self {
+    pub fn from_runs<'r>(runs: impl Iterator<Item = &'r RunSummary>) -> Self {
         let mut placement = Self::default();
         for run in runs {
             let changes = &run.changes;
@@ -48,7 +48,7 @@ impl Placement {
 
     /// Whether the observed cluster is only on spare hosts, and neither a run nor the last known ID confirms it.
     pub fn is_unconfirmed(&self, cluster: &ClusterConfig, observed: &Observed, last_id: Option<Id>) -> bool {
-        let hosts = spare_hosts_serving(cluster, observed);
+        let hosts = list_serving_spare_hosts(cluster, observed);
         observed.cluster_id != last_id && !hosts.is_empty() && hosts.iter().all(|host| !self.joined.contains(*host))
     }
 

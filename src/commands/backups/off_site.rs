@@ -76,7 +76,8 @@ impl BackupCommands<'_> {
         let mut only = Deletions::new();
         for (place, found) in backups.copies.iter().zip(&copies) {
             let Ok(there) = &found.found else { continue };
-            let due = due(&backup_list.backups, &there.backups, place.rules(&backups.keep), self.context.now());
+            let due =
+                due(&backup_list.backups, &there.backups, place.retention_rules(&backups.keep), self.context.now());
             let deletions = due.deletions(&found.abandoned);
             pending += due.send.len() + deletions.len();
 

@@ -5,7 +5,7 @@ use super::RenewArgs;
 use crate::base::clock::rfc3339;
 use crate::base::duration::Span;
 use crate::base::files::{replace, write_public};
-use crate::cluster::certificate::{Certificate, Issued, draft_client};
+use crate::cluster::certificate::{Certificate, Issued, draft_client_certificate};
 use crate::op::host::{CaKey, CaState};
 use crate::op::{self};
 use crate::procedures::certs::expiry::Expiry;
@@ -71,7 +71,7 @@ pub(super) async fn issue_new(
     ca: CaKey,
     valid_for: Span,
 ) -> Result<Issued, Failure> {
-    let draft = draft_client(common_name)
+    let draft = draft_client_certificate(common_name)
         .map_err(|reason| Failure::new(Exit::Failed, format!("failed to create a key: {reason}")))?;
 
     let request = op::IssueCertificate { ca, old: draft.certificate, valid_for };

@@ -11,7 +11,7 @@ use crate::base::duration::Span;
 use crate::base::join::join_all;
 use crate::cluster::certificate::{Certificate, chains_to, decode_pem, encode_pem};
 use crate::cluster::host::TlsFiles;
-use crate::cluster::inventory::address::server_name;
+use crate::cluster::inventory::address::check_server_name;
 use crate::cluster::observed::{MemberHealth, Observed};
 use crate::engine::plan::types::Plan;
 use crate::observe::{Depth, observe};
@@ -69,7 +69,7 @@ fn parse_name(name: &str) -> Result<String, String> {
     if let Ok(address) = name.parse::<std::net::IpAddr>() {
         return Ok(address.to_string());
     }
-    match server_name(name.strip_prefix("*.").unwrap_or(name)) {
+    match check_server_name(name.strip_prefix("*.").unwrap_or(name)) {
         Ok(()) => Ok(name.trim_end_matches('.').to_ascii_lowercase()),
         Err(_) => Err("expected a DNS name or an IP address, without a scheme or a port".to_owned()),
     }

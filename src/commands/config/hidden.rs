@@ -31,7 +31,7 @@ pub(super) fn findings(examined: &Examined) -> Vec<Finding> {
     let disabled = report.problems().filter(|problem| problem.code == Code::AuthenticationDisabled);
     found.extend(disabled.map(|problem| finding("here", "login", CheckVerdict::Warning, &problem.text)));
     for problem in report.problems().filter(|problem| problem.code == Code::GrpcProxy) {
-        let is_only_route = evidence.observed.hidden_by_proxy().is_some();
+        let is_only_route = evidence.observed.describe_hiding_proxy().is_some();
         let verdict = if is_only_route { CheckVerdict::Wrong } else { CheckVerdict::Warning };
         let remedy = problem.hint.to_string().replace('\n', " ");
         found.push(finding("here", "endpoints", verdict, format!("{} {remedy}", problem.text)));

@@ -83,7 +83,7 @@ fn of_spare(host: &Host, service: Option<&ServiceState>, is_https: bool) -> Opti
 }
 
 fn of_unlisted_member(member: &Member, policy: &UrlPolicy) -> Finding {
-    let client = policy.pick(&member.client_urls);
+    let client = policy.pick_client_url(&member.client_urls);
     let peer = member.peer_urls.first().map(String::as_str);
     let machine = peer.or(client).and_then(parse_url).map_or_else(|| member.name.clone(), |at| at.host);
     let keys = [("client_url", client), ("peer_url", peer)];

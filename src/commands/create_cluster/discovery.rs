@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::{CreateClusterArgs, inventory};
 use crate::base::duration::Span;
-use crate::cluster::discover::service_records;
+use crate::cluster::discover::lookup_srv_targets;
 use crate::cluster::host::Discovery;
 use crate::procedures::membership::checks::dns::{differing, impossible_record, needed};
 use crate::procedures::membership::steps::members_tell::record;
@@ -77,7 +77,7 @@ async fn check_records(
 
     let records = discovery.record_name("server", peer_urls.iter().any(|url| url.starts_with("https:")));
     let resolver = context.process_env().resolver()?;
-    let found = tokio::time::timeout(LONGEST, service_records(&records, resolver, LONGEST)).await;
+    let found = tokio::time::timeout(LONGEST, lookup_srv_targets(&records, resolver, LONGEST)).await;
     let reason = match found {
         Ok(Ok(found)) => differing(&records, &found, &peer_urls),
         Ok(Err(error)) => Some(error),

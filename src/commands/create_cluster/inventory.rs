@@ -8,7 +8,7 @@ use crate::base::hint::etcdops;
 use crate::base::yaml::SourceFile;
 use crate::cluster::host::TlsFiles;
 use crate::cluster::inventory::Inventory;
-use crate::cluster::inventory::address::{Address, host_name};
+use crate::cluster::inventory::address::{Address, check_host_name};
 use crate::cluster::observed::Observed;
 use crate::procedures::discovery::draft::{ClusterDraft, HostLine, common_name};
 use crate::procedures::discovery::stored::{self, HostData};
@@ -65,7 +65,7 @@ fn draft_inventory(args: &CreateClusterArgs, directory: &Path) -> Result<Cluster
     let name = common_name(&args.hosts).filter(|name| name != "etcd" && name.starts_with(char::is_alphabetic));
     let mut draft = ClusterDraft { name: name.unwrap_or_else(|| "main".to_owned()), ..ClusterDraft::default() };
     for host in &args.hosts {
-        host_name(host).map_err(|error| Failure::usage(error.message).maybe_hint(error.hint))?;
+        check_host_name(host).map_err(|error| Failure::usage(error.message).maybe_hint(error.hint))?;
         if draft.hosts.iter().any(|known| known.name == *host) {
             return Err(Failure::usage(format!("cannot create a cluster: {host} is given twice")));
         }

@@ -73,7 +73,7 @@ impl BackupStoreReading {
             Ok(Ok((found, sent))) => {
                 let mut problems = Vec::new();
                 if !by_default || found.regular().next().is_some() {
-                    let known = observed.or_last_known(&last_known(&settings.cluster.name));
+                    let known = observed.merge_with_last_known(&last_known(&settings.cluster.name));
                     let lineage = Lineage::of(&found, &settings.cluster, &known);
                     self.newest =
                         found.newest_for_monitoring(&lineage, context.now()).map(|backup| backup.manifest.taken);

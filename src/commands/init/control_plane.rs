@@ -3,7 +3,7 @@
 use super::{InitArgs, Secrets, start};
 use crate::base::duration::Span;
 use crate::cluster::host::{ClusterConfig, Host};
-use crate::cluster::inventory::address::{address, parse_url};
+use crate::cluster::inventory::address::{parse_address, parse_url};
 use crate::cluster::inventory::{ClusterEntry, Inventory};
 use crate::cluster::member::{Id, Member};
 use crate::cluster::observed::{MemberState, Observed};
@@ -70,7 +70,7 @@ fn meant(context: &Context, args: &InitArgs) -> Result<Option<ClusterEntry>, Fai
 
 /// Whether this host name or client URL leads to a member of the node's cluster.
 fn is_member(cluster: &ClusterConfig, given: &str) -> bool {
-    let url = address(given, true).ok();
+    let url = parse_address(given, true).ok();
     let machine = url.as_ref().map_or(given, |url| url.host.as_str());
     cluster.hosts.iter().enumerate().any(|(place, host)| {
         let Some(own) = host.client_url.as_deref().and_then(parse_url) else { return false };

@@ -47,7 +47,7 @@ impl Reach<'_> {
         let is_host_given = self.seed.is_some();
         let mut tried = Tried::default();
         let mut observed = query_cluster(self.context, draft, self.secrets).await?;
-        if observed.hidden_by_proxy().is_some() {
+        if observed.describe_hiding_proxy().is_some() {
             return Err(self.failure(draft, &observed, &tried));
         }
 
@@ -275,7 +275,7 @@ impl Reach<'_> {
     }
 
     fn failure(&self, draft: &ClusterDraft, observed: &Observed, tried: &Tried) -> Failure {
-        if let Some(proxy) = observed.hidden_by_proxy() {
+        if let Some(proxy) = observed.describe_hiding_proxy() {
             return Failure::refused(proxy).hint("use a URL from the --endpoints flag of the proxy: etcdops init URL");
         }
 

@@ -187,12 +187,12 @@ fn endpoints_from_setting(host: &str, advertised: &str, assumed: &ClusterConfig)
         urls.push(usual_url(host).replacen("https:", "http:", 1));
     }
     let policy = UrlPolicy::of(assumed);
-    if assumed.tls.is_used() && policy.pick(&urls).is_none() {
+    if assumed.tls.is_used() && policy.pick_client_url(&urls).is_none() {
         return Err(Failure::refused(format!("cannot use TLS: etcd on {host} advertises no https:// client URL"))
             .cause("TLS files are given, so etcdops does not fall back to plain HTTP. Nothing was written.")
             .hint(format!("to connect without TLS: etcdops init {}", urls[0])));
     }
-    Ok(policy.to_contact(&urls).into_iter().map(str::to_owned).collect())
+    Ok(policy.urls_to_contact(&urls).into_iter().map(str::to_owned).collect())
 }
 
 #[cfg(test)]

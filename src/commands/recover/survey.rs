@@ -82,7 +82,7 @@ impl Survey {
         }
 
         // Make sure that the findings are about this cluster.
-        if let Some(proxy) = found.evidence.observed.hidden_by_proxy() {
+        if let Some(proxy) = found.evidence.observed.describe_hiding_proxy() {
             return Err(Failure::refused(format!("cannot recover {}: {proxy}", cluster.name)).hint(USE_MEMBERS));
         }
         found.ignore_empty_cluster(cluster, last_record(&cluster.name).as_ref());

@@ -134,7 +134,7 @@ async fn complete_abandonment(
     let ui = &context.ui;
     let mut stored = stored.clone();
     // Commands that the inventory no longer has are missing from the suggestions below.
-    let _gone = stored.plan.cluster.take_commands(&settings.cluster);
+    let _gone = stored.plan.cluster.restore_omitted_commands(&settings.cluster);
     let stored = &stored;
 
     if !stored.state.abandoned {
@@ -205,7 +205,7 @@ fn unfinished_member(member: &Member, cluster: &ClusterConfig) -> Option<(String
     let id = member.id;
     let host = cluster.host_of_member(member).map(|host| quote(&host.name));
     let place = host.as_ref().map(|host| format!(" on {host}")).unwrap_or_default();
-    let (what, first) = match (member.started(), member.learner) {
+    let (what, first) = match (member.has_started(), member.learner) {
         (true, false) => return None,
         (true, true) => ("is still a learner", format!("etcdops promote-member {id}")),
         (false, learner) => (

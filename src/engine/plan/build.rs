@@ -462,7 +462,7 @@ impl<'a> Builder<'a> {
 
     /// Replaces member IDs with names for display.
     fn replace_member_ids(&self, text: &str) -> String {
-        member_lookup::in_names(&self.observed.members, text)
+        member_lookup::replace_ids_with_names(&self.observed.members, text)
     }
 
     /// The hosts of all calls.

@@ -6,7 +6,7 @@ use super::request::{Refusal, Request};
 use crate::cluster::host::{ClusterConfig, Host};
 use crate::cluster::inventory::address::{Address, parse_url};
 use crate::cluster::member::Member;
-use crate::cluster::member_lookup::host_of;
+use crate::cluster::member_lookup::find_observed_host;
 use crate::cluster::observed::Observed;
 use crate::cluster::observed::Symptom;
 use crate::cluster::url_policy::UrlPolicy;
@@ -51,7 +51,8 @@ fn find_retired_hosts(
     observations: &Observations,
 ) -> Vec<String> {
     let config = request.cluster;
-    let member_hosts: Vec<Option<&str>> = members.iter().map(|member| host_of(config, member, observed)).collect();
+    let member_hosts: Vec<Option<&str>> =
+        members.iter().map(|member| find_observed_host(config, member, observed)).collect();
     // A member whose host is unknown may be on any of them.
     if member_hosts.is_empty() || member_hosts.contains(&None) {
         return Vec::new();
@@ -74,7 +75,7 @@ pub(super) fn find_foreign_hosts(
     observed: &Observed,
     observations: &Observations,
 ) -> Vec<String> {
-    let footprint = Footprint { cluster: request.cluster, known: &observed.or_last_known(request.remembered) };
+    let footprint = Footprint { cluster: request.cluster, known: &observed.merge_with_last_known(request.remembered) };
 
     let mut foreign = Vec::new();
     for host in &request.cluster.hosts {
@@ -113,7 +114,7 @@ fn assess_known_data_dirs<'a>(
 ) -> Assessment<'a> {
     let hosts = request.cluster.hosts.iter().map(|host| host.name.as_str());
     let read = hosts.filter_map(|host| Some((host, Ok(peek_data_dir(observations, host)?))));
-    Assessment::new(request.cluster, read, History::of(&observed.or_last_known(request.remembered)))
+    Assessment::new(request.cluster, read, History::of(&observed.merge_with_last_known(request.remembered)))
 }
 
 /// The refusal for a host whose peer URL is not known, with the line to add to the inventory. It replaces the many
@@ -135,14 +136,15 @@ fn add_urls(cluster: &mut ClusterConfig, observed: &Observed, members: &[&Member
     let inventory = cluster.clone();
     let policy = UrlPolicy::of(&inventory);
     let usual_client_url = policy
-        .pick(members.iter().flat_map(|member| &member.client_urls))
-        .or_else(|| policy.pick(&inventory.endpoints));
+        .pick_client_url(members.iter().flat_map(|member| &member.client_urls))
+        .or_else(|| policy.pick_client_url(&inventory.endpoints));
 
     let urls = inventory.hosts.iter().flat_map(|host| [&host.peer_url, &host.client_url]);
     let mut taken: BTreeSet<String> = urls.flatten().cloned().collect();
 
     for host in &mut cluster.hosts {
-        let member = members.iter().find(|member| host_of(&inventory, member, observed) == Some(host.name.as_str()));
+        let member =
+            members.iter().find(|member| find_observed_host(&inventory, member, observed) == Some(host.name.as_str()));
         let service = observations.peek::<ServiceState>(&Query::service(&host.name));
         let setting = |key: &str| service.and_then(|service| service.setting(key)).unwrap_or_default().split(',');
 
@@ -161,8 +163,8 @@ fn add_urls(cluster: &mut ClusterConfig, observed: &Observed, members: &[&Member
         }
 
         if host.client_url.is_none() {
-            let listed = member.and_then(|member| policy.pick(&member.client_urls));
-            let configured = policy.pick(setting("advertise-client-urls")).and_then(filter_configured_url);
+            let listed = member.and_then(|member| policy.pick_client_url(&member.client_urls));
+            let configured = policy.pick_client_url(setting("advertise-client-urls")).and_then(filter_configured_url);
             host.client_url = claim_url(listed.or(configured), &mut taken);
         }
 

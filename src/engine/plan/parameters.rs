@@ -125,7 +125,7 @@ pub fn suggest_value(
     let mut words = Vec::new();
     for item in items.iter().filter(|item| !item.is_null()) {
         let word = item.as_str().map_or_else(|| item.to_string(), str::to_owned);
-        words.push(member_lookup::in_names(&observed.members, &word));
+        words.push(member_lookup::replace_ids_with_names(&observed.members, &word));
     }
     Some(words.join(",")).filter(|text| !text.is_empty())
 }

@@ -11,7 +11,7 @@ use crate::base::id::RunId;
 use crate::base::sort::StableSort;
 use crate::cluster::host::{ClusterConfig, Host, Keep};
 use crate::cluster::member::Member;
-use crate::cluster::member_lookup::{host_of, restored_hosts};
+use crate::cluster::member_lookup::{find_observed_host, list_hosts_to_restore};
 use crate::cluster::model::{Model, ModelMember};
 use crate::cluster::observed::{LastKnownState, MemberState, Observed};
 use crate::cluster::url_policy::UrlPolicy;
@@ -97,7 +97,7 @@ pub struct ExpressionCache<'a> {
 
 impl<'a> ExpressionCache<'a> {
     pub fn new(sources: ValueSources<'a>, model: Model) -> Self {
-        let known = sources.observed.or_last_known(sources.remembered);
+        let known = sources.observed.merge_with_last_known(sources.remembered);
         Self {
             sources,
             model,
@@ -241,7 +241,7 @@ impl ExpressionCache<'_> {
     /// Whether the members on dead hosts make a quorum of their own.
     fn has_dead_quorum<'m>(&self, members: impl IntoIterator<Item = &'m Member>) -> bool {
         let voters = members.into_iter().filter(|member| !member.learner);
-        self.sources.config.quorum_on(voters, self.sources.dead)
+        self.sources.config.has_quorum_on(voters, self.sources.dead)
     }
 
     /// The URLs of all members before the first step.
@@ -286,7 +286,7 @@ impl ExpressionCache<'_> {
         let config = self.sources.config;
         // The member list is used only if the host of every member is known.
         let host_names: Option<Vec<&str>> =
-            self.known.members.iter().map(|member| host_of(config, member, self.sources.observed)).collect();
+            self.known.members.iter().map(|member| find_observed_host(config, member, self.sources.observed)).collect();
         let host_names = host_names.unwrap_or_default();
         let with_member = self.hosts(|host| host_names.contains(&host.name.as_str()));
         if !with_member.is_empty() {
@@ -304,7 +304,8 @@ impl ExpressionCache<'_> {
 
     fn host_value(&self, host: &Host) -> Value {
         let member = self.model.on_host(&host.name);
-        let advertised = member.and_then(|member| UrlPolicy::of(self.sources.config).pick(&member.client_urls));
+        let advertised =
+            member.and_then(|member| UrlPolicy::of(self.sources.config).pick_client_url(&member.client_urls));
         let version = member.and_then(|member| member.version);
 
         let fields = json!({
@@ -429,7 +430,7 @@ impl ExpressionCache<'_> {
             "age": manifest.format_age(self.sources.run.reference_time()),
             "verified": manifest.is_good(),
             "peer_urls": manifest.content.peer_urls().collect::<Vec<_>>(),
-            "member_hosts": restored_hosts(self.sources.config, &self.known.members, &manifest.content.members),
+            "member_hosts": list_hosts_to_restore(self.sources.config, &self.known.members, &manifest.content.members),
             "alarms": manifest.content.alarms,
             "auth": manifest.content.auth,
             "v2_data": manifest.v2_data,

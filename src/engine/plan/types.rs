@@ -236,7 +236,7 @@ impl Plan {
 
     /// Replaces member IDs with the names that the members had during planning.
     pub fn replace_member_ids(&self, text: &str) -> String {
-        member_lookup::in_names(&self.baseline.model.members, text)
+        member_lookup::replace_ids_with_names(&self.baseline.model.members, text)
     }
 
     /// The hosts that steps run on, in name order: the order in which locks are tried.

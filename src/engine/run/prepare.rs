@@ -82,7 +82,7 @@ async fn query_and_build(request: &Request<'_>, transport: &dyn Transport) -> Pl
 /// Refuses if a proxy or sshd hides the cluster or a requested member, which the planner would mistake for being down.
 fn refuse_hidden_cluster(request: &Request<'_>, observed: &Observed) -> Option<Refusal> {
     let refusal = |reason: String, hint: &str| Refusal { hint: Some(hint.to_owned()), ..Refusal::at("", reason) };
-    if let Some(proxy) = observed.hidden_by_proxy() {
+    if let Some(proxy) = observed.describe_hiding_proxy() {
         return Some(refusal(proxy, USE_MEMBERS));
     }
 

@@ -51,7 +51,7 @@ pub(super) fn parse_identity(frame: &Frame) -> Identity {
 
 /// Accepts only a name that an inventory can hold.
 fn parse_service_name(name: &str) -> Option<String> {
-    address::name("service", name).ok().map(|()| name.to_owned())
+    address::check_name("service", name).ok().map(|()| name.to_owned())
 }
 
 /// A masked unit is listed again, after a dash.

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use super::belongs_to_cluster;
 use crate::cluster::host::{ClusterConfig, Host};
 use crate::cluster::member::{Id, Member};
-use crate::cluster::member_hosts::{IdSource, MemberHosts, Sighting, host_at_client_url};
+use crate::cluster::member_hosts::{IdSource, MemberHosts, Sighting, find_host_by_client_url};
 use crate::host::service::ServiceState;
 use crate::host::sightings::list_disk_sightings;
 use crate::observe::responses::EndpointResponses;
@@ -26,7 +26,7 @@ pub(super) fn locate_members<'c>(
     if cluster.hosts.len() >= members.len() {
         sightings.extend(endpoints.iter().filter_map(|endpoint| {
             let status = endpoint.status_ok().filter(|status| belongs_to_cluster(status, cluster_id))?;
-            let host = host_at_client_url(cluster, &endpoint.url)?;
+            let host = find_host_by_client_url(cluster, &endpoint.url)?;
             let id = Id(status.member_id);
             let is_relayed = members.iter().any(|member| member.id == id && is_behind_balancer(cluster, member, host));
             (!is_relayed).then_some(Sighting { host: &host.name, member: id, source: IdSource::Process })

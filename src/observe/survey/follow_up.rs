@@ -266,7 +266,7 @@ impl Survey<'_> {
             let urls = member.client_urls.iter().chain(&own).map(String::as_str);
             // All URLs of a pod lead through the same forward.
             let urls = urls.filter(|_| host.is_none() || self.cluster.statefulset.is_none());
-            for url in policy.to_contact(urls.chain(host)) {
+            for url in policy.urls_to_contact(urls.chain(host)) {
                 self.add_endpoint(url, false, Some(member.id));
             }
             self.known_members.push(member);

@@ -128,7 +128,7 @@ impl DataDirState {
         if self.members.is_empty() {
             let added = collect_added_members(&log.changes);
             // Only the first members are added with their names.
-            let named = |id: &Id| Member::from_json(added.get(&id.0)?.as_bytes()).ok().filter(Member::started);
+            let named = |id: &Id| Member::from_json(added.get(&id.0)?.as_bytes()).ok().filter(Member::has_started);
             self.members = self.voters.iter().map(named).collect::<Option<_>>().unwrap_or_default();
         }
 

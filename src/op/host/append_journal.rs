@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::marker::in_marker;
+use super::marker::format_attempt_pattern;
 use super::script::{EntryPoint, Script};
 use super::{Op, RunAttempt};
 use crate::base::id::RunId;
@@ -30,7 +30,7 @@ impl Op for AppendJournal {
     fn script(&self, _host: &Host) -> Result<Script, String> {
         Ok(Script::new(EntryPoint::AppendJournal)
             .with("from", self.from_seq.max(1))
-            .with("life", in_marker(self.attempt.as_ref())?)
+            .with("life", format_attempt_pattern(self.attempt.as_ref())?)
             .flag("held", self.requires_marker))
     }
 

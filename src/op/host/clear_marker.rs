@@ -1,6 +1,6 @@
 //! Removes the marker of a run.
 
-use super::marker::in_marker;
+use super::marker::format_attempt_pattern;
 use super::script::{EntryPoint, Script};
 use super::{Op, RunAttempt};
 use crate::base::id::RunId;
@@ -19,7 +19,7 @@ impl Op for ClearMarker {
     }
 
     fn script(&self, _host: &Host) -> Result<Script, String> {
-        Ok(Script::new(EntryPoint::ClearMarker).with("life", in_marker(self.attempt.as_ref())?))
+        Ok(Script::new(EntryPoint::ClearMarker).with("life", format_attempt_pattern(self.attempt.as_ref())?))
     }
 
     fn run_id(&self) -> Option<&RunId> {

@@ -8,7 +8,7 @@ use super::script::{EntryPoint, Script};
 use super::{HostQuery, Op};
 use crate::base::frame::Frame;
 use crate::cluster::host::Host;
-use crate::cluster::inventory::address::host_name;
+use crate::cluster::inventory::address::check_host_name;
 use crate::host::service::{LinkFault, PeerReply};
 
 #[derive(Clone, Debug, PartialEq)]
@@ -39,7 +39,7 @@ impl Op for ProbePort {
 
     fn script(&self, _host: &Host) -> Result<Script, String> {
         // The address comes from a file on the host, and becomes an argument of tools.
-        host_name(&self.address).map_err(|error| error.message)?;
+        check_host_name(&self.address).map_err(|error| error.message)?;
 
         let script = Script::new(EntryPoint::ProbePort);
         Ok(script.with("address", &self.address).with("port", self.port))

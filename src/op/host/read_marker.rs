@@ -26,6 +26,6 @@ impl HostQuery for ReadMarker {
     type Response = Option<Marker>;
 
     fn parse_response(records: &Frame) -> Result<Option<Marker>, String> {
-        records.non_empty_text("marker").map(|text| Marker::read(&text)).transpose()
+        records.non_empty_text("marker").map(|text| Marker::parse(&text)).transpose()
     }
 }

@@ -1,6 +1,6 @@
 //! Writes the run marker, unless another run holds the host.
 
-use super::marker::in_marker;
+use super::marker::format_attempt_pattern;
 use super::script::{EntryPoint, Script};
 use super::{Marker, Op};
 use crate::base::id::RunId;
@@ -20,11 +20,11 @@ impl Op for WriteMarker {
 
     fn script(&self, _host: &Host) -> Result<Script, String> {
         let only = (!self.adopt).then(|| self.marker.attempt());
-        Ok(Script::new(EntryPoint::WriteMarker).with("life", in_marker(only.as_ref())?))
+        Ok(Script::new(EntryPoint::WriteMarker).with("life", format_attempt_pattern(only.as_ref())?))
     }
 
     fn stdin(&self) -> Result<Option<String>, String> {
-        Ok(Some(format!("{}\n", self.marker.stored()?)))
+        Ok(Some(format!("{}\n", self.marker.to_json()?)))
     }
 
     fn run_id(&self) -> Option<&RunId> {

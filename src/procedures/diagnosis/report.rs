@@ -12,7 +12,7 @@ use super::samples::{MemberSamples, Samples, Source};
 use crate::base::hint::{Hint, etcdops};
 use crate::base::humanize::{and_list, format_count, format_seconds};
 use crate::cluster::member::Id;
-use crate::cluster::metrics::{OpenFiles, WAL_FSYNC, milliseconds, to_integer};
+use crate::cluster::metrics::{OpenFiles, WAL_FSYNC, format_milliseconds, to_integer};
 use crate::cluster::observed::Role;
 use crate::cluster::version::Version;
 use crate::host::service::WrongClock;
@@ -151,8 +151,9 @@ fn remarks(samples: &Samples, incidents: &[Incident]) -> Vec<String> {
     }
 
     if members().all(|member| member.mean_ms(WAL_FSYNC).is_none()) {
-        let mean =
-            |member: &MemberSamples| Some(format!("{} on {}", milliseconds(member.lifetime_fsync_ms()?), member.name));
+        let mean = |member: &MemberSamples| {
+            Some(format!("{} on {}", format_milliseconds(member.lifetime_fsync_ms()?), member.name))
+        };
         let means: Vec<String> = members().filter_map(mean).collect();
         if !means.is_empty() {
             let means = and_list(&means);

@@ -199,7 +199,7 @@ fn free_directory(parent: &Path, name: &str, files: &[CopiedFile]) -> PathBuf {
 mod tests {
     use super::*;
     use crate::base::clock::now;
-    use crate::cluster::certificate::{decode_pem, new_ca};
+    use crate::cluster::certificate::{decode_pem, generate_ca};
 
     #[test]
     fn the_certificates_of_another_cluster_are_not_overwritten() {
@@ -216,7 +216,7 @@ mod tests {
 
     #[test]
     fn only_the_files_that_the_inventory_uses_are_kept() {
-        let [one, two] = ["one", "two"].map(|name| new_ca(name, now()).unwrap());
+        let [one, two] = ["one", "two"].map(|name| generate_ca(name, now()).unwrap());
         let file = |text: &str| CertificateFile { path: "/tls/server.crt".to_owned(), certificates: decode_pem(text) };
         let (mut borrowed, mut draft) = (Borrowed::default(), ClusterDraft::default());
         for (host, own) in [("a", &one), ("b", &two), ("c", &two)] {

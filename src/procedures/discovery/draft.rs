@@ -214,7 +214,7 @@ impl ClusterDraft {
     pub(crate) fn take_advertised_endpoints(&mut self, observed: &Observed, policy: &UrlPolicy) {
         let members = observed.members.iter().filter_map(|state| state.member.as_ref());
         let urls: Vec<String> = members
-            .filter_map(|member| policy.pick(&member.client_urls))
+            .filter_map(|member| policy.pick_client_url(&member.client_urls))
             .filter(|url| parse_url(url).is_some_and(|address| !address.is_local()))
             .map(|url| url.trim_end_matches('/').to_owned())
             .collect();

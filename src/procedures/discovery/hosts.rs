@@ -12,7 +12,7 @@ use super::{Connect, DiscoveryError, Seed, routes};
 use crate::base::join::join_all;
 use crate::base::sort::CollectMap;
 use crate::cluster::host::{ClusterConfig, Service, Shell};
-use crate::cluster::inventory::address::{host_name, parse_url};
+use crate::cluster::inventory::address::{check_host_name, parse_url};
 use crate::cluster::member::Member;
 use crate::cluster::observed::Observed;
 use crate::cluster::url_policy::UrlPolicy;
@@ -60,7 +60,7 @@ fn names_of(member: &Member, is_unique: bool) -> Vec<String> {
         names.insert(place, member.name.clone());
     }
     // Members name themselves, and etcd accepts every text: a name must not become an option of ssh.
-    names.retain(|word| word.starts_with(|c: char| c.is_ascii_alphanumeric()) && host_name(word).is_ok());
+    names.retain(|word| word.starts_with(|c: char| c.is_ascii_alphanumeric()) && check_host_name(word).is_ok());
     let mut seen = BTreeSet::new();
     names.retain(|name| seen.insert(name.clone()));
     names
@@ -115,7 +115,7 @@ pub(crate) async fn locate(
         }
         let alias = aliases.find(&names_of(member, false), seed.map(|seed| seed.host.as_str())).await;
         if let Some(alias) = alias
-            && host_name(&alias).is_ok()
+            && check_host_name(&alias).is_ok()
         {
             draft.other_names.insert(member.id, alias);
         }
@@ -349,7 +349,7 @@ fn line(
         keys.push(("ssh", ssh.clone()));
     }
     match &found.member {
-        Some(member) => match policy.pick(&member.client_urls) {
+        Some(member) => match policy.pick_client_url(&member.client_urls) {
             Some(url) if parse_url(url).is_some_and(|at| at.host != found.name) => {
                 keys.push(("client_url", url.to_owned()));
             }

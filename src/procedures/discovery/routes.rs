@@ -34,7 +34,7 @@ pub(crate) fn works_as_advertised(
     state: &MemberState,
     policy: &UrlPolicy,
 ) -> bool {
-    let picked = state.member.as_ref().and_then(|member| parse_url(policy.pick(&member.client_urls)?));
+    let picked = state.member.as_ref().and_then(|member| parse_url(policy.pick_client_url(&member.client_urls)?));
     let Some(picked) = picked else { return true };
     let is_ambiguous = draft.through_ssh && picked.is_local() && members(observed).count() > 1;
     let responded =
@@ -181,7 +181,9 @@ impl Survey<'_> {
         policy: &UrlPolicy,
     ) -> Result<Outcome, DiscoveryError> {
         let Some(member) = &one.member else { return Ok(Outcome::Unchanged) };
-        let Some(picked) = policy.pick(&member.client_urls).and_then(parse_url) else { return Ok(Outcome::Unchanged) };
+        let Some(picked) = policy.pick_client_url(&member.client_urls).and_then(parse_url) else {
+            return Ok(Outcome::Unchanged);
+        };
 
         let others = addresses(&member.client_urls).into_iter().filter(|at| at.is_https == picked.is_https);
         let known = Addresses {
@@ -258,7 +260,9 @@ impl Routes {
                 continue;
             }
             let Some((_, access)) = self.changed.iter().find(|(name, _)| *name == one.name) else {
-                endpoints.extend(policy.pick(&member.client_urls).map(|url| url.trim_end_matches('/').to_owned()));
+                endpoints.extend(
+                    policy.pick_client_url(&member.client_urls).map(|url| url.trim_end_matches('/').to_owned()),
+                );
                 continue;
             };
 

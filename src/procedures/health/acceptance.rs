@@ -2,7 +2,7 @@
 
 use crate::base::humanize::and_list;
 use crate::cluster::host::ClusterConfig;
-use crate::cluster::member_lookup::spare_hosts_serving;
+use crate::cluster::member_lookup::list_serving_spare_hosts;
 use crate::cluster::observed::Observed;
 use crate::observe::known_runs::KnownRuns;
 use crate::observe::record::LastKnown;
@@ -23,7 +23,7 @@ pub fn find_obstacle(
 
     // A recovery trusts the record, and would replace the data of an unrelated cluster.
     if runs.placement().is_unconfirmed(cluster, observed, before.and_then(|before| before.cluster_id)) {
-        let hosts = and_list(&spare_hosts_serving(cluster, observed));
+        let hosts = and_list(&list_serving_spare_hosts(cluster, observed));
         return Some(format!(
             "the cluster on {hosts} may be another one, because none of its members is at an endpoint of the inventory. \
              If {} has moved there, update `endpoints:`",

@@ -139,7 +139,7 @@ fn listens_elsewhere(host: &str, service: &ServiceState, observed: &Observed) ->
         Some(urls.map(|url| url.trim().trim_end_matches('/')).collect::<Vec<&str>>())
     };
     let member = observed.on_host(host)?.member.as_ref();
-    let listed = &member.filter(|member| member.started())?.peer_urls;
+    let listed = &member.filter(|member| member.has_started())?.peer_urls;
     let listens = setting("listen-peer-urls")?;
     let own = setting("initial-advertise-peer-urls")?;
     let is_known = |url: &String| own.contains(&url.trim_end_matches('/'));

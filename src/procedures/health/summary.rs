@@ -59,7 +59,7 @@ fn denies_access(observed: &Observed) -> bool {
 /// The number of voters that respond, healthy or not.
 fn running(observed: &Observed) -> usize {
     let running = observed.members.iter().filter(|state| {
-        let votes = state.member.as_ref().is_none_or(|member| member.started() && !member.learner);
+        let votes = state.member.as_ref().is_none_or(|member| member.has_started() && !member.learner);
         votes && state.standing != MemberHealth::Unreachable
     });
     running.count()

@@ -14,7 +14,7 @@ use crate::base::hint::{Hint, etcdops};
 use crate::base::humanize::{and_list, format_count, format_seconds, format_thousands};
 use crate::base::sort::{CollectMap, StableSort};
 use crate::cluster::member::Id;
-use crate::cluster::metrics::{Metrics, START_TIME, Timings, WAL_FSYNC, is_same_start, milliseconds};
+use crate::cluster::metrics::{Metrics, START_TIME, Timings, WAL_FSYNC, format_milliseconds, is_same_start};
 use crate::cluster::observed::{MemberHealth, MemberState};
 use crate::findings::problem::{Code, Problem, notice, warning};
 use crate::host::service::ServiceState;
@@ -170,8 +170,11 @@ fn slow_disk(state: &MemberState, disk: &Disk, now: Timestamp) -> Option<Problem
     let mean =
         disk.recent.mean_ms().filter(|_| is_slow(disk.recent) && now.duration_since(disk.measured) <= FSYNC_LASTS)?;
     (disk.recent.count >= 3.0 || disk.recent.sum >= 3.0).then(|| {
-        let text =
-            format!("A WAL fsync on {} takes {} on average. etcd needs under 10 ms.", name(state), milliseconds(mean));
+        let text = format!(
+            "A WAL fsync on {} takes {} on average. etcd needs under 10 ms.",
+            name(state),
+            format_milliseconds(mean)
+        );
         warning(Code::FsyncSlow, text, etcdops("diagnose"))
     })
 }
@@ -206,8 +209,8 @@ fn slow_member(reading: &Reading<'_>) -> Option<Problem> {
         let text = format!(
             "{} took {} to respond, and the other members at most {}.",
             name(state),
-            milliseconds(slowest),
-            milliseconds(next)
+            format_milliseconds(slowest),
+            format_milliseconds(next)
         );
         notice(Code::MemberSlow, text, etcdops("diagnose"))
     })

@@ -179,7 +179,7 @@ fn classify_member(
     service: Result<&ServiceState, &CallError>,
     peers: &PeerView,
 ) -> Result<Breakage, Exemption> {
-    if row.member.as_ref().is_none_or(|member| member.learner || !member.started()) {
+    if row.member.as_ref().is_none_or(|member| member.learner || !member.has_started()) {
         return Err(Exemption::Joining);
     }
     if let Some(run) = stop {

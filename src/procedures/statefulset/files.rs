@@ -9,7 +9,7 @@ use serde_json::Value;
 
 use crate::base::join::join_all;
 use crate::base::sort::StableSort;
-use crate::cluster::certificate::key::signing_key;
+use crate::cluster::certificate::key::load_signing_key;
 use crate::cluster::certificate::path::allows_clients;
 use crate::cluster::certificate::{Certificate, decode_pem};
 use crate::cluster::statefulset::{ObjectKey, ObjectKind, ObjectName};
@@ -92,7 +92,8 @@ impl Files {
 
         let mut neighbors = self.content.iter().filter(|(key, _)| key.object == cert.object);
         let (key, _) = neighbors.find(|(_, pem)| {
-            PrivateKeyDer::from_pem_slice(pem.as_bytes()).is_ok_and(|key| signing_key(&leaf, key.secret_der()).is_ok())
+            PrivateKeyDer::from_pem_slice(pem.as_bytes())
+                .is_ok_and(|key| load_signing_key(&leaf, key.secret_der()).is_ok())
         })?;
         Some(KeyPair { cert: cert.clone(), key: key.clone(), user: certificate.subject })
     }

@@ -257,7 +257,7 @@ pub(super) fn matches_cluster(given: &GivenEndpoints, entry: &ClusterEntry) -> b
 
 fn has_endpoint(entry: &ClusterEntry, given: &str) -> bool {
     let is_same_address = |known: &str| {
-        let (Ok(known), Ok(given)) = (address::address(known, true), address::address(given, true)) else {
+        let (Ok(known), Ok(given)) = (address::parse_address(known, true), address::parse_address(given, true)) else {
             return false;
         };
         (known.host, known.port) == (given.host, given.port)
@@ -274,7 +274,7 @@ fn cluster_not_found_error(name: &str, loaded: &LoadedInventory) -> Failure {
         return failure.cause("no inventory was found").hint("add --config FILE, or create an inventory: etcdops init");
     }
     let place = loaded.file.as_ref().map_or_else(String::new, |file| format!(" in {}", file.display()));
-    let near = loaded.inventory.nearest(name);
+    let near = loaded.inventory.closest_name(name);
     failure
         .cause(format!("clusters{place}: {}", names.join(", ")))
         .maybe_hint(near.map(|near| format!("did you mean `--cluster {near}`?")))

@@ -169,7 +169,7 @@ fn parse_initial_members(config: &ConfigState) -> Vec<Member> {
 }
 
 fn is_host_name(name: &str) -> bool {
-    address::name("host", name).is_ok()
+    address::check_name("host", name).is_ok()
 }
 
 fn build_local_host(config: &ConfigState, client: &Address, template: &Host) -> Host {
@@ -185,11 +185,11 @@ fn build_local_host(config: &ConfigState, client: &Address, template: &Host) -> 
 
 /// Adds a host for each started member that has none yet. SSH connects to the address of its peer URL.
 fn add_hosts(hosts: &mut Vec<Host>, members: &[Member], local_client: &Address, template: &Host) {
-    let mut members: Vec<&Member> = members.iter().filter(|member| member.started()).collect();
+    let mut members: Vec<&Member> = members.iter().filter(|member| member.has_started()).collect();
     members.stable_sort_by(|one, other| one.name.cmp(&other.name));
     for member in members {
         let peer = member.peer_urls.iter().find_map(|url| parse_url(url));
-        let Some(peer) = peer.filter(|peer| address::host_name(&peer.host).is_ok()) else { continue };
+        let Some(peer) = peer.filter(|peer| address::check_host_name(&peer.host).is_ok()) else { continue };
         let name = if is_host_name(&member.name) { &member.name } else { &peer.host };
         if hosts.iter().any(|host| host.name == *name || host.peer_url == Some(peer.url())) {
             continue;

@@ -95,7 +95,7 @@ pub(super) async fn discover_endpoints(
         Some(_) => timeout.unwrap_or(DEFAULT_QUERY_TIMEOUT).0 / 4,
         None => timeout.map_or(DEFAULT_TIMEOUT, |span| span.0),
     };
-    let error = match discover::endpoints(&discovery, resolver, lookup_timeout).await {
+    let error = match discover::lookup_endpoints(&discovery, resolver, lookup_timeout).await {
         Ok(found) => return apply_new_lookup(entry, &discovery, found, &path, stored.as_ref()),
         Err(error) => error,
     };
@@ -149,7 +149,7 @@ fn lookup_error(entry: &ClusterEntry, process_env: &ProcessEnv, error: &LookupEr
     let cluster = &entry.config;
     let policy = UrlPolicy::of(cluster);
     let members = LastKnown::read(&process_env.records, &cluster.name).map(|record| record.members).unwrap_or_default();
-    let mut urls: Vec<&str> = members.iter().filter_map(|member| policy.pick(&member.client_urls)).collect();
+    let mut urls: Vec<&str> = members.iter().filter_map(|member| policy.pick_client_url(&member.client_urls)).collect();
     if urls.is_empty() {
         urls.extend(cluster.hosts.iter().filter_map(|host| host.client_url.as_deref()));
     }

@@ -33,7 +33,7 @@ impl GivenEndpoints {
         match self {
             Self::Urls(urls, _) => {
                 let first = urls.first().map(String::as_str).unwrap_or_default();
-                address::address(first, true).map_or_else(|_| "unnamed".to_owned(), |parsed| parsed.host)
+                address::parse_address(first, true).map_or_else(|_| "unnamed".to_owned(), |parsed| parsed.host)
             }
             Self::Discovery(discovery, _) => discovery.name.as_ref().unwrap_or(&discovery.domain).clone(),
         }
@@ -51,8 +51,9 @@ impl GivenEndpoints {
                 let is_https = entry.config.tls != TlsFiles::default() || UrlPolicy::of(&entry.config).expects_tls();
                 let mut urls = Vec::new();
                 for text in &texts {
-                    let url =
-                        address::address(text, is_https).map_err(|error| invalid_address_error(&origin, error))?.url();
+                    let url = address::parse_address(text, is_https)
+                        .map_err(|error| invalid_address_error(&origin, error))?
+                        .url();
                     if !urls.contains(&url) {
                         urls.push(url);
                     }
@@ -61,7 +62,7 @@ impl GivenEndpoints {
             }
             Self::Discovery(discovery, origin) => {
                 for part in [Some(&discovery.domain), discovery.name.as_ref()].into_iter().flatten() {
-                    address::host_name(part).map_err(|error| invalid_address_error(&origin, error))?;
+                    address::check_host_name(part).map_err(|error| invalid_address_error(&origin, error))?;
                 }
                 entry.origins.set("discovery_srv", origin);
                 entry.discovery = Some(discovery);
@@ -87,7 +88,7 @@ pub(super) fn find_endpoints(inputs: &Inputs<'_>) -> Result<Option<GivenEndpoint
 }
 
 pub(super) fn parse_endpoint_flags(inputs: &Inputs<'_>) -> Result<Option<GivenEndpoints>, Failure> {
-    let urls = address::etcdctl_endpoints(inputs.flags.endpoints.iter().map(String::as_str));
+    let urls = address::normalize_etcdctl_endpoints(inputs.flags.endpoints.iter().map(String::as_str));
     let urls = (!inputs.flags.endpoints.is_empty()).then_some(urls);
     let domain = inputs.flags.discovery_srv.clone();
     choose_urls_or_discovery(urls, domain, Origin::Flag("--endpoints"), Origin::Flag("--discovery-srv"), || {
@@ -99,7 +100,7 @@ pub(super) fn parse_endpoint_flags(inputs: &Inputs<'_>) -> Result<Option<GivenEn
 pub(super) fn parse_endpoint_variables(prefix: &str, inputs: &Inputs<'_>) -> Result<Option<GivenEndpoints>, Failure> {
     let urls_variable = format!("{prefix}_ENDPOINTS");
     let domain_variable = format!("{prefix}_DISCOVERY_SRV");
-    let split = |text: &str| address::etcdctl_endpoints(text.split(','));
+    let split = |text: &str| address::normalize_etcdctl_endpoints(text.split(','));
     let urls = inputs.variables.get(&urls_variable).map(split);
     let domain = inputs.variables.get(&domain_variable).map(str::to_owned);
 
@@ -125,7 +126,7 @@ fn choose_urls_or_discovery(
         (Some(urls), None) => {
             // Report a malformed URL before it is used to select a cluster.
             for url in &urls {
-                address::address(url, true).map_err(|error| invalid_address_error(&urls_origin, error))?;
+                address::parse_address(url, true).map_err(|error| invalid_address_error(&urls_origin, error))?;
             }
             Ok(Some(GivenEndpoints::Urls(urls, urls_origin)))
         }
@@ -151,7 +152,7 @@ pub(super) fn apply_discovery_name(inputs: &Inputs<'_>, entry: &mut ClusterEntry
     };
     match &mut entry.discovery {
         Some(discovery) => {
-            address::host_name(&name).map_err(|error| invalid_address_error(&origin, error))?;
+            address::check_host_name(&name).map_err(|error| invalid_address_error(&origin, error))?;
             discovery.name = Some(name);
             Ok(())
         }
@@ -177,7 +178,7 @@ pub(super) fn apply_tls_files(inputs: &Inputs<'_>, entry: &mut ClusterEntry) -> 
 
     if let Some(name) = &inputs.flags.tls_server_name {
         let origin = Origin::Flag("--tls-server-name");
-        address::server_name(name).map_err(|error| invalid_address_error(&origin, error))?;
+        address::check_server_name(name).map_err(|error| invalid_address_error(&origin, error))?;
         entry.origins.set("tls.server_name", origin);
     }
 

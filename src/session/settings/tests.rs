@@ -382,6 +382,6 @@ fn a_stored_plan_chooses_neither_local_commands_nor_binaries_nor_hooks() {
     for own in [read_cluster("c", ""), read_cluster("other", "")] {
         let used = apply_local_access(&edited, &own);
         assert!(!format!("{used:?}").contains("steal"), "{used:?}");
-        assert!(edited.clone().take_commands(&used).is_err());
+        assert!(edited.clone().restore_omitted_commands(&used).is_err());
     }
 }

@@ -142,14 +142,14 @@ impl Condition for MemberIs {
 
 impl MemberIs {
     fn unmet_requirement(&self, who: &str, found: &MemberState, leader_before: Option<u64>) -> Option<String> {
-        if self.started && !found.member.as_ref().is_some_and(crate::cluster::member::Member::started) {
+        if self.started && !found.member.as_ref().is_some_and(crate::cluster::member::Member::has_started) {
             return Some(format!("{who} has not started"));
         }
         if self.voter && found.role == Some(Role::Learner) {
             return Some(format!("{who} is a learner"));
         }
         if let Some(wanted) = self.version.as_ref().and_then(|version| version.parse::<WantedVersion>().ok())
-            && let Some(version) = found.version.filter(|version| !wanted.is(*version))
+            && let Some(version) = found.version.filter(|version| !wanted.is_satisfied_by(*version))
         {
             return Some(format!("{who} runs etcd {version}"));
         }

@@ -63,7 +63,7 @@ pub fn known_cluster(observed: Option<&Observed>, host: &str) -> KnownCluster {
 fn name_member(state: &MemberState) -> String {
     match (&state.host, &state.member) {
         (Some(host), _) => host.clone(),
-        (None, Some(member)) if member.started() => member.name.clone(),
+        (None, Some(member)) if member.has_started() => member.name.clone(),
         (None, _) => state.endpoint.clone(),
     }
 }

@@ -172,7 +172,7 @@ impl<'a> Investigation<'a> {
         let original = self.others.iter().find(|other| other.member.is_some_and(|member| member.id == found))?;
 
         // With the settings of that member, SSH leads to its host.
-        let is_copy = own.started() && own.id != found && !is_configured_as(service, original.member?);
+        let is_copy = own.has_started() && own.id != found && !is_configured_as(service, original.member?);
         is_copy.then(|| {
             let text = format!("the data directory is a copy of the data of {} (member {found})", original.host);
             Explanation { is_permanent: true, ..new_explanation(Reason::DataLost, text, replace()) }

@@ -5,7 +5,7 @@ mod backup_store;
 use std::path::Path;
 
 use crate::base::quote::{join, quote};
-use crate::cluster::host::{Become, ClusterConfig, Host, Shell, TlsFiles, cluster_word};
+use crate::cluster::host::{Become, ClusterConfig, Host, Shell, TlsFiles, encode_cluster_name};
 use crate::cluster::url_policy::UrlPolicy;
 use crate::host::service::ServiceState;
 use crate::op::etcd::EtcdOp;
@@ -62,7 +62,7 @@ fn format_host_call(host: &Host, cluster: &ClusterConfig, op: &HostOp, service: 
         return format!("{pack} | {}", wrap_in_ssh(destination, vec![keep]));
     }
 
-    let fence = format!("{}/{}.fenced", host.state_root(), cluster_word(&cluster.name));
+    let fence = format!("{}/{}.fenced", host.state_root(), encode_cluster_name(&cluster.name));
     let lines = op.manual_commands(&ManualContext { host, fence: &fence, service });
     wrap_in_ssh(host, lines.unwrap_or_else(|| vec![format!("# {}", op.description())]))
 }

@@ -166,7 +166,7 @@ impl HostCall<'_> {
             let fault = serde_json::from_value(serde_json::Value::String(fault)).unwrap_or(Fault::Refused);
             let mut message = frame.text("message").unwrap_or_default();
             if let Some(held) = frame.text("held") {
-                message = marker::held_by(&held);
+                message = marker::describe_marker_holder(&held);
             }
             return Err(self.error(fault, message.trim()));
         }

@@ -6,7 +6,7 @@ use super::ScriptVariables;
 use super::frame::encode_base64;
 use super::shell::{Feed, Scripts};
 use crate::base::quote::quote;
-use crate::cluster::inventory::address::on_its_host;
+use crate::cluster::inventory::address::resolve_host_loopback;
 use crate::host::service::ServiceState;
 use crate::host::service::log_level::to_set;
 use crate::host::settings::Setting;
@@ -35,8 +35,8 @@ pub(super) fn list_variables(
 
     let settings = &service.settings;
     let host = scripts.host;
-    let own_client =
-        find_first_url(settings, "advertise-client-urls").or_else(|| host.client_url.as_deref().map(on_its_host));
+    let own_client = find_first_url(settings, "advertise-client-urls")
+        .or_else(|| host.client_url.as_deref().map(resolve_host_loopback));
     let own_peer = find_first_url(settings, "initial-advertise-peer-urls").or_else(|| host.peer_url.clone());
     let own_client = own_client.ok_or("it is not known under which client URL this member is reached")?;
     let own_peer = match own_peer {

@@ -19,7 +19,7 @@ use super::frame::encode_base64;
 use crate::base::hash::sha256_hex;
 use crate::base::id::RunId;
 use crate::base::quote::quote;
-use crate::cluster::host::{Host, cluster_word};
+use crate::cluster::host::{Host, encode_cluster_name};
 use crate::host::service;
 use crate::op;
 use crate::op::host::script::{EntryPoint, Fragment, Script, ScriptVariables, strip_comments};
@@ -124,7 +124,7 @@ impl Scripts<'_> {
         }
         // An `@` would make the unit an instance of a template.
         let unit = tag.key.replace(|c: char| !c.is_ascii_alphanumeric() && !"-._".contains(c), "_");
-        let job = format!("etcdops-{}-{}-{unit}", tag.run, cluster_word(self.cluster));
+        let job = format!("etcdops-{}-{}-{unit}", tag.run, encode_cluster_name(self.cluster));
         assign_variable(text, "key", &tag.key)?;
         assign_variable(text, "job", &job)
     }
@@ -141,7 +141,7 @@ impl Scripts<'_> {
             ("unit", service.unit.trim_end_matches(".service")),
             ("folder", dir.as_deref().unwrap_or_default()),
             ("root", &root),
-            ("cluster", &cluster_word(self.cluster)),
+            ("cluster", &encode_cluster_name(self.cluster)),
             ("run", run.map_or("", RunId::as_str)),
             ("keep", &keep),
         ] {

@@ -43,7 +43,7 @@ pub(super) struct Record {
 
 impl Record {
     fn holder(&self) -> Result<Option<Marker>, String> {
-        self.marker.as_deref().map(Marker::read).transpose()
+        self.marker.as_deref().map(Marker::parse).transpose()
     }
 
     /// The holder, unless it is this process of the run. Without `attempt`, any process of the run matches.
@@ -58,7 +58,7 @@ impl Record {
 
     pub(super) fn write_marker(&mut self, op: &op::WriteMarker) -> Result<(), String> {
         self.refuse_other_holder(&op.marker.run, (!op.adopt).then(|| op.marker.attempt()).as_ref())?;
-        self.marker = Some(op.marker.stored()?);
+        self.marker = Some(op.marker.to_json()?);
         Ok(())
     }
 

@@ -160,5 +160,5 @@ fn a_member_is_replaced_with_the_smallest_inventory() {
     world.advance(Duration::from_secs(30));
     let parameters = with(&[("member", json!("etcd-3")), ("take_backup", json!(false))]);
     ends_well(&world, &cluster, "replace-member", &parameters);
-    assert_eq!(world.members().iter().filter(|member| member.started()).count(), 3);
+    assert_eq!(world.members().iter().filter(|member| member.has_started()).count(), 3);
 }

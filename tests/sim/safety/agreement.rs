@@ -50,7 +50,7 @@ impl Case<'_> {
     fn menu(&self, findings: &Findings) -> Vec<Choice> {
         let mut store = BackupList::default();
         self.world.change_backups(|all| store.backups = all.clone());
-        let known = findings.evidence.observed.or_last_known(&self.last_known_state());
+        let known = findings.evidence.observed.merge_with_last_known(&self.last_known_state());
         let mut backups = BackupFound::of(&store, self.cluster, &known, run_id().reference_time());
         let world = self.world.fork();
 

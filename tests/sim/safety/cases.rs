@@ -225,7 +225,7 @@ impl Sweep<'_> {
         !self.scenario.version.has_learners()
             && world.leader().is_none()
             && members.len() == 2
-            && members.iter().any(|member| !member.started())
+            && members.iter().any(|member| !member.has_started())
     }
 
     /// The resumed run must succeed, or refer the operator to `recover`.

@@ -21,7 +21,7 @@ impl Builder<'_> {
     /// Returns the refusals for hosts of other clusters. `inventory` must not include the URLs that planning adds.
     pub(super) fn check_targets(&mut self, inventory: &ClusterConfig) -> Vec<Refusal> {
         let touched = self.touched_hosts();
-        let known = self.observed.or_last_known(self.request.remembered);
+        let known = self.observed.merge_with_last_known(self.request.remembered);
         let footprint = Footprint { cluster: inventory, known: &known };
 
         let mut refusals = Vec::new();

@@ -23,7 +23,7 @@ impl Builder<'_> {
 
     /// `leader.move` does nothing if the leader cannot transfer leadership.
     fn check_leadership_transfer(&mut self) {
-        let Some(version) = self.observed.leader_without_transfer() else { return };
+        let Some(version) = self.observed.leader_version_without_transfer() else { return };
         let moves = self.changing_calls().filter(|call| call.effects().former_leader().is_some()).count();
 
         if moves == self.changing_calls().count() {

@@ -3,7 +3,7 @@
 use super::needs::{DataFiles, OpenFiles, PathFault, PemFile, Purpose, Sockets, StrayFile, UnitFault, Unusable};
 use super::tests::{config, running};
 use super::*;
-use crate::cluster::certificate::new_ca;
+use crate::cluster::certificate::generate_ca;
 
 const VERSION: Version = Version::new(3, 5, 35);
 const UNIT: &str = "/lib/systemd/system/etcd.service";
@@ -142,7 +142,7 @@ fn masked_unit_is_the_only_fault() {
 
 #[test]
 fn a_key_must_belong_to_its_certificate() {
-    let certificates = new_ca("ca", jiff::Timestamp::UNIX_EPOCH).unwrap().certificate;
+    let certificates = generate_ca("ca", jiff::Timestamp::UNIX_EPOCH).unwrap().certificate;
     let found = |lines: &str, has_key, key_of: Option<&str>| {
         let key = PemFile { has_key, key_of: key_of.map(|path| vec![path.to_owned()]), ..PemFile::default() };
         let certificate = PemFile { certificates: certificates.clone(), ..PemFile::default() };

@@ -78,7 +78,12 @@ impl Action for BackupSend {
                 }
             };
 
-            let due = due(&upcoming.added_to(backup_store, there), there, place.rules(&backups.keep), upcoming.taken);
+            let due = due(
+                &upcoming.added_to(backup_store, there),
+                there,
+                place.retention_rules(&backups.keep),
+                upcoming.taken,
+            );
             let mut names = due.deletions(&listed.abandoned);
             if let Some(allowed) = &self.only {
                 names.retain(|name| allowed.get(&place.to).is_some_and(|allowed| allowed.contains(name)));

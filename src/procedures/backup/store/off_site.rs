@@ -102,7 +102,7 @@ impl BackupStore {
         let mut listing = self.list_bucket(&bucket).await?;
         let backup_list = self.list_protected()?;
         let now = clock::now();
-        let due = due(&backup_list.backups, &listing.backup_list.backups, place.rules(&self.keep), now);
+        let due = due(&backup_list.backups, &listing.backup_list.backups, place.retention_rules(&self.keep), now);
         let mut expired = due.deletions(&listing.abandoned(now));
 
         let send = due.send.iter().filter_map(|name| backup_list.find(name));

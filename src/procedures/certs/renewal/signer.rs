@@ -40,7 +40,7 @@ pub(super) fn issuers<'a>(
 
 impl Signer {
     pub(super) fn new(key: &[u8], key_location: &str, among: &[CertificateDer<'static>]) -> Result<Self, String> {
-        let ca = CertificateAuthority::of(key, among)?;
+        let ca = CertificateAuthority::from_key(key, among)?;
         let mut intermediates = build_chain(&ca.certificate, among);
         intermediates.retain(|certificate| !is_self_signed(certificate));
         Ok(Self { ca, key_location: key_location.to_owned(), intermediates })

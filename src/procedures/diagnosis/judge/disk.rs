@@ -4,7 +4,7 @@ use super::{Case, Cause, Finding, percent};
 use crate::base::hint::{Hint, etcdops};
 use crate::base::humanize::and_list;
 use crate::base::size::format_bytes;
-use crate::cluster::metrics::{Timings, WAL_FSYNC, milliseconds, to_integer};
+use crate::cluster::metrics::{Timings, WAL_FSYNC, format_milliseconds, to_integer};
 use crate::procedures::diagnosis::figures::{COMMIT, Latency, has_responded};
 use crate::procedures::diagnosis::samples::{MemberSamples, Outcome, Probe};
 
@@ -75,13 +75,13 @@ pub(super) fn all_slow(case: &Case<'_>) -> Option<Finding> {
     let fastest = members.iter().map(slow_mean).collect::<Option<Vec<f64>>>()?.into_iter().reduce(f64::min)?;
 
     if let [only] = members[..] {
-        return Some(slow(case, only, format!("A WAL fsync takes {} on average.", milliseconds(fastest))));
+        return Some(slow(case, only, format!("A WAL fsync takes {} on average.", format_milliseconds(fastest))));
     }
     let names: Vec<&str> = members.iter().map(|index| case.name(*index)).collect();
     Some(Finding {
         cause: Cause::DiskSlow,
         summary: format!("Writes are slow because the disks of {} are slow.", and_list(&names)),
-        evidence: std::iter::once(format!("A WAL fsync takes {} or more on average.", milliseconds(fastest)))
+        evidence: std::iter::once(format!("A WAL fsync takes {} or more on average.", format_milliseconds(fastest)))
             .chain(members.iter().flat_map(|index| other_writers(case.member(*index))))
             .collect(),
         advice: Hint::text(
@@ -144,7 +144,11 @@ fn is_enough(timings: Timings) -> bool {
 }
 
 fn compared(what: &str, own: f64, elsewhere: f64) -> String {
-    format!("{what} takes {} on average, and {} on the fastest member.", milliseconds(own), milliseconds(elsewhere))
+    format!(
+        "{what} takes {} on average, and {} on the fastest member.",
+        format_milliseconds(own),
+        format_milliseconds(elsewhere)
+    )
 }
 
 fn slow(case: &Case<'_>, index: usize, evidence: String) -> Finding {

@@ -2,7 +2,7 @@
 
 use super::{Case, Cause, Finding};
 use crate::base::hint::{Hint, etcdops};
-use crate::cluster::metrics::{Metrics, milliseconds};
+use crate::cluster::metrics::{Metrics, format_milliseconds};
 use crate::procedures::diagnosis::events::Kind;
 use crate::procedures::diagnosis::samples::MemberSamples;
 
@@ -33,7 +33,10 @@ pub(super) fn running(case: &Case<'_>, index: usize) -> Option<Finding> {
     } else if serves(member, "Snapshot") {
         ("sending a snapshot to a client", "A backup reads the whole database.".to_owned())
     } else if paused_ms >= COMPACTION_SHARE * 1000.0 * case.samples.seconds.max(1.0) {
-        ("compacting its history", format!("The compaction blocked the database for {}.", milliseconds(paused_ms)))
+        (
+            "compacting its history",
+            format!("The compaction blocked the database for {}.", format_milliseconds(paused_ms)),
+        )
     } else {
         return None;
     };

@@ -2,7 +2,7 @@
 
 use super::{Case, Cause, Finding, percent};
 use crate::base::hint::{Hint, etcdops};
-use crate::cluster::metrics::milliseconds;
+use crate::cluster::metrics::format_milliseconds;
 use crate::op::host::sample::Traffic;
 use crate::procedures::diagnosis::figures::{Latency, has_responded};
 use crate::procedures::diagnosis::samples::{MemberSamples, Outcome};
@@ -54,7 +54,7 @@ pub(super) fn distant(case: &Case<'_>) -> Vec<Finding> {
         let is_open = !case.is_explained(from) && !case.is_explained(to);
         by_kernel.filter(|ms| *ms >= SLOW_MS).or(by_etcd).filter(|_| is_open)
     };
-    let evidence = |ms: f64| format!("A round trip between members takes up to {}.", milliseconds(ms));
+    let evidence = |ms: f64| format!("A round trip between members takes up to {}.", format_milliseconds(ms));
     blame(case, &links(case, rtt), Cause::LinkSlow, "is slow", evidence)
 }
 
@@ -123,12 +123,15 @@ fn quorum_delay(case: &Case<'_>, index: usize) -> Option<String> {
         && reads.stalled_ms >= (300.0 * case.samples.seconds).max(10.0 * locally)
         && jitter(case) < 20.0;
     (is_delayed || is_erratic).then(|| {
-        let took =
-            if is_delayed { milliseconds(reads.median) } else { format!("up to {}", milliseconds(reads.slowest)) };
+        let took = if is_delayed {
+            format_milliseconds(reads.median)
+        } else {
+            format!("up to {}", format_milliseconds(reads.slowest))
+        };
         format!(
             "Linearizable reads on {} take {took}, and local requests {}.",
             member.name,
-            milliseconds(statuses.median)
+            format_milliseconds(statuses.median)
         )
     })
 }

@@ -3,7 +3,7 @@
 use super::{Case, Cause, Finding, percent};
 use crate::base::hint::{Hint, etcdops};
 use crate::base::sort::StableSort;
-use crate::cluster::metrics::milliseconds;
+use crate::cluster::metrics::format_milliseconds;
 use crate::procedures::diagnosis::figures::{Latency, has_responded};
 use crate::procedures::diagnosis::samples::{MemberSamples, Outcome};
 
@@ -47,7 +47,8 @@ pub(super) fn held_back(case: &Case<'_>, index: usize) -> Option<Finding> {
 
     let elsewhere = case.best_other(index, |member| member.on_host.as_ref()?.cpu_wait);
     let wait = host.cpu_wait.filter(|wait| *wait >= 0.5 && stands_out(*wait, elsewhere))?;
-    let evidence = format!("The threads of etcd waited {} for a CPU.", milliseconds(wait * host.seconds * 1000.0));
+    let evidence =
+        format!("The threads of etcd waited {} for a CPU.", format_milliseconds(wait * host.seconds * 1000.0));
     Some(starved(evidence).advise(format!("Stop or move the processes that use the CPUs of {name}.")))
 }
 
@@ -75,7 +76,7 @@ fn stalls(case: &Case<'_>, index: usize) -> Option<String> {
     let is_long = pings.stalled_ms >= (STALLED_SHARE * case.samples.seconds * 1000.0).max(750.0);
     let is_clear = pings.stalls >= 3 || pings.slowest - pings.fastest >= 1500.0;
     (is_long && is_clear && stands_out(pings.stalled_ms, elsewhere)).then(|| {
-        let slowest = milliseconds(pings.slowest);
+        let slowest = format_milliseconds(pings.slowest);
         format!("Requests to {} that need neither disk nor quorum took up to {slowest}.", member.name)
     })
 }

@@ -144,7 +144,7 @@ fn with_names(evidence: &Evidence, found: &Comparison) -> Comparison {
     for place in compared.chain(named.unknown.iter_mut().map(|(place, _)| place)) {
         let mut rows = evidence.observed.members.iter().filter(|state| state.host.is_none());
         let member = rows.find(|state| state.endpoint == *place).and_then(|state| state.member.as_ref());
-        if let Some(member) = member.filter(|member| member.started()) {
+        if let Some(member) = member.filter(|member| member.has_started()) {
             place.clone_from(&member.name);
         }
     }

@@ -14,7 +14,7 @@ use crate::procedures::health::verdict::Quorum;
 pub(super) fn unknown_to_inventory(cluster: &ClusterConfig, members: &[MemberState]) -> Option<Problem> {
     let rows = members.iter().filter(|state| state.host.is_none());
     let unknown: Vec<&Member> =
-        rows.filter_map(|state| state.member.as_ref()).filter(|member| member.started()).collect();
+        rows.filter_map(|state| state.member.as_ref()).filter(|member| member.has_started()).collect();
     if unknown.is_empty() || cluster.hosts.is_empty() {
         return None;
     }

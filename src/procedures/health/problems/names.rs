@@ -24,7 +24,7 @@ pub fn name(state: &MemberState) -> String {
 /// The name of a member in commands: its name, its ID if it has none, its host or URL if it is not a member.
 pub(super) fn command_name(state: &MemberState) -> String {
     match (&state.member, &state.host) {
-        (Some(member), _) if member.started() => member.name.clone(),
+        (Some(member), _) if member.has_started() => member.name.clone(),
         (Some(member), _) => member.id.to_string(),
         (None, Some(host)) => host.clone(),
         (None, None) => state.endpoint.clone(),

@@ -6,7 +6,7 @@ use crate::findings::problem::{Code, Problem, critical, notice};
 
 /// The only problem that can be stated if no member is reached except through a proxy.
 pub(super) fn hides_members(evidence: &Evidence) -> Option<Problem> {
-    let proxy = evidence.observed.hidden_by_proxy()?;
+    let proxy = evidence.observed.describe_hiding_proxy()?;
     let serves = evidence.observed.proxies.iter().any(|proxy| proxy.serves);
     let reads = if serves { "Reads through the proxy succeed" } else { "No read through the proxy succeeded" };
     Some(critical(Code::GrpcProxy, format!("{proxy}. {reads}, but no member could be checked."), USE_MEMBERS))

@@ -69,7 +69,7 @@ fn client_url_of(context: &StepContext<'_>, service: &ServiceState) -> Option<St
     let advertised = service.setting("advertise-client-urls")?;
     let places = advertised.split(',').filter_map(parse_url);
     let urls: Vec<String> = places.filter(|place| !place.is_loopback()).map(|place| place.url()).collect();
-    UrlPolicy::of(context.cluster).to_contact(&urls).first().map(|url| (*url).to_owned())
+    UrlPolicy::of(context.cluster).urls_to_contact(&urls).first().map(|url| (*url).to_owned())
 }
 
 fn process(service: &ServiceState) -> Value {

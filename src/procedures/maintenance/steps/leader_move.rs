@@ -87,7 +87,7 @@ impl Action for LeaderMove {
             };
         };
 
-        if observed.leader_without_transfer().is_some() {
+        if observed.leader_version_without_transfer().is_some() {
             return Ok(json!({ "leader": leader }));
         }
 

@@ -181,7 +181,7 @@ impl Action for MemberAdd {
             before.and_then(|before| before.get("members")).and_then(|ids| serde_json::from_value(ids.clone()).ok());
         // This step has not added a member that existed before its first attempt.
         let was_added_by_this_step = known.is_some_and(|known| !known.contains(&found.id));
-        if was_added_by_this_step || self.can_continue(found.learner, !found.started()) {
+        if was_added_by_this_step || self.can_continue(found.learner, !found.has_started()) {
             return Ok(self.output(context, found, observed));
         }
 

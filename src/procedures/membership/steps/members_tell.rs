@@ -88,7 +88,7 @@ fn updates(before: &MembersTell, clients: &[String], peers: &[String], cluster: 
 
     let mut lines = vec!["update elsewhere:".to_owned()];
     if old_clients != clients {
-        let all = UrlPolicy::of(cluster).to_contact(clients).join(",");
+        let all = UrlPolicy::of(cluster).urls_to_contact(clients).join(",");
         lines.push(format!("clients, such as kube-apiserver: --etcd-servers={all}"));
         lines.push("  not needed if kube-apiserver uses only its local etcd, as with kubeadm".to_owned());
     }

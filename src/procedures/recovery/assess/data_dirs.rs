@@ -146,7 +146,7 @@ impl<'a> DataDirs<'a> {
     pub fn voter_hosts(&self, chosen: &DataDirState, cluster: &ClusterConfig) -> Vec<String> {
         let mut hosts = BTreeSet::from_iter(self.hosts(|_, data_dir| is_voter_of(data_dir, chosen)));
 
-        for member in chosen.members.iter().filter(|member| member.started()) {
+        for member in chosen.members.iter().filter(|member| member.has_started()) {
             let is_read =
                 self.states().any(|data_dir| is_voter_of(data_dir, chosen) && data_dir.member == Some(member.id));
             if !is_read && let Some(host) = cluster.host_of_member(member) {
@@ -337,7 +337,7 @@ impl<'a> DataDirs<'a> {
 
             // A member that has never started has no data.
             let member = chosen.members.iter().find(|member| member.id == *id);
-            if member.is_some_and(|member| !member.started()) {
+            if member.is_some_and(|member| !member.has_started()) {
                 continue;
             }
 
@@ -359,7 +359,7 @@ impl<'a> DataDirs<'a> {
     /// The hosts of voters of `chosen` without any data: it is lost, or its disk is not mounted.
     pub fn hosts_without_data(&self, chosen: &DataDirState, cluster: &ClusterConfig) -> Vec<&'a str> {
         let located = self.locate_members(chosen, cluster);
-        let voters = chosen.voting_members().filter(|member| member.started());
+        let voters = chosen.voting_members().filter(|member| member.has_started());
         let voter_hosts: Vec<&str> =
             voters.filter_map(|member| located.host_of(member)).map(|host| host.name.as_str()).collect();
 

@@ -106,7 +106,7 @@ impl UnmanagedVoters {
 
         let mut dead_voters = 0;
         // A member that has never started has no data, and cannot serve.
-        for voter in voters.iter().filter(|voter| voter.started()) {
+        for voter in voters.iter().filter(|voter| voter.has_started()) {
             let own_data = data_dirs.read.iter().find(|(_, data_dir)| data_dir.member == Some(voter.id));
             if let Some((host, data_dir)) = own_data {
                 if !data_dir.has_unit {

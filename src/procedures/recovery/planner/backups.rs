@@ -7,7 +7,7 @@ use super::{Choice, Findings, Obstacle, Planner};
 use crate::base::quote::quote;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::Member;
-use crate::cluster::member_lookup::restored_hosts;
+use crate::cluster::member_lookup::list_hosts_to_restore;
 use crate::cluster::observed::LastKnownState;
 use crate::etcd_files::{BackupList, Lineage};
 use crate::observe::lookups::sample_backup;
@@ -82,7 +82,7 @@ impl BackupFound {
     fn returns_to(&self, host: &str, cluster: &ClusterConfig, last: &[Member], dead: &[String]) -> bool {
         // Data of the v2 API returns to the hosts that the backup names, if it names any.
         let last: &[Member] = if self.v2 && !self.members.is_empty() { &[] } else { last };
-        let mut hosts = restored_hosts(cluster, last, &self.members);
+        let mut hosts = list_hosts_to_restore(cluster, last, &self.members);
         hosts.retain(|host| !dead.iter().any(|dead| dead == host));
         hosts.is_empty() || hosts.contains(&host)
     }

@@ -213,7 +213,7 @@ impl Findings {
             placement: self.placement.clone(),
             ..record.map(LastKnown::to_remembered).unwrap_or_default()
         };
-        self.evidence.observed.or_last_known(&before)
+        self.evidence.observed.merge_with_last_known(&before)
     }
 
     /// Leaves out the spare hosts that another cluster uses. Returns the members' hosts that lead to another cluster.

@@ -178,7 +178,7 @@ impl Classifier<'_> {
     fn classify_member(&self, member: &Member, hosts: &MemberHosts<'_>) -> MemberCondition {
         let role = if member.learner {
             Role::Learner
-        } else if member.started() {
+        } else if member.has_started() {
             Role::Voter
         } else {
             Role::Unstarted
@@ -434,7 +434,7 @@ impl Classifier<'_> {
 /// Whether the member or its host is alive, although etcdops cannot read its data.
 fn shows_signs_of_life(row: &MemberState) -> bool {
     // A member that has never started is unhealthy without having responded.
-    let has_started = row.member.as_ref().is_none_or(Member::started);
+    let has_started = row.member.as_ref().is_none_or(Member::has_started);
     let has_responded = has_started && row.standing != MemberHealth::Unreachable;
     has_responded || row.symptom() == Some(Symptom::ConnectionRefused) || row.has_connected_peers()
 }

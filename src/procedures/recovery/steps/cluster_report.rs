@@ -28,7 +28,7 @@ const OUTPUT: &[Output] = &[
 fn describe_members(observed: &Observed) -> Vec<String> {
     let mut members = Vec::new();
     for member in observation::members(observed) {
-        let name = if member.started() { member.name.clone() } else { member.id.to_string() };
+        let name = if member.has_started() { member.name.clone() } else { member.id.to_string() };
         let learner = if member.learner { ", a learner" } else { "" };
         let leads = if observed.leader == Some(member.id) { ", leads" } else { "" };
         members.push(format!("{name}{learner}{leads}"));

@@ -110,7 +110,7 @@ fn build_output(
     json!({
         "members": data_dir.members,
         "member_hosts": member_hosts,
-        "dead_quorum": context.cluster.quorum_on(data_dir.voting_members(), context.dead_hosts),
+        "dead_quorum": context.cluster.has_quorum_on(data_dir.voting_members(), context.dead_hosts),
         "read": read,
         "intact": data_dir.is_intact(),
         "empty": data_dir.is_empty(),

@@ -84,10 +84,10 @@ pub(super) fn have_quorum<'c>(
     mut data_dirs: impl Iterator<Item = &'c DataDirState>,
 ) -> bool {
     let have_quorum_among = |members: &[Member]| {
-        context.cluster.quorum_on(members.iter().filter(|member| !member.learner), context.dead_hosts)
+        context.cluster.has_quorum_on(members.iter().filter(|member| !member.learner), context.dead_hosts)
     };
 
     have_quorum_among(&known.members)
         || backup.is_some_and(|backup| have_quorum_among(&backup.manifest.content.members))
-        || data_dirs.any(|data_dir| context.cluster.quorum_on(data_dir.voting_members(), context.dead_hosts))
+        || data_dirs.any(|data_dir| context.cluster.has_quorum_on(data_dir.voting_members(), context.dead_hosts))
 }

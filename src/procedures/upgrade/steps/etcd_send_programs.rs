@@ -144,7 +144,8 @@ impl Action for SendBinaries {
             return unknown("the binary was not tested");
         };
 
-        let is_wanted = |version| self.version.parse().is_ok_and(|wanted: WantedVersion| wanted.is(version));
+        let is_wanted =
+            |version| self.version.parse().is_ok_and(|wanted: WantedVersion| wanted.is_satisfied_by(version));
         let found = match FlagReport::parse(&trial.stdout) {
             Ok(report) if is_wanted(report.version) => return Ok(json!({})),
             Ok(report) => format!("it is etcd {}", report.version),

@@ -120,10 +120,10 @@ impl Action for EtcdUpgrade {
         let service = observation::require_unit(context, observations);
         let observed = observations.cluster();
         let service = service?;
-        let installed = service.software.version.filter(|version| wanted.is(*version));
+        let installed = service.software.version.filter(|version| wanted.is_satisfied_by(*version));
         let member = observed.ok().and_then(|observed| observed.on_host(context.host_name()));
         let running = member.and_then(|member| member.version);
-        if let (Some(installed), true) = (installed, running.is_some_and(|version| wanted.is(version))) {
+        if let (Some(installed), true) = (installed, running.is_some_and(|version| wanted.is_satisfied_by(version))) {
             return Ok(json!({ "version": installed }));
         }
         self.settings(context, observations)?;

@@ -163,7 +163,7 @@ impl UpgradePath {
 
     fn path(&self, context: &StepContext<'_>, observations: &Observations) -> Probe {
         let to: WantedVersion =
-            self.to.parse().map_err(|error: crate::cluster::version::NoVersion| error.to_string())?;
+            self.to.parse().map_err(|error: crate::cluster::version::InvalidVersion| error.to_string())?;
 
         let units = observations.query_hosts(&self.hosts, &op::InspectForUpgrade);
         let observed = observations.cluster();
@@ -267,7 +267,7 @@ fn member_versions(observed: &Observed) -> Result<Vec<Version>, String> {
     let mut found = Vec::new();
     for state in &observed.members {
         let Some(member) = &state.member else { continue };
-        if !member.started() {
+        if !member.has_started() {
             let (saw, next) = membership::describe_unstarted_member(member.id, state.host.as_deref());
             return Err(format!("{saw}: it has no version yet; {next}"));
         }

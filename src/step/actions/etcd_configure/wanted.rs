@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 
 use super::{ClusterState, EtcdConfigure};
-use crate::cluster::inventory::address::{Address, on_its_host, parse_url};
+use crate::cluster::inventory::address::{Address, parse_url, resolve_host_loopback};
 use crate::cluster::upgrade;
-use crate::cluster::version::NoVersion;
+use crate::cluster::version::InvalidVersion;
 use crate::host::settings::called::AdvertisedUrl;
 use crate::host::settings::writer::WantedSettings;
 use crate::host::settings::{ConfigState, env_var_name, renamed};
@@ -25,7 +25,7 @@ pub(super) fn compute_settings(
         WantedSettings { set: action.explicit_settings(context), without, ready_within: action.ready_within };
 
     if let Some(version) = &action.for_version {
-        let version: upgrade::WantedVersion = version.parse().map_err(|error: NoVersion| error.to_string())?;
+        let version: upgrade::WantedVersion = version.parse().map_err(|error: InvalidVersion| error.to_string())?;
         let own = renamed::for_version(config, version.version())?;
         wanted.set.extend(own.set);
         wanted.without.extend(own.without);
@@ -92,7 +92,7 @@ fn add_urls(
         default_to("listen-peer-urls", listens);
     }
 
-    let client = context.host.and_then(|host| host.client_url.as_deref()).map(on_its_host);
+    let client = context.host.and_then(|host| host.client_url.as_deref()).map(resolve_host_loopback);
     let Some(client) = client.as_deref().map(|url| url.trim_end_matches('/')) else {
         return Ok(());
     };

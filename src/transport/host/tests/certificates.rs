@@ -61,10 +61,10 @@ async fn configured_certificates_are_reported_with_the_hosts_time() {
 
 #[tokio::test]
 async fn the_other_certificates_of_etcds_ca_are_found_in_kubeadms_layout() {
-    use crate::cluster::certificate::{CertificateAuthority, Terms, decode_pem, new_ca};
+    use crate::cluster::certificate::{CertificateAuthority, Terms, decode_pem, generate_ca};
     let (world, now) = (World::new(), crate::base::clock::now());
-    let ca = new_ca("etcd-ca", now).unwrap();
-    let signer = CertificateAuthority::of(ca.key.as_bytes(), &decode_pem(&ca.certificate)).unwrap();
+    let ca = generate_ca("etcd-ca", now).unwrap();
+    let signer = CertificateAuthority::from_key(ca.key.as_bytes(), &decode_pem(&ca.certificate)).unwrap();
     let issued = || signer.issue("any", Terms { names: &[], now, valid_for: Span::seconds(60) }).unwrap();
     std::fs::create_dir_all(world.path("pki/etcd")).unwrap();
     write(world.path("pki/etcd/ca.crt"), &ca.certificate);

@@ -144,7 +144,7 @@ async fn old_data_moves_during_a_run_that_does_not_need_it() {
     ] {
         fs::create_dir_all(world.path(&format!("state/{run}"))).unwrap();
         write(world.path(&format!("state/{run}/journal")), journal);
-        write(world.path("state/c.run"), marker(run).stored().unwrap());
+        write(world.path("state/c.run"), marker(run).to_json().unwrap());
 
         assert_eq!(list_old_data_dirs(&world).await.entries[0].is_needed, is_needed, "{run} {journal}");
         let download = world.hosts.download_old_data(&data, Vec::new(), &NoProgress).await;

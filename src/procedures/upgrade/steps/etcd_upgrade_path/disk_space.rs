@@ -63,9 +63,9 @@ pub(super) fn is_bare(binaries: &[LocalBinary], dir: &str) -> bool {
 /// The bytes of a version's binaries. A version may be there for several processors: the largest counts.
 fn size_of(binaries: &[LocalBinary], wanted: WantedVersion) -> u64 {
     let mut sizes: BTreeMap<&str, u64> = BTreeMap::new();
-    let named = binaries.iter().any(|binary| binary.version().is_some_and(|version| wanted.is(version)));
+    let named = binaries.iter().any(|binary| binary.version().is_some_and(|version| wanted.is_satisfied_by(version)));
     for binary in binaries {
-        if binary.version().map_or(!named, |version| wanted.is(version)) {
+        if binary.version().map_or(!named, |version| wanted.is_satisfied_by(version)) {
             *sizes.entry(&binary.dir).or_default() += binary.size;
         }
     }

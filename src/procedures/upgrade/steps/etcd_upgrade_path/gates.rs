@@ -127,7 +127,7 @@ impl VersionPath<'_> {
             let flush = is_other_minor && !self.down && self.has_unreadable_log(next, &hosts);
             let enable_v2 = self.enable_v2(now, next, &hosts);
             // Members that already run a later version of the path, by hand or by an earlier run, are left as they are.
-            let needs_step = |running: &Version| !step.is(*running) && (*running > next) == self.down;
+            let needs_step = |running: &Version| !step.is_satisfied_by(*running) && (*running > next) == self.down;
 
             let mut edits = StepEdits::default();
             let mut settings = PlannedSettings { version: *step, hosts: BTreeMap::new() };
@@ -139,7 +139,7 @@ impl VersionPath<'_> {
                     }
                     faults.extend(planned.faults(next));
                     settings.hosts.insert(planned.host, planned.config.clone());
-                } else if running.is_some_and(|running| step.is(*running)) {
+                } else if running.is_some_and(|running| step.is_satisfied_by(*running)) {
                     match planned.adapt(next, enable_v2.filter(|_| next < V3_6), &mut edits) {
                         Ok(true) => edits.outdated.push(planned.host),
                         Ok(false) => {}

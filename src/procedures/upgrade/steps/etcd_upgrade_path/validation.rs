@@ -52,7 +52,7 @@ impl Validator<'_> {
             .collect_map();
 
         let target = match FlagReport::parse(&target?.stdout) {
-            Ok(report) if version.is(report.version) => report,
+            Ok(report) if version.is_satisfied_by(report.version) => report,
             Ok(report) => {
                 return Err(format!("the binary for etcd {version} in {directory} is etcd {}", report.version));
             }
