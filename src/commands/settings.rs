@@ -165,7 +165,7 @@ fn collect_inspected<'a>(
                     .process
                     .read_error
                     .clone()
-                    .or_else(|| service.config.doubt_about_start().map(ToString::to_string))
+                    .or_else(|| service.config.find_doubt_about_start().map(ToString::to_string))
             }
         };
         if let Some(reason) = gap {

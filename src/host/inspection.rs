@@ -34,7 +34,7 @@ pub fn parse_service(host: &Host, frame: &Frame) -> ServiceState {
     service.unit.exec_start.clone_from(&config.arguments);
     process::read_effective_settings(&mut service, &config, frame);
     service.at_next_start = settings::diff_settings(&service.settings, &config.settings);
-    service.unreadable = config.unreadable();
+    service.unreadable = config.describe_doubts();
     service.config = Arc::new(config);
 
     data_paths::read_data_paths(host, &mut service, frame);

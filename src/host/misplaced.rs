@@ -6,7 +6,7 @@ mod service;
 
 pub use ids::{IDENTITY, SAME_CLUSTER};
 use ports::{find_etcd_outside_unit, format_unit_line};
-pub use ports::{ports_in, runs_another};
+pub use ports::{parse_url_ports, runs_other_etcd};
 pub use service::{SAME_SERVICE, SERVICE_MOVED};
 
 use crate::base::hint::{Hint, etcdops};
@@ -25,7 +25,7 @@ type ServiceLookup<'f, 's> = &'f dyn Fn(&str) -> Option<&'s ServiceState>;
 
 /// The part of a host's entry that does not match its member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Wrong {
+pub enum Mismatch {
     Ssh,
     Service,
     /// The member is stopped, so the evidence is indirect. The operator may have moved it on purpose.
@@ -41,20 +41,20 @@ pub struct Misplaced {
     pub line: String,
     /// The `service:` line for the whole cluster, if it corrects all hosts at once.
     pub cluster_line: Option<String>,
-    pub wrong: Wrong,
+    pub wrong: Mismatch,
     /// The commands that stop an etcd which runs outside its unit. The inventory is correct then.
     pub stop_outside: Option<String>,
 }
 
 impl Misplaced {
     pub fn hint(&self, cluster: &str) -> Hint {
-        self.if_moved().into_iter().fold(self.describe_correction(cluster), Hint::line)
+        self.advice_if_moved().into_iter().fold(self.describe_correction(cluster), Hint::line)
     }
 
     /// The advice for an inventory that is right although the evidence is against it.
-    pub fn if_moved(&self) -> Option<String> {
+    pub fn advice_if_moved(&self) -> Option<String> {
         let advice = || format!("If etcd was moved on purpose, start it with --accept {SERVICE_MOVED}.");
-        (self.wrong == Wrong::ServiceOfStopped).then(advice)
+        (self.wrong == Mismatch::ServiceOfStopped).then(advice)
     }
 
     fn describe_correction(&self, cluster: &str) -> Hint {
@@ -66,7 +66,7 @@ impl Misplaced {
             return Hint::text(format!("add this to cluster {cluster} in the inventory:")).line(line.as_str());
         }
         match self.wrong {
-            Wrong::Ssh => Hint::text(format!("correct the line below `hosts:` of {cluster}: {}", self.line))
+            Mismatch::Ssh => Hint::text(format!("correct the line below `hosts:` of {cluster}: {}", self.line))
                 .line(Hint::when("then", etcdops("config check"))),
             _ if self.line.is_empty() => {
                 Hint::text(format!("On {}, run etcd in a systemd unit of its own, or in a container.", self.host))
@@ -77,28 +77,28 @@ impl Misplaced {
     }
 
     /// Why no change is made on the host.
-    pub fn refusal(&self) -> String {
+    pub fn describe_refusal(&self) -> String {
         match (&self.stop_outside, self.wrong) {
-            (None, Wrong::Ssh) => format!("{}, so changes for {} would reach the wrong etcd", self.text, self.host),
+            (None, Mismatch::Ssh) => format!("{}, so changes for {} would reach the wrong etcd", self.text, self.host),
             _ if self.line.is_empty() => format!("{}, so etcdops cannot stop or start it", self.text),
             _ => self.text.clone(),
         }
     }
 
     /// The hint of a refusal. A line for the inventory stands alone, so that it can be copied.
-    pub fn advice(&self, cluster: &str) -> String {
-        let has_line = self.wrong != Wrong::Ssh && !self.line.is_empty();
-        if has_line { self.describe_correction(cluster).to_string() } else { self.remedy(cluster, "; ") }
+    pub fn format_refusal_hint(&self, cluster: &str) -> String {
+        let has_line = self.wrong != Mismatch::Ssh && !self.line.is_empty();
+        if has_line { self.describe_correction(cluster).to_string() } else { self.format_inline_hint(cluster, "; ") }
     }
 
     /// The hint on a single line.
-    pub fn remedy(&self, cluster: &str, step_separator: &str) -> String {
+    pub fn format_inline_hint(&self, cluster: &str, step_separator: &str) -> String {
         self.hint(cluster).to_string().replace(":\n", ": ").replace('\n', step_separator)
     }
 }
 
 /// Compares the members with the etcd that is found on each host.
-pub struct Homes<'a> {
+pub struct PlacementCheck<'a> {
     cluster: &'a ClusterConfig,
     observed: &'a Observed,
     /// Each with its host in the inventory, if known.
@@ -112,7 +112,7 @@ struct Owner<'a> {
     url: String,
 }
 
-impl<'a> Homes<'a> {
+impl<'a> PlacementCheck<'a> {
     /// From the member list, or the last known one if no member reports it.
     pub fn new(cluster: &'a ClusterConfig, observed: &'a Observed, before: &'a LastKnownState) -> Self {
         let members = observed.members_or_last_known(before).into_iter();
@@ -121,7 +121,11 @@ impl<'a> Homes<'a> {
     }
 
     /// Finds clear evidence that ssh to this host, or its unit, leads to another etcd.
-    pub fn misplaced<'s>(&self, host: &Host, services: &dyn Fn(&str) -> Option<&'s ServiceState>) -> Option<Misplaced> {
+    pub fn find_misplaced<'s>(
+        &self,
+        host: &Host,
+        services: &dyn Fn(&str) -> Option<&'s ServiceState>,
+    ) -> Option<Misplaced> {
         self.find_wrong_ssh(host, services).or_else(|| {
             let service = services(&host.name)?;
             find_etcd_outside_unit(host, service)
@@ -165,9 +169,9 @@ impl<'a> Homes<'a> {
             if let Some(found) = self.find_wrong_service(host, service, services) {
                 return Some(found);
             }
-            (format_unit_line(name), Wrong::Service)
+            (format_unit_line(name), Mismatch::Service)
         } else {
-            (format!("{name}: {{ssh: {correct_destination}}}"), Wrong::Ssh)
+            (format!("{name}: {{ssh: {correct_destination}}}"), Mismatch::Ssh)
         };
 
         let text =
@@ -305,13 +309,13 @@ mod tests {
         };
         let observed = Observed { members: members.map(seen).collect(), ..Observed::default() };
         let before = LastKnownState::default();
-        let homes = Homes::new(&cluster, &observed, &before);
+        let homes = PlacementCheck::new(&cluster, &observed, &before);
         let services: BTreeMap<&str, &ServiceState> = machines.iter().map(|(at, service)| (*at, service)).collect();
         let units = |name: &str| match &cluster.host(name)?.shell {
             Shell::Ssh { destination, .. } => services.get(destination.as_str()).copied(),
             Shell::Local | Shell::Pod => None,
         };
-        let found = cluster.hosts.iter().filter_map(|host| homes.misplaced(host, &units));
+        let found = cluster.hosts.iter().filter_map(|host| homes.find_misplaced(host, &units));
         found.map(|misplaced| misplaced.line).collect()
     }
 

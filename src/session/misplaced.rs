@@ -11,7 +11,7 @@ use crate::cluster::host::Host;
 use crate::cluster::member_lookup::list_serving_spare_hosts;
 use crate::cluster::observed::{LastKnownState, Observed};
 use crate::cluster::runs::placement::Placement;
-use crate::host::misplaced::{Homes, IDENTITY, Misplaced, Wrong};
+use crate::host::misplaced::{IDENTITY, Mismatch, Misplaced, PlacementCheck};
 use crate::host::service::identity::ServiceName;
 use crate::host::service::{Absence, ServiceState};
 use crate::procedures::health::next_start::ask as ask_for_units;
@@ -41,15 +41,15 @@ pub(crate) fn filter_misplaced(
     services: &ServiceStates,
 ) -> Vec<Misplaced> {
     let before = LastKnownState::default();
-    let homes = Homes::new(&settings.cluster, observed, &before);
+    let homes = PlacementCheck::new(&settings.cluster, observed, &before);
     let find_service = |host: &str| services.get(host);
-    hosts.iter().filter_map(|host| homes.misplaced(host, &find_service)).collect()
+    hosts.iter().filter_map(|host| homes.find_misplaced(host, &find_service)).collect()
 }
 
 pub(crate) fn misplaced_error(cluster: &str, found: &Misplaced) -> Failure {
     Failure::refused(format!("{}: changes for {} would affect another etcd", found.text, found.host))
         .cause("nothing was changed")
-        .hint(found.advice(cluster))
+        .hint(found.format_refusal_hint(cluster))
 }
 
 /// Fails if the cluster responds only on spare hosts, and so may not be the one in the inventory.
@@ -90,8 +90,8 @@ impl UnknownService {
         Self {
             host: found.host.clone(),
             reason: found.text.clone(),
-            hint: found.advice(cluster),
-            if_moved: found.if_moved(),
+            hint: found.format_refusal_hint(cluster),
+            if_moved: found.advice_if_moved(),
         }
     }
 }
@@ -110,9 +110,9 @@ pub(crate) async fn find_unknown_services(
 
     let mut unknown = Vec::new();
     for found in filter_misplaced(settings, hosts, &Observed::default(), &services) {
-        if found.wrong == Wrong::Ssh || found.stop_outside.is_some() {
+        if found.wrong == Mismatch::Ssh || found.stop_outside.is_some() {
             context.ui.warn(&found.text);
-            context.ui.hint(&found.remedy(cluster, "; "));
+            context.ui.hint(&found.format_inline_hint(cluster, "; "));
         } else {
             unknown.push(UnknownService::from_misplaced(&found, cluster));
         }

@@ -344,7 +344,7 @@ fn find_cause_on_disk(service: &ServiceState, is_new: bool) -> Option<Explanatio
 
     let directory = missing_data_dir(service, is_new)?;
     let files = service.start_environment.needs.stored.as_ref()?;
-    let has = files.missing().filter(|_| files.has_db || !files.wal.is_empty())?;
+    let has = files.describe_missing().filter(|_| files.has_db || !files.wal.is_empty())?;
     let text = format!("etcd is not running, and the data directory {directory} has {has}");
     Some(new_explanation(Reason::DataLost, text, signs::replace_empty()))
 }

@@ -10,7 +10,7 @@ use crate::cluster::member::Member;
 use crate::cluster::observed::{CauseKind, MemberHealth, MemberState, Observed};
 use crate::findings::{Gap, Outcome};
 use crate::host::service::{LinkFault, PeerLinkState, PeerReply, ServiceState};
-use crate::host::settings::called::FOR_PEERS;
+use crate::host::settings::called::LISTEN_PEER_URLS;
 
 /// The name of a member in `Links` and in messages.
 pub fn member_label(state: &MemberState) -> &str {
@@ -139,7 +139,7 @@ impl<'a> LinkTests<'a> {
     fn find_listener_mismatch(&self, to: &MemberState, url: &str) -> Option<LinkFault> {
         // A container may publish its port under another number.
         let service = self.service(to.host.as_deref()?).filter(|service| service.config.container.is_none())?;
-        let listens = service.setting(FOR_PEERS)?;
+        let listens = service.setting(LISTEN_PEER_URLS)?;
         let wanted = parse_url(url)?;
         let mut own = listens.split(',').filter_map(parse_url);
         let serves = own.any(|own| (own.is_https, own.port) == (wanted.is_https, wanted.port));
@@ -155,13 +155,14 @@ impl<'a> LinkTests<'a> {
             let same_machine = service.start_environment.addresses == source.start_environment.addresses;
             let is_local = |own: &Vec<IpAddr>| address.is_loopback() || own.contains(&address);
             let has_address = service.start_environment.addresses.as_ref().is_some_and(is_local);
-            let urls = service.setting(FOR_PEERS).unwrap_or_default().split(',').filter_map(parse_url);
+            let urls = service.setting(LISTEN_PEER_URLS).unwrap_or_default().split(',').filter_map(parse_url);
             let mut own = urls.filter(|own| own.port == port).map(|own| own.host.parse::<IpAddr>().ok());
             let binds =
                 own.any(|own| own.map_or(has_address, |own| own == address || own.is_unspecified() && has_address));
             service.process.main_pid.is_some() && binds && (same_machine || !address.is_loopback())
         };
-        let destination = self.service(to.host.as_deref()?).filter(|service| service.setting(FOR_PEERS).is_some())?;
+        let destination =
+            self.service(to.host.as_deref()?).filter(|service| service.setting(LISTEN_PEER_URLS).is_some())?;
         if listens(destination)
             || destination.start_environment.addresses.is_none()
             || destination.config.container.is_some()

@@ -71,14 +71,14 @@ pub fn unit(bytes: &[u8]) {
         let _ = unit_file::replace(&text, &entry, 0..0, "x");
     }
     if let Some(changed) = unit_file::set_variable(&text, "ETCD_NAME", "a b") {
-        let _ = unit_file::take_variable_out(&changed, "ETCD_NAME");
+        let _ = unit_file::remove_variable(&changed, "ETCD_NAME");
     }
 }
 
 pub fn environment(bytes: &[u8]) {
     let text = String::from_utf8_lossy(bytes);
     let _ = env_file::read(&text);
-    let _ = env_file::value(&text, "ETCD_NAME");
+    let _ = env_file::find_value(&text, "ETCD_NAME");
 }
 
 pub fn inventory(bytes: &[u8]) {

@@ -73,7 +73,7 @@ fn changes(flag: &str, to: Version) -> WantedSettings {
     let (key, value) = flag.split_once('=').unwrap_or((flag, "true"));
     let setting = Setting { value: value.to_owned(), from: SettingFrom::Flag };
     let config = ConfigState { settings: [(key.to_owned(), setting)].into(), ..ConfigState::default() };
-    renamed::for_version(&config, to).unwrap()
+    renamed::plan_for_version(&config, to).unwrap()
 }
 
 /// The differences between the table and the binaries for one flag of the previous version.

@@ -229,7 +229,8 @@ impl State {
             version: Some(version),
             db_size: self.database_size(process.data),
             db_size_in_use: is_at_least_3_4.then_some(DB_SIZE * 4 / 5 + self.history_bytes),
-            db_quota: (version >= Version::new(3, 6, 0)).then(|| quota::in_force(process.setting(quota::SETTING))),
+            db_quota: (version >= Version::new(3, 6, 0))
+                .then(|| quota::parse_effective_quota(process.setting(quota::SETTING))),
             leader: process.leader.map(Id),
             raft_term: data.term,
             raft_index: data.commit as u64,

@@ -104,7 +104,7 @@ impl State {
             }
             ("GET", "/debug/vars") => http_response(200, "{\"cmdline\":[\"/usr/bin/etcd\"]}"),
             ("GET", "/metrics") => {
-                let quota = quota::in_force(process.setting(quota::SETTING));
+                let quota = quota::parse_effective_quota(process.setting(quota::SETTING));
                 let own = Id(process.member);
                 let peers = if version.has_learners() { self.active_peers_metric(host, own) } else { String::new() };
                 http_response(200, &format!("etcd_server_quota_backend_bytes {quota}\n{peers}"))

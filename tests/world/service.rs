@@ -15,8 +15,8 @@ use etcdops::host::service::{
     ActiveState, ChangesState, LogExcerpts, NetworkState, ProcessState, ServiceState, SoftwareState, StorageState,
     Traces, UnitState,
 };
-use etcdops::host::settings::next_start::{Ground, ResolvedDir};
-use etcdops::host::settings::overriding::{OverridePath, draft};
+use etcdops::host::settings::next_start::{ResolvedDir, StartEnvironment};
+use etcdops::host::settings::overriding::{OverridePath, plan_override};
 use etcdops::host::settings::reader::{self, Sources};
 use etcdops::host::settings::{self, ConfigKind, ConfigState, ConfigText, Setting};
 use etcdops::op::host::LogState;
@@ -78,7 +78,7 @@ impl State {
     ) -> Result<(), String> {
         let unit = self.hosts[host].unit.name.clone();
         let to = override_path(&unit, name);
-        let draft = draft(self.configured(host), to, settings)?;
+        let draft = plan_override(self.configured(host), to, settings)?;
 
         let own = &mut self.hosts[host];
         let is_pod = own.unit.kind == ServiceKind::StaticPod;
@@ -251,7 +251,7 @@ impl State {
                 ..ProcessState::default()
             },
             kind: target.unit.kind,
-            unreadable: self.configured(host).unreadable(),
+            unreadable: self.configured(host).describe_doubts(),
             storage: StorageState {
                 wal_dir_is_mount: value("wal-dir").is_some_and(|path| target.mounts.contains(&path)),
                 wal_dir: value("wal-dir"),
@@ -306,7 +306,7 @@ impl State {
         target.as_pod(service)
     }
 
-    fn start_environment(&self, host: usize) -> Ground {
+    fn start_environment(&self, host: usize) -> StartEnvironment {
         let target = &self.hosts[host];
         let has_data = |path: &str| target.files.get(path).is_some_and(|entry| entry.data.is_some());
         let dir = |key: &str| {
@@ -321,7 +321,7 @@ impl State {
         let measured = member_data.filter(|_| process.is_none_or(|process| process.version != target.version));
         let running_setting = |key: &str| process.and_then(|process| process.setting(key)).map(str::to_owned);
 
-        Ground {
+        StartEnvironment {
             data: dir("data-dir"),
             log: dir("wal-dir"),
             runs_on: running_setting("data-dir"),
@@ -338,7 +338,7 @@ impl State {
                 Some(self.find_unsupported_v2_entry(member_data, next).filter(|_| reads)?.to_owned())
             }),
             needs: self.inspect_data_files(host),
-            ..Ground::default()
+            ..StartEnvironment::default()
         }
     }
 

@@ -17,7 +17,7 @@ use crate::base::sort::StableSort;
 use crate::cluster::host::{ClusterConfig, Host, Shell};
 use crate::cluster::observed::{CauseKind, LastKnownState, MemberHealth, Observed};
 use crate::cluster::tls;
-use crate::host::misplaced::{Homes, Wrong};
+use crate::host::misplaced::{Mismatch, PlacementCheck};
 use crate::host::service::{Absence, ServiceState, WrongClock};
 use crate::observe::{self, Depth};
 use crate::op::{self, CallError, Query};
@@ -229,18 +229,18 @@ async fn check_pod_access(pod: &Host, transport: &dyn Transport, timeout: Span) 
 /// Hosts whose ssh or unit leads to another etcd.
 fn misplaced(cluster: &ClusterConfig, observed: &Observed, services: &[Option<Box<ServiceState>>]) -> Vec<Finding> {
     let before = LastKnownState::default();
-    let homes = Homes::new(cluster, observed, &before);
+    let homes = PlacementCheck::new(cluster, observed, &before);
     let units = |name: &str| {
         let at = cluster.hosts.iter().position(|host| host.name == name)?;
         services[at].as_deref()
     };
-    let found = cluster.hosts.iter().filter_map(|host| homes.misplaced(host, &units));
+    let found = cluster.hosts.iter().filter_map(|host| homes.find_misplaced(host, &units));
     let findings = found.map(|found| {
         if found.line.is_empty() {
-            let text = format!("{}. {}", found.text, found.remedy(&cluster.name, ". "));
+            let text = format!("{}. {}", found.text, found.format_inline_hint(&cluster.name, ". "));
             return finding(&found.host, "unit", CheckVerdict::Wrong, text);
         }
-        let what = if found.wrong == Wrong::Ssh { "ssh" } else { "unit" };
+        let what = if found.wrong == Mismatch::Ssh { "ssh" } else { "unit" };
         let text = format!("{}; correct its line in the inventory", found.text);
         Finding { line: Some(found.line), ..finding(&found.host, what, CheckVerdict::Wrong, text) }
     });

@@ -9,7 +9,7 @@ use crate::cluster::host::Host;
 use crate::cluster::inventory::Origin;
 use crate::cluster::proxy::USE_MEMBERS;
 use crate::etcd_files::BackupList;
-use crate::host::misplaced::{IDENTITY, SERVICE_MOVED, Wrong};
+use crate::host::misplaced::{IDENTITY, Mismatch, SERVICE_MOVED};
 use crate::observe::known_runs::KnownRuns;
 use crate::observe::record::LastKnown;
 use crate::observe::slow_members::{Deadline, WaitResult};
@@ -223,7 +223,7 @@ pub(super) fn refuse_wrong_services(restorer: &Restorer<'_>, found: &Findings) -
 
     let mut unknown = Vec::new();
     for misplaced in &found.wrong_services {
-        let is_accepted = accepts_moved_service && misplaced.wrong == Wrong::ServiceOfStopped;
+        let is_accepted = accepts_moved_service && misplaced.wrong == Mismatch::ServiceOfStopped;
         if !is_accepted {
             unknown.push(UnknownService::from_misplaced(misplaced, &restorer.settings.cluster.name));
         }

@@ -10,8 +10,8 @@ use crate::cluster::host::Host;
 use crate::cluster::member::{Id, MemberIds};
 use crate::etcd_files::wal::{SegmentName, SegmentReader};
 use crate::host::service::{ServiceState, titled};
-use crate::host::settings::next_start::{Ground, ResolvedDir};
-use crate::host::settings::unit_paths::resolve;
+use crate::host::settings::next_start::{ResolvedDir, StartEnvironment};
+use crate::host::settings::unit_paths::resolve_path;
 
 /// The names of the directories next to a path are derived from it.
 fn trim_trailing_slashes(path: &str) -> &str {
@@ -33,14 +33,14 @@ fn resolve_links(path: &str, frame: &Frame) -> String {
 
 /// etcd resolves a relative path against its working directory.
 fn make_absolute(path: &str, working: Option<&str>) -> String {
-    let resolved = resolve(working, path).filter(|_| !path.starts_with('/'));
+    let resolved = resolve_path(working, path).filter(|_| !path.starts_with('/'));
     resolved.unwrap_or_else(|| path.to_owned())
 }
 
 /// The data directory of a member whose settings have none: the inventory's, or else etcd's default.
 fn find_default_data_dir(host: &Host, name: Option<&str>, working: Option<&str>) -> Option<String> {
     let name = name.filter(|name| !name.is_empty()).unwrap_or("default");
-    host.data_dir.clone().or_else(|| resolve(working, &format!("./{name}.etcd")))
+    host.data_dir.clone().or_else(|| resolve_path(working, &format!("./{name}.etcd")))
 }
 
 /// Reads the paths of the data directory and the WAL directory, and what they contain.
@@ -109,7 +109,12 @@ fn parse_member_ids(service: &ServiceState, frame: &Frame) -> Option<MemberIds> 
 }
 
 /// What the next start will find: its data and WAL directories, and those that are in use now.
-fn read_start_environment(host: &Host, service: &ServiceState, frame: &Frame, working: Option<&str>) -> Ground {
+fn read_start_environment(
+    host: &Host,
+    service: &ServiceState,
+    frame: &Frame,
+    working: Option<&str>,
+) -> StartEnvironment {
     let existing = frame.all_texts("dir");
     let empty = frame.all_texts("dir_empty");
     let dir = |key: &str, known: &Option<String>| {
@@ -129,11 +134,11 @@ fn read_start_environment(host: &Host, service: &ServiceState, frame: &Frame, wo
         (service.process.main_pid.is_some() || frame.bytes("held").is_some()) && service.process.read_error.is_none();
     // The script also reports the host's unrelated directory at the path that the data has in a container.
     let named = |path: &String| {
-        let outside = service.config.mounts().and_then(|mounts| mounts.outside(path));
+        let outside = service.config.mounts().and_then(|mounts| mounts.to_host_path(path));
         data.as_ref().is_some_and(|data| data.path == *path || outside.as_ref() == Some(&data.path))
     };
 
-    Ground {
+    StartEnvironment {
         runs_on: service.storage.data_dir.clone().filter(|_| runs),
         logs_to: service.storage.wal_dir.clone().filter(|_| runs),
         elsewhere: frame.all_texts("dir_member").into_iter().filter(|path| !named(path)).collect(),
@@ -143,7 +148,7 @@ fn read_start_environment(host: &Host, service: &ServiceState, frame: &Frame, wo
         v2_before_upgrade: v2_requests::find_upgrade_obstacle(service, frame),
         data,
         log,
-        ..Ground::default()
+        ..StartEnvironment::default()
     }
 }
 

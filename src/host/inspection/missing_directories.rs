@@ -36,7 +36,7 @@ pub(super) fn find_working_directory(host: &Host, service: &ServiceState, frame:
     let is_binary =
         service.software.installed.iter().any(|(path, size)| path.ends_with("/etcd") && *size >= MIN_BINARY_SIZE);
     let is_understood =
-        config.container.is_none() && config.doubt_about_start().is_none() && config.missing_files.is_empty();
+        config.container.is_none() && config.find_doubt_about_start().is_none() && config.missing_files.is_empty();
     if changes_directory || !(starts_etcd && is_binary && is_understood) {
         return None;
     }

@@ -8,10 +8,11 @@ use crate::cluster::certificate::Certificate;
 use crate::cluster::host::ServiceKind;
 use crate::findings::{Check, Gap};
 use crate::host::service::{OwnCertificate, ServiceState};
+use crate::host::settings::next_start::list_tls_files;
 use crate::host::settings::next_start::needs::{
-    DataFiles, Needs, OpenFiles, OutsideProcess, PathFault, PemFile, Purpose, Sockets, StrayFile, UnitFault, Unusable,
+    DataFiles, Needs, OpenFiles, OutsideProcess, PathFault, PemFile, Purpose, Sockets, StrayFile, UnitFault,
+    UnusablePath,
 };
-use crate::host::settings::next_start::tls_files;
 
 const NEEDS_ROOT: &str = "needs root on the host";
 
@@ -19,7 +20,7 @@ pub(super) fn parse_needs(unit: &str, service: &ServiceState, frame: &Frame) -> 
     let mut needs = Needs { unit: find_unit_fault(unit, service, frame), ..Needs::default() };
     let files = list_data_files(service, frame);
     if frame.is_yes("wrapped") || frame.is_yes("private_paths") {
-        needs.open_elsewhere = files.as_ref().ok().and_then(|files| Some(files.displaced()?.path.clone()));
+        needs.open_elsewhere = files.as_ref().ok().and_then(|files| Some(files.find_displaced()?.path.clone()));
     }
 
     let private = || frame.is_yes("private_paths").then(|| "etcd sees other paths than the host".to_owned());
@@ -63,7 +64,7 @@ pub(super) fn parse_needs(unit: &str, service: &ServiceState, frame: &Frame) -> 
 /// TLS files that the script did not find in the settings, as needs for a second round.
 pub(super) fn list_untested_tls_files(service: &ServiceState, frame: &Frame) -> Vec<String> {
     let Some(tested) = frame.text("needs") else { return Vec::new() };
-    let paths = tls_files(&service.config).filter(|(_, path)| path.starts_with('/'));
+    let paths = list_tls_files(&service.config).filter(|(_, path)| path.starts_with('/'));
     paths.map(|(_, path)| format!("t{path}")).filter(|need| !tested.lines().any(|line| line == need)).collect()
 }
 
@@ -92,7 +93,7 @@ fn find_unit_fault(unit: &str, service: &ServiceState, frame: &Frame) -> Option<
     deleted.map(UnitFault::Deleted).or_else(|| frame.text("no_account").map(UnitFault::NoAccount))
 }
 
-fn parse_unusable_path(record: &str) -> Option<Unusable> {
+fn parse_unusable_path(record: &str) -> Option<UnusablePath> {
     let mut lines = record.lines();
     let (purpose, path) = lines.next()?.split_at_checked(1)?;
     let purpose = match purpose {
@@ -118,7 +119,7 @@ fn parse_unusable_path(record: &str) -> Option<Unusable> {
 
     let at = lines.next().filter(|at| !at.is_empty()).unwrap_or(path).to_owned();
     let (owner, mode) = lines.next().and_then(|line| line.split_once(' ')).unwrap_or(("unknown", "unknown"));
-    Some(Unusable { path: path.to_owned(), purpose, fault, at, owner: owner.to_owned(), mode: mode.to_owned() })
+    Some(UnusablePath { path: path.to_owned(), purpose, fault, at, owner: owner.to_owned(), mode: mode.to_owned() })
 }
 
 pub(super) fn parse_pem_files(text: &str) -> BTreeMap<String, PemFile> {
@@ -150,7 +151,7 @@ fn find_certificate_gap(service: &ServiceState, needs: &Needs) -> Option<Gap> {
         None => Some(format!("cannot read {path}")),
         Some(file) => (file.has_key && file.key_of.is_none()).then(|| format!("checking {path} needs openssl")),
     };
-    tls_files(&service.config).find_map(reason).map(Gap::Unavailable)
+    list_tls_files(&service.config).find_map(reason).map(Gap::Unavailable)
 }
 
 fn parse_sockets(frame: &Frame) -> Option<Sockets> {
@@ -170,7 +171,7 @@ pub(super) fn list_own_certificates(service: &ServiceState) -> Vec<OwnCertificat
     let has_peer_tls = service.config.value("listen-peer-urls").is_some_and(|urls| urls.contains("https:"));
 
     let mut found = Vec::new();
-    for (key, path) in tls_files(&service.config) {
+    for (key, path) in list_tls_files(&service.config) {
         let is_presented = key.ends_with("cert-file") && (has_peer_tls || !key.starts_with("peer-"));
         let file = service.start_environment.needs.pem.get(path).filter(|_| is_presented);
         if let Some(Certificate { not_before, not_after, .. }) =

@@ -1,6 +1,6 @@
 //! Compares the IDs that a member reports with those of the etcd on its host.
 
-use super::{Homes, Misplaced, Wrong};
+use super::{Mismatch, Misplaced, PlacementCheck};
 use crate::cluster::host::Host;
 use crate::cluster::member::MemberIds;
 use crate::cluster::observed::MemberHealth;
@@ -10,7 +10,7 @@ use crate::host::service::ServiceState;
 pub const IDENTITY: &str = "identity";
 pub const SAME_CLUSTER: &str = "The etcd on each changed host belongs to this cluster.";
 
-impl Homes<'_> {
+impl PlacementCheck<'_> {
     /// Detects that the host's member is healthy, but the host has another etcd, or none.
     pub(super) fn find_id_mismatch(&self, host: &Host, service: &ServiceState) -> Option<Misplaced> {
         let rows = self.observed.members.iter();
@@ -33,7 +33,7 @@ impl Homes<'_> {
             text: format!("ssh to {name} leads to {found}, not to {expected}"),
             line: format!("{name}: {{ssh: {}}}", self.guess_ssh_destination(host)),
             cluster_line: None,
-            wrong: Wrong::Ssh,
+            wrong: Mismatch::Ssh,
             stop_outside: None,
         })
     }

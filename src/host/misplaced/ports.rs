@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::{ADVERTISED, Homes, Misplaced, Wrong};
+use super::{ADVERTISED, Mismatch, Misplaced, PlacementCheck};
 use crate::base::quote::{join, quote};
 use crate::cluster::host::Host;
 use crate::cluster::inventory::address::parse_url;
@@ -14,7 +14,7 @@ use crate::host::settings::next_start::needs::OutsideProcess;
 /// The placeholder for a unit whose name is not known yet, in a line to correct.
 const NAME: &str = "NAME";
 
-pub fn ports_in<U: AsRef<str>>(urls: impl IntoIterator<Item = U>) -> BTreeSet<u16> {
+pub fn parse_url_ports<U: AsRef<str>>(urls: impl IntoIterator<Item = U>) -> BTreeSet<u16> {
     urls.into_iter().filter_map(|url| Some(parse_url(url.as_ref())?.port)).collect()
 }
 
@@ -31,7 +31,7 @@ fn list_service_ports(service: &ServiceState) -> BTreeSet<u16> {
         .filter(|listener| listener.key != "listen-metrics-urls")
         .map(|listener| service.setting(listener.key).unwrap_or(listener.default));
     let advertised = ADVERTISED.iter().filter_map(|key| service.setting(key));
-    ports_in(listens.chain(advertised).flat_map(|urls| urls.split(',')))
+    parse_url_ports(listens.chain(advertised).flat_map(|urls| urls.split(',')))
 }
 
 /// Whether the unit clearly belongs to another etcd than the member with these ports.
@@ -41,13 +41,13 @@ fn has_other_ports(service: &ServiceState, member_ports: &BTreeSet<u16>) -> bool
 }
 
 /// Whether another etcd than the member with these ports runs in the unit. Ports in a file that was changed after the start are not open yet.
-pub fn runs_another(service: &ServiceState, member_ports: &BTreeSet<u16>) -> bool {
+pub fn runs_other_etcd(service: &ServiceState, member_ports: &BTreeSet<u16>) -> bool {
     service.process.main_pid.is_some()
         && !service.network.ports_open.is_empty()
         && has_other_ports(service, member_ports)
 }
 
-impl Homes<'_> {
+impl PlacementCheck<'_> {
     /// Detects that the unit runs another etcd than the host's member, or is stopped although that member responds. This
     /// needs no access to the member's process, and so cannot name the right unit.
     pub(super) fn find_wrong_unit(&self, host: &Host, service: &ServiceState) -> Option<Misplaced> {
@@ -59,7 +59,7 @@ impl Homes<'_> {
         // A member that was stopped a moment ago may have responded before.
         let is_elsewhere = || !service.network.ports_open.is_empty() || has_other_ports(service, &ports);
 
-        let unit_state = if runs_another(service, &ports) {
+        let unit_state = if runs_other_etcd(service, &ports) {
             format!("has port {}", format_ports(&list_service_ports(service)))
         } else if service.unit.exists && is_stopped && responds() && is_elsewhere() && !service.has_foreign_listener() {
             format!("is {}", service.unit.active)
@@ -77,7 +77,7 @@ impl Homes<'_> {
             ),
             line: format_unit_line(name),
             cluster_line: None,
-            wrong: Wrong::Service,
+            wrong: Mismatch::Service,
             stop_outside: None,
         })
     }
@@ -85,9 +85,9 @@ impl Homes<'_> {
     /// The ports of the host's members, and of its URLs in the inventory. A loopback address there may be the end of a tunnel.
     pub(super) fn list_member_ports(&self, host: &Host) -> BTreeSet<u16> {
         let members = self.members_on(&host.name);
-        let listed = ports_in(members.flat_map(|member| member.peer_urls.iter().chain(&member.client_urls)));
+        let listed = parse_url_ports(members.flat_map(|member| member.peer_urls.iter().chain(&member.client_urls)));
         let is_remote = |url: &&String| parse_url(url).is_some_and(|at| !at.is_loopback());
-        let in_inventory = ports_in([&host.peer_url, &host.client_url].into_iter().flatten().filter(is_remote));
+        let in_inventory = parse_url_ports([&host.peer_url, &host.client_url].into_iter().flatten().filter(is_remote));
         &listed | &in_inventory
     }
 }
@@ -106,7 +106,7 @@ pub(super) fn find_etcd_outside_unit(host: &Host, service: &ServiceState) -> Opt
         text: format!("etcd on {} (pid {pid}) runs as {user} outside the unit `{}`", host.name, host.service.unit),
         line: String::new(),
         cluster_line: None,
-        wrong: Wrong::Service,
+        wrong: Mismatch::Service,
         stop_outside: Some(commands),
     })
 }
@@ -141,7 +141,7 @@ mod tests {
         };
         let observed = Observed { members: vec![state], ..Observed::default() };
         let before = LastKnownState::default();
-        Homes::new(&cluster, &observed, &before).misplaced(&cluster.hosts[0], &|_| Some(in_unit))
+        PlacementCheck::new(&cluster, &observed, &before).find_misplaced(&cluster.hosts[0], &|_| Some(in_unit))
     }
 
     /// Kubernetes often has a second cluster, for its events, on the same hosts.

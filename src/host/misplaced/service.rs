@@ -1,6 +1,6 @@
 //! Compares a host's service in the inventory with the service that runs its member, or ran it last.
 
-use super::{Homes, Misplaced, ServiceLookup, Wrong, runs_another};
+use super::{Mismatch, Misplaced, PlacementCheck, ServiceLookup, runs_other_etcd};
 use crate::cluster::host::{Host, ServiceKind};
 use crate::cluster::member::Member;
 use crate::cluster::observed::MemberHealth;
@@ -19,7 +19,7 @@ struct Evidence {
     correct_service: ServiceName,
 }
 
-impl<'a> Homes<'a> {
+impl<'a> PlacementCheck<'a> {
     /// A running member decides, then the local record, then the other hosts.
     pub(super) fn find_wrong_service(
         &self,
@@ -32,7 +32,7 @@ impl<'a> Homes<'a> {
         }
 
         let identity = &service.identity;
-        let is_neighbor = runs_another(service, &self.list_member_ports(host));
+        let is_neighbor = runs_other_etcd(service, &self.list_member_ports(host));
         if identity.servers.iter().any(|server| server.is_own) && !is_neighbor {
             return None;
         }
@@ -50,7 +50,7 @@ impl<'a> Homes<'a> {
                 compare_with_other_hosts(host, service, &others)?
             }
         };
-        Some(self.report_wrong_service(host, evidence, Wrong::ServiceOfStopped, service, services))
+        Some(self.report_wrong_service(host, evidence, Mismatch::ServiceOfStopped, service, services))
     }
 
     fn check_running_member(
@@ -69,7 +69,7 @@ impl<'a> Homes<'a> {
         if let Some(actual) = &server.service {
             let text = format!("etcd on {name} runs in {actual}, not in {listed}");
             let evidence = Evidence { text, correct_service: actual.clone() };
-            return Some(self.report_wrong_service(host, evidence, Wrong::Service, service, services));
+            return Some(self.report_wrong_service(host, evidence, Mismatch::Service, service, services));
         }
 
         // A service that does not exist is refused as such, and pods are not matched by their control group.
@@ -81,7 +81,7 @@ impl<'a> Homes<'a> {
             text: format!("etcd on {name} (pid {}) runs outside {listed}", server.pid),
             line: String::new(),
             cluster_line: None,
-            wrong: Wrong::Service,
+            wrong: Mismatch::Service,
             stop_outside: None,
         })
     }
@@ -91,7 +91,7 @@ impl<'a> Homes<'a> {
         &self,
         host: &Host,
         evidence: Evidence,
-        wrong: Wrong,
+        wrong: Mismatch,
         service_state: &ServiceState,
         services: ServiceLookup<'_, '_>,
     ) -> Misplaced {

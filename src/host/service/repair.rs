@@ -131,7 +131,7 @@ impl RepairAdvice {
         let first = repairs.first().map(|(_, repair)| repair);
         let actions = match first {
             Some(Repair::Binary(binary)) => {
-                Hint::text(format!("Install etcd {} on {}", binary.needed(), hosts.join(", ")))
+                Hint::text(format!("Install etcd {} on {}", binary.required_series(), hosts.join(", ")))
             }
             Some(Repair::ExpiredCertificate(_)) => etcdops("certs renew").args(&hosts).into(),
             Some(Repair::Disk(_)) | None => suggest_freeing_space(&volumes),

@@ -11,7 +11,9 @@ use super::{
 use crate::cluster::host::ServiceKind;
 use crate::findings::Check;
 use crate::findings::problem::Code;
-use crate::host::settings::next_start::{self, Ground, KnownCluster, NextStart, Start, StartFault, StartOutcome};
+use crate::host::settings::next_start::{
+    self, KnownCluster, NextStart, Start, StartEnvironment, StartFault, StartOutcome,
+};
 use crate::host::settings::understood::Known;
 use crate::host::settings::{ConfigState, Setting};
 
@@ -34,7 +36,7 @@ pub struct ServiceState {
     /// The configuration for the next start.
     pub config: Arc<ConfigState>,
     /// The host state, apart from the configuration, that the next start depends on.
-    pub start_environment: Ground,
+    pub start_environment: StartEnvironment,
     /// Problems that would appear after a reboot.
     pub boot_faults: Vec<super::boot::BootFault>,
     /// Settings whose configuration has changed since the start, with their new value; `None`: no longer set.
@@ -99,7 +101,7 @@ impl ServiceState {
     pub fn next_start(&self, cluster: &KnownCluster) -> NextStart {
         let running = (self.process.main_pid.is_some() && self.process.read_error.is_none()).then_some(&self.settings);
         let overridden = !self.changes.overrides.is_empty();
-        let mut next = next_start::judge_start(&Start {
+        let mut next = next_start::predict_next_start(&Start {
             config: &self.config,
             ground: &self.start_environment,
             around: cluster,
@@ -110,7 +112,8 @@ impl ServiceState {
         if let Some(volume) = self.find_full_volume() {
             let remedy = format!("free disk space (the disk has {})", volume.describe());
             next.outcome = StartOutcome::Fails;
-            next.faults.push(StartFault::fatal(None, Repair::Disk(volume).cause(), remedy).of(Check::DiskSpace));
+            next.faults
+                .push(StartFault::fatal(None, Repair::Disk(volume).cause(), remedy).with_check(Check::DiskSpace));
         }
         next
     }
@@ -147,7 +150,7 @@ impl ServiceState {
         }
         let files = self.start_environment.needs.stored.as_ref()?;
         // A starting etcd may not have created them yet.
-        files.missing().filter(|_| self.process.main_pid.is_none() || files.open.is_some())
+        files.describe_missing().filter(|_| self.process.main_pid.is_none() || files.open.is_some())
     }
 
     /// Whether a restart may change this setting. A different config file can change any setting. Returns `None` if the

@@ -39,7 +39,7 @@ impl ServiceManager for StaticPod {
             service.unit.exists = true;
             service.unit.file = Some(home(&manifest.path, &aside));
             service.software.version =
-                service.software.version.or_else(|| manifest::version(manifest.text.as_deref()?));
+                service.software.version.or_else(|| manifest::read_version(manifest.text.as_deref()?));
         } else {
             config.missing_files = vec![home(&format!("{aside}/etcd.yaml"), &aside)];
         }
@@ -129,7 +129,7 @@ pub fn config(
         return ConfigState::default();
     };
 
-    let version = version.or_else(|| manifest::version(chosen.text.as_deref()?));
+    let version = version.or_else(|| manifest::read_version(chosen.text.as_deref()?));
     let to_pending = |file: &&ConfigText| PendingManifest {
         path: pending_manifest_path(&file.path, dir.aside),
         exists: dir.changed,

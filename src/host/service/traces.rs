@@ -7,8 +7,8 @@ use super::signs::{MEMBER, SINGLE_HOST};
 use crate::base::hint::{Hint, etcdops};
 use crate::cluster::certificate::{Certificate, chains_to, decode_pem};
 use crate::cluster::host::ServiceKind;
+use crate::host::settings::next_start::list_tls_files;
 use crate::host::settings::next_start::needs::PemFile;
-use crate::host::settings::next_start::tls_files;
 
 /// Facts about a host that hold even if etcd is not installed there.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -115,7 +115,7 @@ impl ServiceState {
         if self.traces.certificates.is_empty() || self.kind == ServiceKind::K3s {
             return Vec::new();
         }
-        let own: Vec<(&str, &str)> = tls_files(&self.config).collect();
+        let own: Vec<(&str, &str)> = list_tls_files(&self.config).collect();
         let bundles = own.iter().filter(|(key, _)| key.ends_with("trusted-ca-file"));
         let bundles = bundles.filter_map(|(_, path)| self.start_environment.needs.pem.get(*path));
         let cas: Vec<_> = bundles.flat_map(|file| decode_pem(&file.certificates)).collect();

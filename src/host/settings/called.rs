@@ -6,8 +6,8 @@ use super::{ConfigState, env_var_name};
 use crate::cluster::inventory::address::{Address, parse_url};
 
 /// The setting with the addresses for peers.
-pub const FOR_PEERS: &str = "listen-peer-urls";
-const FOR_CLIENTS: &str = "listen-client-urls";
+pub const LISTEN_PEER_URLS: &str = "listen-peer-urls";
+const LISTEN_CLIENT_URLS: &str = "listen-client-urls";
 
 /// A URL at which a member is called, and the setting that must listen there.
 pub struct AdvertisedUrl<'a> {
@@ -27,12 +27,12 @@ pub struct ConnectionProblem {
 impl<'a> AdvertisedUrl<'a> {
     /// The URL at which the other members call a member.
     pub fn by_peers(at: &'a str) -> Self {
-        Self { setting: FOR_PEERS, at, may_be_local: false }
+        Self { setting: LISTEN_PEER_URLS, at, may_be_local: false }
     }
 
     /// The URL at which clients call a member.
     pub fn by_clients(at: &'a str, may_be_local: bool) -> Self {
-        Self { setting: FOR_CLIENTS, at, may_be_local }
+        Self { setting: LISTEN_CLIENT_URLS, at, may_be_local }
     }
 
     /// Whether an etcd with these listen addresses responds at the URL. Addresses that are not set yet pass.
@@ -43,7 +43,7 @@ impl<'a> AdvertisedUrl<'a> {
         let serves = |listener: Address| {
             let may_be_loopback = self.may_be_local && is_name(&called) && listener.is_loopback();
             let host = called.host.clone();
-            hears(&listener, &called) || may_be_loopback && Address { host, ..listener } == called
+            accepts_connections_to(&listener, &called) || may_be_loopback && Address { host, ..listener } == called
         };
         listen.split(',').filter_map(parse_url).any(serves)
     }
@@ -69,13 +69,13 @@ fn is_name(address: &Address) -> bool {
 }
 
 /// Whether a client that calls `called` reaches `listener`, judged by the addresses.
-pub fn hears(listener: &Address, called: &Address) -> bool {
-    listener.is_https == called.is_https && listener.port == called.port && reaches(listener, called)
+pub fn accepts_connections_to(listener: &Address, called: &Address) -> bool {
+    listener.is_https == called.is_https && listener.port == called.port && matches_host(listener, called)
 }
 
 /// Ignores schemes and ports. A name may resolve to any address, so it matches every listener except one on a loopback
 /// address, which other hosts cannot reach.
-pub fn reaches(listener: &Address, called: &Address) -> bool {
+pub fn matches_host(listener: &Address, called: &Address) -> bool {
     match (listener.host.parse::<IpAddr>(), called.host.parse::<IpAddr>()) {
         (Ok(listener), Ok(called)) => listener.is_unspecified() || listener == called,
         _ => !listener.is_loopback() || called.is_loopback(),

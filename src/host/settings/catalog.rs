@@ -6,7 +6,7 @@ use crate::cluster::version::Version;
 
 /// A setting that all members can share.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Known {
+pub struct KnownSetting {
     pub name: &'static str,
     pub kind: Kind,
     default: &'static str,
@@ -15,12 +15,12 @@ pub struct Known {
     until: u16,
 }
 
-const fn since(since: u16, name: &'static str, kind: Kind, default: &'static str) -> Known {
+const fn since(since: u16, name: &'static str, kind: Kind, default: &'static str) -> KnownSetting {
     between(since, u16::MAX, name, kind, default)
 }
 
-const fn between(since: u16, until: u16, name: &'static str, kind: Kind, default: &'static str) -> Known {
-    Known { name, kind, default, since, until }
+const fn between(since: u16, until: u16, name: &'static str, kind: Kind, default: &'static str) -> KnownSetting {
+    KnownSetting { name, kind, default, since, until }
 }
 
 const COUNT: Kind = Integer(0, 0xffff_ffff);
@@ -28,7 +28,7 @@ const POSITIVE: Kind = Integer(1, 0xffff_ffff);
 const FREELIST: Kind = Choice(&["array", "map"]);
 const TLS_VERSION: Kind = Choice(&["TLS1.2", "TLS1.3"]);
 
-pub const ALL: &[Known] = &[
+pub const ALL: &[KnownSetting] = &[
     since(2, "auth-token", Text, "simple"),
     since(3, "auth-token-ttl", POSITIVE, "300"),
     since(3, "auto-compaction-mode", Choice(&["periodic", "revision"]), "periodic"),
@@ -136,13 +136,13 @@ pub const NOT_IN_FILE: [&str; 6] = [
     "socket-reuse-port",
 ];
 
-pub fn find(name: &str) -> Option<&'static Known> {
+pub fn find(name: &str) -> Option<&'static KnownSetting> {
     ALL.iter().find(|known| known.name == name)
 }
 
 /// The type of a setting. An unknown setting is text.
 pub fn kind_of(name: &str) -> Kind {
-    match (name, structural(name)) {
+    match (name, find_structural(name)) {
         ("auto-tls" | "peer-auto-tls" | "force-new-cluster", _) => Bool,
         ("initial-cluster-state", _) => Choice(&["new", "existing"]),
         (_, Some(Structural::PeerUrls | Structural::ClientUrls)) => Urls,
@@ -151,7 +151,7 @@ pub fn kind_of(name: &str) -> Kind {
 }
 
 /// The form that etcd expects, if it would exit because of this value.
-pub fn expected(name: &str, setting: &Setting) -> Option<String> {
+pub fn find_expected_form(name: &str, setting: &Setting) -> Option<String> {
     let kind = kind_of(name);
     let is_tolerated = match name {
         "log-level" => {
@@ -163,7 +163,7 @@ pub fn expected(name: &str, setting: &Setting) -> Option<String> {
     kind.find_expected_form(setting).filter(|_| !is_tolerated)
 }
 
-impl Known {
+impl KnownSetting {
     pub fn is_in(&self, version: Version) -> bool {
         ((3, self.since)..=(3, self.until)).contains(&version.series())
     }
@@ -198,7 +198,7 @@ pub enum Structural {
     Mode,
 }
 
-pub fn structural(name: &str) -> Option<Structural> {
+pub fn find_structural(name: &str) -> Option<Structural> {
     Some(match name {
         "name" => Structural::Name,
         "data-dir" | "wal-dir" => Structural::Directory,
@@ -227,7 +227,7 @@ pub fn structural(name: &str) -> Option<Structural> {
 
 /// Whether a value may be printed. Unknown `ETCD_*` variables often hold the passwords of wrapper scripts.
 pub fn is_public(name: &str, value: &str) -> bool {
-    let is_known = find(name).is_some() || structural(name).is_some();
+    let is_known = find(name).is_some() || find_structural(name).is_some();
     let is_token =
         name == "initial-cluster-token" || name.starts_with("discovery") && !name.starts_with("discovery-srv");
     let has_credentials = value.contains("://") && value.contains('@');
@@ -243,7 +243,7 @@ mod tests {
         assert!(ALL.is_sorted_by_key(|known| known.name));
         for known in ALL.iter().filter(|known| !known.default.is_empty()) {
             assert_eq!(known.kind.parse(known.default).as_deref(), Ok(known.default), "{}", known.name);
-            assert_eq!(structural(known.name), None, "{}", known.name);
+            assert_eq!(find_structural(known.name), None, "{}", known.name);
         }
     }
 

@@ -114,12 +114,12 @@ impl Container {
     }
 
     /// Maps a path in the container to the host, if it is mounted.
-    pub fn outside(&self, path: &str) -> Option<String> {
+    pub fn to_host_path(&self, path: &str) -> Option<String> {
         self.map_path(path, |mount| (&mount.inside, &mount.outside))
     }
 
     /// Maps a path on the host to the container, if it is mounted.
-    pub fn inside(&self, path: &str) -> Option<String> {
+    pub fn to_container_path(&self, path: &str) -> Option<String> {
         self.map_path(path, |mount| (&mount.outside, &mount.inside))
     }
 
@@ -143,7 +143,7 @@ impl Container {
                 value.split(',').map(|url| published(url).unwrap_or_else(|| url.to_owned())).collect();
             return urls.join(",");
         }
-        let found = is_path(key).then(|| self.outside(value)).flatten();
+        let found = is_path(key).then(|| self.to_host_path(value)).flatten();
         found.unwrap_or_else(|| value.to_owned())
     }
 
@@ -153,7 +153,7 @@ impl Container {
             return Ok(value.to_owned());
         }
         let missing = || format!("{value} is not in the container: mount it as a volume before etcd can use it");
-        self.inside(value).ok_or_else(missing)
+        self.to_container_path(value).ok_or_else(missing)
     }
 
     /// Whether the setting is (or would be) set on the engine's side, not in the unit as without a container.
@@ -195,7 +195,7 @@ impl Container {
         let name = env_var_name(key);
         for word in words[..image_index].iter().rev() {
             if let Some(prefix) = find_env_option_prefix(word, &name) {
-                let replacement = write::argument(&format!("{prefix}{name}={value}"))?;
+                let replacement = write::quote_argument(&format!("{prefix}{name}={value}"))?;
                 return Some(TextEdit { range: word.start..word.end, replacement });
             }
         }
@@ -211,7 +211,7 @@ impl Container {
     pub(super) fn add_engine_option(&self, command: &str, option: &str) -> Option<TextEdit> {
         let CommandWords { words, image_index } = self.split_command(command)?;
         let offset = words[..image_index].iter().find(|word| word.text == "run")?.end;
-        Some(TextEdit::insert(offset, format!(" {}", write::argument(option)?)))
+        Some(TextEdit::insert(offset, format!(" {}", write::quote_argument(option)?)))
     }
 
     /// Finds the flags and engine options that set a setting, the last one first.

@@ -75,7 +75,7 @@ impl RequiredFlags {
 
     /// Leaves out variables and keys that have no effect on the installed binary either, such as `ETCD_UNSUPPORTED_ARCH`.
     #[must_use]
-    pub fn in_effect(mut self, installed: &FlagReport) -> Self {
+    pub fn without_ignored(mut self, installed: &FlagReport) -> Self {
         self.0.retain(|flag, required| required.on_command_line || !installed.rejected.contains_key(flag));
         self
     }
@@ -85,7 +85,7 @@ impl RequiredFlags {
     }
 
     /// The settings that the binary rejects, each with its location.
-    pub fn rejected_by(&self, binary: &FlagReport, config: &ConfigState) -> Vec<String> {
+    pub fn list_rejected_by(&self, binary: &FlagReport, config: &ConfigState) -> Vec<String> {
         let rejected = self.0.iter().filter(|(flag, _)| binary.rejected.contains_key(*flag));
         let describe = |(flag, required): (&String, &Required)| match config.locate_setting(&required.key) {
             Some(place) => format!("{flag} ({place})"),
@@ -115,12 +115,12 @@ mod tests {
             [("discovery-password", "secret"), ("feature-gates", "A=true, B=false"), ("opts", "x"), ("typo", "1")];
         let config = config("etcd --typo=1", &settings);
         let installed = FlagReport::parse("etcd Version: 3.6.16\n--opts\tnot defined\n--typo\tnot defined\n").unwrap();
-        let required = RequiredFlags::of(&config).in_effect(&installed);
+        let required = RequiredFlags::of(&config).without_ignored(&installed);
         assert_eq!(
             required.arguments().join(" "),
             "--discovery-password --feature-gates --feature-gates=A=true --feature-gates=B=false --typo"
         );
-        assert_eq!(required.rejected_by(&installed, &config), ["--typo"]);
+        assert_eq!(required.list_rejected_by(&installed, &config), ["--typo"]);
     }
 
     #[test]

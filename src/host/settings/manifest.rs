@@ -114,13 +114,13 @@ pub fn runs_etcd(text: &str) -> bool {
 }
 
 /// etcd's version, from the tag of its image: `registry.k8s.io/etcd:3.6.4-0`.
-pub fn version(text: &str) -> Option<Version> {
+pub fn read_version(text: &str) -> Option<Version> {
     let container = PodContainer::find(text)?;
     parse_image_version(container.value.get("image")?.as_str()?)
 }
 
 /// The number of seconds that kubelet waits for etcd to be ready before it kills it.
-pub fn ready_within(text: &str) -> Option<u64> {
+pub fn read_start_limit_seconds(text: &str) -> Option<u64> {
     PodContainer::find(text)?.startup_probe().map(|probe| probe.failure_threshold * probe.period_seconds)
 }
 

@@ -206,9 +206,9 @@ impl ConfigState {
     }
 
     /// The commands that apply settings which were edited by hand, if a restart is not enough.
-    pub fn apply_hint(&self, host: &str) -> Option<String> {
+    pub fn describe_apply_steps(&self, host: &str) -> Option<String> {
         let container = self.container.as_ref()?;
-        Some(container.standalone()?.how_to_apply(&container.engine, host))
+        Some(container.standalone()?.describe_apply_steps(&container.engine, host))
     }
 
     /// The text of a file that the unit names.
@@ -218,13 +218,13 @@ impl ConfigState {
     }
 
     /// Joins all doubts into one message.
-    pub fn unreadable(&self) -> Option<String> {
+    pub fn describe_doubts(&self) -> Option<String> {
         let texts: Vec<String> = self.doubts.iter().map(Doubt::to_string).collect();
         (!texts.is_empty()).then(|| texts.join("; "))
     }
 
     /// The first doubt that could hide one of etcd's settings, so that its next start cannot be predicted.
-    pub fn doubt_about_start(&self) -> Option<&Doubt> {
+    pub fn find_doubt_about_start(&self) -> Option<&Doubt> {
         self.doubts.iter().find(|doubt| match &doubt.about {
             About::Nothing => false,
             About::Variable(name) => name.starts_with("ETCD_"),
@@ -233,7 +233,7 @@ impl ConfigState {
     }
 
     /// The first doubt about a line that could set `key`. Such a setting cannot be edited safely.
-    pub fn doubt_about(&self, key: &str) -> Option<&Doubt> {
+    pub fn find_doubt_about(&self, key: &str) -> Option<&Doubt> {
         let variable = env_var_name(key);
         let args_variable = match self.settings.get(key).map(|setting| &setting.from) {
             Some(SettingFrom::ArgsVariable { variable, .. }) => Some(variable),

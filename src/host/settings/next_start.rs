@@ -13,8 +13,8 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::net::IpAddr;
 
-pub use files::{tls_files, uses_certificates};
-pub use listen::{LISTENERS, Listener, SharedPort, excludes};
+pub use files::{list_tls_files, uses_certificates};
+pub use listen::{LISTENERS, Listener, SharedPort, listeners_conflict};
 
 use self::needs::Needs;
 use super::quota::{self, LowQuota};
@@ -25,7 +25,7 @@ use crate::findings::problem::Code;
 
 /// The host's state at the next start, besides the settings.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Ground {
+pub struct StartEnvironment {
     pub data: Option<ResolvedDir>,
     /// The WAL directory, if it is not in the data directory.
     pub log: Option<ResolvedDir>,
@@ -81,7 +81,7 @@ pub struct KnownCluster {
 #[derive(Clone, Copy, Debug)]
 pub struct Start<'a> {
     pub config: &'a ConfigState,
-    pub ground: &'a Ground,
+    pub ground: &'a StartEnvironment,
     pub around: &'a KnownCluster,
     /// The settings of the running etcd. `None`: it is stopped, or they cannot be read.
     pub running: Option<&'a BTreeMap<String, Setting>>,
@@ -101,7 +101,7 @@ impl Start<'_> {
 
     /// Whether a path in the settings is a path on the host, and not one in a container's image.
     fn is_on_host(&self, path: &str) -> bool {
-        self.config.mounts().is_none_or(|container| container.inside(path).is_some())
+        self.config.mounts().is_none_or(|container| container.to_container_path(path).is_some())
     }
 }
 
@@ -140,7 +140,7 @@ impl StartFault {
         Self { outcome: StartOutcome::Fails, place, message, remedy: remedy.into(), check, code }
     }
 
-    pub(crate) fn of(self, check: Check) -> Self {
+    pub(crate) fn with_check(self, check: Check) -> Self {
         Self { check, ..self }
     }
 
@@ -170,11 +170,11 @@ const DATA_DIR: &str = "data-dir";
 const WAL_DIR: &str = "wal-dir";
 
 /// Predicts the next start without comparing it with the settings of a running etcd.
-pub fn judge(config: &ConfigState, ground: &Ground, cluster: &KnownCluster) -> NextStart {
-    judge_start(&Start { config, ground, around: cluster, running: None, overridden: false })
+pub fn predict_without_process(config: &ConfigState, ground: &StartEnvironment, cluster: &KnownCluster) -> NextStart {
+    predict_next_start(&Start { config, ground, around: cluster, running: None, overridden: false })
 }
 
-pub fn judge_start(start: &Start<'_>) -> NextStart {
+pub fn predict_next_start(start: &Start<'_>) -> NextStart {
     let Start { config, ground, around: cluster, .. } = *start;
     let mut faults: Vec<StartFault> = lost::find_fault(start).into_iter().collect();
     if let Some(fault) = access::check_settings_are_readable(start) {
@@ -188,7 +188,7 @@ pub fn judge_start(start: &Start<'_>) -> NextStart {
     faults.extend(check_force_new_cluster(config, cluster));
     faults.extend(check_data_dir(config, ground));
     if let Some(binary) = OldBinary::find(config, ground, cluster) {
-        faults.push(StartFault::fatal(None, binary.to_string(), format!("install etcd {}", binary.needed())));
+        faults.push(StartFault::fatal(None, binary.to_string(), format!("install etcd {}", binary.required_series())));
     }
     faults.extend(check_quota(start));
     faults.extend(check_skipped_version(start));
@@ -224,7 +224,7 @@ pub fn judge_start(start: &Start<'_>) -> NextStart {
     NextStart { outcome: predict_outcome(config, ground, &faults), faults }
 }
 
-fn predict_outcome(config: &ConfigState, ground: &Ground, faults: &[StartFault]) -> StartOutcome {
+fn predict_outcome(config: &ConfigState, ground: &StartEnvironment, faults: &[StartFault]) -> StartOutcome {
     let has = |outcome: StartOutcome| faults.iter().any(|fault| fault.outcome == outcome);
     let has_data = ground.data.as_ref().is_none_or(|data| data.filled);
     match config.value("initial-cluster-state") {
@@ -273,7 +273,7 @@ fn join_names(names: &[String]) -> String {
 }
 
 /// Detects that the next start would look for the data or the WAL in another directory than the one that has them.
-fn check_data_dir(config: &ConfigState, ground: &Ground) -> Option<StartFault> {
+fn check_data_dir(config: &ConfigState, ground: &StartEnvironment) -> Option<StartFault> {
     if let Some(now) = &ground.runs_on {
         let next = ground.data.as_ref();
         if next.is_some_and(|next| next.path == *now) {
@@ -315,7 +315,7 @@ fn check_data_dir(config: &ConfigState, ground: &Ground) -> Option<StartFault> {
     Some(StartFault::fatal(config.locate_setting(DATA_DIR), message, remedy).with_outcome(StartOutcome::Founds))
 }
 
-fn check_wal_dir(config: &ConfigState, ground: &Ground) -> Option<StartFault> {
+fn check_wal_dir(config: &ConfigState, ground: &StartEnvironment) -> Option<StartFault> {
     let next = ground.log.as_ref().map(|log| &log.path);
     if next == ground.logs_to.as_ref() {
         return None;
@@ -342,7 +342,7 @@ pub struct OldBinary {
 }
 
 impl OldBinary {
-    pub fn find(config: &ConfigState, ground: &Ground, cluster: &KnownCluster) -> Option<Self> {
+    pub fn find(config: &ConfigState, ground: &StartEnvironment, cluster: &KnownCluster) -> Option<Self> {
         // With this setting, 3.4 reads the data of 3.5.
         if config.settings.get("next-cluster-version-compatible").is_some_and(|set| is_true(&set.value, &set.from)) {
             return None;
@@ -354,7 +354,7 @@ impl OldBinary {
     }
 
     /// The minor version to install, such as `3.6`.
-    pub fn needed(&self) -> String {
+    pub fn required_series(&self) -> String {
         format!("{}.{}", self.data.major, self.data.minor)
     }
 }
@@ -362,7 +362,7 @@ impl OldBinary {
 impl fmt::Display for OldBinary {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Version { major, minor, .. } = self.installed;
-        write!(out, "etcd {major}.{minor} is installed, but the data needs etcd {}", self.needed())
+        write!(out, "etcd {major}.{minor} is installed, but the data needs etcd {}", self.required_series())
     }
 }
 
@@ -379,7 +379,7 @@ fn check_quota(start: &Start<'_>) -> Option<StartFault> {
 
     let low = LowQuota::find(config, cluster.database_size.or(ground.database_size)?)?;
     let message = format!("{low}, so the cluster would refuse all writes");
-    Some(StartFault::fatal(None, message, low.remedy).of(Check::DatabaseSize))
+    Some(StartFault::fatal(None, message, low.remedy).with_check(Check::DatabaseSize))
 }
 
 /// etcd supports upgrades only from one minor version to the next.
@@ -400,7 +400,7 @@ fn check_skipped_version(start: &Start<'_>) -> Option<StartFault> {
 }
 
 /// Finds flags that keep etcd from starting.
-fn check_flags(config: &ConfigState, ground: &Ground) -> Vec<StartFault> {
+fn check_flags(config: &ConfigState, ground: &StartEnvironment) -> Vec<StartFault> {
     let Some(version) = ground.version.filter(|_| config.value("config-file").is_none()) else {
         return Vec::new();
     };

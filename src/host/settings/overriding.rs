@@ -99,7 +99,7 @@ impl Override {
 }
 
 /// Builds the override for these settings. If that would need a guess, the error has the flags to set by hand.
-pub fn draft(
+pub fn plan_override(
     config: &ConfigState,
     to: OverridePath<'_>,
     settings: &BTreeMap<String, String>,
@@ -109,11 +109,11 @@ pub fn draft(
             return Err(format!("`{key}` cannot be set to `{value}`"));
         }
     }
-    attempt(config, to, settings).map_err(|reason| add_manual_steps(&reason, config, settings))
+    plan_valid_override(config, to, settings).map_err(|reason| add_manual_steps(&reason, config, settings))
 }
 
 /// Builds the override for settings that are known to be valid. The error has only the reason.
-pub fn attempt(
+pub fn plan_valid_override(
     config: &ConfigState,
     to: OverridePath<'_>,
     settings: &BTreeMap<String, String>,
@@ -121,7 +121,7 @@ pub fn attempt(
     if let Some(standalone) = config.container.as_ref().and_then(Container::standalone) {
         return Err(standalone.immutable_reason());
     }
-    if let Some(doubt) = settings.keys().find_map(|key| config.doubt_about(key)) {
+    if let Some(doubt) = settings.keys().find_map(|key| config.find_doubt_about(key)) {
         return Err(doubt.to_string());
     }
 
@@ -257,7 +257,7 @@ impl Override {
 }
 
 fn add_manual_steps(reason: &str, config: &ConfigState, settings: &BTreeMap<String, String>) -> String {
-    if config.container.is_some() && config.not_understood().is_none() {
+    if config.container.is_some() && config.find_doubt_about_all_settings().is_none() {
         let lines = writer::list_manual_edits(config, &settings.iter().collect(), &[]);
         return format!("{reason}. Set by hand, and revert it afterwards:\n{}", lines.join("\n"));
     }
@@ -287,7 +287,7 @@ mod tests {
     }
 
     fn draft_debug_log(config: &ConfigState) -> Override {
-        draft(config, TO, &single("log-level", "debug")).unwrap()
+        plan_override(config, TO, &single("log-level", "debug")).unwrap()
     }
 
     #[test]
@@ -336,7 +336,7 @@ mod tests {
             doubts: vec![Doubt::about_all_settings("the quote after `A=` never ends")],
             ..ConfigState::default()
         };
-        let reason = draft(&config, TO, &single("log-level", "debug")).unwrap_err();
+        let reason = plan_override(&config, TO, &single("log-level", "debug")).unwrap_err();
         assert!(reason.contains("never ends") && reason.contains("--log-level=debug"), "{reason}");
     }
 

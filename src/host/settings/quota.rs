@@ -8,12 +8,12 @@ use crate::base::size::format_bytes;
 pub const SETTING: &str = "quota-backend-bytes";
 
 /// The quota in bytes if none is configured.
-pub const DEFAULT: u64 = 2 << 30;
+pub const DEFAULT_QUOTA: u64 = 2 << 30;
 
 /// The quota in bytes for this value of the setting. A negative value disables the quota, which gives `u64::MAX`.
-pub fn in_force(set: Option<&str>) -> u64 {
+pub fn parse_effective_quota(set: Option<&str>) -> u64 {
     match set.and_then(|value| super::value::parse_integer(value.trim(), true)) {
-        None | Some(0) => DEFAULT,
+        None | Some(0) => DEFAULT_QUOTA,
         Some(set) => u64::try_from(set).unwrap_or(u64::MAX),
     }
 }
@@ -26,7 +26,7 @@ fn double_and_round_up(bytes: u64) -> u64 {
 }
 
 /// The argument of `settings set` that doubles a quota.
-pub fn doubled(quota: u64) -> String {
+pub fn format_doubled_argument(quota: u64) -> String {
     format_argument(double_and_round_up(quota))
 }
 
@@ -66,8 +66,8 @@ pub struct LowQuota {
 
 impl LowQuota {
     pub fn find(config: &ConfigState, database_size: u64) -> Option<Self> {
-        let quota = in_force(config.value(SETTING));
-        if database_size < quota || config.doubt_about(SETTING).is_some() {
+        let quota = parse_effective_quota(config.value(SETTING));
+        if database_size < quota || config.find_doubt_about(SETTING).is_some() {
             return None;
         }
         Some(Self { quota, database_size, remedy: describe_raise(config, database_size) })
@@ -83,13 +83,13 @@ impl fmt::Display for LowQuota {
 
 #[cfg(test)]
 mod tests {
-    use super::in_force;
+    use super::parse_effective_quota;
 
     #[test]
     fn zero_is_the_default_and_a_negative_number_is_no_quota() {
         let cases = [(None, 2 << 30), (Some("0"), 2 << 30), (Some(" 8589934592 "), 8 << 30), (Some("-1"), u64::MAX)];
         for (set, quota) in cases {
-            assert_eq!(in_force(set), quota, "{set:?}");
+            assert_eq!(parse_effective_quota(set), quota, "{set:?}");
         }
     }
 }

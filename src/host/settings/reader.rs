@@ -275,7 +275,7 @@ pub(super) fn resolve_settings(
     let Some(mut path) = settings.get("config-file").cloned() else {
         return ResolvedSettings { settings, config_file: None, doubt: None };
     };
-    if let Some(host_path) = container.and_then(|container| container.outside(&path.value)) {
+    if let Some(host_path) = container.and_then(|container| container.to_host_path(&path.value)) {
         path.value = host_path;
     }
 

@@ -143,7 +143,7 @@ pub(super) fn is_unsupported(flag: &str, setting: &Setting, version: Version) ->
 ///
 /// # Errors
 /// A security setting has no equivalent in that version.
-pub fn for_version(config: &ConfigState, to: Version) -> Result<WantedSettings, String> {
+pub fn plan_for_version(config: &ConfigState, to: Version) -> Result<WantedSettings, String> {
     let mut wanted = WantedSettings::default();
     let mut new_gates = Vec::new();
     for (key, setting) in &config.settings {
@@ -231,7 +231,7 @@ fn describe_with_location(config: &ConfigState, key: &str) -> String {
 }
 
 /// The configuration as it will be after these edits.
-pub fn after(config: &ConfigState, wanted: &WantedSettings, edits: &[Edit]) -> ConfigState {
+pub fn predict_config(config: &ConfigState, wanted: &WantedSettings, edits: &[Edit]) -> ConfigState {
     let mut next = config.clone();
     for edit in edits {
         for file in next.files.iter_mut().filter(|file| file.target == edit.path) {

@@ -28,12 +28,12 @@ impl TlsSide {
 }
 
 /// Searches the flags and the config file.
-pub fn tls_file<'a>(settings: &'a BTreeMap<String, Setting>, side: TlsSide, file: &str) -> Option<&'a str> {
+pub fn find_tls_file<'a>(settings: &'a BTreeMap<String, Setting>, side: TlsSide, file: &str) -> Option<&'a str> {
     Some(find_tls_setting(settings, side, file)?.value.as_str())
 }
 
 /// Whether a boolean TLS setting is on, in any spelling that etcd accepts.
-pub fn tls_switch(settings: &BTreeMap<String, Setting>, side: TlsSide, name: &str) -> bool {
+pub fn is_tls_option_on(settings: &BTreeMap<String, Setting>, side: TlsSide, name: &str) -> bool {
     find_tls_setting(settings, side, name).is_some_and(|setting| is_true(&setting.value, &setting.from))
 }
 
@@ -43,7 +43,7 @@ fn find_tls_setting<'a>(settings: &'a BTreeMap<String, Setting>, side: TlsSide, 
 }
 
 /// Whether etcd's certificate for clients or for peers has no trusted CA, so that only its key identifies it.
-pub fn known_by_key(settings: &BTreeMap<String, Setting>, side: TlsSide) -> bool {
-    let file = |file| tls_file(settings, side, file);
-    tls_switch(settings, side, "auto-tls") || file("cert-file").is_some() && file("trusted-ca-file").is_none()
+pub fn is_identified_by_key(settings: &BTreeMap<String, Setting>, side: TlsSide) -> bool {
+    let file = |file| find_tls_file(settings, side, file);
+    is_tls_option_on(settings, side, "auto-tls") || file("cert-file").is_some() && file("trusted-ca-file").is_none()
 }

@@ -31,7 +31,7 @@ impl<'a> Known<'a> {
 
 impl ConfigState {
     /// Finds a reason why no setting can be relied on.
-    pub fn not_understood(&self) -> Option<&Doubt> {
+    pub fn find_doubt_about_all_settings(&self) -> Option<&Doubt> {
         self.doubts.iter().find(|doubt| doubt.about == About::Anything)
     }
 
@@ -40,7 +40,8 @@ impl ConfigState {
         let value = self.value(key);
         // Other doubts about one setting only keep etcdops from editing it.
         let is_expanded_later = value.is_some_and(|value| value.contains(['$', '`', '%']));
-        let doubt = self.not_understood().or_else(|| self.doubt_about(key).filter(|_| is_expanded_later));
+        let doubt =
+            self.find_doubt_about_all_settings().or_else(|| self.find_doubt_about(key).filter(|_| is_expanded_later));
         doubt.map_or_else(|| Known::of(value), Known::NotUnderstood)
     }
 }

@@ -51,17 +51,17 @@ impl UnitPaths {
 
         let writable = [words("ReadWritePaths"), words("ReadWriteDirectories")].concat();
         let writable = writable.iter().filter_map(|word| {
-            let path = resolve(None, word.trim_start_matches(['-', '+']))?;
+            let path = resolve_path(None, word.trim_start_matches(['-', '+']))?;
             Some(WritablePath { path, is_optional: word.starts_with('-') })
         });
         let managed = MANAGED.iter().flat_map(|(key, base)| {
             // An entry may name a symbolic link after a colon.
-            words(key).into_iter().filter_map(move |word| resolve(Some(base), word.split(':').next()?))
+            words(key).into_iter().filter_map(move |word| resolve_path(Some(base), word.split(':').next()?))
         });
         let working = last("WorkingDirectory").unwrap_or_else(|| "/".to_owned());
 
         Self {
-            working: expand(working.trim_start_matches('-')).and_then(|path| resolve(None, &path)),
+            working: expand(working.trim_start_matches('-')).and_then(|path| resolve_path(None, &path)),
             writable: writable.collect(),
             managed: managed.collect(),
             group: last("Group").and_then(|group| expand(&group)),
@@ -72,7 +72,7 @@ impl UnitPaths {
 
 /// Makes `path` absolute, without `.` and extra slashes. Fails if it is relative to an unknown directory, or has a `..`,
 /// whose meaning depends on symbolic links.
-pub fn resolve(base: Option<&str>, path: &str) -> Option<String> {
+pub fn resolve_path(base: Option<&str>, path: &str) -> Option<String> {
     let base = if path.starts_with('/') { "" } else { base? };
     let parts = base.split('/').chain(path.split('/'));
     let parts: Vec<&str> = parts.filter(|part| !matches!(*part, "" | ".")).collect();

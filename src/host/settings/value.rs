@@ -53,13 +53,15 @@ impl Kind {
                 (bytes.map(|bytes| bytes.to_string()), "a size of at least 1KiB, such as 512MiB or 8GiB".to_owned())
             }
             Self::Milliseconds => {
-                let whole = || nanoseconds(text).filter(|length| length.is_multiple_of(MILLISECOND));
+                let whole = || parse_duration_nanos(text).filter(|length| length.is_multiple_of(MILLISECOND));
                 let length = number.or_else(|| Some(whole()? / MILLISECOND)).filter(|length| *length > 0);
                 (length.map(|length| length.to_string()), "milliseconds, or a duration such as 2s".to_owned())
             }
-            Self::Duration => (as_typed(nanoseconds(text).is_some()), "a duration such as 30s or 1h30m".to_owned()),
+            Self::Duration => {
+                (as_typed(parse_duration_nanos(text).is_some()), "a duration such as 30s or 1h30m".to_owned())
+            }
             Self::Retention => (
-                number.map(|number| number.to_string()).or_else(|| as_typed(nanoseconds(text).is_some())),
+                number.map(|number| number.to_string()).or_else(|| as_typed(parse_duration_nanos(text).is_some())),
                 "a duration such as 30m or 72h, or a number of revisions".to_owned(),
             ),
             Self::Choice(choices) => (
@@ -73,8 +75,8 @@ impl Kind {
     }
 
     /// The value of a flag as a configuration file needs it.
-    pub fn in_file(self, value: &str) -> String {
-        let length = nanoseconds(value).filter(|_| self == Self::Duration);
+    pub fn format_for_config_file(self, value: &str) -> String {
+        let length = parse_duration_nanos(value).filter(|_| self == Self::Duration);
         length.map_or_else(|| value.to_owned(), |length| length.to_string())
     }
 
@@ -88,7 +90,7 @@ impl Kind {
                 return parse_integer(value, is_in_file).map_or_else(|| value.to_owned(), |number| number.to_string());
             }
             Self::Duration if is_in_file => value.parse().ok(),
-            Self::Duration | Self::Retention => nanoseconds(value),
+            Self::Duration | Self::Retention => parse_duration_nanos(value),
             _ => None,
         };
         length.map_or_else(|| value.to_owned(), format_duration)
@@ -99,7 +101,7 @@ impl Kind {
         const BOOLEANS: [&str; 12] = ["1", "t", "T", "true", "True", "TRUE", "0", "f", "F", "false", "False", "FALSE"];
         let value = setting.value.as_str();
         let is_in_file = matches!(setting.from, SettingFrom::ConfigFile(_));
-        let is_duration = || nanoseconds(&value.trim_start_matches(['+', '-']).replace('µ', "u")).is_some();
+        let is_duration = || parse_duration_nanos(&value.trim_start_matches(['+', '-']).replace('µ', "u")).is_some();
         let (is_valid, form) = match self {
             Self::Choice(choices) => {
                 return (!choices.contains(&value)).then(|| format!("one of {}", choices.join(", ")));
@@ -117,7 +119,7 @@ impl Kind {
     }
 
     /// A value for `settings set`. A size gets a unit if that represents it exactly.
-    pub fn typed(self, value: &str) -> String {
+    pub fn format_for_command(self, value: &str) -> String {
         let short = self.display(value).replace(' ', "");
         if self.parse(&short).as_deref() == Ok(value) { short } else { value.to_owned() }
     }
@@ -168,7 +170,7 @@ fn is_listen_url(url: &str) -> bool {
 }
 
 /// Parses a Go duration that is not negative.
-pub fn nanoseconds(text: &str) -> Option<u64> {
+pub fn parse_duration_nanos(text: &str) -> Option<u64> {
     if text == "0" {
         return Some(0);
     }
@@ -235,10 +237,10 @@ mod tests {
 
     #[test]
     fn a_configuration_file_has_durations_in_nanoseconds() {
-        let value = Kind::Duration.in_file("90s");
+        let value = Kind::Duration.format_for_config_file("90s");
         assert_eq!(value, "90000000000");
         let setting = Setting { value, from: SettingFrom::ConfigFile("/etc/etcd.yaml".to_owned()) };
         assert_eq!(Kind::Duration.normalize(&setting), "90s");
-        assert_eq!(Kind::Retention.in_file("1h"), "1h");
+        assert_eq!(Kind::Retention.format_for_config_file("1h"), "1h");
     }
 }

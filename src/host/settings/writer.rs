@@ -47,7 +47,7 @@ pub struct Refused {
 }
 
 /// Returns no edits if everything is already as wanted.
-pub fn edits(unit: &str, config: &ConfigState, wanted: &WantedSettings) -> Result<Vec<Edit>, Refused> {
+pub fn plan_edits(unit: &str, config: &ConfigState, wanted: &WantedSettings) -> Result<Vec<Edit>, Refused> {
     let by_key: BTreeMap<String, String> =
         wanted.set.iter().map(|(flag, value)| (config.key_for(flag), value.clone())).collect_map();
     let differing: BTreeMap<&String, &String> =
@@ -74,7 +74,7 @@ pub fn edits(unit: &str, config: &ConfigState, wanted: &WantedSettings) -> Resul
     }
     // Doubts about other settings are no reason to refuse.
     let mut keys = unwanted.iter().copied().chain(differing.keys().copied());
-    if let Some(doubt) = keys.find_map(|key| config.doubt_about(key)) {
+    if let Some(doubt) = keys.find_map(|key| config.find_doubt_about(key)) {
         return Err(refuse(doubt.to_string()));
     }
 

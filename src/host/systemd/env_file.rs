@@ -308,7 +308,7 @@ pub fn find_line(text: &str, name: &str) -> Option<usize> {
 }
 
 /// The last assignment wins.
-pub fn value(text: &str, name: &str) -> Option<String> {
+pub fn find_value(text: &str, name: &str) -> Option<String> {
     read(text).last_assignment(name).map(|assignment| assignment.value.clone())
 }
 

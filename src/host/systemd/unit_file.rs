@@ -224,7 +224,7 @@ pub fn quote_assignment(name: &str, value: &str) -> String {
 }
 
 /// Removes every assignment of a variable from `Environment=`, and keeps the old text in a comment above.
-pub fn take_variable_out(text: &str, name: &str) -> Option<String> {
+pub fn remove_variable(text: &str, name: &str) -> Option<String> {
     let mut changed = text.to_owned();
     while let Some(UnitVariable { directive, word, .. }) = find_variable(&changed, name) {
         let comment = format!("# Environment={}\n", directive.value.get(word.start..word.end)?.replace('\\', " "));

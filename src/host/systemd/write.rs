@@ -2,12 +2,12 @@
 
 /// Quotes a word of `ExecStart=`, so that systemd passes it on unchanged. Fails on a line break or NUL, which a unit file
 /// cannot represent.
-pub fn argument(word: &str) -> Option<String> {
-    assignment(word).map(|word| word.replace('$', "$$"))
+pub fn quote_argument(word: &str) -> Option<String> {
+    quote_environment_word(word).map(|word| word.replace('$', "$$"))
 }
 
 /// Quotes a word of `Environment=`, where `$` has no special meaning. Fails on a line break or NUL.
-pub fn assignment(word: &str) -> Option<String> {
+pub fn quote_environment_word(word: &str) -> Option<String> {
     if word.contains(['\n', '\r', '\0']) {
         return None;
     }
@@ -21,13 +21,13 @@ pub fn assignment(word: &str) -> Option<String> {
 }
 
 /// Only `%` has a special meaning in `Description=`.
-pub fn prose(text: &str) -> String {
+pub fn escape_description(text: &str) -> String {
     let clean: String = text.chars().filter(|c| !c.is_control()).collect();
     clean.replace('%', "%%")
 }
 
 /// Escapes a part of a unit's name. Different texts give different names.
-pub fn name_part(text: &str) -> String {
+pub fn escape_name_part(text: &str) -> String {
     let mut out = String::new();
     for byte in text.bytes() {
         if byte.is_ascii_alphanumeric() || b"_.-:".contains(&byte) {
@@ -60,20 +60,20 @@ mod tests {
 
     #[test]
     fn only_special_characters_are_quoted_or_escaped() {
-        assert_eq!(argument("/usr/bin/etcdops").unwrap(), "/usr/bin/etcdops");
-        assert_eq!(argument("--yes").unwrap(), "\"--yes\"");
-        assert_eq!(argument("a b%h$HOME\"\\").unwrap(), r#""a b%%h$$HOME\"\\""#);
-        assert_eq!(assignment("X=$a").unwrap(), "\"X=$a\"");
-        assert_eq!(argument("").unwrap(), "\"\"");
-        assert_eq!(argument("a\nb"), None);
-        assert_eq!(name_part("prod-1"), "prod-1");
-        assert_eq!(name_part("a b/c%"), r"a\x20b\x2fc\x25");
+        assert_eq!(quote_argument("/usr/bin/etcdops").unwrap(), "/usr/bin/etcdops");
+        assert_eq!(quote_argument("--yes").unwrap(), "\"--yes\"");
+        assert_eq!(quote_argument("a b%h$HOME\"\\").unwrap(), r#""a b%%h$$HOME\"\\""#);
+        assert_eq!(quote_environment_word("X=$a").unwrap(), "\"X=$a\"");
+        assert_eq!(quote_argument("").unwrap(), "\"\"");
+        assert_eq!(quote_argument("a\nb"), None);
+        assert_eq!(escape_name_part("prod-1"), "prod-1");
+        assert_eq!(escape_name_part("a b/c%"), r"a\x20b\x2fc\x25");
     }
 
     #[test]
     fn escapes_in_an_instance_name_are_reverted_and_dashes_are_kept() {
         for name in ["tools-k8s", "a+b@c", "zürich-1", "100%"] {
-            assert_eq!(unescape_name_part(&name_part(name)), name);
+            assert_eq!(unescape_name_part(&escape_name_part(name)), name);
         }
         assert_eq!(unescape_name_part(r"tools\x2dk8s"), "tools-k8s");
         for invalid in [r"a\x", r"a\xzz", r"a\xff", r"a\x1ü"] {
@@ -85,7 +85,7 @@ mod tests {
         /// Our parser follows systemd's word splitting, but leaves `%` escapes in place.
         #[test]
         fn quoted_arguments_are_read_back_unchanged(words in proptest::collection::vec("[^\n\r\0]{0,20}", 0..4)) {
-            let line: Vec<String> = words.iter().filter_map(|word| argument(word)).collect();
+            let line: Vec<String> = words.iter().filter_map(|word| quote_argument(word)).collect();
             let exec = ExecStart { prefixes: "", command: &line.join(" ") };
             let read = exec.expand_arguments(&std::collections::BTreeMap::new()).unwrap();
             let texts: Vec<String> = read.into_iter().map(|Argument { text, .. }| text.replace("%%", "%")).collect();

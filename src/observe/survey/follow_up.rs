@@ -6,7 +6,7 @@ use crate::cluster::member::Member;
 use crate::cluster::model::quorum_size;
 use crate::cluster::url_policy::UrlPolicy;
 use crate::cluster::version::Version;
-use crate::host::settings::quota::DEFAULT;
+use crate::host::settings::quota::DEFAULT_QUOTA;
 use crate::observe::Depth;
 use crate::observe::responses::{EndpointQuery, EndpointResponses};
 use crate::observe::separate_clusters::have_same_ids;
@@ -60,7 +60,7 @@ impl Survey<'_> {
     fn query_quota_if_needed(&mut self, endpoint: usize) {
         let decides = |status: &EndpointStatus| {
             let is_full = status.errors.iter().flatten().any(|error| error.contains("NOSPACE"));
-            status.db_quota.is_none() && (is_full || status.db_size >= DEFAULT / 2)
+            status.db_quota.is_none() && (is_full || status.db_size >= DEFAULT_QUOTA / 2)
         };
         if self.responses.endpoints[endpoint].status_ok().is_some_and(decides) {
             self.send(endpoint, EndpointQuery::Quota, self.short_timeout());

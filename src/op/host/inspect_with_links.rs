@@ -9,7 +9,7 @@ use crate::base::frame::Frame;
 use crate::cluster::host::Host;
 use crate::cluster::inventory::address::parse_url;
 use crate::host::service::{LinkFault, PeerLinkState, PeerReply, ServiceState};
-use crate::host::settings::tls::{TlsSide, tls_file};
+use crate::host::settings::tls::{TlsSide, find_tls_file};
 
 /// With less time than this, a peer that does not respond gets no second attempt.
 const TIME_FOR_RETRY: Duration = Duration::from_secs(8);
@@ -105,7 +105,7 @@ fn parse_link(url: &str, line: &str, service: &ServiceState) -> Option<PeerLinkS
     let files = fields.next()?;
     let resolved = fields.next()?;
     let probe = Probe::parse(fields.next()?)?;
-    let has_certificate = tls_file(&service.settings, TlsSide::Peer, "cert-file").is_some();
+    let has_certificate = find_tls_file(&service.settings, TlsSide::Peer, "cert-file").is_some();
     let lacks_files = files != "own" && (has_certificate || service.process.read_error.is_some());
     let reply = match probe.reply(parse_url(url)?.is_https) {
         PeerReply::Failed(LinkFault::Rejected | LinkFault::SourceAddress(_)) if lacks_files => PeerReply::Connected,

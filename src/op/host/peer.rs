@@ -4,7 +4,7 @@ use super::peer_probe::Probe;
 use super::script::ScriptVariables;
 use crate::base::frame::Frame;
 use crate::host::service::{LinkFault, PeerReply, ServiceState};
-use crate::host::settings::tls::{TlsSide, tls_file, tls_switch};
+use crate::host::settings::tls::{TlsSide, find_tls_file, is_tls_option_on};
 
 /// The level to which a peer connection was verified.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -77,11 +77,11 @@ pub(super) fn parse_response(records: &Frame) -> PeerState {
 /// The script variables for testing a connection with the same user and TLS settings as the host's etcd.
 pub(super) fn script_variables(service: &ServiceState, tls: bool, end: ConnectionSide) -> ScriptVariables {
     let settings = &service.config.settings;
-    let set = |name: &str| tls_file(settings, TlsSide::Peer, name).unwrap_or_default().to_owned();
+    let set = |name: &str| find_tls_file(settings, TlsSide::Peer, name).unwrap_or_default().to_owned();
     let prefix = if end == ConnectionSide::Client && !set("client-cert-file").is_empty() { "client-" } else { "" };
     let mut variables = vec![("user", service.unit.user.clone().unwrap_or_default())];
     let cert = set(&format!("{prefix}cert-file"));
-    let mode = match (tls, cert.is_empty(), tls_switch(settings, TlsSide::Peer, "auto-tls")) {
+    let mode = match (tls, cert.is_empty(), is_tls_option_on(settings, TlsSide::Peer, "auto-tls")) {
         (false, ..) | (true, true, true) => "plain",
         (true, false, _) => "tls",
         (true, true, false) => "none",
@@ -92,7 +92,7 @@ pub(super) fn script_variables(service: &ServiceState, tls: bool, end: Connectio
     variables.push(("key", file(set(&format!("{prefix}key-file")))));
     let ca = file(set("trusted-ca-file"));
     // If a CA is set, etcd always requires a client certificate.
-    let asks = !ca.is_empty() || tls_switch(settings, TlsSide::Peer, "client-cert-auth");
+    let asks = !ca.is_empty() || is_tls_option_on(settings, TlsSide::Peer, "client-cert-auth");
     variables.push(("ca", ca));
     variables.push(("ask", if asks { "yes" } else { "no" }.to_owned()));
     variables

@@ -7,7 +7,7 @@ use crate::base::frame::Frame;
 use crate::cluster::host::Host;
 use crate::cluster::inventory::address::{Address, parse_url};
 use crate::host::service::ServiceState;
-use crate::host::settings::next_start::{LISTENERS, excludes};
+use crate::host::settings::next_start::{LISTENERS, listeners_conflict};
 
 #[derive(Clone, Debug, PartialEq)]
 pub struct PeerListen {
@@ -52,7 +52,7 @@ fn free_address(PeerListen { address, port, .. }: &PeerListen, service: &Service
     let wanted = Address { is_https: false, host: address.clone(), port: *port };
     let urls =
         LISTENERS.iter().flat_map(|listener| service.setting(listener.key).unwrap_or(listener.default).split(','));
-    let is_taken = urls.filter_map(parse_url).any(|place| excludes(&place, &wanted));
+    let is_taken = urls.filter_map(parse_url).any(|place| listeners_conflict(&place, &wanted));
     let is_own = service.start_environment.addresses.as_ref().is_some_and(|own| own.contains(&ip));
     (is_own && !is_taken).then(|| wanted.host_and_port())
 }

@@ -9,7 +9,7 @@ use crate::base::frame::Frame;
 use crate::cluster::host::Host;
 use crate::cluster::inventory::address::parse_url;
 use crate::host::service::ServiceState;
-use crate::host::settings::called::FOR_PEERS;
+use crate::host::settings::called::LISTEN_PEER_URLS;
 
 /// The address to which Debian resolves the host's own name.
 const HOSTNAME_LOOPBACK: &str = "127.0.1.1";
@@ -58,7 +58,8 @@ impl HostQuery for PeerReach {
 /// would not reach the other member.
 fn own_addresses(op: &PeerReach, service: &ServiceState) -> String {
     let PeerReach { port, retry_refused: true, .. } = op else { return String::new() };
-    let listeners = service.setting(FOR_PEERS).unwrap_or_default().split(',').filter_map(|url| parse_url(url.trim()));
+    let listeners =
+        service.setting(LISTEN_PEER_URLS).unwrap_or_default().split(',').filter_map(|url| parse_url(url.trim()));
     let mut own = Vec::new();
     for listener in listeners.filter(|listener| listener.port == *port) {
         if listener.host.parse::<IpAddr>().is_ok_and(|address| address.is_unspecified()) {
@@ -81,7 +82,7 @@ mod tests {
         let own = |listens: &str, retry_refused: bool| {
             let setting = Setting { value: listens.to_owned(), from: SettingFrom::Flag };
             let mut service =
-                ServiceState { settings: [(FOR_PEERS.to_owned(), setting)].into(), ..ServiceState::default() };
+                ServiceState { settings: [(LISTEN_PEER_URLS.to_owned(), setting)].into(), ..ServiceState::default() };
             service.start_environment.addresses = Some(vec!["127.0.0.1".parse().unwrap(), "10.0.0.2".parse().unwrap()]);
             let address = "10.0.0.2".to_owned();
             own_addresses(&PeerReach { address, port: 2380, tls: true, retry_refused }, &service)

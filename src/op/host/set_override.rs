@@ -8,7 +8,7 @@ use super::{Inspection, ManualContext, Op};
 use crate::base::frame::encode_base64;
 use crate::cluster::host::Host;
 use crate::host::service::{Intent, ServiceState, override_conflict, override_target};
-use crate::host::settings::overriding::{ChangedCopy, draft};
+use crate::host::settings::overriding::{ChangedCopy, plan_override};
 
 #[derive(Clone, Debug, PartialEq)]
 pub struct SetOverride {
@@ -35,7 +35,7 @@ impl Op for SetOverride {
             return Err(reason);
         }
         let to = override_target(host, name);
-        let draft = draft(&service.config, to, settings)?;
+        let draft = plan_override(&service.config, to, settings)?;
         let encoded = |text: &str| encode_base64(text.as_bytes());
         let lines: Vec<String> = settings.iter().map(|(key, value)| format!("{key}={value}")).collect();
         let mut variables = vec![

@@ -194,7 +194,7 @@ fn find_ca_key(
 /// Whether `NAME=VALUE` is an attempt to turn TLS on by hand in a cluster without it.
 pub fn is_enabling_tls(assignment: &str, cluster: &ClusterConfig) -> bool {
     let Some((name, value)) = assignment.split_once('=') else { return false };
-    let is_about_tls = match catalog::structural(&flag_name(name)) {
+    let is_about_tls = match catalog::find_structural(&flag_name(name)) {
         Some(Structural::Certificates) => true,
         Some(Structural::ClientUrls | Structural::PeerUrls) => value.contains("https://"),
         _ => false,

@@ -64,7 +64,7 @@ pub(super) fn plan_tls_setup(
     let lacks_tls =
         |side: &Side| side.url(context).is_some_and(|url| url.starts_with("https:")) && !side.is_configured(config);
     let sides: Vec<Side> = [Side::Peer, Side::Client].into_iter().filter(lacks_tls).collect();
-    if sides.is_empty() || !config.exists || config.doubt_about_start().is_some() {
+    if sides.is_empty() || !config.exists || config.find_doubt_about_start().is_some() {
         return Ok(None);
     }
 

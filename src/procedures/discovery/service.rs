@@ -3,7 +3,7 @@
 use super::hosts::FoundHost;
 use crate::cluster::host::Service;
 use crate::cluster::inventory::address::parse_url;
-use crate::host::misplaced::{ports_in, runs_another};
+use crate::host::misplaced::{parse_url_ports, runs_other_etcd};
 use crate::host::service::ServiceState;
 use crate::host::service::identity::{Identity, MemberUrls, Server, ServiceName};
 
@@ -76,9 +76,9 @@ fn of_running(listed: &Service, found: &FoundHost) -> Option<Choice> {
     let member = found.member.as_ref()?;
     let service = found.service.as_deref()?;
     let Some(server) = service.server_at(&MemberUrls::new(&member.peer_urls, &member.client_urls)) else {
-        let ports = ports_in(member.peer_urls.iter().chain(&member.client_urls));
+        let ports = parse_url_ports(member.peer_urls.iter().chain(&member.client_urls));
         let has_server = service.identity.servers.iter().any(|server| server.is_own);
-        return (has_server && !runs_another(service, &ports)).then_some(Choice::Keep);
+        return (has_server && !runs_other_etcd(service, &ports)).then_some(Choice::Keep);
     };
     if service.runs(listed, server) {
         return Some(Choice::Keep);

@@ -9,7 +9,7 @@ use crate::base::sort::StableSort;
 use crate::cluster::certificate::path::allows_clients;
 use crate::cluster::certificate::{Certificate, chains_to, decode_pem, encode_pem};
 use crate::host::service::ServiceState;
-use crate::host::settings::tls::{TlsSide, tls_file, tls_switch};
+use crate::host::settings::tls::{TlsSide, find_tls_file, is_tls_option_on};
 
 /// The most that is read of a file. A system's CA bundle is smaller.
 pub(crate) const LARGEST: u64 = 1024 * 1024;
@@ -66,7 +66,7 @@ pub(crate) struct Search<'a, R> {
 
 impl<R: AsyncFn(&str, u64) -> Option<Vec<u8>>> Search<'_, R> {
     fn setting(&self, side: TlsSide, name: &str) -> Option<String> {
-        tls_file(&self.service.settings, side, name).map(str::to_owned)
+        find_tls_file(&self.service.settings, side, name).map(str::to_owned)
     }
 
     /// etcdctl has one name for API 3 and one for API 2.
@@ -82,7 +82,7 @@ impl<R: AsyncFn(&str, u64) -> Option<Vec<u8>>> Search<'_, R> {
         if is_absolute {
             places.push(path.to_owned());
         }
-        if let Some(mounted) = self.service.config.mounts().and_then(|container| container.outside(path)) {
+        if let Some(mounted) = self.service.config.mounts().and_then(|container| container.to_host_path(path)) {
             places.push(mounted);
         }
         if let Some(pid) = self.service.process.main_pid
@@ -121,13 +121,13 @@ impl<R: AsyncFn(&str, u64) -> Option<Vec<u8>>> Search<'_, R> {
 
     /// etcd asks for a client certificate as soon as it has a trusted CA, even without `client-cert-auth`.
     pub(crate) fn requires_certificate(&self) -> bool {
-        self.client_ca().is_some() || tls_switch(&self.service.settings, TlsSide::Client, "client-cert-auth")
+        self.client_ca().is_some() || is_tls_option_on(&self.service.settings, TlsSide::Client, "client-cert-auth")
     }
 
     async fn server_certificate(&self) -> Option<CertificateFile> {
         let generated = || {
             let directory = self.service.storage.data_dir.as_ref()?;
-            tls_switch(&self.service.settings, TlsSide::Client, "auto-tls")
+            is_tls_option_on(&self.service.settings, TlsSide::Client, "auto-tls")
                 .then(|| format!("{directory}/fixtures/client/cert.pem"))
         };
         self.certificates(&self.setting(TlsSide::Client, "cert-file").or_else(generated)?).await

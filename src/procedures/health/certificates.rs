@@ -16,8 +16,8 @@ use crate::cluster::observed::{MemberHealth, MemberState, Observed};
 use crate::findings::problem::{Code, Problem, critical, warning};
 use crate::findings::{Check, CheckResult};
 use crate::host::service::ServiceState;
-use crate::host::settings::next_start::tls_files;
-use crate::host::settings::tls::{TlsSide, tls_file};
+use crate::host::settings::next_start::list_tls_files;
+use crate::host::settings::tls::{TlsSide, find_tls_file};
 use crate::procedures::certs::listing::replace_ca_command;
 
 /// How long before its expiry a certificate is reported.
@@ -76,7 +76,7 @@ impl Peer<'_> {
     }
 
     fn peer_setting(&self, name: &str) -> Option<&str> {
-        tls_file(&self.service.config.settings, TlsSide::Peer, name)
+        find_tls_file(&self.service.config.settings, TlsSide::Peer, name)
     }
 
     /// The host of the peer URL, if the next start has another peer certificate that is not valid for it.
@@ -129,7 +129,8 @@ impl Peer<'_> {
 
     /// The expiry and the path of each certificate that etcd or the API server relies on, and its subject if it is a CA.
     fn file_ends(&self) -> Vec<(Timestamp, &str, Option<String>)> {
-        let used = tls_files(&self.service.config).filter(|(key, _)| self.uses_peer_tls() || !key.starts_with("peer-"));
+        let used =
+            list_tls_files(&self.service.config).filter(|(key, _)| self.uses_peer_tls() || !key.starts_with("peer-"));
         let mut ends = Vec::new();
         let mut chains = Vec::new();
         for (key, path) in used.filter(|(key, _)| !key.ends_with("key-file")) {
@@ -151,7 +152,7 @@ impl Peer<'_> {
         }
 
         for (side, path, pem) in chains {
-            let bundle_path = tls_file(&self.service.config.settings, side, "trusted-ca-file").unwrap_or_default();
+            let bundle_path = find_tls_file(&self.service.config.settings, side, "trusted-ca-file").unwrap_or_default();
             let bundle = self.certificates(bundle_path).unwrap_or_default();
             if let Some(ca) = find_limiting_ca(&decode_pem(pem), &decode_pem(bundle)) {
                 let path = if Certificate::all_from_pem(bundle).contains(&ca) { bundle_path } else { path };

@@ -45,7 +45,7 @@ fn has_no_compactor(service: &ServiceState) -> bool {
     let is_kubernetes = matches!(service.kind, ServiceKind::StaticPod | ServiceKind::K3s)
         || service.traces.kubeadm
         || !service.kubernetes.api_server_endpoints.is_empty();
-    let is_known = service.process.read_error.is_none() && service.config.not_understood().is_none();
+    let is_known = service.process.read_error.is_none() && service.config.find_doubt_about_all_settings().is_none();
     let retention = service.setting("auto-compaction-retention").unwrap_or_default();
     is_known && !is_kubernetes && !retention.contains(|digit: char| ('1'..='9').contains(&digit))
 }
@@ -62,7 +62,7 @@ pub(super) fn check(evidence: &Evidence, hosts: &[(String, ServiceState)]) -> Op
             compacted: to_integer(evidence.metrics.get(&state.endpoint)?.value(COMPACT_REVISION)?),
             keys: evidence.key_count().unwrap_or(0),
             in_use: state.db_size_in_use.or(state.db_size)?,
-            quota: state.db_quota.unwrap_or(quota::DEFAULT),
+            quota: state.db_quota.unwrap_or(quota::DEFAULT_QUOTA),
         })
     });
     let history = history.filter(|history| history.keeps_growing())?;

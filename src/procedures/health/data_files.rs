@@ -53,7 +53,7 @@ fn problem(lost: &[Lost<'_>], observed: &Observed) -> Problem {
     let (runs, it) = if hosts.len() == 1 { ("runs", "it") } else { ("run", "them") };
     let displaced = lost
         .iter()
-        .filter_map(|one| Some((one.host, one.service.start_environment.needs.stored.as_ref()?.displaced()?)));
+        .filter_map(|one| Some((one.host, one.service.start_environment.needs.stored.as_ref()?.find_displaced()?)));
     let displaced: Vec<_> = displaced.collect();
     let state = if displaced.len() == lost.len() { "moved or hidden" } else { "deleted" };
     let text =

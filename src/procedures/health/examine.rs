@@ -320,7 +320,7 @@ fn with_services(mut evidence: Evidence, hosts: &[(String, ServiceState)]) -> Ev
     // The remedy for a split cluster needs the settings of the member that is kept.
     let is_split = evidence.separate_clusters.iter().any(|separate| separate.has_same_ids);
     for (host, service) in hosts {
-        let configured = service.setting(quota::SETTING).map(|value| quota::in_force(Some(value)));
+        let configured = service.setting(quota::SETTING).map(|value| quota::parse_effective_quota(Some(value)));
         for state in evidence.observed.members.iter_mut().filter(|state| state.host.as_ref() == Some(host)) {
             state.db_quota = state.db_quota.or(configured);
         }

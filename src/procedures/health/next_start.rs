@@ -12,7 +12,7 @@ use crate::cluster::observed::{LastKnownState, Observed};
 use crate::cluster::version::Version;
 use crate::findings::problem::{Code, Problem, notice, warning};
 use crate::findings::{Check, CheckResult, Gap, Outcome, Report};
-use crate::host::misplaced::{Homes, Misplaced};
+use crate::host::misplaced::{Misplaced, PlacementCheck};
 use crate::host::service::ServiceState;
 use crate::host::settings::Doubt;
 use crate::host::settings::next_start::{KnownCluster, StartFault, StartOutcome};
@@ -71,9 +71,9 @@ pub fn problems(cluster: &ClusterConfig, found: &[UnitOnHost], observed: &Observ
 
 fn misplaced(cluster: &ClusterConfig, observed: &Observed, hosts: &[UnitOnHost]) -> Vec<Misplaced> {
     let before = LastKnownState::default();
-    let homes = Homes::new(cluster, observed, &before);
+    let homes = PlacementCheck::new(cluster, observed, &before);
     let units = |name: &str| hosts.iter().find(|(host, _)| host == name).map(|(_, service)| service);
-    cluster.hosts.iter().filter_map(|host| homes.misplaced(host, &units)).collect()
+    cluster.hosts.iter().filter_map(|host| homes.find_misplaced(host, &units)).collect()
 }
 
 /// Skips hosts on which a different etcd was found, because their state says nothing about the member.
@@ -88,7 +88,7 @@ pub(super) fn own_units<'h>(
 
 /// Why etcd's settings are not fully known. A setup such as a wrapper script never reveals them all.
 fn unread(service: &ServiceState) -> Option<Gap> {
-    let doubt = service.config.doubt_about_start().map(Doubt::to_string);
+    let doubt = service.config.find_doubt_about_start().map(Doubt::to_string);
     let process = || service.process.read_error.as_ref().map(|_| "reading etcd's process needs root".to_owned());
     doubt.or_else(process).map(Gap::Unavailable)
 }

@@ -6,7 +6,7 @@ use crate::cluster::host::ServiceKind;
 use crate::findings::CheckResult;
 use crate::findings::problem::{Code, Problem, warning};
 use crate::host::service::ServiceState;
-use crate::host::settings::called::FOR_PEERS;
+use crate::host::settings::called::LISTEN_PEER_URLS;
 use crate::observe::Evidence;
 use crate::step::peer_links::{configured_url, is_loopback, peer_urls};
 
@@ -42,7 +42,7 @@ fn unconfigured_spare(evidence: &Evidence, host: &str, service: &ServiceState) -
     let is_spare = evidence.observed.on_host(host).is_none() && evidence.observed.is_new_on(host);
     let runs_etcd =
         service.kind == ServiceKind::Systemd && service.process.main_pid.is_some() && service.wrapper().is_none();
-    let has_defaults = service.process.read_error.is_none() && service.setting(FOR_PEERS).is_none();
+    let has_defaults = service.process.read_error.is_none() && service.setting(LISTEN_PEER_URLS).is_none();
     (is_spare && runs_etcd && has_defaults && !is_reported).then(|| {
         warning(
             Code::UnconfiguredEtcd,
@@ -71,7 +71,7 @@ mod tests {
             vec![MemberState { member: Some(member), host: Some("etcd-1".to_owned()), ..MemberState::default() }];
         let setting =
             |key: &str| Some((key.to_owned(), Setting { value: configured?.to_owned(), from: SettingFrom::Flag }));
-        let settings = [FOR_PEERS, "initial-advertise-peer-urls"].into_iter().filter_map(setting).collect();
+        let settings = [LISTEN_PEER_URLS, "initial-advertise-peer-urls"].into_iter().filter_map(setting).collect();
         let service = ServiceState {
             process: ProcessState { main_pid: Some(7), ..ProcessState::default() },
             settings,

@@ -85,7 +85,7 @@ fn advice(name: &str, members: &[Inspected<'_>], db_size: u64) -> Option<Hint> {
         if effective::setting(name.to_owned(), members).differs {
             let kind = catalog::kind_of(name);
             let value = value_of(name).filter(|value| kind.parse(value).is_ok())?;
-            command = command.arg(format!("{name}={}", kind.typed(&value)));
+            command = command.arg(format!("{name}={}", kind.format_for_command(&value)));
         }
     }
     Some(Hint::when(format!("To use {} on all members", catalog::kind_of(name).display(&value_of(name)?)), command))

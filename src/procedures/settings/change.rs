@@ -97,7 +97,7 @@ fn changeable(typed: &str) -> Result<String, Rejection> {
     if !name.starts_with(|letter: char| letter.is_ascii_alphabetic()) || !name.chars().all(is_name) {
         return Err(Rejection::usage(format!("`{typed}` is not the name of a setting")));
     }
-    match catalog::structural(&name) {
+    match catalog::find_structural(&name) {
         Some(what) => Err(unsafe_setting(&name, what)),
         None => Ok(name),
     }

@@ -9,7 +9,7 @@ use super::member::{MODE, RETENTION};
 use crate::base::sort::StableSort;
 use crate::cluster::version::Version;
 use crate::host::service::ServiceState;
-use crate::host::settings::value::nanoseconds;
+use crate::host::settings::value::parse_duration_nanos;
 use crate::host::settings::{Setting, SettingFrom, catalog, quota};
 
 /// Replaces a value that may be secret.
@@ -94,7 +94,7 @@ pub fn of(members: &[Inspected<'_>]) -> Vec<Effective> {
 /// One setting on these members.
 pub fn setting(name: String, members: &[Inspected<'_>]) -> Effective {
     let mut members: Vec<OnMember> = members.iter().map(|member| on_member(&name, member)).collect();
-    let per_member = catalog::structural(&name).is_some();
+    let per_member = catalog::find_structural(&name).is_some();
     let values: BTreeSet<&Option<String>> = members.iter().map(|member| &member.canonical).collect();
     // Defaults change between versions, and a metrics listener usually has the address of its host.
     let is_set = members.iter().any(|member| member.source != Source::Default);
@@ -122,8 +122,11 @@ pub fn preferred<'a>(name: &str, members: &[Inspected<'a>], db_size: u64) -> Opt
     let ranked = members.iter().zip(&values).filter_map(|(member, one)| {
         let value = one.canonical.as_deref()?;
         let is_quota = name == quota::SETTING;
-        let amount =
-            if is_quota { Some(quota::in_force(Some(value))) } else { value.parse().ok().or(nanoseconds(value)) };
+        let amount = if is_quota {
+            Some(quota::parse_effective_quota(Some(value)))
+        } else {
+            value.parse().ok().or(parse_duration_nanos(value))
+        };
         // A quota of 0 selects the default.
         let is_explicit = one.source != Source::Default && !(is_quota && member.service.setting(name) == Some("0"));
         let count = values.iter().filter(|other| other.canonical == one.canonical).count();

@@ -70,7 +70,8 @@ impl<'a> MemberChange<'a> {
         for (name, value) in &self.change.0 {
             match value {
                 Some(value) => {
-                    let written = if in_file { catalog::kind_of(name).in_file(value) } else { value.clone() };
+                    let written =
+                        if in_file { catalog::kind_of(name).format_for_config_file(value) } else { value.clone() };
                     wanted.set.insert(name.clone(), written);
                 }
                 None => wanted.without.push(self.config.key_for(name)),
@@ -107,15 +108,15 @@ impl<'a> MemberChange<'a> {
 
         let by_hand = |reason: String, lines: &[String]| {
             let restart = || format!("then run: etcdops restart {}", quote(host));
-            let apply = self.config.apply_hint(host).unwrap_or_else(restart);
+            let apply = self.config.describe_apply_steps(host).unwrap_or_else(restart);
             let lines = if lines.is_empty() { String::new() } else { format!(": {}", lines.join(" ")) };
             Rejection::new(format!("{host}: {reason}"), format!("edit the configuration of {host}{lines}\n{apply}"))
         };
-        let edits = writer::edits(self.unit, self.config, &self.wanted());
+        let edits = writer::plan_edits(self.unit, self.config, &self.wanted());
         let edits = edits.map_err(|refused| by_hand(refused.reason, &refused.lines))?;
 
         // A part that cannot be read may set any setting, so the absence of edits proves nothing.
-        match self.config.not_understood() {
+        match self.config.find_doubt_about_all_settings() {
             Some(doubt) => Err(by_hand(doubt.to_string(), &[])),
             None => Ok(edits),
         }
@@ -129,7 +130,7 @@ impl<'a> MemberChange<'a> {
 
     /// A process does not reveal what it read from its configuration file, but etcd 3.6 reports its quota.
     fn reports_other_quota(&self) -> bool {
-        let configured = quota::in_force(self.configured(quota::SETTING).as_deref());
+        let configured = quota::parse_effective_quota(self.configured(quota::SETTING).as_deref());
         let reported = self.status.and_then(|status| status.db_quota).filter(|reported| *reported > 0);
         self.config.uses_config_file()
             && self.change.has(quota::SETTING)

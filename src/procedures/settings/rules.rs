@@ -79,7 +79,7 @@ fn is_supported(
 fn translated(name: &str, value: &str, version: Version) -> Option<(String, String)> {
     let setting = Setting { value: value.to_owned(), from: SettingFrom::Flag };
     let alone = ConfigState { settings: [(name.to_owned(), setting)].into(), ..ConfigState::default() };
-    let replacements = renamed::for_version(&alone, version).ok()?.set;
+    let replacements = renamed::plan_for_version(&alone, version).ok()?.set;
     replacements.into_iter().find(|(name, _)| catalog::find(name).is_some_and(|known| known.is_in(version)))
 }
 
@@ -169,7 +169,7 @@ fn compaction(member: &MemberChange<'_>) -> Checked {
 }
 
 fn above_database(member: &MemberChange<'_>) -> Checked {
-    let quota = quota::in_force(member.next(quota::SETTING).as_deref());
+    let quota = quota::parse_effective_quota(member.next(quota::SETTING).as_deref());
     let size = member.status.and_then(|status| status.db_size);
     match size.filter(|size| member.change.has(quota::SETTING) && *size >= quota) {
         Some(size) => Err(Rejection::new(

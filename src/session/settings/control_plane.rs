@@ -14,7 +14,7 @@ use crate::cluster::inventory::address::{self, Address, parse_url};
 use crate::cluster::member::{Id, Member};
 use crate::etcd_files::source::FileSource;
 use crate::etcd_files::summary::{self, ReadingDepth};
-use crate::host::settings::tls::{TlsSide, tls_file};
+use crate::host::settings::tls::{TlsSide, find_tls_file};
 use crate::host::settings::{ConfigKind, ConfigState, ConfigText, manifest};
 use crate::session::Failure;
 
@@ -37,7 +37,7 @@ pub fn find(root: &Path, last_known_members: &[Member]) -> Result<Option<Cluster
 
     let path = path.display().to_string();
     let file = |path: &str, kind| ConfigText::new(path, kind, fs::read_to_string(path).ok());
-    let version = manifest::version(&text);
+    let version = manifest::read_version(&text);
     let config = manifest::read(ConfigText::new(&path, ConfigKind::Manifest, Some(text)), version, &file);
 
     let client = find_client_address(&config).ok_or_else(|| {
@@ -210,7 +210,7 @@ fn add_hosts(hosts: &mut Vec<Host>, members: &[Member], local_client: &Address, 
 
 /// etcd's CA, and the first of kubeadm's client certificates that is valid. etcd's own certificate is the last resort.
 fn find_tls_files(config: &ConfigState) -> Result<TlsFiles, Failure> {
-    let setting = |name| tls_file(&config.settings, TlsSide::Client, name).map(PathBuf::from);
+    let setting = |name| find_tls_file(&config.settings, TlsSide::Client, name).map(PathBuf::from);
     let ca = setting("trusted-ca-file");
     let directory = ca.as_deref().and_then(Path::parent);
     let stems = [

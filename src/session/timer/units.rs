@@ -2,7 +2,7 @@
 
 use super::TimerTask;
 use crate::base::duration::Span;
-use crate::host::systemd::write::{argument, assignment, name_part, prose};
+use crate::host::systemd::write::{escape_description, escape_name_part, quote_argument, quote_environment_word};
 use crate::session::Exit;
 
 /// Shorter intervals would only add load.
@@ -34,7 +34,7 @@ pub(super) struct UnitTexts {
 
 /// The unit name without `.service` or `.timer`.
 pub(super) fn format_unit_name(task: TimerTask, cluster: &str) -> String {
-    format!("etcdops-{}-{}", task.name(), name_part(cluster))
+    format!("etcdops-{}-{}", task.name(), escape_name_part(cluster))
 }
 
 impl Job {
@@ -42,9 +42,11 @@ impl Job {
     pub(super) fn render_units(&self) -> Result<UnitTexts, String> {
         let command = self.task.command();
         let description = match self.task {
-            TimerTask::Backup => format!("Backup of the etcd cluster {}", prose(&self.cluster)),
-            TimerTask::Rehearse => format!("Rehearsal of a recovery of the etcd cluster {}", prose(&self.cluster)),
-            TimerTask::Repair => format!("Repair of the etcd cluster {}", prose(&self.cluster)),
+            TimerTask::Backup => format!("Backup of the etcd cluster {}", escape_description(&self.cluster)),
+            TimerTask::Rehearse => {
+                format!("Rehearsal of a recovery of the etcd cluster {}", escape_description(&self.cluster))
+            }
+            TimerTask::Repair => format!("Repair of the etcd cluster {}", escape_description(&self.cluster)),
         };
 
         let network = if self.is_user_unit { "" } else { "Wants=network-online.target\nAfter=network-online.target\n" };
@@ -56,7 +58,7 @@ impl Job {
             service.push_str(&format!("SuccessExitStatus={}\n", Exit::Degraded.code()));
         }
         for (name, value) in &self.environment {
-            let escaped = assignment(&format!("{name}={value}"));
+            let escaped = quote_environment_word(&format!("{name}={value}"));
             let escaped =
                 escaped.ok_or_else(|| format!("${name} contains a newline, which unit files do not support"))?;
             service.push_str(&format!("Environment={escaped}\n"));
@@ -79,7 +81,7 @@ impl Job {
                 "systemd cannot start a binary at {binary}. Install etcdops in /usr/local/bin and run it from there"
             ));
         }
-        let escaped: Option<Vec<String>> = self.argv.iter().map(|word| argument(word)).collect();
+        let escaped: Option<Vec<String>> = self.argv.iter().map(|word| quote_argument(word)).collect();
         let escaped = escaped.ok_or("one of the paths contains a newline, which unit files do not support")?;
         Ok(escaped.join(" "))
     }

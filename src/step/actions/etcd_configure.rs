@@ -82,15 +82,15 @@ impl EtcdConfigure {
         }
 
         let unit = context.host.map_or("etcd", |host| host.service.unit.as_str());
-        writer::edits(unit, config, &wanted).map_err(|mut refused| {
+        writer::plan_edits(unit, config, &wanted).map_err(|mut refused| {
             // The writer's lines depend on the present settings, both in their values and in their form.
-            if config.not_understood().is_some() && self.for_version.is_none() {
+            if config.find_doubt_about_all_settings().is_some() && self.for_version.is_none() {
                 refused.lines =
                     self.requested_settings(context).iter().map(|(key, value)| format!("{key}={value}")).collect();
                 refused.lines.push("(each as a flag or as a variable, wherever etcd gets its settings)".to_owned());
             }
 
-            if config.container.is_some() || config.not_understood().is_some() {
+            if config.container.is_some() || config.find_doubt_about_all_settings().is_some() {
                 let reason = refused.reason;
                 let host = context.host_name();
                 let lines = refused.lines.join("\n");

@@ -177,7 +177,7 @@ pub(crate) fn is_data_dir_empty(service: &ServiceState) -> bool {
 
 /// The seconds that kubelet gives a static pod to become ready.
 pub(crate) fn read_startup_limit(service: &ServiceState) -> Option<u64> {
-    manifest::ready_within(service.config.manifest()?.text.as_deref()?)
+    manifest::read_start_limit_seconds(service.config.manifest()?.text.as_deref()?)
 }
 
 /// The path for a data directory that this run restores: next to the present one, or inside it if it is a mount point.

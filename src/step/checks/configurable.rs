@@ -117,7 +117,7 @@ impl Condition for Configurable {
             match self.build_action(context, observed, config, host).preview_edits(&host_context, config) {
                 Err(reason) => {
                     let saw = format!("{host}: {reason}");
-                    return match config.apply_hint(host) {
+                    return match config.describe_apply_steps(host) {
                         Some(steps) => refuse(saw, format!("{steps}\nthen run the command again")),
                         None => refuse_without_hint(saw),
                     };

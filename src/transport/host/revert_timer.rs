@@ -10,7 +10,7 @@ use crate::cluster::inventory::address::resolve_host_loopback;
 use crate::host::service::ServiceState;
 use crate::host::service::log_level::to_set;
 use crate::host::settings::Setting;
-use crate::host::settings::tls::{TlsSide, known_by_key, tls_file};
+use crate::host::settings::tls::{TlsSide, find_tls_file, is_identified_by_key};
 use crate::op::ArmRevertTimer;
 use crate::op::host::script::{EntryPoint, Script};
 
@@ -46,7 +46,8 @@ pub(super) fn list_variables(
     };
 
     let method = if by_restart { "restart" } else { "put" };
-    let by_key = known_by_key(settings, TlsSide::Client) || by_restart && known_by_key(settings, TlsSide::Peer);
+    let by_key =
+        is_identified_by_key(settings, TlsSide::Client) || by_restart && is_identified_by_key(settings, TlsSide::Peer);
     if by_key && !service.software.utilities.iter().any(|program| program == "curl") {
         return Err("curl is missing, and only curl can recognise etcd by the key of its certificate".to_owned());
     }
@@ -90,9 +91,10 @@ fn find_first_url(settings: &BTreeMap<String, Setting>, key: &str) -> Option<Str
 /// The flags of curl, etcdctl or openssl with the files that etcd uses, quoted for a shell
 /// that reads them twice. Without a CA curl compares keys instead.
 fn format_tls_flags(settings: &BTreeMap<String, Setting>, side: TlsSide, flags: [&str; 3]) -> String {
-    let by_key = known_by_key(settings, side);
+    let by_key = is_identified_by_key(settings, side);
     let files = std::iter::zip(flags, FILES).filter(|(_, file)| !by_key || *file != FILES[0]);
-    let files = files.filter_map(|(flag, file)| Some(format!("{flag} {}", quote(tls_file(settings, side, file)?))));
+    let files =
+        files.filter_map(|(flag, file)| Some(format!("{flag} {}", quote(find_tls_file(settings, side, file)?))));
     let key = (by_key && flags == FLAGS).then(|| BY_KEY.to_owned());
     files.chain(key).collect::<Vec<_>>().join(" ")
 }

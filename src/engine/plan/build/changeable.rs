@@ -6,7 +6,7 @@ use crate::base::quote::quote;
 use crate::engine::plan::request::Refusal;
 use crate::engine::plan::types::{PlannedCall, PlannedStep};
 use crate::host::service::{ServiceState, override_target};
-use crate::host::settings::overriding::{attempt, draft};
+use crate::host::settings::overriding::{plan_override, plan_valid_override};
 use crate::step::effects::{ServiceEffect, SettingsEffect, TemporarySettings};
 
 const FORCE_NEW_CLUSTER: &str = "force-new-cluster";
@@ -63,13 +63,13 @@ impl Builder<'_> {
         }
 
         let target = override_target(self.request.cluster.host(host)?, &wanted.name);
-        let reason = draft(&service.config, target, &wanted.settings).err()?;
+        let reason = plan_override(&service.config, target, &wanted.settings).err()?;
         if !forces_new_cluster(wanted) {
-            return Some(Obstacle { reason, hint: service.config.apply_hint(host) });
+            return Some(Obstacle { reason, hint: service.config.describe_apply_steps(host) });
         }
 
         // Do not suggest setting the flag manually, because every start would then remove the other members.
-        let reason = attempt(&service.config, target, &wanted.settings).err()?;
+        let reason = plan_valid_override(&service.config, target, &wanted.settings).err()?;
         let hint = format!("restore all members from the data on {host}: etcdops recover --from-copy {}", quote(host));
         Some(Obstacle { reason: format!("cannot start etcd with {FORCE_NEW_CLUSTER}: {reason}"), hint: Some(hint) })
     }

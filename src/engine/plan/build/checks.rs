@@ -154,7 +154,7 @@ impl Builder<'_> {
             self.check_implicit_condition(&planned.path, NEXT_START, json!({ "on": [host], "prepared": prepared }));
 
             // Some setups, such as a wrapper script, never reveal all settings, and must still be able to start.
-            if !prepared && let Some(doubt) = service.config.doubt_about_start() {
+            if !prepared && let Some(doubt) = service.config.find_doubt_about_start() {
                 let subject = format!("{} of {host}", Check::Configuration.subject());
                 self.warn_once(not_checked_text(&subject, &doubt.to_string()));
             }

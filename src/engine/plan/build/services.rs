@@ -3,7 +3,7 @@
 use super::Builder;
 use crate::cluster::host::ClusterConfig;
 use crate::engine::plan::request::Refusal;
-use crate::host::misplaced::{Homes, Misplaced, SAME_SERVICE, SERVICE_MOVED, Wrong};
+use crate::host::misplaced::{Mismatch, Misplaced, PlacementCheck, SAME_SERVICE, SERVICE_MOVED};
 
 impl Builder<'_> {
     /// `inventory` must not include the URLs that planning adds, because those may come from the wrong etcd.
@@ -13,7 +13,7 @@ impl Builder<'_> {
         }
 
         let misplaced = self.find_misplaced(inventory);
-        let may_accept = misplaced.iter().all(|found| found.wrong == Wrong::ServiceOfStopped);
+        let may_accept = misplaced.iter().all(|found| found.wrong == Mismatch::ServiceOfStopped);
 
         let mut refusals = Vec::new();
         for found in misplaced {
@@ -21,16 +21,16 @@ impl Builder<'_> {
                 continue;
             }
             refusals.push(Refusal {
-                hint: Some(found.advice(&inventory.name)),
+                hint: Some(found.format_refusal_hint(&inventory.name)),
                 accept: may_accept.then(|| SERVICE_MOVED.to_owned()),
-                ..Refusal::at("", found.refusal())
+                ..Refusal::at("", found.describe_refusal())
             });
         }
         refusals
     }
 
     fn find_misplaced(&self, inventory: &ClusterConfig) -> Vec<Misplaced> {
-        let homes = Homes::new(inventory, self.observed, self.request.remembered);
+        let homes = PlacementCheck::new(inventory, self.observed, self.request.remembered);
         let touched = &self.hosts() | &self.required_services;
         let units = |host: &str| self.inspected_service(host);
 
@@ -39,7 +39,7 @@ impl Builder<'_> {
             // A misconfigured host may be the cause of any other refusal, even if the plan does not touch it.
             let is_relevant = touched.contains(&host.name) || !self.refusals.is_empty();
             if is_relevant && self.peek_service(&host.name).is_some() {
-                misplaced.extend(homes.misplaced(host, &units));
+                misplaced.extend(homes.find_misplaced(host, &units));
             }
         }
         misplaced

@@ -67,14 +67,14 @@ fn check_first_host(hosts: &[(Service, ServiceState)]) -> Option<Misplaced> {
     let observed = Observed { members: hosts.iter().zip(1_u64..).map(row).collect(), ..Observed::default() };
     let before = LastKnownState::default();
     let units = |host: &str| cluster.hosts.iter().position(|known| known.name == host).map(|at| &hosts[at].1);
-    Homes::new(&cluster, &observed, &before).misplaced(&cluster.hosts[0], &units)
+    PlacementCheck::new(&cluster, &observed, &before).find_misplaced(&cluster.hosts[0], &units)
 }
 
-fn find_correction(hosts: &[(Service, ServiceState)]) -> Option<(Wrong, String)> {
+fn find_correction(hosts: &[(Service, ServiceState)]) -> Option<(Mismatch, String)> {
     check_first_host(hosts).map(|found| (found.wrong, found.line))
 }
 
-fn expected(wrong: Wrong, keys: &str) -> (Wrong, String) {
+fn expected(wrong: Mismatch, keys: &str) -> (Mismatch, String) {
     (wrong, format!("etcd-1: {{service: {{{keys}}}}}"))
 }
 
@@ -90,13 +90,13 @@ fn the_service_of_a_running_member_is_suggested() {
         let mut missing = running_in(service.clone());
         missing.unit.exists = false;
         for service_state in [running_in(service), missing] {
-            assert_eq!(find_correction(&[(default_service(), service_state)]), Some(expected(Wrong::Service, keys)));
+            assert_eq!(find_correction(&[(default_service(), service_state)]), Some(expected(Mismatch::Service, keys)));
         }
     }
     let published = Server { published: vec!["0.0.0.0:2380".parse().unwrap()], ..server(Some(unit("kv")), &[]) };
-    assert_eq!(find_correction(&[(named("etcd"), beside(published))]), Some(expected(Wrong::Service, "unit: kv")));
+    assert_eq!(find_correction(&[(named("etcd"), beside(published))]), Some(expected(Mismatch::Service, "unit: kv")));
     let unmanaged = beside(server(None, &["0.0.0.0:2380"]));
-    assert_eq!(find_correction(&[(named("etcd"), unmanaged)]), Some((Wrong::Service, String::new())));
+    assert_eq!(find_correction(&[(named("etcd"), unmanaged)]), Some((Mismatch::Service, String::new())));
 }
 
 #[test]
@@ -105,7 +105,7 @@ fn a_container_that_a_unit_starts_is_not_managed_through_the_engine() {
     let container = Service::of_container("etcd", None);
     assert_eq!(find_correction(&[(container.clone(), service.clone())]), None);
     service.identity.servers[0].service = Some(unit("etcd"));
-    assert_eq!(find_correction(&[(container, service)]), Some(expected(Wrong::Service, "unit: etcd")));
+    assert_eq!(find_correction(&[(container, service)]), Some(expected(Mismatch::Service, "unit: etcd")));
 }
 
 #[test]
@@ -131,7 +131,7 @@ fn the_record_counts_until_the_member_runs_elsewhere_or_its_unit_is_gone() {
         service
     };
     let stopped = remembering(leftover("etcd-docker"));
-    let refused = Some(expected(Wrong::ServiceOfStopped, "unit: etcd-docker"));
+    let refused = Some(expected(Mismatch::ServiceOfStopped, "unit: etcd-docker"));
     assert_eq!(find_correction(&[(named("etcd"), stopped.clone()), (named("etcd"), running_in_own_unit(2))]), refused);
     assert_eq!(find_correction(&[(named("etcd-docker"), stopped)]), None);
     assert_eq!(find_correction(&[(named("etcd"), remembering(running_in_own_unit(1)))]), None);
@@ -148,7 +148,7 @@ fn the_record_counts_until_the_member_runs_elsewhere_or_its_unit_is_gone() {
 #[test]
 fn a_unit_that_is_wrong_on_a_running_host_is_wrong_on_the_stopped_one() {
     let living = || running_in(unit("etcd-docker"));
-    let refused = Some(expected(Wrong::ServiceOfStopped, "unit: etcd-docker"));
+    let refused = Some(expected(Mismatch::ServiceOfStopped, "unit: etcd-docker"));
     assert_eq!(find_correction(&[(named("etcd"), leftover("etcd-docker")), (named("etcd"), living())]), refused);
     let corrected = (named("etcd-docker"), living());
     assert_eq!(find_correction(&[(default_service(), leftover("etcd-docker")), corrected.clone()]), refused);
@@ -162,12 +162,12 @@ fn a_unit_that_is_wrong_on_a_running_host_is_wrong_on_the_stopped_one() {
         None
     );
     let numbered = [(named("etcd"), leftover("kv1")), (named("etcd"), running_in(unit("kv2")))];
-    assert_eq!(find_correction(&numbered), Some(expected(Wrong::ServiceOfStopped, "unit: kv1")));
+    assert_eq!(find_correction(&numbered), Some(expected(Mismatch::ServiceOfStopped, "unit: kv1")));
 }
 
 #[test]
 fn without_any_running_member_a_disabled_default_is_not_used() {
-    let refused = Some(expected(Wrong::ServiceOfStopped, "unit: etcd-docker"));
+    let refused = Some(expected(Mismatch::ServiceOfStopped, "unit: etcd-docker"));
     assert_eq!(find_correction(&[(default_service(), leftover("etcd-docker"))]), refused);
     assert_eq!(find_correction(&[(named("etcd"), leftover("etcd-docker"))]), None);
     let stopped_pod = ServiceState { kind: ServiceKind::StaticPod, ..leftover("etcd") };
@@ -188,7 +188,7 @@ fn without_any_running_member_a_disabled_default_is_not_used() {
 fn one_line_corrects_an_inventory_without_services_if_all_hosts_agree() {
     let advice = |service: Service, other: &str| {
         let hosts = [(service.clone(), running_in(unit("kv"))), (service, running_in(unit(other)))];
-        check_first_host(&hosts).unwrap().advice("c").lines().last().unwrap().to_owned()
+        check_first_host(&hosts).unwrap().format_refusal_hint("c").lines().last().unwrap().to_owned()
     };
     assert_eq!(advice(default_service(), "kv"), "service: {unit: kv}");
     assert_eq!(advice(default_service(), "other"), "etcd-1: {service: {unit: kv}}");

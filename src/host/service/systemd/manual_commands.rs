@@ -6,7 +6,7 @@ use super::super::{Intent, ServiceState, override_target};
 use crate::base::quote::{join, quote};
 use crate::cluster::host::Host;
 use crate::host::settings::env_var_name;
-use crate::host::settings::overriding::{ChangedCopy, draft};
+use crate::host::settings::overriding::{ChangedCopy, plan_override};
 
 pub(super) fn list_commands(
     host: &Host,
@@ -80,7 +80,7 @@ fn list_override_commands(
     service: &ServiceState,
 ) -> Vec<String> {
     let to = override_target(host, name);
-    let draft = match draft(&service.config, to, settings) {
+    let draft = match plan_override(&service.config, to, settings) {
         Ok(draft) => draft,
         Err(reason) => return vec![format!("# {reason}")],
     };

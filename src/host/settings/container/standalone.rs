@@ -54,7 +54,7 @@ impl Standalone {
     }
 
     /// How to apply edited settings. etcdops checks quorum and data before it stops or starts the member, and compose does not.
-    pub fn how_to_apply(&self, engine: &str, host: &str) -> String {
+    pub fn describe_apply_steps(&self, engine: &str, host: &str) -> String {
         let recreate = match &self.compose {
             Some(Compose { project, service, files }) => {
                 let files = files.iter().flat_map(|file| ["-f", file.as_str()]);

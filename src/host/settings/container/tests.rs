@@ -1,6 +1,6 @@
 use std::collections::BTreeMap;
 
-use crate::host::settings::overriding::{OverridePath, draft};
+use crate::host::settings::overriding::{OverridePath, plan_override};
 use crate::host::settings::reader::{self, Sources};
 use crate::host::settings::{ConfigKind, ConfigState, ConfigText, running};
 
@@ -43,7 +43,7 @@ fn settings_of_a_container_have_the_paths_of_the_host() {
     assert_eq!(config.value("log-level"), None, "the unit's variables do not reach the container");
     let container = config.container.as_ref().unwrap();
     assert_eq!(container.version().unwrap().to_string(), "3.5.16");
-    assert_eq!((config.unreadable(), &config.blocked), (None, &None));
+    assert_eq!((config.describe_doubts(), &config.blocked), (None, &None));
     // As /proc has the process.
     let command = ["etcd", "--data-dir=/data/member-1"].map(str::to_owned);
     let named = |path: &str, kind| file(path, kind, None);
@@ -67,7 +67,7 @@ fn a_config_file_is_read_on_the_host_and_its_changed_copy_is_mounted() {
 fn draft_override_command(config: &ConfigState) -> String {
     let to = OverridePath { unit: "etcd", name: "debug-log", process: false };
     let wanted = BTreeMap::from([("log-level".to_owned(), "debug".to_owned())]);
-    draft(config, to, &wanted).unwrap().exec.unwrap()
+    plan_override(config, to, &wanted).unwrap().exec.unwrap()
 }
 
 #[test]
@@ -98,7 +98,7 @@ fn a_container_that_restarts_itself_or_has_no_data_volume_blocks_changes() {
 #[test]
 fn a_unit_that_starts_an_existing_container_cannot_be_read() {
     let config = read_config("/usr/bin/podman start -a etcd");
-    assert!(config.unreadable().unwrap().contains("`/usr/bin/podman start -a etcd` starts"));
+    assert!(config.describe_doubts().unwrap().contains("`/usr/bin/podman start -a etcd` starts"));
     assert_eq!(config.container, None);
 }
 
@@ -108,7 +108,7 @@ fn a_container_in_a_shell_command_is_read_and_overridden() {
         "/bin/sh -c 'docker rm -f etcd; exec docker run --name etcd -v /srv/e:/data etcd:3.5 etcd --data-dir=/data'",
     );
     assert_eq!(config.value("data-dir"), Some("/srv/e"));
-    assert_eq!(config.unreadable(), None);
+    assert_eq!(config.describe_doubts(), None);
     assert_eq!(draft_override_command(&config), "/bin/sh /run/etcdops/etcd/debug-log.wrapper");
 }
 

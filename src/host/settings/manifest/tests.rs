@@ -1,4 +1,4 @@
-use super::super::writer::{WantedSettings, edits};
+use super::super::writer::{WantedSettings, plan_edits};
 use super::*;
 
 /// As kubeadm 1.34 writes it, with two comments of an administrator.
@@ -115,11 +115,11 @@ fn wanted(set: &[(&str, &str)], without: &[&str]) -> WantedSettings {
 }
 
 fn apply_edits(text: &str, wanted: &WantedSettings) -> String {
-    let edits = edits("etcd", &read_config(text), wanted).unwrap();
+    let edits = plan_edits("etcd", &read_config(text), wanted).unwrap();
     let [edit] = edits.as_slice() else {
         panic!("one file changes: {edits:?}");
     };
-    assert_eq!(super::super::writer::edits("etcd", &read_config(&edit.after), wanted), Ok(Vec::new()));
+    assert_eq!(super::super::writer::plan_edits("etcd", &read_config(&edit.after), wanted), Ok(Vec::new()));
     edit.after.clone()
 }
 
@@ -132,7 +132,7 @@ fn settings_are_read_from_the_command_of_a_manifest() {
     assert_eq!(config.value("feature-gates"), Some("InitialCorruptCheck=true"));
     let place = config.locate_setting("election-timeout").unwrap();
     assert_eq!(place.to_string(), "/etc/kubernetes/manifests/etcd.yaml line 20");
-    assert_eq!(version(KUBEADM), Some(Version::new(3, 6, 5)));
+    assert_eq!(read_version(KUBEADM), Some(Version::new(3, 6, 5)));
     assert!(runs_etcd(KUBEADM) && !runs_etcd(API_SERVER) && !runs_etcd("not a manifest"));
 }
 
@@ -176,7 +176,7 @@ spec:
         .replace("lib/etcd'\n", "lib/etcd'\n    - '--log-level=warn'\n");
     assert_eq!(apply_edits(text, &settings), expected);
     let quota = wanted(&[("quota-backend-bytes", "1")], &[]);
-    let refused = edits("etcd", &read_config(text), &quota).unwrap_err();
+    let refused = plan_edits("etcd", &read_config(text), &quota).unwrap_err();
     assert!(refused.reason.contains("gets its value from elsewhere"), "{refused:?}");
 }
 
@@ -187,12 +187,12 @@ fn paths_are_translated_through_the_volumes() {
         .replace(" path: /etc/kubernetes/pki/etcd\n", " path: /srv/tls\n");
     let read = read_config(&moved);
     assert_eq!((read.value("data-dir"), read.value("key-file")), (Some("/srv/etcd"), Some("/srv/tls/server.key")));
-    assert_eq!((read.unreadable(), &read.unmapped_data), (None, &None));
+    assert_eq!((read.describe_doubts(), &read.unmapped_data), (None, &None));
     assert_eq!(
         apply_edits(&moved, &wanted(&[("key-file", "/srv/tls/new.key")], &[])),
         moved.replace("server.key", "new.key")
     );
-    assert!(edits("etcd", &read, &wanted(&[("key-file", "/root/new.key")], &[])).is_err());
+    assert!(plan_edits("etcd", &read, &wanted(&[("key-file", "/root/new.key")], &[])).is_err());
     let below = moved.replace("      name: etcd-data\n", "      name: etcd-data\n      subPath: main\n");
     assert_eq!(read_config(&below).value("data-dir"), Some("/srv/etcd/main"));
 }
@@ -217,7 +217,7 @@ fn data_without_a_single_host_directory_is_reported() {
 #[test]
 fn a_manifest_on_one_line_is_not_changed() {
     let on_one_line = "spec: {containers: [{command: [etcd, --name=a]}]}";
-    let refused = edits("etcd", &read_config(on_one_line), &wanted(&[], &["name"])).unwrap_err();
+    let refused = plan_edits("etcd", &read_config(on_one_line), &wanted(&[], &["name"])).unwrap_err();
     assert!(refused.reason.contains("cannot be edited safely"), "{refused:?}");
 }
 
@@ -226,5 +226,5 @@ fn the_startup_limit_of_kubelet_can_be_changed() {
     let one_hour = WantedSettings { ready_within: Some(3595), ..WantedSettings::default() };
     let changed = apply_edits(KUBEADM, &one_hour);
     assert_eq!(changed, KUBEADM.replace("failureThreshold: 24", "failureThreshold: 360"));
-    assert_eq!((ready_within(KUBEADM), ready_within(&changed)), (Some(240), Some(3600)));
+    assert_eq!((read_start_limit_seconds(KUBEADM), read_start_limit_seconds(&changed)), (Some(240), Some(3600)));
 }

@@ -3,14 +3,14 @@
 use serde::Deserialize as _;
 use serde::de::IgnoredAny;
 
-use super::needs::{PathFault, Purpose, UnitFault, Unusable};
+use super::needs::{PathFault, Purpose, UnitFault, UnusablePath};
 use super::{Start, StartFault};
 use crate::base::quote::quote;
 use crate::cluster::version::Version;
 use crate::findings::Check;
 use crate::host::settings::{ConfigKind, is_true};
 
-impl Unusable {
+impl UnusablePath {
     /// Completes `PATH …`.
     pub fn reason(&self, user: &str) -> String {
         let Self { at, owner, mode, .. } = self;
@@ -55,14 +55,14 @@ impl Start<'_> {
     }
 
     /// The paths with this purpose that etcd cannot use. A stopped unit may still fix permissions before etcd starts.
-    pub(super) fn list_unusable(&self, purpose: Purpose) -> impl Iterator<Item = &Unusable> {
+    pub(super) fn list_unusable(&self, purpose: Purpose) -> impl Iterator<Item = &UnusablePath> {
         let may_be_fixed = self.ground.needs.prepared && !self.is_running();
-        let is_access = |unusable: &Unusable| matches!(unusable.fault, PathFault::Closed | PathFault::Denied);
+        let is_access = |unusable: &UnusablePath| matches!(unusable.fault, PathFault::Closed | PathFault::Denied);
         let all = self.ground.needs.unusable.iter();
         all.filter(move |unusable| unusable.purpose == purpose && !(may_be_fixed && is_access(unusable)))
     }
 
-    fn report_unusable(&self, what: &str, unusable: &Unusable) -> StartFault {
+    fn report_unusable(&self, what: &str, unusable: &UnusablePath) -> StartFault {
         let message = format!("{what} {} {}", unusable.path, unusable.reason(self.user()));
         StartFault::fatal(None, message, unusable.remedy(self.user()))
     }
@@ -103,18 +103,18 @@ pub(super) fn check_data_access(start: &Start<'_>) -> Option<StartFault> {
     let ground = start.ground;
     let user = start.user();
     let is_link =
-        |unusable: &&Unusable| start.config.value("data-dir").is_some_and(|set| is_within(set, &unusable.path));
+        |unusable: &&UnusablePath| start.config.value("data-dir").is_some_and(|set| is_within(set, &unusable.path));
     let links =
         start.list_unusable(Purpose::Enter).filter(is_link).filter(|unusable| unusable.fault == PathFault::Closed);
     let inside = || start.list_unusable(Purpose::DataDirectory).chain(start.list_unusable(Purpose::DataFile));
     // etcd deletes old WAL files at any time.
     let found = ground.data.iter().chain(&ground.log).find_map(|dir| {
         let is_own =
-            |unusable: &&Unusable| is_within(&unusable.path, &dir.path) && unusable.fault != PathFault::Missing;
+            |unusable: &&UnusablePath| is_within(&unusable.path, &dir.path) && unusable.fault != PathFault::Missing;
         Some((dir.path.as_str(), inside().find(is_own)?))
     });
     let Some((directory, unusable)) = found else {
-        return links.map(|link| start.report_unusable("the data directory", link).of(Check::DataFiles)).next();
+        return links.map(|link| start.report_unusable("the data directory", link).with_check(Check::DataFiles)).next();
     };
 
     let message = format!("{} {}", unusable.path, unusable.reason(user));
@@ -122,7 +122,7 @@ pub(super) fn check_data_access(start: &Start<'_>) -> Option<StartFault> {
         PathFault::Closed | PathFault::Denied => format_access_commands(unusable, directory, user),
         _ => unusable.remedy(user),
     };
-    Some(StartFault::fatal(None, message, remedy).of(Check::DataFiles))
+    Some(StartFault::fatal(None, message, remedy).with_check(Check::DataFiles))
 }
 
 fn is_within(path: &str, directory: &str) -> bool {
@@ -130,7 +130,7 @@ fn is_within(path: &str, directory: &str) -> bool {
 }
 
 /// A directory above the data changes its owner only if it is etcd's own, such as `/var/lib/etcd`.
-fn format_access_commands(unusable: &Unusable, directory: &str, user: &str) -> String {
+fn format_access_commands(unusable: &UnusablePath, directory: &str, user: &str) -> String {
     let is_above = !is_within(&unusable.at, directory);
     let is_own = is_above && is_within(directory, &unusable.at) && unusable.at.ends_with("/etcd");
     let top = quote(if is_own { &unusable.at } else { directory });
@@ -168,7 +168,7 @@ pub(super) fn check_unit_requirements(start: &Start<'_>) -> Vec<StartFault> {
     }
 
     let is_data =
-        |unusable: &&Unusable| start.config.value("data-dir").is_some_and(|set| is_within(set, &unusable.path));
+        |unusable: &&UnusablePath| start.config.value("data-dir").is_some_and(|set| is_within(set, &unusable.path));
     let entered = start.list_unusable(Purpose::Enter).filter(|unusable| !is_data(unusable));
     found.extend(entered.map(|unusable| start.report_unusable("the working directory", unusable)));
     let logs = start.list_unusable(Purpose::Log).filter(|unusable| opens_log_at_start(start, &unusable.path));

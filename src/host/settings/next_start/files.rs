@@ -34,7 +34,7 @@ fn is_tls_file_setting(key: &str) -> bool {
 }
 
 /// The settings with a TLS file that etcd will open, each with its path. Client TLS counts only with an https listener.
-pub fn tls_files(config: &ConfigState) -> impl Iterator<Item = (&str, &str)> {
+pub fn list_tls_files(config: &ConfigState) -> impl Iterator<Item = (&str, &str)> {
     let is_secure =
         |key: &str| config.value(key).is_some_and(|urls| urls.contains("https:") || urls.contains("unixs:"));
     let for_clients =
@@ -52,7 +52,8 @@ pub(super) fn find_faults(start: &Start<'_>) -> Vec<StartFault> {
     let config = start.config;
     let mut reported = Vec::new();
     let mut found = Vec::new();
-    for (key, path) in tls_files(config).chain(list_token_keys(config)).filter(|(_, path)| start.is_on_host(path)) {
+    for (key, path) in list_tls_files(config).chain(list_token_keys(config)).filter(|(_, path)| start.is_on_host(path))
+    {
         let Some(FileProblem { reason, remedy }) = check_file(start, key, path).filter(|_| !reported.contains(&path))
         else {
             continue;
@@ -62,7 +63,7 @@ pub(super) fn find_faults(start: &Start<'_>) -> Vec<StartFault> {
             "auth-token" => format!("{} with the key {path}, which {reason}", name_in_source(config, key)),
             _ => format!("{}={path}, which {reason}", name_in_source(config, key)),
         };
-        found.push(StartFault::fatal(config.locate_setting(key), message, remedy).of(Check::Certificates));
+        found.push(StartFault::fatal(config.locate_setting(key), message, remedy).with_check(Check::Certificates));
     }
     found
 }

@@ -3,7 +3,7 @@
 use std::fmt;
 use std::net::{IpAddr, Ipv4Addr};
 
-use super::{Ground, StartFault, name_in_source};
+use super::{StartEnvironment, StartFault, name_in_source};
 use crate::cluster::inventory::address::{Address, parse_url};
 use crate::host::settings::ConfigState;
 
@@ -41,7 +41,7 @@ impl SharedPort {
             let addresses: Vec<Address> =
                 setting_value(setting).unwrap_or(default).split(',').filter_map(parse_url).collect();
             for address in &addresses {
-                if let Some((other, _)) = known.iter().find(|(_, other)| excludes(other, address)) {
+                if let Some((other, _)) = known.iter().find(|(_, other)| listeners_conflict(other, address)) {
                     return Some(Self { port: address.port, settings: [*other, setting] });
                 }
             }
@@ -59,7 +59,7 @@ impl fmt::Display for SharedPort {
 }
 
 /// Whether only one of the two can be open. A listener on all addresses of a port excludes every other one.
-pub fn excludes(one: &Address, other: &Address) -> bool {
+pub fn listeners_conflict(one: &Address, other: &Address) -> bool {
     let parse_ip = |address: &Address| match address.host.as_str() {
         "localhost" => Some(IpAddr::from(Ipv4Addr::LOCALHOST)),
         host => host.parse().ok(),
@@ -72,7 +72,7 @@ pub fn excludes(one: &Address, other: &Address) -> bool {
     overlap && one.port == other.port && one.port != 0
 }
 
-pub(super) fn find_faults(config: &ConfigState, ground: &Ground) -> Vec<StartFault> {
+pub(super) fn find_faults(config: &ConfigState, ground: &StartEnvironment) -> Vec<StartFault> {
     let mut found = Vec::new();
     for Listener { key, .. } in LISTENERS {
         for url in config.value(key).unwrap_or_default().split(',') {

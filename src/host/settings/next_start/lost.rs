@@ -23,7 +23,7 @@ pub(super) fn find_fault(start: &Start<'_>) -> Option<StartFault> {
         }
     };
     let fault = StartFault::fatal(None, message, "take a backup, then replace the member. Do not restart it");
-    Some(StartFault { code: Code::DataFilesLost, ..fault.of(Check::DataFiles) })
+    Some(StartFault { code: Code::DataFilesLost, ..fault.with_check(Check::DataFiles) })
 }
 
 /// The numbers in the name of a WAL file.
@@ -55,7 +55,7 @@ fn find_missing_file(files: &DataFiles, version: Option<Version>) -> Option<Stri
 
 impl DataFiles {
     /// An open file that still exists elsewhere, so that the move or mount can be reverted.
-    pub fn displaced(&self) -> Option<&StrayFile> {
+    pub fn find_displaced(&self) -> Option<&StrayFile> {
         let open = self.open.as_ref()?;
         let strays = || open.stray_wal.iter().chain(open.stray_db.iter().filter(|_| !open.db));
         strays().next().filter(|_| strays().all(|file| !file.deleted))

@@ -10,7 +10,7 @@ use crate::findings::{Check, Gap};
 pub struct Needs {
     /// A data file that etcd has open outside its data directory, because a script or the unit gives it other paths.
     pub open_elsewhere: Option<String>,
-    pub unusable: Vec<Unusable>,
+    pub unusable: Vec<UnusablePath>,
     /// The contents of the readable certificate and key files, by path.
     pub pem: BTreeMap<String, PemFile>,
     /// The files in the data and WAL directories. `None`: they could not be listed.
@@ -31,7 +31,7 @@ pub struct Needs {
 
 /// A path that etcd cannot use.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Unusable {
+pub struct UnusablePath {
     pub path: String,
     pub purpose: Purpose,
     pub fault: PathFault,
@@ -136,7 +136,7 @@ pub struct OutsideProcess {
 
 impl DataFiles {
     /// What a start would not find, as in `has no WAL`.
-    pub fn missing(&self) -> Option<&'static str> {
+    pub fn describe_missing(&self) -> Option<&'static str> {
         match (self.has_db, self.wal.is_empty()) {
             (true, false) => None,
             (true, true) => Some("a database but no WAL"),

@@ -2,7 +2,7 @@
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
-use super::listen::{LISTENERS, Listener, excludes};
+use super::listen::{LISTENERS, Listener, listeners_conflict};
 use super::{Start, StartFault, name_in_source};
 use crate::cluster::inventory::address::{Address, parse_url};
 use crate::host::settings::ConfigKind;
@@ -60,7 +60,7 @@ fn would_cut_off(start: &Start<'_>, Listener { key, default }: Listener, urls: &
     let urls: Vec<Address> = urls.iter().filter_map(|url| parse_url(url)).collect();
     let set = start.config.value(key).unwrap_or(default);
     let next = parse_addresses(set);
-    if urls.is_empty() || next.is_empty() || set.contains('$') || start.config.doubt_about(key).is_some() {
+    if urls.is_empty() || next.is_empty() || set.contains('$') || start.config.find_doubt_about(key).is_some() {
         return false;
     }
 
@@ -117,7 +117,7 @@ fn report_cut_off(
 }
 
 fn overlaps(socket: &SocketAddr, listener: &Address) -> bool {
-    excludes(&Address { is_https: false, host: socket.ip().to_string(), port: socket.port() }, listener)
+    listeners_conflict(&Address { is_https: false, host: socket.ip().to_string(), port: socket.port() }, listener)
 }
 
 /// Whether etcd's sockets are known, and this listener is not among them.

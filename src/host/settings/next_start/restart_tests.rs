@@ -1,6 +1,6 @@
 //! A running etcd whose files or settings have changed since it started.
 
-use super::needs::{DataFiles, OpenFiles, PathFault, PemFile, Purpose, Sockets, StrayFile, UnitFault, Unusable};
+use super::needs::{DataFiles, OpenFiles, PathFault, PemFile, Purpose, Sockets, StrayFile, UnitFault, UnusablePath};
 use super::tests::{config, running};
 use super::*;
 use crate::cluster::certificate::generate_ca;
@@ -14,9 +14,9 @@ const SERVICE: &str = "[Service]\nUser=etcd\nEnvironment=ETCD_DATA_DIR=/var/lib/
 const URLS: &str = "ETCD_LISTEN_PEER_URLS=http://10.0.0.1:2380\nETCD_LISTEN_CLIENT_URLS=http://10.0.0.1:2379\n\
                     ETCD_ADVERTISE_CLIENT_URLS=http://etcd-1:2379\n";
 
-pub(super) fn unusable(path: &str, purpose: Purpose, fault: PathFault, at: &str) -> Unusable {
+pub(super) fn unusable(path: &str, purpose: Purpose, fault: PathFault, at: &str) -> UnusablePath {
     let (owner, mode) = ("root".to_owned(), "700".to_owned());
-    Unusable { path: path.to_owned(), purpose, fault, at: at.to_owned(), owner, mode }
+    UnusablePath { path: path.to_owned(), purpose, fault, at: at.to_owned(), owner, mode }
 }
 
 fn with_lines(lines: &str) -> ConfigState {
@@ -26,7 +26,7 @@ fn with_lines(lines: &str) -> ConfigState {
 /// Each fault with its remedy.
 fn faults(before: &ConfigState, next: &ConfigState, needs: Needs) -> Vec<String> {
     let addresses = Some(["10.0.0.1", "10.0.1.1"].map(|address| address.parse().unwrap()).into());
-    let ground = Ground { addresses, needs, ..running(VERSION) };
+    let ground = StartEnvironment { addresses, needs, ..running(VERSION) };
     let around = KnownCluster {
         peer_urls: vec!["http://etcd-1:2380".to_owned()],
         endpoint: Some("http://etcd-1:2379".to_owned()),
@@ -34,7 +34,7 @@ fn faults(before: &ConfigState, next: &ConfigState, needs: Needs) -> Vec<String>
     };
     let start =
         Start { config: next, ground: &ground, around: &around, running: Some(&before.settings), overridden: false };
-    judge_start(&start).faults.iter().map(|one| format!("{one}. {}", one.remedy)).collect()
+    predict_next_start(&start).faults.iter().map(|one| format!("{one}. {}", one.remedy)).collect()
 }
 
 fn after_adding(lines: &str) -> Vec<String> {
@@ -188,7 +188,7 @@ fn missing_or_replaced_data_files_are_reported() {
 fn an_upgrade_must_not_skip_a_minor_version() {
     let outcome = |minor| {
         let around = KnownCluster { oldest_running: Some(VERSION), ..KnownCluster::default() };
-        judge(&with_lines(""), &running(Version::new(3, minor, 1)), &around).outcome
+        predict_without_process(&with_lines(""), &running(Version::new(3, minor, 1)), &around).outcome
     };
     assert_eq!((outcome(6), outcome(7)), (StartOutcome::Continues, StartOutcome::Fails));
 }

@@ -38,8 +38,13 @@ fn dir(path: &str, filled: bool) -> Option<ResolvedDir> {
 }
 
 /// A member that runs as it is configured.
-pub(super) fn running(version: Version) -> Ground {
-    Ground { data: dir(DATA, true), runs_on: Some(DATA.to_owned()), version: Some(version), ..Ground::default() }
+pub(super) fn running(version: Version) -> StartEnvironment {
+    StartEnvironment {
+        data: dir(DATA, true),
+        runs_on: Some(DATA.to_owned()),
+        version: Some(version),
+        ..StartEnvironment::default()
+    }
 }
 
 fn known_cluster() -> KnownCluster {
@@ -52,7 +57,7 @@ fn known_cluster() -> KnownCluster {
 
 fn predict_with_files(version: Version, files: &[(&str, &str)]) -> (StartOutcome, Vec<String>) {
     let around = KnownCluster { lowest: Some(version), ..known_cluster() };
-    let next = judge(&config(version, files), &running(version), &around);
+    let next = predict_without_process(&config(version, files), &running(version), &around);
     let texts = next.faults.iter().map(|one| format!("{one}. {}", one.remedy));
     (next.outcome, texts.collect())
 }
@@ -118,26 +123,30 @@ fn a_variable_names_the_config_file_from_3_4_on() {
 fn a_changed_data_or_wal_dir_is_reported() {
     let plain = unit("", "");
     let config = config(NEW, &[(UNIT, &plain), (ENV, "ETCD_DATA_DIR=/srv/etcd\n")]);
-    let found = |ground: &Ground| {
-        let next = judge(&config, ground, &known_cluster());
+    let found = |ground: &StartEnvironment| {
+        let next = predict_without_process(&config, ground, &known_cluster());
         (next.outcome, next.faults.first().map(StartFault::to_string))
     };
     for (filled, holds) in [(false, "holds nothing"), (true, "holds other data")] {
-        let ground = Ground { data: dir("/srv/etcd", filled), ..running(NEW) };
+        let ground = StartEnvironment { data: dir("/srv/etcd", filled), ..running(NEW) };
         let (_, message) = found(&ground);
         let message = message.unwrap();
         assert!(message.starts_with("/etc/default/etcd line 1 has ETCD_DATA_DIR=/srv/etcd: etcd runs on"), "{message}");
         assert!(message.ends_with(holds), "{message}");
     }
-    let stopped =
-        Ground { data: dir("/srv/etcd", false), runs_on: None, elsewhere: vec![DATA.to_owned()], ..running(NEW) };
+    let stopped = StartEnvironment {
+        data: dir("/srv/etcd", false),
+        runs_on: None,
+        elsewhere: vec![DATA.to_owned()],
+        ..running(NEW)
+    };
     let (outcome, message) = found(&stopped);
     assert_eq!(outcome, StartOutcome::Founds);
     assert!(message.unwrap().contains(&format!("{DATA} holds a member's data")));
     // The log alone.
     let config = super::tests::config(NEW, &[(UNIT, &plain), (ENV, "ETCD_WAL_DIR=/wal\n")]);
-    let ground = Ground { log: dir("/wal", false), ..running(NEW) };
-    let message = judge(&config, &ground, &known_cluster()).faults[0].to_string();
+    let ground = StartEnvironment { log: dir("/wal", false), ..running(NEW) };
+    let message = predict_without_process(&config, &ground, &known_cluster()).faults[0].to_string();
     assert!(message.contains(&format!("etcd writes its WAL to {DATA}/member/wal")), "{message}");
 }
 
@@ -184,12 +193,12 @@ fn settings_that_keep_etcd_from_starting_are_found() {
         (NEW, &tls, "ETCD_PEER_CERT_FILE=/pki/peer.crt, which is missing"),
         (Version::new(3, 4, 9), &unit("", ""), "but the data needs etcd 3."),
     ] {
-        let ground = Ground {
+        let ground = StartEnvironment {
             addresses: Some(vec!["10.0.0.1".parse().unwrap()]),
             needs: Needs { unusable: vec![missing.clone()], ..Needs::default() },
             ..running(version)
         };
-        let next = judge(&config(version, &[(UNIT, unit)]), &ground, &known_cluster());
+        let next = predict_without_process(&config(version, &[(UNIT, unit)]), &ground, &known_cluster());
         assert_eq!(next.outcome, StartOutcome::Fails, "{message}");
         assert!(next.faults[0].to_string().contains(message), "{:?}", next.faults);
     }
@@ -213,7 +222,7 @@ fn a_variable_on_the_command_line_is_not_a_flag() {
 fn an_older_version_starts_only_during_a_downgrade() {
     let next = |installed: Version, downgrade_to: Option<Version>| {
         let around = KnownCluster { lowest: Some(Version::new(3, 6, 16)), downgrade_to, ..known_cluster() };
-        judge(&config(installed, &[(UNIT, &unit("", ""))]), &running(installed), &around).outcome
+        predict_without_process(&config(installed, &[(UNIT, &unit("", ""))]), &running(installed), &around).outcome
     };
     let target = Some(Version::new(3, 5, 0));
     assert_eq!(next(NEW, None), StartOutcome::Fails);
@@ -227,8 +236,8 @@ fn a_member_without_data_joins_or_bootstraps_a_cluster() {
     let plain = unit("", "");
     for (state, outcome) in [("existing", StartOutcome::Joins), ("new", StartOutcome::Founds)] {
         let env = format!("ETCD_INITIAL_CLUSTER_STATE={state}\n");
-        let ground = Ground { data: dir(DATA, false), version: Some(NEW), ..Ground::default() };
-        let next = judge(&config(NEW, &[(UNIT, &plain), (ENV, &env)]), &ground, &known_cluster());
+        let ground = StartEnvironment { data: dir(DATA, false), version: Some(NEW), ..StartEnvironment::default() };
+        let next = predict_without_process(&config(NEW, &[(UNIT, &plain), (ENV, &env)]), &ground, &known_cluster());
         assert_eq!((next.outcome, next.faults), (outcome, Vec::new()));
     }
 }

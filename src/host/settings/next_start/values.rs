@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::{Start, StartFault, name_in_source};
-use crate::host::settings::tls::{TlsSide, tls_file};
+use crate::host::settings::tls::{TlsSide, find_tls_file};
 use crate::host::settings::value::Kind;
 use crate::host::settings::{Setting, catalog};
 
@@ -32,7 +32,7 @@ pub(super) fn find_faults(start: &Start<'_>) -> Vec<StartFault> {
     let accepted = start.running_settings().filter(|_| !next.is_empty()).map(find_invalid).unwrap_or_default();
     let mut found = Vec::new();
     for invalid in next {
-        if accepted.contains(&invalid) || config.doubt_about(invalid.key).is_some() {
+        if accepted.contains(&invalid) || config.find_doubt_about(invalid.key).is_some() {
             continue;
         }
         let Invalid { key, reason } = invalid;
@@ -60,7 +60,7 @@ fn find_invalid(settings: &Settings) -> Vec<Invalid<'_>> {
     // Kubelet and shells expand variables later.
     let literal = settings.iter().filter(|(_, set)| !set.value.is_empty() && !set.value.contains(['$', '`']));
     let values = literal.filter_map(|(key, set)| {
-        Some(Invalid { key, reason: format!("etcd expects {}", catalog::expected(key, set)?) })
+        Some(Invalid { key, reason: format!("etcd expects {}", catalog::find_expected_form(key, set)?) })
     });
     values.chain(find_conflicts(settings)).collect()
 }
@@ -80,8 +80,8 @@ fn find_conflicts(settings: &Settings) -> Vec<Invalid<'static>> {
     }
 
     for (key, side) in [("listen-peer-urls", TlsSide::Peer), ("listen-client-urls", TlsSide::Client)] {
-        let is_set = |file: &str| tls_file(settings, side, file).is_some();
-        let is_automatic = tls_file(settings, side, "auto-tls").is_some_and(|set| !matches!(set, "false" | "0"));
+        let is_set = |file: &str| find_tls_file(settings, side, file).is_some();
+        let is_automatic = find_tls_file(settings, side, "auto-tls").is_some_and(|set| !matches!(set, "false" | "0"));
         let has_certificate = is_automatic || is_set("cert-file") && is_set("key-file");
         if value(key).is_some_and(|urls| urls.contains("https://")) && !has_certificate {
             let prefix = side.flag_prefix();

@@ -89,7 +89,7 @@ pub(super) fn check_restart_policy(container: &Container) -> Option<Blocked> {
 pub(super) fn check_data_is_mounted(container: &Container, data: &str) -> Option<Blocked> {
     let engine = &container.engine;
     let script = container.wrapper().and_then(|wrapper| wrapper.path.as_deref()).unwrap_or("the unit");
-    let outside = container.outside(data);
+    let outside = container.to_host_path(data);
     let is_computed = match &outside {
         Some(outside) => outside.contains(COMPUTED),
         None => data.contains(COMPUTED) || container.mounts.iter().any(|mount| mount.inside.contains(COMPUTED)),

@@ -23,9 +23,9 @@ fn read(path: &str, text: &str) -> ConfigState {
 /// The file after the edits for a version. No further edits may be needed.
 fn migrate_file(path: &str, text: &str, to: &str) -> Result<String, String> {
     let (config, to) = (read(path, text), to.parse().unwrap());
-    let edits = writer::edits("etcd", &config, &for_version(&config, to)?).unwrap();
+    let edits = writer::plan_edits("etcd", &config, &plan_for_version(&config, to)?).unwrap();
     let text = edits.first().map_or(text, |edit| &edit.after);
-    assert_eq!(for_version(&read(path, text), to), Ok(WantedSettings::default()), "{text}");
+    assert_eq!(plan_for_version(&read(path, text), to), Ok(WantedSettings::default()), "{text}");
     Ok(text.to_owned())
 }
 
@@ -121,7 +121,7 @@ fn tls_settings_are_written_to_their_section() {
             "client-transport-security: {client-cert-auth: true, key-file: k}\n",
         ),
     ] {
-        assert_eq!(writer::edits("etcd", &read(CONFIG_FILE, before), &wanted).unwrap()[0].after, after);
-        assert_eq!(writer::edits("etcd", &read(CONFIG_FILE, after), &wanted), Ok(Vec::new()));
+        assert_eq!(writer::plan_edits("etcd", &read(CONFIG_FILE, before), &wanted).unwrap()[0].after, after);
+        assert_eq!(writer::plan_edits("etcd", &read(CONFIG_FILE, after), &wanted), Ok(Vec::new()));
     }
 }

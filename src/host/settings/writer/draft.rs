@@ -132,8 +132,8 @@ impl<'a> SettingsDraft<'a> {
             own
         };
 
-        if let Some(value) = config.text(path).and_then(|text| env_file::value(text, variable)) {
-            self.edit_file(&own, message, |text| match env_file::value(text, variable) {
+        if let Some(value) = config.text(path).and_then(|text| env_file::find_value(text, variable)) {
+            self.edit_file(&own, message, |text| match env_file::find_value(text, variable) {
                 Some(_) => Some(text.to_owned()),
                 None => env_file::add(text, "ETCD_", variable, &value),
             })?;
@@ -235,7 +235,7 @@ impl<'a> SettingsDraft<'a> {
         let name = env_var_name(key);
         let path = self.prepare_unshared_env_file(path, &name, key)?;
         self.edit_file(&path, key, |text| {
-            if env_file::value(text, &name).is_some() {
+            if env_file::find_value(text, &name).is_some() {
                 env_file::set(text, &name, value)
             } else {
                 env_file::add(text, "ETCD_", &name, value)
@@ -248,7 +248,7 @@ impl<'a> SettingsDraft<'a> {
         if let Some(path) = file {
             let path = self.prepare_unshared_env_file(path, variable, key)?;
             return self.edit_file(&path, key, |text| {
-                let edit = set_or_append_flag(&env_file::value(text, variable)?, key, value)?;
+                let edit = set_or_append_flag(&env_file::find_value(text, variable)?, key, value)?;
                 env_file::replace(text, variable, edit.range, &edit.replacement)
             });
         }

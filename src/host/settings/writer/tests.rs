@@ -62,7 +62,7 @@ fn joining() -> WantedSettings {
 /// Verifies that the edits take effect and are idempotent. Returns the changed paths.
 fn apply_joining_settings(files: &mut Files) -> Vec<String> {
     let wanted = joining();
-    let edits = edits(unit_name(files), &read_config(files), &wanted).unwrap();
+    let edits = plan_edits(unit_name(files), &read_config(files), &wanted).unwrap();
     let mut paths = Vec::new();
     for edit in edits {
         paths.push(edit.path.clone());
@@ -80,7 +80,7 @@ fn apply_joining_settings(files: &mut Files) -> Vec<String> {
             && after.variables.contains_key(&env_var_name(key))
     });
     assert_eq!(both, None, "a flag and a variable for one setting");
-    assert_eq!(super::edits(unit_name(files), &after, &wanted).unwrap(), Vec::new());
+    assert_eq!(super::plan_edits(unit_name(files), &after, &wanted).unwrap(), Vec::new());
     paths
 }
 
@@ -247,7 +247,7 @@ fn members_in_another_order_need_no_edit() {
         let env = format!("ETCD_NAME={name}\nETCD_INITIAL_CLUSTER={list}\n");
         let files = Files::from([(LIB_UNIT, UNIT.to_owned()), ("/etc/default/etcd", env)]);
         let wanted = wanted(&[("name", name), ("initial-cluster", "a=http://a:1,b=http://b:1")], &[]);
-        edits("etcd", &read_config(&files), &wanted).unwrap().is_empty()
+        plan_edits("etcd", &read_config(&files), &wanted).unwrap().is_empty()
     };
     assert!(needs_no_edit("b=http://b:1/,other=http://a:1", "b"));
     assert!(!needs_no_edit("x=http://b:1,a=http://a:1", "b"), "its own name must be listed");
@@ -256,7 +256,7 @@ fn members_in_another_order_need_no_edit() {
 
 #[test]
 fn unsafe_edits_are_refused_with_the_lines_to_write() {
-    let refused = |files: Files| edits("etcd", &read_config(&files), &joining()).unwrap_err();
+    let refused = |files: Files| plan_edits("etcd", &read_config(&files), &joining()).unwrap_err();
     let shell = "[Service]\nExecStart=/bin/sh -c \"GOMAXPROCS=2 /usr/bin/etcd --name x\"\n";
     let reason = refused(Files::from([(LIB_UNIT, shell.to_owned())]));
     let message = "etcd.service line 2: ExecStart= starts etcd through a shell, with --name";

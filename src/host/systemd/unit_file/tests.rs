@@ -54,13 +54,13 @@ fn lines_are_added_to_the_service_section() {
 
 #[test]
 fn a_removed_variable_leaves_a_comment() {
-    let gone = take_variable_out(UNIT, "ETCD_X").unwrap();
+    let gone = remove_variable(UNIT, "ETCD_X").unwrap();
     assert_eq!(gone, UNIT.replace("Environment=ETCD_X=x", "# Environment=ETCD_X=x"));
-    let gone = take_variable_out(UNIT, "ETCD_NAME").unwrap();
+    let gone = remove_variable(UNIT, "ETCD_NAME").unwrap();
     let line = "Environment=A=1 \"ETCD_NAME=a b\"";
     assert_eq!(gone, UNIT.replace(line, "# Environment=\"ETCD_NAME=a b\"\nEnvironment=A=1"));
     assert_eq!(
-        take_variable_out(UNIT, "A").unwrap(),
+        remove_variable(UNIT, "A").unwrap(),
         UNIT.replace(line, "# Environment=A=1\nEnvironment=\"ETCD_NAME=a b\"")
     );
 }
@@ -84,7 +84,7 @@ proptest! {
             prop_assert!(changed.starts_with(&text[..entry.lines.start]));
             prop_assert!(changed.ends_with(&text[entry.lines.end..]));
         }
-        if let Some(changed) = take_variable_out(&text, "ETCD_X") {
+        if let Some(changed) = remove_variable(&text, "ETCD_X") {
             prop_assert!(find_variable(&changed, "ETCD_X").is_none());
         }
     }

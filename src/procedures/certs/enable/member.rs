@@ -345,7 +345,7 @@ impl<'a> TlsMember<'a> {
     /// Refuses a new file that etcd would not see from inside its container.
     fn check_visible(&self, path: &str) -> Result<(), NotDone> {
         let mounts = self.present.config.mounts();
-        if mounts.is_none_or(|container| container.inside(path).is_some()) {
+        if mounts.is_none_or(|container| container.to_container_path(path).is_some()) {
             return Ok(());
         }
         Err(refusal(

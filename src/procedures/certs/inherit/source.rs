@@ -52,7 +52,7 @@ impl<'a> Source<'a> {
         }
 
         if let Some((host, doubt)) =
-            members.iter().find_map(|(host, service)| Some((host, service.config.doubt_about_start()?)))
+            members.iter().find_map(|(host, service)| Some((host, service.config.find_doubt_about_start()?)))
         {
             let hint = format!("configure TLS on {} by hand, then run the command again", context.host_name());
             return Err(refusal(format!("cannot read the TLS settings of {host}: {doubt}"), hint));
@@ -71,7 +71,7 @@ impl<'a> Source<'a> {
         let count_sides =
             |service: &ServiceState| sides.iter().filter(|side| side.is_configured(&service.config)).count();
         let mut usable = services.to_vec();
-        usable.retain(|(_, service)| count_sides(service) > 0 && service.config.doubt_about_start().is_none());
+        usable.retain(|(_, service)| count_sides(service) > 0 && service.config.find_doubt_about_start().is_none());
         // A fenced host may have left before the CA was replaced.
         usable.stable_sort_by_key(|(_, service)| (std::cmp::Reverse(count_sides(service)), service.changes.fenced));
 

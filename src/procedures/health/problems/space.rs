@@ -6,7 +6,7 @@ use crate::base::humanize::and_list;
 use crate::base::size::format_bytes;
 use crate::cluster::observed::MemberState;
 use crate::findings::problem::{Code, Problem, critical, warning};
-use crate::host::settings::quota::{self, DEFAULT};
+use crate::host::settings::quota::{self, DEFAULT_QUOTA};
 use crate::observe::Evidence;
 
 /// From this part of the quota on, in percent, a database is nearly full.
@@ -44,7 +44,7 @@ impl<'a> QuotaUse<'a> {
             member,
             size,
             in_use: member.db_size_in_use.unwrap_or(size),
-            quota: known.unwrap_or(DEFAULT).max(1),
+            quota: known.unwrap_or(DEFAULT_QUOTA).max(1),
             assumed: known.is_none(),
         })
     }
@@ -65,7 +65,7 @@ fn quota(evidence: &Evidence, state: &MemberState) -> Option<u64> {
         return state.db_quota;
     }
     if let Some(service) = evidence.service_of(state) {
-        return Some(quota::in_force(service.setting(quota::SETTING)));
+        return Some(quota::parse_effective_quota(service.setting(quota::SETTING)));
     }
     evidence.observed.members.iter().find_map(|other| other.db_quota)
 }
@@ -149,7 +149,7 @@ fn report_lower_quota(evidence: &Evidence, usage: &QuotaUse<'_>, raised_by: &str
 }
 
 fn more_quota(usage: &QuotaUse<'_>) -> Hint {
-    let raise = etcdops("settings set").arg(quota::doubled(usage.quota.max(usage.size / 4 * 3)));
+    let raise = etcdops("settings set").arg(quota::format_doubled_argument(usage.quota.max(usage.size / 4 * 3)));
     Hint::text("If that frees too little, delete keys or raise the quota.").line(Hint::when("To raise it", raise))
 }
 

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use crate::base::size::format_bytes;
 use crate::base::sort::CollectMap;
 use crate::cluster::observed::MemberState;
-use crate::host::settings::quota::{self, DEFAULT};
+use crate::host::settings::quota::{self, DEFAULT_QUOTA};
 use crate::op::Observations;
 use crate::step::StepContext;
 use crate::step::condition::{Condition, ConditionKind, Unmet, Verdict, refuse};
@@ -31,7 +31,7 @@ fn fewer_keys(size: u64) -> String {
     format!(
         "delete keys (etcdops top shows what fills the database), then run: etcdops defrag --compact\n\
          or raise quota-backend-bytes: etcdops settings set {}",
-        quota::doubled(size)
+        quota::format_doubled_argument(size)
     )
 }
 
@@ -43,7 +43,7 @@ impl<'a> Quotas<'a> {
         // SSH is optional here. The callers handle a quota that stays unknown.
         let set = context.cluster.hosts.iter().filter_map(|host| {
             let service = observations.service(&host.name).ok().filter(|service| service.unit.exists)?;
-            Some((host.name.as_str(), quota::in_force(service.setting(quota::SETTING))))
+            Some((host.name.as_str(), quota::parse_effective_quota(service.setting(quota::SETTING))))
         });
         Self(set.collect_map())
     }
@@ -78,7 +78,7 @@ impl Condition for BelowQuota {
 
         let mut alarms = observed.members.iter().flat_map(|member| member.alarms.iter().flatten());
         let is_full = alarms.any(|alarm| alarm == "NOSPACE");
-        let mut fullest = (0, 0, DEFAULT, "");
+        let mut fullest = (0, 0, DEFAULT_QUOTA, "");
         for member in observed.members.iter().filter(|member| member.member.is_some()) {
             let Some(size) = member.db_size else {
                 return Err(Unmet::Unknown(format!("{} does not report the size of its database", member.endpoint)));
@@ -91,7 +91,7 @@ impl Condition for BelowQuota {
                 )));
             }
 
-            let quota = known.unwrap_or(DEFAULT);
+            let quota = known.unwrap_or(DEFAULT_QUOTA);
             let assumed =
                 if known.is_none() { " (etcd's default, because the member does not report its quota)" } else { "" };
             if size >= quota {

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use super::below_quota::Quotas;
 use crate::base::size::format_bytes;
 use crate::cluster::observed::MemberState;
-use crate::host::settings::quota::{DEFAULT, doubled};
+use crate::host::settings::quota::{DEFAULT_QUOTA, format_doubled_argument};
 use crate::op::Observations;
 use crate::step::StepContext;
 use crate::step::condition::{Condition, ConditionKind, Verdict, refuse};
@@ -55,7 +55,7 @@ impl Condition for QuotaHeadroom {
         for member in observed.members.iter().filter(|member| member.member.is_some()) {
             let Some(after) = self.after(member) else { continue };
             let own = quotas.of(member).or(known);
-            let quota = own.unwrap_or(DEFAULT);
+            let quota = own.unwrap_or(DEFAULT_QUOTA);
             if after >= quota {
                 let assumed =
                     if own.is_none() { " (etcd's default, because the member does not report its quota)" } else { "" };
@@ -68,7 +68,7 @@ impl Condition for QuotaHeadroom {
                     ),
                     format!(
                         "write fewer keys, or free space: etcdops defrag --compact\nor raise quota-backend-bytes: etcdops settings set {}",
-                        doubled(after)
+                        format_doubled_argument(after)
                     ),
                 );
             }

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use crate::cluster::host::Host;
 use crate::cluster::version::Version;
 use crate::host::service::ServiceState;
-use crate::host::settings::tls::{TlsSide, known_by_key};
+use crate::host::settings::tls::{TlsSide, is_identified_by_key};
 use crate::op::{self, Observations};
 use crate::step::StepContext;
 use crate::step::condition::{Condition, ConditionKind, HostParameter, Unmet, Verdict, hosts_or_default, refuse};
@@ -29,7 +29,9 @@ fn missing(host: Option<&Host>, service: &ServiceState) -> Option<(&'static str,
     if has("curl") {
         return None;
     }
-    if known_by_key(&service.settings, TlsSide::Client) || known_by_key(&service.settings, TlsSide::Peer) {
+    if is_identified_by_key(&service.settings, TlsSide::Client)
+        || is_identified_by_key(&service.settings, TlsSide::Peer)
+    {
         return Some(("no curl (etcd's certificate is self-signed, and only curl can pin its key)", "curl"));
     }
     if version.log_level_needs_restart() {

@@ -7,8 +7,8 @@ use serde_json::{Value, json};
 
 use crate::cluster::inventory::address::{Address, parse_url};
 use crate::host::service::ServiceState;
-use crate::host::settings::called::{FOR_PEERS, hears, reaches};
-use crate::host::settings::next_start::{LISTENERS, Listener, excludes};
+use crate::host::settings::called::{LISTEN_PEER_URLS, accepts_connections_to, matches_host};
+use crate::host::settings::next_start::{LISTENERS, Listener, listeners_conflict};
 use crate::op::Observations;
 use crate::step::{Action, ActionKind, Effects, NotDone, Output, Probe, Risk, StepContext, unknown};
 
@@ -53,13 +53,13 @@ fn listen_urls(
     }
 
     let mut after = places.first().cloned().ok_or_else(|| wrong(now))?;
-    if places.iter().any(|place| hears(place, &wanted)) {
+    if places.iter().any(|place| accepts_connections_to(place, &wanted)) {
         return Ok(None);
     }
 
     after.port = wanted.port;
     // etcd listens on addresses, not on names. The present address stays if it can serve the new URL.
-    if !reaches(&after, &wanted) || others.iter().any(|(_, other)| excludes(other, &after)) {
+    if !matches_host(&after, &wanted) || others.iter().any(|(_, other)| listeners_conflict(other, &after)) {
         after.host = match wanted.host.parse::<IpAddr>() {
             Ok(address) if own.is_none_or(|own| own.contains(&address)) => wanted.host.clone(),
             // etcd does not start with an address that the host lacks. Connections may be forwarded to the current one.
@@ -73,7 +73,7 @@ fn listen_urls(
 
     // A name may lead to any address of the host, also to that of the other listener.
     let may_lead_there = wanted.host != after.host;
-    let conflicts = |other: &Address| other.port == after.port && (may_lead_there || excludes(other, &after));
+    let conflicts = |other: &Address| other.port == after.port && (may_lead_there || listeners_conflict(other, &after));
     if let Some((setting, other)) = others.iter().find(|(_, other)| conflicts(other)) {
         return Err(format!(
             "etcd itself has port {} for something else: {setting} has {}; its peers need another port",
@@ -91,7 +91,7 @@ fn listen_urls(
 
 /// Where etcd listens for others than peers, each place with its setting.
 fn other_listeners(service: &ServiceState) -> Vec<(&'static str, Address)> {
-    let others = LISTENERS.into_iter().filter(|listener| listener.key != FOR_PEERS);
+    let others = LISTENERS.into_iter().filter(|listener| listener.key != LISTEN_PEER_URLS);
     let places = others.flat_map(|Listener { key: setting, default }| {
         let urls = service.setting(setting).unwrap_or(default).split(',');
         urls.filter_map(parse_url).map(move |place| (setting, place))
@@ -117,7 +117,7 @@ impl Action for ServiceListen {
         if let Some(reason) = &service.process.read_error {
             return unknown(reason.clone());
         }
-        let now = service.setting(FOR_PEERS).unwrap_or(DEFAULT);
+        let now = service.setting(LISTEN_PEER_URLS).unwrap_or(DEFAULT);
         if self.peer_url.starts_with("https://") && !now.contains("https://") {
             return Err(NotDone::Refused {
                 reason: format!("{} serves its peers without TLS, and all members must switch", context.host_name()),

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use crate::cluster::inventory::address::parse_url;
 use crate::cluster::member::Id;
 use crate::host::service::ServiceState;
-use crate::host::settings::called::FOR_PEERS;
+use crate::host::settings::called::LISTEN_PEER_URLS;
 use crate::op::data_dir::DataDirState;
 use crate::op::{self, Observations};
 use crate::step::{Action, ActionKind, Effects, Output, Probe, Risk, StepContext};
@@ -47,7 +47,7 @@ pub(super) fn runs_unused_etcd(host: &str, observations: &Observations) -> bool 
 
 /// Whether etcd runs on loopback, and is not a member of the cluster with this ID.
 pub(crate) fn is_separate_local_etcd(service: &ServiceState, cluster: Option<Id>) -> bool {
-    let mut listeners = service.setting(FOR_PEERS).unwrap_or_default().split(',').filter_map(parse_url);
+    let mut listeners = service.setting(LISTEN_PEER_URLS).unwrap_or_default().split(',').filter_map(parse_url);
     let is_local = listeners.all(|address| address.is_loopback());
     let is_other_cluster = service.storage.ids.is_some_and(|ids| Some(ids.cluster) != cluster);
 

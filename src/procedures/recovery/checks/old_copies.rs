@@ -6,7 +6,7 @@ use crate::base::humanize::and_list;
 use crate::base::quote::quote;
 use crate::cluster::member::Id;
 use crate::host::service::{Repair, RepairAdvice};
-use crate::host::settings::next_start::{Ground, KnownCluster, OldBinary};
+use crate::host::settings::next_start::{KnownCluster, OldBinary, StartEnvironment};
 use crate::op::Observations;
 use crate::procedures::recovery::assess::{Assessment, History, OldData};
 use crate::step::StepContext;
@@ -104,7 +104,7 @@ fn refuse_old_binaries(found: &OldData<'_>, observations: &Observations) -> Opti
     for (host, old) in &found.directories {
         // A host that cannot be inspected has its own refusal.
         let Ok(service) = observations.service(host) else { continue };
-        let ground = Ground { data_version: old.needed_version, ..service.start_environment.clone() };
+        let ground = StartEnvironment { data_version: old.needed_version, ..service.start_environment.clone() };
         let binary = OldBinary::find(&service.config, &ground, &KnownCluster::default());
         repairs.extend(binary.map(|binary| (*host, Repair::Binary(binary))));
     }

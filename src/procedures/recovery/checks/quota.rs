@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::base::size::format_bytes;
 use crate::host::service::ServiceState;
-use crate::host::settings::quota::{SETTING, describe_raise, in_force};
+use crate::host::settings::quota::{SETTING, describe_raise, parse_effective_quota};
 use crate::op::{self, Observations};
 use crate::step::StepContext;
 use crate::step::condition::{Condition, ConditionKind, HostParameter, Verdict, hosts_or_default, refuse};
@@ -30,7 +30,7 @@ pub const KIND: ConditionKind =
 
 fn quota_at_next_start(service: &ServiceState) -> u64 {
     let at_next_start = service.at_next_start.get(SETTING);
-    in_force(at_next_start.map_or(service.setting(SETTING), Option::as_deref))
+    parse_effective_quota(at_next_start.map_or(service.setting(SETTING), Option::as_deref))
 }
 
 impl Condition for Quota {

@@ -106,7 +106,8 @@ impl Planner<'_> {
         let has_defragmented_in_vain = attempts.iter().any(|attempt| attempt.stayed_full);
         if has_defragmented_in_vain && self.findings.is_out_of_space(&Sequence::default(), None) {
             let largest = self.findings.readable_data_dirs().map(|(_, data_dir)| data_dir.db_size).max();
-            let raise = etcdops("settings set").arg(quota::doubled(largest.unwrap_or(quota::DEFAULT)));
+            let raise =
+                etcdops("settings set").arg(quota::format_doubled_argument(largest.unwrap_or(quota::DEFAULT_QUOTA)));
             return Some(format!(
                 "The database is still full. Delete keys or raise quota-backend-bytes first: {raise}"
             ));

@@ -13,7 +13,7 @@ use crate::cluster::member::{Id, Member};
 use crate::cluster::observed::{LastKnownState, MemberHealth, Observed};
 use crate::cluster::runs::placement::Placement;
 use crate::cluster::version::Version;
-use crate::host::misplaced::{Homes, Misplaced, Wrong};
+use crate::host::misplaced::{Mismatch, Misplaced, PlacementCheck};
 use crate::host::service::ServiceState;
 use crate::observe::lookups::sample_data_dirs;
 use crate::observe::record::LastKnown;
@@ -147,11 +147,11 @@ fn find_wrong_services(
     services: &BTreeMap<String, ServiceState>,
 ) -> Vec<Misplaced> {
     let nothing_known = LastKnownState::default();
-    let homes = Homes::new(cluster, observed, &nothing_known);
+    let homes = PlacementCheck::new(cluster, observed, &nothing_known);
     let service_on = |host: &str| services.get(host);
 
-    let misplaced = cluster.hosts.iter().filter_map(|host| homes.misplaced(host, &service_on));
-    misplaced.filter(|found| found.wrong != Wrong::Ssh && found.stop_outside.is_none()).collect()
+    let misplaced = cluster.hosts.iter().filter_map(|host| homes.find_misplaced(host, &service_on));
+    misplaced.filter(|found| found.wrong != Mismatch::Ssh && found.stop_outside.is_none()).collect()
 }
 
 /// A cluster as a data directory or the record shows it.

@@ -160,8 +160,8 @@ fn shown(member: &MemberChange<'_>, name: &str, value: &str) -> String {
 
 fn raises_quota(member: &MemberChange<'_>) -> bool {
     let reported = member.status.and_then(|status| status.db_quota).filter(|reported| *reported > 0);
-    let present = reported.unwrap_or_else(|| quota::in_force(member.service.setting(quota::SETTING)));
-    member.change.has(quota::SETTING) && quota::in_force(member.next(quota::SETTING).as_deref()) > present
+    let present = reported.unwrap_or_else(|| quota::parse_effective_quota(member.service.setting(quota::SETTING)));
+    member.change.has(quota::SETTING) && quota::parse_effective_quota(member.next(quota::SETTING).as_deref()) > present
 }
 
 /// Stands for the hosts that a warning applies to.
@@ -179,7 +179,7 @@ fn warnings(member: &MemberChange<'_>) -> Vec<String> {
     }
 
     if raises_quota(member) {
-        let quota = quota::in_force(member.next(quota::SETTING).as_deref());
+        let quota = quota::parse_effective_quota(member.next(quota::SETTING).as_deref());
         if quota > RECOMMENDED_QUOTA {
             found.push(format!("etcd recommends a quota of at most {}.", format_bytes(RECOMMENDED_QUOTA)));
         }

@@ -131,7 +131,7 @@ impl Action for SettingsInherit {
         Ok(json!({
             "set": wanted.set,
             "unset": wanted.without,
-            "quota": change.0.get(quota::SETTING).map(|value| quota::in_force(value.as_deref())),
+            "quota": change.0.get(quota::SETTING).map(|value| quota::parse_effective_quota(value.as_deref())),
             "diff": lines,
             "warnings": warnings,
         }))
@@ -153,7 +153,9 @@ fn inspected<'a>(host: &'a str, service: &'a ServiceState) -> Inspected<'a> {
 
 fn is_readable(name: &str, service: &ServiceState) -> bool {
     group_of(name).into_iter().all(|name| match service.known_setting(name) {
-        Known::Value(_) => service.settings.get(name).is_some_and(|set| catalog::expected(name, set).is_none()),
+        Known::Value(_) => {
+            service.settings.get(name).is_some_and(|set| catalog::find_expected_form(name, set).is_none())
+        }
         Known::Unset => true,
         Known::NotUnderstood(_) => false,
     })

@@ -59,18 +59,18 @@ impl EtcdUpgrade {
         let config = observations.query_host(host, op::ReadConfig);
         let service = service?;
         let config = config?;
-        let wanted = renamed::for_version(config, self.wanted()?.version()).map_err(NotDone::Conflict)?;
+        let wanted = renamed::plan_for_version(config, self.wanted()?.version()).map_err(NotDone::Conflict)?;
         if wanted != WantedSettings::default() && service.changes.overrides.contains_key(SNAPSHOT_OVERRIDE) {
             return Ok(SettingsChange::Overridden);
         }
         let unit = context.host.map_or("etcd", |host| host.service.unit.as_str());
-        let edits = writer::edits(unit, config, &wanted).map_err(|refused| {
+        let edits = writer::plan_edits(unit, config, &wanted).map_err(|refused| {
             NotDone::Conflict(format!("{}. Change by hand on {host}: {}", refused.reason, refused.lines.join("  ")))
         })?;
-        let required = RequiredFlags::of(&renamed::after(config, &wanted, &edits));
+        let required = RequiredFlags::of(&renamed::predict_config(config, &wanted, &edits));
         let installed = observations.query_host(host, op::CheckFlags::installed(config))?;
         let flags = match FlagReport::parse(&installed.stdout) {
-            Ok(installed) => required.in_effect(&installed).arguments(),
+            Ok(installed) => required.without_ignored(&installed).arguments(),
             // An interrupted installation can leave a broken binary. The host still has the flags from that attempt.
             Err(_) => Vec::new(),
         };

@@ -26,7 +26,7 @@ pub(super) fn compute_settings(
 
     if let Some(version) = &action.for_version {
         let version: upgrade::WantedVersion = version.parse().map_err(|error: InvalidVersion| error.to_string())?;
-        let own = renamed::for_version(config, version.version())?;
+        let own = renamed::plan_for_version(config, version.version())?;
         wanted.set.extend(own.set);
         wanted.without.extend(own.without);
     }

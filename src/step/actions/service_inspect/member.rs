@@ -1,7 +1,7 @@
 //! The member that a host has or would have, according to its unit and the inventory.
 
 use crate::host::service::ServiceState;
-use crate::host::settings::called::{AdvertisedUrl, FOR_PEERS};
+use crate::host::settings::called::{AdvertisedUrl, LISTEN_PEER_URLS};
 use crate::host::settings::understood::Known;
 use crate::step::actions::etcd_configure::is_loopback_only;
 use crate::step::{StepContext, membership};
@@ -30,7 +30,7 @@ pub(crate) fn is_configured(service: &ServiceState, context: &StepContext<'_>) -
 /// URLs that match the listen address are preferred, because the unit's value can be stale after a `member update`.
 /// Otherwise the unit takes precedence over the inventory, unless it has only loopback URLs.
 pub(crate) fn initial_cluster_entry(service: &ServiceState, context: &StepContext<'_>) -> String {
-    let listen = service.known_setting(FOR_PEERS).value();
+    let listen = service.known_setting(LISTEN_PEER_URLS).value();
     let listened_on = |urls: &[String]| -> Vec<String> {
         let matching = urls.iter().filter(|url| AdvertisedUrl::by_peers(url).is_served_by(listen));
         matching.cloned().collect()

@@ -1,9 +1,9 @@
 use serde_json::json;
 
 use super::*;
-use crate::host::settings::overriding::{OverridePath, draft};
+use crate::host::settings::overriding::{OverridePath, plan_override};
 use crate::host::settings::understood::Known;
-use crate::host::settings::writer::{WantedSettings, edits};
+use crate::host::settings::writer::{WantedSettings, plan_edits};
 
 /// A container of compose, with these values replaced.
 fn read_config(changes: &[(&str, Value)], volume: Value) -> ConfigState {
@@ -44,7 +44,7 @@ fn local_volume() -> Value {
 #[test]
 fn settings_have_the_paths_and_ports_of_the_host() {
     let config = read_config(&[], local_volume());
-    assert_eq!((config.unreadable(), &config.blocked), (None, &None));
+    assert_eq!((config.describe_doubts(), &config.blocked), (None, &None));
     assert_eq!(config.value("data-dir"), Some("/var/lib/docker/volumes/data/_data/etcd"));
     assert_eq!(config.value("listen-peer-urls"), Some("http://0.0.0.0:12380"));
     let host_network = read_config(&[("/HostConfig/NetworkMode", json!("host"))], local_volume());
@@ -60,15 +60,15 @@ fn a_change_of_settings_is_refused_with_the_lines_and_the_compose_file() {
         set: settings.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect(),
         ..WantedSettings::default()
     };
-    assert_eq!(edits("etcd", &config, &wanted(&[("name", "etcd-1")])), Ok(Vec::new()));
+    assert_eq!(plan_edits("etcd", &config, &wanted(&[("name", "etcd-1")])), Ok(Vec::new()));
     let refused =
-        edits("etcd", &config, &wanted(&[("name", "new"), ("initial-cluster-state", "existing")])).unwrap_err();
+        plan_edits("etcd", &config, &wanted(&[("name", "new"), ("initial-cluster-state", "existing")])).unwrap_err();
     assert!(refused.reason.contains("etcd in /srv/apps/compose.yaml"), "{refused:?}");
     assert_eq!(refused.lines, ["ETCD_INITIAL_CLUSTER_STATE=existing", "--name=new"]);
     let to = OverridePath { unit: "etcd", name: "debug-log", process: false };
-    let reason = draft(&config, to, &wanted(&[("log-level", "debug")]).set).unwrap_err();
+    let reason = plan_override(&config, to, &wanted(&[("log-level", "debug")]).set).unwrap_err();
     assert!(reason.contains("/srv/apps/compose.yaml") && reason.ends_with("ETCD_LOG_LEVEL=debug"), "{reason}");
-    let steps = config.apply_hint("etcd-1").unwrap();
+    let steps = config.describe_apply_steps("etcd-1").unwrap();
     assert!(steps.contains("docker compose -p apps -f /srv/apps/compose.yaml up --no-start --no-deps etcd"), "{steps}");
 }
 

@@ -1,9 +1,9 @@
 use std::collections::BTreeMap;
 
-use crate::host::settings::overriding::{OverridePath, draft};
+use crate::host::settings::overriding::{OverridePath, plan_override};
 use crate::host::settings::reader::{self, Sources};
 use crate::host::settings::understood::Known;
-use crate::host::settings::writer::{Refused, WantedSettings, edits};
+use crate::host::settings::writer::{Refused, WantedSettings, plan_edits};
 use crate::host::settings::{ConfigKind, ConfigState, ConfigText};
 
 const UNIT: &str = "/etc/systemd/system/etcd.service";
@@ -43,8 +43,11 @@ impl Files {
 
     /// Writes the settings, checks that etcd gets them, and returns the changed files.
     fn configure(&mut self, settings: &[(&str, &str)]) -> Result<Vec<String>, Refused> {
-        let changes =
-            edits("etcd", &self.read_config(), &WantedSettings { set: pairs(settings), ..WantedSettings::default() })?;
+        let changes = plan_edits(
+            "etcd",
+            &self.read_config(),
+            &WantedSettings { set: pairs(settings), ..WantedSettings::default() },
+        )?;
         self.0.extend(changes.iter().map(|edit| (edit.path.clone(), edit.after.clone())));
         self.assert_reaches_etcd(settings);
         Ok(changes.into_iter().map(|edit| edit.path).collect())
@@ -52,7 +55,7 @@ impl Files {
 
     /// Writes an override, checks that etcd gets it, and returns the copy of the script.
     fn write_override(&mut self, settings: &[(&str, &str)]) -> Result<String, String> {
-        let drafted = draft(&self.read_config(), OVERRIDE_PATH, &pairs(settings))?;
+        let drafted = plan_override(&self.read_config(), OVERRIDE_PATH, &pairs(settings))?;
         let copy = drafted.wrapper.clone().unwrap().text;
         self.0.extend([
             (OVERRIDE_PATH.drop_in(), drafted.drop_in_text(OVERRIDE_PATH)),
@@ -101,7 +104,7 @@ fn etcd_gets_what_the_script_passes_on() {
         (with_whole_environment("/usr/libexec/sdnotify-proxy /run/notify "), "demo-1"),
     ] {
         let config = files.read_config();
-        assert_eq!((config.unreadable(), &config.blocked), (None, &None));
+        assert_eq!((config.describe_doubts(), &config.blocked), (None, &None));
         assert_eq!((config.known("name"), config.value("data-dir")), (Known::Value(name), Some("/srv/etcd")));
         assert_eq!(config.container.unwrap().version().unwrap().to_string(), "3.5.35");
     }
@@ -154,7 +157,7 @@ fn variables_of_the_script_are_expanded() {
         "docker run --rm -v /srv:/s busybox chown 1 /s\nmain() {\n  docker run -v /srv/etcd:/data etcd:v3.5.9 etcd --data-dir /data \"$@\"\n}\nmain \"$@\"",
     ] {
         let config = Files::new("ExecStart=/usr/local/bin/etcd", script).read_config();
-        assert_eq!((config.unreadable(), config.value("data-dir")), (None, Some("/srv/etcd")), "{script}");
+        assert_eq!((config.describe_doubts(), config.value("data-dir")), (None, Some("/srv/etcd")), "{script}");
         assert_eq!(config.container.unwrap().version().unwrap().to_string(), "3.5.9", "{script}");
     }
 }

@@ -62,7 +62,7 @@ impl SettingsDraft<'_> {
         }
 
         let is_set_in =
-            |path: &&String| self.config.text(path).is_some_and(|text| env_file::value(text, name).is_some());
+            |path: &&String| self.config.text(path).is_some_and(|text| env_file::find_value(text, name).is_some());
         if let Some(path) = shared.iter().rfind(is_set_in) {
             // etcd ignores empty variables.
             let path = self.prepare_unshared_env_file(path, name, message)?;
@@ -74,7 +74,7 @@ impl SettingsDraft<'_> {
                 continue;
             }
             if self.is_editable(&path) {
-                self.edit_file(&path, message, |text| unit_file::take_variable_out(text, name))?;
+                self.edit_file(&path, message, |text| unit_file::remove_variable(text, name))?;
             } else {
                 // etcd ignores empty variables.
                 self.set_in_own_drop_in(message, name, "")?;
@@ -114,7 +114,7 @@ impl SettingsDraft<'_> {
 fn remove_flag_from_env_file(text: &str, variable: &str, key: &str) -> Option<String> {
     let mut changed = text.to_owned();
     loop {
-        let now = env_file::value(&changed, variable)?;
+        let now = env_file::find_value(&changed, variable)?;
         let Some(range) = flags::find_ranges(&now, key)?.into_iter().next() else {
             return Some(changed);
         };

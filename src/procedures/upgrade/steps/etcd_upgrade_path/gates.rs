@@ -11,7 +11,7 @@ use crate::cluster::upgrade::WantedVersion;
 use crate::cluster::version::Version;
 use crate::cluster::version::table::{V3_4, V3_5, V3_6, V3_7};
 use crate::host::service::ServiceState;
-use crate::host::settings::next_start::{self, Ground, KnownCluster, StartFault, StartOutcome};
+use crate::host::settings::next_start::{self, KnownCluster, StartEnvironment, StartFault, StartOutcome};
 use crate::host::settings::writer::{self, Edit, WantedSettings};
 use crate::host::settings::{self, ConfigState, renamed};
 use crate::op::DataDirState;
@@ -247,7 +247,8 @@ impl<'a> PlannedHost<'a> {
             step.v2_hosts.push(self.host);
             step.add_diff(self.host, &edits);
         }
-        let wanted = renamed::for_version(&self.config, next).map_err(|reason| format!("{}: {reason}", self.host))?;
+        let wanted =
+            renamed::plan_for_version(&self.config, next).map_err(|reason| format!("{}: {reason}", self.host))?;
         let edits = self.apply(&wanted, next)?;
         step.add_diff(self.host, &edits);
         step.replaced.extend(wanted.without);
@@ -255,7 +256,7 @@ impl<'a> PlannedHost<'a> {
     }
 
     fn apply(&mut self, wanted: &WantedSettings, next: Version) -> Result<Vec<Edit>, String> {
-        let edits = writer::edits("etcd", &self.config, wanted).map_err(|refused| {
+        let edits = writer::plan_edits("etcd", &self.config, wanted).map_err(|refused| {
             format!(
                 "{}: etcd {next} needs other settings, and {}. Change by hand: {}",
                 self.host,
@@ -263,7 +264,7 @@ impl<'a> PlannedHost<'a> {
                 refused.lines.join("  ")
             )
         })?;
-        self.config = renamed::after(&self.config, wanted, &edits);
+        self.config = renamed::predict_config(&self.config, wanted, &edits);
         Ok(edits)
     }
 
@@ -273,13 +274,13 @@ impl<'a> PlannedHost<'a> {
             let program = self.service.wrapper().unwrap_or("something");
             return vec![format!("{}: its unit starts {program}, which does not report its version", self.host)];
         }
-        let ground = Ground {
+        let ground = StartEnvironment {
             version: Some(next),
             v2_request: None,
             v2_before_upgrade: None,
             ..self.service.start_environment.clone()
         };
-        let start = next_start::judge(&self.config, &ground, &KnownCluster::default());
+        let start = next_start::predict_without_process(&self.config, &ground, &KnownCluster::default());
         let fatal = |fault: &StartFault| matches!(fault.outcome, StartOutcome::Fails | StartOutcome::Forces);
         let faults = start.faults.into_iter().filter(fatal);
         faults.map(|fault| format!("{}: {fault}: {}", self.host, fault.remedy)).collect()

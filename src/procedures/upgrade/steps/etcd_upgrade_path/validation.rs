@@ -75,7 +75,7 @@ impl Validator<'_> {
                     continue;
                 }
             };
-            let settings = RequiredFlags::of(config).in_effect(&installed).rejected_by(&target, config);
+            let settings = RequiredFlags::of(config).without_ignored(&installed).list_rejected_by(&target, config);
             if !settings.is_empty() {
                 rejected.push(format!("{host}: {}", settings.join(", ")));
             }
