@@ -190,11 +190,10 @@ impl LogStream {
             return Some((left_out, format!("to read them, use kubectl logs with --since-time={}", rfc3339(*read))));
         }
         let journal = |at: Timestamp| at.strftime("%F %T UTC").to_string();
-        let rest = log.detected_kind.map_or_else(|| service::manager(host), service::manager_for_kind).log_command(
-            host,
-            &journal(*read),
-            &journal(from),
-        );
+        let rest = log
+            .detected_kind
+            .map_or_else(|| service::manager_for_host(host), service::manager_for_kind)
+            .log_command(host, &journal(*read), &journal(from));
         Some((left_out, format!("to read them, run on {}: {rest}", host.name)))
     }
 

@@ -21,7 +21,9 @@ pub use self::start_needs::list_new_flags;
 use crate::base::frame::Frame;
 use crate::base::sort::CollectMap;
 use crate::cluster::host::{Host, ServiceKind};
-use crate::host::service::{self, Agent, HostClock, ServiceState, Traces, UnitStatus, parse_revert_timers, titled};
+use crate::host::service::{
+    self, Agent, HostClock, ServiceState, Traces, UnitStatus, list_titled_records, parse_revert_timers,
+};
 use crate::host::settings::{self, ConfigState, Doubt};
 
 /// Reads the records of `inspect_service.sh`.
@@ -29,7 +31,7 @@ pub fn parse_service(host: &Host, frame: &Frame) -> ServiceState {
     let mut service = ServiceState::default();
     software::read_software(&mut service, frame);
 
-    let mut config = service::manager(host).read_service(host, frame, &mut service);
+    let mut config = service::manager_for_host(host).read_service(host, frame, &mut service);
     config.exists = service.unit.exists || service.unit.masked.is_some();
     service.unit.exec_start.clone_from(&config.arguments);
     process::read_effective_settings(&mut service, &config, frame);
@@ -52,7 +54,7 @@ pub fn parse_service(host: &Host, frame: &Frame) -> ServiceState {
 }
 
 fn read_changes(service: &mut ServiceState, frame: &Frame) {
-    for (name, lines) in titled(frame, "override") {
+    for (name, lines) in list_titled_records(frame, "override") {
         let pairs = lines.lines().filter_map(|line| line.split_once('='));
         let settings = pairs.map(|(key, value)| (key.to_owned(), value.to_owned()));
         service.changes.overrides.insert(name, settings.collect_map());
@@ -112,7 +114,7 @@ pub fn parse_config(host: &Host, frame: &Frame) -> ConfigState {
 pub fn find_uninspected_paths(host: &Host, service: &ServiceState, frame: &Frame, requested: &[String]) -> Vec<String> {
     let inspected: BTreeSet<String> = frame.all_texts("dir").into_iter().chain(requested.iter().cloned()).collect();
     let environment = &service.start_environment;
-    let next = [&environment.data, &environment.log].into_iter().flatten().map(|dir| &dir.path);
+    let next = [&environment.data_dir, &environment.wal_dir].into_iter().flatten().map(|dir| &dir.path);
     let now = [&service.storage.data_dir, &service.storage.wal_dir].into_iter().flatten();
     let missed = now.chain(next).filter(|path| path.starts_with('/') && !inspected.contains(*path));
 

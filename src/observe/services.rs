@@ -41,7 +41,7 @@ pub fn record_service(directory: &Path, cluster: &ClusterConfig, host: &str, ser
     let members = LastKnown::read(directory, &cluster.name).map(|known| known.members).unwrap_or_default();
     let is_here = |member: &&Member| cluster.host_of_member(member).is_some_and(|home| home.name == host.name);
     let members: Vec<&Member> = members.iter().filter(is_here).collect();
-    let running = service_state.service_at(&host.service, &MemberUrls::of_host(cluster, host, &members));
+    let running = service_state.find_service_at(&host.service, &MemberUrls::of_host(cluster, host, &members));
     if let Some(service) = running.filter(|service| record.hosts.get(&host.name) != Some(service)) {
         record.hosts.insert(host.name.clone(), service);
         // A read-only state directory must not fail the command. The other hosts still show a wrong service.

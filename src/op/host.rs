@@ -88,7 +88,7 @@ pub mod write_marker;
 use crate::base::frame::Frame;
 use crate::base::id::RunId;
 use crate::cluster::host::Host;
-use crate::host::service::{Intent, ServiceState, manager};
+use crate::host::service::{Intent, ServiceState, manager_for_host};
 
 use self::script::{Script, ScriptVariables};
 use super::Response;
@@ -193,7 +193,7 @@ pub struct ManualContext<'a> {
 impl ManualContext<'_> {
     /// The commands for `intent` under the host's service manager.
     fn service_commands(&self, intent: Intent<'_>) -> Option<Vec<String>> {
-        manager(self.host).manual_commands(self.host, self.fence, intent, self.service)
+        manager_for_host(self.host).manual_commands(self.host, self.fence, intent, self.service)
     }
 }
 

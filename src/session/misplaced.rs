@@ -119,7 +119,7 @@ pub(crate) async fn find_unknown_services(
     }
 
     let has_other_services = !are_selected_by_operator && services.values().any(|service| service.unit.exists);
-    let is_missing = |service: &ServiceState| match service.absence() {
+    let is_missing = |service: &ServiceState| match service.find_absence() {
         // kubelet keeps the pod's log for a while.
         Some(Absence::ManifestMissing) => false,
         // A spare or rebuilt host has nothing to read.

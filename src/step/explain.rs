@@ -15,7 +15,8 @@ use crate::cluster::observed::{MemberState, Symptom};
 use crate::cluster::version::Version;
 use crate::findings::Check;
 use crate::host::service::signs::{
-    self, Fact, PORT_IN_USE, READY, START_TIMED_OUT, STOP_TIMED_OUT, STOPPING, Sign, When, logs, start, then_start,
+    self, Fact, PORT_IN_USE, READY, START_TIMED_OUT, STOP_TIMED_OUT, STOPPING, Sign, When, logs_command, start_command,
+    then_start,
 };
 use crate::host::service::{Absence, ActiveState, DirectoryObstacle, Repair, ServiceState};
 use crate::host::settings::next_start::SharedPort;
@@ -97,7 +98,7 @@ fn from_sign(sign: &Sign, line: &str, service: &ServiceState, is_new: bool) -> E
             let hint = etcdops("restart").arg(HOST).into();
             return Explanation { text, hint, reason: sign.reason, is_permanent: false, evidence };
         }
-        return Explanation { evidence, ..new_explanation(Reason::Stopped, text, start()) };
+        return Explanation { evidence, ..new_explanation(Reason::Stopped, text, start_command()) };
     }
     if sign.fact == Some(Fact::FreeSpace)
         && let Some(volume) = service.list_volumes().into_iter().find(|volume| !volume.has_space_for_wal())
@@ -108,7 +109,7 @@ fn from_sign(sign: &Sign, line: &str, service: &ServiceState, is_new: bool) -> E
     let (text, hint) = match sign.reason {
         // The host has a member with a new ID, but etcd runs with the old ID from its data directory or from initial-cluster.
         Reason::Removed if !is_new => {
-            ("etcd starts with the ID of a member that was removed".to_owned(), signs::replace().into())
+            ("etcd starts with the ID of a member that was removed".to_owned(), signs::replace_command().into())
         }
         _ => interpret_sign(sign, line, service),
     };
@@ -212,7 +213,7 @@ fn find_cause_on_host(service: &ServiceState, is_new: bool) -> Option<Explanatio
 
 /// The measured fault that keeps a member with data from starting. No repair of the host brings back lost data.
 pub fn find_repair_of_member(service: &ServiceState) -> Option<Repair> {
-    let repair = service.find_repair().filter(|_| service.missing_data().is_none())?;
+    let repair = service.find_repair().filter(|_| service.describe_missing_data().is_none())?;
     let is_lost = find_cause_on_host(service, false).is_some_and(|cause| cause.reason.is_lost());
     (!is_lost).then_some(repair)
 }
@@ -262,7 +263,7 @@ pub fn explain(service: &ServiceState, is_new: bool) -> Option<Explanation> {
         return Some(new_explanation(Reason::Fenced, "etcd is fenced and cannot start", hint));
     }
 
-    if let Some(absence) = service.absence() {
+    if let Some(absence) = service.find_absence() {
         let reason = if absence == Absence::ManifestMissing { Reason::CannotStart } else { Reason::NotInstalled };
         return Some(new_explanation(reason, absence.text(), absence.hint()));
     }
@@ -284,7 +285,7 @@ pub fn explain(service: &ServiceState, is_new: bool) -> Option<Explanation> {
         return Some(new_explanation(
             Reason::CannotStart,
             "the unit is masked",
-            Hint::text(format!("On {HOST}: systemctl unmask {unit}")).line(Hint::when("Then run", start())),
+            Hint::text(format!("On {HOST}: systemctl unmask {unit}")).line(Hint::when("Then run", start_command())),
         ));
     }
     if !service.unit.exists {
@@ -295,7 +296,7 @@ pub fn explain(service: &ServiceState, is_new: bool) -> Option<Explanation> {
         ));
     }
 
-    let recent_logs = || Hint::from(logs().args(["--since", "5m"]));
+    let recent_logs = || Hint::from(logs_command().args(["--since", "5m"]));
     if service.start_timed_out() {
         return Some(new_explanation(
             Reason::CrashLoop,
@@ -326,14 +327,15 @@ fn find_cause_on_disk(service: &ServiceState, is_new: bool) -> Option<Explanatio
         return Some(cause);
     }
 
-    let unusable = service.unusable_file(Check::DataFiles).or_else(|| service.unusable_file(Check::Certificates));
+    let unusable =
+        service.find_unusable_file(Check::DataFiles).or_else(|| service.find_unusable_file(Check::Certificates));
     if let Some(fault) = unusable {
-        let hint = Hint::text(format!("On {HOST}: {}", fault.remedy)).line(Hint::when("Then run", start()));
+        let hint = Hint::text(format!("On {HOST}: {}", fault.remedy)).line(Hint::when("Then run", start_command()));
         return Some(new_explanation(Reason::CannotStart, format!("etcd cannot start: {fault}"), hint));
     }
     if let Some(address) = service.lost_listen_address() {
         let text = format!("etcd is set to listen on {address}, but the host does not have that address");
-        let hint = service.replace_address(address, None).line(Hint::when("Then run", start()));
+        let hint = service.advise_address_change(address, None).line(Hint::when("Then run", start_command()));
         return Some(new_explanation(Reason::CannotStart, text, hint));
     }
 
@@ -346,7 +348,7 @@ fn find_cause_on_disk(service: &ServiceState, is_new: bool) -> Option<Explanatio
     let files = service.start_environment.needs.stored.as_ref()?;
     let has = files.describe_missing().filter(|_| files.has_db || !files.wal.is_empty())?;
     let text = format!("etcd is not running, and the data directory {directory} has {has}");
-    Some(new_explanation(Reason::DataLost, text, signs::replace_empty()))
+    Some(new_explanation(Reason::DataLost, text, signs::advise_replacing_empty_member()))
 }
 
 /// The cause if a member's volume or its whole data directory is gone. The log only has a missing path or a denied `mkdir`.
@@ -354,13 +356,13 @@ fn explain_missing_directory(service: &ServiceState, is_new: bool) -> Option<Exp
     let directory = missing_data_dir(service, is_new).filter(|_| !is_new)?;
     if let Some(obstacle @ DirectoryObstacle::NotMounted { .. }) = &service.storage.directories.obstacle {
         let remedy = obstacle.remedy(service.unit.user.as_deref().unwrap_or("root"));
-        let hint = Hint::text(format!("On {HOST}: {remedy}")).line(Hint::when("Then run", start()));
+        let hint = Hint::text(format!("On {HOST}: {remedy}")).line(Hint::when("Then run", start_command()));
         return Some(new_explanation(Reason::CannotStart, obstacle.text(), hint));
     }
     let text = format!("etcd cannot start, and the data directory {directory} does not exist");
     let is_needed = service.setup_failure().is_some() || service.storage.directories.lacks(directory);
     (!service.storage.data_dir_exists && is_needed)
-        .then(|| new_explanation(Reason::DataLost, text, signs::replace_empty()))
+        .then(|| new_explanation(Reason::DataLost, text, signs::advise_replacing_empty_member()))
 }
 
 /// The explanation for an inactive unit without a known sign in its log.
@@ -371,10 +373,10 @@ fn explain_stopped(service: &ServiceState, is_new: bool) -> Explanation {
     }
     if let Some(directory) = missing_data_dir(service, is_new) {
         let text = format!("etcd is not running, and the data directory {directory} holds no data");
-        return new_explanation(Reason::DataLost, text, signs::replace_empty());
+        return new_explanation(Reason::DataLost, text, signs::advise_replacing_empty_member());
     }
     if let Some(killed) = describe_kill(service) {
-        return new_explanation(Reason::Stopped, killed, start());
+        return new_explanation(Reason::Stopped, killed, start_command());
     }
 
     let text = match service.process.exit_status.filter(|status| *status != 0) {
@@ -389,10 +391,10 @@ fn explain_stopped(service: &ServiceState, is_new: bool) -> Explanation {
         return new_explanation(
             Reason::Stopped,
             text,
-            Hint::when("Find the cause", logs()).line(then_start("Fix the cause")),
+            Hint::when("Find the cause", logs_command()).line(then_start("Fix the cause")),
         );
     }
-    new_explanation(Reason::Stopped, text, start())
+    new_explanation(Reason::Stopped, text, start_command())
 }
 
 /// etcd is set to join an existing cluster.
@@ -403,7 +405,7 @@ pub fn is_set_to_join(service: &ServiceState) -> bool {
 /// The data directory, if it lacks the database or the WAL, and etcd is not a new member (`is_new`) that is set to join.
 pub fn missing_data_dir(service: &ServiceState, is_new: bool) -> Option<&str> {
     let joins = is_new && is_set_to_join(service);
-    service.storage.data_dir.as_deref().filter(|_| service.missing_data().is_some() && !joins)
+    service.storage.data_dir.as_deref().filter(|_| service.describe_missing_data().is_some() && !joins)
 }
 
 #[cfg(test)]

@@ -3,7 +3,7 @@
 use super::StepContext;
 use crate::base::clock::rfc3339;
 use crate::host::service::ServiceState;
-use crate::host::service::log_level::to_set;
+use crate::host::service::log_level::configured_legacy_level;
 use crate::op;
 use crate::op::host::LogState;
 use crate::op::{Observations, QueryResult};
@@ -57,7 +57,7 @@ pub(crate) fn current(service: &ServiceState, log: &LogState) -> Level {
             "etcd was started before {}, the earliest time that can be searched in its log",
             rfc3339(from)
         )),
-        (None, Some(_)) => Level::Known(to_set(service)),
+        (None, Some(_)) => Level::Known(configured_legacy_level(service)),
     };
 
     match newest {

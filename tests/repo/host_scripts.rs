@@ -5,7 +5,7 @@ mod syntax;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use etcdops::cluster::host::{Engine, Host, ServiceKind};
-use etcdops::host::service::{ServiceManager, ServiceState, manager, manager_for_kind};
+use etcdops::host::service::{ServiceManager, ServiceState, manager_for_host, manager_for_kind};
 use etcdops::op::host::script::{EntryPoint, Fragment, strip_comments};
 
 use self::syntax::{Call, Function, ShellText, parse_shell, run_with_input};
@@ -85,10 +85,10 @@ fn list_managers() -> Vec<Manager> {
 
     let mut host = Host::named("h");
     host.service.assumed = true;
-    managers.push(Manager { name: DETECTED, implementation: manager(&host) });
+    managers.push(Manager { name: DETECTED, implementation: manager_for_host(&host) });
     for engine in [Engine::Docker, Engine::Podman] {
         host.service.engine = Some(engine);
-        managers.push(Manager { name: engine.name(), implementation: manager(&host) });
+        managers.push(Manager { name: engine.name(), implementation: manager_for_host(&host) });
     }
     managers
 }

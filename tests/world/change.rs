@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use super::hostops::freeze_unsupported;
 use super::state::{FileEntry, ScheduledEvent, State};
-use etcdops::host::service::override_conflict;
+use etcdops::host::service::find_override_conflict;
 use etcdops::op::host::{HostOp, HostResponse, Marker};
 use etcdops::op::{self, Fault};
 
@@ -22,7 +22,7 @@ impl State {
                 self.change_unit(host, &op::Restart.into())?;
             }
             HostOp::SetOverride(op::SetOverride { name, settings }) => {
-                if let Some(reason) = override_conflict(&self.hosts[host].overrides, name) {
+                if let Some(reason) = find_override_conflict(&self.hosts[host].overrides, name) {
                     return Err((Fault::Refused, reason));
                 }
                 self.set_override(host, name, settings).map_err(|reason| (Fault::Refused, reason))?;

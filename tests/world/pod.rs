@@ -116,7 +116,7 @@ impl SimHost {
 
         let file = |path: &str, kind| self.config_text(path, kind);
         let dir = KubeletState { aside: ASIDE_DIR, linked: false, changed: pending.is_some(), kubelet: true };
-        static_pod::config(&files, dir, Some(self.version), &file)
+        static_pod::read_pod_config(&files, dir, Some(self.version), &file)
     }
 
     /// Adapts the result of an inspection to a static pod. That of a unit is returned unchanged.
@@ -138,7 +138,7 @@ impl SimHost {
                 sub: sub.to_owned(),
                 enabled: Some(live), // The invocation ID belongs to the process, and disappears with it.
                 invocation: service.unit.invocation.clone().filter(|_| self.process.is_some()),
-                file: service.config.manifest().map(|file| static_pod::home(&file.path, ASIDE_DIR)),
+                file: service.config.manifest().map(|file| static_pod::live_manifest_path(&file.path, ASIDE_DIR)),
                 drop_ins: Vec::new(),
                 user: None,
                 ..service.unit

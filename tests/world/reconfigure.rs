@@ -2,7 +2,7 @@
 
 use super::World;
 use super::state::{FileEntry, State};
-use etcdops::host::service::static_pod::replaced_by;
+use etcdops::host::service::static_pod::find_replaced_manifest;
 use etcdops::op::host::reconfigure::Reconfiguration;
 use etcdops::op::host::upgrade::SettingsEdit;
 use etcdops::op::{Fault, Reconfigure};
@@ -52,7 +52,8 @@ impl State {
         let target = &mut self.hosts[host];
         for edit in edits {
             target.check_unchanged(&edit.path, Some(&edit.expected))?;
-            let present = target.files.get(&edit.path).or_else(|| target.files.get(&replaced_by(&edit.path)?));
+            let present =
+                target.files.get(&edit.path).or_else(|| target.files.get(&find_replaced_manifest(&edit.path)?));
             let present = present.cloned().unwrap_or_else(|| FileEntry::file("", "root:root"));
             target.write_file(&edit.path, &edit.content, Some(&present.mode), None)?;
             target.files.insert(format!("{prefix}{}", edit.path), present);

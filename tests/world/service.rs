@@ -65,7 +65,7 @@ impl SimHost {
 
 fn override_path<'a>(unit: &'a str, name: &'a str) -> OverridePath<'a> {
     let process = false;
-    OverridePath { unit, name, process }
+    OverridePath { unit, name, is_plain_process: process }
 }
 
 impl State {
@@ -312,7 +312,7 @@ impl State {
         let dir = |key: &str| {
             let path = self.unit_setting(host, key)?;
             let filled = has_data(&path);
-            Some(ResolvedDir { path, filled })
+            Some(ResolvedDir { path, has_content: filled })
         };
 
         let process = target.process.as_ref();
@@ -322,10 +322,10 @@ impl State {
         let running_setting = |key: &str| process.and_then(|process| process.setting(key)).map(str::to_owned);
 
         StartEnvironment {
-            data: dir("data-dir"),
-            log: dir("wal-dir"),
-            runs_on: running_setting("data-dir"),
-            logs_to: running_setting("wal-dir"),
+            data_dir: dir("data-dir"),
+            wal_dir: dir("wal-dir"),
+            running_data_dir: running_setting("data-dir"),
+            running_wal_dir: running_setting("wal-dir"),
             version: Some(target.version),
             data_version: measured.map(|data| self.data_dirs[data].version),
             database_size: measured.map(|data| self.database_size(data)),

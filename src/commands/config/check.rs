@@ -175,8 +175,9 @@ async fn check_hosts(cluster: &ClusterConfig, transport: &dyn Transport, timeout
     found.extend(peers::missing_lines(cluster, &observed, &services));
 
     let inspected = cluster.hosts.iter().zip(&services);
-    let clocks =
-        WrongClock::find_on(inspected.filter_map(|(host, service)| Some((host.name.as_str(), service.as_deref()?))));
+    let clocks = WrongClock::find_on_hosts(
+        inspected.filter_map(|(host, service)| Some((host.name.as_str(), service.as_deref()?))),
+    );
     found.extend(clocks.iter().flat_map(report_clock));
 
     for state in &observed.members {
@@ -293,7 +294,7 @@ fn missing_etcd(host: &Host, service: &ServiceState, is_new: bool) -> String {
         return reason;
     }
     let unnamed = format!("unit `{}` not found; set `service: {{unit: NAME}}` in the inventory", host.service.unit);
-    match service.absence() {
+    match service.find_absence() {
         Some(Absence::Reset) if is_new => format!("{}; to add it: kubeadm join --control-plane", Absence::Reset.text()),
         Some(Absence::NotInstalled) if !is_new => {
             format!("{unnamed}. If the host was rebuilt: etcdops remove-member {name}")

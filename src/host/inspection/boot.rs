@@ -3,7 +3,7 @@
 use crate::base::frame::Frame;
 use crate::findings::{Check, Gap};
 use crate::host::service::boot::{BootFault, StorageFault};
-use crate::host::service::{ServiceState, titled};
+use crate::host::service::{ServiceState, list_titled_records};
 
 pub(super) fn read_boot_faults(service: &mut ServiceState, frame: &Frame) {
     if let Some(unit) = frame.non_empty_text("not_at_boot") {
@@ -19,7 +19,9 @@ pub(super) fn read_boot_faults(service: &mut ServiceState, frame: &Frame) {
     }
 
     let own = [service.storage.data_dir.as_ref(), service.storage.wal_dir.as_ref()];
-    for (directory, record) in titled(frame, "storage").into_iter().filter(|(path, _)| own.contains(&Some(path))) {
+    for (directory, record) in
+        list_titled_records(frame, "storage").into_iter().filter(|(path, _)| own.contains(&Some(path)))
+    {
         let (fault, mount_point) = record.split_once(' ').unwrap_or_default();
         let fault = match fault {
             "memory" => StorageFault::InMemory,

@@ -9,7 +9,7 @@ use crate::base::sort::CollectMap;
 use crate::cluster::host::Host;
 use crate::cluster::member::{Id, MemberIds};
 use crate::etcd_files::wal::{SegmentName, SegmentReader};
-use crate::host::service::{ServiceState, titled};
+use crate::host::service::{ServiceState, list_titled_records};
 use crate::host::settings::next_start::{ResolvedDir, StartEnvironment};
 use crate::host::settings::unit_paths::resolve_path;
 
@@ -23,7 +23,7 @@ fn trim_trailing_slashes(path: &str) -> &str {
 
 /// The path itself, or a directory above it, may be a link.
 fn resolve_links(path: &str, frame: &Frame) -> String {
-    let links: BTreeMap<String, String> = titled(frame, "link").into_iter().collect_map();
+    let links: BTreeMap<String, String> = list_titled_records(frame, "link").into_iter().collect_map();
     let resolved = links.iter().rev().find_map(|(link, to)| match path.strip_prefix(link)? {
         "" => Some(to.clone()),
         rest => rest.starts_with('/').then(|| format!("{to}{rest}")),
@@ -79,11 +79,11 @@ pub(super) fn read_data_paths(host: &Host, service: &mut ServiceState, frame: &F
     service.storage.create_data_error = explain_create_failure(service, frame, separate_wal.as_ref());
 
     let ours = [service.storage.data_dir.as_ref(), service.storage.wal_dir.as_ref()];
-    let holders = titled(frame, "holder").into_iter().filter(|(path, _)| ours.contains(&Some(path)));
+    let holders = list_titled_records(frame, "holder").into_iter().filter(|(path, _)| ours.contains(&Some(path)));
     let holders: BTreeSet<String> = holders.map(|(_, holder)| holder.trim().to_owned()).collect();
     service.storage.holders = holders.into_iter().collect();
 
-    service.storage.raft_snapshot = titled(frame, "raft_snapshot").into_iter().find_map(|(dir, name)| {
+    service.storage.raft_snapshot = list_titled_records(frame, "raft_snapshot").into_iter().find_map(|(dir, name)| {
         let index = name.trim().strip_suffix(".snap")?.rsplit('-').next()?;
         let index = u64::from_str_radix(index, 16).ok()?;
         (service.storage.data_dir.as_ref() == Some(&dir)).then_some(index)
@@ -123,7 +123,7 @@ fn read_start_environment(
         let known = known.as_deref().filter(|_| !service.settings.contains_key(key));
         let path = resolve_links(&make_absolute(set.or(known)?, working), frame);
         let filled = existing.contains(&path) && !empty.contains(&path);
-        Some(ResolvedDir { path, filled })
+        Some(ResolvedDir { path, has_content: filled })
     };
     let data = dir("data-dir", &find_default_data_dir(host, service.config.value("name"), working));
     let default_wal = data.as_ref().map(|data| format!("{}/member/wal", data.path));
@@ -139,15 +139,15 @@ fn read_start_environment(
     };
 
     StartEnvironment {
-        runs_on: service.storage.data_dir.clone().filter(|_| runs),
-        logs_to: service.storage.wal_dir.clone().filter(|_| runs),
-        elsewhere: frame.all_texts("dir_member").into_iter().filter(|path| !named(path)).collect(),
+        running_data_dir: service.storage.data_dir.clone().filter(|_| runs),
+        running_wal_dir: service.storage.wal_dir.clone().filter(|_| runs),
+        other_data_dirs: frame.all_texts("dir_member").into_iter().filter(|path| !named(path)).collect(),
         version: service.software.version,
         addresses: parse_bindable_addresses(frame),
         v2_request: v2_requests::find_start_obstacle(service, frame),
         v2_before_upgrade: v2_requests::find_upgrade_obstacle(service, frame),
-        data,
-        log,
+        data_dir: data,
+        wal_dir: log,
         ..StartEnvironment::default()
     }
 }
@@ -168,7 +168,7 @@ fn parse_bindable_addresses(frame: &Frame) -> Option<Vec<IpAddr>> {
 
 /// The size of etcd's files in the data directory and in a separate WAL directory.
 fn measure_data_size(service: &ServiceState, frame: &Frame) -> Option<u64> {
-    let sizes: BTreeMap<String, String> = titled(frame, "dir_size").into_iter().collect_map();
+    let sizes: BTreeMap<String, String> = list_titled_records(frame, "dir_size").into_iter().collect_map();
     let kibibytes = |path: &String| sizes.get(path)?.trim().parse::<u64>().ok();
     let data = service.storage.data_dir.as_ref().and_then(kibibytes)?;
     Some((data + service.storage.wal_dir.as_ref().and_then(kibibytes).unwrap_or(0)) * 1024)

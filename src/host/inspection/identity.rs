@@ -39,7 +39,8 @@ pub(super) fn parse_identity(frame: &Frame) -> Identity {
     });
 
     let is_running = |name: &ServiceName| identity.servers.iter().any(|server| server.service.as_ref() == Some(name));
-    let is_idle = |candidate: &Candidate| !is_running(&candidate.service) && !identity.lacks(&candidate.service);
+    let is_idle =
+        |candidate: &Candidate| !is_running(&candidate.service) && !identity.lacks_service(&candidate.service);
     let mut candidates: Vec<Candidate> = units.filter(is_idle).collect();
     // A container probably belongs to one of the units.
     if candidates.iter().all(|unit| !unit.enabled) {

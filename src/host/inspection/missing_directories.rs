@@ -6,7 +6,9 @@ use super::software::MIN_BINARY_SIZE;
 use crate::base::frame::Frame;
 use crate::base::sort::CollectMap;
 use crate::cluster::host::{Host, ServiceKind};
-use crate::host::service::{Directories, DirectoryObstacle, NewDirectory, ServiceState, strip_dir_prefix, titled};
+use crate::host::service::{
+    Directories, DirectoryObstacle, NewDirectory, ServiceState, list_titled_records, strip_dir_prefix,
+};
 use crate::host::settings::ConfigKind;
 use crate::host::settings::unit_paths::UnitPaths;
 use crate::host::systemd::specifier::Specifiers;
@@ -63,7 +65,7 @@ fn parse_path_states(frame: &Frame) -> BTreeMap<String, PathState> {
         let mount_point = lines.next().unwrap_or_default();
         Some((path, PathState { real, existing, mount_point, dangling: lines.next().filter(|to| !to.is_empty()) }))
     };
-    titled(frame, "place").into_iter().filter_map(place).collect_map()
+    list_titled_records(frame, "place").into_iter().filter_map(place).collect_map()
 }
 
 fn is_within(path: &str, directory: &str) -> bool {
@@ -130,7 +132,7 @@ impl<'a> UnitNeeds<'a> {
     }
 
     fn find_unmounted_volume(&self, places: &BTreeMap<String, PathState>) -> Option<DirectoryObstacle> {
-        titled(self.frame, "unmounted").into_iter().find_map(|(source, mount_point)| {
+        list_titled_records(self.frame, "unmounted").into_iter().find_map(|(source, mount_point)| {
             let is_on_it = |path: &&str| places.get(*path).is_some_and(|place| is_within(&place.real, &mount_point));
             let path = self.own_directories().chain(self.unit.working.as_deref()).find(is_on_it)?.to_owned();
             Some(DirectoryObstacle::NotMounted { path, mount_point, source })

@@ -14,7 +14,7 @@ pub(super) fn read_effective_settings(service: &mut ServiceState, next: &ConfigS
     let command = read_strings(frame, "cmdline").filter(|words| !words.is_empty());
     match read_strings(frame, "environ").zip(command) {
         Some((environment, command)) => {
-            let files = Files::of(frame);
+            let files = Files::parse(frame);
             let file = |path: &str, kind| files.get(path, kind);
             service.settings = running::read(&environment, &command, service.software.version, &file, next);
         }

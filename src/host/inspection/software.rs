@@ -7,7 +7,7 @@ use crate::base::frame::Frame;
 use crate::base::sort::CollectMap;
 use crate::cluster::version::Version;
 use crate::host::service::requirements::read_unmet;
-use crate::host::service::{ServiceState, titled};
+use crate::host::service::{ServiceState, list_titled_records};
 
 /// The smallest of etcd's binaries has several times as many bytes. A smaller file may be a script that calls another binary.
 pub(super) const MIN_BINARY_SIZE: u64 = 1 << 20;
@@ -47,7 +47,7 @@ pub(super) fn read_software(service: &mut ServiceState, frame: &Frame) {
     let software = &mut service.software;
     software.unmet_requirements = read_unmet(frame);
     software.utilities = frame.all_texts("program");
-    software.tool_paths = titled(frame, "tool_path").into_iter().collect();
+    software.tool_paths = list_titled_records(frame, "tool_path").into_iter().collect();
     software.installed = parse_file_sizes(&frame.text("programs_now").unwrap_or_default());
 
     let is_noexec =

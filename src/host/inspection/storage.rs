@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use crate::base::frame::Frame;
 use crate::base::sort::CollectMap;
 use crate::cluster::version::Version;
-use crate::host::service::{DiskState, DiskUsage, Inodes, ServiceState, StorageState, titled};
+use crate::host::service::{DiskState, DiskUsage, Inodes, ServiceState, StorageState, list_titled_records};
 
 /// Measures the disks and the database of the directories that `data_paths` has found.
 pub(super) fn read_disks(service: &mut ServiceState, frame: &Frame) {
@@ -24,7 +24,7 @@ pub(super) fn read_disks(service: &mut ServiceState, frame: &Frame) {
     storage.snapshot_leftovers = snapshot_leftovers;
 
     let environment = &mut service.start_environment;
-    let Some(data) = &environment.data else { return };
+    let Some(data) = &environment.data_dir else { return };
     environment.data_version = find_record("db_version", &data.path, frame).and_then(|text| parse_data_version(&text));
     // The data has run on a version that rejects all v2 requests, so they are before the last Raft snapshot. Without a
     // `*.snap` file, the search for them cannot know that.
@@ -38,7 +38,7 @@ pub(super) fn read_disks(service: &mut ServiceState, frame: &Frame) {
 }
 
 fn find_record(key: &str, directory: &str, frame: &Frame) -> Option<String> {
-    titled(frame, key).into_iter().find(|(title, _)| title == directory).map(|(_, text)| text)
+    list_titled_records(frame, key).into_iter().find(|(title, _)| title == directory).map(|(_, text)| text)
 }
 
 fn parse_numbers(text: Option<String>) -> Option<Vec<u64>> {
@@ -77,7 +77,7 @@ fn list_used_space(path: &str, storage: &StorageState, frame: &Frame) -> BTreeMa
     let own = [storage.data_dir.as_ref(), storage.wal_dir.as_ref()];
 
     let mut used = BTreeMap::new();
-    for (directory, text) in titled(frame, "used") {
+    for (directory, text) in list_titled_records(frame, "used") {
         let [kind, on_device, kibibytes, file] = text.splitn(4, ' ').collect::<Vec<_>>()[..] else { continue };
         if own.contains(&Some(&directory))
             && device.as_deref() == Some(on_device)
@@ -96,7 +96,9 @@ fn list_leftovers(key: &str, storage: &StorageState, frame: &Frame) -> BTreeMap<
     let directory = format!("{data}/member/snap/");
     let is_plain = |name: &str| name.chars().all(|c| c.is_ascii_alphanumeric() || "._-".contains(c));
 
-    let files = titled(frame, key).into_iter().filter(|(path, _)| path.strip_prefix(&directory).is_some_and(is_plain));
+    let files = list_titled_records(frame, key)
+        .into_iter()
+        .filter(|(path, _)| path.strip_prefix(&directory).is_some_and(is_plain));
     files.filter_map(|(path, size)| Some((path, size.trim().parse().ok()?))).collect_map()
 }
 

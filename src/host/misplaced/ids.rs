@@ -23,7 +23,7 @@ impl PlacementCheck<'_> {
         let is_unused = service.unit.exists && service.is_verified_stopped() && service.identity.servers.is_empty();
         let found = match service.storage.ids {
             Some(ids) if !serving.contains(&ids) => ids.to_string(),
-            None if is_unused && service.missing_data().is_some() => "a host without etcd data".to_owned(),
+            None if is_unused && service.describe_missing_data().is_some() => "a host without etcd data".to_owned(),
             _ => return None,
         };
 

@@ -27,7 +27,7 @@ impl<'a> PlacementCheck<'a> {
         service: &ServiceState,
         services: ServiceLookup<'_, '_>,
     ) -> Option<Misplaced> {
-        if let Some(server) = service.server_at(&self.member_urls(host)) {
+        if let Some(server) = service.find_server_at(&self.member_urls(host)) {
             return self.check_running_member(host, service, server, services);
         }
 
@@ -60,7 +60,7 @@ impl<'a> PlacementCheck<'a> {
         server: &Server,
         services: ServiceLookup<'_, '_>,
     ) -> Option<Misplaced> {
-        if service.runs(&host.service, server) {
+        if service.runs_server(&host.service, server) {
             return None;
         }
 
@@ -126,7 +126,7 @@ impl<'a> PlacementCheck<'a> {
         };
         let find_service = |other: &'a Host| {
             let there = services.filter(|_| may_run(other)).and_then(|services| services(&other.name));
-            let running = there.and_then(|there| there.service_at(&other.service, &self.member_urls(other)));
+            let running = there.and_then(|there| there.find_service_at(&other.service, &self.member_urls(other)));
             Some((other, running.or_else(|| service_state.identity.last_seen.get(&other.name).cloned())?))
         };
         self.cluster.hosts.iter().filter(|other| other.name != host.name).filter_map(find_service).collect()
@@ -137,7 +137,7 @@ impl<'a> PlacementCheck<'a> {
 fn compare_with_record(host: &Host, service: &ServiceState, last: &ServiceName) -> Option<Evidence> {
     // A node that was reset has no manifest, which is reported as such.
     let is_reset = !service.unit.exists && matches!(last, ServiceName::StaticPod | ServiceName::K3s);
-    if service.is(&host.service, last) || service.identity.lacks(last) || is_reset {
+    if service.is_service(&host.service, last) || service.identity.lacks_service(last) || is_reset {
         return None;
     }
     let listed = ServiceName::of(&host.service, service.kind);
@@ -151,12 +151,13 @@ fn compare_with_other_hosts(
     service_state: &ServiceState,
     others: &[(&Host, ServiceName)],
 ) -> Option<Evidence> {
-    let is_own =
-        |service: &ServiceName| service.is_selected_by(&host.service) || service_state.is(&host.service, service);
+    let is_own = |service: &ServiceName| {
+        service.is_selected_by(&host.service) || service_state.is_service(&host.service, service)
+    };
     let is_confirmed = others.iter().any(|(_, service)| is_own(service));
 
     others.iter().filter(|(_, service)| !is_own(service)).find_map(|(other, service)| {
-        let correct_service = service_state.identity.counterpart(service, &other.name, &host.name);
+        let correct_service = service_state.identity.find_counterpart(service, &other.name, &host.name);
         let is_here = service_state.identity.candidates.iter().any(|candidate| candidate.service == correct_service);
         let is_wrong_there = other.service == host.service;
         let is_wrong = if is_here { is_wrong_there || host.service.assumed } else { is_wrong_there && !is_confirmed };

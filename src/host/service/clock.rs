@@ -105,7 +105,7 @@ impl WrongClock {
     }
 
     /// Compares the clocks of inspected hosts, and tests their certificates against each wrong clock.
-    pub fn find_on<'s>(hosts: impl IntoIterator<Item = (&'s str, &'s ServiceState)>) -> Vec<Self> {
+    pub fn find_on_hosts<'s>(hosts: impl IntoIterator<Item = (&'s str, &'s ServiceState)>) -> Vec<Self> {
         let mut clocks = Vec::new();
         let mut certificates = Vec::new();
         for (host, service) in hosts {
@@ -259,7 +259,7 @@ mod tests {
                 ServiceState { clock: Some(clock), own_certificates, ..ServiceState::default() },
             ));
         }
-        WrongClock::find_on(services.iter().map(|(host, service)| (host.as_str(), service)))
+        WrongClock::find_on_hosts(services.iter().map(|(host, service)| (host.as_str(), service)))
             .iter()
             .map(WrongClock::describe)
             .collect()

@@ -3,7 +3,7 @@
 use super::ServiceState;
 
 /// The space in bytes that the copy needs on the host while it is made; 0 if unknown.
-pub(crate) fn needed_space(service: &ServiceState) -> u64 {
+pub(crate) fn estimate_copy_space(service: &ServiceState) -> u64 {
     // With v2 data, the output of `etcdctl backup` is first stored next to the archive.
     service.storage.data_size.unwrap_or(0) * if copies_v2_data(service) { 3 } else { 1 }
 }

@@ -42,8 +42,8 @@ impl ServiceState {
             return doubt(message, "set data-dir in the unit to the host directory that etcd really uses");
         }
 
-        let now = self.start_environment.runs_on.as_ref()?;
-        let next = &self.start_environment.data.as_ref()?.path;
+        let now = self.start_environment.running_data_dir.as_ref()?;
+        let next = &self.start_environment.data_dir.as_ref()?.path;
         if now == next {
             return None;
         }

@@ -27,7 +27,7 @@ pub(super) fn set_state(service: &mut ServiceState, state: RunState) {
 }
 
 /// The records of this key, each split into its first line, the title, and the rest.
-pub fn titled(records: &Frame, key: &str) -> Vec<(String, String)> {
+pub fn list_titled_records(records: &Frame, key: &str) -> Vec<(String, String)> {
     let split = |text: &String| {
         let (title, rest) = text.split_once('\n').unwrap_or((text, ""));
         (title.to_owned(), rest.to_owned())
@@ -67,7 +67,7 @@ pub struct RevertTimers {
 
 pub fn parse_revert_timers(frame: &Frame) -> RevertTimers {
     let mut timers = RevertTimers::default();
-    for (title, abandoned_at) in titled(frame, "lease") {
+    for (title, abandoned_at) in list_titled_records(frame, "lease") {
         let Some((name, due_at)) = title.trim().split_once(' ') else {
             continue;
         };

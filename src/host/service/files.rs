@@ -1,6 +1,6 @@
 //! Files that were read on a host.
 
-use super::facts::titled;
+use super::facts::list_titled_records;
 use crate::base::frame::Frame;
 use crate::host::settings::{ConfigKind, ConfigText};
 
@@ -11,7 +11,7 @@ const MAX_SIZE: usize = 1024 * 1024;
 pub struct Files(Vec<ConfigText>);
 
 impl Files {
-    pub fn of(frame: &Frame) -> Self {
+    pub fn parse(frame: &Frame) -> Self {
         let sources = frame.all_bytes("source").iter().filter_map(|bytes| parse_source(bytes));
         let named = [
             ("part", ConfigKind::Unit),
@@ -20,7 +20,9 @@ impl Files {
             ("config", ConfigKind::EtcdFile),
         ];
         let named = named.into_iter().flat_map(|(key, kind)| {
-            titled(frame, key).into_iter().map(move |(path, text)| ConfigText::new(&path, kind, Some(text)))
+            list_titled_records(frame, key)
+                .into_iter()
+                .map(move |(path, text)| ConfigText::new(&path, kind, Some(text)))
         });
         Self(sources.chain(named).collect())
     }

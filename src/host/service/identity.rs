@@ -99,7 +99,7 @@ pub struct Identity {
 
 impl Identity {
     /// Whether the host is known not to have this unit. A container may be created again at any time.
-    pub fn lacks(&self, service: &ServiceName) -> bool {
+    pub fn lacks_service(&self, service: &ServiceName) -> bool {
         let (ServiceName::Unit(name), Some(units)) = (service, &self.units) else { return false };
         let template = name.split_once('@').map(|(template, _)| format!("{template}@"));
         !units.contains(name) && template.is_none_or(|template| !units.contains(&template))
@@ -111,7 +111,7 @@ impl Identity {
     }
 
     /// The service on `host` that corresponds to `service` on `other`. Names often contain the host's name or number.
-    pub fn counterpart(&self, service: &ServiceName, other: &str, host: &str) -> ServiceName {
+    pub fn find_counterpart(&self, service: &ServiceName, other: &str, host: &str) -> ServiceName {
         let is_candidate = |name: &ServiceName| self.candidates.iter().any(|candidate| candidate.service == *name);
         let is_installed =
             matches!(service, ServiceName::Unit(name) if self.units.iter().any(|all| all.contains(name)));
@@ -159,7 +159,7 @@ impl MemberUrls {
 
 impl ServiceState {
     /// The server that listens at these URLs, unless several match equally well.
-    pub fn server_at(&self, urls: &MemberUrls) -> Option<&Server> {
+    pub fn find_server_at(&self, urls: &MemberUrls) -> Option<&Server> {
         let servers = &self.identity.servers;
         let own = servers.iter().find(|server| server.is_own);
         let is_configured = self.advertises(urls);
@@ -191,25 +191,25 @@ impl ServiceState {
     }
 
     /// Whether the inspected service is `name`. `service`: its keys in the inventory.
-    pub fn is(&self, service: &Service, name: &ServiceName) -> bool {
+    pub fn is_service(&self, service: &Service, name: &ServiceName) -> bool {
         *name == ServiceName::of(service, self.kind)
             || matches!(name, ServiceName::Unit(unit) if self.identity.aliases.contains(unit))
     }
 
     /// Whether the inspected service is the one that runs this server.
-    pub fn runs(&self, service: &Service, server: &Server) -> bool {
+    pub fn runs_server(&self, service: &Service, server: &Server) -> bool {
         match &server.service {
             // The unit would start the container again after the engine has stopped it.
             Some(ServiceName::Unit(_)) if service.container().is_some() => false,
-            Some(name) => server.is_own || self.is(service, name),
+            Some(name) => server.is_own || self.is_service(service, name),
             None => server.is_own,
         }
     }
 
     /// The service that runs the member at these URLs now, if that is certain enough to remember.
-    pub fn service_at(&self, service: &Service, urls: &MemberUrls) -> Option<ServiceName> {
-        let server = self.server_at(urls)?;
-        if self.runs(service, server) {
+    pub fn find_service_at(&self, service: &Service, urls: &MemberUrls) -> Option<ServiceName> {
+        let server = self.find_server_at(urls)?;
+        if self.runs_server(service, server) {
             return Some(ServiceName::of(service, self.kind));
         }
         // The container of a unit can outlive the unit for a while.

@@ -27,7 +27,7 @@ impl ServiceManager for K3s {
     }
 
     fn read_service(&self, _host: &Host, records: &Frame, service: &mut ServiceState) -> ConfigState {
-        let files = Files::of(records);
+        let files = Files::parse(records);
         service.kind = ServiceKind::K3s;
         service.unit.exists = true;
         service.unit.file = records.text("unit");

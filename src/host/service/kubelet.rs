@@ -6,7 +6,7 @@ use crate::cluster::host::ServiceKind;
 const MAX_REASON_CHARS: usize = 300;
 
 /// The reason in a line of kubelet's log, such as `CrashLoopBackOff: back-off 5m0s restarting failed container=etcd`.
-pub fn reason(line: &str) -> Option<String> {
+pub fn parse_pod_error(line: &str) -> Option<String> {
     let (_, message) = line.split_once("] ")?;
     let (summary, error) = message.split_once(" err=").unwrap_or((message, ""));
     let plain = |text: &str| text.split(" pod=").next().unwrap_or_default().replace(['\\', '"'], "").trim().to_owned();
@@ -21,16 +21,16 @@ pub fn reason(line: &str) -> Option<String> {
 }
 
 /// The state of a pod that has a manifest but no process.
-pub fn not_started(what: &str, reason: Option<&str>) -> String {
+pub fn describe_pending_pod(what: &str, reason: Option<&str>) -> String {
     let reason = reason.map(|reason| format!(" ({reason})")).unwrap_or_default();
     format!("kubelet has not started {what} yet{reason}")
 }
 
 impl ServiceState {
     /// The state in words, if etcd is a static pod.
-    pub fn pod_state(&self) -> Option<String> {
+    pub fn describe_pod_state(&self) -> Option<String> {
         (self.kind == ServiceKind::StaticPod).then(|| match (self.is_active(), self.process.main_pid.is_some()) {
-            (true, false) => not_started("etcd", self.kubernetes.kubelet_reason.as_deref()),
+            (true, false) => describe_pending_pod("etcd", self.kubernetes.kubelet_reason.as_deref()),
             (true, true) => "etcd is running".to_owned(),
             (false, true) => "kubelet is stopping etcd".to_owned(),
             (false, false) => "etcd is stopped".to_owned(),
@@ -48,20 +48,23 @@ mod tests {
 
     #[test]
     fn the_reason_is_quoted_without_the_fields_of_the_log() {
-        assert_eq!(reason(BACK_OFF).unwrap(), "CrashLoopBackOff: back-off 5m0s restarting failed container=etcd");
-        assert_eq!(reason(MIRROR).unwrap(), "Failed deleting a mirror pod: Timeout: request did not complete");
-        assert_eq!(reason(""), None);
+        assert_eq!(
+            parse_pod_error(BACK_OFF).unwrap(),
+            "CrashLoopBackOff: back-off 5m0s restarting failed container=etcd"
+        );
+        assert_eq!(parse_pod_error(MIRROR).unwrap(), "Failed deleting a mirror pod: Timeout: request did not complete");
+        assert_eq!(parse_pod_error(""), None);
     }
 
     #[test]
     fn a_wait_for_a_pod_quotes_kubelet() {
         let unit = ServiceState {
             unit: UnitState { active: ActiveState::Activating, ..UnitState::default() },
-            kubernetes: KubernetesState { kubelet_reason: reason(BACK_OFF), ..KubernetesState::default() },
+            kubernetes: KubernetesState { kubelet_reason: parse_pod_error(BACK_OFF), ..KubernetesState::default() },
             ..ServiceState::default()
         };
-        assert_eq!(unit.pod_state(), None);
-        let state = ServiceState { kind: ServiceKind::StaticPod, ..unit }.pod_state().unwrap();
+        assert_eq!(unit.describe_pod_state(), None);
+        let state = ServiceState { kind: ServiceKind::StaticPod, ..unit }.describe_pod_state().unwrap();
         assert!(state.starts_with("kubelet has not started etcd yet (CrashLoopBackOff"), "{state}");
     }
 }

@@ -4,7 +4,7 @@ use super::ServiceState;
 use crate::cluster::version::Version;
 
 /// Why the level cannot be set while this etcd runs.
-pub(crate) fn impossible(service: &ServiceState) -> Option<String> {
+pub(crate) fn explain_fixed_level(service: &ServiceState) -> Option<String> {
     if service.software.version.is_some_and(Version::log_level_needs_restart) {
         return Some("since etcd 3.5 the level is read at start only: use service.override".to_owned());
     }
@@ -17,7 +17,7 @@ pub(crate) fn impossible(service: &ServiceState) -> Option<String> {
 }
 
 /// The level by the name that the logger of these versions knows. It refuses newer names.
-pub(crate) fn old_name(level: &str) -> String {
+pub(crate) fn to_legacy_level(level: &str) -> String {
     let level = level.to_ascii_uppercase();
     match level.as_str() {
         "WARN" => "WARNING".to_owned(),
@@ -27,12 +27,12 @@ pub(crate) fn old_name(level: &str) -> String {
 }
 
 /// The level that the unit configures, by the name that a running etcd accepts.
-pub fn to_set(service: &ServiceState) -> String {
-    old_name(&configured(service))
+pub fn configured_legacy_level(service: &ServiceState) -> String {
+    to_legacy_level(&configured_level(service))
 }
 
 /// The level that the unit configures, upper-case.
-pub fn configured(service: &ServiceState) -> String {
+pub fn configured_level(service: &ServiceState) -> String {
     let set = |key: &str| service.setting(key).map(str::to_ascii_uppercase);
     if set("debug").is_some_and(|value| value == "TRUE") {
         return "DEBUG".to_owned();

@@ -44,13 +44,13 @@ use crate::host::settings::overriding::OverridePath;
 pub use active_state::ActiveState;
 pub use clock::{ClockState, HostClock, WrongClock};
 pub use directories::{Directories, DirectoryObstacle, NewDirectory};
-pub use facts::{RevertTimers, parse_revert_timers, titled};
+pub use facts::{RevertTimers, list_titled_records, parse_revert_timers};
 pub use files::Files;
 pub use leftovers::LeftoversState;
 pub use moved::AddressChange;
 pub use peer_link::{LinkFault, PeerLinkState, PeerReply};
 pub use repair::{OwnCertificate, Repair, RepairAdvice, suggest_deleting_leftovers};
-pub use state::{NO_UNIT, ServiceState, override_conflict, strip_dir_prefix};
+pub use state::{NO_UNIT, ServiceState, find_override_conflict, strip_dir_prefix};
 pub use subjects::{
     ChangesState, DiskState, KubernetesState, LogExcerpts, NetworkState, ProcessState, SoftwareState, StorageState,
     UnitState,
@@ -150,7 +150,7 @@ pub trait ServiceManager: Sync {
 }
 
 /// The manager of the service on this host.
-pub fn manager(host: &Host) -> &'static dyn ServiceManager {
+pub fn manager_for_host(host: &Host) -> &'static dyn ServiceManager {
     match host.service.engine {
         Some(Engine::Docker) => &standalone::Standalone(Some(Engine::Docker)),
         Some(Engine::Podman) => &standalone::Standalone(Some(Engine::Podman)),
@@ -172,5 +172,9 @@ pub fn manager_for_kind(kind: ServiceKind) -> &'static dyn ServiceManager {
 
 /// The path of an override on this host.
 pub fn override_target<'a>(host: &'a Host, name: &'a str) -> OverridePath<'a> {
-    OverridePath { unit: host.service.unit.trim_end_matches(".service"), name, process: !manager(host).has_systemd() }
+    OverridePath {
+        unit: host.service.unit.trim_end_matches(".service"),
+        name,
+        is_plain_process: !manager_for_host(host).has_systemd(),
+    }
 }

@@ -45,7 +45,7 @@ impl ServiceState {
     ///
     /// An address in another network is not stale, because a router may forward it. kubeadm does not set up such
     /// forwarding, so for a static pod this applies only if one address is public and the other private.
-    pub fn address_change(&self, urls: &str) -> Option<AddressChange> {
+    pub fn find_address_change(&self, urls: &str) -> Option<AddressChange> {
         let old = parse_addresses(urls).find(|address| self.has_address(*address) == Some(false))?;
         let is_pod = self.kind == ServiceKind::StaticPod;
         let replaces = |new: &IpAddr| match (old, *new) {
@@ -60,7 +60,7 @@ impl ServiceState {
     }
 
     /// How to replace a lost address in etcd's configuration, with a template variable for the host.
-    pub fn replace_address(&self, old: IpAddr, new: Option<IpAddr>) -> Hint {
+    pub fn advise_address_change(&self, old: IpAddr, new: Option<IpAddr>) -> Hint {
         let has_old =
             |key: &&str| parse_addresses(self.config.value(key).unwrap_or_default()).any(|address| address == old);
         let places =
@@ -76,11 +76,11 @@ impl ServiceState {
             let renew = etcdops("certs renew").arg(SINGLE_HOST);
             hint = hint.line(Hint::when("Add the new address to etcd's certificates", renew));
         }
-        hint.line(self.kubernetes_address())
+        hint.line(self.advise_kubernetes_address())
     }
 
     /// The reminder that kubeadm wrote the node's address into other files too. Empty on other hosts.
-    pub fn kubernetes_address(&self) -> Hint {
+    pub fn advise_kubernetes_address(&self) -> Hint {
         if self.kind != ServiceKind::StaticPod {
             return Hint::default();
         }

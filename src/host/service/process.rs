@@ -3,7 +3,7 @@
 
 use std::path::Path;
 
-use super::facts::{RUNNING, STOPPED, read_process_and_log, set_state, titled};
+use super::facts::{RUNNING, STOPPED, list_titled_records, read_process_and_log, set_state};
 use super::files::Files;
 use super::{Frame, Host, Intent, ServiceManager, ServiceState};
 use crate::base::quote::{join, quote};
@@ -31,10 +31,10 @@ impl ServiceManager for Process {
 
     fn read_service(&self, host: &Host, records: &Frame, service: &mut ServiceState) -> ConfigState {
         read_state(service, records);
-        let files = Files::of(records);
+        let files = Files::parse(records);
         let argv = records.text("argv");
         let argv = argv.map(|text| ConfigText::new(&process_file(host, "argv"), ConfigKind::Unit, Some(text)));
-        let env_files = titled(records, "env_file").into_iter();
+        let env_files = list_titled_records(records, "env_file").into_iter();
         let env_files = env_files.map(|(path, _)| files.get(&path, ConfigKind::EnvFile)).collect();
         let added = records.all_texts("args").join("\n");
         reader::read_process(argv, env_files, &added, service.software.version, &|path, kind| files.get(path, kind))

@@ -51,7 +51,7 @@ pub struct RepairAdvice {
 impl ServiceState {
     /// Whether etcd is not running, or keeps exiting.
     pub fn is_down(&self) -> bool {
-        let has_process = self.process.main_pid.is_some() || self.start_environment.runs_on.is_some();
+        let has_process = self.process.main_pid.is_some() || self.start_environment.running_data_dir.is_some();
         !has_process || self.is_restarting() || self.has_just_crashed()
     }
 

@@ -7,7 +7,7 @@ use super::{ActiveState, ServiceState};
 use crate::base::hint::{Command, Hint, etcdops};
 
 pub use self::links::{CLIENT, LINK_SIGNS, LinkSign, SERVER, Side};
-pub use self::own::{Fact, PORT_IN_USE, SIGNS, Sign, When, replace_empty};
+pub use self::own::{Fact, PORT_IN_USE, SIGNS, Sign, When, advise_replacing_empty_member};
 
 /// The template variable for the host of a member. It stands for all hosts that share an explanation.
 pub const HOST: &str = "{host}";
@@ -135,21 +135,21 @@ fn format_patterns(
     all.join("\n")
 }
 
-pub fn start() -> Command {
+pub fn start_command() -> Command {
     etcdops("start").arg(HOST)
 }
 
-pub fn logs() -> Command {
+pub fn logs_command() -> Command {
     etcdops("logs").arg(HOST)
 }
 
-pub fn replace() -> Command {
+pub fn replace_command() -> Command {
     etcdops("replace-member").arg(MEMBER)
 }
 
 /// A manual repair, followed by the start of etcd.
 pub fn then_start(repair: impl Into<Hint>) -> Hint {
-    Hint::when(repair.into() + ", then run", start())
+    Hint::when(repair.into() + ", then run", start_command())
 }
 
 /// A manual repair, followed by a restart of etcd.

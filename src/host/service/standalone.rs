@@ -59,7 +59,7 @@ impl ServiceManager for Standalone {
             volumes: volumes.as_array().map_or(&[][..], Vec::as_slice),
             has_fixed_policy: records.is_yes("fixed_policy"),
         };
-        let files = Files::of(records);
+        let files = Files::parse(records);
         let running_version = parse_container_version(records);
         let config = standalone::read(&inspected, running_version, &|path, kind| files.get(path, kind));
         service.software.version = running_version.or_else(|| config.container.as_ref()?.version());

@@ -103,8 +103,8 @@ impl ServiceState {
         let overridden = !self.changes.overrides.is_empty();
         let mut next = next_start::predict_next_start(&Start {
             config: &self.config,
-            ground: &self.start_environment,
-            around: cluster,
+            environment: &self.start_environment,
+            cluster: cluster,
             running,
             overridden,
         });
@@ -132,19 +132,19 @@ impl ServiceState {
     }
 
     /// Returns a message if the running etcd could not restart with its data from the files on disk.
-    pub fn lost_files(&self) -> Option<String> {
+    pub fn describe_lost_files(&self) -> Option<String> {
         let mut faults = self.next_start(&KnownCluster::default()).faults.into_iter();
         faults.find(|fault| fault.code == Code::DataFilesLost).map(|fault| fault.message)
     }
 
     /// The fault that `check` reports for a file that etcd cannot open or use, if it can be fixed on the host.
-    pub fn unusable_file(&self, check: Check) -> Option<StartFault> {
+    pub fn find_unusable_file(&self, check: Check) -> Option<StartFault> {
         let mut faults = self.next_start(&KnownCluster::default()).faults.into_iter();
         faults.find(|fault| fault.check == check && fault.code == Code::NextStartUnsafe)
     }
 
     /// Describes what the data directory lacks, such as `no data`. Returns `None` if it has a database and a WAL.
-    pub fn missing_data(&self) -> Option<&'static str> {
+    pub fn describe_missing_data(&self) -> Option<&'static str> {
         if self.storage.data_dir_empty || !self.storage.data_dir_exists {
             return Some("no data");
         }
@@ -240,7 +240,7 @@ impl ServiceState {
 
 /// Returns a message if an active override would take precedence over the new override `name`. Overrides apply in file
 /// name order.
-pub fn override_conflict(active: &BTreeMap<String, BTreeMap<String, String>>, name: &str) -> Option<String> {
+pub fn find_override_conflict(active: &BTreeMap<String, BTreeMap<String, String>>, name: &str) -> Option<String> {
     let file = |name: &str| format!("{name}.conf");
     let later = active.keys().find(|other| file(other) > file(name))?;
     Some(format!("the override `{later}` is in place and is read after `{name}`; take it away first"))

@@ -24,7 +24,7 @@ impl ServiceManager for StaticPod {
     }
 
     fn read_service(&self, _host: &Host, records: &Frame, service: &mut ServiceState) -> ConfigState {
-        let files = Files::of(records);
+        let files = Files::parse(records);
         let manifests: Vec<ConfigText> = files.all(ConfigKind::Manifest).cloned().collect();
         let aside = records.text("aside").unwrap_or_default();
         let file = |path: &str, kind| files.get(path, kind);
@@ -34,14 +34,14 @@ impl ServiceManager for StaticPod {
             changed: records.is_yes("changed"),
             kubelet: records.is_yes("kubelet"),
         };
-        let mut config = config(&manifests, dir, service.software.version, &file);
+        let mut config = read_pod_config(&manifests, dir, service.software.version, &file);
         if let Some(manifest) = config.manifest() {
             service.unit.exists = true;
-            service.unit.file = Some(home(&manifest.path, &aside));
+            service.unit.file = Some(live_manifest_path(&manifest.path, &aside));
             service.software.version =
                 service.software.version.or_else(|| manifest::read_version(manifest.text.as_deref()?));
         } else {
-            config.missing_files = vec![home(&format!("{aside}/etcd.yaml"), &aside)];
+            config.missing_files = vec![live_manifest_path(&format!("{aside}/etcd.yaml"), &aside)];
         }
         service.kubernetes.pod_logs_dir = records.non_empty_text("pod_logs_dir");
         read_state(service, records, config.live);
@@ -79,7 +79,7 @@ impl ServiceManager for StaticPod {
 }
 
 /// The manifest's path while etcd runs, also if it is moved aside.
-pub fn home(path: &str, aside: &str) -> String {
+pub fn live_manifest_path(path: &str, aside: &str) -> String {
     let dir = aside.trim_end_matches(".etcdops").trim_end_matches('/');
     let moved = path.strip_prefix(aside).map(|name| format!("{dir}{name}"));
     moved.unwrap_or_else(|| path.to_owned())
@@ -93,10 +93,10 @@ fn pending_manifest_path(path: &str, aside: &str) -> String {
 }
 
 /// The inverse of `pending_manifest_path`.
-pub fn replaced_by(pending: &str) -> Option<String> {
+pub fn find_replaced_manifest(pending: &str) -> Option<String> {
     let (aside, name) = pending.rsplit_once('/')?;
     let name = name.strip_prefix('.')?.strip_suffix(".later")?;
-    aside.ends_with(".etcdops").then(|| home(&format!("{aside}/{name}"), aside))
+    aside.ends_with(".etcdops").then(|| live_manifest_path(&format!("{aside}/{name}"), aside))
 }
 
 /// The state of kubelet and its manifests on a host.
@@ -113,7 +113,7 @@ pub struct KubeletState<'a> {
 }
 
 /// The settings for etcd's next start, from the manifests in kubelet's directory and those that were moved away.
-pub fn config(
+pub fn read_pod_config(
     manifests: &[ConfigText],
     dir: KubeletState<'_>,
     version: Option<Version>,
@@ -158,7 +158,8 @@ fn read_state(service: &mut ServiceState, records: &Frame, live: bool) {
     service.unit.invocation = running.as_ref().map(|process| process.trim().replace(' ', "-"));
     service.process.main_pid = running.and_then(|process| process.split(' ').next()?.parse().ok());
     read_process_and_log(service, records);
-    service.kubernetes.kubelet_reason = records.text("kubelet_error").and_then(|line| super::kubelet::reason(&line));
+    service.kubernetes.kubelet_reason =
+        records.text("kubelet_error").and_then(|line| super::kubelet::parse_pod_error(&line));
     service.changes.fenced = records.text("fence").is_some() && !live;
 }
 

@@ -4,7 +4,7 @@ mod manual_commands;
 
 use std::collections::BTreeMap;
 
-use super::facts::{read_process_and_log, titled};
+use super::facts::{list_titled_records, read_process_and_log};
 use super::files::Files;
 use super::{Frame, Host, Intent, ServiceManager, ServiceState};
 use crate::base::sort::CollectMap;
@@ -135,14 +135,14 @@ fn parse_exit_status(property: &dyn Fn(&str) -> Option<String>) -> Option<i32> {
 
 /// The settings in the unit, regardless of the running process.
 fn read_files(host: &Host, records: &Frame, properties: &Properties, service: &ServiceState) -> ConfigState {
-    let files = Files::of(records);
+    let files = Files::parse(records);
     let unit_file = records.non_empty_text("behind_mask").or_else(|| service.unit.file.clone());
     let fragment = unit_file.iter().map(|path| files.get(path, ConfigKind::Unit));
     let on_disk: Option<Vec<String>> = records.text("drop_ins").map(|paths| paths.lines().map(str::to_owned).collect());
     let drop_ins =
         on_disk.as_ref().unwrap_or(&service.unit.drop_ins).iter().map(|path| files.get(path, ConfigKind::DropIn));
     let machine = records.text("hostname").unwrap_or_default();
-    let volumes: BTreeMap<String, String> = titled(records, "volume").into_iter().collect_map();
+    let volumes: BTreeMap<String, String> = list_titled_records(records, "volume").into_iter().collect_map();
     let mut config = reader::read(&Sources {
         unit: host.service.unit.trim_end_matches(".service"),
         machine: machine.trim(),

@@ -95,7 +95,7 @@ pub struct ClientCertificate<'a> {
 
 impl ServiceState {
     /// Why the host has no etcd, unless something there suggests one under another name.
-    pub fn absence(&self) -> Option<Absence> {
+    pub fn find_absence(&self) -> Option<Absence> {
         // The volumes of a removed container may still have the data.
         let leaves_no_traces = matches!(self.kind, ServiceKind::Process | ServiceKind::StandaloneContainer);
         if self.unit.exists || self.unit.masked.is_some() || !self.network.ports_open.is_empty() || leaves_no_traces {
@@ -142,20 +142,21 @@ mod tests {
             traces: Traces { kubeadm, usual_data, ..Traces::default() },
             ..ServiceState::default()
         };
-        assert_eq!(host(true, false).absence(), Some(Absence::Reset));
-        assert_eq!(host(true, true).absence(), Some(Absence::ManifestMissing));
-        assert_eq!(host(false, false).absence(), Some(Absence::NotInstalled));
-        assert_eq!(host(false, true).absence(), None);
+        assert_eq!(host(true, false).find_absence(), Some(Absence::Reset));
+        assert_eq!(host(true, true).find_absence(), Some(Absence::ManifestMissing));
+        assert_eq!(host(false, false).find_absence(), Some(Absence::NotInstalled));
+        assert_eq!(host(false, true).find_absence(), None);
         assert_eq!(
             ServiceState {
                 network: NetworkState { ports_open: vec![2379], ..host(true, false).network },
                 ..host(true, false)
             }
-            .absence(),
+            .find_absence(),
             None
         );
         assert_eq!(
-            ServiceState { unit: UnitState { exists: true, ..host(true, false).unit }, ..host(true, false) }.absence(),
+            ServiceState { unit: UnitState { exists: true, ..host(true, false).unit }, ..host(true, false) }
+                .find_absence(),
             None
         );
     }

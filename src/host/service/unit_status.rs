@@ -25,7 +25,7 @@ impl ServiceState {
             main_pid: self.process.main_pid,
             fenced: self.changes.fenced,
             has_pending_manifest: self.config.pending_manifest.as_ref().is_some_and(|manifest| manifest.exists),
-            pod_state: self.pod_state(),
+            pod_state: self.describe_pod_state(),
         }
     }
 }

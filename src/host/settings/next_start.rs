@@ -26,14 +26,14 @@ use crate::findings::problem::Code;
 /// The host's state at the next start, besides the settings.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct StartEnvironment {
-    pub data: Option<ResolvedDir>,
+    pub data_dir: Option<ResolvedDir>,
     /// The WAL directory, if it is not in the data directory.
-    pub log: Option<ResolvedDir>,
+    pub wal_dir: Option<ResolvedDir>,
     /// The data directory of the running etcd, and its WAL directory.
-    pub runs_on: Option<String>,
-    pub logs_to: Option<String>,
+    pub running_data_dir: Option<String>,
+    pub running_wal_dir: Option<String>,
     /// Other directories with a member's data that the unit's files name.
-    pub elsewhere: Vec<String>,
+    pub other_data_dirs: Vec<String>,
     /// The host's addresses. `None`: unknown, or etcd may also listen on others.
     pub addresses: Option<Vec<IpAddr>>,
     pub needs: Needs,
@@ -53,7 +53,7 @@ pub struct StartEnvironment {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ResolvedDir {
     pub path: String,
-    pub filled: bool,
+    pub has_content: bool,
 }
 
 /// The known state of the cluster.
@@ -81,8 +81,8 @@ pub struct KnownCluster {
 #[derive(Clone, Copy, Debug)]
 pub struct Start<'a> {
     pub config: &'a ConfigState,
-    pub ground: &'a StartEnvironment,
-    pub around: &'a KnownCluster,
+    pub environment: &'a StartEnvironment,
+    pub cluster: &'a KnownCluster,
     /// The settings of the running etcd. `None`: it is stopped, or they cannot be read.
     pub running: Option<&'a BTreeMap<String, Setting>>,
     /// An override of etcdops is in place.
@@ -91,7 +91,7 @@ pub struct Start<'a> {
 
 impl Start<'_> {
     fn is_running(&self) -> bool {
-        self.running.is_some() || self.ground.runs_on.is_some()
+        self.running.is_some() || self.environment.running_data_dir.is_some()
     }
 
     /// The settings that etcd started with. Those of a config file are unknown, because the file may have changed since.
@@ -171,11 +171,11 @@ const WAL_DIR: &str = "wal-dir";
 
 /// Predicts the next start without comparing it with the settings of a running etcd.
 pub fn predict_without_process(config: &ConfigState, ground: &StartEnvironment, cluster: &KnownCluster) -> NextStart {
-    predict_next_start(&Start { config, ground, around: cluster, running: None, overridden: false })
+    predict_next_start(&Start { config, environment: ground, cluster: cluster, running: None, overridden: false })
 }
 
 pub fn predict_next_start(start: &Start<'_>) -> NextStart {
-    let Start { config, ground, around: cluster, .. } = *start;
+    let Start { config, environment: ground, cluster: cluster, .. } = *start;
     let mut faults: Vec<StartFault> = lost::find_fault(start).into_iter().collect();
     if let Some(fault) = access::check_settings_are_readable(start) {
         faults.push(fault);
@@ -226,7 +226,7 @@ pub fn predict_next_start(start: &Start<'_>) -> NextStart {
 
 fn predict_outcome(config: &ConfigState, ground: &StartEnvironment, faults: &[StartFault]) -> StartOutcome {
     let has = |outcome: StartOutcome| faults.iter().any(|fault| fault.outcome == outcome);
-    let has_data = ground.data.as_ref().is_none_or(|data| data.filled);
+    let has_data = ground.data_dir.as_ref().is_none_or(|data| data.has_content);
     match config.value("initial-cluster-state") {
         _ if has(StartOutcome::Fails) => StartOutcome::Fails,
         _ if has_data && has(StartOutcome::Forces) => StartOutcome::Forces,
@@ -274,15 +274,15 @@ fn join_names(names: &[String]) -> String {
 
 /// Detects that the next start would look for the data or the WAL in another directory than the one that has them.
 fn check_data_dir(config: &ConfigState, ground: &StartEnvironment) -> Option<StartFault> {
-    if let Some(now) = &ground.runs_on {
-        let next = ground.data.as_ref();
+    if let Some(now) = &ground.running_data_dir {
+        let next = ground.data_dir.as_ref();
         if next.is_some_and(|next| next.path == *now) {
             return check_wal_dir(config, ground);
         }
 
         let to = next.map_or("a directory named after the member", |next| next.path.as_str());
         let holds = match next {
-            Some(next) if next.filled => "holds other data",
+            Some(next) if next.has_content => "holds other data",
             _ => "holds nothing",
         };
         let message = match next {
@@ -298,8 +298,8 @@ fn check_data_dir(config: &ConfigState, ground: &StartEnvironment) -> Option<Sta
         );
     }
 
-    let next = ground.data.as_ref().filter(|next| !next.filled)?;
-    let [there] = ground.elsewhere.as_slice() else {
+    let next = ground.data_dir.as_ref().filter(|next| !next.has_content)?;
+    let [there] = ground.other_data_dirs.as_slice() else {
         return None;
     };
     let consequence = match config.value("initial-cluster-state") {
@@ -316,12 +316,12 @@ fn check_data_dir(config: &ConfigState, ground: &StartEnvironment) -> Option<Sta
 }
 
 fn check_wal_dir(config: &ConfigState, ground: &StartEnvironment) -> Option<StartFault> {
-    let next = ground.log.as_ref().map(|log| &log.path);
-    if next == ground.logs_to.as_ref() {
+    let next = ground.wal_dir.as_ref().map(|log| &log.path);
+    if next == ground.running_wal_dir.as_ref() {
         return None;
     }
-    let default = ground.runs_on.as_ref().map(|data| format!("{data}/member/wal"));
-    let now = ground.logs_to.clone().or_else(|| default.clone())?;
+    let default = ground.running_data_dir.as_ref().map(|data| format!("{data}/member/wal"));
+    let now = ground.running_wal_dir.clone().or_else(|| default.clone())?;
     let to = next.cloned().or(default)?;
     let message = match next {
         Some(_) => format!(
@@ -369,7 +369,7 @@ impl fmt::Display for OldBinary {
 /// One member above its quota raises an alarm that stops the writes of all. A cluster that already refuses writes must
 /// be able to start its members, or it could not be defragmented.
 fn check_quota(start: &Start<'_>) -> Option<StartFault> {
-    let Start { config, ground, around: cluster, .. } = *start;
+    let Start { config, environment: ground, cluster: cluster, .. } = *start;
     let is_unchanged = start.running.is_some_and(|running| {
         running.get(quota::SETTING).map(|set| set.value.as_str()) == config.value(quota::SETTING)
     });
@@ -384,8 +384,8 @@ fn check_quota(start: &Start<'_>) -> Option<StartFault> {
 
 /// etcd supports upgrades only from one minor version to the next.
 fn check_skipped_version(start: &Start<'_>) -> Option<StartFault> {
-    let installed = start.ground.version?;
-    let running = start.around.oldest_running?;
+    let installed = start.environment.version?;
+    let running = start.cluster.oldest_running?;
     let next = (running.major, running.minor.saturating_add(1));
     if !start.is_running() || installed.series() <= next {
         return None;

@@ -17,7 +17,7 @@ pub struct OverridePath<'a> {
     pub unit: &'a str,
     pub name: &'a str,
     /// etcd is a plain process, not a unit of systemd.
-    pub process: bool,
+    pub is_plain_process: bool,
 }
 
 /// The content of an override's files.
@@ -77,7 +77,7 @@ impl Override {
         lines
             .map(
                 |(name, value)| {
-                    if to.process { format!("{name}={value}\n") } else { env_file::format_line(name, value) }
+                    if to.is_plain_process { format!("{name}={value}\n") } else { env_file::format_line(name, value) }
                 },
             )
             .collect()
@@ -85,7 +85,7 @@ impl Override {
 
     /// The drop-in, or the additional flags of a plain process.
     pub fn drop_in_text(&self, to: OverridePath<'_>) -> String {
-        if to.process {
+        if to.is_plain_process {
             return self.flags.iter().map(|flag| format!("{flag}\n")).collect();
         }
         let exec = self.exec.as_ref();
@@ -139,7 +139,7 @@ pub fn plan_valid_override(
         draft.set_all(config, to, settings, None)?;
         return Ok(draft);
     };
-    if to.process {
+    if to.is_plain_process {
         return Err("etcd is started with a config file".to_owned());
     }
 
@@ -228,7 +228,7 @@ impl Override {
         }
 
         match from {
-            Some(SettingFrom::Flag) if to.process => self.flags.push(format!("--{key}={value}")),
+            Some(SettingFrom::Flag) if to.is_plain_process => self.flags.push(format!("--{key}={value}")),
             Some(SettingFrom::Flag) => {
                 self.edit_command(config, |command| flags::set_value(command, key, &escape_for_command(value)))
                     .ok_or_else(syntax_error)?;
@@ -270,7 +270,7 @@ mod tests {
     use super::*;
     use crate::host::settings::{ConfigKind, ConfigText, Doubt, Setting};
 
-    const TO: OverridePath<'_> = OverridePath { unit: "etcd", name: "debug-log", process: false };
+    const TO: OverridePath<'_> = OverridePath { unit: "etcd", name: "debug-log", is_plain_process: false };
 
     fn single(key: &str, value: &str) -> BTreeMap<String, String> {
         BTreeMap::from([(key.to_owned(), value.to_owned())])

@@ -14,7 +14,7 @@ use crate::cluster::member::{Id, Member};
 use crate::cluster::version::Version;
 use crate::etcd_files::key_sample::KeySample;
 use crate::etcd_files::leased::Leased;
-use crate::host::service::{ServiceState, titled};
+use crate::host::service::{ServiceState, list_titled_records};
 
 /// The limit for each reason to ignore a directory.
 const MAX_IGNORED_NOTES: usize = 6;
@@ -148,7 +148,11 @@ impl SetAsideSearch<'_> {
     /// Notes about the directories that were not read because of their owner.
     pub fn describe_ignored(&self, records: &Frame) -> Vec<String> {
         let list_owners = |key| {
-            let records = titled(records, key).into_iter().collect::<BTreeSet<_>>().into_iter().take(MAX_IGNORED_NOTES);
+            let records = list_titled_records(records, key)
+                .into_iter()
+                .collect::<BTreeSet<_>>()
+                .into_iter()
+                .take(MAX_IGNORED_NOTES);
             records.map(|(owner, path)| (owner, escape_line(&path)))
         };
 

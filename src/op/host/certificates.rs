@@ -10,7 +10,7 @@ use crate::base::frame::Frame;
 use crate::cluster::certificate::{Certificate, decode_pem, find_limiting_ca};
 use crate::cluster::host::Host;
 use crate::findings::Check;
-use crate::host::service::{ServiceState, titled};
+use crate::host::service::{ServiceState, list_titled_records};
 use crate::host::settings::Setting;
 use crate::host::settings::next_start::KnownCluster;
 
@@ -172,7 +172,7 @@ pub fn parse_response(
     frame: &Frame,
 ) -> Option<CertificatesState> {
     let now = Timestamp::from_second(frame.number("now")?).ok()?;
-    let certificates = titled(frame, "certificates");
+    let certificates = list_titled_records(frame, "certificates");
     let gone = frame.all_texts("gone");
     let closed = frame.all_texts("closed");
 

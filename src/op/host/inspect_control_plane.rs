@@ -78,8 +78,10 @@ fn parse_readiness(records: &Frame) -> Option<Readiness> {
     if let Some(response) = records.text("readyz") {
         return Some(parse_readyz_response(&response));
     }
-    let mut reason =
-        kubelet::not_started("the API server", kubelet::reason(&records.text("kubelet_error")?).as_deref());
+    let mut reason = kubelet::describe_pending_pod(
+        "the API server",
+        kubelet::parse_pod_error(&records.text("kubelet_error")?).as_deref(),
+    );
     if let Some(line) = records.non_empty_text("last_line") {
         reason.push_str(&format!(". Last log line: {}", line.trim()));
     }

@@ -8,7 +8,7 @@ use super::script::{EntryPoint, Script};
 use super::{HostQuery, Op};
 use crate::base::frame::Frame;
 use crate::cluster::host::Host;
-use crate::host::service::titled;
+use crate::host::service::list_titled_records;
 
 #[derive(Clone, Debug, PartialEq)]
 pub struct ReadCertificates {
@@ -33,7 +33,7 @@ impl HostQuery for ReadCertificates {
         Ok(PemFiles {
             now: now.ok_or("the host's `date` shows no time")?,
             missing: records.all_texts("gone"),
-            certificates: titled(records, "certificates").into_iter().collect(),
+            certificates: list_titled_records(records, "certificates").into_iter().collect(),
         })
     }
 }

@@ -40,7 +40,7 @@ impl Op for Reconfigure {
             Reconfiguration::Apply(_) => Script::new(EntryPoint::Reconfigure),
             Reconfiguration::Restore { reason } => Script::new(EntryPoint::RestoreConfiguration).with("reason", reason),
         };
-        let manifest = self.edits().iter().find_map(|edit| static_pod::replaced_by(&edit.path));
+        let manifest = self.edits().iter().find_map(|edit| static_pod::find_replaced_manifest(&edit.path));
         Ok(script.with("change_id", &self.id).with_optional("replaces", manifest))
     }
 

@@ -7,7 +7,7 @@ use super::script::{EntryPoint, Script, ScriptVariables};
 use super::{Inspection, ManualContext, Op};
 use crate::base::frame::encode_base64;
 use crate::cluster::host::Host;
-use crate::host::service::{Intent, ServiceState, override_conflict, override_target};
+use crate::host::service::{Intent, ServiceState, find_override_conflict, override_target};
 use crate::host::settings::overriding::{ChangedCopy, plan_override};
 
 #[derive(Clone, Debug, PartialEq)]
@@ -31,7 +31,7 @@ impl Op for SetOverride {
 
     fn script_variables(&self, host: &Host, service: &ServiceState) -> Result<ScriptVariables, String> {
         let Self { name, settings } = self;
-        if let Some(reason) = override_conflict(&service.changes.overrides, name) {
+        if let Some(reason) = find_override_conflict(&service.changes.overrides, name) {
             return Err(reason);
         }
         let to = override_target(host, name);

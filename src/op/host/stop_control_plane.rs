@@ -4,7 +4,7 @@ use super::script::{EntryPoint, Script};
 use super::{ManualContext, Op};
 use crate::base::quote::quote;
 use crate::cluster::host::Host;
-use crate::host::service::manager;
+use crate::host::service::manager_for_host;
 
 /// The host starts the pods again after this many minutes without a sign of the run.
 pub const IDLE_MINUTES: u64 = 2;
@@ -24,7 +24,7 @@ impl Op for StopControlPlane {
     }
 
     fn script(&self, host: &Host) -> Result<Script, String> {
-        let return_pods = EntryPoint::ReturnControlPlane.assemble(manager(host));
+        let return_pods = EntryPoint::ReturnControlPlane.assemble(manager_for_host(host));
         let return_script = format!("root={}\n{return_pods}", quote(&host.state_root()));
         Ok(Script::new(EntryPoint::StopControlPlane)
             .with("return_script", return_script)

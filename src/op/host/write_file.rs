@@ -33,7 +33,7 @@ impl Op for WriteFile {
             .with_optional("mode", self.mode.as_ref())
             .with_optional("owner", self.owner.as_ref())
             .with("was", was)
-            .with_optional("replaces", static_pod::replaced_by(&self.path)))
+            .with_optional("replaces", static_pod::find_replaced_manifest(&self.path)))
     }
 
     fn stdin(&self) -> Result<Option<String>, String> {

@@ -28,9 +28,9 @@ pub(super) fn of_first(listed: &Service, service: &ServiceState, endpoints: &[St
     let own = servers.iter().find(|server| server.is_own);
     // The usual port may be a guess. A package's unit that nobody has configured serves only the loopback address.
     let usual = own.filter(|own| ports == [2379] && open(own).iter().any(|at| !at.ip().is_loopback()));
-    let named = || service.server_at(&MemberUrls::new([], endpoints));
+    let named = || service.find_server_at(&MemberUrls::new([], endpoints));
     match usual.or_else(named).or(own).or_else(|| at_port.chain(reachable).next()) {
-        Some(server) if service.runs(listed, server) => Choice::Keep,
+        Some(server) if service.runs_server(listed, server) => Choice::Keep,
         Some(server) => server.service.clone().map_or(Choice::Unmanaged, Choice::Use),
         None => of_stopped(service, false),
     }
@@ -47,11 +47,11 @@ pub(super) fn of_all(listed: &Service, found: &[FoundHost]) -> Vec<Choice> {
 
     let stopped = |one: &FoundHost| match (one.service.as_deref(), other) {
         (None, Some((name, service))) if !is_confirmed => {
-            Choice::Use(Identity::default().counterpart(service, name, &one.name))
+            Choice::Use(Identity::default().find_counterpart(service, name, &one.name))
         }
         (None, _) => Choice::Keep,
         (Some(service_state), Some((name, service))) => {
-            let same = service_state.identity.counterpart(service, name, &one.name);
+            let same = service_state.identity.find_counterpart(service, name, &one.name);
             let is_here = service_state
                 .identity
                 .candidates
@@ -75,12 +75,12 @@ pub(super) fn of_all(listed: &Service, found: &[FoundHost]) -> Vec<Choice> {
 fn of_running(listed: &Service, found: &FoundHost) -> Option<Choice> {
     let member = found.member.as_ref()?;
     let service = found.service.as_deref()?;
-    let Some(server) = service.server_at(&MemberUrls::new(&member.peer_urls, &member.client_urls)) else {
+    let Some(server) = service.find_server_at(&MemberUrls::new(&member.peer_urls, &member.client_urls)) else {
         let ports = parse_url_ports(member.peer_urls.iter().chain(&member.client_urls));
         let has_server = service.identity.servers.iter().any(|server| server.is_own);
         return (has_server && !runs_other_etcd(service, &ports)).then_some(Choice::Keep);
     };
-    if service.runs(listed, server) {
+    if service.runs_server(listed, server) {
         return Some(Choice::Keep);
     }
     Some(server.service.clone().map_or(Choice::Unmanaged, Choice::Use))

@@ -31,12 +31,12 @@ pub(super) fn check(
 }
 
 fn stale_client_url(host: &str, service: &ServiceState, member: &Member) -> Option<Problem> {
-    let AddressChange { old, new } = service.address_change(&member.client_urls.join(","))?;
+    let AddressChange { old, new } = service.find_address_change(&member.client_urls.join(","))?;
     let restart = etcdops("restart").arg(host);
-    let hint = match service.address_change(service.config.value("advertise-client-urls").unwrap_or_default()) {
+    let hint = match service.find_address_change(service.config.value("advertise-client-urls").unwrap_or_default()) {
         None => restart.into(),
-        Some(_) if service.kind == ServiceKind::StaticPod => service.replace_address(old, Some(new)),
-        Some(_) => service.replace_address(old, Some(new)).line(Hint::when("Then run", restart)),
+        Some(_) if service.kind == ServiceKind::StaticPod => service.advise_address_change(old, Some(new)),
+        Some(_) => service.advise_address_change(old, Some(new)).line(Hint::when("Then run", restart)),
     };
     let text = format!("{host} advertises {old} to clients, but its address is now {new}.");
     Some(warning(Code::ClientUrlWrong, text, fill_member_hint(&hint, host, host)))
@@ -44,13 +44,13 @@ fn stale_client_url(host: &str, service: &ServiceState, member: &Member) -> Opti
 
 fn stale_peer_url(host: &str, service: &ServiceState, member: &Member) -> Option<Problem> {
     let [listed] = member.peer_urls.as_slice() else { return None };
-    let new = service.address_change(listed)?.new;
+    let new = service.find_address_change(listed)?.new;
     let url = Address { host: new.to_string(), ..parse_url(listed)? }.url();
     Some(warning(
         Code::PeerUrlWrong,
         format!("The peer URL of {host} is {listed}, but its address is now {new}. No member can connect to it."),
         Hint::from(etcdops("update-member").args([host, "--peer-url", url.as_str()]))
-            .line(service.kubernetes_address()),
+            .line(service.advise_kubernetes_address()),
     ))
 }
 

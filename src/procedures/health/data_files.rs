@@ -14,8 +14,9 @@ pub(super) fn check(cluster: &ClusterConfig, observed: &Observed, hosts: &[UnitO
     let units = own_units(cluster, observed, hosts);
     let mut found = results(Check::DataFiles, observed, &units);
     let members = units.iter().filter(|(host, _)| !observed.member_list_known || observed.on_host(host).is_some());
-    let lost: Vec<Lost<'_>> =
-        members.filter_map(|(host, service)| Some(Lost { host, service, cause: service.lost_files()? })).collect();
+    let lost: Vec<Lost<'_>> = members
+        .filter_map(|(host, service)| Some(Lost { host, service, cause: service.describe_lost_files()? }))
+        .collect();
     if !lost.is_empty() {
         let hosts = lost.iter().map(|one| one.host.to_owned()).collect();
         found.push(CheckResult::failed(hosts, problem(&lost, observed)));

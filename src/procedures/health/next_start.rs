@@ -99,7 +99,7 @@ pub(super) fn results(check: Check, observed: &Observed, units: &[&UnitOnHost]) 
     let mut others = Vec::new();
     for (host, service) in units {
         // A new member has nothing to continue, and a stopped one is explained elsewhere.
-        let runs = service.process.main_pid.is_some() || service.start_environment.runs_on.is_some();
+        let runs = service.process.main_pid.is_some() || service.start_environment.running_data_dir.is_some();
         let is_abandoned = service.changes.fenced && observed.quorum_verified && observed.on_host(host).is_none();
         let matters = |fault: &StartFault| {
             (fault.check, fault.code) == (check, Code::NextStartUnsafe)

@@ -230,7 +230,7 @@ impl Action for EtcdConfigure {
         let named = context.host.and_then(|host| host.service.env_file.as_deref());
         let (place, afterwards) = context
             .host
-            .map_or_else(|| service::manager_for_kind(ServiceKind::Systemd), service::manager)
+            .map_or_else(|| service::manager_for_kind(ServiceKind::Systemd), service::manager_for_host)
             .settings_hint();
         let place = named.unwrap_or(place);
         let removed = self.unset.iter().map(|name| format!("remove {name}"));

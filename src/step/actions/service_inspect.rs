@@ -142,7 +142,7 @@ impl Action for ServiceInspect {
             "data_dir_doubt": service.data_dir_doubt().map(|doubt| doubt.message),
             "data_dir_empty": is_data_dir_empty(service),
             "data_dir_is_mount": service.storage.data_dir_is_mount,
-            "copy_size": cold_copy::needed_space(service),
+            "copy_size": cold_copy::estimate_copy_space(service),
             "wal_dir": service.storage.wal_dir,
             "wal_dir_is_mount": service.storage.wal_dir_is_mount,
             "wal_inside": service.nested_wal_dir(),
@@ -225,10 +225,10 @@ fn describe_foreign_listener(service: &ServiceState, context: &StepContext<'_>) 
 pub(crate) fn effective_log_level(service: &ServiceState, log: Option<QueryResult<'_, LogState>>) -> String {
     let configured = match service.process.read_error {
         Some(_) => "not known (what etcd was started with cannot be read there)".to_owned(),
-        None => log_level::configured(service).to_lowercase(),
+        None => log_level::configured_level(service).to_lowercase(),
     };
     let set_at_start = service.software.version.is_none_or(Version::log_level_needs_restart);
-    let may_have_changed = !set_at_start && log_level::impossible(service).is_none() && service.is_active();
+    let may_have_changed = !set_at_start && log_level::explain_fixed_level(service).is_none() && service.is_active();
     let Some(log) = log.filter(|_| may_have_changed) else { return configured };
     match log.map(|log| crate::step::log_level::current(service, log)) {
         Ok(crate::step::log_level::Level::Known(level)) => level.to_lowercase(),

@@ -136,7 +136,7 @@ impl Action for ServiceStart {
 
 /// The state of a service that has not started yet, with the reason if it is in a restart loop.
 pub(crate) fn describe_pending_start(context: &StepContext<'_>, service: &ServiceState) -> String {
-    match service.pod_state() {
+    match service.describe_pod_state() {
         Some(state) => state,
         None if service.is_restarting() => format!("etcd keeps exiting{}", describe_exit(service, context.host_name())),
         None => format!("unit is {}", service.unit.active),

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use super::next_start::refuse_directories;
 use crate::base::quote::join;
 use crate::cluster::model::Model;
-use crate::host::service::{Absence, DirectoryObstacle, ServiceState, override_conflict};
+use crate::host::service::{Absence, DirectoryObstacle, ServiceState, find_override_conflict};
 use crate::host::settings::ConfigState;
 use crate::host::settings::next_start::needs::UnitFault;
 use crate::op::{Observations, Query};
@@ -154,7 +154,7 @@ impl Condition for ServiceIs {
         }
 
         if let Some(name) = &self.may_override
-            && let Some(reason) = override_conflict(&service.changes.overrides, name)
+            && let Some(reason) = find_override_conflict(&service.changes.overrides, name)
         {
             return refuse(format!("{host}: {reason}"), "resume or abandon the run that fenced it: etcdops runs list");
         }
@@ -247,7 +247,7 @@ const KUBEADM_HINT: &str = "while the API server works, `kubeadm join … --cont
 /// The refusal for a host without etcd, if installing a unit is not the remedy: it is a kubeadm node, or still has a member.
 fn refuse_not_installed(host: &str, observations: &Observations) -> Option<Verdict> {
     let service = observations.service(host).ok()?;
-    let absence = service.absence()?;
+    let absence = service.find_absence()?;
     let observed = observations.cluster().ok().filter(|observed| observed.quorum_verified)?;
     let has_member = observed.on_host(host).is_some_and(|row| row.member.is_some());
     let hint = match (absence, has_member) {

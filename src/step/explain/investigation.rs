@@ -7,7 +7,7 @@ use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::Member;
 use crate::cluster::observed::{MemberHealth, MemberState, Observed};
 use crate::host::service::ServiceState;
-use crate::host::service::signs::{HAS_LEADER, HOST, RAFT_STATE, READY, When, replace, start};
+use crate::host::service::signs::{HAS_LEADER, HOST, RAFT_STATE, READY, When, replace_command, start_command};
 use crate::host::sightings::is_configured_as;
 use crate::op::host::search_log::{RECENT_SECONDS, RecentLine, RecentLog};
 use crate::op::{Observations, SearchLog};
@@ -175,7 +175,7 @@ impl<'a> Investigation<'a> {
         let is_copy = own.has_started() && own.id != found && !is_configured_as(service, original.member?);
         is_copy.then(|| {
             let text = format!("the data directory is a copy of the data of {} (member {found})", original.host);
-            Explanation { is_permanent: true, ..new_explanation(Reason::DataLost, text, replace()) }
+            Explanation { is_permanent: true, ..new_explanation(Reason::DataLost, text, replace_command()) }
         })
     }
 
@@ -209,7 +209,7 @@ impl<'a> Investigation<'a> {
             return Some(found);
         }
         // etcd is running, so `start` would do nothing.
-        let start = start();
+        let start = start_command();
         let restart = etcdops("restart").arg(HOST);
         let hint =
             found.hint.map(str::to_owned, |command| if *command == start { restart.clone() } else { command.clone() });

@@ -7,7 +7,7 @@ use crate::base::size::format_bytes;
 use crate::cluster::host::ServiceKind;
 use crate::cluster::inventory::address::parse_url;
 use crate::cluster::version::Version;
-use crate::host::service::signs::{Fact, Sign, start};
+use crate::host::service::signs::{Fact, Sign, start_command};
 use crate::host::service::{Repair, RepairAdvice, ServiceState, Volume};
 use crate::host::settings::next_start::SharedPort;
 
@@ -21,7 +21,7 @@ pub(super) fn explain_repair(repair: Repair) -> Explanation {
         Repair::Binary(_) | Repair::ExpiredCertificate(_) => None,
     };
     let advice = RepairAdvice::for_host(HOST, repair);
-    let hint = advice.hint(Some(start()));
+    let hint = advice.hint(Some(start_command()));
     Explanation { text: advice.cause, hint, reason: Reason::CannotStart, is_permanent: true, evidence }
 }
 

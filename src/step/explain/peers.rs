@@ -4,7 +4,7 @@ use super::investigation::MAX_FRESH_AGE_SECS;
 use super::line::{extract_message, is_about_request};
 use super::{Explanation, HOST, Investigation, MemberEvidence, Reason};
 use crate::base::hint::{Command, Hint, etcdops};
-use crate::host::service::signs::{CLIENT, LINK_SIGNS, PEER_ACTIVE, SERVER, Side, contains_all, start};
+use crate::host::service::signs::{CLIENT, LINK_SIGNS, PEER_ACTIVE, SERVER, Side, contains_all, start_command};
 use crate::op::host::search_log::RecentLine;
 
 /// A member retries many times a second. Fewer rejected connections than this may be those of a health check or a port scan.
@@ -63,9 +63,9 @@ pub(super) fn explain_rejected_join(case: &Investigation<'_>) -> Option<Explanat
     let restart = etcdops("restart").arg(HOST);
     let is_last_step = |command: &Command| *command == health || *command == restart;
     let hint = if found.hint.commands().any(is_last_step) {
-        found.hint.map(str::to_owned, |command| if is_last_step(command) { start() } else { command.clone() })
+        found.hint.map(str::to_owned, |command| if is_last_step(command) { start_command() } else { command.clone() })
     } else {
-        found.hint.clone().line(Hint::when("Then run", start()))
+        found.hint.clone().line(Hint::when("Then run", start_command()))
     };
     Some(Explanation { hint, reason: Reason::PeersUnreachable, is_permanent: true, ..found })
 }

@@ -4,7 +4,7 @@ use super::line::{extract_message, is_fatal};
 use super::{Explanation, Reason, SINGLE_HOST, find_known_sign, new_explanation};
 use crate::base::hint::{Hint, etcdops};
 use crate::cluster::statefulset::StatefulSet;
-use crate::host::service::signs::logs;
+use crate::host::service::signs::logs_command;
 use crate::host::service::{LogExcerpts, ServiceState};
 use crate::op::host::{PodExit, PodState};
 
@@ -40,7 +40,7 @@ fn explain_exit(exit: &PodExit, check: Hint) -> Explanation {
         let hint = Hint::text("Raise the memory limit in the StatefulSet or its chart.").line(check);
         return new_explanation(Reason::CannotStart, "etcd ran out of memory (OOMKilled)", hint);
     }
-    let hint = Hint::when("Read the log", logs()).line(check);
+    let hint = Hint::when("Read the log", logs_command()).line(check);
     let stopped = ServiceState {
         logs: LogExcerpts { last: exit.log.clone(), ..LogExcerpts::default() },
         ..ServiceState::default()

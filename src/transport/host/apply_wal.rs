@@ -58,7 +58,7 @@ impl HostCall<'_> {
             .with("needed", replay_space(input.size))
             .with("seconds", etcd.timeout.as_secs())
             .with("settings", etcd.settings);
-        let script = self.scripts().step(&with_codec(script, input.codec), Feed::Bytes(Vec::new()));
+        let script = self.scripts().build_step(&with_codec(script, input.codec), Feed::Bytes(Vec::new()));
 
         let (to_host, from_file) = mpsc::channel(1);
         let (to_file, from_host) = mpsc::channel(16);
@@ -72,7 +72,7 @@ impl HostCall<'_> {
 
         sent.map_err(local_error)?;
         let frame = response?;
-        self.check(&frame)?;
+        self.check_frame(&frame)?;
         received.map_err(local_error)?;
         Ok(frame.text("log").unwrap_or_default())
     }

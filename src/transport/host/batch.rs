@@ -11,7 +11,7 @@ use tokio::sync::oneshot;
 
 use super::HostCall;
 use super::frame::Frame;
-use super::request::nonce;
+use super::request::generate_nonce;
 use super::shell::{Feed, Payload};
 use crate::base::timeouts::Instant;
 use crate::op::{CallError, Fault};
@@ -48,7 +48,7 @@ impl Queue {
 impl HostCall<'_> {
     /// Like `run`, for a query that reads no input and waits for nothing.
     pub(super) async fn run_batched(&self, script: Result<Payload, String>) -> Result<Frame, CallError> {
-        let script = script.map_err(|reason| self.not_sent(Fault::Unsupported, reason))?;
+        let script = script.map_err(|reason| self.not_sent_error(Fault::Unsupported, reason))?;
         let (reply, response) = oneshot::channel();
         let description = self.description.clone();
         let query = QueuedQuery { description, script: script.text.clone(), deadline: self.deadline, reply };
@@ -60,7 +60,7 @@ impl HostCall<'_> {
         // There is no response if the call that took this query was canceled.
         let Ok(response) = response.await else { return self.run(Ok(script)).await };
         let frame = response?;
-        self.check(&frame)?;
+        self.check_frame(&frame)?;
         Ok(frame)
     }
 
@@ -72,7 +72,7 @@ impl HostCall<'_> {
 
         let descriptions: Vec<&str> = queries.iter().map(|query| query.description.as_str()).collect();
         let request = self.subquery(self.state, descriptions.join("; "));
-        let boundary = nonce();
+        let boundary = generate_nonce();
         let response = request.exchange(Ok(join_scripts(&queries, &boundary))).await;
 
         for (index, query) in queries.into_iter().enumerate() {
@@ -86,7 +86,7 @@ impl HostCall<'_> {
 
     fn extract_part(&self, response: &Frame, index: usize, boundary: &str) -> Result<Frame, CallError> {
         let Some(part) = response.all_bytes("part").get(index) else {
-            self.check(response)?;
+            self.check_frame(response)?;
             return Err(self.error(Fault::InvalidResponse, "the response has no result for this query"));
         };
         Frame::parse(part, boundary).map_err(|error| self.error(Fault::InvalidResponse, error.to_string()))

@@ -18,11 +18,11 @@ use crate::op::{self, CallError, Fault};
 use crate::transport::lock;
 
 /// Queries that start within this time share one inspection of the service.
-pub(super) const PARALLEL: Duration = Duration::from_millis(20);
+pub(super) const AGE_OF_PARALLEL_QUERIES: Duration = Duration::from_millis(20);
 /// An inspection of this age need not be repeated before a change.
-pub(super) const RECENT: Duration = Duration::from_millis(300);
+pub(super) const AGE_BEFORE_CHANGE: Duration = Duration::from_millis(300);
 /// The checks of a plan follow its first inspection within this time, and so does a change that needs only its paths.
-pub(super) const SAME_PLAN: Duration = Duration::from_secs(3);
+pub(super) const AGE_WITHIN_PLAN: Duration = Duration::from_secs(3);
 
 /// The last inspection of the service.
 pub(super) struct LastInspection {
@@ -34,11 +34,11 @@ pub(super) struct LastInspection {
 
 impl HostCall<'_> {
     pub(super) async fn inspect(&self) -> Result<ServiceState, CallError> {
-        self.inspected(PARALLEL).await
+        self.inspect_or_reuse(AGE_OF_PARALLEL_QUERIES).await
     }
 
     pub(super) async fn inspect_unit(&self) -> Result<UnitStatus, CallError> {
-        let frame = self.run(self.scripts().direct(&op::InspectUnit.into(), &ScriptVariables::new())).await?;
+        let frame = self.run(self.scripts().build_direct(&op::InspectUnit.into(), &ScriptVariables::new())).await?;
         self.check_complete(&frame)?;
         Ok(inspection::parse_unit_status(&self.state.host, &frame))
     }
@@ -53,7 +53,7 @@ impl HostCall<'_> {
 
     /// The state of the service. The last inspection is reused if it started at most `max_age` before this call and nothing was changed
     /// since.
-    pub(super) async fn inspected(&self, max_age: Duration) -> Result<ServiceState, CallError> {
+    pub(super) async fn inspect_or_reuse(&self, max_age: Duration) -> Result<ServiceState, CallError> {
         let requested = Instant::now();
         let changes = &self.state.change_count;
         let mut last = self.state.last_inspection.lock().await;
@@ -90,7 +90,7 @@ impl HostCall<'_> {
                 .with_optional("tool_probes", (!known.meets_requirements).then(requirements::build_probes))
                 .with("programs_then", known.files)
                 .with("versions_then", known.versions);
-            let inspect = if is_first_round { options.extend(host, inspect, self.left()) } else { inspect };
+            let inspect = if is_first_round { options.extend(host, inspect, self.remaining_time()) } else { inspect };
 
             let started = Instant::now();
             let sent = clock::now();

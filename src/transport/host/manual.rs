@@ -15,7 +15,7 @@ use crate::op::{self, Call, CallTarget};
 
 /// The call as shell commands, one per line. A line with `#` describes a step without a short command. If the service was inspected, it
 /// decides the form of an override.
-pub fn manual(call: &Call, cluster: &ClusterConfig, service: Option<&ServiceState>) -> String {
+pub fn format_manual_commands(call: &Call, cluster: &ClusterConfig, service: Option<&ServiceState>) -> String {
     match &call.to {
         CallTarget::Host { host, op, .. } => match cluster.host(host) {
             Some(host) => format_host_call(host, cluster, op, service),

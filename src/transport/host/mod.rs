@@ -48,7 +48,7 @@ use crate::transport::target::target_of;
 use crate::transport::{AwaitedLogin, lock};
 
 pub use local::POWERED_OFF_FILE;
-pub use manual::manual;
+pub use manual::format_manual_commands;
 pub use received::read_all;
 pub use ssh::{Forward, SshAliases, run_as_askpass};
 

@@ -19,7 +19,7 @@ use std::sync::{Arc, Mutex};
 use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncReadExt, AsyncWriteExt, BufReader, DuplexStream, duplex};
 use tokio::sync::{Semaphore, mpsc};
 
-use super::request::nonce;
+use super::request::generate_nonce;
 use super::script::{BOOTSTRAP, MULTIPLEXER};
 use super::wire::{Input, Pipes, RunningShell};
 use crate::base::quote::quote;
@@ -74,7 +74,7 @@ impl Multiplexer {
                 .insert(id, Inbox { stdout: stdout_sender, stderr: stderr_sender, input_window: input_window.clone() });
         }
 
-        let nonce = nonce();
+        let nonce = generate_nonce();
         send(&self.messages, format!("open {id} {nonce}\n"));
 
         let (stdin, input) = duplex(MAX_PART_BYTES);

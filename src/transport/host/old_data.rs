@@ -32,20 +32,20 @@ pub(super) async fn send_archive(
             let cleanup =
                 HostCall { deadline: Instant::now() + CLEANUP_TIMEOUT, ..to.subquery(to.state, "clear what arrived") };
             let script =
-                cleanup.scripts().step(&data.receive_script(EntryPoint::DiscardArchive), Feed::Bytes(Vec::new()));
+                cleanup.scripts().build_step(&data.receive_script(EntryPoint::DiscardArchive), Feed::Bytes(Vec::new()));
             let _ = cleanup.exchange(script).await;
             return Err(error);
         }
     };
     let keep = data.receive_script(EntryPoint::KeepArchive).with("sha256", sha256).with("size", size);
-    to.run(to.scripts().step(&keep, Feed::Bytes(Vec::new()))).await?;
+    to.run(to.scripts().build_step(&keep, Feed::Bytes(Vec::new()))).await?;
     Ok(HostResponse::Done)
 }
 
 /// Checks, right before the deletion, that the archive exists and is what was sent.
 pub(super) async fn verify_archive(host: &HostCall<'_>, path: &str, sha256: &str, size: u64) -> Result<(), CallError> {
     let query = op::Stat { path: path.to_owned() };
-    let frame = host.run(host.scripts().direct(&query.into(), &ScriptVariables::new())).await?;
+    let frame = host.run(host.scripts().build_direct(&query.into(), &ScriptVariables::new())).await?;
     let is_intact = frame.text("kind").as_deref() == Some("file")
         && frame.text("sha256").as_deref() == Some(sha256)
         && frame.number("size") == Some(size);

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use super::data_dir::Scope;
-use super::inspection::RECENT;
+use super::inspection::AGE_BEFORE_CHANGE;
 use super::shell::Feed;
 use super::transfer::relay;
 use super::{HostCall, Hosts};
@@ -30,7 +30,7 @@ impl Hosts {
         let queued = AtomicU64::new(0);
         let call = self.new_call(&state, description, MOVE_TIMEOUT, &queued, watch);
 
-        let service = call.inspected(RECENT).await?;
+        let service = call.inspect_or_reuse(AGE_BEFORE_CHANGE).await?;
         Box::pin(relay::download_output(&call, data.pack_script(&service), to)).await
     }
 
@@ -41,8 +41,8 @@ impl Hosts {
         let queued = AtomicU64::new(0);
         let call = self.new_call(&state, description, MOVE_TIMEOUT, &queued, &NoProgress);
 
-        let service = call.inspected(RECENT).await?;
-        let script = call.scripts().step(&data.delete_script(&service, sha256), Feed::Bytes(Vec::new()));
+        let service = call.inspect_or_reuse(AGE_BEFORE_CHANGE).await?;
+        let script = call.scripts().build_step(&data.delete_script(&service, sha256), Feed::Bytes(Vec::new()));
         let deleted = call.run(script).await;
         // The free space in the last inspection is outdated.
         state.change_count.fetch_add(1, Ordering::Relaxed);

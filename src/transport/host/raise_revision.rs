@@ -17,7 +17,7 @@ impl HostCall<'_> {
         let input = [patch.pages.as_slice(), &patch.meta].concat();
         let write = raise.patch_script(&patch);
         let write = write.with("sha256", sha256_hex(&input)).with("metas", sha256_hex(&metas));
-        self.run(self.scripts().step(&write, Feed::Bytes(input))).await?;
+        self.run(self.scripts().build_step(&write, Feed::Bytes(input))).await?;
         match self.compute_missing_patch(raise).await? {
             None => Ok(HostResponse::Done),
             Some(_) => Err(self.error(Fault::InvalidResponse, "the database still has its old revision")),

@@ -8,7 +8,7 @@ use std::time::Duration;
 use tokio::sync::SemaphorePermit;
 
 use super::frame::Frame;
-use super::inspection::{PARALLEL, RECENT, SAME_PLAN};
+use super::inspection::{AGE_BEFORE_CHANGE, AGE_OF_PARALLEL_QUERIES, AGE_WITHIN_PLAN};
 use super::shell::{Feed, Payload, Scripts};
 use super::wire::encoding::{EncodedScript, NO_GZIP};
 use super::wire::{Exchange, ExchangeError, ExchangeOutcome, Flow, explain_missing_shell};
@@ -40,11 +40,11 @@ impl HostCall<'_> {
     }
 
     /// An error of a request that was never sent to the host.
-    pub(super) fn not_sent(&self, fault: Fault, reason: impl Into<String>) -> CallError {
+    pub(super) fn not_sent_error(&self, fault: Fault, reason: impl Into<String>) -> CallError {
         ssh::not_sent_error(fault, &self.description, &self.state.host.name, reason)
     }
 
-    pub(super) fn left(&self) -> Duration {
+    pub(super) fn remaining_time(&self) -> Duration {
         let deadline = self.deadline + Duration::from_millis(self.queued_ms.load(Ordering::Relaxed));
         deadline - Instant::now()
     }
@@ -68,7 +68,7 @@ impl HostCall<'_> {
         match tag {
             Some(tag) if self.is_change && !is_bookkeeping(op) => self.run_detached(op, tag, values).await,
             _ => {
-                let script = self.scripts().direct(op, values);
+                let script = self.scripts().build_direct(op, values);
                 let frame = if op.is_brief() { self.run_batched(script).await? } else { self.run(script).await? };
                 op.parse_response(&frame).map_err(|reason| self.error(Fault::InvalidResponse, reason))
             }
@@ -79,51 +79,55 @@ impl HostCall<'_> {
     async fn prepare_variables(&self, op: &HostOp) -> Result<ScriptVariables, CallError> {
         let values = match (op, op.inspection()) {
             (HostOp::ArmRevertTimer(revert_timer), _) => {
-                let service = self.inspected(RECENT).await?;
+                let service = self.inspect_or_reuse(AGE_BEFORE_CHANGE).await?;
                 let sent = ("sent", clock::now().as_second().to_string());
                 let values = revert_timer::list_variables(self.scripts(), &service, revert_timer);
                 values.map(|values| [values, vec![sent]].concat())
             }
             (_, Some(Inspection::Simultaneous)) => {
-                op.script_variables(&self.state.host, &self.inspected(PARALLEL).await?)
+                op.script_variables(&self.state.host, &self.inspect_or_reuse(AGE_OF_PARALLEL_QUERIES).await?)
             }
-            (_, Some(Inspection::Recent)) => op.script_variables(&self.state.host, &self.inspected(RECENT).await?),
-            (_, Some(Inspection::Earlier)) => op.script_variables(&self.state.host, &self.inspected(SAME_PLAN).await?),
+            (_, Some(Inspection::Recent)) => {
+                op.script_variables(&self.state.host, &self.inspect_or_reuse(AGE_BEFORE_CHANGE).await?)
+            }
+            (_, Some(Inspection::Earlier)) => {
+                op.script_variables(&self.state.host, &self.inspect_or_reuse(AGE_WITHIN_PLAN).await?)
+            }
             (_, None) => Ok(ScriptVariables::new()),
         };
-        values.map_err(|reason| self.not_sent(Fault::Refused, reason))
+        values.map_err(|reason| self.not_sent_error(Fault::Refused, reason))
     }
 
     /// Whether nothing was started under this tag yet: then the files that the change reads must be sent first.
     pub(super) async fn is_not_started(&self, tag: Option<&Tag>) -> Result<bool, CallError> {
         let Some(tag) = tag else { return Ok(true) };
         let query = op::Detached { tag: tag.clone() };
-        let frame = self.exchange(self.scripts().direct(&query.into(), &ScriptVariables::new())).await?;
+        let frame = self.exchange(self.scripts().build_direct(&query.into(), &ScriptVariables::new())).await?;
         Ok(frame.text("state").as_deref() == Some("absent"))
     }
 
     async fn run_detached(&self, op: &HostOp, tag: &Tag, values: &ScriptVariables) -> Result<HostResponse, CallError> {
         // The host reports "still running" shortly before our time limit.
-        let wait_seconds = self.left().saturating_sub(Duration::from_millis(500)).as_secs().max(1);
-        let frame = self.run(self.scripts().detached(op, tag, values, wait_seconds)).await?;
+        let wait_seconds = self.remaining_time().saturating_sub(Duration::from_millis(500)).as_secs().max(1);
+        let frame = self.run(self.scripts().build_detached(op, tag, values, wait_seconds)).await?;
         match op::Detached::parse_response(&frame).map_err(|reason| self.error(Fault::InvalidResponse, reason))? {
             DetachedState::Ended(ran) => {
                 let (response, frame) =
                     parse_detached(op, ran).map_err(|reason| self.error(Fault::InvalidResponse, reason))?;
-                self.check(&frame)?;
+                self.check_frame(&frame)?;
                 Ok(response)
             }
             DetachedState::Running { seconds } => {
                 Err(self.error(Fault::Timeout, format!("it still runs on the host, for {seconds} s now")))
             }
-            DetachedState::Absent => Err(self.not_sent(Fault::Unsupported, "it could not be started")),
+            DetachedState::Absent => Err(self.not_sent_error(Fault::Unsupported, "it could not be started")),
             DetachedState::Vanished => Err(self
                 .error(Fault::ConnectionLost, "it was started and broke off without a trace; the host was restarted?")),
         }
     }
 
     pub(super) async fn measure_clock(&self) -> Result<HostResponse, CallError> {
-        let script = self.scripts().direct(&op::Clock.into(), &ScriptVariables::new());
+        let script = self.scripts().build_direct(&op::Clock.into(), &ScriptVariables::new());
         // The first exchange may have to connect; only the second is timed.
         self.exchange(script.clone()).await?;
         let before = std::time::Instant::now();
@@ -140,9 +144,10 @@ impl HostCall<'_> {
     pub(super) async fn read_certificates(&self) -> Result<HostResponse, CallError> {
         // The first query is a check of the plan, and may share its inspection. Later ones must see changed settings.
         let is_repeated = self.state.has_read_certificates.swap(true, Ordering::Relaxed);
-        let service = self.inspected(if is_repeated { PARALLEL } else { SAME_PLAN }).await?;
+        let service =
+            self.inspect_or_reuse(if is_repeated { AGE_OF_PARALLEL_QUERIES } else { AGE_WITHIN_PLAN }).await?;
         let named = certificates::list_certificate_files(&service);
-        let script = self.scripts().direct(&op::Certificates.into(), &certificates::script_variables(&named));
+        let script = self.scripts().build_direct(&op::Certificates.into(), &certificates::script_variables(&named));
         let frame = self.run_batched(script).await?;
         let add_service_files = |state: CertificatesState| CertificatesState {
             now: state.now,
@@ -156,12 +161,13 @@ impl HostCall<'_> {
     }
 
     pub(super) async fn read_config(&self) -> Result<ConfigState, CallError> {
-        let frame = self.run_batched(self.scripts().direct(&op::ReadConfig.into(), &ScriptVariables::new())).await?;
+        let frame =
+            self.run_batched(self.scripts().build_direct(&op::ReadConfig.into(), &ScriptVariables::new())).await?;
         Ok(inspection::parse_config(&self.state.host, &frame))
     }
 
     /// Fails if the script reported a fault, or exited with an error.
-    pub(super) fn check(&self, frame: &Frame) -> Result<(), CallError> {
+    pub(super) fn check_frame(&self, frame: &Frame) -> Result<(), CallError> {
         if let Some(fault) = frame.text("fault") {
             let fault = serde_json::from_value(serde_json::Value::String(fault)).unwrap_or(Fault::Refused);
             let mut message = frame.text("message").unwrap_or_default();
@@ -179,13 +185,13 @@ impl HostCall<'_> {
 
     /// Runs a step that changes nothing and reads no input.
     pub(super) async fn run_query(&self, step: &Script) -> Result<Frame, CallError> {
-        self.run(self.scripts().step(step, Feed::Lifeline)).await
+        self.run(self.scripts().build_step(step, Feed::Lifeline)).await
     }
 
     /// Sends the script and reads the reply. A fault that the script reports is an error.
     pub(super) async fn run(&self, script: Result<Payload, String>) -> Result<Frame, CallError> {
         let frame = self.exchange(script).await?;
-        self.check(&frame)?;
+        self.check_frame(&frame)?;
         Ok(frame)
     }
 
@@ -195,11 +201,11 @@ impl HostCall<'_> {
     }
 
     pub(super) async fn exchange_with(&self, script: Result<Payload, String>, flow: &Flow) -> Result<Frame, CallError> {
-        let script = script.map_err(|reason| self.not_sent(Fault::Unsupported, reason))?;
+        let script = script.map_err(|reason| self.not_sent_error(Fault::Unsupported, reason))?;
         let _slot = self.acquire_slot().await?;
         let _traced = TracedRequest::start("host", &self.state.host.name, &self.description);
         let sent = AtomicBool::new(false);
-        match timeouts::timeout(self.left(), self.exchange_in_slot(&script, flow, &sent)).await {
+        match timeouts::timeout(self.remaining_time(), self.exchange_in_slot(&script, flow, &sent)).await {
             Ok(response) => {
                 self.state.response_count.fetch_add(u64::from(response.is_ok()), Ordering::Relaxed);
                 response
@@ -219,7 +225,7 @@ impl HostCall<'_> {
     /// responds to them: a host under load takes long for many queries.
     async fn acquire_slot(&self) -> Result<SemaphorePermit<'_>, CallError> {
         let begun = Instant::now();
-        let timeout = self.left();
+        let timeout = self.remaining_time();
         let mut next = pin!(self.state.slots.acquire());
         let slot = loop {
             let before = self.state.response_count.load(Ordering::Relaxed);
@@ -232,15 +238,15 @@ impl HostCall<'_> {
         self.queued_ms.fetch_add(waited, Ordering::Relaxed);
         match slot {
             Ok(Ok(slot)) => Ok(slot),
-            Ok(Err(error)) => Err(self.not_sent(Fault::Unsupported, error.to_string())),
-            Err(_) => Err(self.not_sent(Fault::Timeout, "other calls to the host took too long")),
+            Ok(Err(error)) => Err(self.not_sent_error(Fault::Unsupported, error.to_string())),
+            Err(_) => Err(self.not_sent_error(Fault::Timeout, "other calls to the host took too long")),
         }
     }
 
     async fn exchange_in_slot(&self, script: &Payload, flow: &Flow, sent: &AtomicBool) -> Result<Frame, CallError> {
         let state = self.state;
         if local::is_powered_off(&state.host) {
-            return Err(self.not_sent(Fault::Connect, "the host is powered off"));
+            return Err(self.not_sent_error(Fault::Connect, "the host is powered off"));
         }
 
         // The data of a flow cannot be sent again if the host turns out to have no gzip.
@@ -249,8 +255,8 @@ impl HostCall<'_> {
             script,
             encoded: EncodedScript::new(&script.text, may_compress),
             flow,
-            nonce: nonce(),
-            timeout_seconds: self.left().as_secs().max(1) + 1,
+            nonce: generate_nonce(),
+            timeout_seconds: self.remaining_time().as_secs().max(1) + 1,
             sent,
         };
 
@@ -284,7 +290,7 @@ impl HostCall<'_> {
                     state.shells.forget_sudo_mode();
                     has_retried_sudo = true;
                     if !matches!(flow, Flow::Nothing) {
-                        return Err(self.not_sent(Fault::Sudo, message));
+                        return Err(self.not_sent_error(Fault::Sudo, message));
                     }
                 }
                 response => return response.map_err(|error| self.call_error(error)),
@@ -315,7 +321,7 @@ fn to_milliseconds(nanoseconds: i128) -> f64 {
 }
 
 /// A random number that marks the reply in the output of the shell.
-pub(super) fn nonce() -> String {
+pub(super) fn generate_nonce() -> String {
     let draw = || RandomState::new().build_hasher().finish();
     format!("{:016x}{:016x}", draw(), draw())
 }

@@ -8,7 +8,7 @@ use super::shell::{Feed, Scripts};
 use crate::base::quote::quote;
 use crate::cluster::inventory::address::resolve_host_loopback;
 use crate::host::service::ServiceState;
-use crate::host::service::log_level::to_set;
+use crate::host::service::log_level::configured_legacy_level;
 use crate::host::settings::Setting;
 use crate::host::settings::tls::{TlsSide, find_tls_file, is_identified_by_key};
 use crate::op::ArmRevertTimer;
@@ -72,9 +72,9 @@ pub(super) fn list_variables(
         .with("peer_tls", tls(TlsSide::Peer, FLAGS))
         .with("openssl_peer_tls", tls(TlsSide::Peer, OPENSSL_FLAGS))
         // The configured level: the present level of a running member cannot be read.
-        .with("level", to_set(service));
+        .with("level", configured_legacy_level(service));
 
-    let script = scripts.step(&revert_timer, Feed::Lifeline)?.text;
+    let script = scripts.build_step(&revert_timer, Feed::Lifeline)?.text;
     Ok(vec![
         ("way", method.to_owned()),
         ("instead", curl_substitute.to_owned()),

@@ -51,7 +51,7 @@ pub(super) struct Scripts<'a> {
 
 impl Scripts<'_> {
     /// A query, or a change that is made in place: bookkeeping, or a change without a tag.
-    pub(super) fn direct(&self, op: &HostOp, values: &ScriptVariables) -> Result<Payload, String> {
+    pub(super) fn build_direct(&self, op: &HostOp, values: &ScriptVariables) -> Result<Payload, String> {
         let feed = match op.stdin()? {
             Some(text) => Feed::Bytes(text.into_bytes()),
             None if op.is_change() => Feed::Bytes(Vec::new()),
@@ -75,7 +75,7 @@ impl Scripts<'_> {
     }
 
     /// Starts the change detached, unless it was started already, and waits at most `wait_seconds` for its end.
-    pub(super) fn detached(
+    pub(super) fn build_detached(
         &self,
         op: &HostOp,
         tag: &Tag,
@@ -110,7 +110,7 @@ impl Scripts<'_> {
     }
 
     /// One step of an operation that takes several.
-    pub(super) fn step(&self, step: &Script, feed: Feed) -> Result<Payload, String> {
+    pub(super) fn build_step(&self, step: &Script, feed: Feed) -> Result<Payload, String> {
         let mut text = self.build_preamble(None)?;
         assign_variables(&mut text, &step.values)?;
         self.append_call(&mut text, step);
@@ -132,7 +132,7 @@ impl Scripts<'_> {
     fn build_preamble(&self, run: Option<&RunId>) -> Result<String, String> {
         let service = &self.host.service;
         let dir = service.process_dir.as_ref().map(|path| path.display().to_string());
-        let init = if service::manager(self.host).has_systemd() { "systemd" } else { "" };
+        let init = if service::manager_for_host(self.host).has_systemd() { "systemd" } else { "" };
         let root = self.host.state_root();
         let keep = run.map(|run| format!("{root}/{run}/replaced")).unwrap_or_default();
         let mut text = String::new();
@@ -182,7 +182,7 @@ impl Scripts<'_> {
     }
 
     fn append_call(&self, text: &mut String, script: &Script) {
-        text.push_str(&script.entry_point.assemble(service::manager(self.host)));
+        text.push_str(&script.entry_point.assemble(service::manager_for_host(self.host)));
     }
 }
 

@@ -175,7 +175,7 @@ impl HostCall<'_> {
                 StartError::Failed(error) => return Err(self.login_error(error)),
                 StartError::ConnectionLost(_) if !has_reconnected => has_reconnected = true,
                 StartError::ConnectionLost(reason) => {
-                    return Err(self.not_sent(Fault::Connect, format!("ssh: {reason}")));
+                    return Err(self.not_sent_error(Fault::Connect, format!("ssh: {reason}")));
                 }
                 StartError::NoSessionAllowed => return Err(self.session_limit_error()),
                 StartError::SessionRefused => self.wait_for_session().await?,
@@ -200,7 +200,7 @@ impl HostCall<'_> {
 
     async fn connect(&self) -> Result<Launcher, CallError> {
         let Some(ssh) = &self.state.ssh else { return Ok(Launcher::Local) };
-        let master = ssh.connect(self.left()).await.map_err(|error| self.login_error(error))?;
+        let master = ssh.connect(self.remaining_time()).await.map_err(|error| self.login_error(error))?;
         Ok(Launcher::Ssh { server: ssh.server.clone(), master })
     }
 
@@ -213,7 +213,7 @@ impl HostCall<'_> {
         }
 
         let mode = lock(&shells.state).mode;
-        let nonce = super::request::nonce();
+        let nonce = super::request::generate_nonce();
         let command_line = match (self.state.host.elevate, mode) {
             (Become::None, _) => bootstrap_command(&nonce),
             (Become::Sudo, SudoMode::Silent) => sudo::silent_command(&nonce),
@@ -241,7 +241,7 @@ impl HostCall<'_> {
     }
 
     async fn wait_for_session(&self) -> Result<(), CallError> {
-        if self.left() < SESSION_MARGIN {
+        if self.remaining_time() < SESSION_MARGIN {
             return Err(self.session_limit_error());
         }
         timeouts::sleep(SESSION_RETRY_DELAY).await;
@@ -251,7 +251,7 @@ impl HostCall<'_> {
     fn session_limit_error(&self) -> CallError {
         let reason =
             "ssh: the host responds, but its sshd refuses another session. Raise MaxSessions in its sshd_config";
-        self.not_sent(Fault::Connect, reason).with_symptom(Symptom::SshRestricted)
+        self.not_sent_error(Fault::Connect, reason).with_symptom(Symptom::SshRestricted)
     }
 
     pub(super) fn login_error(&self, error: LoginError) -> CallError {

@@ -13,7 +13,7 @@ pub(super) use self::messages::{explain_refusal, needs_authentication};
 use self::output::{Event, PASSWORD_PROMPT, SudoOutput};
 use super::launcher::{Launcher, StartError};
 use super::login::{Conversation, Credential, LoginError, PERSON_TIMEOUT, Question, QuestionKind, Retry, Unanswered};
-use super::request::nonce;
+use super::request::generate_nonce;
 use super::ssh::is_instruction;
 use super::wire::{Pipes, RunningShell, Tty, bootstrap_command, describe_exit, explain_missing_shell};
 use crate::cluster::observed::Symptom;
@@ -71,7 +71,7 @@ pub(super) async fn elevate(
     mode: SudoMode,
     conversation: &mut Conversation<'_>,
 ) -> Result<Elevation, StartError> {
-    let nonce = nonce();
+    let nonce = generate_nonce();
     let (tty, timeout) = match mode {
         SudoMode::Unknown | SudoMode::Silent => (Tty::No, SILENT_TIMEOUT),
         SudoMode::Asking(tty) => (tty, ASKING_TIMEOUT),

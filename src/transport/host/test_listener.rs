@@ -5,7 +5,7 @@
 
 use std::time::{Duration, Instant};
 
-use super::inspection::PARALLEL;
+use super::inspection::AGE_OF_PARALLEL_QUERIES;
 use super::{HostCall, HostState};
 use crate::host::service::ServiceState;
 use crate::op::host::{HostOp, HostResponse, Op as _};
@@ -56,9 +56,9 @@ impl HostCall<'_> {
             listen.connections = None;
         }
 
-        let service = self.inspected(PARALLEL).await?;
+        let service = self.inspect_or_reuse(AGE_OF_PARALLEL_QUERIES).await?;
         let values = listen.script_variables(&self.state.host, &service);
-        let values = values.map_err(|reason| self.not_sent(Fault::Refused, reason))?;
+        let values = values.map_err(|reason| self.not_sent_error(Fault::Refused, reason))?;
 
         // No listener starts on a port that is in use.
         let port = Some(listen.port).filter(|port| !service.network.ports_open.contains(port));

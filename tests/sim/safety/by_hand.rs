@@ -11,7 +11,7 @@ use etcdops::engine::plan::types::{Plan, PlannedCall, PlannedStep};
 use etcdops::engine::registry;
 use etcdops::engine::runbook::catalogue::Catalogue;
 use etcdops::step::{Risk, StepContext};
-use etcdops::transport::host::manual;
+use etcdops::transport::host::format_manual_commands;
 
 use super::scenarios::{self, Clusters};
 
@@ -30,7 +30,7 @@ fn manual_lines(plan: &Plan, step: &PlannedStep, call: &PlannedCall) -> Vec<Stri
     };
 
     let commands = action.manual_calls(&context);
-    let commands = commands.iter().map(|call| manual(call, &plan.cluster, None));
+    let commands = commands.iter().map(|call| format_manual_commands(call, &plan.cluster, None));
     commands.flat_map(|text| text.lines().map(str::to_owned).collect::<Vec<_>>()).collect()
 }
 

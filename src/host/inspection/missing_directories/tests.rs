@@ -49,7 +49,7 @@ fn the_default_data_directory_is_in_the_working_directory() {
     ] {
         let service = service_state(lines, &[]);
         assert_eq!(service.storage.data_dir.as_deref(), data, "{lines}");
-        assert_eq!(service.start_environment.data.map(|next| next.path).as_deref(), data, "{lines}");
+        assert_eq!(service.start_environment.data_dir.map(|next| next.path).as_deref(), data, "{lines}");
     }
     let host = Host { data_dir: Some("/listed".to_owned()), ..Host::named("h") };
     assert_eq!(service_state_on(&host, "ExecStart=/usr/bin/etcd", &[]).0.storage.data_dir.as_deref(), Some("/listed"));

@@ -144,7 +144,7 @@ pub const LINK_SIGNS: &[LinkSign] = &[
     }),
     outgoing(&["cluster ID mismatch"], "{client} and {server} report a cluster ID mismatch", || {
         Hint::when("Compare the cluster IDs", etcdops("logs").arg(CLIENT).args(["--grep", "mismatch"]))
-            .line(Hint::when("If {member} has the wrong ID", super::replace()))
+            .line(Hint::when("If {member} has the wrong ID", super::replace_command()))
     }),
     outgoing(&["version incompatibility"], "{client} and {server} run incompatible etcd versions", || {
         super::then_restart("Install the version that the other members run on {host}")

@@ -1,6 +1,9 @@
 //! Log messages of etcd and systemd about the member that logs them. The first matching sign counts.
 
-use super::{HOST, NO_PEER_RESPONDS, NO_SPACE, Reason, SINGLE_HOST, logs, replace, start, then_restart, then_start};
+use super::{
+    HOST, NO_PEER_RESPONDS, NO_SPACE, Reason, SINGLE_HOST, logs_command, replace_command, start_command, then_restart,
+    then_start,
+};
 use crate::base::hint::{Hint, etcdops};
 
 /// The words that identify a log line, and its meaning. The texts may contain `{host}` and `{member}`.
@@ -59,8 +62,8 @@ const FOREIGN_WAL: &str =
     "the WAL is missing or does not match the database. A restore may have left a separate WAL directory unchanged";
 
 /// The disk with the data may only be unmounted. If it were mounted later, it would hide the new data.
-pub fn replace_empty() -> Hint {
-    Hint::from(replace()).line(then_start("If the data disk of {host} is only unmounted, mount it instead"))
+pub fn advise_replacing_empty_member() -> Hint {
+    Hint::from(replace_command()).line(then_start("If the data disk of {host} is only unmounted, mount it instead"))
 }
 
 fn correct_initial_cluster() -> Hint {
@@ -72,7 +75,7 @@ const fn data_lost(fragments: &'static [&'static str], text: &'static str) -> Si
     Sign {
         fragments,
         text,
-        hint: || replace().into(),
+        hint: || replace_command().into(),
         reason: Reason::DataLost,
         when: When::Exited,
         is_permanent: true,
@@ -123,7 +126,7 @@ const fn blocks_start(fragments: &'static [&'static str], text: &'static str, hi
 /// A sign of a setting that etcd rejects.
 const fn invalid_setting(fragments: &'static [&'static str]) -> Sign {
     fixable(fragments, "etcd rejected its configuration", || {
-        Hint::when("Find the invalid setting", logs()).line(then_start("Fix the setting on {host}"))
+        Hint::when("Find the invalid setting", logs_command()).line(then_start("Fix the setting on {host}"))
     })
 }
 
@@ -209,7 +212,7 @@ pub const SIGNS: &[Sign] = &[
     data_lost(&["conflict with committed entry"], "the WAL belongs to another history than that of the leader"),
     data_lost(&["tocommit(", "is out of range"], "the disk was rolled back, so the WAL lacks acknowledged entries"),
     Sign {
-        hint: replace_empty,
+        hint: advise_replacing_empty_member,
         ..data_lost(&["has already been bootstrapped"], "the data directory of an existing member is empty")
     },
     removed(&["permanently removed from the cluster"]),
@@ -218,8 +221,8 @@ pub const SIGNS: &[Sign] = &[
         &["cluster ID mismatch"],
         "the peers report a cluster ID mismatch. One side has data from another cluster",
         || {
-            Hint::when("Compare the cluster IDs", logs().args(["--grep", "mismatch"]))
-                .line(Hint::when("If {member} has the wrong ID", replace()))
+            Hint::when("Compare the cluster IDs", logs_command().args(["--grep", "mismatch"]))
+                .line(Hint::when("If {member} has the wrong ID", replace_command()))
         },
     ),
     Sign {
@@ -238,7 +241,7 @@ pub const SIGNS: &[Sign] = &[
         }))
     },
     fixable(&["input/output error"], "the disk reported I/O errors", || {
-        Hint::when("Check `dmesg` on {host} and repair or replace the disk, then run", replace())
+        Hint::when("Check `dmesg` on {host} and repair or replace the disk, then run", replace_command())
     }),
     Sign {
         when: When::ExitedOrRunning,
@@ -265,7 +268,7 @@ pub const SIGNS: &[Sign] = &[
         &["certificate has expired or is not yet valid"],
         "the certificate of another member has expired, or the clock of {host} is wrong",
         || {
-            Hint::when("Find that member", logs().args(["--grep", "x509"]))
+            Hint::when("Find that member", logs_command().args(["--grep", "x509"]))
                 .line("Renew the certificate on that member's host, not on {host}.")
         },
     ),
@@ -308,7 +311,7 @@ pub const SIGNS: &[Sign] = &[
         then_start("Create each path in ReadWritePaths=, ReadOnlyPaths= and BindPaths= of the unit on {host}")
     }),
     fixable(&["Failed at step "], "systemd could not run the command in the unit", || {
-        Hint::when("Find what is missing", logs()).line(then_start("Fix the unit or the missing file"))
+        Hint::when("Find what is missing", logs_command()).line(then_start("Fix the unit or the missing file"))
     }),
     fixable(&["Failed to load environment files"], "the environment file of the unit could not be read", || {
         then_start("Restore the file on {host}")
@@ -324,7 +327,7 @@ pub const SIGNS: &[Sign] = &[
         || then_start("Remove one of the two on {host}"),
     ),
     rechecked(transient(&["member count is unequal"], "initial-cluster did not match the member list", || {
-        replace().into()
+        replace_command().into()
     })),
     rechecked(fixable(
         &["no match found for existing member"],
@@ -350,18 +353,18 @@ pub const SIGNS: &[Sign] = &[
     fixable(&["bind: permission denied"], "etcd lacked permission to listen on a port", || {
         Hint::when(
             "For a port below 1024, add AmbientCapabilities=CAP_NET_BIND_SERVICE to the unit on {host}, then run",
-            start(),
+            start_command(),
         )
     }),
     rechecked(fixable(&["permission denied"], "etcd lacked permission to read or write a file", || {
         Hint::text("On {host}: chown -R {user}: {data}")
-            .line(Hint::when("Then run", start()))
-            .line(Hint::when("If the file is a key or certificate, find its path", logs()))
+            .line(Hint::when("Then run", start_command()))
+            .line(Hint::when("If the file is a key or certificate, find its path", logs_command()))
     })),
     Sign {
         reason: Reason::PeersUnreachable,
         ..transient(&[NO_PEER_RESPONDS], "etcd got the member list from no other member", || {
-            Hint::when("Find the error of each peer", logs().args(["--grep", "cluster response"]))
+            Hint::when("Find the error of each peer", logs_command().args(["--grep", "cluster response"]))
                 .line(then_restart("Fix the connection from {host} to the other members"))
         })
     },

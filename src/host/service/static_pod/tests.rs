@@ -50,10 +50,10 @@ fn the_state_follows_from_manifest_and_process() {
 fn a_changed_manifest_names_the_one_that_it_replaces() {
     for aside in [format!("{DIR}.etcdops"), format!("{DIR}/.etcdops")] {
         let manifest = format!("{DIR}/etcd.yaml");
-        assert_eq!(replaced_by(&pending_manifest_path(&manifest, &aside)), Some(manifest));
+        assert_eq!(find_replaced_manifest(&pending_manifest_path(&manifest, &aside)), Some(manifest));
     }
     for other in ["/etc/kubernetes/manifests/etcd.yaml", "/etc/default/.etcd.later"] {
-        assert_eq!(replaced_by(other), None);
+        assert_eq!(find_replaced_manifest(other), None);
     }
 }
 

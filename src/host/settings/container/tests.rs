@@ -65,7 +65,7 @@ fn a_config_file_is_read_on_the_host_and_its_changed_copy_is_mounted() {
 }
 
 fn draft_override_command(config: &ConfigState) -> String {
-    let to = OverridePath { unit: "etcd", name: "debug-log", process: false };
+    let to = OverridePath { unit: "etcd", name: "debug-log", is_plain_process: false };
     let wanted = BTreeMap::from([("log-level".to_owned(), "debug".to_owned())]);
     plan_override(config, to, &wanted).unwrap().exec.unwrap()
 }

@@ -56,9 +56,9 @@ impl Start<'_> {
 
     /// The paths with this purpose that etcd cannot use. A stopped unit may still fix permissions before etcd starts.
     pub(super) fn list_unusable(&self, purpose: Purpose) -> impl Iterator<Item = &UnusablePath> {
-        let may_be_fixed = self.ground.needs.prepared && !self.is_running();
+        let may_be_fixed = self.environment.needs.prepared && !self.is_running();
         let is_access = |unusable: &UnusablePath| matches!(unusable.fault, PathFault::Closed | PathFault::Denied);
-        let all = self.ground.needs.unusable.iter();
+        let all = self.environment.needs.unusable.iter();
         all.filter(move |unusable| unusable.purpose == purpose && !(may_be_fixed && is_access(unusable)))
     }
 
@@ -75,7 +75,7 @@ pub(super) fn check_settings_are_readable(start: &Start<'_>) -> Option<StartFaul
     }
 
     let fatal = |message: String, remedy: String| Some(StartFault::fatal(None, message, remedy));
-    match &start.ground.needs.unit {
+    match &start.environment.needs.unit {
         Some(UnitFault::Masked(unit)) => {
             return fatal(format!("the unit {unit} is masked"), format!("systemctl unmask {}", quote(unit)));
         }
@@ -100,7 +100,7 @@ pub(super) fn check_settings_are_readable(start: &Start<'_>) -> Option<StartFaul
 
 /// Reports at most one fault for the data and WAL directories, because one command fixes all of their files.
 pub(super) fn check_data_access(start: &Start<'_>) -> Option<StartFault> {
-    let ground = start.ground;
+    let ground = start.environment;
     let user = start.user();
     let is_link =
         |unusable: &&UnusablePath| start.config.value("data-dir").is_some_and(|set| is_within(set, &unusable.path));
@@ -108,7 +108,7 @@ pub(super) fn check_data_access(start: &Start<'_>) -> Option<StartFault> {
         start.list_unusable(Purpose::Enter).filter(is_link).filter(|unusable| unusable.fault == PathFault::Closed);
     let inside = || start.list_unusable(Purpose::DataDirectory).chain(start.list_unusable(Purpose::DataFile));
     // etcd deletes old WAL files at any time.
-    let found = ground.data.iter().chain(&ground.log).find_map(|dir| {
+    let found = ground.data_dir.iter().chain(&ground.wal_dir).find_map(|dir| {
         let is_own =
             |unusable: &&UnusablePath| is_within(&unusable.path, &dir.path) && unusable.fault != PathFault::Missing;
         Some((dir.path.as_str(), inside().find(is_own)?))
@@ -154,7 +154,7 @@ pub(super) fn check_unit_requirements(start: &Start<'_>) -> Vec<StartFault> {
         return Vec::new();
     }
 
-    let needs = &start.ground.needs;
+    let needs = &start.environment.needs;
     let mut found = Vec::new();
     if let Some(UnitFault::NoAccount(account)) = &needs.unit {
         let message = format!("the unit's {account} does not exist");
@@ -189,7 +189,7 @@ fn opens_log_at_start(start: &Start<'_>, path: &str) -> bool {
         Some(file.get("log-outputs")?.as_sequence()?.iter().any(|output| output.as_str() == Some(path)))
     };
     let is_named = config.value("log-outputs").is_some_and(|set| set.split(',').any(|output| output == path));
-    let has_option = start.ground.version.is_some_and(Version::has_log_outputs);
+    let has_option = start.environment.version.is_some_and(Version::has_log_outputs);
     let is_on_host = config.container.is_none() && config.manifest().is_none();
     has_option && is_on_host && !rotates && (is_named || in_file() == Some(true))
 }

@@ -91,7 +91,7 @@ fn check_file(start: &Start<'_>, key: &str, path: &str) -> Option<FileProblem> {
         return Some(FileProblem::new(unusable.reason(start.user()), unusable.remedy(start.user())));
     }
 
-    let files = &start.ground.needs.pem;
+    let files = &start.environment.needs.pem;
     let file = files.get(path).filter(|_| is_tls_file_setting(key))?;
     let Some(prefix) = key.strip_suffix("key-file") else {
         if Certificate::first_from_pem(&file.certificates).is_some() {

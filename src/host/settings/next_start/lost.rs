@@ -7,9 +7,9 @@ use crate::findings::Check;
 use crate::findings::problem::Code;
 
 pub(super) fn find_fault(start: &Start<'_>) -> Option<StartFault> {
-    let files = start.ground.needs.stored.as_ref()?;
-    let directory = start.ground.runs_on.as_deref()?;
-    let wal_directory = start.ground.logs_to.as_deref().unwrap_or(directory);
+    let files = start.environment.needs.stored.as_ref()?;
+    let directory = start.environment.running_data_dir.as_deref()?;
+    let wal_directory = start.environment.running_wal_dir.as_deref().unwrap_or(directory);
     let open = files.open.as_ref()?;
     let message = match (&open.stray_wal, &open.stray_db) {
         _ if !files.has_db && files.wal.is_empty() => format!("{directory} has neither the database nor the WAL"),
@@ -18,9 +18,8 @@ pub(super) fn find_fault(start: &Start<'_>) -> Option<StartFault> {
         (Some(_), _) => format!("a WAL file in use is missing from {wal_directory}, or was replaced"),
         _ if !open.wal => format!("the WAL in {wal_directory} is not the one in use"),
         (None, Some(_)) if !open.db => format!("the database in {directory} is not the one in use"),
-        _ => {
-            find_missing_file(files, start.ground.version).map(|what| format!("{what} is missing from {directory}"))?
-        }
+        _ => find_missing_file(files, start.environment.version)
+            .map(|what| format!("{what} is missing from {directory}"))?,
     };
     let fault = StartFault::fatal(None, message, "take a backup, then replace the member. Do not restart it");
     Some(StartFault { code: Code::DataFilesLost, ..fault.with_check(Check::DataFiles) })

@@ -14,12 +14,12 @@ pub(super) fn find_faults(start: &Start<'_>) -> Vec<StartFault> {
     }
     let [peers, clients, _] = LISTENERS;
     let mut found = Vec::new();
-    let listed = &start.around.peer_urls;
+    let listed = &start.cluster.peer_urls;
     if would_cut_off(start, peers, listed) {
         let consequence = format!("the other members connect to {}", listed.join(", "));
         found.push(report_cut_off(start, peers, &consequence, "To change a peer URL, use `etcdops update-member`"));
     }
-    let endpoint = start.around.endpoint.as_slice();
+    let endpoint = start.cluster.endpoint.as_slice();
     if would_cut_off(start, clients, endpoint) {
         let consequence = format!("clients connect to {}", endpoint.concat());
         let if_intended = "If the change is intended, listen on both URLs until all clients use the new one";
@@ -85,7 +85,7 @@ fn would_cut_off(start: &Start<'_>, Listener { key, default }: Listener, urls: &
 
     // Behind a name is the address that etcd listens on now, unless the host has lost that address.
     let is_present = |old: &&Address| {
-        start.ground.addresses.as_ref().is_some_and(|own| parse_ip(old).is_some_and(|ip| own.contains(&ip)))
+        start.environment.addresses.as_ref().is_some_and(|own| parse_ip(old).is_some_and(|ip| own.contains(&ip)))
     };
     let moves = serving.iter().all(is_present) && !serving.iter().copied().any(is_kept);
     let by_name = urls.iter().all(|url| parse_ip(url).is_none());
@@ -128,13 +128,13 @@ fn is_known_closed(start: &Start<'_>, listener: &Address) -> bool {
             parse_ip(listener) == Some(socket.ip()) || is_wildcard(listener) && socket.ip().is_unspecified();
         socket.port() == listener.port && same_address
     };
-    start.ground.needs.sockets.as_ref().is_some_and(|sockets| !sockets.own.iter().any(is_same))
+    start.environment.needs.sockets.as_ref().is_some_and(|sockets| !sockets.own.iter().any(is_same))
 }
 
 /// A new listener whose port another process holds.
 fn find_taken_port(start: &Start<'_>, Listener { key, default }: Listener) -> Option<StartFault> {
     let config = start.config;
-    let sockets = start.ground.needs.sockets.as_ref().filter(|_| config.value("socket-reuse-port").is_none())?;
+    let sockets = start.environment.needs.sockets.as_ref().filter(|_| config.value("socket-reuse-port").is_none())?;
     let is_taken = |listener: &&Address| {
         is_known_closed(start, listener) && sockets.foreign.iter().any(|socket| overlaps(socket, listener))
     };

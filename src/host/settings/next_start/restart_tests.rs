@@ -32,8 +32,13 @@ fn faults(before: &ConfigState, next: &ConfigState, needs: Needs) -> Vec<String>
         endpoint: Some("http://etcd-1:2379".to_owned()),
         ..KnownCluster::default()
     };
-    let start =
-        Start { config: next, ground: &ground, around: &around, running: Some(&before.settings), overridden: false };
+    let start = Start {
+        config: next,
+        environment: &ground,
+        cluster: &around,
+        running: Some(&before.settings),
+        overridden: false,
+    };
     predict_next_start(&start).faults.iter().map(|one| format!("{one}. {}", one.remedy)).collect()
 }
 

@@ -34,14 +34,14 @@ pub(super) fn config(version: Version, files: &[(&str, &str)]) -> ConfigState {
 #[expect(clippy::unnecessary_wraps, reason = "the grounds below have it in this form")]
 fn dir(path: &str, filled: bool) -> Option<ResolvedDir> {
     let path = path.to_owned();
-    Some(ResolvedDir { path, filled })
+    Some(ResolvedDir { path, has_content: filled })
 }
 
 /// A member that runs as it is configured.
 pub(super) fn running(version: Version) -> StartEnvironment {
     StartEnvironment {
-        data: dir(DATA, true),
-        runs_on: Some(DATA.to_owned()),
+        data_dir: dir(DATA, true),
+        running_data_dir: Some(DATA.to_owned()),
         version: Some(version),
         ..StartEnvironment::default()
     }
@@ -128,16 +128,16 @@ fn a_changed_data_or_wal_dir_is_reported() {
         (next.outcome, next.faults.first().map(StartFault::to_string))
     };
     for (filled, holds) in [(false, "holds nothing"), (true, "holds other data")] {
-        let ground = StartEnvironment { data: dir("/srv/etcd", filled), ..running(NEW) };
+        let ground = StartEnvironment { data_dir: dir("/srv/etcd", filled), ..running(NEW) };
         let (_, message) = found(&ground);
         let message = message.unwrap();
         assert!(message.starts_with("/etc/default/etcd line 1 has ETCD_DATA_DIR=/srv/etcd: etcd runs on"), "{message}");
         assert!(message.ends_with(holds), "{message}");
     }
     let stopped = StartEnvironment {
-        data: dir("/srv/etcd", false),
-        runs_on: None,
-        elsewhere: vec![DATA.to_owned()],
+        data_dir: dir("/srv/etcd", false),
+        running_data_dir: None,
+        other_data_dirs: vec![DATA.to_owned()],
         ..running(NEW)
     };
     let (outcome, message) = found(&stopped);
@@ -145,7 +145,7 @@ fn a_changed_data_or_wal_dir_is_reported() {
     assert!(message.unwrap().contains(&format!("{DATA} holds a member's data")));
     // The log alone.
     let config = super::tests::config(NEW, &[(UNIT, &plain), (ENV, "ETCD_WAL_DIR=/wal\n")]);
-    let ground = StartEnvironment { log: dir("/wal", false), ..running(NEW) };
+    let ground = StartEnvironment { wal_dir: dir("/wal", false), ..running(NEW) };
     let message = predict_without_process(&config, &ground, &known_cluster()).faults[0].to_string();
     assert!(message.contains(&format!("etcd writes its WAL to {DATA}/member/wal")), "{message}");
 }
@@ -236,7 +236,7 @@ fn a_member_without_data_joins_or_bootstraps_a_cluster() {
     let plain = unit("", "");
     for (state, outcome) in [("existing", StartOutcome::Joins), ("new", StartOutcome::Founds)] {
         let env = format!("ETCD_INITIAL_CLUSTER_STATE={state}\n");
-        let ground = StartEnvironment { data: dir(DATA, false), version: Some(NEW), ..StartEnvironment::default() };
+        let ground = StartEnvironment { data_dir: dir(DATA, false), version: Some(NEW), ..StartEnvironment::default() };
         let next = predict_without_process(&config(NEW, &[(UNIT, &plain), (ENV, &env)]), &ground, &known_cluster());
         assert_eq!((next.outcome, next.faults), (outcome, Vec::new()));
     }

@@ -26,7 +26,7 @@ pub(super) fn find_faults(start: &Start<'_>) -> Vec<StartFault> {
     let mut next = find_invalid(&config.settings);
     // etcd ignores the variables and file keys of other versions.
     next.retain(|Invalid { key, .. }| {
-        catalog::find(key).zip(start.ground.version).is_none_or(|(known, version)| known.is_in(version))
+        catalog::find(key).zip(start.environment.version).is_none_or(|(known, version)| known.is_in(version))
     });
 
     let accepted = start.running_settings().filter(|_| !next.is_empty()).map(find_invalid).unwrap_or_default();
@@ -41,7 +41,7 @@ pub(super) fn find_faults(start: &Start<'_>) -> Vec<StartFault> {
         found.push(StartFault::fatal(config.locate_setting(key), message, "correct the setting"));
     }
 
-    for (flag, message) in &start.ground.needs.rejected_flags {
+    for (flag, message) in &start.environment.needs.rejected_flags {
         let text = format!("{flag}, which etcd rejects ({message})");
         let place = config.locate_setting(flag.trim_start_matches('-'));
         found.push(StartFault::fatal(place, text, "remove or correct the flag"));

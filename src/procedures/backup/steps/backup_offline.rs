@@ -87,7 +87,7 @@ impl Action for BackupOffline {
             (data_dir.map_or(0, |data_dir| data_dir.db_size), self.brief_on_database())
         } else {
             let briefing = self.brief_on_archive(&obstacles, majority.as_ref(), service.is_active());
-            (cold_copy::needed_space(service) + RUN_RECORDS_SIZE, briefing)
+            (cold_copy::estimate_copy_space(service) + RUN_RECORDS_SIZE, briefing)
         };
 
         Ok(json!(OfflineCopy {

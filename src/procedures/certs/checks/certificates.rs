@@ -50,7 +50,7 @@ fn why_not(host: &str, one: &CertificateState, state: &CertificatesState) -> Opt
 fn find_wrong_clock(hosts: &[&str], observations: &Observations) -> Option<WrongClock> {
     // Without an inspection, the refusal names both possible causes.
     let services: Vec<_> = hosts.iter().filter_map(|host| Some((*host, observations.service(host).ok()?))).collect();
-    WrongClock::find_on(services).into_iter().find(|clock| clock.breaks_tls && !clock.hosts().is_empty())
+    WrongClock::find_on_hosts(services).into_iter().find(|clock| clock.breaks_tls && !clock.hosts().is_empty())
 }
 
 /// `outdated_on`: the hosts with a readable certificate that is not valid now.

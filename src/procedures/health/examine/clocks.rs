@@ -11,7 +11,7 @@ use crate::procedures::health::verdict::{ClusterVerdict, Health};
 pub(super) fn apply(health: &mut Health, observed: &Observed, hosts: &[(String, ServiceState)]) {
     let is_down = matches!(health.verdict, ClusterVerdict::NoQuorum | ClusterVerdict::Unknown);
 
-    for wrong in WrongClock::find_on(hosts.iter().map(|(host, service)| (host.as_str(), service))) {
+    for wrong in WrongClock::find_on_hosts(hosts.iter().map(|(host, service)| (host.as_str(), service))) {
         let text = wrong.describe();
         let hint = wrong.advise().hint(Some(etcdops("health")));
         let affected = wrong.hosts();

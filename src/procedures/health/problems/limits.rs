@@ -96,5 +96,5 @@ fn is_own_name(service: &ServiceState, endpoint: &str) -> bool {
     let Some(name) = parse_url(endpoint).map(|url| url.host) else { return false };
     let advertised = service.config.value("advertise-client-urls").unwrap_or_default();
     advertised.split(',').filter_map(parse_url).any(|url| url.host == name)
-        || service.address_change(advertised).is_some_and(|change| change.new.to_string() == name)
+        || service.find_address_change(advertised).is_some_and(|change| change.new.to_string() == name)
 }

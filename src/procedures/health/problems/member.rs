@@ -65,7 +65,7 @@ pub(super) fn member(
     // etcd reads its certificate and key for every connection, so a handshake fails as soon as it cannot.
     if let Some(Ok(service)) = service
         && cause.kind == CauseKind::Tls
-        && let Some(file) = service.unusable_file(Check::Certificates)
+        && let Some(file) = service.find_unusable_file(Check::Certificates)
     {
         return Some(Fault {
             severity: if verdict == ClusterVerdict::NoQuorum { Severity::Critical } else { Severity::Warning },

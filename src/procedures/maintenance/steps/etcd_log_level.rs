@@ -8,7 +8,7 @@ use crate::base::duration::Span;
 use crate::cluster::inventory::address::parse_url;
 use crate::cluster::url_policy::UrlPolicy;
 use crate::host::service::ServiceState;
-use crate::host::service::log_level::{impossible, old_name, to_set};
+use crate::host::service::log_level::{configured_legacy_level, explain_fixed_level, to_legacy_level};
 use crate::op::host::LogState;
 use crate::op::http::HttpRequest;
 use crate::op::{self, Call, CallTarget, Observations, RequestKind};
@@ -41,9 +41,9 @@ const OUTPUT: &[Output] = &[
 impl EtcdLogLevel {
     fn wanted(&self, service: &ServiceState) -> String {
         if self.level.eq_ignore_ascii_case("configured") {
-            return to_set(service);
+            return configured_legacy_level(service);
         }
-        old_name(&self.level)
+        to_legacy_level(&self.level)
     }
 
     fn has_expected_revert_timer(&self, context: &StepContext<'_>, service: &ServiceState) -> bool {
@@ -101,7 +101,7 @@ impl Action for EtcdLogLevel {
         let service = observations.service(context.host_name());
         let log = read_level_changes(context, observations);
         let service = service?;
-        if let Some(reason) = impossible(service) {
+        if let Some(reason) = explain_fixed_level(service) {
             return conflict(reason);
         }
         let log = log?;
@@ -150,7 +150,7 @@ impl Action for EtcdLogLevel {
 
         // etcd logs a change at the level before it. From these levels, the first change therefore leaves no line, but a second one does. The
         // second call writes the level in lower case, which etcd accepts, because the same call is never repeated.
-        let is_quiet = ["WARNING", "ERROR", "CRITICAL"].contains(&to_set(service).as_str());
+        let is_quiet = ["WARNING", "ERROR", "CRITICAL"].contains(&configured_legacy_level(service).as_str());
         let mut level = self.wanted(service);
         if is_quiet && context.attempts % 2 == 1 {
             level.make_ascii_lowercase();

@@ -47,7 +47,7 @@ impl Condition for Bootstrap {
             let is_new = observed.is_ok_and(|observed| observed.is_new_on(host));
             let Some(directory) = missing_data_dir(service, is_new) else { continue };
 
-            let has = service.missing_data().unwrap_or("no data");
+            let has = service.describe_missing_data().unwrap_or("no data");
             let has_wal = service.start_environment.needs.stored.as_ref().is_some_and(|files| !files.wal.is_empty());
             let would = match (has_wal, is_set_to_join(service)) {
                 (true, _) => "fail to start",
@@ -57,8 +57,8 @@ impl Condition for Bootstrap {
             found.push(format!("{host} has {has} in {directory}: etcd there would {would}"));
 
             lost |= !is_new;
-            runs_on_lost_files |= service.lost_files().is_some();
-            for there in &service.start_environment.elsewhere {
+            runs_on_lost_files |= service.describe_lost_files().is_some();
+            for there in &service.start_environment.other_data_dirs {
                 misplaced
                     .push(format!("on {host}, {there} holds a member's data: set data-dir back to it; otherwise "));
             }

@@ -64,7 +64,7 @@ impl<'a> Planner<'a> {
         };
 
         let mut advice = Vec::new();
-        for clock in WrongClock::find_on(services.iter().map(|(host, service)| (host.as_str(), service)))
+        for clock in WrongClock::find_on_hosts(services.iter().map(|(host, service)| (host.as_str(), service)))
             .into_iter()
             .filter(|clock| clock.breaks_tls)
         {
@@ -128,7 +128,7 @@ impl<'a> Planner<'a> {
             && self.has_intact_data(host)
         {
             let cause = format!("the host no longer has the address {address}");
-            let cure = join_lines(&fill_member_hint(&service.replace_address(address, None), host, host));
+            let cure = join_lines(&fill_member_hint(&service.advise_address_change(address, None), host, host));
             return Some(HostFault::new(host, Basis::StartCheck, cause, cure));
         }
 
@@ -139,8 +139,8 @@ impl<'a> Planner<'a> {
             matches!(blocker.outcome, StartOutcome::Fails | StartOutcome::Forces) && blocker.check != Check::DiskSpace
         });
         let problem = blocker
-            .or_else(|| service.unusable_file(Check::DataFiles))
-            .or_else(|| service.unusable_file(Check::Certificates))?;
+            .or_else(|| service.find_unusable_file(Check::DataFiles))
+            .or_else(|| service.find_unusable_file(Check::Certificates))?;
         Some(fault(&problem.to_string(), &problem.remedy))
     }
 

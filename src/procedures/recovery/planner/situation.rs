@@ -211,7 +211,7 @@ impl Classifier<'_> {
             return Reach::Dead;
         }
 
-        let absence = self.findings.services.get(host).and_then(ServiceState::absence);
+        let absence = self.findings.services.get(host).and_then(ServiceState::find_absence);
         if matches!(absence, Some(Absence::NotInstalled | Absence::Reset)) {
             return Reach::Uninstalled;
         }
@@ -442,7 +442,7 @@ fn shows_signs_of_life(row: &MemberState) -> bool {
 /// Whether files of the running etcd are gone, or etcd has rejected its data.
 fn has_lost_data(service: &ServiceState) -> bool {
     let reason = explain(service, false).map(|explanation| explanation.reason);
-    service.lost_files().is_some() || matches!(reason, Some(Reason::DataLost | Reason::DatabaseCorrupt))
+    service.describe_lost_files().is_some() || matches!(reason, Some(Reason::DataLost | Reason::DatabaseCorrupt))
 }
 
 /// Whether a member with stale data would accept this one as its leader.

@@ -272,7 +272,7 @@ impl<'a> Rebuild<'a> {
     }
 
     fn archive_size(&self) -> u64 {
-        self.survivor.service.map_or(0, cold_copy::needed_space) + RUN_RECORDS_SIZE
+        self.survivor.service.map_or(0, cold_copy::estimate_copy_space) + RUN_RECORDS_SIZE
     }
 
     fn joiners(&self) -> &[&'a str] {

@@ -93,7 +93,7 @@ impl RecoveryOwnWrites {
     fn has_space_for_archive(&self, context: &StepContext<'_>, observations: &Observations) -> bool {
         let Some(host) = context.cluster.host(&self.on) else { return false };
         let Ok(disk) = observations.query_host(&self.on, op::Disk { path: host.state_root() }) else { return false };
-        observations.service(&self.on).is_ok_and(|service| disk.free > cold_copy::needed_space(service))
+        observations.service(&self.on).is_ok_and(|service| disk.free > cold_copy::estimate_copy_space(service))
     }
 
     fn compare<'s>(

@@ -179,7 +179,7 @@ impl Action for SettingsApply {
 
     fn manual_calls(&self, context: &StepContext<'_>) -> Vec<Call> {
         let Some(host) = context.host else { return Vec::new() };
-        let (place, afterwards) = service::manager(host).settings_hint();
+        let (place, afterwards) = service::manager_for_host(host).settings_hint();
         let place = host.service.env_file.as_deref().unwrap_or(place);
         let change = self.change().unwrap_or_default();
         let lines = change.0.iter().map(|(name, value)| match value {

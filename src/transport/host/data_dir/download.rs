@@ -44,7 +44,7 @@ impl HostCall<'_> {
         }
 
         let source = FileSource::new(file).map_err(failed)?;
-        let depth = ReadingDepth::All(std::time::Instant::now() + self.left());
+        let depth = ReadingDepth::All(std::time::Instant::now() + self.remaining_time());
         let read = tokio::task::spawn_blocking(move || {
             summary::read_summary(&source, depth).map_err(|damage| damage.to_string())
         });

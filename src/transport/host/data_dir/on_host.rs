@@ -65,7 +65,7 @@ impl HostCall<'_> {
         }
 
         let has_database = listing.database.is_some();
-        let seconds = self.left().as_secs();
+        let seconds = self.remaining_time().as_secs();
         let task = DataDirCheck {
             seconds: seconds.saturating_sub((seconds / 3).max(MIN_RESERVED_SECONDS)).max(1),
             live: dir.is_live,
@@ -140,9 +140,10 @@ impl HostCall<'_> {
     async fn run_reader(&self, reader: &[u8], argv: Vec<String>) -> Result<String, CallError> {
         let script = Script::new(EntryPoint::RunReader).with("words", join(argv));
         let codec = self.best_codec().await?;
-        let reader = codec.compress(reader).map_err(|error| self.not_sent(Fault::Unsupported, error.to_string()))?;
+        let reader =
+            codec.compress(reader).map_err(|error| self.not_sent_error(Fault::Unsupported, error.to_string()))?;
 
-        let frame = self.run(self.scripts().step(&with_codec(script, codec), Feed::Bytes(reader))).await?;
+        let frame = self.run(self.scripts().build_step(&with_codec(script, codec), Feed::Bytes(reader))).await?;
         Ok(frame.text("judged").unwrap_or_default())
     }
 }

@@ -91,7 +91,7 @@ mod tests {
             become_root: true,
         };
         let tag = Tag { run: "2026-11-20-1304-k3f9".parse().unwrap(), key: "step.1".to_owned() };
-        let text = scripts.detached(&op.into(), &tag, &ScriptVariables::new(), 9).unwrap().text;
+        let text = scripts.build_detached(&op.into(), &tag, &ScriptVariables::new(), 9).unwrap().text;
         // Both sides: what the script knows of the host, and what it makes of that.
         assert!(text.contains("\ninit=systemd\n") || text.starts_with("init=systemd\n"), "{text}");
         assert!(text.contains("[ \"$init\" != systemd ] || secrets=/run/"), "{text}");

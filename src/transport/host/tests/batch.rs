@@ -102,7 +102,7 @@ async fn the_queries_of_a_round_share_an_inspection_although_the_bastion_is_busy
     write(world.path("argv"), "sleep\n60\n");
     let late = async {
         // Other hosts' scripts are built in between, for longer than an inspection is reused.
-        std::thread::sleep(super::super::inspection::PARALLEL * 3);
+        std::thread::sleep(super::super::inspection::AGE_OF_PARALLEL_QUERIES * 3);
         world.ask(op::InspectService.into()).await
     };
 

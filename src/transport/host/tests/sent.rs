@@ -31,7 +31,7 @@ async fn nothing_is_written_if_the_input_breaks_off() {
     write(&path, "ETCD_NAME=h\n");
     let op = replace_text(&path, Some("ETCD_NAME=h\n"), "ETCD_NAME=h\nETCD_INITIAL_CLUSTER=h=http://h:2380\n");
     let (values, tag) = (ScriptVariables::new(), tag("cut"));
-    for script in [scripts.direct(&op, &values), scripts.detached(&op, &tag, &values, 9)] {
+    for script in [scripts.build_direct(&op, &values), scripts.build_detached(&op, &tag, &values, 9)] {
         let message = cut_off(script.unwrap()).await;
         assert!(message.contains("\nlost\n"), "{message}");
         assert_eq!(world.stat(&path).await.content.as_deref(), Some("ETCD_NAME=h\n"));
@@ -42,7 +42,7 @@ async fn nothing_is_written_if_the_input_breaks_off() {
     assert_eq!(world.change(op, "cut").await.unwrap(), HostResponse::Done);
 
     let op = write_marker(&marker("2026-11-20-1304-aaaa"), false);
-    let message = cut_off(scripts.direct(&op, &values).unwrap()).await;
+    let message = cut_off(scripts.build_direct(&op, &values).unwrap()).await;
     assert!(message.contains("\nlost\n"), "{message}");
     let read = world.ask(op::ReadMarker.into()).await.unwrap();
     assert_eq!(read, HostResponse::Marker(None));

@@ -65,7 +65,7 @@ fn under_systemd_each_cluster_and_unit_has_paths_of_its_own() {
         host.service.unit = format!("etcd@{number}");
         let scripts = Scripts { host: &host, cluster };
         let op = op::Fence { last: false };
-        let script = scripts.direct(&op.into(), &ScriptVariables::new()).unwrap();
+        let script = scripts.build_direct(&op.into(), &ScriptVariables::new()).unwrap();
         let set: Vec<&str> =
             script.text.lines().filter(|line| line.starts_with("cluster=") || line.starts_with("unit=")).collect();
         assert_eq!(set.len(), 2, "{set:?}");
@@ -76,7 +76,7 @@ fn under_systemd_each_cluster_and_unit_has_paths_of_its_own() {
         ] {
             assert!(script.text.lines().any(|line| line == path), "no {path}");
         }
-        let marker = scripts.direct(&op::ReadMarker.into(), &ScriptVariables::new());
+        let marker = scripts.build_direct(&op::ReadMarker.into(), &ScriptVariables::new());
         assert!(marker.unwrap().text.contains("marker=$root/$cluster.run\n"));
     }
 }

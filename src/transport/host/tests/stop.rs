@@ -80,7 +80,7 @@ async fn the_timer_of_an_earlier_stop_is_removed_before_etcd_stops() {
     }
     let host = Host::named("h");
     let scripts = Scripts { host: &host, cluster: "c" };
-    let script = scripts.direct(&stop(None), &ScriptVariables::new()).unwrap();
+    let script = scripts.build_direct(&stop(None), &ScriptVariables::new()).unwrap();
     let path = format!("{}:/usr/bin:/bin", dir.path().display());
     let done = process::run(&["sh", "-c", &script.text], &[("PATH", &path)], TIMEOUT).await;
     assert_eq!(done.unwrap().code, Some(0));

@@ -51,7 +51,7 @@ impl HostCall<'_> {
         let mut link = self.state.transfer.link.lock().await;
         while link.probe_count < probe_count {
             let bytes = link.next_probe_bytes(max_speedup);
-            let probe = call.scripts().step(&discard, Feed::Bytes(vec![0; bytes]));
+            let probe = call.scripts().build_step(&discard, Feed::Bytes(vec![0; bytes]));
             // A repeatable script needs one round trip instead of two.
             let probe = probe.map(|probe| Payload { is_repeatable: true, ..probe });
 

@@ -15,7 +15,7 @@ use tokio::sync::{Mutex, OnceCell};
 use self::estimate::Transfer;
 use self::link::{LinkSpeed, MAX_PROBES};
 use super::HostCall;
-use super::request::nonce;
+use super::request::generate_nonce;
 use crate::op::CallError;
 use crate::op::host::script::{EntryPoint, Script};
 use crate::transport::compression::Codec;
@@ -82,7 +82,7 @@ async fn choose_codec(hosts: &[&HostCall<'_>], size: u64, percent: u64) -> Resul
 
 /// Sets the variables of `compression.sh`.
 pub(super) fn with_codec(script: Script, codec: Codec) -> Script {
-    script.with("codec", codec.name()).with("boundary", nonce())
+    script.with("codec", codec.name()).with("boundary", generate_nonce())
 }
 
 impl HostCall<'_> {

@@ -65,8 +65,8 @@ pub(in super::super) async fn pipe_scripts(
 
     let reading = async {
         let flow = Flow::Out(out);
-        let frame = from.exchange_with(from.scripts().step(&read, Feed::Lifeline), &flow).await?;
-        from.check(&frame)
+        let frame = from.exchange_with(from.scripts().build_step(&read, Feed::Lifeline), &flow).await?;
+        from.check_frame(&frame)
     };
     let sending = pin!(async {
         let (read, digest) =
@@ -83,8 +83,8 @@ pub(in super::super) async fn pipe_scripts(
             return Ok(());
         };
         let flow = Flow::In(Mutex::new(forwarded));
-        let script = to.scripts().step(&receive.with("size", size), Feed::Bytes(Vec::new()));
-        to.check(&to.exchange_with(script, &flow).await?)
+        let script = to.scripts().build_step(&receive.with("size", size), Feed::Bytes(Vec::new()));
+        to.check_frame(&to.exchange_with(script, &flow).await?)
     });
 
     match select(sending, receiving).await {
@@ -111,8 +111,8 @@ pub(in super::super) async fn download_output(
 
     let reading = async {
         let flow = Flow::Out(out);
-        let frame = from.exchange_with(from.scripts().step(&read, Feed::Lifeline), &flow).await?;
-        from.check(&frame)
+        let frame = from.exchange_with(from.scripts().build_step(&read, Feed::Lifeline), &flow).await?;
+        from.check_frame(&frame)
     };
     let writing = async {
         let failed = |error: io::Error| {

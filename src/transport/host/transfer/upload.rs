@@ -140,7 +140,7 @@ impl HostCall<'_> {
             Some(path) => {
                 let sampled = directory::open(path).and_then(|file| estimate_compression(&file, op.size));
                 sampled
-                    .map_err(|error| self.not_sent(Fault::Missing, format!("cannot read {path}: {error}")))?
+                    .map_err(|error| self.not_sent_error(Fault::Missing, format!("cannot read {path}: {error}")))?
                     .percent()
             }
             None => TYPICAL_PERCENT,
@@ -164,7 +164,8 @@ impl HostCall<'_> {
             return Ok(());
         }
 
-        let unreadable = |fault, error: io::Error| self.not_sent(fault, format!("cannot read {}: {error}", put.local));
+        let unreadable =
+            |fault, error: io::Error| self.not_sent_error(fault, format!("cannot read {}: {error}", put.local));
         std::fs::metadata(&put.local).map_err(|error| unreadable(Fault::Unsupported, error))?;
         let file = directory::open(&put.local).map_err(|error| unreadable(Fault::Missing, error))?;
         let file = ChunkedFile::for_host(file, self, |error| unreadable(Fault::Missing, error)).await?;
@@ -175,14 +176,14 @@ impl HostCall<'_> {
         let (sender, receiver) = mpsc::channel(1);
         let flow = Flow::In(receiver.into());
 
-        let receiving = pin!(self.exchange_with(self.scripts().step(&receive, Feed::Bytes(Vec::new())), &flow));
+        let receiving = pin!(self.exchange_with(self.scripts().build_step(&receive, Feed::Bytes(Vec::new())), &flow));
         let (sent, response) = match select(pin!(file.send(sender, self.watch)), receiving).await {
             // After a read error, the host removes the partial file.
             Either::Left((sent, receiving)) => (sent, receiving.await),
             Either::Right((response, _)) => (Ok(()), response),
         };
         sent.map_err(|error| unreadable(Fault::Missing, error))?;
-        self.check(&response?)
+        self.check_frame(&response?)
     }
 }
 

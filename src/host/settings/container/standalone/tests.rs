@@ -65,7 +65,7 @@ fn a_change_of_settings_is_refused_with_the_lines_and_the_compose_file() {
         plan_edits("etcd", &config, &wanted(&[("name", "new"), ("initial-cluster-state", "existing")])).unwrap_err();
     assert!(refused.reason.contains("etcd in /srv/apps/compose.yaml"), "{refused:?}");
     assert_eq!(refused.lines, ["ETCD_INITIAL_CLUSTER_STATE=existing", "--name=new"]);
-    let to = OverridePath { unit: "etcd", name: "debug-log", process: false };
+    let to = OverridePath { unit: "etcd", name: "debug-log", is_plain_process: false };
     let reason = plan_override(&config, to, &wanted(&[("log-level", "debug")]).set).unwrap_err();
     assert!(reason.contains("/srv/apps/compose.yaml") && reason.ends_with("ETCD_LOG_LEVEL=debug"), "{reason}");
     let steps = config.describe_apply_steps("etcd-1").unwrap();

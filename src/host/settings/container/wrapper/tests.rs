@@ -9,7 +9,7 @@ use crate::host::settings::{ConfigKind, ConfigState, ConfigText};
 const UNIT: &str = "/etc/systemd/system/etcd.service";
 const SCRIPT: &str = "/usr/local/bin/etcd";
 const ENV_FILE: &str = "/etc/etcd.env";
-const OVERRIDE_PATH: OverridePath<'_> = OverridePath { unit: "etcd", name: "forced", process: false };
+const OVERRIDE_PATH: OverridePath<'_> = OverridePath { unit: "etcd", name: "forced", is_plain_process: false };
 
 /// The files of a host, by path.
 struct Files(BTreeMap<String, String>);
