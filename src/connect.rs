@@ -31,7 +31,7 @@ use crate::transport::host_access::HostAccess;
 use crate::transport::http::Http;
 use crate::transport::kubernetes::{Forwards, Pods};
 use crate::transport::rejection;
-use crate::transport::target::target_of;
+use crate::transport::target::parse_target;
 use crate::transport::tls::{Tls, TlsError};
 use crate::transport::trace::TracedRequest;
 use crate::transport::{AwaitedLogin, FutureLogin, FutureReply, Responsiveness, Transport, local, process, scrub};
@@ -166,7 +166,7 @@ impl RealTransport {
             CallTarget::Http(request) if request.cluster_tls => &request.url,
             _ => return None,
         };
-        Some((self.forwards()?, target_of(url).ok()?))
+        Some((self.forwards()?, parse_target(url).ok()?))
     }
 
     /// Repeats a query whose forward has ended, as after the pod was replaced. The next attempt opens a new forward, or
@@ -306,7 +306,7 @@ async fn run_locally(command: &str, timeout: Duration) -> Result<RunOutput, Call
         };
         CallError::new(fault, "run a command of the inventory", THIS_MACHINE, error.to_string())
     };
-    let own = process::of_etcdctl();
+    let own = process::read_etcdctl_credentials();
     let own: Vec<(&str, &str)> = own.iter().map(|(name, value)| (*name, value.as_str())).collect();
     let ended = process::run(&["sh", "-c", command], &own, timeout).await.map_err(wrong)?;
     Ok(RunOutput { code: ended.code.unwrap_or(-1), stdout: ended.stdout, stderr: ended.stderr })
@@ -325,7 +325,7 @@ impl Transport for RealTransport {
             }
 
             let _traced = TracedRequest::for_call(&call.to);
-            let watch = scrub::Watched(watch);
+            let watch = scrub::RedactingSink(watch);
             let mut response = match self.find_forwarded_target(&call.to).filter(|_| !call.to.is_change()) {
                 Some((forwards, target)) => Box::pin(self.query_through_forward(forwards, target, call, &watch)).await,
                 None => self.carry_out(call, &watch).await,

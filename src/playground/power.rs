@@ -53,7 +53,7 @@ pub(super) async fn power_off(root: &Path, hosts: &[&PlayHost]) -> Result<(), Pl
 
 /// Returns once the process has reported that it holds the ports.
 async fn start_dropping_packets(host: &str) -> io::Result<()> {
-    let mut child = process::watcher(&["playground", DROP_PACKETS_COMMAND, host])?;
+    let mut child = process::spawn_watcher(&["playground", DROP_PACKETS_COMMAND, host])?;
     let stdout = child.stdout.take().ok_or(io::ErrorKind::BrokenPipe)?;
     if BufReader::new(stdout).lines().next_line().await?.is_some() {
         return Ok(());

@@ -84,7 +84,7 @@ impl<'a> Fleet<'a> {
             names.push(control_plane::NAME.to_owned());
         }
         // Three members of each of a hundred clusters take more connections than a shell allows by default.
-        process::allow_many_files();
+        process::raise_open_file_limit();
         Ok(Self { context, loaded: Arc::new(loaded), names })
     }
 

@@ -129,7 +129,7 @@ async fn read_object(set: &StatefulSet, kind: &str, name: &str, timeout: Duratio
     let kubectl = Kubectl::new(set);
     let resource = kind.to_lowercase();
     let subject = format!("{kind} {}/{name}", set.namespace);
-    let object = kubectl.within(timeout, kubectl.get(&resource, name)).await;
+    let object = kubectl.run_with_timeout(timeout, kubectl.get(&resource, name)).await;
     object.map_err(|error| kubectl_failure(set, &format!("read the {subject}"), &error))?.ok_or_else(|| {
         Failure::refused(format!("{subject} not found in context {}", set.context))
             .hint(set.format_kubectl(&format!("get {resource}s")))

@@ -21,12 +21,12 @@ pub mod silent;
 pub use self::client::ClientRoute;
 use self::host_settings::HostSettings;
 pub use self::notes::{Notes, Reception, SharedNotes, Stage, timeout_error, with_notes};
-use self::silent::Silent;
+use self::silent::SilentPorts;
 use super::Responsiveness;
 use super::host::{Forward, Hosts};
 use super::kubernetes::Forwards;
 use super::stream::{SniffingSocket, Socket, Stream, TlsSession, find_tls_error};
-use super::target::{DialError, target_of};
+use super::target::{DialError, parse_target};
 use super::tls::{self, Protocol, Tls};
 use crate::base::timeouts;
 use crate::cluster::certificate::Certificate;
@@ -60,7 +60,7 @@ pub struct Dialer {
     pub forwards: Option<Forwards>,
     /// By `name:port`: settings of single hosts that differ from their cluster's.
     host_settings: HashMap<String, HostSettings>,
-    silent_ports: Arc<Silent>,
+    silent_ports: Arc<SilentPorts>,
     /// The timeout of a whole connection attempt, including an SSH login and the TLS handshake.
     dial_timeout: Duration,
 }
@@ -81,24 +81,24 @@ impl Dialer {
 
     /// How long this URL's port has not responded. Zero if ssh could be used instead: then a firewall may be the reason.
     pub fn silent_for(&self, url: &str) -> Duration {
-        let target = target_of(url).ok();
+        let target = parse_target(url).ok();
         let target = target.filter(|target| self.route_to(target) == Route::Direct);
         target.map_or(Duration::ZERO, |target| self.silent_ports.silent_for(&target.host_and_port()))
     }
 
     pub fn responsiveness(&self, url: &str) -> Responsiveness {
-        target_of(url).map(|target| self.silent_ports.responsiveness(&target.host_and_port())).unwrap_or_default()
+        parse_target(url).map(|target| self.silent_ports.responsiveness(&target.host_and_port())).unwrap_or_default()
     }
 
     pub fn set_responsiveness(&self, url: &str, responsiveness: Responsiveness) {
-        if let Ok(target) = target_of(url) {
+        if let Ok(target) = parse_target(url) {
             self.silent_ports.set_responsiveness(target.host_and_port(), responsiveness);
         }
     }
 
     /// The host through whose ssh a connection to this URL may go.
     pub fn ssh_host_for(&self, url: &str) -> Option<&str> {
-        let target = target_of(url).ok().filter(|target| self.route_to(target) != Route::Direct)?;
+        let target = parse_target(url).ok().filter(|target| self.route_to(target) != Route::Direct)?;
         Some(&self.hosts.as_ref()?.find_serving_host(&target.host, target.port)?.name)
     }
 

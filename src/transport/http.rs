@@ -15,7 +15,7 @@ use self::kept::KeptClients;
 use super::compression::Codec;
 use super::dial::{ClientRoute, Dialer, SharedNotes, timeout_error, with_notes};
 use super::error_chain;
-use super::target::{DialError, target_of};
+use super::target::{DialError, parse_target};
 use super::tls::Protocol;
 use crate::base::timeouts::{sleep, timeout};
 use crate::cluster::host::Credentials;
@@ -87,7 +87,7 @@ impl Http {
         let sent = SentRequest {
             credentials: credentials.and_then(|credentials| credentials.for_url(&request.url)),
             request,
-            target: target_of(&request.url).map_err(to_call_error)?,
+            target: parse_target(&request.url).map_err(to_call_error)?,
             dialer: if request.cluster_tls { &self.cluster_dialer } else { &self.external_dialer },
             kept: &self.kept,
             notes: SharedNotes::default(),

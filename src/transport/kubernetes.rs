@@ -55,7 +55,7 @@ impl Pods {
             }
         };
 
-        let response = self.kubectl.within(timeout, request).await;
+        let response = self.kubectl.run_with_timeout(timeout, request).await;
         response.map_err(|error| CallError { operation: op.description(), target: name.clone(), ..error })
     }
 
@@ -77,7 +77,8 @@ async fn read_served_certificate(pod: &Host, dialer: &Dialer) -> Result<Certific
     let Some(url) = pod.client_url.as_ref().filter(|url| url.starts_with("https:")) else {
         return Ok(CertificatesState::default());
     };
-    let served = dialer.server_certificate(url, &pod.name).await.map_err(|error| error.in_call("connect", url))?;
+    let served =
+        dialer.fetch_server_certificate(url, &pod.name).await.map_err(|error| error.in_call("connect", url))?;
     let setting = "cert-file".to_owned();
     let path = "the client port".to_owned();
     let file = CertificateState { setting, path, pem: encode_pem(&[served]), ..CertificateState::default() };

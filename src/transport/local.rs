@@ -26,7 +26,7 @@ pub async fn run_command(command: &LocalCommand, timeout: Span) -> Result<RunOut
 
 fn build_environment(command: &LocalCommand) -> Result<Vec<(&str, OsString)>, CallError> {
     let mut env: Vec<(&str, OsString)> = Vec::new();
-    for (name, value) in process::of_etcdctl() {
+    for (name, value) in process::read_etcdctl_credentials() {
         env.push((name, value.into()));
     }
     for (name, value) in &command.env {

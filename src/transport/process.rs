@@ -153,7 +153,7 @@ pub fn spawn_self(arguments: &[String], environment: &[(String, String)], stream
 }
 
 /// Starts this program again in the background. It can outlive this process, and its input ends when this process does.
-pub fn watcher(arguments: &[&str]) -> io::Result<Child> {
+pub fn spawn_watcher(arguments: &[&str]) -> io::Result<Child> {
     let mut command = command_in_own_group(&[&[OWN_BINARY], arguments].concat())?;
     command.arg0("etcdops").stdin(Stdio::piped()).kill_on_drop(false).spawn()
 }
@@ -162,7 +162,7 @@ pub fn watcher(arguments: &[&str]) -> io::Result<Child> {
 const OWN_BINARY: &str = "/proc/self/exe";
 
 /// Raises the limit of open files and connections as far as allowed: a shell's default is lower.
-pub fn allow_many_files() {
+pub fn raise_open_file_limit() {
     use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
     let Rlimit { maximum, .. } = getrlimit(Resource::Nofile);
     // macOS has no hard limit, but rejects an unlimited soft one.
@@ -178,7 +178,7 @@ pub fn allow_many_files() {
 const SECRET_VARIABLES: [&str; 4] = ["ETCDOPS_PASSWORD", "ETCDOPS_USER", "ETCDCTL_PASSWORD", "ETCDCTL_USER"];
 
 /// For commands of the operator that call etcdctl.
-pub(crate) fn of_etcdctl() -> Vec<(&'static str, String)> {
+pub(crate) fn read_etcdctl_credentials() -> Vec<(&'static str, String)> {
     let names = SECRET_VARIABLES.into_iter().filter(|name| name.starts_with("ETCDCTL_"));
     names.filter_map(|name| Some((name, std::env::var(name).ok()?))).collect()
 }

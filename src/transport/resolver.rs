@@ -16,7 +16,7 @@ const DNS_PORT: u16 = 53;
 const TIMEOUT: Duration = Duration::from_secs(3);
 
 impl HostAccess<'_> {
-    pub(crate) async fn service_records(&self, records: &str) -> Result<Vec<String>, CallError> {
+    pub(crate) async fn query_service_records(&self, records: &str) -> Result<Vec<String>, CallError> {
         let what = format!("query DNS for {records}");
         let failed = |fault, reason: String| CallError::new(fault, what.clone(), self.host, reason);
         let settings = self.hosts.read_part(self.host, RESOLV_CONF, 0, 65536, self.timeout, self.watch);

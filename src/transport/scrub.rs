@@ -30,9 +30,9 @@ pub(crate) fn redact_response(response: &mut Result<Reply, CallError>) {
 }
 
 /// Removes secrets from progress messages.
-pub(crate) struct Watched<'a>(pub(crate) &'a dyn ProgressSink);
+pub(crate) struct RedactingSink<'a>(pub(crate) &'a dyn ProgressSink);
 
-impl ProgressSink for Watched<'_> {
+impl ProgressSink for RedactingSink<'_> {
     fn bytes(&self, done: u64, total: Option<u64>) {
         self.0.bytes(done, total);
     }
@@ -85,7 +85,7 @@ mod tests {
             assert!(!shown.contains("hunter") && shown.contains("as root: ****"), "{shown}");
         }
         let lines = Lines::default();
-        Watched(&lines).line(&text());
+        RedactingSink(&lines).line(&text());
         assert_eq!(*lines.0.lock().unwrap(), ["as root: ****, \"****\""]);
     }
 }

@@ -39,7 +39,7 @@ impl DialError {
 }
 
 /// Drops a final dot from the host name, because certificates have none.
-pub fn target_of(url: &str) -> Result<Address, DialError> {
+pub fn parse_target(url: &str) -> Result<Address, DialError> {
     let invalid = |reason: &str| DialError::new(Fault::Refused, format!("`{url}` is not an endpoint: {reason}"));
     url::Url::parse(url).map_err(|error| invalid(&error.to_string()))?;
     let target = parse_url(url).ok_or_else(|| invalid("it must begin with http:// or https://"))?;

@@ -84,7 +84,7 @@ pub fn install_provider() {
 }
 
 /// A configuration for clients that connect without TLS: without one, reqwest would read the machine's CAs.
-pub(crate) fn no_tls() -> ClientConfig {
+pub(crate) fn config_for_plain_http() -> ClientConfig {
     ClientConfig::builder().with_root_certificates(RootCertStore::empty()).with_no_client_auth()
 }
 

@@ -7,7 +7,7 @@ use std::path::Path;
 use std::sync::OnceLock;
 use std::time::Instant;
 
-use super::target::target_of;
+use super::target::parse_target;
 use crate::base::secret::redact;
 use crate::op::CallTarget;
 
@@ -42,7 +42,7 @@ impl TracedRequest {
             CallTarget::Host { .. } => None,
             CallTarget::Etcd { endpoint, op } => Self::start("etcd", endpoint, op.description()),
             // The path of a webhook is a secret.
-            CallTarget::Http(request) => Self::start("http", &target_of(&request.url).ok()?.url(), &request.method),
+            CallTarget::Http(request) => Self::start("http", &parse_target(&request.url).ok()?.url(), &request.method),
             CallTarget::BackupStore(op) => Self::start("store", "-", &op.description()),
             CallTarget::V2(op) => Self::start("etcd", &op.endpoint, op.description()),
             CallTarget::Bastion { .. } => Self::start("local", "-", "run a command of the inventory"),

@@ -97,7 +97,7 @@ pub fn journal(bytes: &[u8]) {
 
 /// A host's answer to any request. Also as keys and values between zero bytes, so that a changed byte does not only break the frame.
 pub fn answer(bytes: &[u8]) {
-    transport::host::read_all(bytes);
+    transport::host::parse_as_every_response(bytes);
     let parts: Vec<&[u8]> = bytes.split(|byte| *byte == 0).collect();
     let mut framed = Vec::with_capacity(bytes.len() * 2);
     for record in parts.chunks_exact(2) {
@@ -107,5 +107,5 @@ pub fn answer(bytes: &[u8]) {
         framed.push(b'\n');
     }
     framed.extend_from_slice(b"end 0 0\n");
-    transport::host::read_all(&framed);
+    transport::host::parse_as_every_response(&framed);
 }

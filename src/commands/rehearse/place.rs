@@ -56,7 +56,7 @@ impl Workspace {
         let draft =
             DirDraft::begin(&parent, &format!("{name}-{}", RunId::new(now()))).map_err(|error| failed(&error))?;
         let dir = draft.dir().display().to_string();
-        let watcher = process::watcher(&["rehearse", "--watch", &dir]).map_err(|error| failed(&error))?;
+        let watcher = process::spawn_watcher(&["rehearse", "--watch", &dir]).map_err(|error| failed(&error))?;
         Ok(Self { draft, watcher })
     }
 

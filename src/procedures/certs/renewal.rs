@@ -39,7 +39,7 @@ impl HostAccess<'_> {
             HostOp::IssueCertificate(issue) => self.issued(issue).await.map(HostResponse::Ca),
             HostOp::RenewCertificates(renewal) => Box::pin(self.renew(renewal, tag)).await.map(|()| HostResponse::Done),
             HostOp::ServiceRecords(op::ServiceRecords { name }) => {
-                self.service_records(name).await.map(HostResponse::ServiceRecords)
+                self.query_service_records(name).await.map(HostResponse::ServiceRecords)
             }
             HostOp::MakeCertificates(making) => Box::pin(self.make(making, tag)).await.map(|()| HostResponse::Done),
             _ => return None,
@@ -68,11 +68,11 @@ impl HostAccess<'_> {
             if !service.is_active() {
                 return state;
             }
-            match self.dialer.server_certificate(&state.url, self.host).await {
+            match self.dialer.fetch_server_certificate(&state.url, self.host).await {
                 Ok(certificate) => ServedCertificate {
                     fingerprint: Some(sha256_hex(&certificate)),
                     fault: if setting == "cert-file" {
-                        self.dialer.rejection_reason(&state.url, self.host).await
+                        self.dialer.find_rejection_reason(&state.url, self.host).await
                     } else {
                         None
                     },

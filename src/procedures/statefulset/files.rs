@@ -32,7 +32,8 @@ pub(super) struct KeyPair {
 
 impl Files {
     pub(super) async fn read(kubectl: &Kubectl, names: BTreeSet<ObjectName>, timeout: Duration) -> Self {
-        let requests = names.iter().map(|name| kubectl.within(timeout, kubectl.get(name.kind.resource(), &name.name)));
+        let requests =
+            names.iter().map(|name| kubectl.run_with_timeout(timeout, kubectl.get(name.kind.resource(), &name.name)));
         let responses = join_all(requests).await;
 
         let mut files = Self::default();
@@ -49,7 +50,7 @@ impl Files {
     /// Reads the Secrets of the whole namespace.
     pub(super) async fn read_namespace(kubectl: &Kubectl, timeout: Duration) -> Result<Self, CallError> {
         let mut files = Self::default();
-        for secret in kubectl.within(timeout, kubectl.list_secrets()).await? {
+        for secret in kubectl.run_with_timeout(timeout, kubectl.list_secrets()).await? {
             let name = secret["metadata"]["name"].as_str().unwrap_or_default();
             files.add(&ObjectName::new(ObjectKind::Secret, name), &secret);
         }

@@ -12,7 +12,7 @@ use crate::cluster::host::Route;
 use crate::cluster::inventory::address::Address;
 use crate::op::Fault;
 use crate::transport::target::DialError;
-use crate::transport::tls::{Protocol, no_tls};
+use crate::transport::tls::{Protocol, config_for_plain_http};
 
 /// How an HTTP client connects.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -83,7 +83,7 @@ impl Dialer {
             let config = self.tls_for(target).config(Protocol::Http1);
             Arc::unwrap_or_clone(config.map_err(|error| tls_error(&error))?)
         } else {
-            no_tls()
+            config_for_plain_http()
         };
         builder.tls_backend_preconfigured(config).build().map_err(|error| tls_error(&error))
     }

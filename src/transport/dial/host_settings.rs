@@ -8,7 +8,7 @@ use crate::cluster::host::{ClusterConfig, Host, Route};
 use crate::cluster::inventory::address::Address;
 use crate::transport::host::Hosts;
 use crate::transport::kubernetes::Forwards;
-use crate::transport::target::target_of;
+use crate::transport::target::parse_target;
 use crate::transport::tls::{Tls, TlsError};
 
 /// The settings of a host that differ from its cluster's.
@@ -26,7 +26,7 @@ impl Dialer {
 
         let host_urls = cluster.hosts.iter().flat_map(|host| [&host.client_url, &host.peer_url]).flatten();
         for url in cluster.endpoints.iter().chain(host_urls).collect::<BTreeSet<_>>() {
-            let Ok(target) = target_of(url) else { continue };
+            let Ok(target) = parse_target(url) else { continue };
             let host = cluster.host_of_url(url);
             let tls = dialer.load_host_tls(cluster, host, url, &target)?;
             let route = host.and_then(|host| host.route);
@@ -100,7 +100,7 @@ mod tests {
             ..Host::named("a")
         }];
         let dialer = Dialer::of_cluster(&cluster, None).unwrap();
-        let target = |url: &str| target_of(url).unwrap();
+        let target = |url: &str| parse_target(url).unwrap();
         assert_eq!(dialer.route_to(&target("https://[::1]:2379")), Route::Ssh);
         assert_eq!(dialer.route_to(&target("https://[::1]:2380")), Route::Direct);
         assert!(!std::ptr::eq(dialer.tls_for(&target("https://[::1]:2379")), &raw const dialer.tls));
@@ -115,7 +115,7 @@ mod tests {
         let hosts = Hosts::new(Arc::new(cluster.clone()), crate::transport::host::login::Logins::default());
         let dialer = Dialer::of_cluster(&cluster, Some(Arc::new(hosts))).unwrap();
         for (url, route) in [("https://a:2379", Route::Auto), ("https://hooks.example.org", Route::Direct)] {
-            assert_eq!(dialer.route_to(&target_of(url).unwrap()), route, "{url}");
+            assert_eq!(dialer.route_to(&parse_target(url).unwrap()), route, "{url}");
         }
     }
 }

@@ -14,7 +14,7 @@ use crate::cluster::inventory::address::Address;
 use crate::cluster::observed::Symptom;
 use crate::op::Fault;
 use crate::transport::stream::{Socket, find_tls_error};
-use crate::transport::target::{DialError, target_of};
+use crate::transport::target::{DialError, parse_target};
 use crate::transport::tls::{AnyCertificate, explain_error};
 
 /// The time limit of such a connection.
@@ -22,16 +22,16 @@ const TIMEOUT: Duration = Duration::from_secs(5);
 
 impl Dialer {
     /// Fetches the certificate at this URL. If the usual route fails, the connection goes through the ssh of `host`.
-    pub async fn server_certificate(&self, url: &str, host: &str) -> Result<CertificateDer<'static>, DialError> {
-        let target = target_of(url)?;
+    pub async fn fetch_server_certificate(&self, url: &str, host: &str) -> Result<CertificateDer<'static>, DialError> {
+        let target = parse_target(url)?;
         let timed_out = || DialError::new(Fault::Timeout, "TLS handshake timed out");
         let attempt = timeouts::timeout(TIMEOUT, self.capture_certificate(&target, host));
         attempt.await.unwrap_or_else(|_| Err(timed_out()))
     }
 
     /// Why a client with the cluster's certificates would reject the port now, if TLS is the reason.
-    pub async fn rejection_reason(&self, url: &str, host: &str) -> Option<String> {
-        let target = target_of(url).ok()?;
+    pub async fn find_rejection_reason(&self, url: &str, host: &str) -> Option<String> {
+        let target = parse_target(url).ok()?;
         let tls = self.tls_for(&target);
         let name = ServerName::try_from(tls.server_name(&target.host).to_owned()).ok()?;
         let config = Arc::new(tls.config_without_resumption().ok()?);

@@ -13,12 +13,12 @@ const SILENCE_LIMITS: SilenceLimits =
 
 /// What is known about the responsiveness of ports, by `name:port`.
 #[derive(Default)]
-pub struct Silent {
+pub struct SilentPorts {
     silences: Mutex<HashMap<String, Silence>>,
     responsiveness: Mutex<HashMap<String, Responsiveness>>,
 }
 
-impl Silent {
+impl SilentPorts {
     /// Records that a response is expected from the port. Returns the timeout for connecting, `full` at most.
     pub(super) fn start_attempt(&self, authority: &str, full: Duration) -> Duration {
         let mut silences = lock(&self.silences);

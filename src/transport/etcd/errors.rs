@@ -243,13 +243,13 @@ mod tests {
     use super::*;
     use crate::cluster::host::{Route, TlsFiles};
     use crate::transport::dial::Dialer;
-    use crate::transport::target::target_of;
+    use crate::transport::target::parse_target;
     use crate::transport::tls::{Protocol, Tls};
 
     /// The notes after a server has sent `greeting` and closed, and a parallel call has connected again.
     async fn reconnect_after(greeting: &[u8]) -> SharedNotes {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let target = target_of(&format!("http://{}", listener.local_addr().unwrap())).unwrap();
+        let target = parse_target(&format!("http://{}", listener.local_addr().unwrap())).unwrap();
         let dialer = Dialer::new(Tls::load(&TlsFiles::default()).unwrap(), Route::Direct, None);
         let notes = SharedNotes::default();
         let mut first = dialer.dial(&target, Protocol::Grpc, &notes).await.unwrap();

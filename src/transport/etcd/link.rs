@@ -24,7 +24,7 @@ use crate::op::{CallError, Fault};
 use crate::transport::dial::{Dialer, SharedNotes};
 use crate::transport::lock;
 use crate::transport::stream::Stream;
-use crate::transport::target::{DialError, target_of};
+use crate::transport::target::{DialError, parse_target};
 use crate::transport::tls::Protocol;
 
 /// etcd disconnects clients that ping more often than every 5 s.
@@ -65,7 +65,7 @@ struct Login {
 impl Link {
     /// Does not connect yet.
     pub(super) async fn open(endpoint: &str, dialer: Arc<Dialer>) -> Result<Self, DialError> {
-        let target = target_of(endpoint)?;
+        let target = parse_target(endpoint)?;
         let notes = SharedNotes::default();
         let invalid = |error: &dyn std::fmt::Display| {
             DialError::new(Fault::Refused, format!("`{endpoint}` is not an endpoint: {error}"))

@@ -5,7 +5,7 @@ use crate::base::duration::Span;
 use crate::cluster::host::{Host, Shell};
 use crate::cluster::inventory::address::{Address, HOST_LOOPBACK};
 use crate::op::{CallError, Fault};
-use crate::transport::target::target_of;
+use crate::transport::target::parse_target;
 
 /// The time limit for opening a forward; the call that needs it has its own limit as well.
 const OPEN_TIMEOUT: Span = Span::seconds(20);
@@ -32,7 +32,7 @@ impl Hosts {
         let hosts = &self.cluster.hosts;
         let has_url = |host: &&Host| {
             let urls = [&host.client_url, &host.peer_url].into_iter().flatten();
-            urls.filter_map(|url| target_of(url).ok()).any(|target| target.host == name && target.port == port)
+            urls.filter_map(|url| parse_target(url).ok()).any(|target| target.host == name && target.port == port)
         };
         let has_name = |host: &&Host| {
             host.name == name || matches!(&host.shell, Shell::Ssh { destination, .. } if destination == name)

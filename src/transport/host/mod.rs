@@ -43,13 +43,13 @@ use crate::host::inspection::BinaryVersions;
 use crate::op::host::script::ScriptVariables;
 use crate::op::host::{FilePart, HostOp, HostResponse, Tag};
 use crate::op::{self, CallError, Fault, HostQuery, NoProgress, ProgressSink, Reply, extract_response};
-use crate::transport::dial::silent::Silent;
-use crate::transport::target::target_of;
+use crate::transport::dial::silent::SilentPorts;
+use crate::transport::target::parse_target;
 use crate::transport::{AwaitedLogin, lock};
 
 pub use local::POWERED_OFF_FILE;
 pub use manual::format_manual_commands;
-pub use received::read_all;
+pub use received::parse_as_every_response;
 pub use ssh::{Forward, SshAliases, run_as_askpass};
 
 /// The limit per host. This many calls fit on one connection with sshd's default `MaxSessions` of 10.
@@ -62,7 +62,7 @@ pub struct Hosts {
     states: PlainMutex<HashMap<String, Arc<HostState>>>,
     uploads: transfer::upload::Uploads,
     /// Ports that the dialer found unresponsive. ssh times out sooner for a host whose etcd port is among them.
-    pub silent_ports: Arc<Silent>,
+    pub silent_ports: Arc<SilentPorts>,
 }
 
 /// The connection and cached results of one host.
@@ -284,7 +284,7 @@ impl Hosts {
     /// firewalled.
     fn etcd_port(&self, host: &Host) -> Option<ssh::EtcdPort> {
         let is_direct = host.route.unwrap_or(self.cluster.route) == Route::Direct;
-        let target = target_of(host.client_url.as_ref().filter(|_| is_direct)?).ok()?;
+        let target = parse_target(host.client_url.as_ref().filter(|_| is_direct)?).ok()?;
         Some(ssh::EtcdPort { authority: target.host_and_port(), silent: self.silent_ports.clone() })
     }
 

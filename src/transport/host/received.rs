@@ -9,7 +9,7 @@ use crate::op::data_dir::Listing;
 use crate::op::host::{Command, HostOp, Tag, certificates};
 
 /// Reads the output as if it were the response to each operation.
-pub fn read_all(output: &[u8]) {
+pub fn parse_as_every_response(output: &[u8]) {
     let Ok(frame) = Frame::parse(output, "0") else { return };
 
     let path = || "/x".to_owned();

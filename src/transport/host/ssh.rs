@@ -41,7 +41,7 @@ use super::login::{LoginError, Logins, Retry};
 use crate::base::timeouts::{self, Instant};
 use crate::op::{CallError, Fault};
 use crate::transport::AwaitedLogin;
-use crate::transport::dial::silent::Silent;
+use crate::transport::dial::silent::SilentPorts;
 use crate::transport::lock;
 
 /// The time to wait for a host that does not respond, unless the operator has set a longer timeout.
@@ -55,7 +55,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 pub(super) struct EtcdPort {
     /// `name:port`.
     pub(super) authority: String,
-    pub(super) silent: Arc<Silent>,
+    pub(super) silent: Arc<SilentPorts>,
 }
 
 /// Decides how long the calls of one cluster wait for the connection to a host. The connection is made on first use,

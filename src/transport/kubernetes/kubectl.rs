@@ -57,7 +57,7 @@ impl Kubectl {
     }
 
     /// Runs requests with a timeout, after which their processes are killed.
-    pub async fn within<T>(
+    pub async fn run_with_timeout<T>(
         &self,
         timeout: Duration,
         requests: impl Future<Output = Result<T, CallError>>,
@@ -131,5 +131,5 @@ impl Kubectl {
 /// The context that kubectl uses by default.
 pub async fn read_current_context(timeout: Duration) -> Result<String, CallError> {
     let kubectl = Kubectl::new(&StatefulSet::default());
-    Ok(kubectl.within(timeout, kubectl.run(&["config", "current-context"], "")).await?.trim().to_owned())
+    Ok(kubectl.run_with_timeout(timeout, kubectl.run(&["config", "current-context"], "")).await?.trim().to_owned())
 }

@@ -7,7 +7,7 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use crate::procedures::backup::store::local_etcd::{CLIENT, PEER};
-use crate::transport::tls::{install_provider, no_tls};
+use crate::transport::tls::{config_for_plain_http, install_provider};
 
 /// The time limit of a request.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -105,7 +105,10 @@ async fn get(dir: &Path, socket: &str, path: &str, body: &str, timeout: Duration
     std::os::unix::fs::symlink(std::path::absolute(dir.join(socket)).ok()?, &short).ok()?;
 
     install_provider();
-    let client = reqwest::Client::builder().unix_socket(short).tls_backend_preconfigured(no_tls()).timeout(timeout);
+    let client = reqwest::Client::builder()
+        .unix_socket(short)
+        .tls_backend_preconfigured(config_for_plain_http())
+        .timeout(timeout);
     let request = client.build().ok()?.get(format!("http://etcd{path}")).body(body.to_owned());
     let response = request.send().await.ok()?;
     Some((response.status().as_u16(), response.text().await.ok()?))

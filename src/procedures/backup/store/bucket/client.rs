@@ -14,7 +14,7 @@ use reqwest::redirect::Policy;
 use super::{PART, foreign_keys};
 use crate::cluster::host::{OffSite, TlsFiles};
 use crate::procedures::backup::store::aws::Access;
-use crate::transport::tls::{Protocol, Tls, install_provider, no_tls};
+use crate::transport::tls::{Protocol, Tls, config_for_plain_http, install_provider};
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// The longest time in which a server may neither send nor accept any data.
@@ -39,7 +39,7 @@ impl S3Client {
         install_provider();
         let is_plain = access.endpoint.as_ref().is_some_and(|endpoint| endpoint.starts_with("http://"));
         let config = if is_plain {
-            no_tls()
+            config_for_plain_http()
         } else {
             let files = TlsFiles { ca: place.ca.clone(), ..TlsFiles::default() };
             let tls = Tls::load(&files).and_then(|tls| tls.config(Protocol::Http1));
@@ -119,7 +119,7 @@ mod tests {
 
     async fn put(listener: &TcpListener, size: usize) -> Result<HttpResponse, HttpError> {
         install_provider();
-        let builder = || reqwest::Client::builder().no_proxy().tls_backend_preconfigured(no_tls());
+        let builder = || reqwest::Client::builder().no_proxy().tls_backend_preconfigured(config_for_plain_http());
         let client = S3Client::build(builder, SHORT_IDLE_TIMEOUT).unwrap();
         let request = http::Request::put(format!("http://{}/part", listener.local_addr().unwrap()));
         client.call(request.body(vec![0; size].into()).unwrap()).await
