@@ -154,7 +154,7 @@ impl CompletionSource {
     }
 
     fn inventory(&self) -> Vec<ClusterEntry> {
-        settings::load(&self.global, &self.surroundings).unwrap_or_default().inventory.clusters
+        settings::load_inventory(&self.global, &self.surroundings).unwrap_or_default().inventory.clusters
     }
 
     /// The cluster that the line names; all of them if it names none.

@@ -228,7 +228,7 @@ fn execute(context: &Context, command: Option<&CliCommand>, requests: LoginReque
 async fn dispatch_and_advise(context: &Context, command: &CliCommand) -> Result<Exit, Failure> {
     match Box::pin(dispatch(context, command)).await {
         Ok(exit) => Ok(exit),
-        Err(failure) => Err(Box::pin(next_step::advise(context, failure)).await),
+        Err(failure) => Err(Box::pin(next_step::add_to_failure(context, failure)).await),
     }
 }
 

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::base::hint::SUBCOMMANDS;
-use crate::session::runs::locking_commands;
+use crate::session::runs::list_locking_commands;
 use crate::ui::cluster_flags::ClusterFlags;
 
 #[test]
@@ -55,7 +55,7 @@ fn commands_that_another_run_blocks_are_known() {
     let mut found = acting(&super::command(), "");
     // A backup changes no host unless it is a cold one, and a plan nothing.
     found.retain(|command| !["backup", "plan"].contains(&command.as_str()));
-    let mut known: Vec<&str> = locking_commands().collect();
+    let mut known: Vec<&str> = list_locking_commands().collect();
     known.sort_unstable();
     assert_eq!(found, known);
 }

@@ -116,7 +116,7 @@ async fn back_up_cluster(context: &Context, args: &BackupArgs) -> Result<Exit, F
         return Ok(Exit::Done);
     }
 
-    let stored = backups::backup_list_of(&settings.cluster).unwrap_or_default().backups;
+    let stored = backups::read_backup_list(&settings.cluster).unwrap_or_default().backups;
     warn_without_key(context, &stored, &transport);
     if let [only] = stored.as_slice()
         && only.manifest.client_data().kubernetes

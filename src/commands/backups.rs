@@ -19,7 +19,7 @@ use crate::etcd_files::{BackupList, StoredBackup};
 use crate::op::{BackupStoreOp, BackupStoreResponse, CallError};
 use crate::session::backups::reader::BackupReader;
 use crate::session::backups::selection::SelectionArgs;
-use crate::session::backups::{newest_or_named, revision};
+use crate::session::backups::{revision, select_backup};
 use crate::session::calls::{self, call_backup_store};
 use crate::session::fleet::Fleet;
 use crate::session::settings::Settings;
@@ -240,11 +240,11 @@ impl<'a> BackupCommands<'a> {
 
     /// The named backup; the newest if none is named.
     fn find<'s>(&self, backup_list: &'s BackupList, name: Option<&str>) -> Result<&'s StoredBackup, Failure> {
-        newest_or_named(&self.context.ui, &self.settings.cluster.name, backup_list, name)
+        select_backup(&self.context.ui, &self.settings.cluster.name, backup_list, name)
     }
 
     async fn list(&self) -> Result<Exit, Failure> {
-        other_stores::warn_of_newer(self.context, &self.settings).await;
+        other_stores::warn_of_newer_backup(self.context, &self.settings).await;
         let found = self.list_backups().await?;
         let copies = self.copies().await?;
 

@@ -11,7 +11,7 @@ use crate::procedures::diagnosis::archive;
 use crate::procedures::diagnosis::collect::{Request, collect};
 use crate::procedures::diagnosis::report::Report;
 use crate::procedures::diagnosis::samples::{MemberSamples, Samples};
-use crate::session::remembered::last_known;
+use crate::session::remembered::read_last_known_state;
 use crate::session::{Context, Exit, Failure};
 use crate::transport::Transport;
 use crate::ui::screen::Screen;
@@ -57,7 +57,7 @@ pub async fn run(context: &Context, args: &DiagnoseArgs) -> Result<Exit, Failure
     if let Some(proxy) = evidence.observed.describe_hiding_proxy() {
         return Err(Failure::new(Exit::Unknown, proxy).hint(USE_MEMBERS));
     }
-    evidence.apply_last_known_members(cluster, &last_known(&cluster.name).members);
+    evidence.apply_last_known_members(cluster, &read_last_known_state(&cluster.name).members);
 
     // The time for an answer must not count as latency.
     timeouts::wait_until_running().await;

@@ -74,7 +74,7 @@ pub async fn run(context: &Context, args: &LogsArgs) -> Result<Exit, Failure> {
         // What another service has logged is not the member's log.
         let known = responses.into_iter().filter(|response| unknown.iter().all(|one| one.host != response.host.name));
         show_responses(context, known, &mut stream);
-        misplaced::require_known("read the log", &unknown)?;
+        misplaced::require_known_services("read the log", &unknown)?;
 
         while args.follow && !context.ui.data_closed() {
             tokio::time::sleep(INTERVAL).await;

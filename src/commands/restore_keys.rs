@@ -15,7 +15,7 @@ use crate::procedures::backup::store::{BackupStore, is_path};
 use crate::procedures::keys::restore::KeyRestorer;
 use crate::session::act::{ConfirmMode, confirm_and_execute, make_plan, non_empty_parameters, show_plan};
 use crate::session::act_options::{ActOptions, Parameters};
-use crate::session::backups::reader::{report_file, require_v3_data, resolve_file_path, unusable_file_error};
+use crate::session::backups::reader::{report_backup_file, require_v3_data, resolve_file_path, unusable_file_error};
 use crate::session::backups::revision;
 use crate::session::backups::selection::{SelectionArgs, key_parser};
 use crate::session::backups::{self, history_snapshot};
@@ -103,13 +103,13 @@ pub async fn run(context: &Context, args: &RestoreKeysArgs) -> Result<Exit, Fail
             if let Some(file) = &source
                 && is_path(&name)
             {
-                report_file(ui, &file.manifest);
+                report_backup_file(ui, &file.manifest);
             }
             (source, "restore-keys", parameters(&name, args, take_backup))
         }
     };
 
-    context.ensure_key(&settings, &transport, source.as_ref()).await?;
+    context.ensure_key_for_backup(&settings, &transport, source.as_ref()).await?;
     ui.status(Some("Comparing the cluster with the backup"));
     let plan = make_plan(context, &args.act, &settings, &transport, runbook, &parameters).await?;
     ui.status(None);
@@ -149,7 +149,7 @@ fn backup(
     name: &str,
     args: &RestoreKeysArgs,
 ) -> Result<(String, Option<StoredBackup>), Failure> {
-    let backup_list = backups::backup_list_of(cluster)?;
+    let backup_list = backups::read_backup_list(cluster)?;
     let found = match resolve_file_path(&backup_list, name) {
         Some(path) => {
             let path = std::path::absolute(&path).map_or(path, |absolute| absolute.display().to_string());
@@ -159,7 +159,7 @@ fn backup(
     };
     found.as_ref().map_or(Ok(()), require_v3_data)?;
     if let Some((backup, wanted)) = found.as_ref().zip(args.revision) {
-        revision::check(&backup_list, backup, wanted, "--from")?;
+        revision::check_available(&backup_list, backup, wanted, "--from")?;
     }
     Ok((found.as_ref().map_or(name, |backup| &backup.manifest.name).to_owned(), found))
 }
@@ -168,7 +168,7 @@ fn check_selection(cluster: &ClusterConfig, args: &RestoreKeysArgs) -> Result<()
     if args.change.is_some() || args.key.is_some() || args.keys.prefix.is_some() || args.keys.namespace.is_some() {
         return Ok(());
     }
-    let backup_list = backups::backup_list_of(cluster)?;
+    let backup_list = backups::read_backup_list(cluster)?;
     let hint = match &args.from {
         None => "list the recent deletions: etcdops history".to_owned(),
         Some(name) if backup_list.find(name).is_some() || resolve_file_path(&backup_list, name).is_some() => {

@@ -95,7 +95,7 @@ async fn list(context: &Context) -> Result<Exit, Failure> {
         rows.iter().map(|row| if runs::may_be_outdated(row) { load(row) } else { None }).collect();
     let connections = runs::Connections::for_runs(context, open.iter().flatten()).await;
     let rows = rows.into_iter().zip(&open).map(async |(row, stored)| match stored {
-        Some(stored) => connections.row(stored).await,
+        Some(stored) => connections.build_row(stored).await,
         None => row,
     });
     let (mut rows, known): (Vec<RunRow>, _) = tokio::join!(join_all(rows), runs::load_selected_cluster_runs(context));

@@ -14,9 +14,9 @@ use super::closing::InventoryUpdate;
 use super::confirm::no_terminal_error;
 use super::hooks::check_hook_keys;
 use super::inventory_change::UpdateMode;
-use super::manual::{inspect_overridden_services, manual_commands};
-use super::refusal::{check_names, failure_from_refusals};
-use super::remembered::last_known;
+use super::manual::{inspect_overridden_services, list_manual_commands};
+use super::refusal::{check_dead_and_accept_flags, failure_from_refusals};
+use super::remembered::read_last_known_state;
 use super::runs::LockPolicy;
 use super::secrets::PlanOrigin;
 use super::settings::Settings;
@@ -216,7 +216,7 @@ pub(crate) async fn make_plan(
     };
 
     let run = RunId::new(context.now());
-    let remembered = last_known(&settings.cluster.name);
+    let remembered = read_last_known_state(&settings.cluster.name);
     let mut cluster = settings.cluster.clone();
     if context.global.no_hooks {
         cluster.hooks.clear();
@@ -234,9 +234,9 @@ pub(crate) async fn make_plan(
         is_urgent: is_urgent(context, runbook),
     };
 
-    check_names(options, &settings.cluster)?;
+    check_dead_and_accept_flags(options, &settings.cluster)?;
     if defaults_to_newest_backup(&document, parameters) {
-        super::other_stores::refuse_if_newer(context, settings).await?;
+        super::other_stores::refuse_if_newer_backup_exists(context, settings).await?;
     }
 
     let refresh = Box::pin(catch_up::refresh_state(context, settings, &options.dead, transport));
@@ -245,7 +245,8 @@ pub(crate) async fn make_plan(
 
     let placement = refreshed.placement.clone();
     let replan = async || {
-        let remembered = &LastKnownState { placement: placement.clone(), ..last_known(&settings.cluster.name) };
+        let remembered =
+            &LastKnownState { placement: placement.clone(), ..read_last_known_state(&settings.cluster.name) };
         prepare_plan(&Request { remembered, ..request }, transport).await
     };
     if refreshed.is_changed() {
@@ -344,7 +345,7 @@ pub(crate) async fn show_plan(
     if options.manual {
         let services = inspect_overridden_services(plan, transport).await;
         let commands = |step: &PlannedStep, call: &PlannedCall| {
-            let lines = manual_commands(plan, step, call, &services);
+            let lines = list_manual_commands(plan, step, call, &services);
             // A script must be printed as it would run.
             if call.effects().opaque.is_some() {
                 lines

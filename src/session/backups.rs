@@ -14,13 +14,17 @@ use crate::session::{Exit, Failure};
 use crate::ui::Ui;
 
 /// All backups in the backup store of a cluster; none if it has no backup store.
-pub(crate) fn backup_list_of(cluster: &ClusterConfig) -> Result<BackupList, Failure> {
+pub(crate) fn read_backup_list(cluster: &ClusterConfig) -> Result<BackupList, Failure> {
     let found = cluster.backup_store_dir().map_or_else(|| Ok(BackupList::default()), |dir| list(&dir));
     found.map_err(|error| Failure::from_error(Exit::Refused, &error))
 }
 
 /// The backup with this name, or with this unique prefix.
-pub(crate) fn find<'s>(cluster: &str, backup_list: &'s BackupList, name: &str) -> Result<&'s StoredBackup, Failure> {
+pub(crate) fn find_named_backup<'s>(
+    cluster: &str,
+    backup_list: &'s BackupList,
+    name: &str,
+) -> Result<&'s StoredBackup, Failure> {
     let mut prefixed = backup_list.backups.iter().filter(|backup| backup.manifest.name.starts_with(name));
     // An empty name may come from a command substitution that has failed.
     let unique_match = prefixed.next().filter(|_| !name.is_empty() && prefixed.next().is_none());
@@ -41,14 +45,14 @@ pub(crate) fn unknown_backup_error(cluster: &str, name: &str) -> Failure {
 }
 
 /// The named backup, or the newest if none is named.
-pub(crate) fn newest_or_named<'s>(
+pub(crate) fn select_backup<'s>(
     ui: &Ui,
     cluster: &str,
     backup_list: &'s BackupList,
     name: Option<&str>,
 ) -> Result<&'s StoredBackup, Failure> {
     let backup = match name {
-        Some(name) => find(cluster, backup_list, name)?,
+        Some(name) => find_named_backup(cluster, backup_list, name)?,
         None => backup_list.last_taken().or(backup_list.backups.first()).ok_or_else(|| no_backups_error(cluster))?,
     };
     if let Some(warning) = backup.manifest.describe_suspicion() {

@@ -8,7 +8,7 @@ use crate::op::{
 use crate::transport::Transport;
 
 /// Builds a host call that is not detached, so it stops when this process exits.
-pub(crate) fn host_call(host: &str, op: impl Into<HostOp>, timeout: Span) -> Call {
+pub(crate) fn build_host_call(host: &str, op: impl Into<HostOp>, timeout: Span) -> Call {
     let to = CallTarget::Host { host: host.to_owned(), op: op.into(), tag: None };
     Call { to, timeout }
 }

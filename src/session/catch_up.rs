@@ -2,7 +2,7 @@
 //! for a loss, and would not know that the members' data differs.
 
 use super::act_options::ActOptions;
-use super::remembered::{self, RecordUpdate, last_known, last_record};
+use super::remembered::{self, RecordUpdate, read_last_known_state, read_last_record};
 use super::settings::Settings;
 use super::slow_members::wait_for_slow_members;
 use super::{Context, Failure, misplaced, runs};
@@ -49,7 +49,7 @@ pub(super) async fn refresh_state(
 
     let observed = &evidence.observed;
     let current = evidence.current_state(cluster, context.now());
-    let is_outdated = last_record(&cluster.name)
+    let is_outdated = read_last_record(&cluster.name)
         .is_some_and(|before| !observed.is_identified() || !current.unresolved_losses(&before).is_empty());
     let is_unclear = !observed.quorum_verified || !list_serving_spare_hosts(cluster, observed).is_empty();
 
@@ -59,13 +59,13 @@ pub(super) async fn refresh_state(
         let runs = runs::load_known_runs(context, cluster, observed, dead, transport).await;
         is_changed = remembered::apply_known_runs(context, settings, &current, &runs) == RecordUpdate::Replaced;
         placement = runs.placement();
-        let footprint = Footprint { cluster, known: &last_known(&cluster.name) };
+        let footprint = Footprint { cluster, known: &read_last_known_state(&cluster.name) };
         let has_new_hosts =
             cluster.hosts.iter().any(|host| placement.joined.contains(&host.name) && !footprint.has_host(host));
         is_changed |= has_new_hosts || !placement.retired.is_empty();
     }
 
-    if is_changed && let Some(record) = last_record(&cluster.name) {
+    if is_changed && let Some(record) = read_last_record(&cluster.name) {
         evidence.apply_record(&record, cluster, context.now());
     }
 

@@ -16,7 +16,7 @@ use crate::op::{self, BackupStoreOp, BackupStoreResponse, CallError, NoProgress,
 use crate::procedures::maintenance::old_data_dirs::{
     CleanupDecision, Covers, ask, decide, find_put_back, is_for_put_back, list_moves, move_kept_data,
 };
-use crate::session::calls::{call_backup_store, call_backup_store_with_progress, fetch_backup_list, host_call};
+use crate::session::calls::{build_host_call, call_backup_store, call_backup_store_with_progress, fetch_backup_list};
 use crate::session::confirm::confirm;
 use crate::session::settings::Settings;
 use crate::session::{Context, Exit, Failure, misplaced};
@@ -290,7 +290,7 @@ impl Cleanup<'_> {
             paths_by_host.entry(&decision.host).or_default().push(decision.data_dir.path.clone());
         }
         let removals = paths_by_host.into_iter().map(async |(host, paths)| {
-            let call = host_call(host, op::RemoveOldDataDirs { paths }, DELETE_TIMEOUT);
+            let call = build_host_call(host, op::RemoveOldDataDirs { paths }, DELETE_TIMEOUT);
             self.transport.perform(&call, &NoProgress).await
         });
 

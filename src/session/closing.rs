@@ -169,7 +169,7 @@ async fn find_hidden_risk(
     transport: &dyn Transport,
 ) -> Option<String> {
     let current = CurrentState { cluster: &plan.cluster, observed, keys: None, now: context.now() };
-    let before = super::remembered::last_record(&plan.cluster.name)
+    let before = super::remembered::read_last_record(&plan.cluster.name)
         .filter(|before| !current.unresolved_losses(before).is_empty());
     let runs = before.as_ref().map(|_| LocalRuns::read(context).for_cluster(&plan.cluster));
     let intended = IntendedLosses::new(settings);

@@ -50,7 +50,7 @@ impl Context {
         let transport = if self.global.no_ssh {
             RealTransport::new(&settings.cluster, self.load_credentials(settings).await?, None)
         } else {
-            let Secrets { credentials, logins } = self.secrets(settings).await?;
+            let Secrets { credentials, logins } = self.load_secrets(settings).await?;
             RealTransport::of_cluster(&settings.cluster, credentials, &logins)
         };
         let transport =
@@ -65,7 +65,7 @@ impl Context {
         RealTransport::of_cluster(cluster, None, &self.logins).map_err(|error| tls_failure(&error))
     }
 
-    pub(crate) async fn secrets(&self, settings: &Settings) -> Result<Secrets, Failure> {
+    pub(crate) async fn load_secrets(&self, settings: &Settings) -> Result<Secrets, Failure> {
         let credentials = self.load_credentials(settings).await?;
         self.ask_sudo_password(Some(&settings.cluster.name)).await?;
         Ok(Secrets { credentials, logins: self.logins.clone() })

@@ -32,7 +32,7 @@ pub(crate) fn replace_advice(runs: &KnownRuns, now: Timestamp, health: &mut Heal
 }
 
 /// The cluster's recent runs, newest first. Reads at most `limit` records.
-pub(crate) fn recent_runs(context: &Context, cluster: &str, limit: usize) -> impl Iterator<Item = StoredRun> {
+pub(crate) fn list_recent_runs(context: &Context, cluster: &str, limit: usize) -> impl Iterator<Item = StoredRun> {
     let store = context.runs();
     let runs = store.list().unwrap_or_default().into_iter().take(limit);
     runs.filter_map(move |run| store.load(&run).ok()).filter(move |run| {

@@ -9,7 +9,7 @@ use futures_util::stream::{self, Stream};
 use serde_json::{Value, json};
 use tokio::sync::{Semaphore, oneshot};
 
-use super::settings::{GlobalOptions, LoadedInventory, control_plane, load};
+use super::settings::{GlobalOptions, LoadedInventory, control_plane, load_inventory};
 use super::{Context, Exit, Failure};
 use crate::base::sort::StableSort;
 use crate::cluster::inventory::Inventory;
@@ -73,13 +73,13 @@ impl<'a> Fleet<'a> {
                 .hint("remove --cluster, --endpoints and --discovery-srv"));
         }
         let process_env = context.process_env();
-        let loaded = load(global, &process_env)?;
+        let loaded = load_inventory(global, &process_env)?;
         let mut names: Vec<String> = loaded.inventory.names().into_iter().map(str::to_owned).collect();
         if names.len() > 1 {
             names.retain(|name| name != PLAYGROUND);
         } else if names.is_empty() {
             process_env
-                .control_plane()?
+                .find_control_plane()?
                 .ok_or_else(|| Failure::usage("no cluster is configured").hint("etcdops init"))?;
             names.push(control_plane::NAME.to_owned());
         }

@@ -4,7 +4,7 @@ use crate::base::suggest::closest_host;
 use crate::cluster::host::{ClusterConfig, Host};
 use crate::cluster::member::Member;
 use crate::session::Failure;
-use crate::session::remembered::last_record;
+use crate::session::remembered::read_last_record;
 use crate::session::settings::Settings;
 
 /// Returns the named hosts, or all hosts if none is named.
@@ -14,7 +14,7 @@ pub(crate) fn select_hosts(settings: &Settings, named: &[String]) -> Result<Vec<
         return Err(Failure::usage("the inventory has no hosts for this cluster").hint("etcdops config show"));
     }
 
-    let members = last_record(&cluster.name).map(|record| record.members).unwrap_or_default();
+    let members = read_last_record(&cluster.name).map(|record| record.members).unwrap_or_default();
     let named: Vec<String> = named.iter().map(|name| resolve_host_name(cluster, &members, name).to_owned()).collect();
 
     let known: Vec<&str> = cluster.hosts.iter().map(|host| host.name.as_str()).collect();

@@ -29,7 +29,7 @@ pub(super) async fn inspect_overridden_services(plan: &Plan, transport: &dyn Tra
 }
 
 /// The commands to type for a call.
-pub(crate) fn manual_commands(
+pub(crate) fn list_manual_commands(
     plan: &Plan,
     step: &PlannedStep,
     call: &PlannedCall,

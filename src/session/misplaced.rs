@@ -3,7 +3,7 @@
 
 use super::act_options::ActOptions;
 use super::manual::ServiceStates;
-use super::remembered::last_known;
+use super::remembered::read_last_known_state;
 use super::settings::Settings;
 use super::{Context, Failure};
 use crate::base::humanize::and_list;
@@ -61,7 +61,7 @@ pub(crate) fn refuse_other_cluster(
 ) -> Result<(), Failure> {
     let cluster = &settings.cluster;
     if options.accept.iter().any(|name| name == IDENTITY)
-        || !placement.is_unconfirmed(cluster, observed, last_known(&cluster.name).cluster_id)
+        || !placement.is_unconfirmed(cluster, observed, read_last_known_state(&cluster.name).cluster_id)
     {
         return Ok(());
     }
@@ -141,7 +141,7 @@ pub(crate) async fn find_unknown_services(
 }
 
 /// Fails if any service is unknown. `goal` follows "cannot" in the error, as in `read the log`.
-pub(crate) fn require_known(goal: &str, unknown: &[UnknownService]) -> Result<(), Failure> {
+pub(crate) fn require_known_services(goal: &str, unknown: &[UnknownService]) -> Result<(), Failure> {
     if unknown.is_empty() {
         return Ok(());
     }

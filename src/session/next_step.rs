@@ -36,7 +36,7 @@ struct RefusedCommand {
 }
 
 /// The failure with a hint that starts with its next step.
-pub(crate) async fn advise(context: &Context, failure: Failure) -> Failure {
+pub(crate) async fn add_to_failure(context: &Context, failure: Failure) -> Failure {
     let has_next_step = !failure.is_paused && !matches!(failure.exit, Exit::Usage | Exit::Declined | Exit::Bug);
     let Some(hint) = failure.hint.as_ref().filter(|_| has_next_step) else { return failure };
 

@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use super::remembered::last_known;
+use super::remembered::read_last_known_state;
 use super::settings::{ProcessEnv, Settings, load_other_inventories};
 use super::{Context, Failure};
 use crate::base::clock::rfc3339;
@@ -149,7 +149,7 @@ async fn find_hidden_backup(context: &Context, settings: &Settings) -> Option<Hi
     }
 
     let own = list_backups(cluster).await.backup_list;
-    let known = last_known(&cluster.name);
+    let known = read_last_known_state(&cluster.name);
     let newer = listed.into_iter().filter_map(|(other, backup_list)| {
         let theirs = KnownBackups { cluster: &other.cluster, backup_list: &backup_list };
         let backup = find_newer(KnownBackups { cluster, backup_list: &own }, theirs, &known, context.now())?.clone();
@@ -184,7 +184,7 @@ impl HiddenBackup {
 }
 
 /// For commands that only read the newest backup, or that let the operator choose.
-pub(crate) async fn warn_of_newer(context: &Context, settings: &Settings) {
+pub(crate) async fn warn_of_newer_backup(context: &Context, settings: &Settings) {
     if let Some(hidden) = Box::pin(find_hidden_backup(context, settings)).await {
         context.ui.warn(&hidden.describe());
         context.ui.hint(&hidden.suggest_use());
@@ -192,7 +192,7 @@ pub(crate) async fn warn_of_newer(context: &Context, settings: &Settings) {
 }
 
 /// For commands that restore a backup which the operator has not named.
-pub(crate) async fn refuse_if_newer(context: &Context, settings: &Settings) -> Result<(), Failure> {
+pub(crate) async fn refuse_if_newer_backup_exists(context: &Context, settings: &Settings) -> Result<(), Failure> {
     let Some(hidden) = Box::pin(find_hidden_backup(context, settings)).await else { return Ok(()) };
     Err(Failure::refused(format!("cannot select a backup: {}", hidden.describe()))
         .cause("nothing was changed")

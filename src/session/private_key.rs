@@ -28,7 +28,7 @@ const MAX_ATTEMPTS: usize = 3;
 impl Context {
     /// Prompts for a key if the backup cannot be decrypted. Does nothing without a terminal, because planning then
     /// reports the missing key.
-    pub(crate) async fn ensure_key(
+    pub(crate) async fn ensure_key_for_backup(
         &self,
         settings: &Settings,
         transport: &RealTransport,
@@ -63,7 +63,7 @@ impl Context {
         let dir = settings.cluster.backup_store_dir().filter(|_| !names.is_empty());
         let found = dir.and_then(|dir| list(&dir).ok()).unwrap_or_default();
         for name in names {
-            self.ensure_key(settings, transport, found.find(name)).await?;
+            self.ensure_key_for_backup(settings, transport, found.find(name)).await?;
         }
         Ok(())
     }

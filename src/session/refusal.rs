@@ -10,7 +10,7 @@ use crate::engine::runbook::embedded::is_built_in;
 use crate::procedures::recovery::checks::dead;
 
 /// Refuses values of `--dead` and `--accept` that name no host or check.
-pub(crate) fn check_names(options: &ActOptions, cluster: &ClusterConfig) -> Result<(), Failure> {
+pub(crate) fn check_dead_and_accept_flags(options: &ActOptions, cluster: &ClusterConfig) -> Result<(), Failure> {
     check_hosts("--dead", &options.dead, cluster)?;
     let checks: Vec<&str> = list_acceptable_checks().map(|(name, _)| name).collect();
     if let Some(unknown) = options.accept.iter().find(|name| !checks.contains(&name.as_str())) {
@@ -154,8 +154,12 @@ mod tests {
     #[test]
     fn an_unknown_guard_is_a_usage_error() {
         let cluster = ClusterEntry::empty("c").config;
-        let accepting =
-            |name: &str| check_names(&ActOptions { accept: vec![name.to_owned()], ..ActOptions::default() }, &cluster);
+        let accepting = |name: &str| {
+            check_dead_and_accept_flags(
+                &ActOptions { accept: vec![name.to_owned()], ..ActOptions::default() },
+                &cluster,
+            )
+        };
         assert_eq!(accepting("quorum"), Ok(()));
         let failure = accepting("qourum").unwrap_err();
         assert_eq!(failure.exit, Exit::Usage);

@@ -26,7 +26,7 @@ pub(crate) fn save_observed(context: &Context, settings: &Settings, observed: &O
     }
     let current = CurrentState { cluster: &settings.cluster, observed, keys: None, now: context.now() };
     let has_losses =
-        last_record(&settings.cluster.name).is_some_and(|before| !current.unresolved_losses(&before).is_empty());
+        read_last_record(&settings.cluster.name).is_some_and(|before| !current.unresolved_losses(&before).is_empty());
     let runs = if has_losses { LocalRuns::read(context).for_cluster(&settings.cluster) } else { KnownRuns::default() };
     let _ = save_and_find_losses(context, settings, &current, &runs);
 }
@@ -38,7 +38,7 @@ pub(crate) fn save_and_find_losses(
     current: &CurrentState<'_>,
     runs: &KnownRuns,
 ) -> Option<LastKnown> {
-    let before = last_record(&settings.cluster.name);
+    let before = read_last_record(&settings.cluster.name);
     let record = compute_record(settings, before.as_ref(), current, runs)?;
     if !runs.placement().has_replaced(current.observed) {
         save_if_changed(context, before.as_ref(), &record);
@@ -69,7 +69,7 @@ pub(crate) fn apply_known_runs(
     current: &CurrentState<'_>,
     runs: &KnownRuns,
 ) -> RecordUpdate {
-    let Some(before) = last_record(&settings.cluster.name) else { return RecordUpdate::Unchanged };
+    let Some(before) = read_last_record(&settings.cluster.name) else { return RecordUpdate::Unchanged };
 
     let record = if current.observed.is_identified() {
         let is_explained =
@@ -95,7 +95,7 @@ pub(crate) fn save_if_changed(context: &Context, before: Option<&LastKnown>, rec
     let mut record = record.clone();
     // Another command may have found a difference since `before` was read.
     if before.is_some_and(|before| before.hashes == record.hashes)
-        && let Some(stored) = last_record(&record.cluster)
+        && let Some(stored) = read_last_record(&record.cluster)
     {
         record.hashes = stored.hashes;
     }
@@ -113,7 +113,7 @@ pub(super) async fn save_after_run(context: &Context, plan: &Plan, observed: &Ob
 
     let restored = if rewrites_history { record_restore(context, plan, observed) } else { None };
     let current = CurrentState { cluster, observed, keys: None, now: context.now() };
-    let before = last_record(&cluster.name);
+    let before = read_last_record(&cluster.name);
     let record =
         LocalRuns::read(context).for_cluster(cluster).updated_record(before.as_ref(), &current, &|_, _, _| false);
     let Some(mut record) = record else { return };
@@ -150,18 +150,18 @@ fn write_record(context: &Context, record: &LastKnown) {
 }
 
 /// The last known state of the cluster on this machine.
-pub(crate) fn last_record(cluster: &str) -> Option<LastKnown> {
+pub(crate) fn read_last_record(cluster: &str) -> Option<LastKnown> {
     LastKnown::read(&dirs::records(), cluster)
 }
 
 /// The last known state of the cluster, as plans use it.
-pub(crate) fn last_known(cluster: &str) -> LastKnownState {
-    last_record(cluster).map(|record| record.to_remembered()).unwrap_or_default()
+pub(crate) fn read_last_known_state(cluster: &str) -> LastKnownState {
+    read_last_record(cluster).map(|record| record.to_remembered()).unwrap_or_default()
 }
 
 /// The IDs under which the backups of this cluster were taken.
-pub(crate) fn lineage(store: &BackupList, cluster: &ClusterConfig) -> Lineage {
-    Lineage::of(store, cluster, &last_known(&cluster.name))
+pub(crate) fn load_lineage(store: &BackupList, cluster: &ClusterConfig) -> Lineage {
+    Lineage::of(store, cluster, &read_last_known_state(&cluster.name))
 }
 
 /// Forgets a deleted cluster: the next one of this name must not be compared with it.

@@ -34,10 +34,10 @@ pub use advice::advise_after_run;
 pub(crate) use publish::{copy_to_hosts, share_settled_hosts};
 pub(crate) use refresh::{Connections, fetch_latest_record, may_be_outdated};
 #[cfg(test)]
-pub(crate) use unfinished::locking_commands;
+pub(crate) use unfinished::list_locking_commands;
 pub(crate) use unfinished::{
-    LockPolicy, check_lock, find_marked_runs, hint_for_run, prioritize_unfinished_runs, refuse_if_unfinished,
-    report_stopped_run, stopped_run_note,
+    LockPolicy, check_lock, find_marked_runs, find_stopped_run_note, prioritize_unfinished_runs, refuse_if_unfinished,
+    report_stopped_run, suggest_commands_for_run,
 };
 
 /// The time limit of each host.

@@ -178,7 +178,7 @@ mod team_runbooks;
 
 use choose::SelectedCluster;
 pub(crate) use choose::load_other_inventories;
-pub use choose::{LoadedInventory, load};
+pub use choose::{LoadedInventory, load_inventory};
 pub use credentials::PasswordSource;
 use discovery::EndpointUse;
 pub use hooks::find_hooks;
@@ -236,7 +236,7 @@ struct Inputs<'a> {
 
 /// Assembles the settings of a command that works on this machine, and prints nothing.
 pub async fn resolve(global: &GlobalOptions, process_env: &ProcessEnv) -> Result<Settings, Failure> {
-    merge_settings(EndpointUse::Local, global, process_env, &load(global, process_env)?).await
+    merge_settings(EndpointUse::Local, global, process_env, &load_inventory(global, process_env)?).await
 }
 
 /// Assembles the settings of a command that connects to the cluster, from an inventory that is already loaded.
@@ -335,19 +335,19 @@ impl Context {
             return Ok(settings);
         }
 
-        let loaded = load(&self.global, &process_env)?;
+        let loaded = load_inventory(&self.global, &process_env)?;
         let settings = merge_settings(endpoint_use, &self.global, &process_env, &loaded).await?;
         self.ui.select_cluster(&settings.cluster);
         if let Some(warning) = loaded.describe_invalid_entries() {
             self.ui.warn(&warning);
         }
-        self.show_remarks(&settings);
+        self.show_notes_and_warnings(&settings);
         super::other_stores::warn_of_hidden_inventory(self, &settings);
         Ok(settings)
     }
 
     /// Prints the notes and the warnings of the settings.
-    pub(crate) fn show_remarks(&self, settings: &Settings) {
+    pub(crate) fn show_notes_and_warnings(&self, settings: &Settings) {
         for note in &settings.notes {
             self.ui.info(note);
         }
@@ -379,13 +379,13 @@ impl Context {
     /// credentials and the backup store come from this machine's current inventory.
     pub async fn settings_for_run(&self, cluster: &ClusterConfig) -> Result<Settings, Failure> {
         let process_env = self.process_env();
-        let loaded = load(&self.global, &process_env)?;
+        let loaded = load_inventory(&self.global, &process_env)?;
 
         let mut global = self.global.clone();
         if global.cluster.is_none() && global.endpoints.is_empty() && global.discovery_srv.is_none() {
             let is_this_node = || {
                 let has_name = loaded.file.is_none() && cluster.name == control_plane::NAME;
-                has_name && matches!(process_env.control_plane(), Ok(Some(_)))
+                has_name && matches!(process_env.find_control_plane(), Ok(Some(_)))
             };
             if loaded.inventory.names().contains(&cluster.name.as_str()) || is_this_node() {
                 global.cluster = Some(cluster.name.clone());

@@ -43,7 +43,7 @@ pub(crate) fn can_take_over(run: &KnownRun) -> bool {
 }
 
 /// The recoveries that have changed something, and are neither done nor abandoned.
-pub(crate) fn list_unfinished(runs: &KnownRuns) -> impl Iterator<Item = &KnownRun> {
+pub(crate) fn list_unfinished_recoveries(runs: &KnownRuns) -> impl Iterator<Item = &KnownRun> {
     runs.unfinished()
         .filter(|run| run.summary.is_recovery() && run.summary.progress.changes_began && can_take_over(run))
 }
@@ -89,7 +89,7 @@ impl Takeover {
         let runs = LocalRuns::read(context).for_cluster(cluster).with_leftovers(cluster, &Observed::default(), &left);
 
         let marked = leftovers::markers(&left).into_iter().filter_map(|(marker, _)| runs.find(&marker.run));
-        let candidates = marked.filter(|run| can_take_over(run)).chain(list_unfinished(&runs));
+        let candidates = marked.filter(|run| can_take_over(run)).chain(list_unfinished_recoveries(&runs));
         let candidates_by_id = candidates.map(|run| (&run.summary.run, run)).collect_map();
 
         let mut found = Vec::new();

@@ -3,21 +3,21 @@
 use super::{AddBackupArgs, BackupCommands, NOTHING_ADDED};
 use crate::op::backup_store::Add;
 use crate::op::{BackupStoreOp, BackupStoreResponse};
-use crate::session::backups::import::{import_hint, name_after_file};
+use crate::session::backups::import::{derive_backup_name, suggest_import_fix};
 use crate::session::{Exit, Failure};
 use crate::ui::backups_view;
 
 impl BackupCommands<'_> {
     pub(super) async fn add(&self, args: &AddBackupArgs) -> Result<Exit, Failure> {
         let add = Add {
-            name: args.name.clone().unwrap_or_else(|| name_after_file(&args.file)),
+            name: args.name.clone().unwrap_or_else(|| derive_backup_name(&args.file)),
             from: args.file.display().to_string(),
             wal_dir: args.wal_dir.as_ref().map(|dir| dir.display().to_string()),
             v2_backup: args.v2_backup,
             ..Add::default()
         };
         let added = self.perform(BackupStoreOp::Add(add)).await.map_err(|error| {
-            let hint = import_hint(&args.file, &error, "etcdops backups add");
+            let hint = suggest_import_fix(&args.file, &error, "etcdops backups add");
             Failure::from_error(Exit::Refused, &error).hint(hint.unwrap_or_else(|| NOTHING_ADDED.to_owned()))
         })?;
 

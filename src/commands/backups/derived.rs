@@ -9,7 +9,7 @@ use crate::etcd_files::packing::suggest_unpack_command;
 use crate::op::backup_store::{DamagedData, Salvage};
 use crate::op::{BackupStoreOp, BackupStoreResponse};
 use crate::procedures::backup::store::is_path;
-use crate::session::backups::import::name_after_file;
+use crate::session::backups::import::derive_backup_name;
 use crate::session::backups::reader::BackupReader;
 use crate::session::{Exit, Failure};
 use crate::ui::backups_view;
@@ -17,7 +17,7 @@ use crate::ui::backups_view;
 impl BackupCommands<'_> {
     pub(super) async fn extract(&self, from: &str, name: Option<&str>) -> Result<Exit, Failure> {
         let from = BackupReader::for_cluster(self.context, self.settings.clone())?.find(Some(from))?.manifest;
-        let stem = if is_path(&from.name) { name_after_file(Path::new(&from.name)) } else { from.name.clone() };
+        let stem = if is_path(&from.name) { derive_backup_name(Path::new(&from.name)) } else { from.name.clone() };
         let name = name.map_or_else(|| sanitize_file_name(&format!("{stem}-db")), str::to_owned);
 
         let op = BackupStoreOp::Extract { from: from.name.clone(), name };
@@ -31,7 +31,7 @@ impl BackupCommands<'_> {
 
     pub(super) async fn salvage(&self, path: &Path, log: Option<&Path>, name: Option<&str>) -> Result<Exit, Failure> {
         let name =
-            name.map_or_else(|| sanitize_file_name(&format!("{}-salvaged", name_after_file(path))), str::to_owned);
+            name.map_or_else(|| sanitize_file_name(&format!("{}-salvaged", derive_backup_name(path))), str::to_owned);
         let store = if path.exists() { None } else { self.list_backups().await.ok() };
         let stored = store.as_ref().and_then(|store| store.find(path.to_str()?));
         let data = stored.map_or_else(|| path.display().to_string(), |backup| backup.path.clone());

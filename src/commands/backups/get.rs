@@ -55,7 +55,7 @@ struct Entry<'b> {
 pub(super) async fn run(context: &Context, args: &GetArgs) -> Result<Exit, Failure> {
     check_namespace(&args.key, args.namespace.as_deref())?;
     let reader = BackupReader::new(context, &[args.from.as_deref()]).await?;
-    let kept = reader.find_at(args.from.as_deref(), args.revision, "--from")?;
+    let kept = reader.find_at_revision(args.from.as_deref(), args.revision, "--from")?;
     let backup = kept.manifest.name.as_str();
     let ui = &context.ui;
     let source = reader.open(&kept, args.revision)?;

@@ -55,7 +55,7 @@ pub(super) async fn list(
     selection: &SelectionArgs,
 ) -> Result<Exit, Failure> {
     let reader = BackupReader::new(context, &[name]).await?;
-    let backup = reader.find_at(name, revision, "backup")?;
+    let backup = reader.find_at_revision(name, revision, "backup")?;
     let name = backup.manifest.name.as_str();
     let ui = &context.ui;
     let source = reader.open(&backup, revision)?;
@@ -91,7 +91,7 @@ pub(super) async fn diff(
     selection: &SelectionArgs,
 ) -> Result<Exit, Failure> {
     let reader = BackupReader::new(context, &names.map(Some)).await?;
-    let old = &reader.find_at(Some(names[0]), revision, "backup")?;
+    let old = &reader.find_at_revision(Some(names[0]), revision, "backup")?;
     let new = &reader.find(Some(names[1]))?;
 
     let ui = &context.ui;

@@ -128,7 +128,7 @@ impl BackupCommands<'_> {
             return Err(self.no_places());
         }
         if name.is_none() {
-            other_stores::warn_of_newer(self.context, &self.settings).await;
+            other_stores::warn_of_newer_backup(self.context, &self.settings).await;
         }
 
         let copies = self.copies().await?;

@@ -8,9 +8,9 @@ use crate::base::hint::etcdops;
 use crate::etcd_files::StoredBackup;
 use crate::op::{CallError, Fault, THIS_MACHINE};
 use crate::procedures::backup::store::is_path;
-use crate::session::backups::import::import_hint;
+use crate::session::backups::import::suggest_import_fix;
 use crate::session::backups::reader::{BackupReader, resolve_file_path, unusable_file_error};
-use crate::session::backups::{backup_list_of, no_backups_error};
+use crate::session::backups::{no_backups_error, read_backup_list};
 use crate::session::{Context, Exit, Failure, signals};
 use crate::ui::{backups_view, text};
 
@@ -70,7 +70,7 @@ pub(super) async fn run(context: &Context, names: &[String], all: bool, boot: bo
 fn report(reader: &BackupReader<'_>, results: &[Verified]) -> Result<Exit, Failure> {
     let ui = &reader.context.ui;
     let settings = reader.settings.as_ref().filter(|_| results.iter().any(|(name, _)| !is_path(name)));
-    let after = settings.map(|settings| backup_list_of(&settings.cluster)).transpose()?.unwrap_or_default();
+    let after = settings.map(|settings| read_backup_list(&settings.cluster)).transpose()?.unwrap_or_default();
 
     if ui.is_json() {
         let checked = results.iter().filter_map(|(name, ended)| ended.as_ref().ok().or_else(|| after.find(name)));
@@ -102,7 +102,7 @@ fn report(reader: &BackupReader<'_>, results: &[Verified]) -> Result<Exit, Failu
         count => format!("{} failed verification", text::count(count, "backup")),
     };
     let hint = match (is_path(name), damaged.is_empty()) {
-        (true, _) => import_hint(Path::new(name), error, "etcdops backups verify")
+        (true, _) => suggest_import_fix(Path::new(name), error, "etcdops backups verify")
             .unwrap_or_else(|| format!("check the file, then run: {}", etcdops("backups verify").arg(name))),
         (false, true) => "no corruption was found. Fix the error above, then run: etcdops backups verify".to_owned(),
         (false, false) => "take a new backup: etcdops backup".to_owned(),

@@ -32,7 +32,7 @@ pub(super) async fn load_or_create(context: &Context, args: &CreateClusterArgs) 
     let directory = dirs::config();
     let mut draft = draft_inventory(args, &directory)?;
     let settings = resolve_draft(context, &draft).await?;
-    let secrets = context.secrets(&settings).await?;
+    let secrets = context.load_secrets(&settings).await?;
     Box::pin(inspect_hosts(context, &mut draft, &secrets, &args.hosts)).await?;
 
     let file = directory.join("etcdops.yaml");

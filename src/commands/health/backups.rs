@@ -13,7 +13,7 @@ use crate::findings::problem::{Code, Problem, warning};
 use crate::op::CallError;
 use crate::procedures::backup::{off_site_problems, problems, store};
 use crate::session::Context;
-use crate::session::remembered::last_known;
+use crate::session::remembered::read_last_known_state;
 use crate::session::settings::Settings;
 
 /// The backup store, read in parallel: it may be on a file server that never responds.
@@ -73,7 +73,7 @@ impl BackupStoreReading {
             Ok(Ok((found, sent))) => {
                 let mut problems = Vec::new();
                 if !by_default || found.regular().next().is_some() {
-                    let known = observed.merge_with_last_known(&last_known(&settings.cluster.name));
+                    let known = observed.merge_with_last_known(&read_last_known_state(&settings.cluster.name));
                     let lineage = Lineage::of(&found, &settings.cluster, &known);
                     self.newest =
                         found.newest_for_monitoring(&lineage, context.now()).map(|backup| backup.manifest.taken);

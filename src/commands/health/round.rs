@@ -28,7 +28,7 @@ use crate::procedures::recovery::rehearsal::Rehearsal;
 use crate::procedures::repair::examination::list_serving_hosts;
 use crate::procedures::repair::history::History;
 use crate::session::accepted::IntendedLosses;
-use crate::session::remembered::{self, last_record};
+use crate::session::remembered::{self, read_last_record};
 use crate::session::runs::LocalRuns;
 use crate::session::settings::Settings;
 use crate::session::slow_members::wait_with_message;
@@ -67,7 +67,7 @@ impl Rounds {
 
     /// The notes about runs.
     pub(super) fn run_notes(&self, now: jiff::Timestamp) -> impl Iterator<Item = Note> {
-        notes::recovery_elsewhere(&self.runs, now).into_iter().chain(runs::stopped_run_note(&self.runs))
+        notes::recovery_elsewhere(&self.runs, now).into_iter().chain(runs::find_stopped_run_note(&self.runs))
     }
 }
 
@@ -84,7 +84,7 @@ pub(super) async fn examine(
     let cluster = &settings.cluster;
     rounds.backup_store.query(settings);
 
-    let before = last_record(&cluster.name);
+    let before = read_last_record(&cluster.name);
     let no_record = why_no_record(&cluster.name);
     let own = rounds.own_runs.clone().unwrap_or_else(|| Arc::new(LocalRuns::read(context)));
     // Hosts report their runs during the examination. Pods are not inspected there.
@@ -335,7 +335,7 @@ async fn add_runs(
     }
 
     let marked = runs::find_marked_runs(context, &left, runs, transport).await;
-    health.add(leftovers::problems(&left, &|run| runs::hint_for_run(&marked, run)));
+    health.add(leftovers::problems(&left, &|run| runs::suggest_commands_for_run(&marked, run)));
     unfenced::add(health, runs, &settings.cluster, &evidence.observed, &left);
     health.add(find_repair_stop(settings, &evidence.observed, &left).into_iter().collect());
     failed_starts::replace_advice(runs, context.now(), health);

@@ -112,7 +112,7 @@ impl Screen<'_> {
     }
 
     fn run_in_progress(&self) -> Option<String> {
-        let mut runs = failed_starts::recent_runs(self.context, &self.settings.cluster.name, RECENT_RUNS);
+        let mut runs = failed_starts::list_recent_runs(self.context, &self.settings.cluster.name, RECENT_RUNS);
         let run =
             runs.find(|run| run.plan.locks_hosts() && OtherRun::from_stored(run).progress == RunProgress::Running)?;
         Some(format!("{} ({})", run.plan.title, run.id))

@@ -38,7 +38,7 @@ pub(super) async fn begin(
         ..context.global.clone()
     };
     let settings = resolve_with_inventory(&global, &surroundings, &loaded).await?;
-    let secrets = context.secrets(&settings).await?;
+    let secrets = context.load_secrets(&settings).await?;
 
     let name = context.global.cluster.clone().unwrap_or_else(|| control_plane::NAME.to_owned());
     let cluster = settings.cluster;
@@ -61,7 +61,7 @@ fn meant(context: &Context, args: &InitArgs) -> Result<Option<ClusterEntry>, Fai
     }
     let given = args.from.as_deref().or(context.global.endpoints.first().map(String::as_str));
     let given = given.or(variable("ETCDOPS_ENDPOINTS")).or(variable("ETCDCTL_ENDPOINTS"));
-    let found = surroundings.control_plane();
+    let found = surroundings.find_control_plane();
     match given.and_then(|list| list.split(',').next()) {
         Some(given) => Ok(found.ok().flatten().filter(|entry| is_member(&entry.config, given.trim()))),
         None => found,

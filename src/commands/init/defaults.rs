@@ -15,7 +15,7 @@ pub(super) fn settings_of(context: &Context, draft: &ClusterDraft) -> Result<Set
     let cluster = draft.cluster().map_err(refused)?;
     let environment = context.process_env().environment;
 
-    let variable = environment.first(&["ETCDOPS_PASSWORD", "ETCDCTL_PASSWORD"]);
+    let variable = environment.find_first(&["ETCDOPS_PASSWORD", "ETCDCTL_PASSWORD"]);
     let password = match (&cluster.auth.password_file, variable) {
         _ if cluster.auth.user.is_none() => PasswordSource::NotNeeded,
         (Some(file), _) => PasswordSource::File(file.clone(), Origin::Default),
@@ -27,7 +27,7 @@ pub(super) fn settings_of(context: &Context, draft: &ClusterDraft) -> Result<Set
 
 /// Replaces the secrets from flags with those of the inherited user, if there is one.
 pub(super) async fn inherit_login(context: &Context, draft: &ClusterDraft, given: Secrets) -> Result<Secrets, Failure> {
-    if draft.inherits_login() { context.secrets(&settings_of(context, draft)?).await } else { Ok(given) }
+    if draft.inherits_login() { context.load_secrets(&settings_of(context, draft)?).await } else { Ok(given) }
 }
 
 /// Removes the inherited user if the cluster has authentication disabled. `health` would warn about it.

@@ -47,7 +47,7 @@ pub(super) async fn begin(
         (None, Some(url)) => resolve(vec![url.clone()]).await?,
         (None, None) => resolve(global.endpoints.clone()).await?,
     };
-    let secrets = context.secrets(&settings).await?;
+    let secrets = context.load_secrets(&settings).await?;
 
     let mut seed = None;
     if let Some(host) = host {
@@ -57,7 +57,7 @@ pub(super) async fn begin(
         seed = Some(named);
     }
 
-    context.show_remarks(&settings);
+    context.show_notes_and_warnings(&settings);
     Ok((draft_of(settings.cluster, args, defaults), secrets, seed))
 }
 

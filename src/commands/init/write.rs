@@ -9,7 +9,7 @@ use crate::cluster::inventory::Inventory;
 use crate::cluster::inventory::address::parse_url;
 use crate::procedures::discovery::defaults::Defaults;
 use crate::procedures::discovery::draft::ClusterDraft;
-use crate::session::settings::load;
+use crate::session::settings::load_inventory;
 use crate::session::{Context, Exit, Failure, dirs};
 
 /// The file, and what it has already.
@@ -30,7 +30,9 @@ impl InventoryFile {
         let is_named = named.is_some();
         let file = match named {
             Some(file) => file,
-            None => load(&context.global, &surroundings)?.file.unwrap_or_else(|| dirs::config().join("etcdops.yaml")),
+            None => load_inventory(&context.global, &surroundings)?
+                .file
+                .unwrap_or_else(|| dirs::config().join("etcdops.yaml")),
         };
 
         let name = file.display().to_string();

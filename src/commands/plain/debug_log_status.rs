@@ -18,7 +18,7 @@ pub(super) async fn require_services(context: &Context, named: &[String]) -> Res
     let (settings, transport) = context.load_and_connect().await?;
     let hosts = select_hosts(&settings, named)?;
     let unknown = misplaced::find_unknown_services(context, &settings, &transport, &hosts, !named.is_empty()).await;
-    misplaced::require_known(GOAL, &unknown)
+    misplaced::require_known_services(GOAL, &unknown)
 }
 
 /// Shows the named hosts, or all hosts that have a member.
@@ -59,6 +59,6 @@ pub(super) async fn run(context: &Context, named: &[String]) -> Result<Exit, Fai
         }
     }
 
-    misplaced::require_known(GOAL, &unknown)?;
+    misplaced::require_known_services(GOAL, &unknown)?;
     Ok(exit)
 }

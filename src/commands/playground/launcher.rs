@@ -56,7 +56,9 @@ impl<'a> Launcher<'a> {
 
     /// Whether `--cluster playground` is enough. The operator's inventory may be invalid, or have a cluster of that name.
     fn is_found_by_name(&self) -> bool {
-        let Ok(loaded) = settings::load(&GlobalOptions::default(), &self.context.process_env()) else { return false };
+        let Ok(loaded) = settings::load_inventory(&GlobalOptions::default(), &self.context.process_env()) else {
+            return false;
+        };
         loaded.inventory.cluster(CLUSTER).is_some_and(|entry| Path::new(&entry.file) == inventory_path(self.root))
     }
 

@@ -18,7 +18,7 @@ pub(super) async fn run(launcher: &Launcher<'_>) -> Result<Exit, Failure> {
     let Some(mut status) = playground::status(root).map_err(|error| failure(&error))? else {
         return Err(Failure::refused("no playground found").hint("etcdops playground up"));
     };
-    status.state = status.state.with_last_members(&remembered::last_known(layout::CLUSTER).members);
+    status.state = status.state.with_last_members(&remembered::read_last_known_state(layout::CLUSTER).members);
     let transport = playground::connect(root, &status.state);
     let observed = playground::query_members(root, &status.state, &transport).await;
     let responses = playground::member_responses(root, &status.state, &observed);

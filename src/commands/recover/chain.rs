@@ -13,7 +13,7 @@ use crate::procedures::recovery::assess::LossLimit;
 use crate::procedures::recovery::source::Conversion;
 use crate::session::act::{confirm_plan, make_plan, plan_and_run_on, run_plan, show_plan};
 use crate::session::act_options::{ActOptions, Parameters};
-use crate::session::backups::backup_list_of;
+use crate::session::backups::read_backup_list;
 use crate::session::{Exit, Failure};
 use crate::step::effects::ClusterEffect;
 use crate::ui::plan_view::chain::{Sequel, prepend_run};
@@ -156,13 +156,13 @@ impl<'a> Restore<'a> {
     pub(super) async fn backup_of(&self, plan: &Plan) -> Result<StoredBackup, Failure> {
         let cluster = &self.restorer.settings.cluster;
         let missing = || Failure::new(Exit::Failed, "the backup that was just taken is not in the backup store");
-        let mut stored = backup_list_of(cluster)?.backups.into_iter();
+        let mut stored = read_backup_list(cluster)?.backups.into_iter();
         let taken = stored.find(|backup| backup.manifest.run.as_ref() == Some(&plan.run)).ok_or_else(missing)?;
 
         let mut conversions = vec![Conversion::Extract];
         conversions.extend(self.requested_conversions());
         match self.restorer.convert(Chosen::Named(taken.manifest.name), &conversions).await? {
-            Chosen::Named(name) => backup_list_of(cluster)?.find(&name).cloned().ok_or_else(missing),
+            Chosen::Named(name) => read_backup_list(cluster)?.find(&name).cloned().ok_or_else(missing),
             Chosen::Newest | Chosen::Previewed(_) => Err(missing()),
         }
     }

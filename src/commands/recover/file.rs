@@ -8,7 +8,7 @@ use crate::base::quote::quote;
 use crate::etcd_files::StoredBackup;
 use crate::op::backup_store::Add;
 use crate::op::{BackupStoreOp, BackupStoreResponse, CallError};
-use crate::session::backups::import::{import_hint, name_after_file, report_choice};
+use crate::session::backups::import::{derive_backup_name, report_selected_backup, suggest_import_fix};
 use crate::session::calls::call_backup_store;
 use crate::session::{Exit, Failure};
 
@@ -16,13 +16,13 @@ use crate::session::{Exit, Failure};
 pub(super) async fn locate(restorer: &Restorer<'_>, file: &Path) -> Result<Chosen, Failure> {
     let ui = &restorer.context.ui;
     let shown = file.display().to_string();
-    let add = Add { name: name_after_file(file), from: shown.clone(), reuse: true, ..Add::default() };
+    let add = Add { name: derive_backup_name(file), from: shown.clone(), reuse: true, ..Add::default() };
 
     let name = if restorer.options.is_dry_run() {
         // The transport keeps the unpacked file, whose keys the plan reads.
         let store = restorer.transport.backup_store().cloned().map_or_else(|| restorer.backup_store(), Ok)?;
         let (backup, is_stored) = store.preview(&add).map_err(|error| refuse_file(file, &error))?;
-        report_choice(ui, &backup.manifest);
+        report_selected_backup(ui, &backup.manifest);
         if !is_stored {
             return preview_unstored(restorer, &shown, backup);
         }
@@ -32,7 +32,7 @@ pub(super) async fn locate(restorer: &Restorer<'_>, file: &Path) -> Result<Chose
         let added = call_backup_store(restorer.transport, BackupStoreOp::Add(add), BACKUP_TIMEOUT).await;
         match added.map_err(|error| refuse_file(file, &error))? {
             BackupStoreResponse::Found(Some(backup)) => {
-                report_choice(ui, &backup.manifest);
+                report_selected_backup(ui, &backup.manifest);
                 backup.manifest.name
             }
             _ => requested_name,
@@ -62,6 +62,6 @@ fn preview_unstored(restorer: &Restorer<'_>, shown: &str, backup: StoredBackup) 
 
 fn refuse_file(file: &Path, error: &CallError) -> Failure {
     let hint = "nothing was changed; list the backups with: etcdops backups list";
-    let specific_hint = import_hint(file, error, "etcdops recover --from-backup");
+    let specific_hint = suggest_import_fix(file, error, "etcdops recover --from-backup");
     Failure::from_error(Exit::Refused, error).hint(specific_hint.unwrap_or(hint.to_owned()))
 }

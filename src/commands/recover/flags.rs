@@ -9,14 +9,14 @@ use crate::procedures::recovery::source::RestoreSource;
 use crate::session::Failure;
 use crate::session::act::non_empty_parameters;
 use crate::session::act_options::Parameters;
-use crate::session::act_options::old_data_to::check_place;
+use crate::session::act_options::old_data_to::check_old_data_destination;
 use crate::session::refusal::check_hosts;
 
 impl RecoverArgs {
     /// The selected method. A flag that it would ignore is an error.
     pub(super) fn method(&self) -> Result<Method, Failure> {
         if let Some(place) = &self.old_data_to {
-            check_place(place)?;
+            check_old_data_destination(place)?;
         }
 
         let method = self.selected_method();

@@ -12,9 +12,9 @@ use crate::procedures::backup::store::{BackupStore, PreviewTransport};
 use crate::procedures::recovery::source::{Conversion, RestoreSource};
 use crate::session::act::{non_empty_parameters, plan_and_run_on};
 use crate::session::act_options::Parameters;
-use crate::session::backups::{backup_list_of, find, revision};
+use crate::session::backups::{find_named_backup, read_backup_list, revision};
 use crate::session::calls::call_backup_store;
-use crate::session::remembered::lineage;
+use crate::session::remembered::load_lineage;
 use crate::session::settings::Settings;
 use crate::session::{Exit, Failure, other_stores};
 use crate::transport::Transport;
@@ -32,9 +32,9 @@ pub(super) enum Chosen {
 pub(super) async fn run(restorer: &Restorer<'_>, args: &RecoverArgs, source: &RestoreSource) -> Result<Exit, Failure> {
     let Restorer { settings, .. } = *restorer;
     if matches!(source, RestoreSource::Newest) {
-        other_stores::refuse_if_newer(restorer.context, settings).await?;
+        other_stores::refuse_if_newer_backup_exists(restorer.context, settings).await?;
     } else {
-        other_stores::warn_of_newer(restorer.context, settings).await;
+        other_stores::warn_of_newer_backup(restorer.context, settings).await;
     }
 
     let chosen = match (source, args.revision) {
@@ -61,8 +61,8 @@ pub(super) async fn run(restorer: &Restorer<'_>, args: &RecoverArgs, source: &Re
 
 /// The name of the newest backup of the cluster that has the revision.
 fn newest_with_revision(settings: &Settings, wanted: u64) -> Result<String, Failure> {
-    let store = backup_list_of(&settings.cluster)?;
-    let own = &lineage(&store, &settings.cluster);
+    let store = read_backup_list(&settings.cluster)?;
+    let own = &load_lineage(&store, &settings.cluster);
 
     let newest = store.backups.iter().find(|StoredBackup { manifest, .. }| {
         let may_be_own = manifest.source.cluster_id.is_none_or(|id| own.includes(id));
@@ -73,7 +73,7 @@ fn newest_with_revision(settings: &Settings, wanted: u64) -> Result<String, Fail
             .hint("to save the current history: etcdops history"));
     };
 
-    Ok(revision::choose(&store, newest, wanted).manifest.name.clone())
+    Ok(revision::choose_backup(&store, newest, wanted).manifest.name.clone())
 }
 
 impl Restorer<'_> {
@@ -107,12 +107,14 @@ impl Restorer<'_> {
 
     /// An imported directory gives its name to the backup, and that backup takes precedence.
     fn is_only_a_directory(&self, name: &str) -> Result<bool, Failure> {
-        Ok(Path::new(name).is_dir() && backup_list_of(&self.settings.cluster)?.find(name).is_none())
+        Ok(Path::new(name).is_dir() && read_backup_list(&self.settings.cluster)?.find(name).is_none())
     }
 
     fn find<'s>(&self, chosen: &'s Chosen, store: &'s BackupList) -> Option<&'s StoredBackup> {
         match chosen {
-            Chosen::Newest => store.default_for_restore(&lineage(store, &self.settings.cluster), self.context.now()),
+            Chosen::Newest => {
+                store.default_for_restore(&load_lineage(store, &self.settings.cluster), self.context.now())
+            }
             Chosen::Named(name) => store.find(name),
             Chosen::Previewed(kept) => Some(kept),
         }
@@ -122,12 +124,12 @@ impl Restorer<'_> {
     pub(super) async fn convert(&self, mut chosen: Chosen, conversions: &[Conversion]) -> Result<Chosen, Failure> {
         let cluster = &self.settings.cluster.name;
         for &conversion in conversions {
-            let store = backup_list_of(&self.settings.cluster)?;
+            let store = read_backup_list(&self.settings.cluster)?;
             let from = match (self.find(&chosen, &store), &chosen) {
                 (Some(from), _) => from,
                 // The runbook reports the missing backup.
                 _ if matches!(conversion, Conversion::Extract | Conversion::DisableAuth) => continue,
-                (None, Chosen::Named(name)) => find(cluster, &store, name)?,
+                (None, Chosen::Named(name)) => find_named_backup(cluster, &store, name)?,
                 _ => {
                     return Err(Failure::usage(format!("there is no backup of {cluster}")).hint("etcdops backups list"));
                 }
@@ -147,7 +149,7 @@ impl Restorer<'_> {
     ) -> Result<Chosen, Failure> {
         let source = &from.manifest.name;
         match conversion {
-            Conversion::Rewind(wanted) => revision::check(store, from, wanted, "--from-backup")?,
+            Conversion::Rewind(wanted) => revision::check_available(store, from, wanted, "--from-backup")?,
             Conversion::Logical if from.manifest.content.keys == 0 => {
                 return Err(Failure::usage(format!("backup {source} has no keys of the v3 API"))
                     .cause("nothing was changed")
@@ -173,7 +175,7 @@ impl Restorer<'_> {
                 .hint("etcdops backups add FILE, then repeat this command with --from-backup NAME"));
         }
 
-        self.context.ensure_key(self.settings, self.transport, Some(from)).await?;
+        self.context.ensure_key_for_backup(self.settings, self.transport, Some(from)).await?;
         self.store(conversion.op(source), &format!("Saving {content}")).await?;
         self.context.ui.info(&format!("Saved {content} as {name}."));
         Ok(Chosen::Named(name))
@@ -194,7 +196,7 @@ impl Restorer<'_> {
     ///
     /// If none is named and only an older backup has v2 data, the operator must choose.
     fn select_forced_start(&self, chosen: &Chosen) -> Result<Option<Chosen>, Failure> {
-        let store = backup_list_of(&self.settings.cluster)?;
+        let store = read_backup_list(&self.settings.cluster)?;
         let Some(StoredBackup { manifest, .. }) = self.find(chosen, &store) else { return Ok(None) };
 
         let needs_forced_start = manifest.forced_ids().is_some() && !manifest.is_cold();
@@ -205,7 +207,7 @@ impl Restorer<'_> {
             return Ok(Some(Chosen::Named(manifest.name.clone())));
         }
 
-        let Some(v2) = store.newest_v2(&lineage(&store, &self.settings.cluster), self.context.now()) else {
+        let Some(v2) = store.newest_v2(&load_lineage(&store, &self.settings.cluster), self.context.now()) else {
             return Ok(None);
         };
         Err(Failure::usage(
@@ -225,7 +227,9 @@ impl Restorer<'_> {
     ) -> Result<Exit, Failure> {
         let Self { context, options, settings, transport, .. } = *self;
         if !options.is_dry_run() {
-            context.ensure_key(settings, transport, self.find(&chosen, &backup_list_of(&settings.cluster)?)).await?;
+            context
+                .ensure_key_for_backup(settings, transport, self.find(&chosen, &read_backup_list(&settings.cluster)?))
+                .await?;
         }
 
         let mut preview = None;

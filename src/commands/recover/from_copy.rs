@@ -14,7 +14,7 @@ use crate::procedures::recovery::assess::{Assessment, Loss, LossLimit, OtherLoss
 use crate::procedures::recovery::planner::Findings;
 use crate::session::act::non_empty_parameters;
 use crate::session::hosts::select_hosts;
-use crate::session::remembered::last_known;
+use crate::session::remembered::read_last_known_state;
 use crate::session::{Exit, Failure};
 
 /// How the data of the host becomes a backup.
@@ -102,7 +102,7 @@ impl ChosenDataDir {
         let (host, on_disk) = chosen.ok_or_else(|| refuse_without_database(named))?;
         let mut restorable = assessment.restorable(on_disk).ok_or_else(|| refuse_without_database(named))?;
         if restorable.data.members.is_empty() {
-            restorable.data.members = last_known(&restorer.settings.cluster.name).members;
+            restorable.data.members = read_last_known_state(&restorer.settings.cluster.name).members;
             restorable.data.members.retain(|member| on_disk.voters.contains(&member.id));
         }
         let data_dir = &restorable.data;

@@ -19,7 +19,7 @@ use crate::procedures::recovery::source::Conversion;
 use crate::session::act::{make_plan, non_empty_parameters};
 use crate::session::act_options::{ActOptions, Parameters};
 use crate::session::new_host::NewHost;
-use crate::session::refusal::check_names;
+use crate::session::refusal::check_dead_and_accept_flags;
 use crate::session::{Exit, Failure, new_host, other_stores};
 use crate::transport::Transport;
 use crate::ui::plan_view::chain::Sequel;
@@ -28,7 +28,7 @@ use crate::ui::recover_view;
 /// `earlier`: the survey of the menu.
 pub(super) async fn run(restorer: &Restorer<'_>, args: &RecoverArgs, earlier: Option<Survey>) -> Result<Exit, Failure> {
     let Restorer { context, options, settings, .. } = *restorer;
-    check_names(options, &settings.cluster)?;
+    check_dead_and_accept_flags(options, &settings.cluster)?;
     let mut survey = Survey::reuse(restorer, earlier).await?;
     survey.goal.old_data_to.clone_from(&args.old_data_to);
     survey::refuse_wrong_services(restorer, &survey.found)?;
@@ -279,7 +279,7 @@ async fn run_sequence(
     let parameters = collect_parameters(args, survey, sequence);
     match method {
         Method::Backup(source) => {
-            other_stores::refuse_if_newer(context, settings).await?;
+            other_stores::refuse_if_newer_backup_exists(context, settings).await?;
             let chosen = restorer.convert(restorer.locate(&source).await?, &[Conversion::Extract]).await?;
             restorer.restore(chosen, FULL_RECOVERY, parameters).await
         }

@@ -12,8 +12,8 @@ use crate::procedures::health::verdict::{ClusterVerdict, Health};
 use crate::procedures::recovery::method::Method;
 use crate::procedures::recovery::planner::{Choice, Choices, Findings, HostFault, RevisionDrop};
 use crate::session::act_options::ActOptions;
-use crate::session::backups::backup_list_of;
-use crate::session::refusal::check_names;
+use crate::session::backups::read_backup_list;
+use crate::session::refusal::check_dead_and_accept_flags;
 use crate::session::{Context, Exit, Failure, next_step, other_stores};
 use crate::ui::prompt::Prompt;
 use crate::ui::recover_view::{self, Listing};
@@ -48,7 +48,7 @@ pub(super) async fn run(restorer: &Restorer<'_>) -> Result<Exit, Failure> {
     let Restorer { context, options, settings, .. } = *restorer;
     let ui = &context.ui;
     let cluster = &settings.cluster;
-    check_names(options, cluster)?;
+    check_dead_and_accept_flags(options, cluster)?;
 
     let mut survey = Survey::take(restorer, &[]).await?;
     let state = ClusterState::of(restorer, &survey);
@@ -61,7 +61,7 @@ pub(super) async fn run(restorer: &Restorer<'_>) -> Result<Exit, Failure> {
     let listing = if can_prompt() && !options.yes && !only_lists { Listing::Menu } else { Listing::Commands };
     let offers_repair = listing == Listing::Menu && !ui.is_json() && choices.full.is_some();
     if state == ClusterState::Serving && !offers_repair {
-        survey.health.add_backup_hints(&survey.found.evidence, &backup_list_of(cluster).unwrap_or_default());
+        survey.health.add_backup_hints(&survey.found.evidence, &read_backup_list(cluster).unwrap_or_default());
         return Ok(report_no_recovery(restorer, &survey, &choices));
     }
 
@@ -110,7 +110,7 @@ fn only_lists_choices(options: &ActOptions, choices: &Choices) -> bool {
 async fn run_choice(restorer: &Restorer<'_>, choice: &Choice, survey: Survey) -> Result<Exit, Failure> {
     let Restorer { context, options, settings, .. } = *restorer;
     if options.yes && matches!(choice.method, Method::Backup(_)) {
-        other_stores::refuse_if_newer(context, settings).await?;
+        other_stores::refuse_if_newer_backup_exists(context, settings).await?;
     }
 
     // With `--yes`, nobody confirms the plan, so it must not give up more than the survey has found.
@@ -200,7 +200,7 @@ async fn add_upgrade_backup(restorer: &Restorer<'_>, survey: &Survey, state: Clu
 
     let cluster = &restorer.settings.cluster;
     let known = survey.found.known(survey.record.as_ref());
-    let store = backup_list_of(cluster).unwrap_or_default();
+    let store = read_backup_list(cluster).unwrap_or_default();
     survey.found.offer_upgrade_backup(choices, &found, cluster, &known, &store, restorer.context.now());
 }
 

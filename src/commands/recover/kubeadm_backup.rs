@@ -6,7 +6,7 @@ use crate::etcd_files::{BackupSource, Form};
 use crate::op::backup_store::Fetch;
 use crate::op::{self, BackupStoreOp};
 use crate::session::Failure;
-use crate::session::backups::backup_list_of;
+use crate::session::backups::read_backup_list;
 use crate::transport::query_host;
 
 /// Fetches the backup in the directory `path`, unless the backup store has it or the plan is only shown.
@@ -33,7 +33,7 @@ pub(super) async fn locate(restorer: &Restorer<'_>, host: &str, path: &str) -> R
     }
 
     let name = backup.store_name(host);
-    if backup_list_of(cluster)?.find(&name).is_none() {
+    if read_backup_list(cluster)?.find(&name).is_none() {
         if restorer.only_previews() {
             ui.info(&format!("Without --plan, kubeadm's backup is fetched first, as {name}."));
             let mut kept = restorer.backup_store()?.expected_database(host, &backup.data_dir);

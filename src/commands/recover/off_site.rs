@@ -5,9 +5,9 @@ use super::{BACKUP_TIMEOUT, Restorer};
 use crate::etcd_files::off_site::{is_url, sort_newest_first};
 use crate::etcd_files::{BackupList, StoredBackup};
 use crate::op::{BackupStoreOp, BackupStoreResponse};
-use crate::session::backups::backup_list_of;
+use crate::session::backups::read_backup_list;
 use crate::session::calls::{call_backup_store, call_backup_store_with_progress};
-use crate::session::remembered::lineage;
+use crate::session::remembered::load_lineage;
 use crate::session::{Exit, Failure};
 use crate::ui::transfer_progress::TransferProgress;
 
@@ -21,9 +21,9 @@ pub(super) async fn locate(restorer: &Restorer<'_>, wanted: Option<&str>) -> Res
         return Ok(None);
     }
 
-    let all = with_copies(restorer, backup_list_of(cluster)?).await;
+    let all = with_copies(restorer, read_backup_list(cluster)?).await;
     let backup = match wanted {
-        None => all.default_for_restore(&lineage(&all, cluster), context.now()),
+        None => all.default_for_restore(&load_lineage(&all, cluster), context.now()),
         Some(url) if is_by_url => Some(by_url(&all, url)?),
         Some(name) => all.find(name),
     };

@@ -13,7 +13,7 @@ use crate::procedures::statefulset::recover::Recovery;
 use crate::procedures::statefulset::source::{Choice, Sources};
 use crate::session::backups::reader::{BackupReader, require_v3_data, resolve_file_path};
 use crate::session::refusal::check_hosts;
-use crate::session::remembered::{last_record, lineage};
+use crate::session::remembered::{load_lineage, read_last_record};
 use crate::session::settings::Settings;
 use crate::session::statefulset::{print_procedure, read_template_for_shell, refuse_unless_manual};
 use crate::session::{Context, Exit, Failure, backups};
@@ -30,8 +30,8 @@ pub(super) async fn run(
     let method = args.method()?;
     refuse_unless_manual(set, &args.act, suggest_manual(&method))?;
 
-    let store = backups::backup_list_of(cluster)?;
-    let lineage = lineage(&store, cluster);
+    let store = backups::read_backup_list(cluster)?;
+    let lineage = load_lineage(&store, cluster);
     if args.flags().next().is_some() {
         return Err(unsupported_error(set));
     }
@@ -53,7 +53,7 @@ pub(super) async fn run(
     };
 
     context.ui.status(Some("Checking the cluster"));
-    let before = last_record(&cluster.name);
+    let before = read_last_record(&cluster.name);
     let request = Request { before: before.as_ref(), ..Request::new(settings.query_timeout(), Depth::Thorough) };
     let examined = examine(cluster, transport, request).await;
     context.ui.status(None);

@@ -17,10 +17,10 @@ use crate::procedures::health::leftovers::{self, HostLeftovers};
 use crate::procedures::health::verdict::{Circumstances, Health, verdict};
 use crate::procedures::recovery::assess::{Assessment, History};
 use crate::procedures::recovery::planner::{self, BackupFound, Findings, Goal, Planner};
-use crate::session::backups::backup_list_of;
+use crate::session::backups::read_backup_list;
 use crate::session::calls::fetch_backup_list;
-use crate::session::misplaced::{UnknownService, refuse_other_cluster, require_known};
-use crate::session::remembered::{self, last_record};
+use crate::session::misplaced::{UnknownService, refuse_other_cluster, require_known_services};
+use crate::session::remembered::{self, read_last_record};
 use crate::session::runs::{self, LocalRuns, LockPolicy};
 use crate::session::slow_members::wait_for_slow_members;
 use crate::session::takeover::{self, FailedRecoveries};
@@ -50,7 +50,7 @@ impl Survey {
             context.ui.info(&recover_view::checking(&settings.cluster.name));
         }
         let survey = Self::take_quietly(restorer, dead).await?;
-        other_stores::warn_of_newer(context, settings).await;
+        other_stores::warn_of_newer_backup(context, settings).await;
         Ok(survey)
     }
 
@@ -85,7 +85,7 @@ impl Survey {
         if let Some(proxy) = found.evidence.observed.describe_hiding_proxy() {
             return Err(Failure::refused(format!("cannot recover {}: {proxy}", cluster.name)).hint(USE_MEMBERS));
         }
-        found.ignore_empty_cluster(cluster, last_record(&cluster.name).as_ref());
+        found.ignore_empty_cluster(cluster, read_last_record(&cluster.name).as_ref());
         let runs =
             LocalRuns::read(context).for_cluster(cluster).with_leftovers(cluster, &found.evidence.observed, &leftovers);
         remembered::apply_known_runs(context, settings, &found.evidence.current_state(cluster, context.now()), &runs);
@@ -94,13 +94,13 @@ impl Survey {
         let health = record_and_judge_health(restorer, &mut found, &runs);
 
         let store = list_all_backups(restorer).await;
-        let record = last_record(&cluster.name);
+        let record = read_last_record(&cluster.name);
         let mut backups = BackupFound::of(&store, cluster, &found.known(record.as_ref()), context.now());
         found.read_backups(&store, &mut backups, transport).await;
 
         let attempts = FailedRecoveries::read(context, cluster, &runs, transport).await;
         found.failed_attempts = attempts.list_failures();
-        found.has_unfinished_recovery = takeover::list_unfinished(&runs).next().is_some();
+        found.has_unfinished_recovery = takeover::list_unfinished_recoveries(&runs).next().is_some();
 
         ui.status(None);
         Ok(Self { found, health, backups, record, goal: derive_goal(restorer), store, attempts, leftovers, runs })
@@ -123,7 +123,7 @@ fn record_and_judge_health(restorer: &Restorer<'_>, found: &mut Findings, runs: 
     let Restorer { context, settings, .. } = *restorer;
     let cluster = &settings.cluster;
 
-    let members = last_record(&cluster.name).map(|record| record.members).unwrap_or_default();
+    let members = read_last_record(&cluster.name).map(|record| record.members).unwrap_or_default();
     let voters = found.evidence.apply_last_known_members(cluster, &members);
     let circumstances = Circumstances { now: context.now(), inventory: settings.knows_hosts, voters };
 
@@ -193,7 +193,7 @@ fn identify_hosts(restorer: &Restorer<'_>, found: &mut Findings, runs: &KnownRun
     found.placement = runs.placement();
     refuse_other_cluster(settings, options, &found.evidence.observed, &found.placement)?;
 
-    let mut hosts = found.exclude_other_clusters(&settings.cluster, last_record(name).as_ref());
+    let mut hosts = found.exclude_other_clusters(&settings.cluster, read_last_record(name).as_ref());
     // `refuse_wrong_services` reports these hosts.
     hosts.retain(|host| found.wrong_services.iter().all(|wrong| wrong.host != *host));
     if hosts.is_empty() || options.accept.iter().any(|guard| guard == IDENTITY) {
@@ -212,8 +212,8 @@ fn identify_hosts(restorer: &Restorer<'_>, found: &mut Findings, runs: &KnownRun
 /// `source`: the host that the operator has named.
 pub(super) fn assess<'a>(restorer: &Restorer<'a>, found: &'a Findings, source: Option<&str>) -> Assessment<'a> {
     let cluster = &restorer.settings.cluster;
-    let known = found.known(last_record(&cluster.name).as_ref()).with_chosen_host(source);
-    let store = backup_list_of(cluster).unwrap_or_default();
+    let known = found.known(read_last_record(&cluster.name).as_ref()).with_chosen_host(source);
+    let store = read_backup_list(cluster).unwrap_or_default();
     found.assess(cluster, History::with_store(cluster, &known, &store, restorer.context.now()))
 }
 
@@ -228,5 +228,5 @@ pub(super) fn refuse_wrong_services(restorer: &Restorer<'_>, found: &Findings) -
             unknown.push(UnknownService::from_misplaced(misplaced, &restorer.settings.cluster.name));
         }
     }
-    require_known("find the data directory", &unknown)
+    require_known_services("find the data directory", &unknown)
 }

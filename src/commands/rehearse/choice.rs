@@ -12,7 +12,7 @@ use crate::etcd_files::{BackupList, StoredBackup};
 use crate::op::Fault;
 use crate::procedures::backup::store::{BackupStore, is_path, list, workspace};
 use crate::session::backups::reader::{BackupReader, resolve_file_path};
-use crate::session::remembered::lineage;
+use crate::session::remembered::load_lineage;
 use crate::session::settings::Settings;
 use crate::session::{Context, Exit, Failure, other_stores};
 use crate::ui::can_prompt;
@@ -46,7 +46,7 @@ pub(super) async fn chosen(context: &Context, settings: &Settings, args: &Rehear
         .ok_or_else(|| nothing(format!("{} has no backup store", cluster.name)).hint("etcdops backup"))?;
     let backup_list = list(&backup_store).map_err(|error| Failure::from_error(Exit::Refused, &error))?;
     if args.backup.is_none() {
-        other_stores::warn_of_newer(context, settings).await;
+        other_stores::warn_of_newer_backup(context, settings).await;
     }
 
     let path = args.backup.as_ref().and_then(|name| resolve_file_path(&backup_list, name));
@@ -86,7 +86,7 @@ fn default_backup<'a>(
     cluster: &ClusterConfig,
     backup_list: &'a BackupList,
 ) -> Option<&'a StoredBackup> {
-    backup_list.default_for_restore(&lineage(backup_list, cluster), context.now())
+    backup_list.default_for_restore(&load_lineage(backup_list, cluster), context.now())
 }
 
 /// On a terminal the recovery asks for what is missing, as a real one does.

@@ -26,7 +26,7 @@ use crate::session::abandon::{
 use crate::session::adopt::{self, AdoptedRun};
 use crate::session::cleanup::offer_cleanup;
 use crate::session::confirm::confirm;
-use crate::session::manual::{ServiceStates, manual_commands};
+use crate::session::manual::{ServiceStates, list_manual_commands};
 use crate::session::runs::RunLocation;
 use crate::session::settings::Settings;
 use crate::session::{Context, Exit, Failure, pins, runs};
@@ -262,7 +262,7 @@ fn report_manual_steps(context: &Context, stored: &StoredRun) {
         for call in step.calls.iter().filter(|call| call.effects().note().is_none() && !control_plane::is_start(call)) {
             let place = call.host.as_ref().map_or_else(String::new, |host| format!("{host}: "));
             ui.warn(&format!("manual cleanup needed: {place}{}", call.describe));
-            for command in manual_commands(&stored.plan, step, call, &ServiceStates::new()) {
+            for command in list_manual_commands(&stored.plan, step, call, &ServiceStates::new()) {
                 ui.eprint(&format!("    {}", command.replace('\n', "\n    ")));
             }
         }

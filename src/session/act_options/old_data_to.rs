@@ -16,13 +16,13 @@ pub struct OldDataOptions {
 impl OldDataOptions {
     pub(crate) fn parameters(&self) -> Result<Parameters, Failure> {
         let Some(place) = &self.old_data_to else { return Ok(Parameters::new()) };
-        check_place(place)?;
+        check_old_data_destination(place)?;
         Ok([("old_data_to".to_owned(), json!(place))].into())
     }
 }
 
 /// Refuses an invalid value of the flag.
-pub(crate) fn check_place(place: &str) -> Result<(), Failure> {
+pub(crate) fn check_old_data_destination(place: &str) -> Result<(), Failure> {
     let is_on_host = place.split_once(':').is_some_and(|(host, path)| !host.is_empty() && path.starts_with('/'));
     if place == TO_BACKUPS || is_on_host {
         return Ok(());

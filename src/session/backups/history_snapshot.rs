@@ -11,7 +11,7 @@ use crate::observe::{Depth, observe};
 use crate::op::backup_store::TakeSnapshot;
 use crate::op::{BackupStoreOp, Fault};
 use crate::session::calls::call_backup_store;
-use crate::session::remembered::last_record;
+use crate::session::remembered::read_last_record;
 use crate::session::settings::Settings;
 use crate::session::{Context, Exit, Failure};
 use std::cmp::Reverse;
@@ -86,7 +86,7 @@ fn rank_sources(observed: &Observed) -> Vec<&MemberState> {
 
 /// Marks the snapshot as suspect if `health` has found that the members may have different data.
 fn find_known_disagreement(cluster: &str) -> Option<Agreement> {
-    let record = last_record(cluster)?;
+    let record = read_last_record(cluster)?;
     if record.findings.iter().any(UnexplainedLoss::is_revision_drop) {
         return Some(Agreement::Disputed);
     }

@@ -15,7 +15,7 @@ use std::fs::File;
 use std::path::{Path, PathBuf};
 
 /// Suggests a command that makes a rejected file usable, by unpacking or salvaging it, or by naming a backup in it.
-pub(crate) fn import_hint(file: &Path, error: &CallError, retry_command: &str) -> Option<String> {
+pub(crate) fn suggest_import_fix(file: &Path, error: &CallError, retry_command: &str) -> Option<String> {
     if error.fault != Fault::InvalidResponse && file.is_dir() {
         return suggest_backup_in(file, retry_command);
     }
@@ -31,7 +31,7 @@ pub(crate) fn import_hint(file: &Path, error: &CallError, retry_command: &str) -
 }
 
 /// Says which backup of a directory or archive is used.
-pub(crate) fn report_choice(ui: &Ui, manifest: &Manifest) {
+pub(crate) fn report_selected_backup(ui: &Ui, manifest: &Manifest) {
     if let Some(choice) = manifest.source.origin.describe_choice() {
         ui.info(&escape_line(&choice));
     }
@@ -55,7 +55,7 @@ const EXTENSIONS: &[&str] =
 
 /// The name of a file in the backup store. For a `member` directory the data directory counts, and for the file of a
 /// backup of etcdops or kOps its directory.
-pub(crate) fn name_after_file(file: &Path) -> String {
+pub(crate) fn derive_backup_name(file: &Path) -> String {
     let absolute = std::path::absolute(file).unwrap_or_else(|_| file.to_owned());
     let has_neighbor = |name: &str| absolute.with_file_name(name).is_file();
     let named = match absolute.file_name() {
@@ -90,7 +90,7 @@ mod tests {
             ("nightly.tar.GZ", "nightly"),
             ("2026.12.21", "2026.12.21"),
         ] {
-            assert_eq!(name_after_file(Path::new(file)), name);
+            assert_eq!(derive_backup_name(Path::new(file)), name);
         }
     }
 }

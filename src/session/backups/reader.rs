@@ -4,8 +4,8 @@ use std::path::Path;
 
 use tokio::task::block_in_place;
 
-use super::import::{import_hint, report_choice};
-use super::{backup_list_of, find, newest_or_named, revision};
+use super::import::{report_selected_backup, suggest_import_fix};
+use super::{find_named_backup, read_backup_list, revision, select_backup};
 use crate::base::hint::etcdops;
 use crate::etcd_files::keys::DatabasePart;
 use crate::etcd_files::{BackupList, Damage, Manifest, StoredBackup};
@@ -28,7 +28,7 @@ pub(crate) fn resolve_file_path(backup_list: &BackupList, name: &str) -> Option<
     if is_path(name) {
         return Some(name.to_owned());
     }
-    (Path::new(name).exists() && find("", backup_list, name).is_err()).then(|| format!("./{name}"))
+    (Path::new(name).exists() && find_named_backup("", backup_list, name).is_err()).then(|| format!("./{name}"))
 }
 
 /// The error for a path that cannot be read as a backup.
@@ -38,15 +38,15 @@ pub(crate) fn unusable_file_error(path: &str, error: &CallError) -> Failure {
             .hint("check the path, or list the backups: etcdops backups list");
     }
     let failure = Failure::refused(format!("cannot {}", error.operation)).cause(&error.message);
-    match import_hint(Path::new(path), error, "etcdops backups verify") {
+    match suggest_import_fix(Path::new(path), error, "etcdops backups verify") {
         Some(hint) => failure.hint(hint),
         None => failure,
     }
 }
 
 /// Says what the operator must know about a backup that is read by its path.
-pub(crate) fn report_file(ui: &Ui, manifest: &Manifest) {
-    report_choice(ui, manifest);
+pub(crate) fn report_backup_file(ui: &Ui, manifest: &Manifest) {
+    report_selected_backup(ui, manifest);
     for warning in manifest.describe_suspicion().into_iter().chain(manifest.source.origin.list_omissions()) {
         ui.warn(&warning);
     }
@@ -77,7 +77,7 @@ impl<'a> BackupReader<'a> {
         if !names.iter().copied().all(is_file) {
             let settings = context.local_settings().await?;
             if names.contains(&None) {
-                other_stores::warn_of_newer(context, &settings).await;
+                other_stores::warn_of_newer_backup(context, &settings).await;
             }
             return Self::for_cluster(context, settings);
         }
@@ -94,12 +94,12 @@ impl<'a> BackupReader<'a> {
         let backup_list = settings
             .as_ref()
             .filter(|_| may_name_stored_backup)
-            .and_then(|settings| backup_list_of(&settings.cluster).ok());
+            .and_then(|settings| read_backup_list(&settings.cluster).ok());
         Ok(Self::from_parts(context, settings, backup_list.unwrap_or_default()))
     }
 
     pub(crate) fn for_cluster(context: &'a Context, settings: Settings) -> Result<Self, Failure> {
-        let backup_list = backup_list_of(&settings.cluster)?;
+        let backup_list = read_backup_list(&settings.cluster)?;
         Ok(Self::from_parts(context, Some(settings), backup_list))
     }
 
@@ -132,18 +132,18 @@ impl<'a> BackupReader<'a> {
     pub(crate) fn find(&self, name: Option<&str>) -> Result<StoredBackup, Failure> {
         let ui = &self.context.ui;
         let Some(path) = name.and_then(|name| resolve_file_path(&self.backup_list, name)) else {
-            return newest_or_named(ui, self.cluster_name(), &self.backup_list, name).cloned();
+            return select_backup(ui, self.cluster_name(), &self.backup_list, name).cloned();
         };
         ui.status(Some(&format!("Verifying {path}")));
         let opened = block_in_place(|| self.file_store.open_file(&path));
         ui.status(None);
         let backup = opened.map_err(|error| unusable_file_error(&path, &error))?;
-        report_file(ui, &backup.manifest);
+        report_backup_file(ui, &backup.manifest);
         Ok(backup)
     }
 
     /// The named backup, which must have the revision. Without a name, the newest backup that has it.
-    pub(crate) fn find_at(
+    pub(crate) fn find_at_revision(
         &self,
         name: Option<&str>,
         wanted: Option<u64>,
@@ -151,9 +151,10 @@ impl<'a> BackupReader<'a> {
     ) -> Result<StoredBackup, Failure> {
         let Some(wanted) = wanted else { return self.find(name) };
         let newest = self.backup_list.backups.iter().find(|backup| !backup.manifest.is_altered());
-        let chosen = newest.map(|newest| revision::choose(&self.backup_list, newest, wanted).manifest.name.as_str());
+        let chosen =
+            newest.map(|newest| revision::choose_backup(&self.backup_list, newest, wanted).manifest.name.as_str());
         let backup = self.find(name.or(chosen))?;
-        revision::check(&self.backup_list, &backup, wanted, backup_flag).map(|()| backup)
+        revision::check_available(&self.backup_list, &backup, wanted, backup_flag).map(|()| backup)
     }
 
     /// The database of a backup as of a revision or at its last one, decrypted if need be.

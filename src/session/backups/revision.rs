@@ -25,12 +25,16 @@ fn find_newest_with_revision<'s>(
 }
 
 /// The backup to read if none is named: the newest with the revision, or else `newest`, the newest backup of the cluster.
-pub(crate) fn choose<'s>(backup_list: &'s BackupList, newest: &'s StoredBackup, revision: u64) -> &'s StoredBackup {
+pub(crate) fn choose_backup<'s>(
+    backup_list: &'s BackupList,
+    newest: &'s StoredBackup,
+    revision: u64,
+) -> &'s StoredBackup {
     find_newest_with_revision(backup_list, &newest.manifest, revision).unwrap_or(newest)
 }
 
 /// Refuses a revision that the backup does not have. `backup_flag` is `backup` for a positional argument.
-pub(crate) fn check(
+pub(crate) fn check_available(
     backup_list: &BackupList,
     backup: &StoredBackup,
     revision: u64,
@@ -87,9 +91,9 @@ mod tests {
         };
         let backups = vec![backup("new", 1, 50, 60), backup("foreign", 2, 1, 99), backup("old", 1, 20, 40)];
         let backup_list = BackupList { backups, broken: Vec::new() };
-        let chosen = |revision| choose(&backup_list, &backup_list.backups[0], revision).manifest.name.as_str();
+        let chosen = |revision| choose_backup(&backup_list, &backup_list.backups[0], revision).manifest.name.as_str();
         assert_eq!([19, 20, 40, 49, 50, 61].map(chosen), ["new", "old", "old", "new", "new", "new"]);
-        let refusal = check(&backup_list, &backup_list.backups[0], 30, "--from").unwrap_err();
+        let refusal = check_available(&backup_list, &backup_list.backups[0], 30, "--from").unwrap_err();
         assert!(refusal.causes[0].ends_with("is 50.") && refusal.hint_text().unwrap().ends_with("--from old"));
     }
 }

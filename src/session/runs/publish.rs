@@ -4,14 +4,14 @@ use crate::base::join::join_all;
 use crate::engine::plan::types::{CALL_TIMEOUT, Plan};
 use crate::op::{self, NoProgress};
 use crate::session::Context;
-use crate::session::calls::host_call;
+use crate::session::calls::build_host_call;
 use crate::transport::Transport;
 
 /// Copies the end of a journal to the hosts. A host that cannot be reached keeps its old copy.
 pub(crate) async fn copy_to_hosts(plan: &Plan, op: op::AppendJournal, skipped: &[String], transport: &dyn Transport) {
     let hosts = plan.cluster.hosts.iter().filter(|host| !skipped.contains(&host.name));
-    let copies =
-        hosts.map(async |host| transport.perform(&host_call(&host.name, op.clone(), CALL_TIMEOUT), &NoProgress).await);
+    let copies = hosts
+        .map(async |host| transport.perform(&build_host_call(&host.name, op.clone(), CALL_TIMEOUT), &NoProgress).await);
     let _best_effort = join_all(copies).await;
 }
 

@@ -54,7 +54,7 @@ impl Connections {
     }
 
     /// Builds a run's row from its record and any host responses that arrive within `HOST_TIMEOUT`.
-    pub(crate) async fn row(&self, stored: &StoredRun) -> RunRow {
+    pub(crate) async fn build_row(&self, stored: &StoredRun) -> RunRow {
         let row = runs_view::row(stored);
         if !may_be_outdated(&row) {
             return row;

@@ -49,14 +49,14 @@ const LOCKING_COMMANDS: &[&str] = &[
 ];
 
 /// The commands that are refused while another run locks the hosts. A test checks this list against the CLI.
-pub(crate) fn locking_commands() -> impl Iterator<Item = &'static str> {
+pub(crate) fn list_locking_commands() -> impl Iterator<Item = &'static str> {
     let plain = COMMANDS.iter().map(|command| &command.header).filter(|header| !header.read_only);
     LOCKING_COMMANDS.iter().copied().chain(plain.map(|header| header.name.as_str()))
 }
 
 /// Whether the hint suggests a command that needs the lock.
 pub(super) fn needs_lock(hint: &Hint) -> bool {
-    hint.commands().any(|command| locking_commands().any(|name| name == command.name()))
+    hint.commands().any(|command| list_locking_commands().any(|name| name == command.name()))
 }
 
 /// Which unfinished runs block a command.
@@ -133,7 +133,7 @@ pub(crate) async fn check_lock(
 }
 
 /// The commands for this run, in one line.
-pub(crate) fn hint_for_run(runs: &[MarkedRun], run: &RunId) -> Hint {
+pub(crate) fn suggest_commands_for_run(runs: &[MarkedRun], run: &RunId) -> Hint {
     let found = runs.iter().find(|marked| marked.other.run == *run);
     found.map_or_else(|| etcdops("runs show").arg(run.to_string()).into(), |marked| marked.other.hint().on_one_line())
 }
@@ -315,7 +315,7 @@ pub(crate) fn report_stopped_run(health: &mut Health, evidence: &Evidence, runs:
 
 /// Reports a stopped run that only writes to the backup store. Other accounts cannot see it, so it is a note rather
 /// than a cluster problem.
-pub(crate) fn stopped_run_note(runs: &KnownRuns) -> Option<Note> {
+pub(crate) fn find_stopped_run_note(runs: &KnownRuns) -> Option<Note> {
     find_newest_stopped_run(runs, |run| !run.locks_hosts).map(|run| Note { text: run.text, hint: run.other.hint() })
 }
 

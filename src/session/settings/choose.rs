@@ -65,7 +65,7 @@ impl LoadedInventory {
 
 /// Loads the inventory from `--config`, `$ETCDOPS_CONFIG` or the default paths, and adds the playground cluster if
 /// there is one.
-pub fn load(global: &GlobalOptions, process_env: &ProcessEnv) -> Result<LoadedInventory, Failure> {
+pub fn load_inventory(global: &GlobalOptions, process_env: &ProcessEnv) -> Result<LoadedInventory, Failure> {
     let named = global
         .config
         .clone()
@@ -202,7 +202,7 @@ pub(super) fn select_cluster(
         let found = match loaded.inventory.cluster(name) {
             Some(entry) => Some(entry.clone()),
             None if has_no_inventory && given.is_some() => Some(ClusterEntry::empty(name)),
-            None if has_no_inventory && name == control_plane::NAME => process_env.control_plane()?,
+            None if has_no_inventory && name == control_plane::NAME => process_env.find_control_plane()?,
             None => None,
         };
         let entry = found.ok_or_else(|| cluster_not_found_error(name, loaded))?;
@@ -233,7 +233,7 @@ pub(super) fn select_cluster(
     let entry = match (own.as_slice(), clusters.first()) {
         ([only], _) => (*only).clone(),
         ([], Some(playground)) => playground.clone(),
-        ([], None) => process_env.control_plane()?.ok_or_else(|| no_cluster_error(process_env))?,
+        ([], None) => process_env.find_control_plane()?.ok_or_else(|| no_cluster_error(process_env))?,
         _ => return Err(ambiguous_cluster_error(loaded)),
     };
     Ok(SelectedCluster { entry, notes })

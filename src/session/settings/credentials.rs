@@ -112,7 +112,7 @@ fn find_given_user(inputs: &Inputs<'_>) -> Result<Option<GivenUser>, Failure> {
         return Ok(Some(GivenUser { name: user.clone(), origin: Origin::Flag("--user"), inline_password: None }));
     }
 
-    let Some((variable, text)) = inputs.variables.first(&["ETCDOPS_USER", "ETCDCTL_USER"]) else {
+    let Some((variable, text)) = inputs.variables.find_first(&["ETCDOPS_USER", "ETCDCTL_USER"]) else {
         return Ok(None);
     };
     let (name, password) = text.split_once(':').unwrap_or((text, ""));

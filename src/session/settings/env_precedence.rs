@@ -138,7 +138,7 @@ clusters:
     fn another_discovery_name_in_the_same_domain_is_another_cluster() {
         let fixture = Fixture::new(INVENTORY).with(&[("ETCDCTL_DISCOVERY_SRV_NAME", "prod")]);
         let global = Fixture::global(&["--cluster", "found"]);
-        let loaded = super::super::load(&global, &fixture.process_env).unwrap();
+        let loaded = super::super::load_inventory(&global, &fixture.process_env).unwrap();
         let inputs = super::Inputs { flags: &global, variables: &fixture.process_env.environment };
         let super::EffectiveEnvironment { variables, notes } =
             super::drop_conflicting_variables(&inputs, &loaded).unwrap();

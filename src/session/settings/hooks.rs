@@ -2,14 +2,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::choose::{load, select_cluster};
+use super::choose::{load_inventory, select_cluster};
 use super::{GlobalOptions, ProcessEnv};
 use crate::cluster::hooks::HookPoint;
 
 /// The points of each runbook that the selected cluster uses as a hook. If none is selected, all clusters count. An
 /// inventory that cannot be read has no hooks.
 pub fn find_hooks(global: &GlobalOptions, process_env: &ProcessEnv) -> BTreeMap<String, BTreeSet<HookPoint>> {
-    let Ok(loaded) = load(global, process_env) else { return BTreeMap::new() };
+    let Ok(loaded) = load_inventory(global, process_env) else { return BTreeMap::new() };
     if loaded.inventory.clusters.iter().all(|entry| entry.config.hooks.is_empty()) {
         return BTreeMap::new();
     }

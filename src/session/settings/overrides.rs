@@ -141,7 +141,8 @@ fn find_discovery_name(inputs: &Inputs<'_>) -> Option<(String, Origin)> {
     if let Some(name) = &inputs.flags.discovery_srv_name {
         return Some((name.clone(), Origin::Flag("--discovery-srv-name")));
     }
-    let (variable, name) = inputs.variables.first(&["ETCDOPS_DISCOVERY_SRV_NAME", "ETCDCTL_DISCOVERY_SRV_NAME"])?;
+    let (variable, name) =
+        inputs.variables.find_first(&["ETCDOPS_DISCOVERY_SRV_NAME", "ETCDCTL_DISCOVERY_SRV_NAME"])?;
     Some((name.to_owned(), Origin::Environment(variable)))
 }
 
@@ -169,7 +170,7 @@ pub(super) fn apply_tls_files(inputs: &Inputs<'_>, entry: &mut ClusterEntry) -> 
         if let Some(path) = flag {
             return Some((path.clone(), Origin::Flag(name)));
         }
-        let (variable, path) = inputs.variables.first(&variables)?;
+        let (variable, path) = inputs.variables.find_first(&variables)?;
         Some((PathBuf::from(path), Origin::Environment(variable)))
     };
     let ca = given(&inputs.flags.cacert, "--cacert", ["ETCDOPS_CACERT", "ETCDCTL_CACERT"]);

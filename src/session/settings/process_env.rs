@@ -48,7 +48,7 @@ impl Environment {
     }
 
     /// The first of these variables that is set, with its name.
-    pub(crate) fn first(&self, names: &[&str]) -> Option<(String, &str)> {
+    pub(crate) fn find_first(&self, names: &[&str]) -> Option<(String, &str)> {
         names.iter().find_map(|name| self.get(name).map(|value| ((*name).to_owned(), value)))
     }
 }
@@ -94,7 +94,7 @@ impl ProcessEnv {
     }
 
     /// The cluster of this machine, if it is a control-plane node.
-    pub fn control_plane(&self) -> Result<Option<ClusterEntry>, Failure> {
+    pub fn find_control_plane(&self) -> Result<Option<ClusterEntry>, Failure> {
         let remembered = LastKnown::read(&self.records, control_plane::NAME).map(|record| record.members);
         control_plane::find(&self.root, &remembered.unwrap_or_default())
     }

@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use super::choose::{load, select_cluster};
+use super::choose::{load_inventory, select_cluster};
 use super::inventory_trust::TrustedWriters;
 use super::{ClusterEntry, Environment, GlobalOptions, ProcessEnv};
 use crate::cluster::inventory::Origin;
@@ -54,7 +54,7 @@ impl TeamDirectory {
 
 /// The directory for a command that needs no cluster. If none is selected, all clusters must name the same directory.
 pub fn find_team_directory(global: &GlobalOptions, process_env: &ProcessEnv) -> Result<Option<TeamDirectory>, Failure> {
-    let loaded = load(global, process_env)?;
+    let loaded = load_inventory(global, process_env)?;
     let own = loaded.inventory.clusters.iter().filter(|entry| entry.config.name != PLAYGROUND);
     let own: Vec<&ClusterEntry> = own.collect();
     if loaded.inventory.clusters.iter().all(|entry| entry.runbooks.is_none()) {

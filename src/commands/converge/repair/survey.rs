@@ -21,8 +21,8 @@ use crate::procedures::repair::examination::{Examination, Obstacle, examine, lis
 use crate::procedures::repair::members::{Earlier, Exemption, Reason};
 use crate::procedures::repair::remedy::exclude_used_spares;
 use crate::procedures::repair::sightings::{Clocks, SCHEMA, Sightings};
-use crate::session::backups::backup_list_of;
-use crate::session::remembered::{self, last_record};
+use crate::session::backups::read_backup_list;
+use crate::session::remembered::{self, read_last_record};
 use crate::session::runs::{self, LocalRuns};
 use crate::session::{choose, dirs};
 
@@ -146,7 +146,7 @@ pub(super) async fn plan_recovery(
     found.evidence.state_before_loss = remembered::save_and_find_losses(context, settings, &current, &runs);
     found.placement = runs.placement();
 
-    let record = last_record(&cluster.name);
+    let record = read_last_record(&cluster.name);
     if !found.exclude_other_clusters(cluster, record.as_ref()).is_empty() || !found.wrong_services.is_empty() {
         return Err(Reason::new("The inventory leads to the wrong etcd on a host.", etcdops("config check")));
     }
@@ -157,7 +157,7 @@ pub(super) async fn plan_recovery(
     }
 
     // A backup can show that the cluster has lost writes. Without a readable store, the repair's own backup fails.
-    let store = backup_list_of(cluster).unwrap_or_default();
+    let store = read_backup_list(cluster).unwrap_or_default();
     let backups = BackupFound::of(&store, cluster, &found.known(record.as_ref()), context.now());
     exclude_used_spares(&mut found);
     Ok(Planner { cluster, findings: &found, backups: &backups, record: record.as_ref(), goal: &goal }.plan_full())

@@ -8,7 +8,7 @@ use crate::op::host::stop_control_plane::IDLE_MINUTES;
 use crate::op::{self, NoProgress};
 use crate::procedures::recovery::steps::control_plane_start::CALL_TIMEOUT;
 use crate::session::Context;
-use crate::session::calls::host_call;
+use crate::session::calls::build_host_call;
 use crate::step::effects::DependentEffect;
 use crate::transport::Transport;
 
@@ -21,7 +21,7 @@ pub(super) fn is_start(call: &PlannedCall) -> bool {
 pub(super) async fn start(context: &Context, stored: &StoredRun, transport: &dyn Transport) {
     let owed = left_behind::find_release_steps(&stored.plan, &stored.state).into_iter().flat_map(|step| &step.calls);
     let starts = owed.filter(|call| is_start(call)).filter_map(|call| call.host.as_deref()).map(async |host| {
-        let call = host_call(host, op::StartControlPlane { fresh: false }, CALL_TIMEOUT);
+        let call = build_host_call(host, op::StartControlPlane { fresh: false }, CALL_TIMEOUT);
         (host, transport.perform(&call, &NoProgress).await)
     });
     for (host, reply) in join_all(starts).await {
