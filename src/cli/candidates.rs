@@ -24,7 +24,7 @@ use crate::observe::{Depth, observe};
 use crate::procedures::backup::store;
 use crate::session::dirs;
 use crate::session::settings::{self, GlobalOptions, ProcessEnv};
-use crate::ui::runbook_view::short;
+use crate::ui::runbook_view::replace_expressions;
 use crate::ui::text;
 
 /// The time limit for etcd's response.
@@ -243,7 +243,7 @@ impl CompletionSource {
     fn runbooks(&self) -> Vec<(String, String)> {
         let catalogue = self.catalogue();
         let of = |name: &str| {
-            let title = catalogue.load(name).map(|document| short(&document.runbook.title));
+            let title = catalogue.load(name).map(|document| replace_expressions(&document.runbook.title));
             (name.to_owned(), title.unwrap_or_default())
         };
         catalogue.names().map(of).collect()

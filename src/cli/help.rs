@@ -135,7 +135,7 @@ pub(super) struct Style {
 
 impl Style {
     pub(super) fn of_stdout(ui: &Ui) -> Self {
-        Self { columns: ui.screen.data_columns.map_or(80, |_| ui.screen.prose_width()), paint: ui.paint() }
+        Self { columns: ui.screen.stdout_columns.map_or(80, |_| ui.screen.prose_width()), paint: ui.paint() }
     }
 
     pub(super) fn of_stderr(ui: &Ui) -> Self {

@@ -83,7 +83,7 @@ fn choices(known: &CompletionSource, argument: &Arg) -> Vec<(String, String)> {
 async fn value(prompt: &Prompt, argument: &Arg, found: &[(String, String)]) -> Result<Option<Vec<String>>, NoTerminal> {
     let question = help(argument.get_help());
     let value = if found.is_empty() {
-        let typed = prompt.text(&format!("\n{question}\n{argument}: ")).await?;
+        let typed = prompt.ask_text(&format!("\n{question}\n{argument}: ")).await?;
         typed.map(|line| line.trim().to_owned()).filter(|line| !line.is_empty())
     } else {
         prompt.choose(&question, found).await?.map(|place| found[place].0.clone())

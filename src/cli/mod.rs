@@ -165,14 +165,14 @@ fn parse_and_run(mut argv: Vec<OsString>, for_monitoring: bool) -> Exit {
     }
 
     let result = execute(&context, cli.command.as_ref(), requests);
-    context.ui.status(None);
+    context.ui.set_status(None);
     match result {
         Ok(FollowUp::Command(argv)) => {
             context.ui.info(&format!("\n$ {}\n", quote::join(&argv)));
             let argv: Vec<OsString> = argv.into_iter().map(OsString::from).collect();
             parse_and_run(argv, for_monitoring)
         }
-        Ok(FollowUp::End(Exit::Done)) if context.ui.data_lost() => Exit::Refused,
+        Ok(FollowUp::End(Exit::Done)) if context.ui.has_lost_results() => Exit::Refused,
         Ok(FollowUp::End(exit)) => exit,
         Err(failure) => {
             failure.show(&context.ui);
@@ -239,7 +239,7 @@ fn install_panic_hook() {
         std::panic::set_hook(Box::new(|info| {
             let place = info.location().map_or_else(String::new, |place| format!(" at {place}"));
             let message = info.payload_as_str().unwrap_or("no message");
-            Ui::new(OutputOptions::default()).bug(&format!("{message}{place}"));
+            Ui::new(OutputOptions::default()).report_bug(&format!("{message}{place}"));
         }));
     });
 }

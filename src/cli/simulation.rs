@@ -49,7 +49,7 @@ pub async fn simulate(argv: &[String], cluster: Arc<dyn Transport>) -> Simulated
     if let Some(interrupt) = signals::find_interrupt() {
         interrupt.reset();
     }
-    Simulated { exit, stdout: output.data(), stderr: output.talk() }
+    Simulated { exit, stdout: output.stdout(), stderr: output.stderr() }
 }
 
 /// Interrupts the run of the command that is being simulated.

@@ -15,7 +15,7 @@ use crate::session::act::{non_empty_parameters, plan_and_run};
 use crate::session::act_options::ActOptions;
 use crate::session::slow_members::observe_thoroughly;
 use crate::session::{Context, Exit, Failure};
-use crate::ui::health_view::{alarms_text, not_checked_lines};
+use crate::ui::health_view::{render_alarms, render_not_checked};
 
 const SCHEMA: &str = "etcdops/alarms/v1";
 
@@ -99,13 +99,13 @@ fn show(context: &Context, evidence: &Evidence, known: bool, problems: &[Problem
         ui.json(&json!({ "schema": SCHEMA, "alarms": alarms, "problems": problems }));
         return;
     }
-    let text = alarms_text(ui, known && evidence.alarms.is_empty(), problems);
+    let text = render_alarms(ui, known && evidence.alarms.is_empty(), problems);
     if !text.is_empty() {
         ui.data(&text);
     }
     if !known && problems.iter().all(|problem| problem.code != Code::AlarmsUnknown) {
         let cause = evidence.observed.members.iter().find_map(|state| state.cause.as_ref());
         let reason = cause.map_or("no member reports them", |cause| &cause.message);
-        ui.data(&not_checked_lines(ui, &[format!("alarms ({reason})")]).unwrap_or_default());
+        ui.data(&render_not_checked(ui, &[format!("alarms ({reason})")]).unwrap_or_default());
     }
 }

@@ -213,7 +213,7 @@ async fn show(context: &Context, name: Option<&str>) -> Result<Exit, Failure> {
     if context.ui.is_json() {
         context.ui.json(&backup);
     } else {
-        context.ui.data(&backups_view::one(&backup));
+        context.ui.data(&backups_view::render_details(&backup));
     }
     Ok(Exit::Done)
 }
@@ -251,7 +251,7 @@ impl<'a> BackupCommands<'a> {
         let ui = &self.context.ui;
         let cluster = &self.settings.cluster;
         if ui.is_json() {
-            ui.json(&backups_view::list_json(cluster, &found, &copies));
+            ui.json(&backups_view::build_list_document(cluster, &found, &copies));
             return Ok(Exit::Done);
         }
 
@@ -259,13 +259,13 @@ impl<'a> BackupCommands<'a> {
             ui.info(&format!("No backups found for cluster {}.", cluster.name));
             ui.hint("take a backup: etcdops backup");
         } else if !self.settings.knows_hosts
-            && let Some(tables) = backups_view::tables_by_cluster_id(ui, &found.backups, self.context.now())
+            && let Some(tables) = backups_view::render_tables_by_cluster_id(ui, &found.backups, self.context.now())
         {
             ui.data(&tables);
             ui.warn(&format!("the backups of {} come from several clusters", cluster.name));
             ui.hint("to keep them apart, give each cluster a name in the inventory: etcdops init");
         } else {
-            ui.data(&backups_view::table(ui, &found.backups, self.context.now()));
+            ui.data(&backups_view::render_table(ui, &found.backups, self.context.now()));
         }
 
         for (name, reason) in &found.broken {

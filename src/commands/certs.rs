@@ -147,14 +147,14 @@ async fn list(context: &Context, args: &ListArgs) -> Result<Exit, Failure> {
     let hosts = select_hosts(&settings, &args.hosts)?;
     let transport = context.connect(&settings).await?;
 
-    context.ui.status(Some("Reading certificates"));
+    context.ui.set_status(Some("Reading certificates"));
     let queries = hosts.iter().map(async |host| {
         let query = Query::on_host(&host.name, op::Certificates);
         let observation = execute_query(&query, &settings.cluster, &transport, settings.query_timeout()).await;
         (host.name.clone(), observation.read::<CertificatesState>().cloned().map_err(Clone::clone))
     });
     let mut states = join_all(queries).await;
-    context.ui.status(None);
+    context.ui.set_status(None);
 
     let is_no_host_read = states.iter().all(|(_, state)| state.is_err());
     states.push((HERE.to_owned(), Ok(client_certificates(&settings.cluster.tls))));
@@ -164,15 +164,15 @@ async fn list(context: &Context, args: &ListArgs) -> Result<Exit, Failure> {
 
     let ui = &context.ui;
     if ui.is_json() {
-        ui.json(&certs_view::json(&settings.cluster.name, &overview, now));
+        ui.json(&certs_view::build_document(&settings.cluster.name, &overview, now));
     } else if overview.found.is_empty() {
         if overview.faults.is_empty() {
             ui.info(&format!("{} uses no certificates.", settings.cluster.name));
         }
     } else {
         let soon = now.saturating_add(within).unwrap_or(jiff::Timestamp::MAX);
-        let table = certs_view::table(&overview, now, soon, context.global.verbose > 0);
-        ui.data(&table.render(ui.paint(), ui.screen.data_columns));
+        let table = certs_view::build_table(&overview, now, soon, context.global.verbose > 0);
+        ui.data(&table.render(ui.paint(), ui.screen.stdout_columns));
         if overview.is_of_kubeadm() {
             ui.info("For the other Kubernetes certificates, run: kubeadm certs check-expiration");
         }

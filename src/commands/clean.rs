@@ -51,9 +51,9 @@ pub async fn run(context: &Context, args: &CleanArgs) -> Result<Exit, Failure> {
 
     let ui = &context.ui;
     if ui.is_json() {
-        ui.json(&clean_view::json(&settings.cluster, &decisions));
+        ui.json(&clean_view::build_document(&settings.cluster, &decisions));
     } else if !decisions.is_empty() {
-        ui.data(&clean_view::table(&decisions).render(ui.paint(), ui.screen.data_columns));
+        ui.data(&clean_view::build_table(&decisions).render(ui.paint(), ui.screen.stdout_columns));
     }
 
     let removable: Vec<&CleanupDecision> = decisions.iter().filter(|decision| decision.is_removable).collect();

@@ -1,7 +1,7 @@
 //! `etcdops completions SHELL`: the script that makes a shell complete commands, flags, clusters, hosts, members and runs.
 
 use crate::session::{Context, Exit, Failure};
-use crate::ui::completion_scripts::{CompletedShell, script};
+use crate::ui::completion_scripts::{CompletedShell, script_for_shell};
 
 #[derive(Clone, Debug, clap::Args)]
 #[command(after_help = "\
@@ -21,6 +21,6 @@ pub struct CompletionsArgs {
 }
 
 pub fn run(context: &Context, args: &CompletionsArgs) -> Result<Exit, Failure> {
-    context.ui.data(script(args.shell));
+    context.ui.data(script_for_shell(args.shell));
     Ok(Exit::Done)
 }

@@ -48,7 +48,7 @@ pub async fn run(context: &Context, args: &DiagnoseArgs) -> Result<Exit, Failure
 
     let (settings, transport, timeout) = context.load_and_connect_timed().await?;
     let cluster = &settings.cluster;
-    ui.status(Some(&format!("Sampling {} for {}", cluster.name, args.window)));
+    ui.set_status(Some(&format!("Sampling {} for {}", cluster.name, args.window)));
     if settings.knows_hosts {
         transport.preconnect(&cluster.hosts.iter().map(|host| host.name.as_str()).collect::<Vec<_>>());
     }
@@ -64,7 +64,7 @@ pub async fn run(context: &Context, args: &DiagnoseArgs) -> Result<Exit, Failure
     let request = Request { window: args.window, logs: args.since, timeout, inventory: settings.knows_hosts };
     let samples =
         Box::pin(collect(&settings.cluster, &transport, &evidence.with_last_known_members(cluster), request)).await;
-    ui.status(None);
+    ui.set_status(None);
     if samples.members.is_empty() {
         let what = format!("cannot diagnose {}: no member or endpoint is known", cluster.name);
         return Err(Failure::new(Exit::Unknown, what).hint("etcdops health"));
@@ -75,7 +75,7 @@ pub async fn run(context: &Context, args: &DiagnoseArgs) -> Result<Exit, Failure
     if ui.is_json() {
         ui.json(&report);
     } else {
-        ui.data(&diagnosis_view::screen(ui, &report));
+        ui.data(&diagnosis_view::render(ui, &report));
     }
 
     if let Some(path) = &args.save {
@@ -101,7 +101,7 @@ fn check_destination(path: &Path) -> Result<(), Failure> {
 /// `report` has no connection flags in its commands, because those may name users and files.
 fn save(path: &Path, samples: &Samples, report: &Report) -> Result<(), Failure> {
     let (plain, _) = Ui::captured(OutputOptions::default(), Screen::plain(80));
-    let screen = diagnosis_view::screen(&plain, report);
+    let screen = diagnosis_view::render(&plain, report);
     let packed = archive::pack(samples, report, &screen).map_err(|error| Failure::from_error(Exit::Refused, &error))?;
     write_private(path, &packed).map_err(|error| Failure::from_error(Exit::Refused, &error))
 }

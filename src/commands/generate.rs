@@ -6,7 +6,7 @@ use clap::ValueEnum;
 
 use crate::base::files::write_public;
 use crate::session::{Exit, Failure};
-use crate::ui::completion_scripts::{CompletedShell, script};
+use crate::ui::completion_scripts::{CompletedShell, script_for_shell};
 
 #[derive(Clone, Debug, clap::Subcommand)]
 pub enum GenerateCommand {
@@ -29,7 +29,12 @@ pub fn run(what: &GenerateCommand, root: clap::Command) -> Result<Exit, Failure>
     let (dir, files) = match what {
         GenerateCommand::Completions { folder: dir } => {
             let shells = CompletedShell::value_variants().iter();
-            (dir, shells.map(|shell| (shell.file().to_owned(), script(*shell).as_bytes().to_vec())).collect())
+            (
+                dir,
+                shells
+                    .map(|shell| (shell.file_name().to_owned(), script_for_shell(*shell).as_bytes().to_vec()))
+                    .collect(),
+            )
         }
         GenerateCommand::Man { folder: dir } => (dir, pages(root)),
     };

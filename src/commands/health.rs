@@ -210,17 +210,17 @@ fn show(context: &Context, settings: &Settings, evidence: &Evidence, health: &He
     let observed = &evidence.with_last_known_members(cluster);
     let health = with_flags(health, &ui.cluster_flags());
     match ui.options.format {
-        Format::Json => health_view::health_json(ui, cluster, observed, &health, again),
-        Format::Nagios => ui.data(&health_view::nagios_line(cluster, observed, &health, nagios(&health))),
+        Format::Json => health_view::print_health_json(ui, cluster, observed, &health, again),
+        Format::Nagios => ui.data(&health_view::render_nagios_line(cluster, observed, &health, nagios(&health))),
         Format::Prometheus => {
             let row = fleet_view::ClusterRow { cluster: cluster.name.clone(), observed: observed.clone(), health };
-            ui.data(&fleet_view::prometheus(&[row], context.now()));
+            ui.data(&fleet_view::render_prometheus(&[row], context.now()));
         }
         Format::Table if again => {
             let when = crate::base::clock::rfc3339(context.now());
-            ui.data(&format!("{when}\n{}\n", health_view::health_text(ui, cluster, observed, &health, notes)));
+            ui.data(&format!("{when}\n{}\n", health_view::render_health(ui, cluster, observed, &health, notes)));
         }
-        Format::Table | Format::Yaml => ui.data(&health_view::health_text(ui, cluster, observed, &health, notes)),
+        Format::Table | Format::Yaml => ui.data(&health_view::render_health(ui, cluster, observed, &health, notes)),
     }
 }
 

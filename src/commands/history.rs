@@ -48,7 +48,7 @@ pub async fn run(context: &Context, args: &HistoryArgs) -> Result<Exit, Failure>
     let backup = reader.find(Some(&name))?;
     let manifest = &backup.manifest;
 
-    ui.status(Some("Reading the history"));
+    ui.set_status(Some("Reading the history"));
     let source = reader.open(&backup, None)?;
     let damaged = |damage| unreadable_backup_error(&manifest.name, &damage);
     let (selection, similar) = select(ui, args, &source, &manifest.name)?;
@@ -59,7 +59,7 @@ pub async fn run(context: &Context, args: &HistoryArgs) -> Result<Exit, Failure>
     let taken = (matches!(manifest.how, BackupMethod::Live | BackupMethod::History) && !manifest.is_altered())
         .then_some(manifest.taken);
     let history = search(&source, &query, listing, taken).map_err(damaged)?;
-    ui.status(None);
+    ui.set_status(None);
 
     let older = older_backup(&reader.backup_list, &backup, *query.revisions.start());
     let similar = similar.as_deref();

@@ -122,7 +122,7 @@ pub async fn run(context: &Context, args: &InitArgs) -> Result<Context, Failure>
         draft.name = name;
     }
 
-    context.ui.status(Some("Checking hosts"));
+    context.ui.set_status(Some("Checking hosts"));
     let mut found = hosts::locate(&mut draft, &secrets, &observed, seed.as_ref(), &args.spare).await?;
     if let Some(user) = ask_for_user(&questions, args, &found).await? {
         draft.ssh_user = Some(user);
@@ -136,7 +136,7 @@ pub async fn run(context: &Context, args: &InitArgs) -> Result<Context, Failure>
     } else {
         Routes::default()
     };
-    context.ui.status(None);
+    context.ui.set_status(None);
 
     if args.spare.is_empty()
         && let Some(spares) = ask_for_spares(&questions).await?
@@ -279,7 +279,7 @@ fn show(context: &Context, found: &[FoundHost], cluster: &ClusterConfig, local: 
     }
 
     let ui = &context.ui;
-    ui.info(&format!("\n{}", table.render(ui.paint_stderr(), ui.screen.talk_columns)));
+    ui.info(&format!("\n{}", table.render(ui.paint_stderr(), ui.screen.stderr_columns)));
     for failure in problems::of_sudo(found).into_iter().chain(problems::of_ssh(found)) {
         ui.warn(&failure.text());
         if let Some(hint) = failure.error.remedy() {

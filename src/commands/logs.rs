@@ -76,7 +76,7 @@ pub async fn run(context: &Context, args: &LogsArgs) -> Result<Exit, Failure> {
         show_responses(context, known, &mut stream);
         misplaced::require_known_services("read the log", &unknown)?;
 
-        while args.follow && !context.ui.data_closed() {
+        while args.follow && !context.ui.is_stdout_closed() {
             tokio::time::sleep(INTERVAL).await;
             let responses = query(context, &transport, &hosts, args, timeout, &stream).await;
             show_responses(context, responses, &mut stream);

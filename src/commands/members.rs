@@ -17,9 +17,9 @@ pub async fn run(context: &Context) -> Result<Exit, Failure> {
         return Err(Failure::new(Exit::Unknown, proxy).hint(USE_MEMBERS));
     }
     if ui.is_json() {
-        health_view::members_json(ui, &settings.cluster, &observed);
+        health_view::print_members_json(ui, &settings.cluster, &observed);
     } else {
-        ui.data(&health_view::members_text(ui, &observed));
+        ui.data(&health_view::render_members(ui, &observed));
     }
     save_observed(context, &settings, &observed);
     if observed.member_list_known {

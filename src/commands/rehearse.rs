@@ -125,7 +125,7 @@ fn plan(context: &Context, settings: &Settings, chosen: &Rehearsed) -> String {
 
 async fn rehearse(context: &Context, settings: &Settings, chosen: &Rehearsed) -> Result<Exit, Failure> {
     let ui = &context.ui;
-    let width = ui.screen.talk_width();
+    let width = ui.screen.stderr_width();
     ui.info(&format!("{}\n", wrap("", &headline(context, settings, chosen), width)));
 
     let at = context.now();

@@ -110,9 +110,9 @@ pub async fn run(context: &Context, args: &RestoreKeysArgs) -> Result<Exit, Fail
     };
 
     context.ensure_key_for_backup(&settings, &transport, source.as_ref()).await?;
-    ui.status(Some("Comparing the cluster with the backup"));
+    ui.set_status(Some("Comparing the cluster with the backup"));
     let plan = make_plan(context, &args.act, &settings, &transport, runbook, &parameters).await?;
-    ui.status(None);
+    ui.set_status(None);
     show_plan(context, &args.act, &plan, &transport).await?;
 
     let only_shown = args.act.is_dry_run();

@@ -58,7 +58,7 @@ pub fn run(context: &Context, what: &RunbooksCommand) -> Result<Exit, Failure> {
     match what {
         RunbooksCommand::List => {
             let rows: Vec<RunbookRow> = open_catalogue_for_browsing(context)?.entries().map(RunbookRow::of).collect();
-            context.ui.runbooks(&rows);
+            context.ui.print_runbook_list(&rows);
             Ok(Exit::Done)
         }
         RunbooksCommand::Show { runbook } => show(context, runbook),
@@ -100,7 +100,7 @@ fn show(context: &Context, name_or_path: &str) -> Result<Exit, Failure> {
     if let Some(note) = entry.override_note() {
         context.ui.warn(&note);
     }
-    context.ui.runbook(entry, &document.runbook);
+    context.ui.print_runbook(entry, &document.runbook);
     Ok(Exit::Done)
 }
 
@@ -184,7 +184,7 @@ fn report(context: &Context, checked: &[(&CatalogueEntry, Vec<Diagnostic>)]) {
     }
 
     for (entry, found) in checked.iter().filter(|(_, found)| !found.is_empty()) {
-        let shown = render(found, &entry.source, ui.screen.color_data, ui.screen.data_columns);
+        let shown = render(found, &entry.source, ui.screen.color_stdout, ui.screen.stdout_columns);
         ui.data(&format!("{shown}\n"));
     }
     for warning in checked.iter().flat_map(|(entry, _)| list_warnings(entry)) {
@@ -281,7 +281,7 @@ fn show_reference(context: &Context, names: &[String]) -> Result<Exit, Failure> 
     let topics = topics::list_topics();
     let pages = reference::list_pages();
     if names.is_empty() {
-        context.ui.reference(&topics, &pages, true);
+        context.ui.print_reference(&topics, &pages, true);
         return Ok(Exit::Done);
     }
 
@@ -305,6 +305,6 @@ fn show_reference(context: &Context, names: &[String]) -> Result<Exit, Failure> 
         chosen_pages.extend(pages.iter().filter(|page| page.name == name).cloned());
     }
 
-    context.ui.reference(&chosen_topics, &chosen_pages, false);
+    context.ui.print_reference(&chosen_topics, &chosen_pages, false);
     Ok(Exit::Done)
 }

@@ -87,7 +87,7 @@ pub async fn run(context: &Context, what: &RunsCommand) -> Result<Exit, Failure>
 
 async fn list(context: &Context) -> Result<Exit, Failure> {
     let store = context.runs();
-    let rows = runs_view::rows(&store).map_err(|error| wrong(&error))?;
+    let rows = runs_view::list_rows(&store).map_err(|error| wrong(&error))?;
 
     // Hosts may know more about these runs.
     let load = |row: &RunRow| store.load(&row.id.parse().ok()?).ok();
@@ -101,7 +101,7 @@ async fn list(context: &Context) -> Result<Exit, Failure> {
     let (mut rows, known): (Vec<RunRow>, _) = tokio::join!(join_all(rows), runs::load_selected_cluster_runs(context));
 
     for run in known.all().iter().filter(|run| run.source_host.is_some()) {
-        let row = RunRow { from: run.source_host.clone(), ..runs_view::summarized(&run.summary) };
+        let row = RunRow { from: run.source_host.clone(), ..runs_view::build_row_from_summary(&run.summary) };
         if rows.iter().all(|own| own.id != row.id) {
             let place = rows.iter().position(|other| other.began.is_some() && other.began < row.began);
             rows.insert(place.unwrap_or(rows.len()), row);
@@ -118,7 +118,7 @@ async fn list(context: &Context) -> Result<Exit, Failure> {
         return Ok(Exit::Done);
     }
 
-    ui.data(&runs_view::table(&rows).render(ui.paint(), ui.screen.data_columns));
+    ui.data(&runs_view::build_table(&rows).render(ui.paint(), ui.screen.stdout_columns));
     for row in rows.iter().filter(|row| row.state != RunStanding::Running) {
         for left in &row.left {
             ui.warn(&format!("run {} has not reverted a change: {left}", row.id));
@@ -138,7 +138,7 @@ async fn report(context: &Context, run: Option<&str>, form: ReportForm, to: Opti
         context.ui.raw(page.as_bytes());
         return Ok(Exit::Done);
     }
-    let own = PathBuf::from(format!("{}.{}", stored.id, form.ending()));
+    let own = PathBuf::from(format!("{}.{}", stored.id, form.file_extension()));
     let file = to.unwrap_or(own.as_path());
     if to.is_none() && file.exists() {
         return Err(Failure::refused(format!("cannot write the report: {} already exists", file.display()))
@@ -167,14 +167,15 @@ fn show(context: &Context, stored: &StoredRun, plan: bool) {
     }
     if can_follow(context, stored) {
         ui.hint(&format!("to watch its progress: etcdops runs show {} --follow", stored.id));
-    } else if runs_view::standing(&stored.state) != RunStanding::Running {
+    } else if runs_view::determine_standing(&stored.state) != RunStanding::Running {
         show_leftovers(context, stored);
     }
 }
 
 /// Only the account of a running run has its progress.
 fn can_follow(context: &Context, stored: &StoredRun) -> bool {
-    runs_view::standing(&stored.state) == RunStanding::Running && context.runs().journal_path(&stored.id).exists()
+    runs_view::determine_standing(&stored.state) == RunStanding::Running
+        && context.runs().journal_path(&stored.id).exists()
 }
 
 fn show_plan(ui: &Ui, stored: &StoredRun) {
@@ -191,7 +192,7 @@ fn show_leftovers(context: &Context, stored: &StoredRun) {
     for left in left_behind::describe_leftovers(&stored.plan, &stored.state) {
         ui.warn(&left);
     }
-    if runs_view::standing(&stored.state).resumable() {
+    if runs_view::determine_standing(&stored.state).is_resumable() {
         ui.hint(&suggest_resuming(stored.id.as_str()));
     }
 }

@@ -17,7 +17,7 @@ use crate::session::act_options::ActOptions;
 use crate::session::hosts::select_hosts;
 use crate::session::{Context, Exit, Failure};
 use crate::transport::query_host;
-use crate::ui::health_view::not_checked_lines;
+use crate::ui::health_view::render_not_checked;
 use crate::ui::settings_view;
 
 #[derive(Clone, Debug, clap::Args)]
@@ -101,13 +101,13 @@ async fn show(context: &Context, args: &ListArgs) -> Result<Exit, Failure> {
     let hosts = select_hosts(&settings, &[])?;
     let ui = &context.ui;
 
-    ui.status(Some("Reading settings"));
+    ui.set_status(Some("Reading settings"));
     let inspections = hosts
         .iter()
         .map(async |host| (host.name.as_str(), query_host(&host.name, op::InspectService, &transport, timeout).await));
     let (observed, services) =
         tokio::join!(observe(&settings.cluster, &transport, timeout, Depth::Brief), join_all(inspections));
-    ui.status(None);
+    ui.set_status(None);
     let (members, not_checked) = collect_inspected(&observed, &services);
     if members.is_empty() {
         let causes = not_checked.iter().map(|(host, reason)| format!("{host}: {reason}")).collect();
@@ -117,20 +117,20 @@ async fn show(context: &Context, args: &ListArgs) -> Result<Exit, Failure> {
 
     let shown = select(effective::of(&members), &args.names, args.all || ui.is_json())?;
     if ui.is_json() {
-        ui.json(&settings_view::json(&settings.cluster.name, &shown, &not_checked));
+        ui.json(&settings_view::build_document(&settings.cluster.name, &shown, &not_checked));
         return Ok(Exit::Done);
     }
 
-    ui.data(&settings_view::table(&shown).render(ui.paint(), ui.screen.data_columns));
+    ui.data(&settings_view::build_table(&shown).render(ui.paint(), ui.screen.stdout_columns));
     let gaps: Vec<String> = not_checked.iter().map(|(host, reason)| format!("settings of {host} ({reason})")).collect();
-    if let Some(lines) = not_checked_lines(ui, &gaps) {
+    if let Some(lines) = render_not_checked(ui, &gaps) {
         ui.data(&format!("\n{lines}"));
     }
 
     if args.names.is_empty() && !args.all {
         ui.info("\nFor names, URLs, paths and all defaults, add --all.");
     }
-    for warning in settings_view::warnings(&shown) {
+    for warning in settings_view::list_warnings(&shown) {
         ui.warn(&warning);
     }
     if shown.iter().any(|setting| setting.differs) {

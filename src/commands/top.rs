@@ -60,9 +60,9 @@ pub async fn run(context: &Context, args: &TopArgs) -> Result<Exit, Failure> {
     let earlier = args.since.as_deref().map(open).transpose()?;
 
     let weighed = |name: &str, source: &DatabasePart, selection: &Selection| {
-        context.ui.status(Some(&format!("Reading {name}")));
+        context.ui.set_status(Some(&format!("Reading {name}")));
         let weights = measure_space_usage(source, selection, depth);
-        context.ui.status(None);
+        context.ui.set_status(None);
         weights
     };
     let select_and_weigh = |name: &str, source: &DatabasePart| {
@@ -108,13 +108,13 @@ async fn snapshot(context: &Context, settings: &Settings) -> Result<DirDraft, Fa
     let path = dir.dir().join(FILE).display().to_string();
     let mut failure = Failure::usage(format!("{} has no endpoints", settings.cluster.name)).hint("etcdops config show");
     for endpoint in &settings.cluster.endpoints {
-        context.ui.status(Some(&format!("Downloading a snapshot from {endpoint}")));
+        context.ui.set_status(Some(&format!("Downloading a snapshot from {endpoint}")));
         let call = Call {
             to: CallTarget::Etcd { endpoint: endpoint.clone(), op: EtcdOp::Snapshot { path: path.clone() } },
             timeout: TIMEOUT,
         };
         let ended = transport.perform(&call, &NoProgress).await;
-        context.ui.status(None);
+        context.ui.set_status(None);
         match ended {
             Ok(_) => return Ok(dir),
             Err(error) => failure = Failure::from(error).hint("etcdops health"),
@@ -176,10 +176,10 @@ fn show(context: &Context, args: &TopArgs, usage: &SpaceUsage, before: Option<&W
         table.row(cells);
     }
 
-    ui.data(&table.render(ui.paint(), ui.screen.data_columns));
+    ui.data(&table.render(ui.paint(), ui.screen.stdout_columns));
     let largest = largest_table(args, usage);
     if !largest.is_empty() {
-        ui.data(&format!("\n{}", largest.render(ui.paint(), ui.screen.data_columns)));
+        ui.data(&format!("\n{}", largest.render(ui.paint(), ui.screen.stdout_columns)));
     }
 
     let mut all = Weight::default();

@@ -81,7 +81,7 @@ pub(crate) async fn plan_and_run_on(
     runbook: &str,
     parameters: &Parameters,
 ) -> Result<Box<Plan>, Failure> {
-    context.ui.status(Some("Checking the cluster and planning"));
+    context.ui.set_status(Some("Checking the cluster and planning"));
     let plan = make_plan(context, options, settings, transport, runbook, parameters).await?;
 
     // With `--yes` there is no prompt, so acquiring the lock fails soon enough.
@@ -91,7 +91,7 @@ pub(crate) async fn plan_and_run_on(
     } else {
         Ok(())
     };
-    context.ui.status(None);
+    context.ui.set_status(None);
     if !options.is_dry_run() {
         lock_check.clone()?;
     }
@@ -307,7 +307,7 @@ fn load_runbook(context: &Context, catalogue: &Catalogue, name: &str) -> Result<
     let screen = &context.ui.screen;
     let to_failure = |diagnostics: &[yaml::Diagnostic]| {
         Failure::usage(format!("runbook {name} is invalid"))
-            .snippet(yaml::render(diagnostics, &entry.source, screen.color_talk, screen.talk_columns))
+            .snippet(yaml::render(diagnostics, &entry.source, screen.color_stderr, screen.stderr_columns))
             .hint(format!("etcdops runbooks check {name}"))
     };
 
@@ -377,7 +377,8 @@ pub(crate) async fn show_plan(
 fn show_plan_warnings(context: &Context, plan: &Plan) {
     let ui = &context.ui;
     let flags = ui.cluster_flags();
-    let view = View { flags: Some(&flags), ..View::new(ui.screen.talk_width().min(MAX_PLAN_WIDTH), ui.paint_stderr()) };
+    let view =
+        View { flags: Some(&flags), ..View::new(ui.screen.stderr_width().min(MAX_PLAN_WIDTH), ui.paint_stderr()) };
 
     let warnings = plan_view::short::render_warnings(plan, &view);
     if !warnings.is_empty() {
@@ -419,7 +420,7 @@ pub(crate) fn show_before_confirmation(context: &Context, plan: &Plan, progress:
             done: progress.done_steps,
             now: progress.current_model,
             flags: Some(&flags),
-            ..View::new(ui.screen.talk_width().min(MAX_PLAN_WIDTH), ui.paint_stderr())
+            ..View::new(ui.screen.stderr_width().min(MAX_PLAN_WIDTH), ui.paint_stderr())
         };
         let questions = if will_prompt { QuestionText::FirstSentence } else { QuestionText::Full };
         ui.eprint(&plan_view::short::render(plan, &view, questions));
@@ -435,7 +436,7 @@ pub(crate) fn show_before_confirmation(context: &Context, plan: &Plan, progress:
 fn render_full_plan(context: &Context, plan: &Plan, done: &[String]) -> String {
     let flags = context.ui.cluster_flags();
     let view =
-        View { done, flags: Some(&flags), ..View::new(context.ui.screen.talk_width(), context.ui.paint_stderr()) };
+        View { done, flags: Some(&flags), ..View::new(context.ui.screen.stderr_width(), context.ui.paint_stderr()) };
     plan_view::render(plan, &view)
 }
 
@@ -493,7 +494,7 @@ fn check_backup_store_access(plan: &Plan) -> Result<(), Failure> {
 /// shown again.
 pub(crate) fn create_renderer(context: &Context, past_events: &[Event], run: &RunId) -> Box<dyn Renderer> {
     let dir = context.runs().run_dir(run);
-    Box::new(ProgressWriter::new(live::renderer(&context.ui, past_events), &dir))
+    Box::new(ProgressWriter::new(live::create_renderer(&context.ui, past_events), &dir))
 }
 
 /// Asks the operator to confirm the remaining steps.

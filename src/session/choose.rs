@@ -11,7 +11,7 @@ use crate::cluster::observed::{MemberHealth, MemberState, Observed, Role};
 use crate::observe::{Depth, observe};
 use crate::transport::Transport;
 use crate::ui::prompt::Prompt;
-use crate::ui::runbook_view::short;
+use crate::ui::runbook_view::replace_expressions;
 
 /// A name and its description.
 pub(crate) type Choice = (String, String);
@@ -121,7 +121,7 @@ pub(crate) async fn select_runbook(
     let catalogue = open_catalogue_for_browsing(context)?;
     let title = |entry: &crate::engine::runbook::catalogue::CatalogueEntry| {
         let title = entry.document().map(|document| document.runbook.title.clone());
-        title.map_or_else(|_| "invalid".to_owned(), |title| short(&title))
+        title.map_or_else(|_| "invalid".to_owned(), |title| replace_expressions(&title))
     };
     let runnable = catalogue.entries().filter(|entry| !entry.is_internal());
     let choices: Vec<Choice> = runnable.map(|entry| (entry.name.clone(), title(entry))).collect();

@@ -273,7 +273,7 @@ impl Cleanup<'_> {
         progress.line(&format!("Moving {place}"));
         let op = BackupStoreOp::MoveOldData { data, name };
         let moved = call_backup_store_with_progress(self.transport, op, MOVE_TIMEOUT, &progress).await;
-        ui.status(None);
+        ui.set_status(None);
 
         if let BackupStoreResponse::Found(Some(backup)) = moved? {
             ui.info(&format!("Moved {place} to backup {}.", backup.manifest.name));

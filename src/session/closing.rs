@@ -47,7 +47,7 @@ pub(crate) async fn report_outcome(
     }
 
     let observed = observe_if_needed(context, plan, transport, &ending).await;
-    ui.status(None);
+    ui.set_status(None);
 
     if ending.outcome != RunOutcome::Done {
         let cluster = observed.as_ref().map(|observed| (plan.cluster.name.as_str(), observed));
@@ -75,16 +75,16 @@ pub(crate) async fn report_outcome(
         }
         _ => None,
     };
-    let health = hidden_risk.clone().or_else(|| Some(closing::health(&plan.cluster.name, observed.as_ref()?)));
-    let screen = Closing { plan, took: closing::elapsed(&events), health: health.as_deref() };
+    let health = hidden_risk.clone().or_else(|| Some(closing::describe_health(&plan.cluster.name, observed.as_ref()?)));
+    let screen = Closing { plan, took: closing::measure_elapsed(&events), health: health.as_deref() };
 
     let shows_screen = !ui.is_json() && !ui.options.quiet;
     if shows_screen {
-        if let Some(head) = screen.head(ui, &events) {
+        if let Some(head) = screen.render_head(ui, &events) {
             ui.event(&head);
         }
     } else if !ui.is_json() {
-        for backup in closing::requested_backups(plan, &events) {
+        for backup in closing::list_requested_backups(plan, &events) {
             ui.data(&backup.name);
         }
     }
@@ -107,10 +107,10 @@ pub(crate) async fn report_outcome(
 
     let screen = Closing { plan: &amended, ..screen };
     if shows_screen {
-        if let Some(tail) = screen.tail(ui) {
+        if let Some(tail) = screen.render_tail(ui) {
             ui.event(&tail);
         }
-    } else if let Some(next_steps) = closing::next_steps(&amended, ui) {
+    } else if let Some(next_steps) = closing::render_next_steps(&amended, ui) {
         ui.eprint(&next_steps);
     }
     updated?;
@@ -129,7 +129,7 @@ async fn observe_if_needed(
         return None;
     }
 
-    context.ui.status(Some("Checking the cluster"));
+    context.ui.set_status(Some("Checking the cluster"));
     if ending.outcome == RunOutcome::Done || ending.is_auto_abandoned {
         Some(observe_after_run(plan, transport).await)
     } else {
@@ -276,8 +276,8 @@ mod tests {
     fn only_an_unhealthy_cluster_causes_a_warning() {
         let warning = |observed: &Observed| {
             let (ui, captured) = Ui::captured(OutputOptions::default(), Screen::plain(200));
-            warn_if_unhealthy(&ui, observed, Some(&closing::health("c", observed)));
-            captured.talk()
+            warn_if_unhealthy(&ui, observed, Some(&closing::describe_health("c", observed)));
+            captured.stderr()
         };
         assert_eq!(warning(&observed(&[true, true, true])), "");
         let degraded = warning(&observed(&[true, false, true]));
@@ -289,8 +289,11 @@ mod tests {
 
     #[test]
     fn a_healthy_cluster_without_fault_tolerance_is_reported() {
-        assert_eq!(closing::health("c", &observed(&[true; 3])), "c is healthy: 3 of 3 members up.");
-        assert_eq!(closing::health("c", &observed(&[true; 2])), "c is healthy: 2 of 2 members up, can lose 0.");
+        assert_eq!(closing::describe_health("c", &observed(&[true; 3])), "c is healthy: 3 of 3 members up.");
+        assert_eq!(
+            closing::describe_health("c", &observed(&[true; 2])),
+            "c is healthy: 2 of 2 members up, can lose 0."
+        );
     }
 
     #[test]

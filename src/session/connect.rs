@@ -107,7 +107,7 @@ impl Context {
         if self.fleet.is_some() {
             return None;
         }
-        let typed = Prompt::new(&self.ui).password(question).await.ok().flatten()?;
+        let typed = Prompt::new(&self.ui).ask_password(question).await.ok().flatten()?;
         if !typed.expose().is_empty() {
             register(Some(source), &typed);
         }

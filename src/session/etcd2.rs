@@ -22,7 +22,7 @@ pub(crate) async fn run_behind_gate<T>(
         result = command(&gated) => return result,
     };
 
-    context.ui.status(None);
+    context.ui.set_status(None);
     Err(Failure::refused(format!("cannot use `{name}`: {place} has etcd 2"))
         .cause(describe_etcd_2_limit(version))
         .cause("nothing was changed")

@@ -182,7 +182,7 @@ impl Failure {
 
     pub fn show(&self, ui: &Ui) {
         if self.exit == Exit::Bug {
-            ui.bug(&self.message);
+            ui.report_bug(&self.message);
             return;
         }
 
@@ -194,7 +194,7 @@ impl Failure {
             exhibit: self.snippet.as_deref(),
         };
         match self.exit {
-            _ if self.is_paused => ui.paused(view),
+            _ if self.is_paused => ui.report_pause(view),
             // Its hint lists the correct forms of a command.
             Exit::Usage => ui.error(view),
             _ if self.has_run_record => ui.error_with_next_step(view, Details::InRunRecord),

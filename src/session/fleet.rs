@@ -58,7 +58,7 @@ impl Outcome {
 
     fn to_json(&self) -> Value {
         let output: Vec<Value> =
-            serde_json::Deserializer::from_str(&self.output.data()).into_iter().map_while(Result::ok).collect();
+            serde_json::Deserializer::from_str(&self.output.stdout()).into_iter().map_while(Result::ok).collect();
         let error = self.result.as_ref().err().map(Failure::one_line);
         json!({ "cluster": self.cluster, "exit_code": self.exit().code(), "error": error, "output": output })
     }
@@ -139,12 +139,12 @@ impl<'a> Fleet<'a> {
         let mut outcomes = Vec::new();
         let total = count(self.names.len(), "cluster");
         loop {
-            ui.status(Some(&format!("Finished {} of {total}", outcomes.len())));
+            ui.set_status(Some(&format!("Finished {} of {total}", outcomes.len())));
             let Some(outcome) = pending.next().await else { break };
             ui.replay_cluster(&outcome.cluster, &outcome.output);
             outcomes.push(outcome);
         }
-        ui.status(None);
+        ui.set_status(None);
 
         outcomes.stable_sort_by(|one, other| one.cluster.cmp(&other.cluster));
         if ui.is_json() {

@@ -223,7 +223,7 @@ pub(super) async fn confirm_edit(context: &Context, question: &str) -> bool {
     let prompt = Prompt::new(&context.ui);
     context.ui.eprint("");
     for _ in 0..MAX_ATTEMPTS {
-        let Ok(Some(answer)) = prompt.text(&format!("{question} [Y/n] ")).await else { break };
+        let Ok(Some(answer)) = prompt.ask_text(&format!("{question} [Y/n] ")).await else { break };
         match answer.trim().to_lowercase().as_str() {
             "" | "y" | "yes" => return true,
             "n" | "no" => break,

@@ -77,7 +77,7 @@ impl LoginPrompter<'_> {
         let mut next = Some(first);
         while let Some(request) = next {
             match request {
-                LoginRequest::Show { host, text } => login_view::show(&terminal.ui, &host, &text),
+                LoginRequest::Show { host, text } => login_view::show_message(&terminal.ui, &host, &text),
                 LoginRequest::Ask(question) => self.ask(&terminal.ui, question).await?,
             }
 
@@ -95,11 +95,11 @@ impl LoginPrompter<'_> {
             return Err(Canceled);
         }
         if !self.has_asked.replace(true) {
-            login_view::introduce(ui);
+            login_view::show_introduction(ui);
             self.asked.notify_one();
         }
 
-        let answer = login_view::ask(ui, &question).await.ok_or(Canceled)?;
+        let answer = login_view::ask_question(ui, &question).await.ok_or(Canceled)?;
         // The login outlives this function, unless the runtime is shutting down.
         let _ = question.reply.send(answer);
         Ok(())

@@ -31,7 +31,7 @@ pub(crate) async fn prompt_for_host(
     settings: &Settings,
     members: &[Member],
 ) -> Result<NewHost, Failure> {
-    let answer = Prompt::new(&context.ui).text("Name of a new host (Enter to continue without): ").await;
+    let answer = Prompt::new(&context.ui).ask_text("Name of a new host (Enter to continue without): ").await;
     match answer.ok().flatten().as_deref().map(str::trim) {
         None => Err(super::choose::declined_error()),
         Some("") => Ok(NewHost::NotAdded),

@@ -40,9 +40,9 @@ pub(crate) async fn add_to_failure(context: &Context, failure: Failure) -> Failu
     let has_next_step = !failure.is_paused && !matches!(failure.exit, Exit::Usage | Exit::Declined | Exit::Bug);
     let Some(hint) = failure.hint.as_ref().filter(|_| has_next_step) else { return failure };
 
-    context.ui.status(Some("Checking the next step"));
+    context.ui.set_status(Some("Checking the next step"));
     let hint = Some(choose(context, hint, TIMEOUT_AFTER_FAILURE).await);
-    context.ui.status(None);
+    context.ui.set_status(None);
     Failure { hint, ..failure }
 }
 

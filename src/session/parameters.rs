@@ -93,7 +93,9 @@ async fn ask_for_value(
     }
 
     let default = suggested.as_ref().map(|value| format!(" [{value}]")).unwrap_or_default();
-    let Ok(typed) = prompt.text(&format!("{question}{default}: ")).await else { return Ok(Answer::TerminalUnreadable) };
+    let Ok(typed) = prompt.ask_text(&format!("{question}{default}: ")).await else {
+        return Ok(Answer::TerminalUnreadable);
+    };
     match typed.ok_or_else(declined_error)?.trim() {
         "" => suggested.map(Answer::Value).ok_or_else(declined_error),
         value => Ok(Answer::Value(value.to_owned())),

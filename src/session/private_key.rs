@@ -105,7 +105,7 @@ impl Context {
         let passphrase = {
             let prompt = Prompt::new(&self.ui);
             move |question: &str| -> Option<Secret<String>> {
-                block_in_place(|| Handle::current().block_on(prompt.password(question)).ok().flatten())
+                block_in_place(|| Handle::current().block_on(prompt.ask_password(question)).ok().flatten())
             }
         };
         let passphrase: Arc<AskPassphrase> = Arc::new(passphrase);
@@ -122,7 +122,7 @@ impl Context {
                 None => {
                     self.ui.eprint(&reason);
                     let question = format!("Private key file for {backup} (Enter to cancel): ");
-                    match prompt.text(&question).await.ok().flatten() {
+                    match prompt.ask_text(&question).await.ok().flatten() {
                         Some(line) if !line.trim().is_empty() => PathBuf::from(line.trim()),
                         _ => break,
                     }

@@ -42,7 +42,7 @@ fn prune_clusters(context: &Context, limits: &[Retention<'_>]) {
     if store.list().is_ok_and(|runs| limits.iter().all(|limit| runs.len() <= limit.max_runs)) {
         return;
     }
-    let Ok(rows) = runs_view::rows(&store) else { return };
+    let Ok(rows) = runs_view::list_rows(&store) else { return };
     for &Retention { cluster, max_runs } in limits {
         let own = rows.iter().filter(|row| row.cluster.as_deref() == Some(cluster));
         let old = own.skip(max_runs).filter(|row| can_prune(row));

@@ -419,7 +419,7 @@ impl Context {
     }
 
     pub fn process_env(&self) -> ProcessEnv {
-        ProcessEnv::detect(self.ui.screen.color_talk, self.ui.screen.talk_columns)
+        ProcessEnv::detect(self.ui.screen.color_stderr, self.ui.screen.stderr_columns)
     }
 }
 

@@ -27,12 +27,12 @@ pub(crate) async fn wait_with_message(context: &Context, slow: &SlowMembers<'_>)
     };
 
     if ui.screen.live {
-        ui.status(Some(&message));
+        ui.set_status(Some(&message));
     } else {
         ui.info(&message);
     }
     let result = slow.wait().await;
-    ui.status(None);
+    ui.set_status(None);
     result
 }
 

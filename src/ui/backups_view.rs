@@ -27,9 +27,9 @@ enum Detail {
 }
 
 /// One line for each backup. A narrow terminal loses details and columns, which `backups show` has too.
-pub fn table<'b>(ui: &Ui, backups: impl IntoIterator<Item = &'b StoredBackup>, now: jiff::Timestamp) -> String {
+pub fn render_table<'b>(ui: &Ui, backups: impl IntoIterator<Item = &'b StoredBackup>, now: jiff::Timestamp) -> String {
     let backups: Vec<&StoredBackup> = backups.into_iter().collect();
-    let columns = ui.screen.data_columns;
+    let columns = ui.screen.stdout_columns;
 
     let mut table = build_table(&backups, now, Detail::Full).drop_columns_to_fit(columns, &["ETCD"]);
     if !table.fits(columns) {
@@ -75,7 +75,7 @@ fn build_table(backups: &[&StoredBackup], now: jiff::Timestamp, detail: Detail) 
 }
 
 /// One table for each cluster ID. Returns `None` unless there are several.
-pub fn tables_by_cluster_id(ui: &Ui, backups: &[StoredBackup], now: jiff::Timestamp) -> Option<String> {
+pub fn render_tables_by_cluster_id(ui: &Ui, backups: &[StoredBackup], now: jiff::Timestamp) -> Option<String> {
     let ids: BTreeSet<_> = backups.iter().map(|backup| backup.manifest.source.cluster_id).collect();
     if ids.iter().flatten().count() <= 1 {
         return None;
@@ -85,7 +85,7 @@ pub fn tables_by_cluster_id(ui: &Ui, backups: &[StoredBackup], now: jiff::Timest
     for id in ids {
         let label = id.map_or_else(|| "unknown".to_owned(), |id| id.to_string());
         let of_cluster = backups.iter().filter(|backup| backup.manifest.source.cluster_id == id);
-        tables.push(format!("Cluster ID {label}\n{}", table(ui, of_cluster, now)));
+        tables.push(format!("Cluster ID {label}\n{}", render_table(ui, of_cluster, now)));
     }
     Some(tables.join("\n\n"))
 }
@@ -145,7 +145,7 @@ pub(super) fn format_age(taken: jiff::Timestamp, now: jiff::Timestamp) -> String
 }
 
 /// All details of one backup, one per line.
-pub fn one(backup: &StoredBackup) -> String {
+pub fn render_details(backup: &StoredBackup) -> String {
     let manifest = &backup.manifest;
     let content = &manifest.content;
     let or_unknown = |value: Option<String>| value.unwrap_or_else(|| "unknown".to_owned());
@@ -259,7 +259,7 @@ pub fn render_verified(backup: &StoredBackup) -> String {
     lines.join("\n  ")
 }
 
-pub fn list_json(cluster: &ClusterConfig, backup_list: &BackupList, off_site: &[OffSiteCopies]) -> Value {
+pub fn build_list_document(cluster: &ClusterConfig, backup_list: &BackupList, off_site: &[OffSiteCopies]) -> Value {
     let broken: Vec<Value> =
         backup_list.broken.iter().map(|(name, reason)| json!({ "name": name, "why": reason })).collect();
     json!({
@@ -278,7 +278,7 @@ fn build_off_site_document(place: &OffSiteCopies) -> Value {
 }
 
 /// The kept and removed backups, with the reasons.
-pub fn fates(decisions: &[BackupDecision]) -> Table {
+pub fn build_prune_table(decisions: &[BackupDecision]) -> Table {
     let mut table = Table::new([Column::Name("BACKUP"), Column::Name("ACTION"), Column::Prose("REASON")]);
     for decision in decisions {
         table.row([
@@ -290,6 +290,6 @@ pub fn fates(decisions: &[BackupDecision]) -> Table {
     table
 }
 
-pub fn fates_json(cluster: &ClusterConfig, decisions: &[BackupDecision]) -> Value {
+pub fn build_prune_document(cluster: &ClusterConfig, decisions: &[BackupDecision]) -> Value {
     json!({ "schema": PRUNE, "cluster": cluster.name, "backups": decisions })
 }

@@ -129,7 +129,7 @@ fn create_draw_target(screen: Screen, stderr: &SharedStderr) -> ProgressDrawTarg
     if !screen.live {
         return ProgressDrawTarget::hidden();
     }
-    let area = LiveArea { stderr: Arc::clone(stderr), columns: screen.talk_width(), pending: Mutex::default() };
+    let area = LiveArea { stderr: Arc::clone(stderr), columns: screen.stderr_width(), pending: Mutex::default() };
     ProgressDrawTarget::term_like_with_hz(Box::new(area), DRAWS_PER_SECOND)
 }
 

@@ -17,11 +17,11 @@ pub struct Captured {
 }
 
 impl Captured {
-    pub fn data(&self) -> String {
+    pub fn stdout(&self) -> String {
         self.stdout.text()
     }
 
-    pub fn talk(&self) -> String {
+    pub fn stderr(&self) -> String {
         self.stderr.text()
     }
 }
@@ -62,10 +62,10 @@ impl Ui {
 
     /// Prints the output of a cluster under its name. With JSON, the caller prints the results.
     pub fn replay_cluster(&self, name: &str, captured: &Captured) {
-        let stdout = if self.is_json() { String::new() } else { captured.data() };
+        let stdout = if self.is_json() { String::new() } else { captured.stdout() };
         // The captured text is already sanitized, so any color code in it is ours.
         let stdout = mark_trusted_colours(&stdout);
-        let stderr = mark_trusted_colours(&captured.talk());
+        let stderr = mark_trusted_colours(&captured.stderr());
         let stdout = stdout.trim_matches('\n');
         let stderr = stderr.trim_matches('\n');
         let heading = format!("==> {name} <==");

@@ -8,7 +8,7 @@ use super::table::{Cell, Column, Table};
 use crate::base::clock::{format_days_until, rfc3339};
 use crate::procedures::certs::listing::{FoundCertificate, Overview};
 
-pub fn table(overview: &Overview, now: Timestamp, soon: Timestamp, with_names_column: bool) -> Table {
+pub fn build_table(overview: &Overview, now: Timestamp, soon: Timestamp, with_names_column: bool) -> Table {
     let mut columns = vec![
         Column::Name("EXPIRES"),
         Column::Name("LEFT"),
@@ -47,7 +47,7 @@ fn describe_files(found: &FoundCertificate) -> String {
     files.collect::<Vec<_>>().join("; ")
 }
 
-pub fn json(cluster: &str, overview: &Overview, now: Timestamp) -> Value {
+pub fn build_document(cluster: &str, overview: &Overview, now: Timestamp) -> Value {
     let certificates = overview.found.iter().map(|found| {
         let certificate = &found.certificate;
         json!({

@@ -7,7 +7,7 @@ use crate::base::size::format_bytes;
 use crate::cluster::host::ClusterConfig;
 use crate::procedures::maintenance::old_data_dirs::CleanupDecision;
 
-pub fn table(decisions: &[CleanupDecision]) -> Table {
+pub fn build_table(decisions: &[CleanupDecision]) -> Table {
     let mut table = Table::new([
         Column::Name("HOST"),
         Column::Name("PATH"),
@@ -27,7 +27,7 @@ pub fn table(decisions: &[CleanupDecision]) -> Table {
     table
 }
 
-pub fn json(cluster: &ClusterConfig, decisions: &[CleanupDecision]) -> Value {
+pub fn build_document(cluster: &ClusterConfig, decisions: &[CleanupDecision]) -> Value {
     let rows: Vec<Value> = decisions
         .iter()
         .map(|decision| {

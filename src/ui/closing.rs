@@ -42,13 +42,13 @@ impl Closing<'_> {
     }
 
     /// The part before the offer to update the inventory. `events` provide the name and path of a backup.
-    pub fn head(&self, ui: &Ui, events: &[Event]) -> Option<String> {
+    pub fn render_head(&self, ui: &Ui, events: &[Event]) -> Option<String> {
         let plan = self.plan;
         if is_idle(plan) && plan.summary.result.is_none() && !plan.steps.is_empty() {
             return None;
         }
         let mut lines = vec![self.render_result(wrap_width(ui))];
-        for backup in requested_backups(plan, events) {
+        for backup in list_requested_backups(plan, events) {
             lines.push(format!("  Name  {}\n  Path  {}", escape_controls(&backup.name), escape_controls(&backup.path)));
         }
         let gap = if plan.steps.is_empty() { "" } else { "\n" };
@@ -56,8 +56,8 @@ impl Closing<'_> {
     }
 
     /// The part after that offer.
-    pub fn tail(&self, ui: &Ui) -> Option<String> {
-        let mut parts = Vec::from_iter(next_steps(self.plan, ui));
+    pub fn render_tail(&self, ui: &Ui) -> Option<String> {
+        let mut parts = Vec::from_iter(render_next_steps(self.plan, ui));
         if !is_idle(self.plan) && !is_backup(self.plan) {
             parts.push(text::wrap("", &suggest_runs_show(self.plan), wrap_width(ui)));
         }
@@ -65,14 +65,14 @@ impl Closing<'_> {
     }
 
     /// Both parts, without a backup's name and path.
-    pub fn screen(&self, ui: &Ui) -> String {
-        self.head(ui, &[]).into_iter().chain(self.tail(ui)).collect::<Vec<_>>().join("\n")
+    pub fn render(&self, ui: &Ui) -> String {
+        self.render_head(ui, &[]).into_iter().chain(self.render_tail(ui)).collect::<Vec<_>>().join("\n")
     }
 }
 
 /// In a pipe, lines are not wrapped.
 fn wrap_width(ui: &Ui) -> usize {
-    ui.screen.data_columns.unwrap_or(usize::MAX)
+    ui.screen.stdout_columns.unwrap_or(usize::MAX)
 }
 
 /// Whether the plan has nothing to do except to show notes.
@@ -85,12 +85,12 @@ fn is_backup(plan: &Plan) -> bool {
 }
 
 /// The backups of a run whose purpose is to take one.
-pub fn requested_backups(plan: &Plan, events: &[Event]) -> Vec<Backup> {
+pub fn list_requested_backups(plan: &Plan, events: &[Event]) -> Vec<Backup> {
     if is_backup(plan) { Backup::list_made_in_run(plan, events) } else { Vec::new() }
 }
 
 /// The state of the cluster after a run. A healthy cluster that tolerates no failure is reported as such.
-pub fn health(cluster: &str, observed: &Observed) -> String {
+pub fn describe_health(cluster: &str, observed: &Observed) -> String {
     let sentence = summary::sentence(cluster, observed);
     if summary::is_healthy(observed) && observed.model().fault_tolerance() == Some(0) {
         return format!("{}, can lose 0.", sentence.trim_end_matches('.'));
@@ -99,7 +99,7 @@ pub fn health(cluster: &str, observed: &Observed) -> String {
 }
 
 /// The numbered list of work that remains, with its heading.
-pub fn next_steps(plan: &Plan, ui: &Ui) -> Option<String> {
+pub fn render_next_steps(plan: &Plan, ui: &Ui) -> Option<String> {
     let mut items = Vec::new();
     for (index, step) in describe_next_steps(plan).iter().enumerate() {
         let step = ui.with_cluster_flags(&escape_controls(step));
@@ -134,7 +134,7 @@ fn suggest_runs_show(plan: &Plan) -> String {
 }
 
 /// The time from the last confirmation to the last event.
-pub fn elapsed(events: &[Event]) -> Duration {
+pub fn measure_elapsed(events: &[Event]) -> Duration {
     let began = events.iter().rfind(|event| matches!(event.kind, EventKind::Confirmed { .. }));
     let span = began.zip(events.last()).map(|(first, last)| last.at.duration_since(first.at));
     span.and_then(|span| Duration::try_from(span).ok()).unwrap_or_default()

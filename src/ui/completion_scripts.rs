@@ -13,7 +13,7 @@ pub enum CompletedShell {
 
 impl CompletedShell {
     /// The file that the shell loads from its directory of completions.
-    pub fn file(self) -> &'static str {
+    pub fn file_name(self) -> &'static str {
         match self {
             Self::Bash => "etcdops.bash",
             Self::Zsh => "_etcdops",
@@ -23,7 +23,7 @@ impl CompletedShell {
 }
 
 /// The script of a shell.
-pub fn script(shell: CompletedShell) -> &'static str {
+pub fn script_for_shell(shell: CompletedShell) -> &'static str {
     match shell {
         CompletedShell::Bash => BASH,
         CompletedShell::Zsh => ZSH,

@@ -1,7 +1,7 @@
 //! The output of `diagnose` for people.
 
 use super::Ui;
-use super::health_view::not_checked_lines;
+use super::health_view::render_not_checked;
 use super::paint::{Paint, Tone};
 use super::table::{Column, Table};
 use super::text;
@@ -33,7 +33,7 @@ fn render_table(report: &Report, paint: Paint, max_width: Option<usize>) -> Stri
 }
 
 /// The whole screen, without a line feed at its end.
-pub fn screen(ui: &Ui, report: &Report) -> String {
+pub fn render(ui: &Ui, report: &Report) -> String {
     let paint = ui.paint();
     let width = ui.screen.prose_width();
     let wrap_prose = |sentence: &str| text::wrap("", &text::escape_line(sentence), width);
@@ -45,7 +45,7 @@ pub fn screen(ui: &Ui, report: &Report) -> String {
     } else {
         paint.bold(&summaries.join("\n"))
     });
-    parts.push(render_table(report, paint, ui.screen.data_columns));
+    parts.push(render_table(report, paint, ui.screen.stdout_columns));
 
     let mut facts: Vec<String> = Vec::new();
     for finding in &report.findings {
@@ -57,7 +57,7 @@ pub fn screen(ui: &Ui, report: &Report) -> String {
     if !facts.is_empty() {
         parts.push(facts.join("\n"));
     }
-    parts.extend(not_checked_lines(ui, &report.not_checked.iter().map(Gap::phrase).collect::<Vec<_>>()));
+    parts.extend(render_not_checked(ui, &report.not_checked.iter().map(Gap::phrase).collect::<Vec<_>>()));
 
     let mut steps = Vec::new();
     for (index, step) in report.next_steps.lines().enumerate() {

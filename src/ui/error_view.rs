@@ -83,7 +83,7 @@ impl Ui {
     }
 
     /// Prints what a paused run waits for, which is not an error.
-    pub fn paused(&self, view: ErrorView<'_>) {
+    pub fn report_pause(&self, view: ErrorView<'_>) {
         self.eprint(&self.wrap_error(&self.paint_stderr().yellow("paused:"), view).join());
     }
 
@@ -103,7 +103,7 @@ impl Ui {
     }
 
     /// Reports a bug in etcdops itself.
-    pub fn bug(&self, what: &str) {
+    pub fn report_bug(&self, what: &str) {
         let version = env!("CARGO_PKG_VERSION");
         self.error(ErrorView {
             what: &format!("this is a bug in etcdops {version}: {what}"),
@@ -131,7 +131,7 @@ mod tests {
         let view = ErrorView { what: "cannot recover", causes: &causes, hint, exhibit: None };
 
         ui.error_with_next_step(view, Details::InVerboseOutput);
-        captured.talk()
+        captured.stderr()
     }
 
     #[test]
@@ -163,7 +163,7 @@ hint: etcdops clean host-1
             exhibit: None,
         });
         assert_eq!(
-            captured.talk(),
+            captured.stderr(),
             "\
 error: cannot stop unit etcd on
        tools-k8s-etcd-01.tools.eqiad.wmflabs

@@ -4,10 +4,10 @@ mod metrics;
 
 use serde_json::json;
 
-pub use self::metrics::prometheus;
+pub use self::metrics::render_prometheus;
 use super::Ui;
 use super::backups_view::format_age;
-use super::health_view::{build_health_document, not_checked_lines};
+use super::health_view::{build_health_document, render_not_checked};
 use super::paint::Tone;
 use super::table::{Cell, Column, Table};
 use super::text::{self, escape_line};
@@ -60,12 +60,12 @@ impl ClusterRow {
 }
 
 /// Equally urgent clusters are sorted by name.
-pub fn sort(rows: &mut [ClusterRow]) {
+pub fn sort_by_urgency(rows: &mut [ClusterRow]) {
     rows.stable_sort_by(|one, other| (one.urgency(), &one.cluster).cmp(&(other.urgency(), &other.cluster)));
 }
 
 /// For people: never more than one line for a cluster.
-pub fn text(ui: &Ui, rows: &[ClusterRow], now: jiff::Timestamp) -> String {
+pub fn render(ui: &Ui, rows: &[ClusterRow], now: jiff::Timestamp) -> String {
     let paint = ui.paint();
     let mut table = Table::new([
         Column::Name("CLUSTER"),
@@ -80,7 +80,7 @@ pub fn text(ui: &Ui, rows: &[ClusterRow], now: jiff::Timestamp) -> String {
     }
     let table = table.render(paint, None);
 
-    let fit = |line: &str| match ui.screen.data_columns {
+    let fit = |line: &str| match ui.screen.stdout_columns {
         Some(columns) => text::cut(line, columns),
         None => line.to_owned(),
     };
@@ -88,7 +88,7 @@ pub fn text(ui: &Ui, rows: &[ClusterRow], now: jiff::Timestamp) -> String {
     lines.extend(table.lines().map(fit));
     lines.push(String::new());
 
-    lines.extend(not_checked_lines(ui, &["hosts and peer connections (--all)".to_owned()]));
+    lines.extend(render_not_checked(ui, &["hosts and peer connections (--all)".to_owned()]));
     if let Some(worst) = rows.first().filter(|row| row.urgency() != Urgency::Healthy) {
         let command = ui.cluster_flags().of_cluster(&worst.cluster).adapt(&etcdops("health").into());
         lines.push(text::wrap("", &format!("For details: {command}"), ui.screen.prose_width()));
@@ -153,7 +153,7 @@ fn render_headline(rows: &[ClusterRow]) -> String {
 }
 
 /// One document that contains the document of `health` for each cluster.
-pub fn json(ui: &Ui, rows: &[ClusterRow]) {
+pub fn print_json(ui: &Ui, rows: &[ClusterRow]) {
     let documents = rows.iter().map(|row| build_health_document(&row.cluster, &row.observed, &row.health));
     ui.json(&json!({ "schema": "etcdops/fleet/v1", "clusters": documents.collect::<Vec<_>>() }));
 }

@@ -7,7 +7,7 @@ mod one_screen;
 pub mod watch;
 
 pub(super) use document::build_health_document;
-pub use document::{health_json, members_json};
+pub use document::{print_health_json, print_members_json};
 
 use super::paint::{Paint, Tone};
 use super::table::{Cell, Column, Table};
@@ -105,7 +105,7 @@ fn list_member_columns() -> Vec<MemberColumn> {
 }
 
 fn render_health_table(observed: &Observed, ui: &Ui) -> String {
-    let max_width = ui.screen.data_columns;
+    let max_width = ui.screen.stdout_columns;
     let mut columns = list_member_columns();
     columns.retain(|column| match column.visibility {
         Visibility::Always => true,
@@ -134,7 +134,7 @@ fn render_headline(cluster: &ClusterConfig, observed: &Observed, health: &Health
 }
 
 /// One line for each phrase about checks that did not run, if there are any.
-pub fn not_checked_lines(ui: &Ui, phrases: &[String]) -> Option<String> {
+pub fn render_not_checked(ui: &Ui, phrases: &[String]) -> Option<String> {
     let line = |phrase: &String| {
         let text =
             format!("{} {}", ui.paint().yellow("not checked:"), text::escape_controls(phrase).replace('\n', " "));
@@ -201,9 +201,9 @@ fn render_overview(ui: &Ui, cluster: &ClusterConfig, observed: &Observed, health
 }
 
 /// Health for people, without a line feed at its end.
-pub fn health_text(ui: &Ui, cluster: &ClusterConfig, observed: &Observed, health: &Health, notes: &[Note]) -> String {
+pub fn render_health(ui: &Ui, cluster: &ClusterConfig, observed: &Observed, health: &Health, notes: &[Note]) -> String {
     let overview = render_overview(ui, cluster, observed, health);
-    let gaps = not_checked_lines(ui, &unchecked::phrases(health, observed));
+    let gaps = render_not_checked(ui, &unchecked::phrases(health, observed));
 
     let complete = render_complete(ui, &overview, health, gaps.as_deref(), notes);
     let has_next_step = health.is_bad() || health.alerting().any(|problem| problem.code == Code::RunUnfinished);
@@ -238,7 +238,7 @@ fn render_complete(ui: &Ui, overview: &str, health: &Health, gaps: Option<&str>,
 }
 
 /// What is known while hosts have not responded yet. It has no advice, because that may still change.
-pub fn preview_text(ui: &Ui, cluster: &ClusterConfig, observed: &Observed, health: &Health, waiting: &str) -> String {
+pub fn render_preview(ui: &Ui, cluster: &ClusterConfig, observed: &Observed, health: &Health, waiting: &str) -> String {
     let width = ui.screen.prose_width();
     let mut parts = vec![render_overview(ui, cluster, observed, health)];
     for problem in health.alerting().filter(|problem| !health.run_symptoms.contains(&problem.text)) {
@@ -249,7 +249,7 @@ pub fn preview_text(ui: &Ui, cluster: &ClusterConfig, observed: &Observed, healt
 }
 
 /// The result of `alarms`.
-pub fn alarms_text(ui: &Ui, members_report_no_alarms: bool, problems: &[Problem]) -> String {
+pub fn render_alarms(ui: &Ui, members_report_no_alarms: bool, problems: &[Problem]) -> String {
     let mut parts = Vec::new();
     if members_report_no_alarms {
         parts.push("No active alarms.".to_owned());
@@ -259,7 +259,7 @@ pub fn alarms_text(ui: &Ui, members_report_no_alarms: bool, problems: &[Problem]
 }
 
 /// The member list for people.
-pub fn members_text(ui: &Ui, observed: &Observed) -> String {
+pub fn render_members(ui: &Ui, observed: &Observed) -> String {
     let identity = ["MEMBER", "ID", "HOST", "ROLE", "STATUS", "VERSION"].map(Column::Name);
     let urls = ["PEER URLS", "CLIENT URLS"].map(Column::Name);
     let render = |columns: Vec<Column>, cells: &dyn Fn(&MemberState) -> Vec<Cell>, max_width: Option<usize>| {
@@ -275,7 +275,7 @@ pub fn members_text(ui: &Ui, observed: &Observed) -> String {
         &|state: &MemberState| [build_identity_cells(state), build_url_cells(state)].concat(),
         None,
     );
-    let max_width = ui.screen.data_columns;
+    let max_width = ui.screen.stdout_columns;
     if max_width.is_none_or(|max_width| single_table.lines().all(|line| text::width(line) <= max_width)) {
         return single_table;
     }
@@ -306,7 +306,7 @@ fn build_url_cells(state: &MemberState) -> Vec<Cell> {
 }
 
 /// A monitoring plugin's line: `ETCD OK - … | performance data`.
-pub fn nagios_line(cluster: &ClusterConfig, observed: &Observed, health: &Health, exit_code: u8) -> String {
+pub fn render_nagios_line(cluster: &ClusterConfig, observed: &Observed, health: &Health, exit_code: u8) -> String {
     let quorum = health.quorum;
     let mut text =
         format!("{}: {}, {} of {} voters healthy", cluster.name, health.state(), quorum.healthy, quorum.voters);

@@ -36,7 +36,7 @@ impl HistoryView<'_> {
         if self.history.rows.is_empty() {
             self.show_empty_result(ui);
         } else {
-            ui.data(&self.build_table().render(ui.paint(), ui.screen.data_columns));
+            ui.data(&self.build_table().render(ui.paint(), ui.screen.stdout_columns));
             self.show_undo_commands(ui);
         }
 
@@ -83,7 +83,7 @@ impl HistoryView<'_> {
                 _ => "",
             };
             let command = ui.cluster_flags().adapt(&self.build_undo_command(row).into()).to_string();
-            ui.data(&format!("{heading}{}", render_undo_command(&command, ui.screen.data_columns)));
+            ui.data(&format!("{heading}{}", render_undo_command(&command, ui.screen.stdout_columns)));
         }
     }
 

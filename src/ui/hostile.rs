@@ -50,7 +50,7 @@ fn inject_hostile_names<T: Serialize + DeserializeOwned>(value: &T) -> T {
 type CreateRenderer = fn(&Arc<Ui>) -> Box<dyn Renderer>;
 
 fn capture_ui(columns: usize) -> (Arc<Ui>, Captured) {
-    let screen = Screen { color_data: true, color_talk: true, live: true, ..Screen::plain(columns) };
+    let screen = Screen { color_stdout: true, color_stderr: true, live: true, ..Screen::plain(columns) };
     let options = OutputOptions { verbose: 2, ..OutputOptions::default() };
     Ui::captured(options, screen)
 }
@@ -130,20 +130,20 @@ fn health_and_members_escape_hostile_names() {
         let show = |view: &str, print: &dyn Fn(&Ui)| {
             let (ui, captured) = capture_ui(columns);
             print(&ui);
-            assert_harmless(view, &captured.data());
+            assert_harmless(view, &captured.stdout());
         };
         show("health", &|ui| {
-            ui.data(&health_view::health_text(ui, &cluster, &observed, &health, &[]));
+            ui.data(&health_view::render_health(ui, &cluster, &observed, &health, &[]));
         });
         show("health as JSON", &|ui| {
-            health_view::health_json(ui, &cluster, &observed, &health, false);
+            health_view::print_health_json(ui, &cluster, &observed, &health, false);
         });
         show("nagios", &|ui| {
-            ui.data(&health_view::nagios_line(&cluster, &observed, &health, 1));
+            ui.data(&health_view::render_nagios_line(&cluster, &observed, &health, 1));
         });
-        show("members", &|ui| ui.data(&health_view::members_text(ui, &observed)));
+        show("members", &|ui| ui.data(&health_view::render_members(ui, &observed)));
         show("members as JSON", &|ui| {
-            health_view::members_json(ui, &cluster, &observed);
+            health_view::print_members_json(ui, &cluster, &observed);
         });
     }
 }
@@ -176,16 +176,19 @@ fn backups_and_recovery_options_escape_hostile_names() {
 
     for columns in [50, 300] {
         let (ui, captured) = capture_ui(columns);
-        ui.data(&backups_view::table(&ui, [&backup], jiff::Timestamp::UNIX_EPOCH));
-        ui.data(&backups_view::one(&backup));
+        ui.data(&backups_view::render_table(&ui, [&backup], jiff::Timestamp::UNIX_EPOCH));
+        ui.data(&backups_view::render_details(&backup));
         ui.json(&backup);
-        assert_harmless("backup", &captured.data());
+        assert_harmless("backup", &captured.stdout());
 
-        ui.data(&backups_view::fates(std::slice::from_ref(&decision)).render(ui.paint(), ui.screen.data_columns));
-        assert_harmless("backups", &captured.data());
+        ui.data(
+            &backups_view::build_prune_table(std::slice::from_ref(&decision))
+                .render(ui.paint(), ui.screen.stdout_columns),
+        );
+        assert_harmless("backups", &captured.stdout());
 
         ui.data(&recover_view::render(&ui, &found, &choices, recover_view::Listing::Commands));
-        recover_view::json(
+        recover_view::print_json(
             &ui,
             &inject_hostile_names(&sample::cluster()),
             ClusterVerdict::NoQuorum,
@@ -193,7 +196,7 @@ fn backups_and_recovery_options_escape_hostile_names() {
             &found,
             &choices,
         );
-        assert_harmless("recover", &captured.data());
+        assert_harmless("recover", &captured.stdout());
     }
 }
 
@@ -209,11 +212,11 @@ fn plans_and_runs_escape_hostile_names() {
             let view = View::new(columns, Paint { on: true });
             ui.data(&plan_view::short::render(&plan, &view, questions));
         }
-        assert_harmless("plan", &captured.data());
+        assert_harmless("plan", &captured.stdout());
 
-        let row = runs_view::unreadable(NAME, NAME);
-        ui.data(&runs_view::table(&[row]).render(ui.paint(), ui.screen.data_columns));
-        assert_harmless("runs", &captured.data());
+        let row = runs_view::build_unreadable_row(NAME, NAME);
+        ui.data(&runs_view::build_table(&[row]).render(ui.paint(), ui.screen.stdout_columns));
+        assert_harmless("runs", &captured.stdout());
     }
 
     let renderers: [(&str, CreateRenderer); 4] = [
@@ -230,9 +233,9 @@ fn plans_and_runs_escape_hostile_names() {
             renderer.show(event);
         }
         drop(renderer);
-        assert_harmless(view, &captured.data());
+        assert_harmless(view, &captured.stdout());
         if view == "live" {
-            assert_harmless(view, &captured.talk());
+            assert_harmless(view, &captured.stderr());
         }
     }
 }
@@ -266,17 +269,17 @@ fn runbook_views_escape_hostile_text() {
             [("runbooks", vec![RunbookRow::of(&entry)]), ("a broken runbook", vec![RunbookRow::of(&broken)])]
         {
             let (ui, captured) = capture_ui(columns);
-            ui.runbooks(&rows);
-            assert_harmless(view, &captured.data());
+            ui.print_runbook_list(&rows);
+            assert_harmless(view, &captured.stdout());
         }
 
         let (ui, captured) = capture_ui(columns);
-        ui.runbook(&entry, &runbook);
-        assert_harmless("the text of a runbook", &captured.data());
-        assert_harmless("what a runbook is for", &captured.talk());
+        ui.print_runbook(&entry, &runbook);
+        assert_harmless("the text of a runbook", &captured.stdout());
+        assert_harmless("what a runbook is for", &captured.stderr());
 
         ui.data(&render(&errors, &broken.source, true, Some(columns)));
-        assert_harmless("mistakes in a runbook", &captured.data());
+        assert_harmless("mistakes in a runbook", &captured.stdout());
 
         ui.error(ErrorView {
             what: "it cannot be read",
@@ -284,7 +287,7 @@ fn runbook_views_escape_hostile_text() {
             hint: None,
             exhibit: Some(&render(&errors, &broken.source, true, Some(columns))),
         });
-        assert_harmless("a runbook that cannot be used", &captured.talk());
+        assert_harmless("a runbook that cannot be used", &captured.stderr());
     }
 }
 
@@ -304,12 +307,12 @@ fn questions_and_messages_escape_hostile_names() {
             let DrawnQuestion { above, tail } = render_question(&question, &ui, true);
             ui.eprint(&above);
             ui.eprint(&tail);
-            assert_harmless("question", &captured.talk());
+            assert_harmless("question", &captured.stderr());
         }
 
         let (ui, captured) = capture_ui(columns);
         ui.eprint(&render_rows(&options, columns).join("\n"));
-        assert_harmless("choice", &captured.talk());
+        assert_harmless("choice", &captured.stderr());
     }
 
     let (ui, captured) = capture_ui(80);
@@ -317,6 +320,6 @@ fn questions_and_messages_escape_hostile_names() {
     ui.error(ErrorView { what: NAME, causes: &causes, hint: Some(NAME), exhibit: None });
     ui.warn(NAME);
     ui.hint(NAME);
-    ui.status(Some("\x1b[5mwaits \u{202e}"));
-    assert_harmless("talk", &captured.talk());
+    ui.set_status(Some("\x1b[5mwaits \u{202e}"));
+    assert_harmless("talk", &captured.stderr());
 }

@@ -12,7 +12,7 @@ use super::Ui;
 const POLL: Duration = Duration::from_millis(50);
 
 /// Resolves when `q` is pressed, and never without a terminal. The terminal is restored when the future ends or is dropped.
-pub async fn quit(ui: &Ui) {
+pub async fn wait_for_quit(ui: &Ui) {
     let Some(mut keys) = Keys::open() else { return std::future::pending().await };
     loop {
         let terminal = ui.lock_terminal().await;

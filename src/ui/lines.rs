@@ -102,7 +102,7 @@ impl Lines {
     }
 
     fn print_wrapped(&self, head: &str, body: &str) {
-        let width = self.ui.screen.data_columns.unwrap_or(usize::MAX);
+        let width = self.ui.screen.stdout_columns.unwrap_or(usize::MAX);
         let body = match &self.plan {
             Some(plan) => self.ui.cluster_flags().add_to_log(plan, &self.replace_member_ids(body)),
             None => self.ui.with_cluster_flags(body),

@@ -87,22 +87,22 @@ impl Renderer for Live {
 
 impl Drop for Live {
     fn drop(&mut self) {
-        self.ui.status(None);
+        self.ui.set_status(None);
     }
 }
 
 /// The renderer for this command's output. The earlier events of a resumed run are not shown again.
-pub fn renderer(ui: &Arc<Ui>, earlier: &[Event]) -> Box<dyn Renderer> {
+pub fn create_renderer(ui: &Arc<Ui>, earlier: &[Event]) -> Box<dyn Renderer> {
     if ui.is_json() {
         return Box::new(JsonEvents::new(ui).with_earlier_events(earlier));
     }
     if ui.options.verbose == 0 {
         return Box::new(Progress::new(ui).with_earlier_events(earlier));
     }
-    by_step(ui, Lines::new(ui).with_earlier_events(earlier))
+    create_step_renderer(ui, Lines::new(ui).with_earlier_events(earlier))
 }
 
 /// The renderer that shows every step.
-pub fn by_step(ui: &Arc<Ui>, lines: Lines) -> Box<dyn Renderer> {
+pub fn create_step_renderer(ui: &Arc<Ui>, lines: Lines) -> Box<dyn Renderer> {
     if ui.screen.live && !ui.options.quiet { Box::new(Live::new(ui, lines)) } else { Box::new(lines) }
 }

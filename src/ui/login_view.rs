@@ -7,31 +7,31 @@ use super::{Ui, text};
 use crate::base::secret::Secret;
 use crate::transport::host::login::LoginQuestion;
 
-pub fn introduce(ui: &Ui) {
+pub fn show_introduction(ui: &Ui) {
     ui.info("Logging in. Press Enter to skip a host, or Ctrl-C to cancel.");
 }
 
 /// Also prints with `--quiet` if a person is there, because the login may wait for what the text says. The line is not
 /// wrapped, so that a URL can be copied.
-pub fn show(ui: &Ui, host: &str, message: &str) {
+pub fn show_message(ui: &Ui, host: &str, message: &str) {
     if !ui.options.quiet || super::can_prompt() {
         ui.eprint(&prefix_with_host(host, message));
     }
 }
 
 /// Returns `None` if the operator cancels.
-pub async fn ask(ui: &Arc<Ui>, question: &LoginQuestion) -> Option<Secret<String>> {
+pub async fn ask_question(ui: &Arc<Ui>, question: &LoginQuestion) -> Option<Secret<String>> {
     let (above, last) = question.text.rsplit_once('\n').unwrap_or(("", &question.text));
     for line in above.lines() {
-        show(ui, &question.host, line);
+        show_message(ui, &question.host, line);
     }
 
     let prompt = Prompt::new(ui);
     let last = prefix_with_host(&question.host, last);
     if question.is_secret {
-        prompt.password(last.trim_end_matches(':')).await.ok()?
+        prompt.ask_password(last.trim_end_matches(':')).await.ok()?
     } else {
-        prompt.text(&format!("{last} ")).await.ok()?.map(Secret::new)
+        prompt.ask_text(&format!("{last} ")).await.ok()?.map(Secret::new)
     }
 }
 

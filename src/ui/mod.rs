@@ -292,17 +292,17 @@ impl Ui {
 
         let content = render(&resized);
         let screen = resized.screen;
-        let page = page::render(&sanitize_for_terminal(&content), screen.data_rows, screen.data_width(), is_first);
+        let page = page::render(&sanitize_for_terminal(&content), screen.stdout_rows, screen.stdout_width(), is_first);
         self.write_stdout_line(&page, OutputKind::Result);
     }
 
     /// Whether results were lost, for example because of a full disk.
-    pub fn data_lost(&self) -> bool {
+    pub fn has_lost_results(&self) -> bool {
         lock(&self.stdout).has_lost_results
     }
 
     /// Whether stdout was closed: endless output (`--watch`, `--follow`) ends then.
-    pub fn data_closed(&self) -> bool {
+    pub fn is_stdout_closed(&self) -> bool {
         lock(&self.stdout).is_closed
     }
 
@@ -373,7 +373,7 @@ impl Ui {
     }
 
     /// Sets the status line at the bottom of the terminal, or clears it with `None`. Does nothing without a terminal.
-    pub fn status(&self, line: Option<&str>) {
+    pub fn set_status(&self, line: Option<&str>) {
         match line {
             Some(line) if self.screen.live && !self.options.quiet => self.bars.show_wait("", line),
             _ => self.bars.remove_all_lines(),
@@ -382,12 +382,12 @@ impl Ui {
 
     /// Colours for stdout.
     pub fn paint(&self) -> Paint {
-        Paint { on: self.screen.color_data }
+        Paint { on: self.screen.color_stdout }
     }
 
     /// Colours for stderr.
     pub fn paint_stderr(&self) -> Paint {
-        Paint { on: self.screen.color_talk }
+        Paint { on: self.screen.color_stderr }
     }
 
     pub fn is_json(&self) -> bool {
@@ -399,7 +399,7 @@ impl Ui {
     }
 
     fn wrap_for_stderr(&self, head: &str, body: &str) -> String {
-        text::wrap(head, &self.with_cluster_flags(body), self.screen.talk_width())
+        text::wrap(head, &self.with_cluster_flags(body), self.screen.stderr_width())
     }
 }
 
@@ -452,12 +452,12 @@ mod tests {
                 let (data, screen) = (Box::new(FailingWriter(vec![kind])), Screen::plain(80));
                 let ui = Ui::with_streams(OutputOptions::default(), screen, data, Box::new(stderr.clone()));
                 write(&ui, "one");
-                assert!(ui.data_closed());
+                assert!(ui.is_stdout_closed());
                 // Another attempt would end with a closed pipe, and the loss would be forgotten.
                 for write in writers {
                     write(&ui, "two");
                 }
-                assert_eq!(ui.data_lost(), !error.is_empty());
+                assert_eq!(ui.has_lost_results(), !error.is_empty());
                 ui.info("still talking");
                 assert_eq!(stderr.text(), format!("{error}still talking\n"));
             }
@@ -472,18 +472,18 @@ mod tests {
         ui.info("talk");
         ui.hint("hint");
         ui.warn("careful");
-        assert_eq!(captured.data(), "data\n");
-        assert_eq!(captured.talk(), "warning: careful\n");
+        assert_eq!(captured.stdout(), "data\n");
+        assert_eq!(captured.stderr(), "warning: careful\n");
     }
 
     #[test]
     fn status_line_stays_last_and_is_cleared() {
         let screen = Screen { live: true, ..Screen::plain(80) };
         let (ui, captured) = Ui::captured(OutputOptions::default(), screen);
-        ui.status(Some("waiting"));
+        ui.set_status(Some("waiting"));
         ui.info("line");
-        ui.status(None);
-        let stderr = captured.talk();
+        ui.set_status(None);
+        let stderr = captured.stderr();
         let (before, after) = stderr.split_once("line\n").unwrap();
         for drawn in [before, after] {
             let last = drawn.rfind("waiting").unwrap();

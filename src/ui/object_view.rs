@@ -11,7 +11,7 @@ use crate::etcd_files::kubernetes::{KeyPath, Object};
 const NAME_WIDTH: usize = 13;
 
 /// The kind and metadata of an object, one field per line. Of a Secret or ConfigMap, only the keys and sizes are shown.
-pub fn object(object: &Object, columns: usize) -> String {
+pub fn render_object(object: &Object, columns: usize) -> String {
     let metadata = &object.metadata;
     let mut fields =
         vec![("kind", format!("{} ({})", object.kind, object.api_version)), ("name", metadata.name.clone())];
@@ -42,7 +42,7 @@ pub fn object(object: &Object, columns: usize) -> String {
 }
 
 /// An encrypted object. Only its key says what it is.
-pub fn encrypted(path: Option<KeyPath<'_>>, provider: &str, key_name: &str) -> String {
+pub fn render_encrypted(path: Option<KeyPath<'_>>, provider: &str, key_name: &str) -> String {
     let mut fields = Vec::new();
     if let Some(path) = path {
         fields.extend([("resource", path.qualified_resource()), ("name", path.name.to_owned())]);
@@ -58,7 +58,7 @@ fn render_fields(fields: &[(&str, String)]) -> String {
 }
 
 /// The numbers of added, changed and removed objects of each resource.
-pub fn changes(by_resource: &BTreeMap<String, [u64; 3]>) -> Table {
+pub fn build_changes_table(by_resource: &BTreeMap<String, [u64; 3]>) -> Table {
     let mut table = Table::new([
         Column::Name("RESOURCE"),
         Column::Number("ADDED"),
@@ -82,7 +82,7 @@ mod tests {
         let secret = json!({"apiVersion": "v1", "kind": "Secret", "data": {"password": "aHVudGVyMg=="}, "metadata": {
             "name": "a\u{1b}[2J\nkind", "namespace": "shop", "labels": {"app": "web"}, "annotations": {"copy": "hunter2"},
         }});
-        let shown = object(&Object::parse(secret.to_string().as_bytes()).unwrap(), 80);
+        let shown = render_object(&Object::parse(secret.to_string().as_bytes()).unwrap(), 80);
         let expected = [
             "kind         Secret (v1)",
             "name         a\\u{1b}[2J\\nkind",

@@ -20,9 +20,9 @@ impl Ui {
     }
 
     /// Shows `text` instead of the previous preview. Nothing else may be printed until `end_preview`.
-    pub fn preview(&self, text: &str) {
+    pub fn show_preview(&self, text: &str) {
         let text = sanitize_for_terminal(text);
-        let preview = fit_preview(&text, self.screen.data_rows.saturating_sub(1), self.screen.data_width());
+        let preview = fit_preview(&text, self.screen.stdout_rows.saturating_sub(1), self.screen.stdout_width());
         self.replace_preview(&preview);
     }
 

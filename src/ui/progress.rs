@@ -119,7 +119,7 @@ impl Progress {
 
     fn wrap_line(&self, head: &str, body: &str, reserved_columns: usize) -> String {
         let columns =
-            self.ui.screen.data_columns.map_or(usize::MAX, |columns| columns.saturating_sub(reserved_columns));
+            self.ui.screen.stdout_columns.map_or(usize::MAX, |columns| columns.saturating_sub(reserved_columns));
         let body = self.plan.as_ref().map_or_else(|| body.to_owned(), |plan| plan.replace_member_ids(body));
         text::wrap(head, &escape_controls(&body), columns)
     }
@@ -276,7 +276,7 @@ impl Progress {
         self.ui.bars.remove_all_lines();
         let line = self.wrap_line(&format!("{mark} "), description, DURATION_WIDTH);
         let took = closing::format_duration(at.duration_since(current.began).unsigned_abs());
-        let margin = self.ui.screen.data_columns.map_or(RIGHT_MARGIN, |columns| columns.min(RIGHT_MARGIN));
+        let margin = self.ui.screen.stdout_columns.map_or(RIGHT_MARGIN, |columns| columns.min(RIGHT_MARGIN));
         let used = text::width(line.rsplit('\n').next().unwrap_or_default()) + took.len();
         let gap = " ".repeat(margin.saturating_sub(used).max(2));
         self.print(&format!("{line}{gap}{}", self.ui.paint().dim(&took)));
@@ -393,7 +393,7 @@ impl Renderer for Progress {
 
 impl Drop for Progress {
     fn drop(&mut self) {
-        self.ui.status(None);
+        self.ui.set_status(None);
     }
 }
 

@@ -108,7 +108,7 @@ impl Prompt {
 
     /// Reads a whole line. dialoguer's own yes-or-no question would take every word with a `y` for a yes.
     async fn read_line(&self, terminal: &Terminal<'_>, tail: &str) -> Reply<String> {
-        let tail = leave_room_for_answer(tail, self.ui.screen.talk_width());
+        let tail = leave_room_for_answer(tail, self.ui.screen.stderr_width());
         let (above, prompt) = tail.rsplit_once('\n').unwrap_or(("", &tail));
         if !above.is_empty() {
             self.ui.eprint(above);
@@ -124,7 +124,7 @@ impl Prompt {
     /// Asks to choose one of these options (name, meaning). Returns `None` if the operator cancels or does not answer.
     pub async fn choose(&self, question: &str, options: &[(String, String)]) -> Result<Option<usize>, NoTerminal> {
         let terminal = self.open_terminal().await?;
-        let columns = self.ui.screen.talk_width();
+        let columns = self.ui.screen.stderr_width();
         let menu = Menu::new(question, options, columns);
         let chosen = terminal.ask(self.timeout, move |term| Ok(menu.interact(term)?));
         let Some(chosen) = self.end_line_if_unanswered(chosen.await).into_answer().flatten() else {
@@ -135,13 +135,13 @@ impl Prompt {
     }
 
     /// Asks for a line of text. Returns `None` if the operator cancels or does not answer.
-    pub async fn text(&self, question: &str) -> Result<Option<String>, NoTerminal> {
+    pub async fn ask_text(&self, question: &str) -> Result<Option<String>, NoTerminal> {
         let terminal = self.open_terminal().await?;
         Ok(self.read_line(&terminal, question).await.into_answer())
     }
 
     /// Asks for a secret, which is not shown. Returns `None` if the operator cancels or does not answer.
-    pub async fn password(&self, question: &str) -> Result<Option<Secret<String>>, NoTerminal> {
+    pub async fn ask_password(&self, question: &str) -> Result<Option<Secret<String>>, NoTerminal> {
         let terminal = self.open_terminal().await?;
         let prompt = sanitize_for_terminal(&format!("{question}: ")).into_owned();
         let reply = terminal.ask(self.timeout, move |term| {
@@ -158,7 +158,7 @@ impl Prompt {
         }
 
         let terminal = Terminal::open(!self.ui.screen.live, self.ui.lock_terminal().await)?;
-        self.ui.status(None);
+        self.ui.set_status(None);
         Ok(terminal)
     }
 
@@ -226,7 +226,7 @@ fn asks_for_plan(kind: &QuestionKind, line: &str) -> bool {
 }
 
 /// The prompt for a question as one line, up to the cursor.
-pub fn prompt_line(question: &Question) -> String {
+pub fn render_prompt_line(question: &Question) -> String {
     render_line_with_plan_key(question, choose_plan_key(&question.kind))
 }
 
@@ -243,7 +243,7 @@ fn render_line_with_plan_key(question: &Question, plan_key: Option<&str>) -> Str
 
 /// The question with its detail, wrapped between words; names stay whole.
 pub(super) fn render_question(question: &Question, ui: &Ui, offers_plan: bool) -> DrawnQuestion {
-    let width = ui.screen.talk_width();
+    let width = ui.screen.stderr_width();
     let paint = ui.paint_stderr();
 
     let sentence = wrap_paragraph("", &question.text, width);
@@ -340,8 +340,8 @@ mod tests {
             kind: QuestionKind::TypedPlan(name.to_owned()),
             detail: Vec::new(),
         };
-        assert_eq!(prompt_line(&typed("prod")), "Type the cluster name to proceed (p: full plan): ");
-        assert_eq!(prompt_line(&typed("p")), "Type the cluster name to proceed (?: full plan): ");
+        assert_eq!(render_prompt_line(&typed("prod")), "Type the cluster name to proceed (p: full plan): ");
+        assert_eq!(render_prompt_line(&typed("p")), "Type the cluster name to proceed (?: full plan): ");
         assert!(asks_for_plan(&typed("prod").kind, "p") && asks_for_plan(&typed("p").kind, "?"));
         assert!(!asks_for_plan(&typed("p").kind, "p") && !asks_for_plan(&typed("plan").kind, "plan"));
     }
@@ -377,6 +377,6 @@ mod tests {
         let (ui, captured) = Ui::captured(OutputOptions::default(), Screen::plain(80));
         assert_eq!(TIMEOUT, Duration::from_mins(10));
         assert_eq!(Prompt::new(&ui).report_timeout(), OperatorAnswer::TimedOut);
-        assert!(captured.talk().contains("No answer within 10 minutes."));
+        assert!(captured.stderr().contains("No answer within 10 minutes."));
     }
 }

@@ -5,7 +5,9 @@ mod menu;
 
 use serde_json::{Value, json};
 
-pub use self::menu::{Listing, checking, menu_rows, nothing_to_recover, question, render};
+pub use self::menu::{
+    Listing, choose_question, describe_check_start, describe_nothing_to_recover, list_menu_rows, render,
+};
 use super::Ui;
 use crate::cluster::host::ClusterConfig;
 use crate::op::CallError;
@@ -54,7 +56,7 @@ fn build_data_dir_document((host, data_dir): &(String, Result<DataDirState, Call
 }
 
 /// The document of `recover -o json`. Its key `better` is an action of the operator that is better than all choices.
-pub fn json(
+pub fn print_json(
     ui: &Ui,
     cluster: &ClusterConfig,
     verdict: ClusterVerdict,

@@ -30,7 +30,7 @@ pub enum ReportForm {
 }
 
 impl ReportForm {
-    pub const fn ending(self) -> &'static str {
+    pub const fn file_extension(self) -> &'static str {
         match self {
             Self::Html => "html",
             Self::Markdown => "md",
@@ -62,7 +62,7 @@ struct OutcomeBadge {
 
 /// The whole report.
 pub fn render(stored: &StoredRun, form: ReportForm) -> String {
-    let standing = runs_view::row(stored).state;
+    let standing = runs_view::build_row(stored).state;
     let outcome = OutcomeBadge { label: standing.label(), is_good: standing == runs_view::RunStanding::Done };
     let parts = collect_parts(stored);
     let title = &stored.plan.title;
@@ -236,7 +236,7 @@ fn list_remaining_work(stored: &StoredRun) -> Vec<String> {
         work.push(format!("Revert a temporary change: {leftover}"));
     }
 
-    if runs_view::standing(state).resumable() {
+    if runs_view::determine_standing(state).is_resumable() {
         work.push(format!("Resume the run: etcdops resume {}", plan.run));
     }
     if state.ended == Some(RunOutcome::Done) {

@@ -38,7 +38,7 @@ impl RunbookRow {
             team: entry.is_from_team(),
             shadows: entry.override_note().is_some(),
             internal: entry.is_internal(),
-            title: runbook.map(|runbook| short(&runbook.title)),
+            title: runbook.map(|runbook| replace_expressions(&runbook.title)),
             parameters: runbook.map(|runbook| runbook.parameters.keys().cloned().collect()).unwrap_or_default(),
         }
     }
@@ -53,7 +53,7 @@ impl RunbookRow {
 }
 
 /// Replaces each variable with a placeholder, such as `HOST` for `${{ host.name }}`. A conditional shows its `else` branch.
-pub fn short(text: &str) -> String {
+pub fn replace_expressions(text: &str) -> String {
     let mut found = String::new();
     let mut rest = text;
     while let Some(open) = rest.find("${{") {
@@ -91,7 +91,7 @@ fn reflow_paragraphs(text: &str) -> String {
 
 impl Ui {
     /// One runbook per line. The table has the internal ones only with `-v`.
-    pub fn runbooks(&self, rows: &[RunbookRow]) {
+    pub fn print_runbook_list(&self, rows: &[RunbookRow]) {
         if self.is_json() {
             self.json(&serde_json::json!({"schema": "etcdops/runbooks/v1", "runbooks": rows}));
             return;
@@ -101,11 +101,11 @@ impl Ui {
             let title = row.title.clone().unwrap_or_else(|| "invalid, see `etcdops runbooks check`".to_owned());
             table.row([Cell::new(&row.name), Cell::new(row.describe_source()), Cell::new(title)]);
         }
-        self.data(&table.render(self.paint(), self.screen.data_columns));
+        self.data(&table.render(self.paint(), self.screen.stdout_columns));
     }
 
     /// One runbook: what it is for, what it takes, then its text.
-    pub fn runbook(&self, entry: &CatalogueEntry, runbook: &Runbook) {
+    pub fn print_runbook(&self, entry: &CatalogueEntry, runbook: &Runbook) {
         if self.is_json() {
             self.json(&serde_json::json!({
                 "schema": "etcdops/runbook/v1",
@@ -120,7 +120,7 @@ impl Ui {
             }));
             return;
         }
-        let width = self.screen.talk_width();
+        let width = self.screen.stderr_width();
         self.info(&text::wrap("", &format!("{} ({})", entry.name, entry.origin), width));
         self.info(&text::wrap("  ", &reflow_paragraphs(&runbook.description), width));
         for (name, parameter) in &runbook.parameters {
@@ -131,12 +131,12 @@ impl Ui {
     }
 
     /// Entries of the reference, optionally after an index of their names.
-    pub fn reference(&self, topics: &[Topic], pages: &[ReferencePage], with_index: bool) {
+    pub fn print_reference(&self, topics: &[Topic], pages: &[ReferencePage], with_index: bool) {
         if self.is_json() {
             self.json(&serde_json::json!({"schema": "etcdops/reference/v1", "pages": pages, "topics": topics}));
             return;
         }
-        let width = self.screen.data_width().min(100);
+        let width = self.screen.stdout_width().min(100);
         let mut texts = Vec::new();
         if with_index {
             texts.push(render_index(topics, pages, width));
@@ -224,13 +224,16 @@ fn describe_parameter(parameter: &Parameter) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::short;
+    use super::replace_expressions;
 
     #[test]
     fn expressions_in_a_title_become_placeholders() {
-        assert_eq!(short("Restart etcd on ${{ hosts | map(attribute='name') }}, now"), "Restart etcd on HOSTS, now");
-        assert_eq!(short("Add ${{ host.name }} to ${{ cluster.name }}"), "Add HOST to CLUSTER");
-        assert_eq!(short("${{ 'Down' if down else 'Up' }} to ${{ version }}"), "Up to VERSION");
-        assert_eq!(short("never closed ${{ x"), "never closed ${{ x");
+        assert_eq!(
+            replace_expressions("Restart etcd on ${{ hosts | map(attribute='name') }}, now"),
+            "Restart etcd on HOSTS, now"
+        );
+        assert_eq!(replace_expressions("Add ${{ host.name }} to ${{ cluster.name }}"), "Add HOST to CLUSTER");
+        assert_eq!(replace_expressions("${{ 'Down' if down else 'Up' }} to ${{ version }}"), "Up to VERSION");
+        assert_eq!(replace_expressions("never closed ${{ x"), "never closed ${{ x");
     }
 }

@@ -35,7 +35,7 @@ pub enum RunStanding {
 
 impl RunStanding {
     /// Whether `resume` can continue the run.
-    pub fn resumable(self) -> bool {
+    pub fn is_resumable(self) -> bool {
         matches!(
             self,
             Self::Failed | Self::InDoubt | Self::Stopped | Self::Crashed | Self::Elsewhere | Self::DoneUncleanly
@@ -108,17 +108,17 @@ pub struct RunRow {
 }
 
 /// The row of a run that could be read.
-pub fn row(stored: &StoredRun) -> RunRow {
-    summarized(&stored.summary())
+pub fn build_row(stored: &StoredRun) -> RunRow {
+    build_row_from_summary(&stored.summary())
 }
 
-pub fn summarized(summary: &RunSummary) -> RunRow {
+pub fn build_row_from_summary(summary: &RunSummary) -> RunRow {
     let progress = &summary.progress;
     let state = classify_run(progress.abandoned, progress.ended, Some(&summary.operator));
     RunRow {
         id: summary.run.to_string(),
         state,
-        resumable: state.resumable(),
+        resumable: state.is_resumable(),
         cluster: Some(summary.cluster.clone()),
         runbook: Some(summary.runbook.clone()),
         title: Some(summary.title.clone()),
@@ -138,21 +138,21 @@ pub fn summarized(summary: &RunSummary) -> RunRow {
 ///
 /// # Errors
 /// The directory of runs cannot be read.
-pub fn rows(store: &Store) -> Result<Vec<RunRow>, StoreError> {
+pub fn list_rows(store: &Store) -> Result<Vec<RunRow>, StoreError> {
     let rows = store.summaries()?.into_iter().map(|(run, summary)| match summary {
-        Ok(summary) => summarized(&summary),
-        Err(error) => unreadable(run.as_str(), &error.to_string()),
+        Ok(summary) => build_row_from_summary(&summary),
+        Err(error) => build_unreadable_row(run.as_str(), &error.to_string()),
     });
     Ok(rows.collect())
 }
 
 /// The row of a run whose record cannot be read: it must not be missing from the list.
-pub fn unreadable(id: &str, problem: &str) -> RunRow {
+pub fn build_unreadable_row(id: &str, problem: &str) -> RunRow {
     RunRow { id: id.to_owned(), problem: Some(problem.to_owned()), ..RunRow::default() }
 }
 
 /// The state of a run, from its record and from its process.
-pub fn standing(state: &State) -> RunStanding {
+pub fn determine_standing(state: &State) -> RunStanding {
     classify_run(state.abandoned, state.ended, state.operator.as_ref())
 }
 
@@ -171,7 +171,7 @@ fn classify_run(abandoned: bool, ended: Option<RunOutcome>, by: Option<&Operator
 }
 
 /// The list for people, newest first.
-pub fn table(rows: &[RunRow]) -> Table {
+pub fn build_table(rows: &[RunRow]) -> Table {
     let mut table = Table::new([
         Column::Name("RUN"),
         Column::Name("STATE"),
@@ -214,13 +214,14 @@ mod tests {
 
     #[test]
     fn failed_run_lists_its_holds() {
-        let row = row(&build_stored_run(sample::events()));
+        let row = build_row(&build_stored_run(sample::events()));
         assert_eq!(row.state, RunStanding::Failed);
         assert!(row.resumable);
         assert_eq!((row.steps_done, row.steps), (Some(1), Some(4)));
         assert_eq!(row.left, ["etcd is stopped on etcd-2"]);
         assert_eq!(
-            table(&[row, unreadable("2026-11-19-0900-aaaa", "line 3 is damaged")]).render(Paint::PLAIN, Some(100)),
+            build_table(&[row, build_unreadable_row("2026-11-19-0900-aaaa", "line 3 is damaged")])
+                .render(Paint::PLAIN, Some(100)),
             "\
 RUN                   STATE       STEPS  CLUSTER    TITLE              BY
 2026-11-20-1304-k3f9  failed      1/4    tools-k8s  Restart etcd-2     ada@bastion-1
@@ -233,7 +234,7 @@ RUN                   STATE       STEPS  CLUSTER    TITLE              BY
         let mut events = sample::events();
         events.truncate(11);
         let stored = build_stored_run(events);
-        assert_eq!(standing(&stored.state), RunStanding::Elsewhere);
+        assert_eq!(determine_standing(&stored.state), RunStanding::Elsewhere);
         assert_eq!(left_behind::describe_unknown_outcomes(&stored), ["etcd-2: start etcd"]);
     }
 }

@@ -25,13 +25,13 @@ pub enum ColorWhen {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Screen {
     /// Columns of stdout; `None`: no terminal, nothing is fitted.
-    pub data_columns: Option<usize>,
+    pub stdout_columns: Option<usize>,
     /// Rows of stdout.
-    pub data_rows: usize,
+    pub stdout_rows: usize,
     /// Columns of stderr.
-    pub talk_columns: Option<usize>,
-    pub color_data: bool,
-    pub color_talk: bool,
+    pub stderr_columns: Option<usize>,
+    pub color_stdout: bool,
+    pub color_stderr: bool,
     /// A line of stderr can be drawn over.
     pub live: bool,
 }
@@ -51,15 +51,15 @@ impl Screen {
         let out = std::io::stdout();
         let err = std::io::stderr();
         Self {
-            data_columns: columns
+            stdout_columns: columns
                 .or_else(|| Some(query_terminal_size(&out)?.columns))
                 .map(|width| width.max(NARROWEST)),
-            data_rows: query_terminal_size(&out).map_or(DEFAULT_ROWS, |size| size.rows),
-            talk_columns: columns
+            stdout_rows: query_terminal_size(&out).map_or(DEFAULT_ROWS, |size| size.rows),
+            stderr_columns: columns
                 .or_else(|| Some(query_terminal_size(&err)?.columns))
                 .map(|width| width.max(NARROWEST)),
-            color_data: should_use_color(color, &out),
-            color_talk: should_use_color(color, &err),
+            color_stdout: should_use_color(color, &out),
+            color_stderr: should_use_color(color, &err),
             live: err.is_terminal() && !dumb,
         }
     }
@@ -67,33 +67,33 @@ impl Screen {
     /// No terminal, no colour, a fixed width.
     pub fn plain(columns: usize) -> Self {
         Self {
-            data_columns: Some(columns),
-            data_rows: DEFAULT_ROWS,
-            talk_columns: Some(columns),
-            color_data: false,
-            color_talk: false,
+            stdout_columns: Some(columns),
+            stdout_rows: DEFAULT_ROWS,
+            stderr_columns: Some(columns),
+            color_stdout: false,
+            color_stderr: false,
             live: false,
         }
     }
 
     /// The width at which prose on stdout is wrapped.
-    pub fn data_width(&self) -> usize {
-        self.data_columns.unwrap_or(PROSE_WITHOUT_TERMINAL)
+    pub fn stdout_width(&self) -> usize {
+        self.stdout_columns.unwrap_or(PROSE_WITHOUT_TERMINAL)
     }
 
     /// The width at which prose on stderr is wrapped.
-    pub fn talk_width(&self) -> usize {
-        self.talk_columns.unwrap_or(PROSE_WITHOUT_TERMINAL)
+    pub fn stderr_width(&self) -> usize {
+        self.stderr_columns.unwrap_or(PROSE_WITHOUT_TERMINAL)
     }
 
     /// The width at which the first line is wrapped: in a pipe, programs read it as a whole.
     pub fn headline_width(&self) -> usize {
-        self.data_columns.map_or(usize::MAX, |_| self.prose_width())
+        self.stdout_columns.map_or(usize::MAX, |_| self.prose_width())
     }
 
     /// The width at which long sentences are wrapped: at most a comfortable reading width.
     pub fn prose_width(&self) -> usize {
-        self.data_width().min(WIDEST_PROSE)
+        self.stdout_width().min(WIDEST_PROSE)
     }
 }
 

@@ -9,7 +9,7 @@ use crate::host::settings::catalog;
 use crate::procedures::settings::effective::{Effective, OnMember, Source};
 
 /// One row for each group of members that have the same value from the same source.
-pub fn table(settings: &[Effective]) -> Table {
+pub fn build_table(settings: &[Effective]) -> Table {
     let columns = [Column::Name("SETTING"), Column::Prose("VALUE"), Column::Prose("MEMBERS"), Column::Prose("SOURCE")];
     let mut table = Table::new(columns);
     for setting in settings {
@@ -27,7 +27,7 @@ pub fn table(settings: &[Effective]) -> Table {
 }
 
 /// The differences between members, and the edits that are not in effect yet.
-pub fn warnings(settings: &[Effective]) -> Vec<String> {
+pub fn list_warnings(settings: &[Effective]) -> Vec<String> {
     let differing: Vec<&str> = settings.iter().filter(|one| one.differs).map(|one| one.name.as_str()).collect();
     let mut found = Vec::new();
     if !differing.is_empty() {
@@ -43,7 +43,7 @@ pub fn warnings(settings: &[Effective]) -> Vec<String> {
 }
 
 /// `not_checked` has the hosts that could not be read completely, each with the reason.
-pub fn json(cluster: &str, settings: &[Effective], not_checked: &[(String, String)]) -> Value {
+pub fn build_document(cluster: &str, settings: &[Effective], not_checked: &[(String, String)]) -> Value {
     let not_checked = not_checked.iter().map(|(host, reason)| json!({ "host": host, "reason": reason }));
     json!({
         "schema": "etcdops/settings/v1",

@@ -20,11 +20,11 @@ impl ProgressSink for TransferProgress<'_> {
     fn bytes(&self, done: u64, total: Option<u64>) {
         let label = self.label.lock().unwrap_or_else(PoisonError::into_inner);
         let of = total.map_or_else(String::new, |total| format!(" of {}", format_bytes(total)));
-        self.ui.status(Some(&format!("{}: {}{of}", *label, format_bytes(done))));
+        self.ui.set_status(Some(&format!("{}: {}{of}", *label, format_bytes(done))));
     }
 
     fn line(&self, text: &str) {
         text.clone_into(&mut self.label.lock().unwrap_or_else(PoisonError::into_inner));
-        self.ui.status(Some(text));
+        self.ui.set_status(Some(text));
     }
 }

@@ -59,7 +59,7 @@ pub fn wal(bytes: &[u8]) {
 pub fn kubernetes(bytes: &[u8]) {
     let _ = KeyPath::parse(bytes);
     if let Value::Object(object) = Value::parse(bytes) {
-        let _ = object_view::object(&object, 80);
+        let _ = object_view::render_object(&object, 80);
         let _ = object.to_manifest().map(|manifest| to_yaml(&manifest));
     }
 }

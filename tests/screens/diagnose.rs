@@ -65,7 +65,7 @@ fn samples(leader_fsync_ms: f64) -> Samples {
 
 fn text(samples: &Samples) -> String {
     let (ui, _) = Ui::captured(OutputOptions::default(), Screen::plain(80));
-    let text = diagnosis_view::screen(&ui, &Report::of("prod", samples));
+    let text = diagnosis_view::render(&ui, &Report::of("prod", samples));
     assert!(text.lines().all(|line| line.chars().count() <= 80), "{text}");
     text
 }

@@ -55,7 +55,7 @@ impl Prod {
 
     fn health(&self) -> String {
         let (evidence, health) = self.examine();
-        health_view::health_text(&self.ui, &self.cluster, &evidence.observed, &health, &[])
+        health_view::render_health(&self.ui, &self.cluster, &evidence.observed, &health, &[])
     }
 
     fn check(&self, events: &mut Events, at: &str) -> Check {
@@ -83,7 +83,7 @@ fn screen(name: &str, text: &str) {
 fn healthy() {
     let prod = Prod::of(3);
     screen("healthy", &prod.health());
-    screen("members", &health_view::members_text(&prod.ui, &prod.examine().0.observed));
+    screen("members", &health_view::render_members(&prod.ui, &prod.examine().0.observed));
 }
 
 #[test]
@@ -117,7 +117,7 @@ fn no_quorum() {
     };
     screen(
         "all",
-        &fleet_view::text(&prod.ui, &[row("prod", &prod), row("staging", &Prod::of(3))], jiff::Timestamp::UNIX_EPOCH),
+        &fleet_view::render(&prod.ui, &[row("prod", &prod), row("staging", &Prod::of(3))], jiff::Timestamp::UNIX_EPOCH),
     );
     prod.power_off("etcd-1");
     screen("unknown", &prod.health());
@@ -129,7 +129,7 @@ fn nospace() {
     prod.world.grow_history(2 << 30);
     prod.world.raise_alarm("etcd-2", "NOSPACE");
     screen("nospace", &prod.health());
-    screen("alarms", &health_view::alarms_text(&prod.ui, false, &of_alarms(&prod.examine().0)));
+    screen("alarms", &health_view::render_alarms(&prod.ui, false, &of_alarms(&prod.examine().0)));
 }
 
 #[test]
@@ -143,7 +143,7 @@ fn a_single_member_without_a_backup_has_notes_and_no_problems() {
         single(&[]).unwrap(),
         notes::no_backup(&prod.cluster, &health, &BackupList::default(), &KnownRuns::default()).unwrap(),
     ];
-    screen("notes", &health_view::health_text(&prod.ui, &prod.cluster, &evidence.observed, &health, &notes));
+    screen("notes", &health_view::render_health(&prod.ui, &prod.cluster, &evidence.observed, &health, &notes));
 }
 
 #[test]
@@ -173,5 +173,5 @@ fn debug_log_status() {
     prod.power_off("etcd-3");
     let asked = log_levels::ask(&["etcd-3", "etcd-1", "etcd-2"], &prod.world, TIMEOUT);
     let found = prod.world.drive(asked).unwrap();
-    screen("debug_log_status", &health_view::log_levels::text(&prod.ui, &found, prod.world.now()));
+    screen("debug_log_status", &health_view::log_levels::render(&prod.ui, &found, prod.world.now()));
 }

@@ -14,7 +14,7 @@ use etcdops::engine::runbook::types::Runbook;
 use etcdops::session::refusal::failure_from_refusals;
 use etcdops::ui::paint::Paint;
 use etcdops::ui::plan_view::{self, QuestionText, View, short};
-use etcdops::ui::prompt::prompt_line;
+use etcdops::ui::prompt::render_prompt_line;
 use etcdops::ui::screen::Screen;
 use etcdops::ui::{OutputOptions, Ui};
 use serde_json::{Value, json};
@@ -87,7 +87,11 @@ fn own(size: usize, text: &str) -> Plan {
 fn screen(plan: &Plan, done: &[String]) -> String {
     let [question] = list_questions(plan, &State::default()).try_into().unwrap();
     let view = View { done, ..View::new(80, Paint::PLAIN) };
-    format!("{}\n\n{}", short::render(plan, &view, QuestionText::FirstSentence), prompt_line(&question).trim_end())
+    format!(
+        "{}\n\n{}",
+        short::render(plan, &view, QuestionText::FirstSentence),
+        render_prompt_line(&question).trim_end()
+    )
 }
 
 #[test]
@@ -198,7 +202,7 @@ fn render_refusals(runbook: &str, refusals: &[Refusal]) -> String {
     let failure = failure_from_refusals(runbook, refusals);
     let (ui, captured) = Ui::captured(OutputOptions::default(), Screen::plain(80));
     failure.show(&ui);
-    captured.talk()
+    captured.stderr()
 }
 
 /// A fact finds the failure in the first runbook, and a step in the second.

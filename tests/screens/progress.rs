@@ -152,7 +152,11 @@ impl Run {
             let context = RunContext {
                 transport: world,
                 journal: Box::new(self.records.clone()),
-                renderer: Box::new(Meddling { inner: live::renderer(&ui, &earlier), meddle, interrupt: &interrupt }),
+                renderer: Box::new(Meddling {
+                    inner: live::create_renderer(&ui, &earlier),
+                    meddle,
+                    interrupt: &interrupt,
+                }),
                 interrupt: &interrupt,
                 operator: Operator { who: "ops@bastion".to_owned(), machine: "m".to_owned(), pid: 1, pid_started: 1 },
             };
@@ -165,13 +169,14 @@ impl Run {
         let (ending, name) = (ending.unwrap(), plan.cluster.name.as_str());
         let observed = world.drive(observe(&plan.cluster, world, Span::seconds(2), Depth::Brief)).unwrap();
         if ending.outcome == RunOutcome::Done {
-            let (took, health) = (closing::elapsed(&self.stored().events), closing::health(name, &observed));
-            ui.event(&Closing { plan, took, health: Some(&health) }.screen(&ui));
+            let (took, health) =
+                (closing::measure_elapsed(&self.stored().events), closing::describe_health(name, &observed));
+            ui.event(&Closing { plan, took, health: Some(&health) }.render(&ui));
         } else {
             let failure = failure_from_ending(ending, Some((name, &observed)));
             advise_after_run(failure, &self.stored()).show(&ui);
         }
-        format!("{}{}", captured.data(), captured.talk())
+        format!("{}{}", captured.stdout(), captured.stderr())
     }
 
     /// etcd-3 loses power while etcd-2 is stopped and started, so the last wait fails.
@@ -258,7 +263,7 @@ fn runs_list() {
     runs[0].interrupt();
     runs[1].fail();
     runs[2].screen(&|_, _| {});
-    let rows = runs.map(|run| runs_view::row(&run.stored()));
+    let rows = runs.map(|run| runs_view::build_row(&run.stored()));
     let (ui, _) = Ui::captured(OutputOptions::default(), Screen::plain(80));
-    insta::assert_snapshot!(runs_view::table(&rows).render(ui.paint(), Some(80)));
+    insta::assert_snapshot!(runs_view::build_table(&rows).render(ui.paint(), Some(80)));
 }

@@ -33,9 +33,9 @@ fn screen(world: &World, cluster: &ClusterConfig, listing: Listing) -> String {
     let taken: Timestamp = "2026-11-20T02:00:00Z".parse().unwrap();
     let now = taken + SignedDuration::from_hours(14);
     let state = verdict(&found.evidence, cluster, Circumstances { now, inventory: true, voters: Some(3) }).verdict;
-    let mut lines = vec![recover_view::checking(&cluster.name)];
+    let mut lines = vec![recover_view::describe_check_start(&cluster.name)];
     if state == ClusterVerdict::Healthy {
-        lines.push(recover_view::nothing_to_recover(&cluster.name, state));
+        lines.push(recover_view::describe_nothing_to_recover(&cluster.name, state));
         return lines.join("\n");
     }
     let mut store = BackupList::default();
@@ -48,8 +48,8 @@ fn screen(world: &World, cluster: &ClusterConfig, listing: Listing) -> String {
     lines.push(format!("{} {}.\n", cluster.name, predicate(state)));
     lines.push(recover_view::render(&ui, &found, &choices, listing));
     if listing == Listing::Menu {
-        lines.push(format!("? {}", recover_view::question(&choices)));
-        let rows = recover_view::menu_rows(&choices);
+        lines.push(format!("? {}", recover_view::choose_question(&choices)));
+        let rows = recover_view::list_menu_rows(&choices);
         let widest = rows.iter().map(|(label, _)| label.len()).max().unwrap();
         lines.extend(rows.iter().map(|(label, loss)| format!("  {label:widest$}  {loss}")));
     }

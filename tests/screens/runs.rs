@@ -14,7 +14,7 @@ use etcdops::transport::Transport;
 use etcdops::ui::closing::{self, Closing};
 use etcdops::ui::paint::Paint;
 use etcdops::ui::plan_view::{QuestionText, View, short};
-use etcdops::ui::prompt::prompt_line;
+use etcdops::ui::prompt::render_prompt_line;
 use etcdops::ui::screen::Screen;
 use etcdops::ui::{OutputOptions, Ui, live};
 
@@ -82,16 +82,16 @@ fn run_scenario(scenario: &Scenario) -> (Plan, String) {
     let events: Vec<Event> = journal.events().iter().map(|record| (**record).clone()).collect();
 
     let (ui, captured) = Ui::captured(OutputOptions::default(), Screen::plain(COLUMNS));
-    let mut renderer = live::renderer(&ui, &[]);
+    let mut renderer = live::create_renderer(&ui, &[]);
     for event in &events {
         renderer.show(event);
     }
     let observed = world.drive(observe_after_run(&plan, &world)).unwrap();
-    let health = plan.locks_hosts().then(|| closing::health(&plan.cluster.name, &observed));
-    let closing = Closing { plan: &plan, took: closing::elapsed(&events), health: health.as_deref() };
-    let result: Vec<String> = closing.head(&ui, &events).into_iter().chain(closing.tail(&ui)).collect();
+    let health = plan.locks_hosts().then(|| closing::describe_health(&plan.cluster.name, &observed));
+    let closing = Closing { plan: &plan, took: closing::measure_elapsed(&events), health: health.as_deref() };
+    let result: Vec<String> = closing.render_head(&ui, &events).into_iter().chain(closing.render_tail(&ui)).collect();
 
-    let screen = format!("{}{}{}", before_the_run(&plan), captured.data(), result.join("\n"));
+    let screen = format!("{}{}{}", before_the_run(&plan), captured.stdout(), result.join("\n"));
     (plan, screen)
 }
 
@@ -107,7 +107,7 @@ fn before_the_run(plan: &Plan) -> String {
             QuestionKind::YesNo | QuestionKind::Plan => "y",
             QuestionKind::Typed(name) | QuestionKind::TypedPlan(name) => name,
         };
-        screen.push_str(&format!("\n\n{}{response}", prompt_line(&question)));
+        screen.push_str(&format!("\n\n{}{response}", render_prompt_line(&question)));
     }
     screen + "\n\n"
 }

@@ -63,11 +63,11 @@ fn list() {
         version: service.software.version,
     });
     let mut settings = effective::of(&members.collect::<Vec<_>>());
-    assert!(!settings_view::json("prod", &settings, &[]).to_string().contains("hunter2"));
+    assert!(!settings_view::build_document("prod", &settings, &[]).to_string().contains("hunter2"));
     settings.retain(effective::Effective::is_notable);
-    let table = settings_view::table(&settings).render(Paint::PLAIN, Some(80));
+    let table = settings_view::build_table(&settings).render(Paint::PLAIN, Some(80));
     let warnings: Vec<String> =
-        settings_view::warnings(&settings).iter().map(|text| format!("warning: {text}")).collect();
+        settings_view::list_warnings(&settings).iter().map(|text| format!("warning: {text}")).collect();
     insta::assert_snapshot!(format!("{table}\n\n{}", warnings.join("\n")));
 }
 

@@ -139,7 +139,7 @@ fn each_backup_has_one_line() {
     let names = ["nightly", "2026-12-26-1833-m6jj-old-history-etcd-2", &"long-".repeat(12)];
     let lists = names.map(|name| {
         backups[0].manifest.name = name.to_owned();
-        backups_view::table(&ui(), &backups, now())
+        backups_view::render_table(&ui(), &backups, now())
     });
     insta::assert_snapshot!(lists.join("\n\n"));
 }
@@ -147,7 +147,7 @@ fn each_backup_has_one_line() {
 #[test]
 fn backups() {
     let cli = machine("");
-    let list = backups_view::table(&ui(), &unpack_backups(&cli), now());
+    let list = backups_view::render_table(&ui(), &unpack_backups(&cli), now());
     let commands = [
         format!("backups show {BACKUP}"),
         "backups verify --all".to_owned(),
@@ -176,7 +176,7 @@ fn certificates() {
         (host.to_owned(), Ok(CertificatesState { files: vec![file], ..CertificatesState::default() }))
     });
     let (overview, month) = (Overview::of(&states), SignedDuration::from_hours(30 * 24));
-    let mut text = certs_view::table(&overview, now(), now() + month, false).render(ui().paint(), Some(80));
+    let mut text = certs_view::build_table(&overview, now(), now() + month, false).render(ui().paint(), Some(80));
     for due in overview.due(now(), month) {
         write!(text, "\nwarning: {}\nhint: {}", due.text, due.hint).unwrap();
     }
@@ -194,7 +194,7 @@ fn old_data() {
         reason: reason.to_owned(),
         put_back: false,
     });
-    insta::assert_snapshot!(clean_view::table(&decisions).render(ui().paint(), Some(80)));
+    insta::assert_snapshot!(clean_view::build_table(&decisions).render(ui().paint(), Some(80)));
 }
 
 #[test]

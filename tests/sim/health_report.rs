@@ -15,7 +15,7 @@ use etcdops::procedures::health::examine::{Examined, Request, examine};
 use etcdops::procedures::health::verdict::{ClusterVerdict, Health};
 use etcdops::procedures::health::{summary, unchecked};
 use etcdops::transport::{FutureReply, Transport};
-use etcdops::ui::health_view::nagios_line;
+use etcdops::ui::health_view::render_nagios_line;
 
 use crate::world::World;
 
@@ -150,7 +150,7 @@ fn a_host_that_times_out_is_named_and_the_cluster_is_not_plainly_healthy() {
     }
     assert_eq!(*outcome(&found, Check::DiskSpace, "etcd-1"), Outcome::Passed);
     assert_eq!(headline(&found), "is healthy (partly checked): 3 of 3 members up, can lose 1 (unverified)");
-    let line = nagios_line(&prod.cluster, &found.evidence.observed, &found.health, 1);
+    let line = render_nagios_line(&prod.cluster, &found.evidence.observed, &found.health, 1);
     assert!(line.contains("; not checked: ") && line.contains("of etcd-3 (SSH timed out after 10s)"), "{line}");
 }
 

@@ -41,7 +41,8 @@ impl ResourceChanges {
     /// Prints nothing if no Kubernetes object differs.
     pub(super) fn show(&self, ui: &Ui) {
         if !self.counts.is_empty() {
-            let table = object_view::changes(&self.counts).render(ui.paint_stderr(), ui.screen.talk_columns);
+            let table =
+                object_view::build_changes_table(&self.counts).render(ui.paint_stderr(), ui.screen.stderr_columns);
             ui.info(&format!("\n{table}\n\n"));
         }
     }

@@ -46,10 +46,10 @@ impl BackupCommands<'_> {
     /// Creates the new backup, and reports what it lacks.
     async fn derive(&self, op: BackupStoreOp, from: &str, error_hint: &str) -> Result<Exit, Failure> {
         let ui = &self.context.ui;
-        ui.status(Some(&format!("Reading {from}")));
+        ui.set_status(Some(&format!("Reading {from}")));
         let made =
             self.perform(op).await.map_err(|error| Failure::from_error(Exit::Refused, &error).hint(error_hint))?;
-        ui.status(None);
+        ui.set_status(None);
         let BackupStoreResponse::Found(Some(made)) = made else {
             return Err(Failure::bug("the backup store did not return the new backup"));
         };

@@ -59,9 +59,9 @@ pub(super) async fn run(context: &Context, args: &GetArgs) -> Result<Exit, Failu
     let backup = kept.manifest.name.as_str();
     let ui = &context.ui;
     let source = reader.open(&kept, args.revision)?;
-    ui.status(Some(&format!("Reading {backup}")));
+    ui.set_status(Some(&format!("Reading {backup}")));
     let entry = look_up(ui, &source, backup, args)?;
-    ui.status(None);
+    ui.set_status(None);
     match ui.options.format {
         Format::Json => {
             let key = escape_invalid_utf8(&entry.key);
@@ -125,12 +125,12 @@ impl Entry<'_> {
     fn describe(&self, ui: &Ui) {
         match Value::parse(&self.value) {
             Value::Encrypted { provider, key_name } => {
-                ui.data(&object_view::encrypted(KeyPath::parse(&self.key), &provider, &key_name));
+                ui.data(&object_view::render_encrypted(KeyPath::parse(&self.key), &provider, &key_name));
                 ui.info("Only an API server that has this key can decrypt the value.");
                 ui.hint(&self.restore_hint());
             }
             Value::Object(object) => {
-                ui.data(&object_view::object(&object, ui.screen.data_width()));
+                ui.data(&object_view::render_object(&object, ui.screen.stdout_width()));
                 ui.hint(&match object.to_manifest() {
                     Some(_) => {
                         format!("print it for kubectl apply: {}", self.command("backups get", &["-o", "yaml"]))

@@ -60,11 +60,11 @@ pub(super) async fn list(
     let ui = &context.ui;
     let source = reader.open(&backup, revision)?;
 
-    ui.status(Some(&format!("Reading {name}")));
+    ui.set_status(Some(&format!("Reading {name}")));
     let damaged = |damage: Damage| unreadable_backup_error(name, &damage);
     let selection = selection.resolve(ui, &[&source], Among::Present).map_err(damaged)?;
     let mut keys = Keys::read(&source, &selection).map_err(damaged)?;
-    ui.status(None);
+    ui.set_status(None);
 
     if ui.is_json() {
         let keys = std::iter::from_fn(|| keys.next_present().map(|key| key.map(|(key, _)| key)).transpose());
@@ -95,7 +95,7 @@ pub(super) async fn diff(
     let new = &reader.find(Some(names[1]))?;
 
     let ui = &context.ui;
-    ui.status(Some("Comparing backups"));
+    ui.set_status(Some("Comparing backups"));
     let one = reader.open(old, revision)?;
     let other = reader.open(new, None)?;
 
@@ -124,7 +124,7 @@ pub(super) async fn diff(
         }
         Ok(())
     });
-    ui.status(None);
+    ui.set_status(None);
     drop(lines);
     compared.map_err(damaged)?;
 

@@ -22,7 +22,7 @@ impl BackupCommands<'_> {
         if self.settings.cluster.backups.copies.is_empty() {
             return Ok(Vec::new());
         }
-        self.context.ui.status(Some("Listing off-site copies"));
+        self.context.ui.set_status(Some("Listing off-site copies"));
         let response = self.watched(BackupStoreOp::OffSiteCopies, self.settings.query_timeout()).await;
         match response.map_err(|error| Failure::from_error(Exit::Refused, &error))? {
             BackupStoreResponse::OffSiteCopies(copies) => Ok(copies),
@@ -50,7 +50,7 @@ impl BackupCommands<'_> {
                 ui.data(&format!("\n{} has copies of {} of {of}.", place.to, here.len()));
             }
             if !only.is_empty() {
-                let table = backups_view::table(ui, only, self.context.now());
+                let table = backups_view::render_table(ui, only, self.context.now());
                 ui.data(&format!("\nOnly in {}:\n{table}", place.to));
                 ui.hint("to download one: etcdops backups fetch BACKUP");
             }
@@ -169,7 +169,7 @@ impl BackupCommands<'_> {
     async fn watched(&self, op: BackupStoreOp, timeout: Span) -> Result<BackupStoreResponse, CallError> {
         let ui = &self.context.ui;
         let response = call_backup_store_with_progress(&self.transport, op, timeout, &TransferProgress::new(ui)).await;
-        ui.status(None);
+        ui.set_status(None);
         response
     }
 }

@@ -26,11 +26,11 @@ impl BackupCommands<'_> {
         let leaving: Vec<String> = fates.iter().filter(|fate| !fate.keep).map(|fate| fate.name.clone()).collect();
         let ui = &self.context.ui;
         if ui.is_json() {
-            ui.json(&backups_view::fates_json(&self.settings.cluster, &fates));
+            ui.json(&backups_view::build_prune_document(&self.settings.cluster, &fates));
         } else if fates.is_empty() {
             ui.info("No backups to prune.");
         } else {
-            ui.data(&backups_view::fates(&fates).render(ui.paint(), ui.screen.data_columns));
+            ui.data(&backups_view::build_prune_table(&fates).render(ui.paint(), ui.screen.stdout_columns));
         }
         if plan || leaving.is_empty() {
             return Ok(Exit::Done);

@@ -47,14 +47,14 @@ pub(super) async fn run(context: &Context, names: &[String], all: bool, boot: bo
     }
 
     for name in chosen {
-        context.ui.status(Some(&format!("Verifying {name}")));
+        context.ui.set_status(Some(&format!("Verifying {name}")));
         let backup_store = reader.backup_store(&name);
         // Dropping the call also ends a temporary etcd and deletes its directory.
         let ended = tokio::select! {
             ended = Box::pin(backup_store.verify_named(&name, boot)) => Some(ended),
             () = signals::wait_for_shutdown() => None,
         };
-        context.ui.status(None);
+        context.ui.set_status(None);
         match ended {
             None => return Err(Failure::new(Exit::Declined, format!("interrupted before {name} was verified"))),
             Some(Err(error)) if is_path(&name) && !Path::new(&name).exists() => {

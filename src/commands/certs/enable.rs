@@ -269,9 +269,9 @@ impl Enabling<'_> {
         planned.cluster.tls.key = Some(paths.key.clone());
 
         let transport = context.connect(present).await?;
-        context.ui.status(Some("Checking the cluster and planning"));
+        context.ui.set_status(Some("Checking the cluster and planning"));
         let plan = make_plan(context, options, &planned, &transport, RUNBOOK, &self.list_parameters()).await?;
-        context.ui.status(None);
+        context.ui.set_status(None);
 
         // A cluster that uses TLS already has its own CA.
         let needs_files = plan.changes_anything() || matches!(self.ca.source, CaSource::Given);

@@ -73,7 +73,7 @@ pub(super) fn print(ui: &Ui, settings: &Settings, found: &[Finding]) {
         let detail = describe_finding(one, &found[..index]);
         table.row([Cell::new(host), Cell::new(one.what), Cell::toned(word, tone), Cell::new(detail)]);
     }
-    ui.data(&table.render(ui.paint(), ui.screen.data_columns));
+    ui.data(&table.render(ui.paint(), ui.screen.stdout_columns));
 
     for (replaces, what) in [(false, "Add"), (true, "Replace")] {
         let lines = found.iter().filter(|one| one.replaces == replaces).filter_map(|one| one.line.as_ref());

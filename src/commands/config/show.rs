@@ -40,7 +40,7 @@ pub(super) fn print(ui: &Ui, settings: &Settings) {
         };
         table.row([one.key, text, one.from.to_string()]);
     }
-    ui.data(&table.render(ui.paint(), ui.screen.data_columns));
+    ui.data(&table.render(ui.paint(), ui.screen.stdout_columns));
 }
 
 /// A list without values that are neither set nor defaulted.
@@ -244,7 +244,7 @@ clusters:
     fn each_value_is_shown_with_its_origin_and_no_secret() {
         let (ui, printed) = Ui::captured(OutputOptions::default(), Screen::plain(200));
         print(&ui, &settings());
-        let text = printed.data();
+        let text = printed.stdout();
         let has = |key: &str, value: &str, from: &str| {
             text.lines().any(|line| line.split_whitespace().collect::<Vec<_>>() == [key, value, from])
         };
@@ -265,10 +265,10 @@ clusters:
         let manner = OutputOptions { format: Format::Json, ..OutputOptions::default() };
         let (ui, printed) = Ui::captured(manner, Screen::plain(80));
         print(&ui, &settings());
-        let document: Value = serde_json::from_str(&printed.data()).unwrap();
+        let document: Value = serde_json::from_str(&printed.stdout()).unwrap();
         assert_eq!(document["schema"], "etcdops/config/v1");
         assert_eq!(document["values"][0]["key"], "endpoints");
         assert_eq!(document["values"][0]["from"], "etcdops.yaml:3");
-        assert!(!printed.data().contains("hunter2"));
+        assert!(!printed.stdout().contains("hunter2"));
     }
 }

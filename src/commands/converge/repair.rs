@@ -67,7 +67,7 @@ pub(super) async fn run(context: &Context, args: &RepairArgs, options: &ActOptio
 
     let mut report = Report::new(&settings.cluster.name, policy);
     let result = pass.repair(policy, &mut report).await;
-    context.ui.status(None);
+    context.ui.set_status(None);
     report.print_json(&context.ui, &result);
     result.map(Outcome::exit)
 }
@@ -112,7 +112,7 @@ impl Pass<'_> {
         }
 
         let repair = self.choose_repair(&survey, &mut report.decisions).await?;
-        ui.status(None);
+        ui.set_status(None);
         report.print_decisions(ui, self.options.is_dry_run());
         let Some(repair) = repair else { return Ok(report.find_idle_outcome()) };
 
@@ -121,7 +121,7 @@ impl Pass<'_> {
     }
 
     async fn take_survey(self) -> Result<Survey, Failure> {
-        self.context.ui.status(Some("Checking the cluster"));
+        self.context.ui.set_status(Some("Checking the cluster"));
         let name = &self.settings.cluster.name;
         Survey::take(self).await.map_err(|obstacle| {
             let exit = if obstacle == Obstacle::NoQuorum { Exit::NoQuorum } else { Exit::Unknown };
@@ -171,9 +171,9 @@ impl Pass<'_> {
 
     async fn plan_and_run(self, parameters: &Parameters, report: &mut Report) -> Result<Outcome, Failure> {
         let Self { context, options, settings, transport } = self;
-        context.ui.status(Some("Planning the repair"));
+        context.ui.set_status(Some("Planning the repair"));
         let plan = make_plan(context, options, settings, transport, REPAIR_RUNBOOK, parameters).await?;
-        context.ui.status(None);
+        context.ui.set_status(None);
         if let Some(reason) = limits::find_violation(&plan) {
             return Err(to_failure(Exit::Refused, &settings.cluster.name, reason));
         }
@@ -195,7 +195,7 @@ impl Pass<'_> {
         let Self { context, options, settings, transport } = self;
         let name = &settings.cluster.name;
         let history = self.take_survey().await?.examination.history;
-        context.ui.status(None);
+        context.ui.set_status(None);
         if history.find_stop().is_none() {
             context.ui.info(&format!("Automatic repair of {name} has not stopped; nothing to do."));
             return Ok(Exit::Done);

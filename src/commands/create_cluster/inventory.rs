@@ -101,12 +101,12 @@ async fn inspect_hosts(
     secrets: &Secrets,
     names: &[String],
 ) -> Result<(), Failure> {
-    context.ui.status(Some("Checking hosts"));
+    context.ui.set_status(Some("Checking hosts"));
     // The TLS files do not exist yet.
     let mut plain = ClusterDraft { tls: TlsFiles::default(), ..draft.clone() };
     let found = hosts::find(&mut plain, secrets, &Observed::default(), names).await?;
     let read = stored::read_data_of(&plain, secrets, found.iter()).await?;
-    context.ui.status(None);
+    context.ui.set_status(None);
 
     for one in &found {
         if let Some(error) = one.ssh.as_ref().err().or(one.no_sudo.as_ref()) {

@@ -46,20 +46,20 @@ pub(super) async fn run(context: &Context, args: &HealthArgs) -> Result<Exit, Fa
         let duplicate = identity.as_ref().and_then(|own| own.find_duplicates(identities.iter().flatten()));
         row.health.add(duplicate.into_iter().collect());
     }
-    fleet_view::sort(&mut rows);
+    fleet_view::sort_by_urgency(&mut rows);
 
     let ui = &context.ui;
     let format = ui.options.format;
     match format {
-        Format::Table | Format::Yaml => ui.data(&fleet_view::text(ui, &rows, context.now())),
-        Format::Json => fleet_view::json(ui, &rows),
+        Format::Table | Format::Yaml => ui.data(&fleet_view::render(ui, &rows, context.now())),
+        Format::Json => fleet_view::print_json(ui, &rows),
         Format::Nagios => {
             let codes: Vec<u8> = rows.iter().map(|row| nagios(&row.health)).collect();
             let NagiosResult { line, exit_code: code } = fleet_view::summarize_for_nagios(&rows, &codes);
             ui.data(&line);
             return Ok(Exit::Nagios(code));
         }
-        Format::Prometheus => ui.data(&fleet_view::prometheus(&rows, context.now())),
+        Format::Prometheus => ui.data(&fleet_view::render_prometheus(&rows, context.now())),
     }
 
     let exits = rows.iter().map(|row| exit(format, &row.health));

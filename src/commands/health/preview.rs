@@ -14,7 +14,7 @@ use crate::procedures::health::verdict::{Circumstances, ClusterVerdict, Health, 
 use crate::session::Context;
 use crate::session::settings::Settings;
 use crate::transport::Transport;
-use crate::ui::health_view::preview_text;
+use crate::ui::health_view::render_preview;
 
 pub(super) struct Preview<'a> {
     context: &'a Context,
@@ -56,7 +56,7 @@ impl<'a> Preview<'a> {
     fn draw(&self, evidence: &Evidence, health: &Health, message: &str) {
         let ui = &self.context.ui;
         let cluster = &self.settings.cluster;
-        ui.preview(&preview_text(ui, cluster, &evidence.with_last_known_members(cluster), health, message));
+        ui.show_preview(&render_preview(ui, cluster, &evidence.with_last_known_members(cluster), health, message));
     }
 
     /// Runs the examination. It waits its whole time limit for a silent member, so a brief query shows the others first.

@@ -36,14 +36,14 @@ pub(super) async fn run(
     let mut observed = Exit::Unknown;
 
     let watch = async {
-        while !context.ui.data_closed() {
+        while !context.ui.is_stdout_closed() {
             let begun = Instant::now();
             observed = if is_live {
                 screen.update(&mut rounds).await
             } else {
                 once(context, settings, transport, settings.query_timeout(), &mut rounds, Mode::Again).await
             };
-            if !context.ui.data_closed() {
+            if !context.ui.is_stdout_closed() {
                 timeouts::sleep(interval.0.saturating_sub(begun.elapsed())).await;
             }
         }
@@ -54,7 +54,7 @@ pub(super) async fn run(
         biased;
         () = signals::wait_for_shutdown() => {}
         () = quit_signal(), if is_live => {}
-        () = keys::quit(&context.ui), if is_live => {}
+        () = keys::wait_for_quit(&context.ui), if is_live => {}
         () = watch => {}
     }
     observed

@@ -24,8 +24,8 @@ impl<'a> Questions<'a> {
     pub(super) fn explain(&self, text: &str) {
         if self.enabled {
             let ui = &self.context.ui;
-            ui.status(None);
-            ui.eprint(&crate::ui::text::wrap("", text, ui.screen.talk_width()));
+            ui.set_status(None);
+            ui.eprint(&crate::ui::text::wrap("", text, ui.screen.stderr_width()));
         }
     }
 
@@ -35,7 +35,7 @@ impl<'a> Questions<'a> {
             return Ok(None);
         }
         let offer = default.map(|default| format!(" [{default}]")).unwrap_or_default();
-        let line = trim_answer(Prompt::new(&self.context.ui).text(&format!("? {label}{offer}: ")).await)?;
+        let line = trim_answer(Prompt::new(&self.context.ui).ask_text(&format!("? {label}{offer}: ")).await)?;
         Ok(line.and_then(|line| if line.is_empty() { default.map(str::to_owned) } else { Some(line) }))
     }
 

@@ -44,7 +44,7 @@ pub(super) async fn begin(
     let cluster = settings.cluster;
     let draft = ClusterDraft { name, endpoints, local, ..start::draft_of(cluster.clone(), args, defaults) };
 
-    context.ui.status(Some("Listing members"));
+    context.ui.set_status(Some("Listing members"));
     let live = observe(&cluster, &*secrets.connect(&cluster)?, TIMEOUT, Depth::Brief).await;
     let is_current = |host: &&Host| host.client_url.as_ref().is_some_and(|url| draft.endpoints.contains(url));
     let members = hosts.iter().filter(is_current).map(|host| row(host, &live)).collect();

@@ -15,7 +15,7 @@ impl Reach<'_> {
     /// The members as a running member lists them, or else as the hosts have stored them.
     pub(super) async fn members_during_outage(&mut self, draft: &mut ClusterDraft) -> Result<Observed, Failure> {
         let seed = self.seed.as_ref().ok_or_else(|| Failure::bug("no host was inspected"))?;
-        self.context.ui.status(Some("Reading the data directories"));
+        self.context.ui.set_status(Some("Reading the data directories"));
         let stored = Box::pin(stored::find_members(draft, self.secrets, seed)).await?;
         let stored = stored.ok_or_else(|| no_members_error(&seed.host))?;
 
@@ -33,7 +33,7 @@ impl Reach<'_> {
         }
 
         let warning = describe_unverified(&stored, draft);
-        self.context.ui.status(None);
+        self.context.ui.set_status(None);
         self.context.ui.warn(&warning);
         draft.comments.push(warning);
         Ok(stored::with_members(&live, &stored.members, draft))

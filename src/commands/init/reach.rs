@@ -175,7 +175,7 @@ impl Reach<'_> {
         let mut direct = known.direct();
         direct.retain(|access| !draft.endpoints.contains(&access.url));
 
-        self.context.ui.status(Some(&format!("Trying other routes to {}", seed.host)));
+        self.context.ui.set_status(Some(&format!("Trying other routes to {}", seed.host)));
         let prober = Prober { draft, connector: self.secrets, ssh, member: None };
         let access = match prober.first_direct(direct).await {
             Some(access) => access,
@@ -235,7 +235,7 @@ impl Reach<'_> {
                     return Ok(());
                 }
             }
-            self.context.ui.status(None);
+            self.context.ui.set_status(None);
             self.context.ui.eprint("That certificate does not work.");
         }
 
@@ -257,7 +257,7 @@ impl Reach<'_> {
             Owner::Peer => "\nThis is the member's peer key. Anyone who has it can impersonate the member.",
         };
 
-        context.ui.status(None);
+        context.ui.set_status(None);
         let found = format!("{host}:{}\n  {host}:{key}", certificate.path);
         context.ui.eprint(&format!("etcd requires a client certificate. Found:\n  {found}{risk}"));
 
@@ -346,7 +346,7 @@ pub(super) async fn query_cluster(
 ) -> Result<Observed, Failure> {
     let cluster = draft.cluster().map_err(refused)?;
     let transport = secrets.connect(&cluster)?;
-    context.ui.status(Some("Listing members"));
+    context.ui.set_status(Some("Listing members"));
     Ok(observe(&cluster, &*transport, TIMEOUT, Depth::Brief).await)
 }
 

@@ -161,10 +161,10 @@ async fn inspect_named_host(
     host: &str,
     secrets: &Secrets,
 ) -> Result<Seed, Failure> {
-    context.ui.status(Some(&format!("Checking {host}")));
+    context.ui.set_status(Some(&format!("Checking {host}")));
     let draft = ClusterDraft { name: "etcd".to_owned(), endpoints: vec![usual_url(host)], ..base };
     let response = hosts::inspect_seed(&draft, secrets, host).await?;
-    context.ui.status(None);
+    context.ui.set_status(None);
     let seed = response?;
     let missing = || {
         Failure::refused(format!("cannot find etcd on {host}: no systemd unit, container or static pod"))

@@ -144,9 +144,9 @@ async fn try_draft(context: &Context, draft: &ClusterDraft) -> Result<Trial, Fai
     }
 
     let transport = context.connect(&settings).await?;
-    context.ui.status(Some("Testing the credentials"));
+    context.ui.set_status(Some("Testing the credentials"));
     let trial = try_access(&settings.cluster, &transport, settings.query_timeout()).await;
-    context.ui.status(None);
+    context.ui.set_status(None);
     Ok(trial)
 }
 

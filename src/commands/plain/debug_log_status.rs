@@ -40,7 +40,7 @@ pub(super) async fn run(context: &Context, named: &[String]) -> Result<Exit, Fai
 
     let ui = &context.ui;
     if !found.is_empty() {
-        ui.data(&health_view::log_levels::text(ui, &found, context.now()));
+        ui.data(&health_view::log_levels::render(ui, &found, context.now()));
     }
 
     let mut exit = Exit::Done;

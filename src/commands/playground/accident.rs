@@ -44,7 +44,7 @@ pub(super) async fn run(launcher: &Launcher<'_>, args: &BreakArgs) -> Result<Exi
         hints.push("to restore power: etcdops playground up".to_owned());
     }
     // The commands already select the playground, so they must not get this command's flags.
-    ui.info(&wrap("hint: ", &hints.join("\n"), ui.screen.talk_width()));
+    ui.info(&wrap("hint: ", &hints.join("\n"), ui.screen.stderr_width()));
     Ok(Exit::Done)
 }
 

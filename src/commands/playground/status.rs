@@ -25,7 +25,7 @@ pub(super) async fn run(launcher: &Launcher<'_>) -> Result<Exit, Failure> {
     if ui.is_json() {
         ui.json(&status_json(root, &status, &responses));
     } else {
-        ui.data(&status_table(&status, &responses).render(ui.paint(), ui.screen.data_columns));
+        ui.data(&status_table(&status, &responses).render(ui.paint(), ui.screen.stdout_columns));
     }
     let exit = verdict(&observed, &responses);
     if exit != Exit::Done {

@@ -145,7 +145,7 @@ impl Tour<'_> {
         }
 
         let prompt = Prompt::new(&self.launcher.context.ui);
-        match prompt.text("Press Enter to continue, or type q to leave: ").await {
+        match prompt.ask_text("Press Enter to continue, or type q to leave: ").await {
             Ok(Some(answer)) if matches!(answer.trim(), "" | "y" | "yes") => Next::Continue,
             _ => Next::Leave,
         }

@@ -56,7 +56,7 @@ pub(super) async fn run(launcher: &Launcher<'_>, args: &UpArgs) -> Result<Exit, 
     }
     ui.data(&up_text(launcher, &done));
     if done.kind == UpKind::New {
-        ui.info(&format!("\n{}", wrap("", DIFFERENCES, ui.screen.talk_width())));
+        ui.info(&format!("\n{}", wrap("", DIFFERENCES, ui.screen.stderr_width())));
     }
     Ok(Exit::Done)
 }

@@ -88,9 +88,9 @@ impl<'a> Restore<'a> {
         parameters.insert("backup".to_owned(), json!(expected.manifest.name));
         let preview = PreviewTransport::new(transport, expected);
 
-        context.ui.status(Some("Checking that the members can be restored"));
+        context.ui.set_status(Some("Checking that the members can be restored"));
         let planned = make_plan(context, options, settings, &preview, self.runbook, &parameters).await;
-        context.ui.status(None);
+        context.ui.set_status(None);
         planned
     }
 
@@ -118,9 +118,9 @@ impl<'a> Restore<'a> {
         let Restorer { context, options, settings, transport, .. } = *self.restorer;
         let options = &ActOptions { is_followed: true, ..options.clone() };
 
-        context.ui.status(Some("Checking the cluster and planning"));
+        context.ui.set_status(Some("Checking the cluster and planning"));
         let plan = make_plan(context, options, settings, transport, first.runbook, &first.parameters).await?;
-        context.ui.status(None);
+        context.ui.set_status(None);
 
         // The full form lists the steps of each run.
         if context.ui.options.verbose > 0 {

@@ -183,9 +183,9 @@ impl Restorer<'_> {
 
     /// Runs an operation that adds a backup to the backup store, and shows `status` meanwhile.
     pub(super) async fn store(&self, op: BackupStoreOp, status: &str) -> Result<(), Failure> {
-        self.context.ui.status(Some(status));
+        self.context.ui.set_status(Some(status));
         let ended = call_backup_store(self.transport, op, BACKUP_TIMEOUT).await;
-        self.context.ui.status(None);
+        self.context.ui.set_status(None);
         ended.map(drop).map_err(|error| {
             Failure::from_error(Exit::Refused, &error)
                 .hint("no host was changed; list the backups with: etcdops backups list")

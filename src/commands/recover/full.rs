@@ -110,12 +110,12 @@ pub(super) async fn check_offer(restorer: &Restorer<'_>, survey: &mut Survey) ->
             break;
         }
 
-        restorer.context.ui.status(Some("Checking the full recovery"));
+        restorer.context.ui.set_status(Some("Checking the full recovery"));
         let refused_before = survey.found.refused_hosts.len();
         let requested_without = std::mem::replace(&mut survey.goal.without, offer.without);
         let checked = Box::pin(check_with_guards(restorer, survey)).await;
         survey.goal.without = requested_without;
-        restorer.context.ui.status(None);
+        restorer.context.ui.set_status(None);
 
         if offer.sound
             && let Err(refusal) = checked
@@ -328,7 +328,7 @@ fn report_no_work(restorer: &Restorer<'_>, survey: &Survey, sequence: &Sequence)
         return Err(add_alternative(restorer, survey, failure));
     }
 
-    ui.info(&recover_view::nothing_to_recover(name, survey.health.verdict));
+    ui.info(&recover_view::describe_nothing_to_recover(name, survey.health.verdict));
     if survey.health.verdict == ClusterVerdict::Healthy {
         return Ok(Exit::Done);
     }

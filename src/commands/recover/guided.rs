@@ -54,7 +54,7 @@ pub(super) async fn run(restorer: &Restorer<'_>) -> Result<Exit, Failure> {
     let state = ClusterState::of(restorer, &survey);
     let mut choices = list_choices(restorer, &mut survey, state).await?;
     if ui.is_json() {
-        recover_view::json(ui, cluster, survey.health.verdict, survey.health.quorum, &survey.found, &choices);
+        recover_view::print_json(ui, cluster, survey.health.verdict, survey.health.quorum, &survey.found, &choices);
     }
 
     let only_lists = only_lists_choices(options, &choices);
@@ -161,9 +161,9 @@ async fn withdraw_refused_methods(context: &Context, choices: &mut Choices) {
         let hint = Hint::parse(&choice.command);
         let Some(command) = hint.first_step() else { return };
 
-        context.ui.status(Some("Checking the recommended option"));
+        context.ui.set_status(Some("Checking the recommended option"));
         let refusal = Box::pin(next_step::find_refusal(context, command, TRIAL_TIMEOUT)).await;
-        context.ui.status(None);
+        context.ui.set_status(None);
 
         let Some(refusal) = refusal else { return };
         let reason = describe_refusal(&format!("\"{}\"", choice.label), &refusal, choices);
@@ -244,10 +244,10 @@ fn report_no_recovery(restorer: &Restorer<'_>, survey: &Survey, choices: &Choice
 
     ui.info(&match repair {
         Some(_) => format!("{cluster} has quorum, but needs a repair."),
-        None => recover_view::nothing_to_recover(cluster, health.verdict),
+        None => recover_view::describe_nothing_to_recover(cluster, health.verdict),
     });
     if let Some(advice) = &choices.better {
-        ui.info(&text::wrap("", advice, ui.screen.talk_width()));
+        ui.info(&text::wrap("", advice, ui.screen.stderr_width()));
     }
 
     // Without credentials no login fails, so a lost password does not show in the verdict.
@@ -263,7 +263,7 @@ fn report_no_recovery(restorer: &Restorer<'_>, survey: &Survey, choices: &Choice
             ui.detail(&format!("To abandon the faulty hosts instead: {}", repair.command));
         }
         Some(repair) => {
-            ui.info(&text::wrap("", repair.detail.as_deref().unwrap_or_default(), ui.screen.talk_width()));
+            ui.info(&text::wrap("", repair.detail.as_deref().unwrap_or_default(), ui.screen.stderr_width()));
             ui.hint(&repair.command);
         }
         None => {}
@@ -300,7 +300,10 @@ async fn choose<'a>(
         };
     }
 
-    match Prompt::new(&context.ui).choose(recover_view::question(choices), &recover_view::menu_rows(choices)).await {
+    match Prompt::new(&context.ui)
+        .choose(recover_view::choose_question(choices), &recover_view::list_menu_rows(choices))
+        .await
+    {
         Err(_) => Err(Failure::refused("cannot prompt: stdin is not a terminal; nothing was changed").hint(hint)),
         Ok(None) => Err(Failure::new(Exit::Declined, "declined; nothing was changed")),
         Ok(Some(index)) => Ok(Some(offered[index])),

@@ -47,7 +47,7 @@ pub(super) async fn locate(restorer: &Restorer<'_>, wanted: Option<&str>) -> Res
 
     let op = BackupStoreOp::Download { name: name.clone() };
     let downloaded = call_backup_store_with_progress(transport, op, BACKUP_TIMEOUT, &TransferProgress::new(ui)).await;
-    ui.status(None);
+    ui.set_status(None);
     downloaded.map_err(|error| {
         Failure::from_error(Exit::Refused, &error)
             .cause("no host was changed")

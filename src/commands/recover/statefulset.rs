@@ -52,11 +52,11 @@ pub(super) async fn run(
         _ => return Err(unsupported_error(set)),
     };
 
-    context.ui.status(Some("Checking the cluster"));
+    context.ui.set_status(Some("Checking the cluster"));
     let before = read_last_record(&cluster.name);
     let request = Request { before: before.as_ref(), ..Request::new(settings.query_timeout(), Depth::Thorough) };
     let examined = examine(cluster, transport, request).await;
-    context.ui.status(None);
+    context.ui.set_status(None);
 
     let template = read_template_for_shell(context, set, settings.query_timeout().0).await?;
     let sources = Sources { evidence: &examined.evidence, store: &store, lineage: &lineage, now: context.now() };

@@ -47,7 +47,7 @@ impl Survey {
         let Restorer { context, settings, .. } = *restorer;
         // On a terminal, the status line says this.
         if !context.ui.screen.live && !context.ui.is_json() {
-            context.ui.info(&recover_view::checking(&settings.cluster.name));
+            context.ui.info(&recover_view::describe_check_start(&settings.cluster.name));
         }
         let survey = Self::take_quietly(restorer, dead).await?;
         other_stores::warn_of_newer_backup(context, settings).await;
@@ -67,7 +67,7 @@ impl Survey {
         let ui = &context.ui;
         let cluster = &settings.cluster;
         if ui.screen.live {
-            ui.status(Some(&recover_view::checking(&cluster.name)));
+            ui.set_status(Some(&recover_view::describe_check_start(&cluster.name)));
         }
 
         let timeout = settings.query_timeout();
@@ -102,7 +102,7 @@ impl Survey {
         found.failed_attempts = attempts.list_failures();
         found.has_unfinished_recovery = takeover::list_unfinished_recoveries(&runs).next().is_some();
 
-        ui.status(None);
+        ui.set_status(None);
         Ok(Self { found, health, backups, record, goal: derive_goal(restorer), store, attempts, leftovers, runs })
     }
 

@@ -68,9 +68,9 @@ async fn lost_cluster(context: &Context, chosen: &Rehearsed, root: &Path) -> Res
         timeout: TIMEOUT,
         ..Options::default()
     };
-    context.ui.status(Some("Creating a temporary cluster"));
+    context.ui.set_status(Some("Creating a temporary cluster"));
     let made = playground::up(root, &options, &|_: &str| ()).await;
-    context.ui.status(None);
+    context.ui.set_status(None);
     playground::kill_members(root, &Vec::from_iter(&made?.state.hosts)).await
 }
 

@@ -60,7 +60,7 @@ async fn find_own(context: &Context, prefix: Option<&str>) -> Result<StoredRun, 
         return load(prefix);
     }
 
-    let rows = runs_view::rows(&store).map_err(|error| wrong(&error))?;
+    let rows = runs_view::list_rows(&store).map_err(|error| wrong(&error))?;
     for row in rows.iter().filter(|row| row.state == RunStanding::Unreadable) {
         let reason = row.problem.as_deref().unwrap_or_default();
         context.ui.warn(&format!("skipping run {}: {reason}", row.id));
@@ -140,8 +140,10 @@ mod tests {
 
     #[test]
     fn without_a_name_only_a_run_of_the_chosen_cluster_is_resumed() {
-        let row =
-            |id: &str, cluster: &str| RunRow { cluster: Some(cluster.to_owned()), ..runs_view::unreadable(id, "") };
+        let row = |id: &str, cluster: &str| RunRow {
+            cluster: Some(cluster.to_owned()),
+            ..runs_view::build_unreadable_row(id, "")
+        };
         let (prod, lab, old) = (row("3", "prod"), row("2", "lab"), row("1", "lab"));
         let newest = |open: &[&RunRow], chosen| newest(open, chosen).map(|row| row.id.clone());
         assert_eq!(newest(&[&prod, &lab, &old], Some("lab")), Ok("2".to_owned()));
@@ -157,7 +159,7 @@ mod tests {
         let row = |id: &str, cluster: &str, runbook: &str| RunRow {
             cluster: Some(cluster.to_owned()),
             runbook: Some(runbook.to_owned()),
-            ..runs_view::unreadable(id, "")
+            ..runs_view::build_unreadable_row(id, "")
         };
         let rows = [
             row("6", "lab", "start"),

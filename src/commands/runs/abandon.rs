@@ -64,7 +64,7 @@ pub(super) async fn abandon(context: &Context, run: &str, from: Option<&str>, ye
     };
 
     let stored = &run.stored;
-    let state = runs_view::standing(&stored.state);
+    let state = runs_view::determine_standing(&stored.state);
     if matches!(state, RunStanding::Done | RunStanding::Refused) {
         pins::release(context, &stored.plan).await;
         if clear_stale_markers(context, stored).await? == StaleMarkers::NotFound {

@@ -26,7 +26,8 @@ pub(super) async fn until_its_end(context: &Context, mut stored: StoredRun, plan
     }
 
     let store = context.runs();
-    let mut renderer = if ui.is_json() { live::renderer(ui, &[]) } else { live::by_step(ui, Lines::new(ui)) };
+    let mut renderer =
+        if ui.is_json() { live::create_renderer(ui, &[]) } else { live::create_step_renderer(ui, Lines::new(ui)) };
     let mut shown = 0;
     let mut now: Vec<Event> = Vec::new();
     let mut stop = std::pin::pin!(signals::wait_for_shutdown());
@@ -36,7 +37,7 @@ pub(super) async fn until_its_end(context: &Context, mut stored: StoredRun, plan
             renderer.show(event);
         }
         shown = shown.max(stored.events.len());
-        if runs_view::standing(&stored.state) != RunStanding::Running || ui.data_closed() {
+        if runs_view::determine_standing(&stored.state) != RunStanding::Running || ui.is_stdout_closed() {
             break;
         }
 
@@ -58,7 +59,7 @@ pub(super) async fn until_its_end(context: &Context, mut stored: StoredRun, plan
         }
 
         let length = std::fs::metadata(store.journal_path(&stored.id)).map_or(0, |record| record.len());
-        if length != stored.bytes || runs_view::standing(&stored.state) != RunStanding::Running {
+        if length != stored.bytes || runs_view::determine_standing(&stored.state) != RunStanding::Running {
             stored = store.load(&stored.id).map_err(|error| wrong(&error))?;
         }
     }

@@ -25,7 +25,7 @@ pub(crate) async fn save(context: &Context, settings: &Settings, transport: &Rea
             .hint("set one in the inventory: backups: {store: DIR}"));
     }
 
-    ui.status(Some("Saving a snapshot"));
+    ui.set_status(Some("Saving a snapshot"));
     let observed = observe(cluster, transport, settings.query_timeout(), Depth::Brief).await;
     let name = format!("{}-history", RunId::new(context.now()));
 
@@ -42,7 +42,7 @@ pub(crate) async fn save(context: &Context, settings: &Settings, transport: &Rea
         };
         match call_backup_store(transport, BackupStoreOp::SaveHistory(take), cluster.call_timeout).await {
             Ok(_) => {
-                ui.status(None);
+                ui.set_status(None);
                 ui.info(&format!("Saved a snapshot, so compaction cannot remove this history.\nBackup: {name}\n\n"));
                 if !observed.quorum_verified {
                     let source = member.host.as_deref().unwrap_or(&member.endpoint);

@@ -134,9 +134,9 @@ impl<'a> BackupReader<'a> {
         let Some(path) = name.and_then(|name| resolve_file_path(&self.backup_list, name)) else {
             return select_backup(ui, self.cluster_name(), &self.backup_list, name).cloned();
         };
-        ui.status(Some(&format!("Verifying {path}")));
+        ui.set_status(Some(&format!("Verifying {path}")));
         let opened = block_in_place(|| self.file_store.open_file(&path));
-        ui.status(None);
+        ui.set_status(None);
         let backup = opened.map_err(|error| unusable_file_error(&path, &error))?;
         report_backup_file(ui, &backup.manifest);
         Ok(backup)

@@ -34,7 +34,7 @@ struct Connection {
 
 /// Whether hosts may know more about the run than its record.
 pub(crate) fn may_be_outdated(row: &RunRow) -> bool {
-    row.state.resumable() || row.state != RunStanding::Running && !row.left.is_empty()
+    row.state.is_resumable() || row.state != RunStanding::Running && !row.left.is_empty()
 }
 
 impl Connections {
@@ -44,7 +44,7 @@ impl Connections {
             return Self::default();
         }
         let mut connections = BTreeMap::new();
-        for stored in runs.filter(|stored| may_be_outdated(&runs_view::row(stored))) {
+        for stored in runs.filter(|stored| may_be_outdated(&runs_view::build_row(stored))) {
             let cluster = &stored.plan.cluster;
             if !connections.contains_key(&cluster.name) {
                 connections.insert(cluster.name.clone(), connect_for_run(context, cluster).await);
@@ -55,7 +55,7 @@ impl Connections {
 
     /// Builds a run's row from its record and any host responses that arrive within `HOST_TIMEOUT`.
     pub(crate) async fn build_row(&self, stored: &StoredRun) -> RunRow {
-        let row = runs_view::row(stored);
+        let row = runs_view::build_row(stored);
         if !may_be_outdated(&row) {
             return row;
         }
@@ -64,7 +64,7 @@ impl Connections {
         let queries =
             join(fetch_newer_record(stored, transport), describe_remaining_leftovers(stored, cluster, transport));
         match timeouts::timeout(HOST_TIMEOUT.0, queries).await {
-            Ok((Some(later), _)) => runs_view::row(&later),
+            Ok((Some(later), _)) => runs_view::build_row(&later),
             Ok((None, left)) => RunRow { left, ..row },
             Err(_) => row,
         }

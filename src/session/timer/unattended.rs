@@ -80,9 +80,9 @@ pub(super) async fn check_without_ssh_agent(
     argv.extend(timer_argv[..subcommand_index].iter().map(String::as_str));
     argv.push("members");
 
-    ui.status(Some("Checking the members without this shell's ssh agent"));
+    ui.set_status(Some("Checking the members without this shell's ssh agent"));
     let output = process::run(&argv, &[], COMMAND_TIMEOUT).await;
-    ui.status(None);
+    ui.set_status(None);
     if output.is_ok_and(|output| output.code == Some(0)) {
         return Ok(());
     }
@@ -99,9 +99,9 @@ pub(super) async fn check_repair_pass(context: &Context, timer_argv: &[String]) 
     argv.extend(timer_argv.iter().map(String::as_str));
     argv.push("--plan");
 
-    context.ui.status(Some("Planning a pass without this shell's ssh agent"));
+    context.ui.set_status(Some("Planning a pass without this shell's ssh agent"));
     let output = process::run(&argv, &[], PASS_TIMEOUT).await;
-    context.ui.status(None);
+    context.ui.set_status(None);
 
     let verdicts = [Exit::Done, Exit::Refused, Exit::Differs, Exit::Degraded].map(|exit| Some(exit.code().into()));
     let causes = match output {

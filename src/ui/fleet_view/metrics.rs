@@ -24,7 +24,7 @@ struct Sample {
 }
 
 /// Metrics for a textfile collector.
-pub fn prometheus(rows: &[ClusterRow], now: Timestamp) -> String {
+pub fn render_prometheus(rows: &[ClusterRow], now: Timestamp) -> String {
     let mut out = String::new();
     for Metric { name, help, samples } in collect_metrics(rows, now) {
         if samples.is_empty() {

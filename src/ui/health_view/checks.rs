@@ -26,7 +26,7 @@ pub(super) fn render_table(ui: &Ui, report: &Report) -> String {
         };
         table.row([Cell::new(result.check.subject()), word, Cell::new(detail)]);
     }
-    table.render(ui.paint(), ui.screen.data_columns)
+    table.render(ui.paint(), ui.screen.stdout_columns)
 }
 
 pub(super) fn build_documents(report: &Report) -> Vec<Value> {

@@ -74,7 +74,7 @@ pub(in crate::ui) fn build_health_document(cluster: &str, observed: &Observed, h
 }
 
 /// A document that others follow is printed on one line.
-pub fn health_json(
+pub fn print_health_json(
     ui: &Ui,
     cluster: &ClusterConfig,
     observed: &Observed,
@@ -90,7 +90,7 @@ pub fn health_json(
 }
 
 /// If no member reported the list, `list_known` is false and the rows are the endpoints that were queried.
-pub fn members_json(ui: &Ui, cluster: &ClusterConfig, observed: &Observed) {
+pub fn print_members_json(ui: &Ui, cluster: &ClusterConfig, observed: &Observed) {
     ui.json(&json!({
         "schema": "etcdops/members/v1",
         "cluster": cluster.name,

@@ -8,7 +8,7 @@ use crate::ui::paint::Tone;
 use crate::ui::table::{Cell, Column, Table};
 
 /// One row for each host, including those that could not be queried.
-pub fn text(ui: &Ui, hosts: &[LoggingOnHost], now: Timestamp) -> String {
+pub fn render(ui: &Ui, hosts: &[LoggingOnHost], now: Timestamp) -> String {
     let mut table = Table::new([Column::Name("HOST"), Column::Prose("LEVEL"), Column::Name("UNTIL")]);
     for (host, logging) in hosts {
         let (level, end) = match logging {
@@ -18,7 +18,7 @@ pub fn text(ui: &Ui, hosts: &[LoggingOnHost], now: Timestamp) -> String {
         };
         table.row([Cell::new(host), level, end.map_or_else(|| Cell::new("-"), |end| build_until_cell(end, now))]);
     }
-    table.render(ui.paint(), ui.screen.data_columns)
+    table.render(ui.paint(), ui.screen.stdout_columns)
 }
 
 fn build_until_cell(until: Until, now: Timestamp) -> Cell {

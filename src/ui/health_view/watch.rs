@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 
-use super::{not_checked_lines, render_overview, render_problems};
+use super::{render_not_checked, render_overview, render_problems};
 use crate::base::clock::rfc3339;
 use crate::base::hint::{Hint, etcdops};
 use crate::base::humanize::and_list;
@@ -63,11 +63,12 @@ pub fn render(ui: &Ui, frame: &Frame<'_>) -> String {
         render_overview(ui, frame.cluster, &check.observed, &check.health)
     )];
     parts.extend(check.run.iter().map(|title| text::wrap("Run in progress: ", &text::escape_line(title), columns)));
-    parts.extend(not_checked_lines(ui, &unchecked::phrases(&check.health, &check.observed)));
+    parts.extend(render_not_checked(ui, &unchecked::phrases(&check.health, &check.observed)));
 
     // Each part is followed by an empty row. That of the last part holds the cursor.
-    let count_free_rows =
-        |parts: &[String]| ui.screen.data_rows.saturating_sub(parts.iter().map(|part| part.lines().count() + 1).sum());
+    let count_free_rows = |parts: &[String]| {
+        ui.screen.stdout_rows.saturating_sub(parts.iter().map(|part| part.lines().count() + 1).sum())
+    };
     let event_rows = if frame.events.is_empty() { 0 } else { frame.events.len().min(MIN_EVENTS) + 2 };
     let problems = render_problems(&select_problems(check), paint, columns);
     for (index, problem) in problems.iter().enumerate() {
@@ -101,7 +102,7 @@ fn render_overdue(ui: &Ui, overdue: &Overdue) -> String {
         let names = text::escape_line(&and_list(&overdue.silent));
         ui.paint().red(&format!("No response from {names} ({seconds}s). The state below is outdated."))
     };
-    text::cut(&line, ui.screen.data_width())
+    text::cut(&line, ui.screen.stdout_width())
 }
 
 /// While a run changes the cluster, other advice would compete with it, and intermediate memberships are expected.

@@ -17,7 +17,7 @@ fn a_run_reads_from_top_to_bottom() {
         lines.show(&event);
     }
     assert_eq!(
-        captured.data(),
+        captured.stdout(),
         "\
 13:04:00  run 2026-11-20-1304-k3f9: Restart etcd-2 (cluster tools-k8s, by
           ada@bastion-1, 2026-11-20 UTC)
@@ -44,7 +44,7 @@ fn quiet_shows_only_failures_and_the_end() {
     for event in sample::events() {
         lines.show(&event);
     }
-    let shown = captured.data();
+    let shown = captured.stdout();
     let starts: Vec<&str> = shown.lines().map(|line| line.split(' ').next().unwrap()).collect();
     assert_eq!(starts, ["13:04:29", "", "", "13:04:30"], "{shown}");
 }
@@ -62,7 +62,7 @@ fn the_progress_of_a_transfer_is_shown_in_bytes() {
         total: Some(4 << 20),
     };
     live.show(&event);
-    assert!(captured.talk().contains("etcd-1: 25% of 4.00 MiB"), "{:?}", captured.talk());
+    assert!(captured.stderr().contains("etcd-1: 25% of 4.00 MiB"), "{:?}", captured.stderr());
 }
 
 #[test]
@@ -78,7 +78,7 @@ fn on_a_terminal_a_successful_step_is_one_line() {
             live.show(&Event { kind: end.clone(), ..event.clone() });
         }
     }
-    let shown = captured.data();
+    let shown = captured.stdout();
     let steps: Vec<&str> = shown.lines().skip(4).take(5).collect();
     assert_eq!(
         steps,
@@ -107,7 +107,7 @@ fn command_output_names_its_host_and_is_truncated_unless_verbose() {
         };
         let events: Vec<Event> = hosts.iter().map(|host| Event { kind: ended(host), ..first.clone() }).collect();
         lines.print_finished_step(first.at, &events);
-        captured.data()
+        captured.stdout()
     };
     assert!(shown(0, &["etcd-1"], "hello").contains(": hello"));
     let both = shown(0, &["etcd-1", "etcd-2"], "hello");

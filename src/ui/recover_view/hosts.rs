@@ -35,7 +35,7 @@ pub(super) fn render(ui: &Ui, found: &Findings) -> Vec<String> {
         lines.extend(list_notes(data_dir.as_ref(), verbose).iter().map(wrapped));
     }
 
-    let mut parts = vec![table.render(ui.paint(), ui.screen.data_columns)];
+    let mut parts = vec![table.render(ui.paint(), ui.screen.stdout_columns)];
     if !lines.is_empty() {
         parts.push(lines.join("\n"));
     }

@@ -17,23 +17,23 @@ pub enum Listing {
 }
 
 /// The first line. It is printed before any host is contacted.
-pub fn checking(cluster: &str) -> String {
+pub fn describe_check_start(cluster: &str) -> String {
     format!("Checking all hosts and backups of {cluster}...")
 }
 
 /// The result for a cluster that has quorum.
-pub fn nothing_to_recover(cluster: &str, verdict: ClusterVerdict) -> String {
+pub fn describe_nothing_to_recover(cluster: &str, verdict: ClusterVerdict) -> String {
     let state = if verdict == ClusterVerdict::Healthy { predicate(verdict) } else { "has quorum" };
     format!("{cluster} {state}. There is nothing to recover.")
 }
 
 /// The question above the interactive menu.
-pub fn question(choices: &Choices) -> &'static str {
+pub fn choose_question(choices: &Choices) -> &'static str {
     if choices.better.is_some() { "Otherwise, recover how?" } else { "Recover how?" }
 }
 
 /// The label and the loss of each possible option.
-pub fn menu_rows(choices: &Choices) -> Vec<(String, String)> {
+pub fn list_menu_rows(choices: &Choices) -> Vec<(String, String)> {
     let row = |choice: &Choice| {
         let label = choice.menu_label.as_ref().unwrap_or(&choice.label);
         (label.clone(), choice.loss.headline() + mark_if_recommended(choices, choice))

@@ -17,7 +17,7 @@ pub fn render(stored: &StoredRun, ui: &Ui) -> String {
     let plan = &stored.plan;
     let paint = ui.paint();
     let mut page = Page { ui, plan, lines: Vec::new() };
-    let standing = runs_view::standing(&stored.state);
+    let standing = runs_view::determine_standing(&stored.state);
     let state = paint.tone(standing.tone(), standing.label());
     page.lines.push(format!("{}: {state}\n", paint.bold(&escape_controls(&plan.title))));
 
@@ -51,7 +51,7 @@ pub fn render(stored: &StoredRun, ui: &Ui) -> String {
     }
 
     if stored.state.ended == Some(RunOutcome::Done) {
-        page.lines.extend(closing::next_steps(plan, ui).map(|steps| format!("\n{steps}")));
+        page.lines.extend(closing::render_next_steps(plan, ui).map(|steps| format!("\n{steps}")));
     }
     page.lines.join("\n")
 }
@@ -65,7 +65,7 @@ struct Page<'a> {
 impl Page<'_> {
     fn add_line(&mut self, head: &str, body: &str) {
         let body = self.ui.cluster_flags().add_to_log(self.plan, &escape_controls(&self.plan.replace_member_ids(body)));
-        self.lines.push(text::wrap(head, &body, self.ui.screen.data_columns.unwrap_or(usize::MAX)));
+        self.lines.push(text::wrap(head, &body, self.ui.screen.stdout_columns.unwrap_or(usize::MAX)));
     }
 
     /// One line for the step, followed by the outputs and errors of its calls.
