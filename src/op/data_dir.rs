@@ -1,4 +1,4 @@
-//! The state of a member's data directory, and every judgment about it.
+//! The state of a member's data directory, and the judgments about it.
 //!
 //! - Can etcd start from it? See `integrity`.
 //! - Which of two has the newer data? See `relation`.

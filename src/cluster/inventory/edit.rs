@@ -71,7 +71,7 @@ fn edit_comma_separated_urls(
     set(text, path, &urls.join(",")).ok_or_else(|| not_found_error(joined))
 }
 
-/// Repointers the peer URL of a host, if the inventory has one.
+/// Replaces the peer URL of a host, if the inventory has one.
 pub fn with_peer_url(text: &str, cluster: &str, host: &str, url: &str) -> Result<String, String> {
     let path = pointer(["clusters", cluster, "hosts", host, "peer_url"]);
     match find_value(text, &path) {
@@ -83,7 +83,7 @@ pub fn with_peer_url(text: &str, cluster: &str, host: &str, url: &str) -> Result
 }
 
 /// Makes all URLs of a cluster use TLS, and adds those of `files` that the cluster lacks. `port`
-/// repointers that of the plain client URLs.
+/// replaces that of the plain client URLs.
 pub fn with_tls(text: &str, cluster: &str, files: &TlsFiles, port: Option<u16>) -> Result<String, String> {
     let written = read_cluster(text, cluster).ok_or_else(|| not_found_error(cluster))?;
     let mut text = text.to_owned();

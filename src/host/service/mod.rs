@@ -76,26 +76,27 @@ pub enum Intent<'a> {
 
 /// Controls one kind of etcd service on a host.
 ///
-/// Its script defines the following shell functions, which are all that other fragments may rely on. Arguments are
-/// global variables, and results are records of `put`. A function that does not apply to a manager does nothing, or
-/// fails as `unsupported`. `tests/repo/host_scripts.rs` checks every manager against this table.
+/// Its script defines the following shell functions. Arguments are global variables, and results are records of `put`.
+/// A function or variable that does not apply to a manager is ignored, or fails as `unsupported`.
+/// `tests/repo/host_scripts.rs` checks every manager against this table. It also lists the few calls of other
+/// functions of a manager, which are guarded or refused by the planner.
 ///
 /// | Function | Contract |
 /// |---|---|
-/// | `facts` | Reports the state of the service. Sets `$pid`, `$binary`, and `$text` to the text of its settings. |
+/// | `facts` | Reports the state of the service. Sets `$pid`, `$text` to its settings, and `$binary` if etcd is a binary of the host. |
 /// | `find_program` | After `facts`, corrects `$binary` if a shell or a script starts etcd. |
 /// | `sources` | After `facts`, reports each file with settings through `source_file`. |
 /// | `settings_files` | Prints the files that decide how etcd starts, without overrides. |
-/// | `override_counts` | Succeeds if the next start would use the override `$1`. |
+/// | `override_counts` | Fails if the stored override `$1` is known to have no effect. |
 /// | `fenced` | Succeeds if the fence is in place. |
-/// | `is_down` | Succeeds only if etcd is not running. |
-/// | `run_state` | Prints a text that begins with `active` while etcd runs, or `unknown`. A start changes it. |
+/// | `is_down` | Succeeds if etcd is not running. |
+/// | `run_state` | Prints a text that begins with `active` while etcd runs, and with `unknown` if the query fails. |
 /// | `last_end` | Reports when etcd last exited, and the log line that says why. |
 /// | `op_start` | Starts etcd without waiting for quorum. Honors `$enable` and `$unfence`, and disarms the restart timer. |
 /// | `op_stop` | Stops etcd. Honors `$disable`. First arms a timer that starts it after `$again` seconds, unless that is 0. |
-/// | `op_restart` | Restarts etcd, unless it is fenced. |
+/// | `op_restart` | Restarts etcd. A fenced etcd does not start, which systemd does not report as an error. |
 /// | `op_reload` | Makes the service manager read its files again. |
-/// | `op_fence` | Prevents every start, also after a reboot, and stops etcd. With `$last`, it lets the other members go first. |
+/// | `op_fence` | Stops etcd, and keeps etcdops and a reboot from starting it. With `$last`, it lets the other members go first. |
 /// | `op_override` | Writes the override `$name`, which applies from the next start on. |
 /// | `op_drop_override` | Removes the override `$name`, if it exists. |
 /// | `op_arm_lease` | Arms the revert timer `$name`, which runs `$lease_script` after `$after` seconds. |

@@ -171,11 +171,11 @@ const WAL_DIR: &str = "wal-dir";
 
 /// Predicts the next start without comparing it with the settings of a running etcd.
 pub fn predict_without_process(config: &ConfigState, ground: &StartEnvironment, cluster: &KnownCluster) -> NextStart {
-    predict_next_start(&Start { config, environment: ground, cluster: cluster, running: None, overridden: false })
+    predict_next_start(&Start { config, environment: ground, cluster, running: None, overridden: false })
 }
 
 pub fn predict_next_start(start: &Start<'_>) -> NextStart {
-    let Start { config, environment: ground, cluster: cluster, .. } = *start;
+    let Start { config, environment: ground, cluster, .. } = *start;
     let mut faults: Vec<StartFault> = lost::find_fault(start).into_iter().collect();
     if let Some(fault) = access::check_settings_are_readable(start) {
         faults.push(fault);
@@ -369,7 +369,7 @@ impl fmt::Display for OldBinary {
 /// One member above its quota raises an alarm that stops the writes of all. A cluster that already refuses writes must
 /// be able to start its members, or it could not be defragmented.
 fn check_quota(start: &Start<'_>) -> Option<StartFault> {
-    let Start { config, environment: ground, cluster: cluster, .. } = *start;
+    let Start { config, environment: ground, cluster, .. } = *start;
     let is_unchanged = start.running.is_some_and(|running| {
         running.get(quota::SETTING).map(|set| set.value.as_str()) == config.value(quota::SETTING)
     });

@@ -2,7 +2,7 @@
 //!
 //! `etcd_files::judge` verifies the database and the WAL, each by itself. This module adds those results to a
 //! [`DataDirState`], and checks that the files are complete and match each other. Each reason why etcd could not start
-//! becomes an entry of `damage`. The transport only fetches the files, in this order:
+//! becomes an entry of `damage`. The transport fetches the files, and calls these methods in order:
 //!
 //! 1. [`DataDirState::select_segments`] chooses the WAL segments to read.
 //! 2. [`DataDirState::judge_files`] adds what was read.

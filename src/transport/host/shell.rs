@@ -87,7 +87,7 @@ impl Scripts<'_> {
         self.set_tag_variables(&mut text, tag)?;
         assign_variable(&mut text, "bound", &wait_seconds.to_string())?;
         assign_variable(&mut text, "body", &encode_base64(body.as_bytes()))?;
-        text.extend(strip_comments(Fragment::Detached.text()));
+        text.push_str(&EntryPoint::StartDetached.assemble_functions(service::manager_for_host(self.host)));
 
         let feed = match op.stdin()? {
             Some(content) => {

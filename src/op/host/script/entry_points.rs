@@ -146,15 +146,15 @@ entry_points! {
 }
 
 impl EntryPoint {
-    /// The text of all fragments, followed by the command.
     pub fn assemble(self, manager: &dyn ServiceManager) -> String {
+        format!("{}{}\n", self.assemble_functions(manager), self.command())
+    }
+
+    pub fn assemble_functions(self, manager: &dyn ServiceManager) -> String {
         let mut text = String::new();
         for fragment in self.list_fragments() {
             text.extend(strip_comments(fragment.text_for(manager)));
         }
-
-        text.push_str(self.command());
-        text.push('\n');
         text
     }
 }

@@ -110,7 +110,7 @@ impl HostCall<'_> {
         Ok(found)
     }
 
-    /// Fetches pages of a database until `read` has all that it needs. The size of the file may be given as 0.
+    /// Fetches pages of a database until `read` has all that it needs. An unknown size is given as 0.
     pub(in super::super) async fn read_pages<T>(
         &self,
         path: &str,

@@ -43,7 +43,7 @@ struct Tunnel {
     socket: PathBuf,
     host: String,
     port: u16,
-    /// A request that is canceled before its response leaves the tunnel closed.
+    /// This stays unset if the request is canceled before its response, although ssh may have opened the tunnel.
     is_open: bool,
 }
 
