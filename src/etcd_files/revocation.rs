@@ -1,4 +1,7 @@
 //! The Raft requests that revoke leases in recovered data, and that keep Patroni from promoting a stale node.
+//!
+//! The requests are appended to the WAL while etcd is stopped and fenced, so they need no password and survive a
+//! reboot. Patroni's `leader` is revoked because its holder would be promoted without any check.
 
 use std::collections::BTreeMap;
 

@@ -246,6 +246,8 @@ fn is_understood(extension: &X509Extension<'_>) -> bool {
     )
 }
 
+/// Every issuer, including the trusted one, must be a CA whose key usage, extended key usage and path length allow the
+/// chain. A trusted server certificate that is no CA vouches only for itself.
 fn check_issuer(issuer: &X509Certificate<'_>, trust: Trust, intermediates_below: usize) -> Result<(), PathError> {
     check_extensions(issuer)?;
     let is_ca = match issuer.basic_constraints().map_err(|_| PathError::Malformed)? {

@@ -85,6 +85,9 @@ impl RequiredFlags {
     }
 
     /// The settings that the binary rejects, each with its location.
+    ///
+    /// A rejected name stops an upgrade even if etcd would silently ignore it, unless the installed version already
+    /// ignores it.
     pub fn list_rejected_by(&self, binary: &FlagReport, config: &ConfigState) -> Vec<String> {
         let rejected = self.0.iter().filter(|(flag, _)| binary.rejected.contains_key(*flag));
         let describe = |(flag, required): (&String, &Required)| match config.locate_setting(&required.key) {

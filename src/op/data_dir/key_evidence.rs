@@ -53,6 +53,9 @@ impl DataDirState {
     }
 
     /// Compares this database with one whose revision is at least as high.
+    ///
+    /// If the last keys were deleted and compacted, only the member's last request in the other WAL is evidence. Terms
+    /// and indexes repeat after a rollback, so the request's ID must match too.
     pub(super) fn compare_keys(&self, newer: &Self) -> KeyEvidence {
         let (Some(own), Some(newer_now)) = (self.sample_at(self.revision), newer.sample_at(newer.revision)) else {
             return KeyEvidence::NotSampled;

@@ -1,4 +1,7 @@
 //! Finds the members of a cluster that is down, from the data directories and the settings on its hosts.
+//!
+//! A member that responds is preferred, then the newest data directory, which has membership changes that initial-
+//! cluster lacks, then initial-cluster or the SRV records.
 
 use super::access::urls_in;
 use super::draft::ClusterDraft;

@@ -134,6 +134,9 @@ impl<R: AsyncFn(&str, u64) -> Option<Vec<u8>>> Search<'_, R> {
     }
 
     /// The CA of the server certificate, which need not be the CA that etcd trusts for clients.
+    ///
+    /// The CA is the first of these that has signed the server certificate: ETCDCTL_CACERT, trusted-ca-file, peer-
+    /// trusted-ca-file, a ca.crt or ca.pem next to the certificate, the host's trust store.
     pub(crate) async fn trust(&self) -> Option<Trust> {
         let server = self.server_certificate().await;
         let configured = [
@@ -168,6 +171,9 @@ impl<R: AsyncFn(&str, u64) -> Option<Vec<u8>>> Search<'_, R> {
     }
 
     /// The certificates that might identify a client, the least powerful first, and the CAs that etcd trusts for clients.
+    ///
+    /// In order: ETCDCTL_CERT, the client certificate of kubeadm, k3s or rke2 or client-cert-file, then the server and
+    /// the peer certificate, whose keys can impersonate the member.
     pub(crate) async fn candidates(&self) -> (Vec<Pair>, Option<CertificateFile>) {
         let trusted = match self.client_ca() {
             Some(path) => self.certificates(&path).await,

@@ -23,6 +23,9 @@ pub(super) struct InheritedNames {
 }
 
 /// `addresses` are those of the new host.
+///
+/// If the members' certificates have their IP addresses, the new one gets the host's address in the closest subnet. A
+/// single member passes on every name except its own host name and addresses.
 pub(super) fn inherit_names(members: &[MemberCertificate], addresses: &[IpAddr]) -> InheritedNames {
     let shared = list_shared_names(members);
     let mut inherited = InheritedNames { names: shared.clone(), lacks_address: false };

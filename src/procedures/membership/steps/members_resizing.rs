@@ -148,6 +148,8 @@ impl MembersResizing {
         self.spare_hosts.iter().filter(|name| !had_member(name)).cloned().collect()
     }
 
+    /// Learners leave before voters. If a voter is missing, a learner is started and promoted instead. On an
+    /// unreachable host, a learner that never started is removed, and any other is refused.
     fn decide(&self, learners: &[Learner<'_>], spare_hosts: Vec<String>, leader: Option<&str>) -> Resizing {
         let missing = self.to.saturating_sub(self.voters.len());
         let mut resizing = Resizing {

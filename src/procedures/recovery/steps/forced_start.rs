@@ -30,6 +30,9 @@ impl ForcedSettings {
     /// etcd writes the commit index to the WAL only with the next entry, so the WAL of a killed member may be behind
     /// its database. A forced start truncates the WAL there (seen up to 3.5.16). A raised revision is not in the WAL
     /// either.
+    ///
+    /// If the survivor's WAL has requests that its database lacks, etcd must apply them first, so the revision is
+    /// raised during one more restart.
     pub(super) fn choose(wal_may_be_short: bool, raises_revision: bool) -> Self {
         if wal_may_be_short || raises_revision { Self::WITH_SNAPSHOT } else { Self::FAST_ELECTION }
     }

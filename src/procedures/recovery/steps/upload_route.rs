@@ -1,4 +1,7 @@
 //! Decides whether a restore uploads the backup to each member, or to one from which the others get it when they join.
+//!
+//! A serving cluster keeps serving during the uploads, so one upload would not shorten its downtime. Before etcd 3.4
+//! there are no learners, and writes would stop again during the first join.
 
 use std::time::Duration;
 

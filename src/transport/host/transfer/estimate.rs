@@ -30,6 +30,9 @@ impl Transfer {
     ///
     /// A rate is the host's share of the bastion's link. Parallel uploads divide the link among them but compress only
     /// once, so the number of hosts affects nothing else.
+    ///
+    /// zstd pays off below about 290 to 860 Mbit/s per host, and gzip below 40 to 110 Mbit/s. The higher limits are for
+    /// data that compresses to a quarter. gRPC's gzip for a snapshot pays off below about 150 Mbit/s.
     pub(super) fn find_fastest_codec(&self, link_rates: &[u64]) -> Codec {
         let mut fastest = Codec::Identity;
         for &codec in &self.codecs {
