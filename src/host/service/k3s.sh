@@ -53,7 +53,7 @@ override_counts() { :; }
 # The pod of rke2 keeps running while its service is stopped, and can exit while the service runs, so only the process counts there.
 run_state() {
   if [ "$distribution" = k3s ]; then
-    systemctl show "$service.service" -p ActiveState -p InvocationID --value 2>/dev/null
+    systemctl show "$service.service" -p ActiveState -p InvocationID --value 2>/dev/null || echo unknown
   elif ! is_down; then
     echo "active $pid"
   fi

@@ -146,7 +146,14 @@ facts() {
 find_program() { :; }
 sources() { :; }
 override_counts() { return 1; }
-run_state() { if find_container && is_up; then echo "active $first_pid"; fi; }
+# A container may keep running while its engine does not respond.
+run_state() {
+  if ! find_container; then
+    [ -z "$engine_error" ] || echo unknown
+  elif is_up; then
+    echo "active $first_pid"
+  fi
+}
 is_down() { if find_container; then ! is_up; else [ -z "$engine_error" ]; fi; }
 last_end() {
   find_container '{{json .State.FinishedAt}}' || return 0

@@ -2,7 +2,7 @@
 still_stopped() {
   case $(run_state) in
     active* | activating* | reloading*) fail refused "etcd runs: a copy of it would be torn" ;;
-    unknown*) fail refused "cannot verify that etcd is stopped: systemctl show failed" ;;
+    unknown*) fail refused "cannot verify that etcd is stopped: systemd or the container engine does not respond" ;;
   esac
 }
 # The timer that starts etcd again counts from the end of the copy, however long that takes, even if no other process is left to start it.

@@ -1,10 +1,15 @@
 //! The cold copy of a stopped member.
 
 use std::fs;
+use std::os::unix::fs::symlink;
 
 use super::*;
 use crate::base::clock;
+use crate::base::frame::Frame;
+use crate::base::quote::quote;
+use crate::host::service::manager_for_kind;
 use crate::op;
+use crate::op::host::script::EntryPoint;
 use crate::transport::process;
 
 #[tokio::test]
@@ -54,5 +59,30 @@ async fn a_cold_copy_has_only_the_members_files_and_its_log_once() {
             listed.stdout.lines().filter(|name| !name.ends_with('/')).map(str::to_owned).collect();
         files.sort();
         assert_eq!(files, ["./member/snap/db", "./member/wal/0-0.wal"], "{log}");
+    }
+}
+
+#[tokio::test]
+async fn a_cold_copy_is_refused_if_the_service_manager_does_not_respond() {
+    for kind in [ServiceKind::Systemd, ServiceKind::StandaloneContainer, ServiceKind::K3s] {
+        let world = World::new();
+        for dir in ["bin", "data/member/snap", "data/member/wal"] {
+            fs::create_dir_all(world.path(dir)).unwrap();
+        }
+        for binary in ["docker", "podman", "systemctl"] {
+            symlink("/bin/false", world.path(&format!("bin/{binary}"))).unwrap();
+        }
+
+        let script = format!(
+            "cd {} && PATH=$PWD/bin:$PATH root=$PWD/state data=$PWD/data to=$PWD/state/copy.tar unit=etcd\n({}{})\necho end N 0",
+            quote(&world.path("")),
+            Fragment::Common.text(),
+            EntryPoint::ArchiveDataDir.assemble(manager_for_kind(kind)),
+        );
+        let output = process::run(&["sh", "-c", &script], &[], TIMEOUT).await.unwrap();
+
+        let message = Frame::parse(output.stdout.as_bytes(), "N").unwrap().text("message").unwrap_or_default();
+        assert!(message.starts_with("cannot verify that etcd is stopped"), "{kind:?}: {message}");
+        assert!(!Path::new(&world.path("state")).exists(), "{kind:?}");
     }
 }
