@@ -239,6 +239,9 @@ fn build_job(
     if let Some(timeout) = global.timeout {
         argv.extend(["--timeout".to_owned(), timeout.to_string()]);
     }
+    if global.no_hooks {
+        argv.push("--no-hooks".to_owned());
+    }
     argv.extend(subcommand);
 
     let variables = context.process_env().environment;

@@ -197,6 +197,8 @@ fn timer_plan_shows_the_units_and_refuses_settings_that_would_not_work() {
     ] {
         assert!(shown.contains(part), "no {part} in\n{shown}");
     }
+    let without_hooks = cli.run(["--no-hooks"].into_iter().chain(plan)).code(0).stdout;
+    assert!(without_hooks.contains("\"--no-hooks\" backup"), "{without_hooks}");
     let _ = cli
         .run(["--config", "my etcdops.yaml", "backup", "--install-timer", "1m", "--plan"])
         .code(2)
