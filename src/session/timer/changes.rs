@@ -83,6 +83,7 @@ impl TimerChanges {
             let path = file.path.display();
             match (file.action(), &file.wanted) {
                 (FileAction::Keep, _) => text.push_str(&format!("{path} is up to date.\n\n")),
+                (FileAction::Nothing, _) => {}
                 (action, Some(wanted)) => {
                     let body: Vec<String> =
                         wanted.lines().map(|line| format!("    {line}").trim_end().to_owned()).collect();
@@ -194,5 +195,27 @@ mod tests {
         assert_eq!((action(Some("new")), action(None)), (None, None));
         std::fs::write(&path, "# Written by `etcdops backup --install-timer`.\n").unwrap();
         assert_eq!((action(Some("new")), action(None)), (Some("change"), Some("remove")));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_plan_of_a_removal_lists_only_the_files_that_exist() {
+        let file = |path: &str, current: Option<&str>| UnitFile {
+            path: path.into(),
+            current: current.map(str::to_owned),
+            wanted: None,
+        };
+        let changes = TimerChanges {
+            task: TimerTask::Backup,
+            name: "a".to_owned(),
+            is_user_unit: false,
+            files: vec![file("a.service", Some("[Service]")), file("a.timer", None)],
+            commands: Vec::new(),
+        };
+        assert_eq!(changes.render_text(), "remove a.service\nthen:");
     }
 }
