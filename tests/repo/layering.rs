@@ -6,7 +6,7 @@ use std::path::Path;
 use super::sources::{self, Source};
 
 /// Lowest first.
-const LAYERS: [&str; 39] = [
+const LAYERS: [&str; 40] = [
     "base",
     "cluster",
     "findings",
@@ -14,6 +14,7 @@ const LAYERS: [&str; 39] = [
     "host/systemd",
     "host/settings",
     "host/service",
+    "host/inspection",
     "host/misplaced",
     "host/sightings",
     "op",

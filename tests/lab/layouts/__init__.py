@@ -1,7 +1,7 @@
 """`lab up --layout NAME --condition NAME`: hosts as real installers set them up.
 
 To add a layout, write its install function and add a `Layout` to the list at the end of the same module. Then add a
-test to tests/lab/chain.rs and a row to docs/platforms/supported-setups.md.
+test to tests/lab/platforms/chain.rs and a row to docs/development/tested-setups.md.
 """
 
 import argparse

@@ -1,6 +1,6 @@
 //! One chain of commands, from `init HOST` to a recovery, on each layout of `tests/lab/layouts/`.
 //!
-//! A failed step does not end the chain, so one run reports all failures. `docs/platforms/supported-setups.md` lists what these tests cover.
+//! A failed step does not end the chain, so one run reports all failures. `docs/development/tested-setups.md` lists what these tests cover.
 
 pub mod site;
 mod steps;
