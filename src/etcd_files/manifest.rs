@@ -241,7 +241,7 @@ pub struct Manifest {
     /// Of the whole file, hex. Faster to compare than SHA-256. Backups of older versions get it at their next check.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub blake3: Option<String>,
-    /// The version of our reader that checked every page (`file::READER`), so that the same bytes need not be checked again. `None`: an earlier
+    /// The version of our reader that checked every page (`file::READER_VERSION`), so that the same bytes need not be checked again. `None`: an earlier
     /// version.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reader: Option<u32>,
