@@ -196,11 +196,6 @@ mod tests {
         std::fs::write(&path, "# Written by `etcdops backup --install-timer`.\n").unwrap();
         assert_eq!((action(Some("new")), action(None)), (Some("change"), Some("remove")));
     }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
 
     #[test]
     fn the_plan_of_a_removal_lists_only_the_files_that_exist() {
