@@ -126,7 +126,7 @@ fn build_election_reset(cluster: &Election, recovered: Option<&Patroni>, lease: 
     let mut requests = vec![delete("leader"), delete("failover")];
     match &cluster.rules {
         Some(rules) => {
-            requests.extend(rules.list_writes(recovered).into_iter().map(|(name, value)| put(name, value, 0)))
+            requests.extend(rules.list_writes(recovered).into_iter().map(|(name, value)| put(name, value, 0)));
         }
         // Other members may have this entry already, and all WALs must agree.
         None => requests.push(delete("sync")),

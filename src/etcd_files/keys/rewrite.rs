@@ -44,7 +44,7 @@ pub fn write_logical_copy<S: ReadAt + ?Sized>(source: &S, to: File) -> Result<Fi
             Some(bucket) if KEPT_BUCKETS.contains(name) => {
                 database.walk_bucket(bucket, &mut visited, |_, key, value| {
                     writer.put(key, value).map_err(|error| write_error(&error))
-                })?
+                })?;
             }
             _ if *name == b"meta" => {
                 let before = find(b"meta").map(|meta| database.get(meta, b"finishedCompactRev")).transpose()?;

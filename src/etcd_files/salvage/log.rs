@@ -290,7 +290,7 @@ fn replay_log<'k>(
         let mut replay = Replay::new(has_full_history, base).with_state(entries, stored);
 
         entries.for_each_request(entries.find_first_contiguous_index().unwrap_or_default(), |index, request| {
-            replay.apply(index, request)
+            replay.apply(index, request);
         });
         if base.applied <= entries.last.1 {
             replay.pass_databases();

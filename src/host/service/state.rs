@@ -104,7 +104,7 @@ impl ServiceState {
         let mut next = next_start::predict_next_start(&Start {
             config: &self.config,
             environment: &self.start_environment,
-            cluster: cluster,
+            cluster,
             running,
             overridden,
         });

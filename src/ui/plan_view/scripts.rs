@@ -95,10 +95,10 @@ fn list_call_scripts(call: &PlannedCall, risk: Risk) -> Vec<CallScript> {
         }
         Some(OpaqueEffect::Script { text, .. }) => scripts.push(CallScript { role: "a script", script: text.clone() }),
         Some(OpaqueEffect::LocalCommand { text }) => {
-            scripts.push(CallScript { role: "a script on this machine", script: text.clone() })
+            scripts.push(CallScript { role: "a script on this machine", script: text.clone() });
         }
         Some(OpaqueEffect::HttpRequest) => {
-            scripts.push(CallScript { role: "an HTTP request", script: call.describe.clone() })
+            scripts.push(CallScript { role: "an HTTP request", script: call.describe.clone() });
         }
         _ => {}
     }

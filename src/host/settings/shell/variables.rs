@@ -119,9 +119,9 @@ impl Scope<'_> {
                         _ => self.expand_dollar(&mut letters, depth),
                     };
                     if splitting == Splitting::Fields && quote.is_none() {
-                        fields.push_split(&value)
+                        fields.push_split(&value);
                     } else {
-                        fields.push(&value)
+                        fields.push(&value);
                     }
                 }
                 _ => fields.push(letter.encode_utf8(&mut [0; 4])),

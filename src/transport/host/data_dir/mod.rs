@@ -204,7 +204,7 @@ impl HostCall<'_> {
             match wal::read_snap(&bytes) {
                 Ok(snap) => return Ok(NewestSnap { snap: Some(snap), notes }),
                 Err(reason) => {
-                    notes.push(format!("raft snapshot {name}, which etcd puts aside at its start: {reason}"))
+                    notes.push(format!("raft snapshot {name}, which etcd puts aside at its start: {reason}"));
                 }
             }
         }
