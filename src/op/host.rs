@@ -1,6 +1,7 @@
 //! Operations on a host. Each submodule defines an operation's parameters, script, response parser and equivalent
 //! manual commands.
 
+pub mod any_response;
 pub mod append_journal;
 pub mod append_wal;
 pub mod archive_data_dir;

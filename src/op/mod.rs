@@ -10,6 +10,7 @@ pub mod host;
 pub mod http;
 pub mod keys;
 pub mod local;
+pub mod manual;
 mod observations;
 pub mod query;
 pub mod response;

@@ -53,7 +53,7 @@ pub(crate) fn list_manual_commands(
 
     calls
         .iter()
-        .map(|manual_call| crate::transport::host::format_manual_commands(manual_call, &plan.cluster, service))
+        .map(|manual_call| crate::op::manual::format_manual_commands(manual_call, &plan.cluster, service))
         .filter(|line| !line.is_empty())
         .collect()
 }
@@ -77,6 +77,6 @@ fn format_leader_transfer(plan: &Plan, call: &PlannedCall) -> Option<String> {
         op: EtcdOp::MoveLeader { to: successor.id? },
     };
     let call = Call { to, timeout: CALL_TIMEOUT };
-    let command = crate::transport::host::format_manual_commands(&call, &plan.cluster, None);
+    let command = crate::op::manual::format_manual_commands(&call, &plan.cluster, None);
     Some(format!("{command}  # only if {} leads", leaving.name))
 }

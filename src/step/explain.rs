@@ -18,7 +18,7 @@ use crate::host::service::signs::{
     self, Fact, PORT_IN_USE, READY, START_TIMED_OUT, STOP_TIMED_OUT, STOPPING, Sign, When, logs_command, start_command,
     then_start,
 };
-use crate::host::service::{Absence, ActiveState, DirectoryObstacle, Repair, ServiceState};
+use crate::host::service::{Absence, ActiveState, DirectoryObstacle, Repair, ServiceState, SetupFailure};
 use crate::host::settings::next_start::SharedPort;
 
 pub use self::investigation::{Investigation, MemberEvidence};
@@ -52,8 +52,8 @@ fn find_known_sign(service: &ServiceState) -> Option<(&'static Sign, &str)> {
     let is_starting = service.unit.active == ActiveState::Activating;
     let is_alive = service.is_active() && service.process.main_pid.is_some() && !service.has_just_crashed();
     // If systemd could not run etcd, the lines in etcd's own log file are those of an earlier start.
-    if let Some((status, reason)) = service.setup_failure() {
-        let sign = match_sign(status, is_starting).or_else(|| match_sign(reason, is_starting));
+    if let Some(SetupFailure { status_line, reason }) = service.find_setup_failure() {
+        let sign = match_sign(status_line, is_starting).or_else(|| match_sign(reason, is_starting));
         if let Some(sign) = sign {
             return Some((sign, reason));
         }
@@ -360,7 +360,7 @@ fn explain_missing_directory(service: &ServiceState, is_new: bool) -> Option<Exp
         return Some(new_explanation(Reason::CannotStart, obstacle.text(), hint));
     }
     let text = format!("etcd cannot start, and the data directory {directory} does not exist");
-    let is_needed = service.setup_failure().is_some() || service.storage.directories.lacks(directory);
+    let is_needed = service.find_setup_failure().is_some() || service.storage.directories.lacks(directory);
     (!service.storage.data_dir_exists && is_needed)
         .then(|| new_explanation(Reason::DataLost, text, signs::advise_replacing_empty_member()))
 }

@@ -14,7 +14,7 @@ use etcdops::etcd_files::summary::{self, ReadingDepth};
 use etcdops::etcd_files::wal::{Demand, SegmentName, SegmentReader, read_snap};
 use etcdops::etcd_files::{archive, data_dir, file};
 use etcdops::host::systemd::{env_file, split_words, unit_file};
-use etcdops::transport;
+use etcdops::op::host::any_response::parse_as_every_response;
 use etcdops::ui::object_view;
 
 static EMBEDDED: LazyLock<runbook::Catalogue> = LazyLock::new(runbook::Catalogue::embedded);
@@ -97,7 +97,7 @@ pub fn journal(bytes: &[u8]) {
 
 /// A host's answer to any request. Also as keys and values between zero bytes, so that a changed byte does not only break the frame.
 pub fn answer(bytes: &[u8]) {
-    transport::host::parse_as_every_response(bytes);
+    parse_as_every_response(bytes);
     let parts: Vec<&[u8]> = bytes.split(|byte| *byte == 0).collect();
     let mut framed = Vec::with_capacity(bytes.len() * 2);
     for record in parts.chunks_exact(2) {
@@ -107,5 +107,5 @@ pub fn answer(bytes: &[u8]) {
         framed.push(b'\n');
     }
     framed.extend_from_slice(b"end 0 0\n");
-    transport::host::parse_as_every_response(&framed);
+    parse_as_every_response(&framed);
 }

@@ -2,7 +2,7 @@
 //! one of them has etcd's data, and a static pod if kubelet has a manifest of etcd, or had one until etcd was stopped. Otherwise it is the
 //! unit.
 
-use super::{Frame, Host, Intent, ServiceManager, ServiceState, manager_for_kind};
+use super::{Frame, Host, Intent, ServiceManager, ServiceState, SettingsHint, manager_for_kind};
 use crate::cluster::host::ServiceKind;
 use crate::host::settings::ConfigState;
 
@@ -45,7 +45,7 @@ impl ServiceManager for Detected {
             .manual_commands(host, fence, intent, service)
     }
 
-    fn settings_hint(&self) -> (&'static str, Option<&'static str>) {
+    fn settings_hint(&self) -> SettingsHint {
         manager_for_kind(ServiceKind::default()).settings_hint()
     }
 }

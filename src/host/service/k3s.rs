@@ -3,7 +3,7 @@
 
 use super::facts::{RUNNING, STOPPED, read_process_and_log, set_state};
 use super::files::Files;
-use super::{Frame, Host, Intent, ServiceManager, ServiceState};
+use super::{Frame, Host, Intent, ServiceManager, ServiceState, SettingsHint};
 use crate::cluster::host::ServiceKind;
 use crate::host::settings::{ConfigState, reader};
 
@@ -58,8 +58,8 @@ impl ServiceManager for K3s {
         Some(vec![query.to_owned()])
     }
 
-    fn settings_hint(&self) -> (&'static str, Option<&'static str>) {
-        ("`etcd-arg:` in the config.yaml of k3s or rke2", None)
+    fn settings_hint(&self) -> SettingsHint {
+        SettingsHint { location: "`etcd-arg:` in the config.yaml of k3s or rke2", command_afterwards: None }
     }
 
     fn start_hint(&self, host: &Host) -> String {

@@ -56,6 +56,7 @@ pub use subjects::{
     UnitState,
 };
 pub use traces::{Absence, Agent, ClientCertificate, Traces};
+pub use unit_start::SetupFailure;
 pub use unit_status::UnitStatus;
 pub use volume::{DiskUsage, Inodes, Volume};
 
@@ -72,6 +73,12 @@ pub enum Intent<'a> {
     Fence,
     Override { name: &'a str, settings: &'a BTreeMap<String, String> },
     DropOverride { name: &'a str },
+}
+
+/// How an operator edits etcd's settings by hand.
+pub struct SettingsHint {
+    pub location: &'static str,
+    pub command_afterwards: Option<&'static str>,
 }
 
 /// Controls one kind of etcd service on a host.
@@ -129,8 +136,7 @@ pub trait ServiceManager: Sync {
         service: Option<&ServiceState>,
     ) -> Option<Vec<String>>;
 
-    /// Where to edit etcd's settings by hand, and the commands to run afterwards.
-    fn settings_hint(&self) -> (&'static str, Option<&'static str>);
+    fn settings_hint(&self) -> SettingsHint;
 
     /// The commands that show why etcd exited and start it again. The default assumes a systemd unit.
     fn start_hint(&self, host: &Host) -> String {

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use super::facts::{RUNNING, STOPPED, list_titled_records, read_process_and_log, set_state};
 use super::files::Files;
-use super::{Frame, Host, Intent, ServiceManager, ServiceState};
+use super::{Frame, Host, Intent, ServiceManager, ServiceState, SettingsHint};
 use crate::base::quote::{join, quote};
 use crate::cluster::host::ServiceKind;
 use crate::host::settings::{ConfigKind, ConfigState, ConfigText, reader};
@@ -64,8 +64,8 @@ impl ServiceManager for Process {
         Some(reason.to_owned())
     }
 
-    fn settings_hint(&self) -> (&'static str, Option<&'static str>) {
-        ("`env` in its directory", None)
+    fn settings_hint(&self) -> SettingsHint {
+        SettingsHint { location: "`env` in its directory", command_afterwards: None }
     }
 
     fn start_hint(&self, host: &Host) -> String {

@@ -5,7 +5,7 @@ use serde_json::Value;
 use super::facts::{RESTARTING, RUNNING, RunState, STOPPED, STOPPING, read_process_and_log, set_state};
 use super::files::Files;
 use super::systemd::parse_container_version;
-use super::{Frame, Host, Intent, ServiceManager, ServiceState};
+use super::{Frame, Host, Intent, ServiceManager, ServiceState, SettingsHint};
 use crate::base::quote::{join, quote};
 use crate::cluster::host::{Engine, ServiceKind};
 use crate::host::settings::container::standalone::{self, Inspected};
@@ -99,8 +99,11 @@ impl ServiceManager for Standalone {
         })
     }
 
-    fn settings_hint(&self) -> (&'static str, Option<&'static str>) {
-        ("the compose file or the command that creates the container", None)
+    fn settings_hint(&self) -> SettingsHint {
+        SettingsHint {
+            location: "the compose file or the command that creates the container",
+            command_afterwards: None,
+        }
     }
 
     fn start_hint(&self, host: &Host) -> String {

@@ -2,7 +2,7 @@
 
 use super::facts::{RESTARTING, RUNNING, STOPPED, STOPPING, read_process_and_log, set_state};
 use super::files::Files;
-use super::{Frame, Host, Intent, ServiceManager, ServiceState};
+use super::{Frame, Host, Intent, ServiceManager, ServiceState, SettingsHint};
 use crate::base::quote::{join, quote};
 use crate::cluster::host::ServiceKind;
 use crate::cluster::version::Version;
@@ -60,8 +60,8 @@ impl ServiceManager for StaticPod {
         Some(list_manual_commands(fence, intent, manifest, logs))
     }
 
-    fn settings_hint(&self) -> (&'static str, Option<&'static str>) {
-        ("`command:` of its manifest", None)
+    fn settings_hint(&self) -> SettingsHint {
+        SettingsHint { location: "`command:` of its manifest", command_afterwards: None }
     }
 
     fn start_hint(&self, host: &Host) -> String {

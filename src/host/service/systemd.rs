@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 
 use super::facts::{list_titled_records, read_process_and_log};
 use super::files::Files;
-use super::{Frame, Host, Intent, ServiceManager, ServiceState};
+use super::{Frame, Host, Intent, ServiceManager, ServiceState, SettingsHint};
 use crate::base::sort::CollectMap;
 use crate::cluster::host::ServiceKind;
 use crate::cluster::version::Version;
@@ -50,13 +50,13 @@ impl ServiceManager for Systemd {
         Some(manual_commands::list_commands(host, fence, intent, service))
     }
 
-    fn settings_hint(&self) -> (&'static str, Option<&'static str>) {
-        let place = if self.in_container {
+    fn settings_hint(&self) -> SettingsHint {
+        let location = if self.in_container {
             "the command line of its unit, behind the image"
         } else {
             "the files that `systemctl cat` names, where its siblings are set"
         };
-        (place, Some("systemctl daemon-reload"))
+        SettingsHint { location, command_afterwards: Some("systemctl daemon-reload") }
     }
 
     fn unsupported_reason(&self, action: &str, _service: &ServiceState) -> Option<String> {

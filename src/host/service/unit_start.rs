@@ -21,6 +21,13 @@ const EXITED: &str = " process exited, code=";
 /// A process that systemd restarted counts as stable from this age in seconds.
 const STABLE_AFTER: u64 = 5;
 
+/// A start that ended with an exit status of systemd itself, such as `200/CHDIR`.
+pub struct SetupFailure<'a> {
+    pub status_line: &'a str,
+    /// The log line with the most detail.
+    pub reason: &'a str,
+}
+
 impl ServiceState {
     /// etcd keeps exiting and being restarted. This also holds for the moments in which it has a process.
     pub fn is_in_restart_loop(&self) -> bool {
@@ -42,14 +49,12 @@ impl ServiceState {
         lines.map(String::as_str).rfind(|line| NOT_ATTEMPTED.iter().any(|fragment| line.contains(fragment)))
     }
 
-    /// If the last start ended with an exit status of systemd itself, such as `200/CHDIR`: the log line with that
-    /// status, and the line with the most detail.
-    pub fn setup_failure(&self) -> Option<(&str, &str)> {
+    pub fn find_setup_failure(&self) -> Option<SetupFailure<'_>> {
         let last_with = |fragment: &&str| self.last_finished_log().iter().rfind(|line| line.contains(*fragment));
         let line = last_with(&EXITED).filter(|_| self.process.main_pid.is_none() || self.has_just_crashed())?;
         let status: u8 = line.split_once("status=")?.1.split('/').next()?.parse().ok()?;
         let reason = SETUP_ERRORS.iter().find_map(last_with).unwrap_or(line);
-        (200..=245).contains(&status).then_some((line.as_str(), reason.as_str()))
+        (200..=245).contains(&status).then_some(SetupFailure { status_line: line, reason })
     }
 }
 

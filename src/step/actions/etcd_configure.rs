@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use super::etcd_swap;
 use crate::cluster::host::ServiceKind;
 use crate::cluster::model::Model;
-use crate::host::service::{self, NO_UNIT, ServiceState};
+use crate::host::service::{self, NO_UNIT, ServiceState, SettingsHint};
 use crate::host::settings::ConfigState;
 use crate::host::settings::next_start::SharedPort;
 use crate::host::settings::writer::{self, Edit, Refused};
@@ -228,7 +228,7 @@ impl Action for EtcdConfigure {
 
     fn manual_calls(&self, context: &StepContext<'_>) -> Vec<Call> {
         let named = context.host.and_then(|host| host.service.env_file.as_deref());
-        let (place, afterwards) = context
+        let SettingsHint { location: place, command_afterwards: afterwards } = context
             .host
             .map_or_else(|| service::manager_for_kind(ServiceKind::Systemd), service::manager_for_host)
             .settings_hint();

@@ -8,12 +8,10 @@ mod inspection;
 mod launcher;
 mod local;
 pub mod login;
-pub mod manual;
 mod multiplexer;
 mod old_data;
 mod old_data_dirs;
 mod raise_revision;
-mod received;
 mod request;
 mod revert_timer;
 mod script;
@@ -48,8 +46,6 @@ use crate::transport::target::parse_target;
 use crate::transport::{AwaitedLogin, lock};
 
 pub use local::POWERED_OFF_FILE;
-pub use manual::format_manual_commands;
-pub use received::parse_as_every_response;
 pub use ssh::{Forward, SshAliases, run_as_askpass};
 
 /// The limit per host. This many calls fit on one connection with sshd's default `MaxSessions` of 10.

@@ -10,8 +10,8 @@ use etcdops::cluster::host::{Become, Shell};
 use etcdops::engine::plan::types::{Plan, PlannedCall, PlannedStep};
 use etcdops::engine::registry;
 use etcdops::engine::runbook::catalogue::Catalogue;
+use etcdops::op::manual::format_manual_commands;
 use etcdops::step::{Risk, StepContext};
-use etcdops::transport::host::format_manual_commands;
 
 use super::scenarios::{self, Clusters};
 

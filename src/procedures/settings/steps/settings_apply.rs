@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use crate::base::duration::Span;
 use crate::base::hash::sha256_hex;
 use crate::cluster::observed::MemberHealth;
-use crate::host::service::{self, ServiceState};
+use crate::host::service::{self, ServiceState, SettingsHint};
 use crate::host::settings::ConfigState;
 use crate::host::settings::writer::Edit;
 use crate::op::host::reconfigure::Reconfiguration;
@@ -179,7 +179,8 @@ impl Action for SettingsApply {
 
     fn manual_calls(&self, context: &StepContext<'_>) -> Vec<Call> {
         let Some(host) = context.host else { return Vec::new() };
-        let (place, afterwards) = service::manager_for_host(host).settings_hint();
+        let SettingsHint { location: place, command_afterwards: afterwards } =
+            service::manager_for_host(host).settings_hint();
         let place = host.service.env_file.as_deref().unwrap_or(place);
         let change = self.change().unwrap_or_default();
         let lines = change.0.iter().map(|(name, value)| match value {

@@ -1,6 +1,6 @@
 //! Gives any bytes to every reader of hosts' responses, for tests.
 
-use super::frame::Frame;
+use crate::base::frame::Frame;
 use crate::base::id::RunId;
 use crate::cluster::host::{Host, ServiceKind};
 use crate::host::inspection::{self, BinaryVersions};
