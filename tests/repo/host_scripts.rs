@@ -16,9 +16,25 @@ const BUILTINS: &str = ": [ break cd command continue echo eval exec exit export
 
 /// A binary that a host may lack also needs an entry in `host/service/requirements.rs`, or a test with `command -v`.
 const BINARIES: &str = "apt-cache apt-get awk base64 basename cat chcon chmod chown cmp cp curl cut date dd dirname dpkg-deb \
-    dpkg-query du env fallocate find findfs findmnt flock getent grep gzip head hostname id ip journalctl logger ls mkdir mktemp mv \
+    dpkg-query du env fallocate find findfs findmnt flock getent grep gzip head hostname id ip journalctl logger ls mkdir mkfifo mktemp mv \
     namei nice nsenter od openssl paste podman readlink restorecon rm rmdir runuser sed setpriv setsid sh sha256sum sleep sort stat \
     sync systemctl systemd-escape systemd-run tail tar tee timeout tr truncate uname uniq wc xargs zstd";
+
+/// The functions that run one of their arguments as a command, with the index of that argument.
+const RUNNERS: &[(&str, usize)] = &[
+    ("at_end", 0),
+    ("capture_error", 0),
+    ("each_copy", 0),
+    ("each_line", 0),
+    ("find_rejected", 0),
+    ("on_copy", 0),
+    ("print_stream", 0),
+    ("probe_flags", 1),
+    ("put_output", 1),
+    ("told", 0),
+    ("try", 0),
+    ("within", 1),
+];
 
 /// The functions that a fragment defines again.
 const REDEFINITIONS: &[(Fragment, &str)] = &[
@@ -122,6 +138,16 @@ fn is_refused(entry_point: EntryPoint, manager: &Manager) -> bool {
         && manager.implementation.unsupported_reason("etcd.upgrade", &ServiceState::default()).is_some()
 }
 
+fn find_run_argument(call: &Call) -> Option<&str> {
+    let (_, index) = RUNNERS.iter().find(|(name, _)| *name == call.name)?;
+    call.arguments.get(*index)?.split(' ').next()
+}
+
+fn must_be_function(command: &str) -> bool {
+    let mut known = BUILTINS.split(' ').chain(BINARIES.split(' '));
+    !command.contains('$') && !known.any(|name| name == command)
+}
+
 impl Checker {
     fn new() -> Self {
         let mut checker = Self::default();
@@ -155,10 +181,12 @@ impl Checker {
         };
         callees.retain(|word| self.function_names.contains(*word));
 
-        let mut commands = BUILTINS.split(' ').chain(BINARIES.split(' '));
-        if !call.name.is_empty() && !commands.any(|command| command == call.name) {
-            callees.push(&call.name);
-        }
+        callees.extend(
+            [Some(call.name.as_str()), find_run_argument(call)]
+                .into_iter()
+                .flatten()
+                .filter(|name| must_be_function(name)),
+        );
         callees
     }
 
@@ -296,6 +324,7 @@ fn calls_are_followed_through_substitutions_arguments_and_traps() {
         clean_up() { case $1 in mistaken_for_a_call) remove_files ;; esac; }
         unreached() { never_called; }
         within 5 is_up
+        within 5 is_misspelled
         trap 'clean_up; exit' EXIT
     "#;
     let parts = [Part { fragment: None, text: text.to_owned() }];
@@ -304,5 +333,5 @@ fn calls_are_followed_through_substitutions_arguments_and_traps() {
 
     let undefined = checker.find_undefined_calls(&parts);
     let undefined: Vec<_> = undefined.iter().map(|call| (call.caller.as_str(), call.callee.as_str())).collect();
-    assert_eq!(undefined, [("clean_up", "remove_files"), ("is_up", "read_state")]);
+    assert_eq!(undefined, [("clean_up", "remove_files"), ("is_up", "read_state"), (SCRIPT, "is_misspelled")]);
 }

@@ -19,10 +19,9 @@ pub struct Function {
     pub calls: Vec<Call>,
 }
 
+/// A command, with `$` in place of each expansion.
 pub struct Call {
-    /// Empty if the name is the value of a variable.
     pub name: String,
-    /// The arguments, with `$` in place of each expansion.
     pub arguments: Vec<String>,
 }
 
@@ -57,8 +56,7 @@ fn visit_node(node: &Value, text: &str, functions: &mut Vec<Function>, calls: &m
     if node["Type"] == "CallExpr"
         && let Some([name, arguments @ ..]) = node["Args"].as_array().map(Vec::as_slice)
     {
-        let name = Some(join_literals(name)).filter(|name| !name.contains('$')).unwrap_or_default();
-        calls.push(Call { name, arguments: arguments.iter().map(join_literals).collect() });
+        calls.push(Call { name: join_literals(name), arguments: arguments.iter().map(join_literals).collect() });
     }
 
     match node {
