@@ -87,10 +87,10 @@ fn a_newer_record_is_refused_with_the_version_to_install() {
     let path = dir(&world).join(&run).join("journal.jsonl");
     let text = fs::read_to_string(&path).unwrap();
     let newer =
-        text.replace("etcdops/journal/v3", "etcdops/journal/v5").replacen("\"made_by\":\"", "\"made_by\":\"9", 1);
+        text.replace("etcdops/journal/v3", "etcdops/journal/v99").replacen("\"made_by\":\"", "\"made_by\":\"9", 1);
     // Not even its plan is as it was.
     world.0.write(&format!("../state/etcdops/runs/{run}/journal.jsonl"), &newer.replace("\"baseline\":", "\"base\":"));
-    says(&world.0.run(["runs", "show"]).code(2), &["its format is 5", "install etcdops 9"]);
+    says(&world.0.run(["runs", "show"]).code(2), &["its format is 99", "install etcdops 9"]);
     assert_eq!(listed(&world)[0].1, "unreadable");
     // One without a number is of the first format.
     world.0.write(

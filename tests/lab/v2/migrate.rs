@@ -87,7 +87,7 @@ fn hidden_keys_and_ttls_migrate_from_3_4_to_3_6_with_authentication() {
     let names = "/_app, /app and /jobs; user root and role guest";
     expect(&lab, "health --timeout 30s", 0, &[names, "denies access"]);
     expect(&lab, "backup", 0, &[names]);
-    expect(&lab, &upgrade(), 3, &[names, "v3: etcdops migrate-v2", "add: --user root", "etcdops migrate-v2 --drop"]);
+    expect(&lab, &upgrade(), 3, &[names, "`migrate-v2` cannot run yet", "adding: --user root"]);
     expect(&lab, "migrate-v2 --yes", 3, &["denies access", "--user root"]);
     expect(&lab, &format!("migrate-v2 --prefix /app/ --yes {LOGIN}"), 0, &["/app: 3 keys, 2 hidden", "/app/empty"]);
     expect(&lab, &format!("migrate-v2 --drop --plan {LOGIN}"), 0, &["7 keys in v2 (4 without a v3 copy)"]);
