@@ -7,10 +7,11 @@ use super::names::host_or_name;
 use super::no_quorum::no_quorum;
 use crate::base::hint::{Hint, etcdops};
 use crate::cluster::host::ClusterConfig;
-use crate::cluster::observed::{CauseKind, MemberState};
+use crate::cluster::observed::{CauseKind, MemberState, Symptom};
 use crate::findings::login::login_hint;
 use crate::findings::problem::{Code, Problem, critical, warning};
 use crate::observe::Evidence;
+use crate::op::ALLOW_FORWARDING_HINT;
 use crate::procedures::health::verdict::{ClusterVerdict, Quorum, count_stopped_voters};
 use crate::step::explain::Reason;
 
@@ -92,7 +93,15 @@ fn unknown(evidence: &Evidence, cluster: &ClusterConfig, unhealthy: &mut Vec<Unh
         hint = if only.reason() == Some(Reason::EndpointWrong) { first } else { first.line(hint) };
         unhealthy.clear();
     }
+    if refuses_all_tunnels(evidence) {
+        hint = Hint::text(format!("To reach etcd, {ALLOW_FORWARDING_HINT}."));
+    }
     critical(Code::ClusterUnreachable, text, hint)
+}
+
+fn refuses_all_tunnels(evidence: &Evidence) -> bool {
+    let members = &evidence.observed.members;
+    !members.is_empty() && members.iter().all(|state| state.symptom() == Some(Symptom::ForwardingDisabled))
 }
 
 /// Whether this is why no member responds.
