@@ -300,6 +300,13 @@ data_files() {
   put own_sockets "$sockets"
   [ -n "$holds_db" ] || put mapped "$(sed -n 's|^[^ ]* r--s [^/]*/|/|p' "/proc/$server/maps" 2>/dev/null)"
 }
+# Whether process $1 has begun to exit. The kernel then sets PF_EXITING in the ninth field of its status.
+is_exiting() {
+  read -r process_status <"/proc/$1/stat" || return 0
+  # shellcheck disable=SC2086
+  set -- ${process_status##*) }
+  [ $(($7 & 4)) != 0 ]
+}
 # Reports process $1 if it is an etcd that neither a service nor a container runs.
 outside_unit() {
   [ -n "$fragment" ] && [ "$(cat "/proc/$1/comm")" = etcd ] || return 0
@@ -308,6 +315,8 @@ outside_unit() {
     */ssh*.service | */cron*.service | */*getty@*.service) ;;
     *.service) return 0 ;;
   esac
+  # An etcd in a crash loop may have exited by now, and then no longer shows the control group of its unit.
+  ! is_exiting "$1" || return 0
   put outside_unit "$1 $(stat -c %U "/proc/$1")"
 }
 start_needs() {

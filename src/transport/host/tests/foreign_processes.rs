@@ -124,3 +124,25 @@ echo "$manifests"
 "#;
     assert_eq!(lines_of(&format!("root=state\n{STATIC_POD}{script}")).await, ["none", "real"]);
 }
+
+#[tokio::test]
+async fn an_etcd_that_has_just_exited_does_not_run_outside_its_unit() {
+    if !runs_as_root().await {
+        return;
+    }
+    // The parent never collects the exit status. `sed` reads the control group.
+    let script = r#"
+sed() { echo /; }
+put() { echo "$1"; }
+fragment=etcd.service
+start etcd sh -c './etcd -c "$0" & exec tail -f /dev/null' "$wait"
+until pids_named tail | grep -q .; do sleep 0.05; done
+outside_unit "$started"
+
+kill -s KILL "$started"
+until grep -q ') Z ' "/proc/$started/stat"; do sleep 0.05; done
+echo exited
+outside_unit "$started"
+"#;
+    assert_eq!(lines_of(&format!("{}{script}", Fragment::Inspection.text())).await, ["outside_unit", "exited"]);
+}
