@@ -94,7 +94,7 @@ fn full_recovery_advises_moving_corrupt_data_off_a_full_disk() {
 
 #[test]
 fn a_member_that_replays_a_long_wal_fits_into_the_space_that_the_plan_requires() {
-    let lab = Lab::up(&["--members", "1", "--spare", "1", "--data-mount", "--disk-mb", "600"]);
+    let lab = Lab::up(&["--members", "1", "--spare", "1", "--data-mount", "--disk-mb", "800"]);
     let write = "v=$(head -c 1048576 /dev/zero | tr '\\0' x); export ETCDCTL_API=3
         for i in $(seq 200); do
             printf %s \"$v\" | etcdctl put big >/dev/null
@@ -105,10 +105,13 @@ fn a_member_that_replays_a_long_wal_fits_into_the_space_that_the_plan_requires()
 
     // Enough for twice the database and two WAL files.
     lab.fill_except("etcd-2", 250 << 10);
-    lab.etcdops(&["add-member", "etcd-2", "--yes"]).assert_output(3, &["has only 250 MiB free", "replay a long WAL"]);
+    let refused = lab.etcdops(&["add-member", "etcd-2", "--yes"]);
+    let refusal = refused.assert_output(3, &["has only 250 MiB free", "replay a long WAL"]);
+    let (before_unit, _) = refusal.split_once(" MiB needed").unwrap();
+    let needed_mib: u32 = before_unit.rsplit(' ').next().unwrap().parse().unwrap();
 
     lab.unfill("etcd-2");
-    lab.fill_except("etcd-2", used + (8 << 10));
+    lab.fill_except("etcd-2", (needed_mib + 8) << 10);
     lab.etcdops(&["add-member", "etcd-2", "--yes"]).expect_success();
     println!("{used} KiB on the voter, and on the new member: {}", lab.exec("etcd-2", &format!("du -sk {DATA}")));
     assert_eq!(lab.keys_of_voters(&["etcd-1", "etcd-2"]).len(), 1);

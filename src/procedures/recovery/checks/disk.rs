@@ -32,7 +32,7 @@ pub struct DiskSpace {
     #[schemars(extend("x-bytes" = true))]
     pub log: f64,
     /// The hosts of the voters that send a new member its data. Without a Raft snapshot they send their whole WAL,
-    /// which raises `log`.
+    /// which raises `free` and `log`.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub senders: Vec<String>,
     /// The space needed in etcdops' directory on the host, for uploads and copies.
@@ -283,16 +283,19 @@ impl DiskSpace {
         hosts
     }
 
-    /// The space for the WAL. A member that replays the whole WAL of a voter gets as large as that voter.
-    fn find_log_size(&self, observations: &Observations) -> f64 {
+    /// The bytes by which a voter that sends its whole WAL exceeds `free` and `log`.
+    fn find_replay_size(&self, observations: &Observations) -> f64 {
         let services = observations.query_hosts(self.senders.iter().map(String::as_str), &op::InspectService);
         let storages = services.into_iter().filter_map(|(_, service)| Some(&service.ok()?.storage));
         let largest = storages.filter(|storage| storage.raft_snapshot.is_none()).filter_map(|one| one.data_size).max();
-        self.log.max(to_float(largest.unwrap_or_default()) - self.free)
+        (to_float(largest.unwrap_or_default()) - self.free - self.log).max(0.0)
     }
 
     fn measure(&self, context: &StepContext<'_>, observations: &Observations) -> Result<Measurement, Unmet> {
-        let with_replay = Self { log: self.find_log_size(observations), ..self.clone() };
+        // The replayed writes also fill the database, because compaction runs in the background and falls behind.
+        let replay = self.find_replay_size(observations);
+        let with_replay = Self { free: self.free + replay, log: self.log + replay, ..self.clone() };
+
         with_replay.measure_as_given(context, observations)
     }
 

@@ -51,7 +51,7 @@ fn the_fullest_disk_decides() {
 }
 
 #[test]
-fn a_member_that_replays_the_whole_wal_needs_as_much_space_as_its_sender() {
+fn a_member_that_replays_the_whole_wal_needs_space_for_the_writes_in_its_wal_and_in_its_database() {
     with_context(|context| {
         let disk =
             DiskSpace { of: vec!["etcd-1".to_owned()], log: 100.0, senders: vec!["etcd-2".to_owned()], ..needs(50.0) };
@@ -61,7 +61,7 @@ fn a_member_that_replays_the_whole_wal_needs_as_much_space_as_its_sender() {
             disk.evaluate_with(context, &[Observation::Host(HostResponse::Service(sender)), has(free, None)]).is_ok()
         };
 
-        assert_eq!([fits(None, 399), fits(None, 400)], [false, true]);
+        assert_eq!([fits(None, 649), fits(None, 650)], [false, true]);
         assert_eq!([fits(Some(100_001), 149), fits(Some(100_001), 150)], [false, true]);
     });
 }
