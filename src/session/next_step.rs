@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use futures_util::future::LocalBoxFuture;
 
+use super::refusal::list_findings;
 use super::{Context, Exit, Failure, signals};
 use crate::base::hint::{Command, Hint, NextStep};
 use crate::base::timeouts;
@@ -32,7 +33,17 @@ pub enum Trial {
 /// A command whose plan is refused.
 struct RefusedCommand {
     command: Command,
-    reason: String,
+    refusal: Failure,
+}
+
+impl RefusedCommand {
+    fn describe(&self) -> Hint {
+        let reason = strip_goal(&self.refusal.message);
+        let period = if reason.ends_with(':') { "" } else { "." };
+        let headline = Hint::text(format!("`{}` cannot run yet: {reason}{period}", self.command.name()));
+
+        headline.line(list_findings(&self.refusal).into_iter().map(Hint::text).collect::<Hint>())
+    }
 }
 
 /// The failure with a hint that starts with its next step.
@@ -61,16 +72,16 @@ pub(crate) async fn choose(context: &Context, hint: &Hint, timeout: Duration) ->
         let Some(command) = step.command_to_run_now() else { break };
         let Trial::Refused(refusal) = try_command(context, command, deadline).await else { break };
 
-        refused.push(RefusedCommand { command: command.clone(), reason: refusal.message.clone() });
+        refused.push(RefusedCommand { command: command.clone(), refusal: (*refusal).clone() });
         candidates = list_repairs(context, &refusal, &refused, &alternatives).line(alternatives);
     }
 
     let Some(first) = refused.first() else { return candidates };
-    let reason = format!("`{}` cannot run yet: {}.", first.command.name(), strip_goal(&first.reason));
+    let reason = first.describe();
     if candidates.is_empty() || candidates.starts_with_alternative() || refused.len() == MAX_TRIALS {
-        return Hint::text(reason).line(Hint::when("Fix that, then run", first.command.clone()));
+        return reason.line(Hint::when("Fix that, then run", first.command.clone()));
     }
-    Hint::text(reason).line(candidates)
+    reason.line(candidates)
 }
 
 /// The refusal of this command's plan, if the plan is refused within `timeout`.

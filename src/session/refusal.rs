@@ -9,6 +9,9 @@ use crate::engine::registry::list_acceptable_checks;
 use crate::engine::runbook::embedded::is_built_in;
 use crate::procedures::recovery::checks::dead;
 
+const REQUIRED: &str = "required: ";
+const UNCHANGED: &str = "nothing was changed";
+
 /// Refuses values of `--dead` and `--accept` that name no host or check.
 pub(crate) fn check_dead_and_accept_flags(options: &ActOptions, cluster: &ClusterConfig) -> Result<(), Failure> {
     check_hosts("--dead", &options.dead, cluster)?;
@@ -54,7 +57,7 @@ pub fn failure_from_refusals(runbook: &str, refusals: &[Refusal]) -> Failure {
         failure.causes.extend(first.detail.failed_queries.clone());
     }
     if exit == Exit::Refused {
-        failure = failure.cause("nothing was changed");
+        failure = failure.cause(UNCHANGED);
     }
 
     failure.unfit_hosts = refusals.iter().flat_map(|refusal| refusal.detail.unfit_hosts.clone()).collect();
@@ -69,6 +72,24 @@ pub fn failure_from_refusals(runbook: &str, refusals: &[Refusal]) -> Failure {
         hints.push(format!("to override at your own risk, add: {}", flags.join(" ")));
     }
     failure.maybe_hint((!hints.is_empty()).then(|| hints.join("\n")))
+}
+
+/// The lines without which the message of a refusal is incomplete: the list of several problems, and what follows a colon.
+pub(crate) fn list_findings(refusal: &Failure) -> Vec<&str> {
+    let mut findings = Vec::new();
+    let mut follows_colon = refusal.message.ends_with(':');
+
+    for cause in &refusal.causes {
+        if cause.starts_with("- ") {
+            follows_colon = cause.ends_with(':');
+            findings.push(cause.as_str());
+        } else if cause.trim_start().starts_with(REQUIRED) || cause == UNCHANGED {
+            follows_colon = false;
+        } else if follows_colon {
+            findings.push(cause.as_str());
+        }
+    }
+    findings
 }
 
 /// Reports a loss of quorum once: without the runbook's own quorum guard, and without the refusals that follow from it.
@@ -105,7 +126,7 @@ fn describe_refusal(refusal: &Refusal) -> Reason {
 
     let mut details: Vec<String> = lines.collect();
     if let Some(check) = check {
-        details.push(format!("required: {}", check.required));
+        details.push(format!("{REQUIRED}{}", check.required));
     }
     if refusal.detail.in_runbook && refusal.detail.is_custom {
         details.push(format!("in step `{}` of the runbook", refusal.location));
@@ -149,6 +170,20 @@ mod tests {
             Some("free a\nfree b\nto override at your own risk, add: --accept disk")
         );
         assert_eq!(failure_from_refusals("mine", &[one.clone(), one]).message, "cannot run mine: a is full");
+    }
+
+    #[test]
+    fn findings_are_the_problems_and_the_lines_that_they_announce() {
+        let full = refusal("a is full\n/var is the largest directory", None);
+        let by_hand = refusal("change on b:\nA=1\nB=2", None);
+        let findings = |refusals: &[&Refusal]| {
+            let refusals: Vec<Refusal> = refusals.iter().copied().cloned().collect();
+            list_findings(&failure_from_refusals("restart", &refusals)).join("\n")
+        };
+
+        assert_eq!(findings(&[&full]), "");
+        assert_eq!(findings(&[&by_hand]), "A=1\nB=2");
+        assert_eq!(findings(&[&by_hand, &full]), "- change on b:\n  A=1\n  B=2\n- a is full");
     }
 
     #[test]

@@ -13,7 +13,7 @@ use crate::procedures::recovery::method::Method;
 use crate::procedures::recovery::planner::{Choice, Choices, Findings, HostFault, RevisionDrop};
 use crate::session::act_options::ActOptions;
 use crate::session::backups::read_backup_list;
-use crate::session::refusal::check_dead_and_accept_flags;
+use crate::session::refusal::{check_dead_and_accept_flags, list_findings};
 use crate::session::{Context, Exit, Failure, next_step, other_stores};
 use crate::ui::prompt::Prompt;
 use crate::ui::recover_view::{self, Listing};
@@ -174,8 +174,7 @@ async fn withdraw_refused_methods(context: &Context, choices: &mut Choices) {
 /// The reason why the guards refuse an option, and the repair unless the advice has it already.
 fn describe_refusal(option: &str, refusal: &Failure, choices: &Choices) -> String {
     let mut lines = vec![format!("The checks refuse {option}: {}", next_step::strip_goal(&refusal.message))];
-    // Several problems are a list under the message.
-    lines.extend(refusal.causes.iter().filter(|cause| cause.starts_with("- ")).cloned());
+    lines.extend(list_findings(refusal).into_iter().map(str::to_owned));
 
     let advice = choices.better.as_deref().unwrap_or_default();
     let is_advised = |fault: &HostFault| advice.contains(&fault.cure);

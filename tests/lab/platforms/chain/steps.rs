@@ -141,7 +141,12 @@ fn replace_member(context: &mut StepContext) -> Checked<Outcome> {
                 context.on(&member, &context.layout.start)?;
             }
         }
-        mentions(&context.exits(10, &["health"])?, "etcdops replace-member")
+        let report = context.exits(10, &["health"])?;
+        if context.layout.has_unit {
+            return mentions(&report, "etcdops replace-member");
+        }
+        mentions(&report, "`replace-member` cannot run yet")?;
+        mentions(&report, "ETCD_INITIAL_CLUSTER_STATE=existing")
     })?;
     if context.layout.has_unit {
         context.exits(0, &command)?;
