@@ -29,7 +29,8 @@ while read -r l a b c d && [ "$l" = "$k" ]; do
     look)
       exec 3<&0
       s=$s timeout -k 2 "$4" sh -c "$e" etcdops </dev/null 3<&- & p=$!
-      ( while read -r l; do :; done; kill -TERM $p ) <&3 >/dev/null 2>&1 & w=$!
+      # The `timeout` of uutils does not pass the signal on to its process group.
+      ( while read -r l; do :; done; kill -TERM $p -$p ) <&3 >/dev/null 2>&1 & w=$!
       wait $p; r=$?
       { kill $w; wait $w; } 2>/dev/null ;;
     rest) s=$s sh -c "$e" etcdops; r=$? ;;
