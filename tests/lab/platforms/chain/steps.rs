@@ -161,7 +161,8 @@ fn replace_member(context: &mut StepContext) -> Checked<Outcome> {
 fn replace_only_member(context: &StepContext, member: &Member) -> Checked<Outcome> {
     context.exits(0, &["backup", "--yes"])?;
     lose_data(context, member)?;
-    mentions(&context.refuses(&["replace-member", &member.name, "--yes"])?, "etcdops recover")?;
+    mentions(&context.refuses(&["replace-member", &member.name, "--yes"])?, "etcdops health")?;
+    mentions(&context.etcdops(&["health"]).stdout, "etcdops recover")?;
     context.exits(0, &["recover", "--from-backup", "--yes"])?;
     Ok(Outcome::Advised)
 }
@@ -187,9 +188,7 @@ fn recover_from_survivor(context: &mut StepContext) -> Checked<Outcome> {
     let command = ["recover", "--force-new-cluster", "--yes"];
     if lost.is_empty() {
         context.on(survivor, &context.layout.stop)?;
-        mentions(&context.refuses(&command)?, "etcdops recover --start")?;
-        context.exits(0, &["recover", "--start", "--yes"])?;
-        return Ok(Outcome::Advised);
+        return follow_advice_to_recover_fully(context, &command);
     }
     lost.iter().try_for_each(|member| lose_data(context, member))?;
     eventually(|| {
@@ -200,8 +199,12 @@ fn recover_from_survivor(context: &mut StepContext) -> Checked<Outcome> {
         context.exits(0, &command)?;
         return Ok(Outcome::Worked);
     }
-    mentions(&context.refuses(&command)?, "--from-copy")?;
-    context.exits(0, &["recover", "--from-copy", "--yes"])?;
+    follow_advice_to_recover_fully(context, &command)
+}
+
+fn follow_advice_to_recover_fully(context: &StepContext, refused_command: &[&str]) -> Checked<Outcome> {
+    mentions(&context.refuses(refused_command)?, "etcdops recover --full")?;
+    context.exits(0, &["recover", "--full", "--yes"])?;
     Ok(Outcome::Advised)
 }
 
