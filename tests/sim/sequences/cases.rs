@@ -122,6 +122,16 @@ fn rolled_back_disks_are_recommended_before_an_older_backup() {
 }
 
 #[test]
+fn the_operator_decides_if_the_newest_backup_is_salvaged() {
+    play(Setup::THREE, &[()], |cluster, ()| {
+        cluster.given(&[Write(5), On(vec![1, 2, 3], Stop)]);
+        cluster.expect(0, "recover --salvage etcd-2", 0, "Restored sim");
+        cluster.given(&[On(vec![1, 2, 3], Wipe), FollowAdvice(0)]);
+        assert!(cluster.transcript.ends_with("The operator must decide.\n"), "{}", cluster.transcript);
+    });
+}
+
+#[test]
 fn a_host_on_which_a_recovery_has_failed_is_the_source_of_the_next_one() {
     play(Setup::THREE, &[0, 1], |cluster, account| {
         cluster.given(&[Write(5), On(vec![2, 3], Wipe), On(vec![1], Break)]);

@@ -6,9 +6,9 @@ use super::judge::Rule;
 use super::{Change, Event, Invocation, Runner, Testbed, Violation, host};
 use crate::support::repair::{Repair, read_repairs};
 
-/// The refusals after which only an operator can continue, by choosing a history, correcting the inventory, or closing
-/// a run that is not a recovery.
-const DECISIONS: [&str; 9] = [
+/// The refusals after which only an operator can continue, by choosing a history or a backup, correcting the inventory,
+/// or closing a run that is not a recovery.
+const DECISIONS: [&str; 10] = [
     "The last run found unexpected data",
     "directories that were moved aside",
     "the majority may be wrong",
@@ -17,6 +17,7 @@ const DECISIONS: [&str; 9] = [
     "the earlier state that was restored",
     "cannot confirm that the cluster",
     "which data is correct",
+    "is skipped (salvaged or converted)",
     "locked by the unfinished run",
 ];
 
