@@ -104,7 +104,7 @@ fn assert_reboot_refused(lab: &Lab, code: &str, cause: &str) {
     assert_eq!(lab.problem_codes(), [code]);
     let checked = lab.etcdops(&["config", "check", "-o", "json", "--timeout", "30s"]).expect_success();
     assert!(checked.contains(cause), "{checked}");
-    let refused = lab.etcdops(&["reboot", "etcd-1", "--yes", "--timeout", "30s"]);
+    let refused = lab.etcdops(&["reboot", "etcd-1", "--yes", "-v", "--timeout", "30s"]);
     assert!(refused.code == Some(3) && refused.stderr.contains("next_boot"), "{refused:#?}");
     assert_eq!(state(), before);
 }
