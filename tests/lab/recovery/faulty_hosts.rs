@@ -199,8 +199,9 @@ fn members_are_compared_if_only_some_have_cached_the_hash_of_a_compaction() {
 fn recovery_fails_if_the_database_stays_over_quota() {
     let (lab, _) = with_keys(&["--set", "ETCD_QUOTA_BACKEND_BYTES=4194304"]);
     exceed_quota(&lab, "large-$n");
+    // The alarm can be raised with less than half of the quota in use.
     for host in THREE {
-        lab.exec(host, "sed -i s/4194304/2000000/ /etc/default/etcd");
+        lab.exec(host, "sed -i s/4194304/1000000/ /etc/default/etcd");
     }
     catalog::cause(&lab, &[Stopped; 3]);
     let output = flat(&ends(&lab, &FULL, 1));
