@@ -251,9 +251,10 @@ switches_user() { find_own_uid; [ -n "$runs_as" ] && [ "${me:-0}" = 0 ]; }
 # The kernel takes a while to list its listeners, so this runs in parallel.
 op_inspect() {
   # Listening sockets, then the addresses of the host, unless etcd may listen on others, too.
-  awk 'FILENAME ~ /fib_trie/ { if ($2 == "host" && $3 == "LOCAL") print "address", a; if ($1 == "|--") a = $2; next }
+  awk -v test_sockets="$(list_test_sockets)" 'FILENAME ~ /fib_trie/ { if ($2 == "host" && $3 == "LOCAL") print "address", a; if ($1 == "|--") a = $2; next }
     FILENAME ~ /nonlocal/ { if ($1 == 1) print "any"; next }
     FILENAME ~ /if_inet6/ { print "address", $1; next }
+    index(test_sockets, "[" $10 "]") { next }
     $4 == "0A" && !s[$2]++ { print $2; print "socket", $2 "=" $10 }' /proc/net/tcp /proc/net/fib_trie /proc/sys/net/ipv4/ip_nonlocal_bind /proc/net/tcp6 /proc/net/if_inet6 2>/dev/null |
     { exec 6<&0 </dev/null; inspect; }
 }

@@ -92,7 +92,6 @@ impl HostCall<'_> {
                 .with("versions_then", known.versions);
             let inspect = if is_first_round { options.extend(host, inspect, self.remaining_time()) } else { inspect };
 
-            let started = Instant::now();
             let sent = clock::now();
             let frame = self.run_query(&inspect).await?;
             let received = clock::now();
@@ -101,9 +100,6 @@ impl HostCall<'_> {
             *lock(&self.state.binary_versions) = BinaryVersions::parse(&frame);
             let mut service = inspection::parse_service(host, &frame);
             service.clock = inspection::measure_clock(sent, &frame, received);
-            if let Some(listener) = *lock(&self.state.abandoned_listener) {
-                listener.hide_from(&mut service, started);
-            }
             if is_first_round {
                 peer_links = options.parse_links(&frame, &service);
                 leftovers = options.leftovers.then(|| op::Leftovers::parse_from_inspection(&frame).map(Arc::new));

@@ -19,7 +19,6 @@ mod shell;
 mod shells;
 mod ssh;
 mod sudo;
-mod test_listener;
 mod transfer;
 mod wire;
 
@@ -74,7 +73,6 @@ struct HostState {
     compresses_scripts: AtomicBool,
     transfer: transfer::TransferProfile,
     last_inspection: Mutex<Option<inspection::LastInspection>>,
-    abandoned_listener: PlainMutex<Option<test_listener::AbandonedListener>>,
     change_count: AtomicU64,
     has_read_certificates: AtomicBool,
     /// The versions of etcd's binaries, and the files that they were read from.
@@ -147,7 +145,6 @@ impl Hosts {
             HostOp::InspectForUpgrade(_) => request.inspect_for_upgrade().await.map(Into::into),
             HostOp::InspectWithLinks(op) => request.inspect_with_links(op).await.map(Into::into),
             HostOp::ReadConfig(_) => request.read_config().await.map(|config| HostResponse::Config(Box::new(config))),
-            HostOp::PeerListen(listen) => Box::pin(request.listen_on_peer_port(listen)).await,
             HostOp::Clock(_) => request.measure_clock().await,
             HostOp::Certificates(_) => request.read_certificates().await,
             HostOp::ReadPart(op::ReadPart { path, offset, length }) => {
@@ -326,7 +323,6 @@ impl Hosts {
             shells,
             queue: batch::Queue::default(),
             last_inspection: Mutex::default(),
-            abandoned_listener: PlainMutex::default(),
             change_count: AtomicU64::default(),
             has_read_certificates: AtomicBool::default(),
             binary_versions: PlainMutex::default(),

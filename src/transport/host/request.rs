@@ -59,7 +59,7 @@ impl HostCall<'_> {
         response
     }
 
-    pub(super) async fn execute(
+    async fn execute(
         &self,
         op: &HostOp,
         tag: Option<&Tag>,

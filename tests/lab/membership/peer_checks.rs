@@ -112,3 +112,38 @@ fn by_auto_tls(lab: &Lab) {
     assert_eq!(done.code, Some(0), "{done:#?}");
     assert!(message.contains("TCP only from etcd-1"), "{message}");
 }
+
+/// An openssl whose server does not get the signal that ends a plan.
+const DETACHED_SERVER: &str = r#"#!/bin/sh
+[ "$1" = s_server ] || exec /usr/bin/openssl "$@"
+setsid /usr/bin/openssl "$@" >/dev/null 2>&1 &
+wait"#;
+
+#[test]
+fn the_test_listener_of_an_earlier_plan_does_not_refuse_a_join_but_another_listener_does() {
+    let lab = Lab::up(&["--members", "3", "--settled"]);
+    let replace = |mode: &str| lab.etcdops(&["replace-member", "etcd-3", "--no-backup", mode]);
+    let is_listening = || !lab.exec("etcd-3", "ss -Htln sport = 2380").is_empty();
+    let end_listener = || {
+        lab.exec("etcd-3", "pkill -x openssl");
+        wait_until("the peer port is free", || !is_listening());
+    };
+
+    lab.exec("etcd-3", "systemctl stop etcd");
+    wait_until("the other members serve", || lab.try_etcdctl(&["put", "key", "value"]).code == Some(0));
+
+    lab.shadow_tool("etcd-3", "openssl", DETACHED_SERVER);
+    replace("--plan").expect_success();
+    assert!(is_listening(), "the listener has outlived its plan");
+    replace("--plan").expect_success();
+    end_listener();
+
+    lab.exec("etcd-3", "systemd-run /usr/bin/openssl s_server -accept 2380 -rev -nocert");
+    wait_until("the other server listens", is_listening);
+    replace("--plan").assert_output(3, &["something listens on port 2380"]);
+    end_listener();
+
+    lab.exec("etcd-3", "rm /usr/local/sbin/openssl");
+    replace("--yes").expect_success();
+    assert_eq!(lab.exec("etcd-3", "etcdctl --endpoints=http://etcd-3:2379 get key --print-value-only"), "value\n");
+}

@@ -46,7 +46,7 @@ fragments! {
     Data: "data.sh" => [Files, Inspection],
     Files: "folder.sh" "file.sh" => [],
     Inspection: "../inspect_service.sh" "../inspect_start.sh" "../inspect_directories.sh" "../inspect_traces.sh"
-        => [Service, LogPatterns],
+        => [Service, LogPatterns, TestListener],
     Kubelet: "../../../host/service/kubelet.sh" => [],
     LogPatterns: "../log_search.sh" => [],
     OldDataDirs: "copies.sh" => [Files, Inspection, Owner],
@@ -57,6 +57,7 @@ fragments! {
     Record: "record.sh" => [],
     Runnable: "runnable.sh" => [],
     TemporaryEtcd: "../temporary_etcd.sh" => [],
+    TestListener: "test_listener.sh" => [],
 
     // Each of these implements an operation.
     AppendJournal: "../append_journal.sh" => [Record],
@@ -88,7 +89,7 @@ fragments! {
     MoveAside: "../move_aside.sh" => [Files, Rename],
     MoveOldDataDir: "../move_copy.sh" => [OldDataDirs, Data],
     OldData: "../old_data.sh" => [Data],
-    PeerListen: "../peer_listen.sh" => [Peer],
+    PeerListen: "../peer_listen.sh" => [Peer, TestListener],
     PeerReach: "../peer_reach.sh" => [Peer, PeerProbe],
     ProbePort: "../probe_port.sh" => [PeerProbe],
     PutFile: "../put_file.sh" => [Files],
