@@ -107,10 +107,18 @@ pub struct Failure {
     pub is_paused: bool,
     /// A run has ended with this failure, after it began its changes.
     pub has_run_record: bool,
+    /// Empty unless the failure is the refusal of a plan.
+    pub findings: Box<PlanFindings>,
+}
+
+/// What the checks of a refused plan have found.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct PlanFindings {
+    /// The causes without which the message is incomplete: the list of several problems, and the lines to change by hand.
+    pub essential_causes: Vec<String>,
     /// A host that `--dead` names has responded.
     pub is_dead_host_alive: bool,
-    /// The hosts that the checks of a plan have found unfit for etcd.
-    pub unfit_hosts: Box<[HostFault]>,
+    pub unfit_hosts: Vec<HostFault>,
 }
 
 impl Failure {
@@ -125,8 +133,7 @@ impl Failure {
             needs_new_plan: false,
             is_paused: false,
             has_run_record: false,
-            is_dead_host_alive: false,
-            unfit_hosts: Box::default(),
+            findings: Box::default(),
         }
     }
 

@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use futures_util::future::LocalBoxFuture;
 
-use super::refusal::list_findings;
 use super::{Context, Exit, Failure, signals};
 use crate::base::hint::{Command, Hint, NextStep};
 use crate::base::timeouts;
@@ -42,7 +41,7 @@ impl RefusedCommand {
         let period = if reason.ends_with(':') { "" } else { "." };
         let headline = Hint::text(format!("`{}` cannot run yet: {reason}{period}", self.command.name()));
 
-        headline.line(list_findings(&self.refusal).into_iter().map(Hint::text).collect::<Hint>())
+        headline.line(self.refusal.findings.essential_causes.iter().map(Hint::text).collect::<Hint>())
     }
 }
 

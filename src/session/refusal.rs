@@ -9,9 +9,6 @@ use crate::engine::registry::list_acceptable_checks;
 use crate::engine::runbook::embedded::is_built_in;
 use crate::procedures::recovery::checks::dead;
 
-const REQUIRED: &str = "required: ";
-const UNCHANGED: &str = "nothing was changed";
-
 /// Refuses values of `--dead` and `--accept` that name no host or check.
 pub(crate) fn check_dead_and_accept_flags(options: &ActOptions, cluster: &ClusterConfig) -> Result<(), Failure> {
     check_hosts("--dead", &options.dead, cluster)?;
@@ -40,29 +37,17 @@ pub fn failure_from_refusals(runbook: &str, refusals: &[Refusal]) -> Failure {
     let refusals = select_root_causes(refusals);
     let reasons = deduplicate(refusals.iter().map(|refusal| describe_refusal(refusal)));
 
-    let mut failure = match reasons.as_slice() {
-        [Reason { headline, details }] => {
-            Failure { causes: details.clone(), ..Failure::new(exit, format!("cannot {goal}: {headline}")) }
-        }
-        several => {
-            let mut failure = Failure::new(exit, format!("cannot {goal}: {} problems found", several.len()));
-            for Reason { headline, details } in several {
-                failure.causes.push(format!("- {headline}"));
-                failure.causes.extend(details.iter().map(|line| format!("  {line}")));
-            }
-            failure
-        }
-    };
+    let mut failure = describe_reasons(exit, &goal, &reasons);
     if let Some(first) = refusals.first() {
         failure.causes.extend(first.detail.failed_queries.clone());
     }
     if exit == Exit::Refused {
-        failure = failure.cause(UNCHANGED);
+        failure = failure.cause("nothing was changed");
     }
 
-    failure.unfit_hosts = refusals.iter().flat_map(|refusal| refusal.detail.unfit_hosts.clone()).collect();
+    failure.findings.unfit_hosts = refusals.iter().flat_map(|refusal| refusal.detail.unfit_hosts.clone()).collect();
     let mut failed_checks = refusals.iter().filter_map(|refusal| refusal.detail.check.as_ref());
-    failure.is_dead_host_alive = failed_checks.any(|check| check.name == dead::KIND.name);
+    failure.findings.is_dead_host_alive = failed_checks.any(|check| check.name == dead::KIND.name);
 
     let hints = refusals.iter().filter_map(|refusal| refusal.hint.as_deref());
     let mut hints = deduplicate(hints.flat_map(str::lines).map(str::to_owned));
@@ -74,22 +59,26 @@ pub fn failure_from_refusals(runbook: &str, refusals: &[Refusal]) -> Failure {
     failure.maybe_hint((!hints.is_empty()).then(|| hints.join("\n")))
 }
 
-/// The lines without which the message of a refusal is incomplete: the list of several problems, and what follows a colon.
-pub(crate) fn list_findings(refusal: &Failure) -> Vec<&str> {
-    let mut findings = Vec::new();
-    let mut follows_colon = refusal.message.ends_with(':');
-
-    for cause in &refusal.causes {
-        if cause.starts_with("- ") {
-            follows_colon = cause.ends_with(':');
-            findings.push(cause.as_str());
-        } else if cause.trim_start().starts_with(REQUIRED) || cause == UNCHANGED {
-            follows_colon = false;
-        } else if follows_colon {
-            findings.push(cause.as_str());
-        }
+/// A single reason is the message. Several reasons are listed below it.
+fn describe_reasons(exit: Exit, goal: &str, reasons: &[Reason]) -> Failure {
+    if let [reason] = reasons {
+        let mut failure = Failure::new(exit, format!("cannot {goal}: {}", reason.headline));
+        failure.causes = [reason.items.as_slice(), &reason.details].concat();
+        failure.findings.essential_causes.clone_from(&reason.items);
+        return failure;
     }
-    findings
+
+    let mut failure = Failure::new(exit, format!("cannot {goal}: {} problems found", reasons.len()));
+    let indent = |line: &String| format!("  {line}");
+    for reason in reasons {
+        let mut essential = vec![format!("- {}", reason.headline)];
+        essential.extend(reason.items.iter().map(indent));
+
+        failure.causes.extend_from_slice(&essential);
+        failure.causes.extend(reason.details.iter().map(indent));
+        failure.findings.essential_causes.extend(essential);
+    }
+    failure
 }
 
 /// Reports a loss of quorum once: without the runbook's own quorum guard, and without the refusals that follow from it.
@@ -115,6 +104,8 @@ fn describe_goal(runbook: &str, title: &str) -> String {
 #[derive(PartialEq)]
 struct Reason {
     headline: String,
+    /// The lines that the headline announces with a colon.
+    items: Vec<String>,
     details: Vec<String>,
 }
 
@@ -123,15 +114,16 @@ fn describe_refusal(refusal: &Refusal) -> Reason {
     let text = check.map_or(&refusal.reason, |check| &check.found);
     let mut lines = text.lines().map(str::to_owned);
     let headline = lines.next().unwrap_or_default();
+    let items = if headline.ends_with(':') { lines.by_ref().collect() } else { Vec::new() };
 
     let mut details: Vec<String> = lines.collect();
     if let Some(check) = check {
-        details.push(format!("{REQUIRED}{}", check.required));
+        details.push(format!("required: {}", check.required));
     }
     if refusal.detail.in_runbook && refusal.detail.is_custom {
         details.push(format!("in step `{}` of the runbook", refusal.location));
     }
-    Reason { headline, details }
+    Reason { headline, items, details }
 }
 
 fn deduplicate<T: PartialEq>(items: impl Iterator<Item = T>) -> Vec<T> {
@@ -173,12 +165,12 @@ mod tests {
     }
 
     #[test]
-    fn findings_are_the_problems_and_the_lines_that_they_announce() {
+    fn essential_causes_are_the_problems_and_the_lines_that_they_announce() {
         let full = refusal("a is full\n/var is the largest directory", None);
         let by_hand = refusal("change on b:\nA=1\nB=2", None);
         let findings = |refusals: &[&Refusal]| {
             let refusals: Vec<Refusal> = refusals.iter().copied().cloned().collect();
-            list_findings(&failure_from_refusals("restart", &refusals)).join("\n")
+            failure_from_refusals("restart", &refusals).findings.essential_causes.join("\n")
         };
 
         assert_eq!(findings(&[&full]), "");

@@ -72,7 +72,7 @@ pub(super) async fn run(restorer: &Restorer<'_>, args: &RecoverArgs, earlier: Op
             ended => return ended.map_err(halfway),
         };
 
-        let has_refused_new_host = survey.found.add_refused_hosts(&refusal.unfit_hosts);
+        let has_refused_new_host = survey.found.add_refused_hosts(&refusal.findings.unfit_hosts);
         if !has_refused_new_host {
             return Err(halfway(refusal));
         }
@@ -158,7 +158,7 @@ async fn check_with_guards(restorer: &Restorer<'_>, survey: &mut Survey) -> Resu
             return Ok(());
         };
 
-        let has_refused_new_host = survey.found.add_refused_hosts(&refusal.unfit_hosts);
+        let has_refused_new_host = survey.found.add_refused_hosts(&refusal.findings.unfit_hosts);
         if !has_refused_new_host {
             return Err(refusal);
         }

@@ -13,7 +13,7 @@ use crate::procedures::recovery::method::Method;
 use crate::procedures::recovery::planner::{Choice, Choices, Findings, HostFault, RevisionDrop};
 use crate::session::act_options::ActOptions;
 use crate::session::backups::read_backup_list;
-use crate::session::refusal::{check_dead_and_accept_flags, list_findings};
+use crate::session::refusal::check_dead_and_accept_flags;
 use crate::session::{Context, Exit, Failure, next_step, other_stores};
 use crate::ui::prompt::Prompt;
 use crate::ui::recover_view::{self, Listing};
@@ -174,11 +174,12 @@ async fn withdraw_refused_methods(context: &Context, choices: &mut Choices) {
 /// The reason why the guards refuse an option, and the repair unless the advice has it already.
 fn describe_refusal(option: &str, refusal: &Failure, choices: &Choices) -> String {
     let mut lines = vec![format!("The checks refuse {option}: {}", next_step::strip_goal(&refusal.message))];
-    lines.extend(list_findings(refusal).into_iter().map(str::to_owned));
+    lines.extend_from_slice(&refusal.findings.essential_causes);
 
     let advice = choices.better.as_deref().unwrap_or_default();
     let is_advised = |fault: &HostFault| advice.contains(&fault.cure);
-    if refusal.unfit_hosts.is_empty() || !refusal.unfit_hosts.iter().all(is_advised) {
+    let unfit_hosts = &refusal.findings.unfit_hosts;
+    if unfit_hosts.is_empty() || !unfit_hosts.iter().all(is_advised) {
         let step = refusal.hint.clone().unwrap_or_default().split_next_step().step;
         let is_menu_option = |line: &Hint| line.steps().any(|command| command.name() == "recover");
         lines.extend(step.lines().filter(|line| !is_menu_option(line)).map(|line| line.to_string()));

@@ -24,7 +24,7 @@ pub(super) async fn advise(restorer: &Restorer<'_>, method: &Method, failure: Fa
 
     let Ok(survey) = survey_again(restorer).await else { return failure };
     // The survey cannot tell which host has responded, so its advice would repeat the refused flags.
-    if failure.is_dead_host_alive && survey.goal.dead == restorer.options.dead {
+    if failure.findings.is_dead_host_alive && survey.goal.dead == restorer.options.dead {
         return failure;
     }
 
