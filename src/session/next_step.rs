@@ -72,7 +72,8 @@ pub(crate) async fn choose(context: &Context, hint: &Hint, timeout: Duration) ->
         let Trial::Refused(refusal) = try_command(context, command, deadline).await else { break };
 
         refused.push(RefusedCommand { command: command.clone(), refusal: (*refusal).clone() });
-        candidates = list_repairs(context, &refusal, &refused, &alternatives).line(alternatives);
+        let repairs = list_repairs(context, &refusal, &refused, &alternatives);
+        candidates = repairs.spell_out_repetition(command).line(alternatives);
     }
 
     let Some(first) = refused.first() else { return candidates };

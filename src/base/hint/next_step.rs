@@ -16,6 +16,7 @@ use super::{Command, Hint, Line, Part};
 const ALTERNATIVE: [&str; 4] = ["or ", "or,", "or:", "to override "];
 const CONDITION: [&str; 4] = ["if ", "otherwise", "to ", "for "];
 const SEQUEL: [&str; 2] = ["then", "once "];
+const REPETITION: [&str; 3] = [" the command again", " this command again", " the same command again"];
 
 /// A hint in two parts.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -62,6 +63,12 @@ impl Hint {
         let repair = repair.trim_end_matches([',', ';', ' ']);
         Some(if repair.is_empty() { Self::default() } else { Self::parse(repair) })
     }
+
+    /// Spells out "the command again", for the advice of `command` that another command shows.
+    #[must_use]
+    pub fn spell_out_repetition(&self, command: &Command) -> Self {
+        Self { lines: self.lines.iter().map(|line| line.spell_out_repetition(command)).collect() }
+    }
 }
 
 fn count_lines_of_step(lines: &[Line]) -> usize {
@@ -95,6 +102,23 @@ impl Line {
     fn is_sequel(&self) -> bool {
         let text = self.prose_text();
         self.starts_with_any(&SEQUEL) || [", then", "; then", ". Then"].iter().any(|word| text.contains(word))
+    }
+
+    fn spell_out_repetition(&self, command: &Command) -> Self {
+        let Some((Part::Text(text), earlier)) = self.prose.split_last() else { return self.clone() };
+        let Some((before, after)) = REPETITION.iter().find_map(|words| text.split_once(words)) else {
+            return self.clone();
+        };
+
+        // A step that is not a sequel would be run before the repair.
+        let is_step = self.step.is_none() && self.is_sequel() && matches!(after, "" | ".");
+        if is_step {
+            return Self { prose: [earlier, &[Part::Text(before.to_owned())]].concat(), step: Some(command.clone()) };
+        }
+
+        let mention =
+            [Part::Text(format!("{before} `")), Part::Mention(command.clone()), Part::Text(format!("`{after}"))];
+        Self { prose: [earlier, &mention].concat(), step: self.step.clone() }
     }
 
     fn competes_with(&self, earlier: &Self) -> bool {
@@ -147,6 +171,23 @@ mod tests {
         assert_eq!(runs_now("recommended now: etcdops recover --full"), Some("recover"));
         for text in ["Free space, then run: etcdops start a", "once it is up: etcdops start a", "x\netcdops start a"] {
             assert_eq!(runs_now(text), None, "{text}");
+        }
+    }
+
+    #[test]
+    fn a_repetition_names_the_command_and_still_waits_for_the_repair() {
+        let command = super::super::etcdops("defrag");
+        for (text, expected) in [
+            ("free space\nthen run the command again", "free space\nthen run: etcdops defrag"),
+            ("Then run the command again.", "Then run: etcdops defrag"),
+            ("set A, then run the same command again", "set A, then run: etcdops defrag"),
+            ("wait 5s and run this command again", "wait 5s and run `etcdops defrag`"),
+            ("put these, then run the command again:\n/a", "put these, then run `etcdops defrag`:\n/a"),
+            ("free space", "free space"),
+        ] {
+            let hint = Hint::parse(text).spell_out_repetition(&command);
+            assert_eq!(hint.to_string(), expected);
+            assert_eq!(hint.command_to_run_now(), None, "{text}");
         }
     }
 
