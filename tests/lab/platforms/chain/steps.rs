@@ -146,7 +146,8 @@ fn replace_member(context: &mut StepContext) -> Checked<Outcome> {
             return mentions(&report, "etcdops replace-member");
         }
         mentions(&report, "`replace-member` cannot run yet")?;
-        mentions(&report, "ETCD_INITIAL_CLUSTER_STATE=existing")
+        mentions(&report, "ETCD_INITIAL_CLUSTER_STATE=existing")?;
+        mentions(&report, &format!("etcdops replace-member {}", member.name))
     })?;
     if context.layout.has_unit {
         context.exits(0, &command)?;
@@ -162,9 +163,8 @@ fn replace_only_member(context: &StepContext, member: &Member) -> Checked<Outcom
     context.exits(0, &["backup", "--yes"])?;
     lose_data(context, member)?;
     mentions(&context.refuses(&["replace-member", &member.name, "--yes"])?, "etcdops health")?;
-    mentions(&context.etcdops(&["health"]).stdout, "etcdops recover")?;
-    context.exits(0, &["recover", "--from-backup", "--yes"])?;
-    Ok(Outcome::Advised)
+    mentions(&context.etcdops(&["health"]).stdout, "Run: etcdops recover\n")?;
+    follow_advice_to_recover_fully(context, &["recover", "--yes"])
 }
 
 fn backup_and_restore(context: &mut StepContext) -> Checked<Outcome> {
@@ -190,16 +190,26 @@ fn recover_from_survivor(context: &mut StepContext) -> Checked<Outcome> {
         context.on(survivor, &context.layout.stop)?;
         return follow_advice_to_recover_fully(context, &command);
     }
-    lost.iter().try_for_each(|member| lose_data(context, member))?;
-    eventually(|| {
-        let status = context.etcdctl(survivor, &["endpoint", "status"])?;
-        require(status[0]["Status"]["leader"].is_null(), || format!("the survivor still has a leader: {status}"))
-    })?;
+    lose_quorum(context, survivor, &lost)?;
     if context.layout.has_unit {
         context.exits(0, &command)?;
         return Ok(Outcome::Worked);
     }
-    follow_advice_to_recover_fully(context, &command)
+    follow_advice_to_recover_fully(context, &command)?;
+    context.verify()?;
+
+    // The manual names this method for containers.
+    lose_quorum(context, survivor, &lost)?;
+    context.exits(0, &["recover", "--from-copy", "--yes"])?;
+    Ok(Outcome::Advised)
+}
+
+fn lose_quorum(context: &StepContext, survivor: &Member, lost: &[&Member]) -> Checked {
+    lost.iter().try_for_each(|member| lose_data(context, member))?;
+    eventually(|| {
+        let status = context.etcdctl(survivor, &["endpoint", "status"])?;
+        require(status[0]["Status"]["leader"].is_null(), || format!("the survivor still has a leader: {status}"))
+    })
 }
 
 fn follow_advice_to_recover_fully(context: &StepContext, refused_command: &[&str]) -> Checked<Outcome> {
