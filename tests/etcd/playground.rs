@@ -209,7 +209,7 @@ fn missing_or_invalid_etcd_binary_is_reported_and_leaves_no_files() {
         .code(2)
         .stderr_contains(&["/nowhere/etcd", "--etcd"]);
     play.cli.set("PATH", "/nowhere");
-    let _ = play.run(&["playground", "up"]).code(3).stderr_contains(&[
+    let _ = play.run(&["playground", "up", "-v"]).code(3).stderr_contains(&[
         "etcd not found on PATH",
         "apt-get install etcd-server",
         "--etcd",

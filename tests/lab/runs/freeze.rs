@@ -83,7 +83,7 @@ fn agent_is_awaited_frozen_and_thawed_only_after_success() {
     assert_eq!(is_off(), "off\nours\n", "never thawed by itself");
     let runs = lab.etcdops(&["--config", &config, "runs", "list"]).expect_success();
     let health = lab.etcdops(&["--config", &config, "health"]);
-    assert!(health.stdout.contains("Configuration management is frozen on etcd-3."), "{health:#?}");
+    health.assert_output(0, &["configuration management is frozen on etcd-3 until the run is resumed"]);
     assert!(runs.contains(&run_id), "{runs}");
     let gone = lab.etcdops(&["--config", &config, "runs", "abandon", &run_id, "--yes"]);
     assert_eq!(gone.code, Some(0), "{gone:#?}");
