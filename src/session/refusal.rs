@@ -35,7 +35,8 @@ pub fn failure_from_refusals(runbook: &str, refusals: &[Refusal]) -> Failure {
     let exit = if refusals.iter().all(|refusal| refusal.is_usage_error) { Exit::Usage } else { Exit::Refused };
     let goal = describe_goal(runbook, refusals.first().map_or("", |refusal| &refusal.detail.title));
     let refusals = select_root_causes(refusals);
-    let reasons = deduplicate(refusals.iter().map(|refusal| describe_refusal(refusal)));
+    let shown = hide_checks_after_skipped_runbook(&refusals);
+    let reasons = deduplicate(shown.iter().map(|refusal| describe_refusal(refusal)));
 
     let mut failure = describe_reasons(exit, &goal, &reasons);
     if let Some(first) = refusals.first() {
@@ -49,10 +50,9 @@ pub fn failure_from_refusals(runbook: &str, refusals: &[Refusal]) -> Failure {
     let mut failed_checks = refusals.iter().filter_map(|refusal| refusal.detail.check.as_ref());
     failure.findings.is_dead_host_alive = failed_checks.any(|check| check.name == dead::KIND.name);
 
-    let hints = refusals.iter().filter_map(|refusal| refusal.hint.as_deref());
+    let hints = shown.iter().filter_map(|refusal| refusal.hint.as_deref());
     let mut hints = deduplicate(hints.flat_map(str::lines).map(str::to_owned));
-    let flags =
-        deduplicate(refusals.iter().filter_map(|refusal| Some(format!("--accept {}", refusal.accept.as_ref()?))));
+    let flags = deduplicate(shown.iter().filter_map(|refusal| Some(format!("--accept {}", refusal.accept.as_ref()?))));
     if !flags.is_empty() {
         hints.push(format!("to override at your own risk, add: {}", flags.join(" ")));
     }
@@ -89,6 +89,20 @@ fn select_root_causes(refusals: &[Refusal]) -> Vec<&Refusal> {
     let is_quorum_guard =
         |refusal: &Refusal| refusal.detail.check.is_some() && refusal.accept.as_deref() == Some("quorum");
     refusals[..=outage].iter().filter(|refusal| !is_quorum_guard(refusal)).collect()
+}
+
+/// For example, a member whose removal was skipped still has the name that its replacement needs.
+fn hide_checks_after_skipped_runbook<'a>(refusals: &[&'a Refusal]) -> Vec<&'a Refusal> {
+    let mut shown = Vec::new();
+    let mut follows_skip = false;
+
+    for &refusal in refusals {
+        follows_skip |= refusal.detail.skips_runbook;
+        if !follows_skip || refusal.detail.check.is_none() {
+            shown.push(refusal);
+        }
+    }
+    shown
 }
 
 /// The phrase that follows "cannot". Only built-in runbooks are known to have titles that start with a verb.

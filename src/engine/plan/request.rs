@@ -79,6 +79,8 @@ pub struct RefusalDetail {
     pub check: Option<FailedCheck>,
     /// The step would cost the quorum. The planner skips it, so later refusals may only be its consequences.
     pub loses_quorum: bool,
+    /// An included runbook was refused as a whole. The model lacks its steps, so later checks may fail only for that reason.
+    pub skips_runbook: bool,
     /// The other refusals of the plan follow from this one.
     pub causes_others: bool,
     /// A fact about a host has failed.

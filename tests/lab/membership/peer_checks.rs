@@ -140,7 +140,7 @@ fn the_test_listener_of_an_earlier_plan_does_not_refuse_a_join_but_another_liste
 
     lab.exec("etcd-3", "systemd-run /usr/bin/openssl s_server -accept 2380 -rev -nocert");
     wait_until("the other server listens", is_listening);
-    replace("--plan").assert_output(3, &["something listens on port 2380"]);
+    replace("--plan").assert_output(3, &["on the same host: something listens on port 2380"]);
     end_listener();
 
     lab.exec("etcd-3", "rm /usr/local/sbin/openssl");

@@ -311,6 +311,22 @@ fn a_refusal_has_its_override_only_in_verbose_output() {
 }
 
 #[test]
+fn a_refused_removal_is_not_followed_by_complaints_that_the_member_still_exists() {
+    in_child(|home| {
+        let site = Site::new(home);
+        site.world.mask_unit("etcd-3");
+
+        let screen = Screen::of_failure(&site.run("replace-member etcd-3 --yes"));
+        screen.assert_contains("masked");
+        assert!(!screen.words().contains("problems found"), "{}", screen.text);
+
+        site.world.unmask_unit("etcd-3");
+        assert_eq!(site.run("replace-member etcd-3 --yes").exit, Exit::Done);
+        site.assert_healthy(site.world.last_write(), "");
+    });
+}
+
+#[test]
 fn a_lost_quorum_is_the_only_reason_of_a_refusal() {
     in_child(|home| {
         let site = Site::new(home);

@@ -371,7 +371,15 @@ impl<'a> Builder<'a> {
         let refusal_count = self.refusals.len();
         match self.create_scope(&runbook, &given) {
             Some(mut inner) => work(self, &runbook, &mut inner),
-            None => self.is_model_incomplete |= self.refusals.len() == refusal_count,
+            None if self.refusals.len() == refusal_count => self.is_model_incomplete = true,
+            // A part that has only requirements does not change the model.
+            None if runbook.steps.is_empty() => {}
+            None => {
+                self.is_model_invalid = true;
+                for refusal in &mut self.refusals[refusal_count..] {
+                    refusal.detail.skips_runbook = true;
+                }
+            }
         }
         self.include_stack.pop();
         Ok(())
