@@ -30,7 +30,7 @@ pub(crate) fn check_hosts(flag: &str, names: &[String], cluster: &ClusterConfig)
         .maybe_hint(closest_host(unknown, hosts).map(|near| format!("did you mean `{flag} {near}`?"))))
 }
 
-/// The error for a runbook that cannot be planned, with all reasons at once.
+/// The error for a runbook that cannot be planned, without the refusals that may only follow from another.
 pub fn failure_from_refusals(runbook: &str, refusals: &[Refusal]) -> Failure {
     let exit = if refusals.iter().all(|refusal| refusal.is_usage_error) { Exit::Usage } else { Exit::Refused };
     let goal = describe_goal(runbook, refusals.first().map_or("", |refusal| &refusal.detail.title));
