@@ -383,6 +383,9 @@ pub struct Observed {
     /// The revision in that record before the first query. Another process may record a later one meanwhile.
     #[serde(skip)]
     pub recorded_revision: Option<u64>,
+    /// A revision at which the voters now have another hash than that record. Only `health` checks this.
+    #[serde(skip)]
+    pub refuted_revision: Option<u64>,
     /// Every group of members that serves requests, including groups with another cluster ID.
     #[serde(skip)]
     pub sides: Vec<ServingSide>,

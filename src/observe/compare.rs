@@ -13,7 +13,7 @@ use crate::op::StoreState;
 use crate::op::comparison::{CORRUPT, host_or_endpoint, is_started_voter};
 use crate::transport::Transport;
 
-pub use super::routine_comparison::LargeDatabasePolicy;
+pub use super::routine_comparison::{LargeDatabasePolicy, find_refuted_revision};
 pub use crate::op::comparison::{Comparison, EqualMembers};
 
 /// When hashes are compared.
@@ -111,10 +111,7 @@ fn record_comparison(
     let Some(record) = record else { return };
 
     let agreed = record.hashes.update(comparison, observed, now);
-    // Keep the hash from before a loss. It is needed to verify that the data was restored.
-    if observed.doubt.loss.is_none() && record.findings.is_empty() && record.cluster_id == observed.cluster_id {
-        record.hashes.agreed = agreed.or(record.hashes.agreed);
-    }
+    record.keep_agreed_hash(agreed, observed);
 
     let Some(dir) = transport.records_dir() else { return };
     let stored = LastKnown::read(dir, &cluster.name);

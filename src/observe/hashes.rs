@@ -16,7 +16,7 @@ pub struct HashHistory {
     /// A loss that was accepted or explained before all voters were verified to agree. One of them may return with other data.
     pub closed_loss: Option<KnownLoss>,
     pub agreed: Option<AgreedHash>,
-    /// The latest start of a member before the last routine comparison of a large database, in seconds since the epoch.
+    /// The latest start of a member before the last routine comparison, in seconds since the epoch.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub checked_start: Option<i64>,
 }

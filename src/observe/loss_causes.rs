@@ -34,8 +34,12 @@ impl KnownRuns {
             return Some(record);
         }
 
-        let is_rewritten = |before| self.runs_since(before, current.now).any(RunSummary::rewrites_history);
-        if current.keys.is_none() && before.is_some_and(is_rewritten) {
+        let is_rewritten =
+            before.is_some_and(|before| self.runs_since(before, current.now).any(RunSummary::rewrites_history));
+        if is_rewritten {
+            record.hashes.agreed = None;
+        }
+        if is_rewritten && current.keys.is_none() {
             record.keys = None;
             record.permanent_keys = None;
         }

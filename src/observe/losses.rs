@@ -21,7 +21,8 @@ const MIN_KEYS_FOR_PARTIAL_LOSS: u64 = 50;
 pub enum LossKind {
     /// A cluster with a different ID responds.
     Cluster { now: Id },
-    /// The revision decreased, which never happens in normal operation.
+    /// The revision decreased, which never happens in normal operation. If `to` is not below the recorded revision, new
+    /// writes had already made up for the drop when it was found.
     Revision { to: u64 },
     /// The cluster has shrunk. `names` lists the removed members.
     Members { names: Vec<String> },
@@ -113,7 +114,11 @@ impl CurrentState<'_> {
         // Use the revision of a linearizable read, because a lagging member reports an older one.
         let read = self.observed.read_revision;
         let reached = before.revision.min(self.observed.recorded_revision.or(before.revision));
-        lost.extend(read.filter(|now| Some(*now) < reached).map(|to| LossKind::Revision { to }));
+        if let Some(to) = read
+            && (Some(to) < reached || self.has_other_past(before))
+        {
+            lost.push(LossKind::Revision { to });
+        }
         let names = self.missing_voters(before);
         if !names.is_empty() {
             lost.push(LossKind::Members { names });
@@ -124,6 +129,25 @@ impl CurrentState<'_> {
             lost.push(LossKind::Keys);
         }
         lost
+    }
+
+    /// Whether the cluster does not continue the recorded one, whatever its revision is. Members that bootstrap again
+    /// with the same settings get the same IDs.
+    fn has_other_past(&self, before: &LastKnown) -> bool {
+        let had_writes = before.revision > Some(1);
+        let has_other_hash =
+            before.hashes.agreed.is_some_and(|then| Some(then.revision) == self.observed.refuted_revision);
+
+        had_writes && (has_other_hash || self.has_forgotten_member(before))
+    }
+
+    /// A member publishes its client URLs when it first joins, and etcd never removes them.
+    fn has_forgotten_member(&self, before: &LastKnown) -> bool {
+        let mut published = before.members.iter().filter(|old| !old.client_urls.is_empty());
+        published.any(|old| {
+            let now = self.observed.by_id(old.id).and_then(|state| state.member.as_ref());
+            now.is_some_and(|member| member.client_urls.is_empty())
+        })
     }
 
     fn is_undone(&self, before: &LastKnown, lost: &LossKind) -> bool {

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 
-use super::hashes::HashHistory;
+use super::hashes::{AgreedHash, HashHistory};
 use super::losses::{CurrentState, LossKind, UnexplainedLoss};
 use crate::base::clock::rfc3339;
 use crate::base::files::{FileError, create_private_dir, sanitize_file_name, write_private};
@@ -162,6 +162,13 @@ impl LastKnown {
         now
     }
 
+    /// Stores the voters' hash, except during a loss. The hash from before it can verify that the data is back.
+    pub fn keep_agreed_hash(&mut self, agreed: Option<AgreedHash>, observed: &Observed) {
+        if observed.doubt.loss.is_none() && self.findings.is_empty() && self.cluster_id == observed.cluster_id {
+            self.hashes.agreed = agreed.or(self.hashes.agreed);
+        }
+    }
+
     /// Notes that the result of a run is part of this state.
     pub fn mark_run_applied(&mut self, run: &RunId) {
         if !self.applied_runs.contains(run) {
@@ -183,6 +190,13 @@ impl LastKnown {
     /// The number of keys without a lease, or of all keys if leases were never counted.
     pub fn permanent_key_count(&self) -> Option<u64> {
         self.keys.map(|keys| self.permanent_keys.unwrap_or(keys).min(keys))
+    }
+
+    /// Whether data was lost, and new writes had passed the recorded revision when that was found.
+    pub fn has_hidden_drop(&self) -> bool {
+        self.findings
+            .iter()
+            .any(|finding| matches!(finding.lost, LossKind::Revision { to } if Some(to) >= self.revision))
     }
 
     /// The unresolved loss of the same kind as `lost`.

@@ -5,6 +5,7 @@ use std::time::Duration;
 use futures_util::future::{Either, select};
 use jiff::{SignedDuration, Timestamp};
 
+use super::hashes::AgreedHash;
 use super::record::LastKnown;
 use super::{Evidence, stores};
 use crate::base::duration::Span;
@@ -40,9 +41,15 @@ pub(super) async fn suggests_difference(
     timeout: Span,
     large: LargeDatabasePolicy,
 ) -> bool {
-    let mut observed = evidence.observed.clone();
-    observed.members.retain(|state| is_started_voter(state) && state.standing == MemberHealth::Healthy);
-    let is_comparable = observed.quorum_verified && observed.members.len() > 1 && observed.doubt.difference.is_none();
+    let observed = select_healthy_voters(&evidence.observed);
+    if observed.members.len() <= 1 {
+        if let Some(record) = record {
+            record_hash_of_only_voter(evidence, &observed, record, transport, timeout).await;
+        }
+        return false;
+    }
+
+    let is_comparable = observed.quorum_verified && observed.doubt.difference.is_none();
     let Some(revision) = observed.members.iter().filter_map(|state| state.revision).min().filter(|_| is_comparable)
     else {
         return false;
@@ -53,21 +60,19 @@ pub(super) async fn suggests_difference(
         return false;
     }
 
-    let start = latest_start(evidence, &observed).filter(|_| !is_small(&observed));
+    let start = latest_start(evidence, &observed);
     let is_restarted = start.is_some_and(|start| is_unchecked(start, record.as_deref(), transport.now()));
     if !is_small(&observed) && !is_restarted && large == LargeDatabasePolicy::AfterRestart {
         evidence.routine_comparison = Some(Err("a database above 64 MiB needs --deep"));
         return false;
     }
 
-    let hashing = Box::pin(stores::hash_members(&observed, revision, transport, timeout));
-    let Either::Left((found, _)) = select(hashing, transport.pause(timeout.0)).await else {
+    let Some(found) = hash_in_time(&observed, revision, transport, timeout).await else {
         evidence.routine_comparison = Some(Err("not enough time; use --deep or --timeout"));
         return false;
     };
 
     let names: Vec<String> = observed.members.iter().map(host_or_endpoint).collect();
-    let found = Comparison::from_stores(revision, found);
     if found.differs() {
         transport.pause(CONFIRM_DELAY).await;
         return true;
@@ -75,13 +80,72 @@ pub(super) async fn suggests_difference(
 
     if found.verified_among(&names).unknown.is_empty() {
         evidence.routine_comparison = Some(Ok(names));
-        if let (Some(record), Some(start)) = (record, start) {
-            record.hashes.checked_start = Some(start);
+        if let Some(record) = record {
+            record_hash(record, &found, &observed, start);
         }
     } else {
         evidence.routine_comparison = Some(Err(MISSING_HASH_REASON));
     }
     false
+}
+
+/// The revision of the recorded hash, if the voters now agree on another one. They are asked only after a restart,
+/// because a running etcd cannot change its past.
+pub async fn find_refuted_revision(
+    evidence: &Evidence,
+    record: &LastKnown,
+    transport: &dyn Transport,
+    timeout: Span,
+) -> Option<u64> {
+    let then = record.hashes.agreed?;
+    let observed = select_healthy_voters(&evidence.observed);
+    let has_passed = observed.cluster_id == record.cluster_id && observed.read_revision >= Some(then.revision);
+    if !has_passed || !is_small(&observed) || is_checked(latest_start(evidence, &observed)?, record) {
+        return None;
+    }
+
+    let found = hash_in_time(&observed, then.revision, transport, timeout).await?;
+    let now = AgreedHash::from_comparison(&found, &observed)?;
+    // A compaction changes the hash of an old revision.
+    (now.compacted == then.compacted && now.hash != then.hash).then_some(then.revision)
+}
+
+fn select_healthy_voters(observed: &Observed) -> Observed {
+    let mut healthy = observed.clone();
+    healthy.members.retain(|state| is_started_voter(state) && state.standing == MemberHealth::Healthy);
+    healthy
+}
+
+async fn hash_in_time(
+    observed: &Observed,
+    revision: u64,
+    transport: &dyn Transport,
+    timeout: Span,
+) -> Option<Comparison> {
+    let hashing = Box::pin(stores::hash_members(observed, revision, transport, timeout));
+    match select(hashing, transport.pause(timeout.0)).await {
+        Either::Left((found, _)) => Some(Comparison::from_stores(revision, found)),
+        Either::Right(_) => None,
+    }
+}
+
+/// A single voter can be compared only with its own past.
+async fn record_hash_of_only_voter(
+    evidence: &Evidence,
+    observed: &Observed,
+    record: &mut LastKnown,
+    transport: &dyn Transport,
+    timeout: Span,
+) {
+    let Some(revision) = observed.read_revision.filter(|_| is_small(observed)) else { return };
+    if let Some(found) = hash_in_time(observed, revision, transport, timeout).await {
+        record_hash(record, &found, observed, latest_start(evidence, observed));
+    }
+}
+
+fn record_hash(record: &mut LastKnown, found: &Comparison, observed: &Observed, start: Option<i64>) {
+    record.hashes.checked_start = start.or(record.hashes.checked_start);
+    record.keep_agreed_hash(AgreedHash::from_comparison(found, observed), observed);
 }
 
 fn is_small(observed: &Observed) -> bool {
@@ -95,9 +159,13 @@ fn latest_start(evidence: &Evidence, observed: &Observed) -> Option<i64> {
     metrics.filter_map(|metrics| Some(metrics.value("process_start_time_seconds")? as i64)).max()
 }
 
-fn is_unchecked(start: i64, record: Option<&LastKnown>, now: Timestamp) -> bool {
+fn is_checked(start: i64, record: &LastKnown) -> bool {
     // The kernel's start time of one process can vary by a second.
-    let is_checked = record.and_then(|record| record.hashes.checked_start).is_some_and(|checked| start <= checked + 1);
+    record.hashes.checked_start.is_some_and(|checked| start <= checked + 1)
+}
+
+fn is_unchecked(start: i64, record: Option<&LastKnown>, now: Timestamp) -> bool {
+    let is_checked = record.is_some_and(|record| is_checked(start, record));
     let recorded = record.and_then(|record| record.at.parse::<Timestamp>().ok());
     let since = recorded.map_or(i64::MAX, Timestamp::as_second).min(now.as_second() - RECENT_START_WINDOW.as_secs());
     !is_checked && start >= since

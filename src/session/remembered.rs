@@ -94,10 +94,14 @@ pub(crate) fn save_if_changed(context: &Context, before: Option<&LastKnown>, rec
     }
     let mut record = record.clone();
     // Another command may have found a difference since `before` was read.
-    if before.is_some_and(|before| before.hashes == record.hashes)
+    let has_same_doubts = |before: &LastKnown| {
+        before.hashes.difference == record.hashes.difference && before.hashes.closed_loss == record.hashes.closed_loss
+    };
+    if before.is_some_and(has_same_doubts)
         && let Some(stored) = read_last_record(&record.cluster)
     {
-        record.hashes = stored.hashes;
+        record.hashes.difference = stored.hashes.difference;
+        record.hashes.closed_loss = stored.hashes.closed_loss;
     }
     write_record(context, &record);
 }

@@ -33,7 +33,7 @@ use crate::cluster::observed::MemberHealth;
 use crate::findings::{CheckResult, Gap};
 use crate::host::service::ServiceState;
 use crate::host::settings::quota;
-use crate::observe::compare::{HashPolicy, compare_members};
+use crate::observe::compare::{HashPolicy, compare_members, find_refuted_revision};
 use crate::observe::known_runs::KnownRuns;
 use crate::observe::losses::CurrentState;
 use crate::observe::record::{LastKnown, LossPredicate};
@@ -252,6 +252,9 @@ async fn query_etcd(cluster: &ClusterConfig, transport: &dyn Transport, request:
 
     if request.try_write {
         trial_write::run(&mut evidence, transport, remaining()).await;
+    }
+    if let Some(before) = request.before {
+        evidence.observed.refuted_revision = find_refuted_revision(&evidence, before, transport, remaining()).await;
     }
     let voters = evidence.apply_last_known_members(cluster, request.before.map_or(&[][..], |record| &record.members));
     let current =

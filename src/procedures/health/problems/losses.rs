@@ -50,7 +50,10 @@ fn may_be_back(evidence: &Evidence, record: &LastKnown) -> bool {
     let has_counters = record.keys.is_some()
         && evidence.key_count() >= record.keys
         && evidence.observed.read_revision >= record.revision;
-    has_counters && sides::of(evidence).is_none() && evidence.observed.doubt.difference.is_none()
+    has_counters
+        && !record.has_hidden_drop()
+        && sides::of(evidence).is_none()
+        && evidence.observed.doubt.difference.is_none()
 }
 
 fn keys_may_be_back(evidence: &Evidence, record: &LastKnown) -> bool {
@@ -74,6 +77,15 @@ fn problem(evidence: &Evidence, cluster: &ClusterConfig, record: &LastKnown, fin
             ),
             Hint::when("If the data is complete", accept_state())
                 .line(Hint::when("If data is still missing", etcdops("recover"))),
+        ),
+        LossKind::Revision { to } if record.has_hidden_drop() => critical(
+            Code::RevisionDecreased,
+            format!(
+                "The cluster has lost data. It was at revision {revision}{keys} on {at}. It was then wiped or rolled back, and no known etcdops run did that. New writes had brought it to revision {to} on {}.{}",
+                finding.found,
+                still_there(evidence, finding)
+            ),
+            bring_back(evidence, Hint::from(etcdops("recover")).line(from_backup(None))),
         ),
         LossKind::Revision { to } => critical(
             Code::RevisionDecreased,
