@@ -3,7 +3,7 @@ description: |
   Starts etcd where it is stopped. If the cluster has quorum, each member must be healthy and caught
   up before the next one starts. Without quorum, the members are started without waiting in between.
   A member that has lost its data is not started, because it would bootstrap an empty cluster or
-  vote without data. At the end, configuration management that `etcdops stop` froze is thawed.
+  vote without data. Nor is one whose start would lose writes. At the end, configuration management that `etcdops stop` froze is thawed.
 command:
   name: start
   about: Start stopped members

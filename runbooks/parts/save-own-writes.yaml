@@ -38,7 +38,7 @@ steps:
     hosts: ${{ host }}
     if_stuck: >-
       to continue without this backup, abandon the run and
-      ${{ 'run: etcdops start' if rejoins else 'rename the data directory on' }} ${{ host.name }}
+      ${{ 'run: etcdops start --accept data_loss' if rejoins else 'rename the data directory on' }} ${{ host.name }}
     steps:
       # Stop etcd, so that its data no longer changes.
       - {id: stop, when: not awaits_quorum, do: {service.stop: {fence: "${{ not rejoins }}"}}, within: 2m}

@@ -2,7 +2,8 @@
 
 use super::problem::Code;
 
-/// A kind of change that findings can forbid. Starting a member is never forbidden, because it is how a cluster heals.
+/// A kind of change that findings can forbid. A start is not among them, because it is how a cluster heals.
+/// The planner compares the data of started members instead.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Change {
     /// A stop, restart or reboot of a member.
@@ -71,7 +72,7 @@ impl Override {
             Self::NextBoot => "A member whose host is rebooted starts again with its data.",
             Self::Certificates => "A member that is stopped has valid certificates.",
             Self::DataFiles => "A member that is stopped has its database and WAL on disk.",
-            Self::DataLoss => "The key history is not needed to undo a loss of keys.",
+            Self::DataLoss => "The key history is not needed to undo a loss of keys, and a start loses no writes.",
         }
     }
 }

@@ -28,7 +28,7 @@ pub use self::peer_address::{DoubtedPeerUrl, resolves_to_host};
 pub use self::raft_evidence::MIN_COMMON_VOTERS;
 pub use self::relation::{Proof, Relation};
 pub use self::set_aside::{FoundData, SetAsideData, SetAsideSearch};
-use crate::cluster::member::{Id, Member};
+use crate::cluster::member::{Id, Member, MemberIds};
 use crate::cluster::version::Version;
 use crate::etcd_files::Manifest;
 use crate::etcd_files::key_sample::KeySample;
@@ -46,6 +46,8 @@ pub struct DataDirState {
     pub has_data: bool,
     /// The database is blank, although the cluster had keys. See [`Self::into_reinitialized`].
     pub was_reinitialized: bool,
+    /// The IDs of that blank data. They are the old ones if etcd has bootstrapped with the same settings.
+    pub reinitialized_as: Option<MemberIds>,
     /// etcd is running with this data directory.
     pub running: bool,
     /// The host has a unit for etcd.
@@ -305,6 +307,7 @@ impl DataDirState {
     pub fn into_reinitialized(self) -> Self {
         Self {
             was_reinitialized: true,
+            reinitialized_as: self.cluster.zip(self.member).map(|(cluster, member)| MemberIds { cluster, member }),
             data_dir: self.data_dir,
             wal_dir: self.wal_dir,
             running: self.running,
@@ -316,6 +319,12 @@ impl DataDirState {
             set_aside: self.set_aside,
             ..Self::default()
         }
+    }
+
+    /// Whether its blank member has the IDs of a voter of `other`, and can therefore vote there.
+    pub fn is_reinitialized_voter_of(&self, other: &Self) -> bool {
+        self.reinitialized_as
+            .is_some_and(|ids| other.cluster == Some(ids.cluster) && other.voters.contains(&ids.member))
     }
 
     /// Neither a unit nor a data directory is known: the host may or may not have etcd.

@@ -21,6 +21,7 @@ mod restored_addresses;
 mod root_role;
 mod services;
 mod skipped;
+mod starts;
 mod steps;
 mod sudo_log;
 mod summary;
@@ -36,6 +37,7 @@ use self::calls::BoundCall;
 use self::checks::UnsupportedHosts;
 use self::fallback::Fallbacks;
 use self::hooks::DeferredRequirement;
+use self::starts::SavesBeforeStart;
 use super::hooks::PlannedHook;
 use super::hosts::ResolvedCluster;
 use super::origin::Origin;
@@ -117,6 +119,12 @@ fn build_plan_with(request: &Request<'_>, observations: &Observations, fallbacks
     if !builder.deferred.is_empty() && builder.refusals.is_empty() {
         builder = Builder { is_recovery: builder.is_recovery, may_defer: false, ..new_builder() };
         builder.build();
+    }
+    // Only the finished steps show whose data a leader could overwrite.
+    if let Some(saves_before_start) = builder.compare_starts() {
+        builder = Builder { saves_before_start, may_defer: builder.may_defer, ..new_builder() };
+        builder.build();
+        builder.compare_starts();
     }
 
     builder.blame_blocked_links();
@@ -230,6 +238,7 @@ struct Builder<'a> {
     may_defer: bool,
     /// The failed requirements that no hook has taken on yet.
     deferred: Vec<DeferredRequirement>,
+    saves_before_start: SavesBeforeStart,
 }
 
 impl<'a> Builder<'a> {
@@ -318,6 +327,7 @@ impl<'a> Builder<'a> {
             is_hook: false,
             may_defer: true,
             deferred: Vec::new(),
+            saves_before_start: SavesBeforeStart::default(),
         }
     }
 
@@ -338,6 +348,7 @@ impl<'a> Builder<'a> {
         }
 
         self.check_requires("", &request.runbook.requires, &scope);
+        self.plan_saves_before_start(&scope);
         self.plan_runbook(request.runbook, "", &mut scope);
         self.plan_hooks();
     }

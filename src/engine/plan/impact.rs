@@ -14,6 +14,8 @@ pub enum DataLoss {
     None,
     /// The steps with these indexes have effects that the planner cannot predict.
     Unknown(Vec<usize>),
+    /// Some data could not be compared, for the reason in this clause.
+    Unverified(String),
     /// A description of the lost writes.
     Lost(String),
 }
@@ -58,8 +60,11 @@ impl Plan {
         if let Some(declared) = &self.summary.data_loss {
             return DataLoss::Lost(declared.clone());
         }
+
+        // The planner has compared the data of every member that the plan starts.
+        let loss_of_starts = self.summary.unknown_loss.clone().map_or(DataLoss::None, DataLoss::Unverified);
         if self.has_complete_summary() {
-            return DataLoss::None;
+            return loss_of_starts;
         }
 
         let mut calls = pending.iter().flat_map(|(_, step)| &step.calls);
@@ -73,7 +78,7 @@ impl Plan {
                 unpredictable.push(*index);
             }
         }
-        if unpredictable.is_empty() { DataLoss::None } else { DataLoss::Unknown(unpredictable) }
+        if unpredictable.is_empty() { loss_of_starts } else { DataLoss::Unknown(unpredictable) }
     }
 
     /// Whether the step makes a change with a script, a request or a manual step, whose effect is not known.

@@ -19,6 +19,7 @@ pub mod request;
 #[cfg(test)]
 pub(crate) mod sample;
 pub mod scope;
+pub mod starts;
 pub mod summary;
 pub mod targets;
 pub mod types;

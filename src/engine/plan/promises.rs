@@ -149,7 +149,7 @@ impl Promises {
             Some(Replaced { step, data }) => (Some(step), data),
             None => match plan.data_loss(&plan.pending_steps(|_| false)) {
                 DataLoss::Lost(_) => (None, ExpectedData::Reduced),
-                DataLoss::None | DataLoss::Unknown(_) => (None, ExpectedData::Kept),
+                DataLoss::None | DataLoss::Unknown(_) | DataLoss::Unverified(_) => (None, ExpectedData::Kept),
             },
         };
         // The promises are about the data that the plan leaves, so steps before its replacement are not verified.

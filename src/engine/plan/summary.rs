@@ -26,6 +26,9 @@ pub struct Summary {
     pub downtime: Option<String>,
     /// The writes that clients lose.
     pub data_loss: Option<String>,
+    /// Why it is not known whether writes are lost, as a clause. Omitted if absent, like `diff`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub unknown_loss: Option<String>,
     /// A user's runbook fails if it breaks a promise. Omitted if false, so that plans without it keep their hash.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub enforce: bool,

@@ -5,6 +5,7 @@ mod gate;
 mod halt;
 mod hooks;
 mod recheck;
+mod start_gate;
 mod starts;
 
 use std::collections::BTreeMap;
@@ -48,6 +49,8 @@ pub struct Driver<'a, 'r> {
     /// The manual step that the operator has declared done.
     pub(super) acknowledged: Option<String>,
     skips_hooks: bool,
+    /// An earlier process has made changes.
+    is_resumed: bool,
     pub(super) locked: LockedHosts,
     pub(super) promises: Promises,
     pub(super) outage: OutageTracker,
@@ -86,6 +89,7 @@ impl<'a, 'r> Driver<'a, 'r> {
             operator: operator.clone(),
             acknowledged: None,
             skips_hooks: false,
+            is_resumed: recorder.with_state(|state| state.changes_began),
             locked: LockedHosts::default(),
             promises: Promises::from_plan(recorder.plan),
             outage: OutageTracker::default(),
@@ -234,7 +238,10 @@ impl<'a, 'r> Driver<'a, 'r> {
     }
 
     async fn run_step(&self, step: &PlannedStep) -> Result<(), Halt> {
-        let refusal = Box::pin(self.check_loss(step)).await?;
+        let refusal = match Box::pin(self.check_loss(step)).await? {
+            Some(refusal) => Some(refusal),
+            None => Box::pin(self.check_starts(step)).await,
+        };
         self.recorder.record(EventKind::StepStarted { step: step.path.clone() })?;
 
         let outcome = self.run_calls(step, refusal.as_ref()).await?;

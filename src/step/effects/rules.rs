@@ -71,6 +71,22 @@ impl Effects {
         })
     }
 
+    /// Whether etcd starts on the data that it has, and looks for its peers. Their leader may then overwrite that data,
+    /// or the member may help to elect a leader that overwrites theirs.
+    pub fn exposes_data_to_leader(&self) -> bool {
+        self.service.is_some_and(|effect| match effect {
+            ServiceEffect::Starts { .. }
+            | ServiceEffect::Restarts
+            | ServiceEffect::RestartsForChange
+            | ServiceEffect::Reboots { .. } => true,
+            // A forced start has no peers, and the loss of a script is unknown anyway.
+            ServiceEffect::StartsAlone
+            | ServiceEffect::MayStop
+            | ServiceEffect::Stops { .. }
+            | ServiceEffect::FencesSide => false,
+        })
+    }
+
     /// Whether the call does nothing but start or restart etcd, so that it can be repeated.
     pub fn is_plain_start(&self) -> bool {
         matches!(self.service, Some(ServiceEffect::Starts { .. } | ServiceEffect::Restarts))
@@ -327,6 +343,11 @@ impl Effects {
     /// Whether the call reads the cluster's current data into a backup.
     pub fn takes_backup(&self) -> bool {
         matches!(self.backups, Some(BackupEffect::TakesSnapshot | BackupEffect::CopiesDataDir))
+    }
+
+    /// Whether the call copies the data of its host for the backup store.
+    pub fn saves_data_dir(&self) -> bool {
+        matches!(self.backups, Some(BackupEffect::CopiesDataDir | BackupEffect::Fetches))
     }
 
     pub fn takes_snapshot(&self) -> bool {

@@ -38,6 +38,7 @@ pub(super) fn render(plan: &Plan, pending: &[PendingStep<'_>], view: &View<'_>, 
         DataLoss::Unknown(steps) => {
             (Tone::Warning, Some(format!("unknown, depends on {}", format_step_numbers(&steps, number))))
         }
+        DataLoss::Unverified(reason) => (Tone::Warning, Some(format!("unknown, {}", escape_line(&reason)))),
         DataLoss::Lost(writes) => (Tone::Bad, Some(escape_line(&writes))),
     };
     let quorum = if touches_cluster && !has_sequel(plan) { describe_quorum(now, pending, view.paint) } else { None };

@@ -74,7 +74,7 @@ impl Cluster {
             let dir = self.play.dir().join("hosts").join(host);
             fs::rename(dir.join("data"), dir.join(format!("data.{name}"))).unwrap();
         }
-        self.good(&[&["start", "--accept", "bootstrap", "--yes"], hosts].concat());
+        self.good(&[&["start", "--accept", "bootstrap", "--accept", "data_loss", "--yes"], hosts].concat());
     }
 
     /// Whether the first election was the only one.
@@ -97,7 +97,7 @@ impl Cluster {
             Some(cluster).filter(Self::is_in_first_term)
         };
         let cluster = (0..8).find_map(attempt).expect("a cluster without a second election");
-        let _ = cluster.play.run(&["start", "etcd-1", "--yes"]);
+        let _ = cluster.play.run(&["start", "etcd-1", "--accept", "data_loss", "--yes"]);
         wait_until("the difference is seen", || cluster.json(&["health"]).to_string().contains("have different data"));
         cluster
     }
@@ -161,7 +161,7 @@ fn a_difference_is_remembered_and_protects_the_majority_on_3_3() {
         }
     }
     replace(&path, &bytes).unwrap();
-    cluster.good(&["start", "etcd-1", "--yes"]);
+    cluster.good(&["start", "etcd-1", "--accept", "data_loss", "--yes"]);
     let _ = cluster.play.run(&["health", "--deep"]).code(10);
     assert_eq!(commands(&cluster.problem("data-differs")), ["replace-member etcd-1"]);
     let _ = cluster
@@ -194,5 +194,40 @@ fn only_a_stored_hash_proves_that_lost_data_is_back() {
         fs::rename(dir.join("data.old"), dir.join("data")).unwrap();
     }
     cluster.good(&["start", "etcd-1", "etcd-2", "etcd-3", "--yes"]);
+    cluster.good(&["health"]);
+}
+
+#[test]
+fn a_loss_is_found_after_new_writes_have_passed_the_old_revision() {
+    // Only the hash shows the loss if all members are new. Otherwise the member list does.
+    for (version, emptied) in [("3.5.35", &HOSTS[..]), ("3.4.23", &HOSTS[1..])] {
+        let cluster = Cluster::up(version);
+        let record = cluster.play.cli.dir("state").join("etcdops/clusters/playground.json");
+        let seen = fs::read(&record).unwrap();
+
+        cluster.stop(&HOSTS);
+        cluster.start_empty(emptied, "lost");
+        cluster.put("new");
+        cluster.put("newer");
+        // etcdops has taken no part in the accident.
+        replace(&record, &seen).unwrap();
+
+        let problem = cluster.problem("revision-decreased");
+        assert!(problem["text"].as_str().unwrap().contains("New writes had brought it to revision"), "{problem:#}");
+        cluster.problem("revision-decreased");
+
+        let _ = cluster.play.run(&["health", "--accept-state"]);
+        assert!(!cluster.json(&["health"]).to_string().contains("revision-decreased"));
+    }
+}
+
+#[test]
+fn a_restart_of_all_members_is_no_loss() {
+    let cluster = Cluster::up("3.6.16");
+    cluster.put("later");
+    cluster.stop(&HOSTS);
+
+    let _ = cluster.play.run(&[&["start", "--yes"], &HOSTS[..]].concat()).code(0).stderr_contains(&["Data loss  none"]);
+
     cluster.good(&["health"]);
 }

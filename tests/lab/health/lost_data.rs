@@ -50,7 +50,8 @@ fn data_loss_is_reported_until_the_state_is_accepted() {
     assert!(listed.contains("\"revision\": 101"), "{listed}");
 
     // Or the new state is the right one.
-    good(&["start", "etcd-2", "etcd-3", "--yes"]);
+    assert_eq!(lab.etcdops(&["start", "etcd-2", "etcd-3", "--yes"]).code, Some(3));
+    good(&["start", "etcd-2", "etcd-3", "--accept", "data_loss", "--yes"]);
     wait_until("a leader is known", || health().code != Some(11));
     assert_eq!(health().code, Some(10));
     let _ = lab.etcdops(&["health", "--accept-state"]);

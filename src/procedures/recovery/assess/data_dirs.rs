@@ -248,12 +248,25 @@ impl<'a> DataDirs<'a> {
 
     /// Hosts whose voters lack committed entries, if they are enough to elect each other: then a start would lose what
     /// only the others have. This happens if two of three have started again without data, or their disks were rolled
-    /// back. Running members do not count, because they have continued since their data directory was read.
+    /// back.
     pub(super) fn voters_lacking_commits(&self, chosen: &DataDirState) -> Option<Vec<&'a str>> {
-        let hosts = self.hosts(|_, data_dir| {
-            !data_dir.running && is_startable_voter_of(data_dir, chosen) && data_dir.last_index < chosen.committed()
-        });
+        let hosts = self.list_voters_behind(chosen);
         is_quorum(chosen, hosts.len()).then_some(hosts)
+    }
+
+    /// The hosts whose voters lack entries that `chosen` has committed. That includes a running one that has bootstrapped
+    /// again.
+    pub(super) fn list_voters_behind(&self, chosen: &DataDirState) -> Vec<&'a str> {
+        let votes = |data_dir: &DataDirState| {
+            is_startable_voter_of(data_dir, chosen) || (data_dir.running && data_dir.is_reinitialized_voter_of(chosen))
+        };
+
+        // The members of a running quorum may have continued since their data directories were read.
+        let quorum_runs = is_quorum(chosen, self.hosts(|_, data_dir| data_dir.running && votes(data_dir)).len());
+        self.hosts(|_, data_dir| {
+            let may_have_continued = data_dir.running && quorum_runs;
+            votes(data_dir) && !may_have_continued && data_dir.last_index < chosen.committed()
+        })
     }
 
     /// The peer URLs that prevent an intact quorum from forming, because no host has them any more.
@@ -368,7 +381,7 @@ impl<'a> DataDirs<'a> {
 }
 
 /// Whether this number of voters is a quorum. It never is if `chosen` does not list its voters.
-fn is_quorum(chosen: &DataDirState, count: usize) -> bool {
+pub(super) fn is_quorum(chosen: &DataDirState, count: usize) -> bool {
     !chosen.voters.is_empty() && count >= model::quorum_size(chosen.voters.len())
 }
 

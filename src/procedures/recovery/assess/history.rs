@@ -62,6 +62,12 @@ impl History {
         Self { retired: BTreeMap::new(), ..self }
     }
 
+    /// Counts the data that a recovery has left behind on these hosts, because it is about to serve again.
+    pub(super) fn for_start_of(mut self, hosts: &[String]) -> Self {
+        self.retired.retain(|host, _| !hosts.contains(host));
+        self
+    }
+
     /// The highest revision that certainly belongs to the present cluster.
     pub(super) fn current_revision(&self) -> u64 {
         let current = self.backups.iter().filter(|backup| backup.standing == BackupStanding::Current);

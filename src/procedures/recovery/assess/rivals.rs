@@ -85,6 +85,7 @@ impl<'a> Assessment<'a> {
             {
                 let empty = DataDirState {
                     was_reinitialized: false,
+                    reinitialized_as: None,
                     set_aside: Vec::new(),
                     ..data_dir.clone().into_reinitialized()
                 };

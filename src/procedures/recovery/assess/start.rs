@@ -3,7 +3,7 @@
 use super::data_dirs::{ClusterDataDirs, DataDirs, Unfit, Unread};
 use super::loss::{Loss, OtherLoss};
 use super::{Assessment, Rival, to_strings};
-use crate::op::data_dir::DataDirState;
+use crate::op::data_dir::{DataDirState, Relation};
 
 /// What a start of the stopped members does.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -118,19 +118,8 @@ impl Assessment<'_> {
 
         let mut uncompared = Vec::new();
         if let Some((_, newest)) = data_dirs.newest() {
-            if let (Some(found), Some(last)) = (newest.cluster, self.history.last_cluster)
-                && found != last
-            {
-                loss.other.push(OtherLoss::NotLastCluster { found, last });
-            }
-
-            // The leader overwrites the data of a member that is behind, also if that member already waits for it.
-            let brings_leader = !self.quorum_runs();
-            let is_overwritten = |host: &str, data_dir: &DataDirState| {
-                let meets_leader = is_started(host, data_dir) || (brings_leader && will_run(host, data_dir));
-                meets_leader && data_dir.last_index < newest.committed()
-            };
-            uncompared = self.list_uncompared_hosts(newest, is_overwritten);
+            loss.other.extend(self.find_other_cluster_loss(newest));
+            uncompared = self.list_overwritten_hosts(newest, will_run);
         }
         if !uncompared.is_empty() {
             loss.other.push(OtherLoss::SavedUncompared(uncompared.clone()));
@@ -190,9 +179,23 @@ impl Assessment<'_> {
         };
         let quorum = StartedQuorum { hosts: to_strings(&hosts), voters: newest.voters.len() };
 
+        let lost_revisions =
+            self.check_history(data_dirs, newest_host, newest, |host, _| !still_fenced.contains(&host))?;
+        Ok(PossibleStart { quorum, lost_revisions })
+    }
+
+    /// Checks that the newest data continues all data that `counts`, and the last known state. Returns the number of
+    /// revisions that were given up on purpose.
+    pub(super) fn check_history(
+        &self,
+        data_dirs: &DataDirs<'_>,
+        newest_host: &str,
+        newest: &DataDirState,
+        counts: impl Fn(&str, &DataDirState) -> bool,
+    ) -> Result<u64, StartObstacle> {
         // A start would mix the histories of members that have the same cluster ID.
         let mut rivals = self.rivals_among(newest, |host, data_dir| {
-            data_dir.is_intact() && data_dir.cluster == newest.cluster && !still_fenced.contains(&host)
+            data_dir.is_intact() && data_dir.cluster == newest.cluster && counts(host, data_dir)
         });
         if !rivals.is_empty() {
             rivals.insert(0, Rival::on(newest_host, newest));
@@ -200,13 +203,38 @@ impl Assessment<'_> {
         }
 
         match self.find_missing_revisions(data_dirs, newest) {
-            None => Ok(PossibleStart { quorum, lost_revisions: 0 }),
+            None => Ok(0),
             // Whoever restored the data has gone back on purpose.
-            Some(StartObstacle::RolledBack { seen, reached, .. }) if newest.restored => {
-                Ok(PossibleStart { quorum, lost_revisions: seen - reached })
-            }
+            Some(StartObstacle::RolledBack { seen, reached, .. }) if newest.restored => Ok(seen - reached),
             Some(obstacle) => Err(obstacle),
         }
+    }
+
+    pub(super) fn find_other_cluster_loss(&self, newest: &DataDirState) -> Option<OtherLoss> {
+        let (found, last) = newest.cluster.zip(self.history.last_cluster)?;
+        (found != last).then_some(OtherLoss::NotLastCluster { found, last })
+    }
+
+    /// The hosts whose data the leader overwrites, without a proof that it has all their writes.
+    pub(super) fn list_overwritten_hosts(
+        &self,
+        newest: &DataDirState,
+        will_run: impl Fn(&str, &DataDirState) -> bool,
+    ) -> Vec<String> {
+        // The leader overwrites the data of a member that is behind, also if that member already waits for it.
+        let brings_leader = !self.quorum_runs();
+        let is_overwritten = |host: &str, data_dir: &DataDirState| {
+            let meets_leader = will_run(host, data_dir) && (brings_leader || !data_dir.running);
+            meets_leader && data_dir.last_index < newest.committed()
+        };
+        let mut hosts = self.list_uncompared_hosts(newest, is_overwritten);
+
+        // A shorter log has the higher revision only if it belongs to another history.
+        let ahead = self
+            .data_dirs()
+            .hosts(|host, data_dir| is_overwritten(host, data_dir) && data_dir.relation_to(newest) == Relation::Ahead);
+        hosts.extend(to_strings(&ahead));
+        hosts
     }
 
     fn explain_missing_quorum(

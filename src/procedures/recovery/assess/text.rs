@@ -3,8 +3,9 @@
 use std::fmt;
 
 use super::data_dirs::{ClusterDataDirs, Unfit, Unread};
-use super::rivals::choose_history;
+use super::rivals::{HistoryOption, Rival, choose_history};
 use super::start::{Shortfall, StartObstacle};
+use super::start_risk::StartHazard;
 use crate::base::humanize::and_list;
 use crate::base::quote::{join, quote};
 use crate::cluster::model;
@@ -96,6 +97,42 @@ impl StartObstacle {
     }
 }
 
+impl StartHazard {
+    pub fn explain(&self) -> Explanation {
+        match self {
+            // Their own advice is to repeat a command of `recover`, or to start the members anyway.
+            Self::Election(obstacle @ (StartObstacle::RolledBack { .. } | StartObstacle::RevisionsUnread { .. })) => {
+                Explanation::new(obstacle.explain().saw, MENU_HINT)
+            }
+            Self::Election(obstacle) => obstacle.explain(),
+            Self::Overwritten { started, serving } => explain_overwrite(started, serving),
+        }
+    }
+}
+
+/// Only the operator knows which side is right, so the hint has both.
+fn explain_overwrite(started: &[Rival], serving: &[String]) -> Explanation {
+    let labels: Vec<String> = started.iter().map(Rival::label).collect();
+    let saw = format!(
+        "the leader would overwrite writes that exist only on {}\nOne side was wiped, rolled back or corrupted.",
+        and_list(&labels)
+    );
+
+    let mut options = Vec::new();
+    for rival in started {
+        let HistoryOption { label, command } = rival.option(&[]);
+        options.push(format!("to keep the data of {label}: {command}"));
+    }
+    for host in started.iter().flat_map(|rival| &rival.hosts) {
+        options.push(format!(
+            "to keep the data of {}, and save that of {host}: etcdops replace-member {}",
+            list(serving),
+            quote(host)
+        ));
+    }
+    Explanation::new(saw, options.join("\n"))
+}
+
 fn explain_shortfall(shortfall: &Shortfall, unfit: &[(String, Unfit)], unread: &[Unread]) -> Explanation {
     let mut found = vec![match shortfall {
         Shortfall::Minority { intact, voters, .. } => {
@@ -159,7 +196,7 @@ pub fn unit_missing(hosts: &[String]) -> Explanation {
 
 /// The advice to start etcd on these hosts, whatever its data lacks.
 pub fn start_as_it_is(hosts: &[String]) -> String {
-    format!("to start it as it is: etcdops start {}", join(hosts))
+    format!("to start it as it is: etcdops start {} --accept data_loss", join(hosts))
 }
 
 /// The advice for hosts whose data directories were not read. Only silent hosts may be permanently lost. `command`: the

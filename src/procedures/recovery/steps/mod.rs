@@ -36,6 +36,8 @@ pub mod side_fence;
 mod survivor_copy;
 mod upload_route;
 
+pub use self::remains::history;
+
 use crate::step::ActionKind;
 
 /// The actions of this directory, in the order of the reference.

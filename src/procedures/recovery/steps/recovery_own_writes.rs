@@ -3,11 +3,11 @@
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use crate::cluster::observed::{LastKnownState, MemberHealth, Observed};
+use crate::cluster::observed::{LastKnownState, Observed};
 use crate::host::service::cold_copy;
 use crate::op::data_dir::Relation;
 use crate::op::{self, CallError, DataDirState, Observations};
-use crate::procedures::recovery::assess::{Footprint, add_lookups, read_data_dir};
+use crate::procedures::recovery::assess::{Footprint, list_serving_hosts, read_data_dir, read_serving_data};
 use crate::step::{Action, ActionKind, Effects, Output, Probe, Risk, StepContext};
 
 /// Determines whether a host outside the serving cluster has writes that the cluster lacks. Read-only.
@@ -134,27 +134,4 @@ impl RecoveryOwnWrites {
             Relation::Unknown => OwnWrites::Possible(data_dir),
         }
     }
-}
-
-fn list_serving_hosts(observed: &Observed) -> impl Iterator<Item = &str> {
-    let healthy = observed.members.iter().filter(|row| row.standing == MemberHealth::Healthy && row.member.is_some());
-    healthy.filter_map(|row| row.host.as_deref())
-}
-
-/// The data of a healthy member, sampled for a comparison with `older`. It is empty if no member can be read.
-fn read_serving_data(older: &DataDirState, observed: &Observed, observations: &Observations) -> DataDirState {
-    // One member is enough, so the next one is read only if this one is unreadable.
-    let Some(host) = list_serving_hosts(observed).find(|host| may_be_readable(host, observations)) else {
-        return DataDirState::default();
-    };
-    let Ok(kept) = read_data_dir(observations, host) else { return DataDirState::default() };
-    add_lookups(observations, host, kept, &[older])
-}
-
-/// Whether the host's database was read, or its query has not run yet.
-fn may_be_readable(host: &str, observations: &Observations) -> bool {
-    let is_readable = |observations: &Observations| {
-        read_data_dir(observations, host).is_ok_and(|kept| kept.store_revision().is_some())
-    };
-    observations.try_evaluate(is_readable).unwrap_or(true)
 }

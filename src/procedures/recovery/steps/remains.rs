@@ -16,7 +16,7 @@ use crate::step::api_server::ApiServer;
 use crate::step::{NotDone, StepContext};
 
 /// The last observed state of the cluster, and its backups. `backup_store` is `None` if the store is unreadable.
-pub(super) fn history(context: &StepContext<'_>, known: &LastKnownState, backup_store: Option<&BackupList>) -> History {
+pub fn history(context: &StepContext<'_>, known: &LastKnownState, backup_store: Option<&BackupList>) -> History {
     match backup_store {
         Some(backup_store) => History::with_store(context.cluster, known, backup_store, context.run.reference_time()),
         None => History::of(known),

@@ -26,6 +26,14 @@ stop:
   with a fence: {spares: 1, setup: [start_own_cluster etcd-4], with: {hosts: etcd-4, fence: true}}
   without quorum: {setup: [stop_etcd etcd-2, stop_etcd etcd-3], with: {hosts: etcd-1}}
 
+parts/save-before-start:
+  of a stopped member:
+    setup: [write, stop_etcd etcd-3]
+    with: {hosts: etcd-3, waiting: []}
+  of a member that waits for a leader:
+    setup: [write, stop_etcd etcd-1, stop_etcd etcd-2]
+    with: {hosts: etcd-3, waiting: etcd-3}
+
 parts/await-member:
   on a spare host: {spares: 1, with: {host: etcd-4}}
 
