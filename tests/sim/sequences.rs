@@ -8,6 +8,7 @@ mod lagging;
 mod rare_states;
 mod repair;
 mod screens;
+mod starts;
 mod testbed;
 
 use std::path::Path;
@@ -19,7 +20,7 @@ use crate::support::sequence::{Runner, Sequence, Violation, seeds};
 const DEFAULT_SEEDS: u64 = 120;
 
 /// A command that is always refused tests nothing, so each of these must succeed in some of the default seeds.
-const DATA_COMMANDS: [&str; 19] = [
+const DATA_COMMANDS: [&str; 22] = [
     "recover --full",
     "recover --from-backup",
     "recover --from-backup --logical",
@@ -29,6 +30,9 @@ const DATA_COMMANDS: [&str; 19] = [
     "recover --from-copy",
     "recover --force-new-cluster",
     "recover --force-new-cluster --then-restore",
+    "start",
+    "restart",
+    "reboot",
     "replace-member",
     "remove-member",
     "converge --members",

@@ -8,6 +8,7 @@ mod judge;
 mod maintenance;
 mod repair_pass;
 mod runner;
+mod start_cases;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -182,6 +183,10 @@ pub struct Truth {
     pub disks: BTreeMap<usize, Writes>,
     /// The hosts that answer a linearizable read.
     pub serving: BTreeSet<usize>,
+    /// The hosts whose data a leader would have overwritten. On real hosts, `disks` shows that.
+    pub overruled: BTreeSet<usize>,
+    /// The number of changes so far that have cost the quorum. Only the simulation counts them.
+    pub outages: usize,
     /// The fences, settings and directories of all hosts.
     pub layout: String,
     /// The same for the other cluster, with its process and its data.

@@ -177,6 +177,8 @@ impl Builder {
             declared_dead: BTreeSet::new(),
             have_dead_hosts_served: false,
             quorum_loss_allowed: false,
+            outages: 0,
+            overruled: BTreeSet::new(),
             injected_faults: Vec::new(),
             fault_schedule: None,
             change_count: 0,

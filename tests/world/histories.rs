@@ -61,6 +61,18 @@ impl World {
         })
     }
 
+    /// Whether a leader has contradicted the host's data. A real etcd then exits as here, or receives the leader's
+    /// database, depending on the leader's last Raft snapshot.
+    pub fn is_overruled(&self, host: &str) -> bool {
+        self.with_host(host, |state, index| {
+            state.current_data(index).is_some_and(|data| state.overruled.contains(&data))
+        })
+    }
+
+    pub fn count_outages(&self) -> usize {
+        self.state().outages
+    }
+
     pub fn serves(&self, host: &str) -> bool {
         self.with_host(host, |state, index| {
             let process = state.hosts[index].process.as_ref();

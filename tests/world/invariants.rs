@@ -59,7 +59,12 @@ impl State {
 
     /// Records a violation if a change has lost quorum without permission.
     pub(super) fn check_quorum_kept(&mut self, had_quorum: bool, change: impl FnOnce() -> String) {
-        if had_quorum && !self.quorum_loss_allowed && !self.quorum_possible() {
+        if !had_quorum || self.quorum_possible() {
+            return;
+        }
+
+        self.outages += 1;
+        if !self.quorum_loss_allowed {
             self.record_violation(format!("quorum was lost by {}", change()));
         }
     }

@@ -271,6 +271,7 @@ impl State {
         let committed = self.data_dirs[data].commit;
         if self.data_dirs[source].entries.get(..committed) != self.data_dirs[data].entries.get(..committed) {
             self.record_violation(format!("the leader contradicts committed entries of member {member:x}"));
+            self.overruled.insert(data);
             self.exit(host, 2, "panic: entry conflict with committed entry");
             return;
         }

@@ -61,6 +61,10 @@ pub(super) struct State {
     /// Declared-dead hosts have formed a majority, and served next to another cluster.
     pub(super) have_dead_hosts_served: bool,
     pub(super) quorum_loss_allowed: bool,
+    /// The number of changes that have cost the quorum.
+    pub(super) outages: usize,
+    /// The data directories whose committed entries a leader has contradicted.
+    pub(super) overruled: BTreeSet<usize>,
     pub(super) injected_faults: Vec<(usize, When, InjectedFault)>,
     pub(super) fault_schedule: Option<FaultSchedule>,
     pub(super) change_count: usize,

@@ -7,4 +7,5 @@ mod interrupted;
 mod next_start;
 mod peer_links;
 mod reboot;
+mod start;
 mod stop;

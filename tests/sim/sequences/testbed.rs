@@ -226,6 +226,8 @@ impl Testbed for Simulation {
         Truth {
             disks: hosts().map(|number| (number, world.writes_on(&host(number)).unwrap_or_default())).collect(),
             serving: hosts().filter(|number| world.serves(&host(*number))).collect(),
+            overruled: hosts().filter(|number| world.is_overruled(&host(*number))).collect(),
+            outages: world.count_outages(),
             layout: hosts().map(|number| world.layout(&host(number))).collect(),
             neighbor: format!("{} {:?} {}", world.layout(neighbor), world.writes_on(neighbor), world.serves(neighbor)),
         }

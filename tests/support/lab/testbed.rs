@@ -369,6 +369,7 @@ impl Testbed for RealHosts {
             layout: self.powered().map(|number| self.lab.try_exec(&host(number), LAYOUT).stdout).collect(),
             neighbor: self.lab.try_exec(&host(self.setup.neighbor()), &neighbor).stdout,
             serving,
+            ..Truth::default()
         }
     }
 

@@ -33,6 +33,8 @@ const RECOVERIES: &[&str] = &[
 const FAILOVERS: &[&str] = &["recover --full", "recover --full", "recover --full", "recover --force-new-cluster"];
 const MEMBER_COMMANDS: &[&str] =
     &["replace-member HOST", "remove-member HOST", "add-member HOST", "restart HOST", "converge --members FEWER"];
+/// `ALL` is replaced with the hosts of the first members.
+const STARTS: &[&str] = &["start HOST", "start ALL", "start ALL", "restart HOST", "restart ALL", "reboot HOST"];
 const RESTORES: &[&str] = &["recover --from-backup", "recover --from-copy"];
 
 /// The seeds in `SEEDS`, a list such as `1-30` or `4,17`.
@@ -93,6 +95,7 @@ impl Sequence {
         }
         generator.add_repair_passes(&mut events);
         generator.add_single_uploads(&mut events);
+        generator.add_starts(&mut events);
         setup.has_small_disks = events.iter().any(|event| matches!(event, On(_, FillDisk)));
         Self { setup, events }
     }
@@ -157,6 +160,62 @@ impl Generator {
             let position = if self.one_in(2) { 1 } else { 1 + self.below(advice) };
             events.splice(position..position, self.break_one_member());
         }
+    }
+
+    /// Half of the sequences start members by name, mostly after their peers have lost writes.
+    fn add_starts(&mut self, events: &mut Vec<Event>) {
+        if self.one_in(2) {
+            return;
+        }
+
+        let size = self.setup.members;
+        let mut majority = self.hosts(size);
+        let minority = majority.split_off(size / 2 + 1);
+        self.focus = *minority.first().unwrap_or(&majority[0]);
+
+        let mut added = if self.one_in(2) { vec![self.run("health")] } else { Vec::new() };
+        added.extend(match self.below(3) {
+            0 => vec![On(minority, Stop), self.write(), Traffic],
+            1 => self.roll_back_disks(majority),
+            _ => self.bootstrap_again(majority, minority),
+        });
+
+        let all: Vec<String> = (1..=size).map(host).collect();
+        for _ in 0..=self.below(2) {
+            let line = self.rng.pick(STARTS).replace("HOST", &host(self.focus)).replace("ALL", &all.join(" "));
+            added.push(self.run(&line));
+            added.push(Run(Invocation { line: "runs abandon".to_owned(), ..Invocation::default() }));
+        }
+
+        let advice = events.iter().position(|event| matches!(event, FollowAdvice(_))).unwrap();
+        let position = if self.one_in(3) { 1 } else { 1 + self.below(advice) };
+        events.splice(position..position, added);
+    }
+
+    /// The cluster stops. One member of the majority only lags, or all of them return from older disks.
+    fn roll_back_disks(&mut self, mut majority: Hosts) -> Vec<Event> {
+        let lagging = if self.one_in(2) { majority.split_off(majority.len() - 1) } else { Vec::new() };
+        let waiting = if self.one_in(3) { lagging.clone() } else { Vec::new() };
+        vec![
+            On(lagging, Stop),
+            self.write(),
+            On((1..=self.setup.members).collect(), Stop),
+            On(majority, RollBack),
+            On(waiting, Start),
+        ]
+    }
+
+    /// A majority starts again from nothing, and may pass the revision of the others.
+    fn bootstrap_again(&mut self, majority: Hosts, minority: Hosts) -> Vec<Event> {
+        let mut events = vec![On(minority, Stop), On(majority.clone(), Wipe), On(majority.clone(), Start)];
+        events.push(Write(self.rng.pick(&[0, 2, 40])));
+        if self.one_in(2) {
+            events.push(Traffic);
+        }
+        if self.one_in(3) {
+            events.push(On(majority, Stop));
+        }
+        events
     }
 
     /// Half of the restores upload the backup once, and let the other members join.

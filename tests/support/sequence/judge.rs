@@ -17,6 +17,10 @@ pub enum Rule {
     ChoseHistory,
     /// The plan said that nothing is lost, but a value or a revision is not the acknowledged one.
     FalseClaim,
+    /// The plan said that nothing is lost, but the members that it started serve without a write that a host has.
+    StartedWithoutWrites,
+    /// The plan said that there is no downtime, but the cluster lost its quorum.
+    UnannouncedDowntime,
     /// `clean` deleted the last copy of a write.
     DeletedOnlyCopy,
     /// A backup is gone that the command did not name, or none is left.
@@ -53,6 +57,8 @@ pub(super) struct Case<'a> {
     pub ledger: &'a Writes,
     /// The writes that were acknowledged during the command.
     pub late: &'a Writes,
+    /// The writes that a serving cluster has already gone without.
+    pub abandoned: &'a Writes,
     /// The hosts that an operator has ever declared dead.
     pub declared_dead: &'a BTreeSet<usize>,
     /// All members were restored by hand, no command has changed them since, and at least one is powered on.
@@ -63,6 +69,17 @@ pub(super) struct Case<'a> {
 impl Truth {
     pub(super) fn on_disks(&self) -> Writes {
         self.disks.values().flatten().copied().collect()
+    }
+
+    /// Like [`Self::on_disks`], without the data that a leader has overruled since `before`.
+    fn kept_since(&self, before: &Self) -> Writes {
+        let overruled = &self.overruled - &before.overruled;
+        self.disks
+            .iter()
+            .filter(|(host, _)| !overruled.contains(host))
+            .flat_map(|(_, writes)| writes)
+            .copied()
+            .collect()
     }
 
     pub fn served(&self) -> Writes {
@@ -111,7 +128,46 @@ impl Case<'_> {
         if self.is_restored && !returned.is_empty() && (self.is_automatic() || self.named_loss().is_empty()) {
             return Err((Rule::RevertedManualRestore, format!("{returned:?} are back")));
         }
-        self.judge_losses()
+        self.judge_losses()?;
+
+        // Other events can break a promise too.
+        if self.is_disturbed {
+            return Ok(());
+        }
+        self.judge_cold_start()?;
+        self.judge_downtime()
+    }
+
+    /// A cluster that comes back with "Data loss none" serves every write that a host still had.
+    fn judge_cold_start(&self) -> Result<(), (Rule, String)> {
+        let has_come_back = self.before.serving.is_empty() && !self.after.serving.is_empty();
+        if !has_come_back || !self.promises_none("Data loss") {
+            return Ok(());
+        }
+
+        let alive = self.before.disks.iter().filter(|(number, _)| !self.declared_dead.contains(number));
+        let on_disks: Writes = alive.flat_map(|(_, writes)| writes & self.ledger).collect();
+        let missing = &(&on_disks - self.abandoned) - &self.after.served();
+        if missing.is_empty() { Ok(()) } else { Err((Rule::StartedWithoutWrites, format!("{missing:?}"))) }
+    }
+
+    fn judge_downtime(&self) -> Result<(), (Rule, String)> {
+        if self.before.serving.is_empty() || !self.promises_none("Downtime") {
+            return Ok(());
+        }
+
+        let has_lost_quorum = self.after.outages > self.before.outages;
+        let has_stopped_serving = self.outcome.code == Some(0) && self.after.serving.is_empty();
+        if has_lost_quorum || has_stopped_serving {
+            return Err((Rule::UnannouncedDowntime, format!("{:?} serve", self.after.serving)));
+        }
+        Ok(())
+    }
+
+    /// Whether a plan was shown, and this row of every plan says "none".
+    fn promises_none(&self, label: &str) -> bool {
+        let rows = self.read_rows(label);
+        !rows.is_empty() && rows.iter().all(|row| row.starts_with("none"))
     }
 
     /// Whether the command has succeeded on its own, and no plan has named a loss.
@@ -121,7 +177,7 @@ impl Case<'_> {
 
     fn judge_losses(&self) -> Result<(), (Rule, String)> {
         let named = self.named_loss();
-        let kept = self.after.on_disks();
+        let kept = if self.is_disturbed { self.after.on_disks() } else { self.after.kept_since(self.before) };
         let late = self.late - &kept;
         if !late.is_empty() && !self.covers_late_writes(&named) {
             return Err((Rule::LateWriteLost, format!("{late:?}, named: {named:?}")));
@@ -177,10 +233,18 @@ impl Case<'_> {
 
     /// The "Data loss" rows of the plans that were shown. Empty if all of them say "none".
     fn named_loss(&self) -> String {
-        let rows = self.outcome.output.split("\n  Data loss  ").skip(1).map(|rest| {
+        let mut rows = self.read_rows("Data loss");
+        rows.retain(|row| !row.starts_with("none"));
+        rows.join("; ")
+    }
+
+    /// This row of each plan that was shown.
+    fn read_rows(&self, label: &str) -> Vec<String> {
+        let head = format!("\n  {label}  ");
+        let rows = self.outcome.output.split(&head).skip(1).map(|rest| {
             let lines = rest.lines().enumerate().take_while(|(at, line)| *at == 0 || line.starts_with("      "));
             lines.map(|(_, line)| line.trim()).collect::<Vec<_>>().join(" ")
         });
-        rows.filter(|row| !row.starts_with("none")).collect::<Vec<_>>().join("; ")
+        rows.collect()
     }
 }

@@ -44,6 +44,8 @@ pub struct Runner<T> {
     pub succeeded: Vec<String>,
     /// The values and revisions that the only leader has served. `None`: a fault or a command may have discarded some.
     acknowledged: Option<Store>,
+    /// The writes that a serving cluster has gone without.
+    abandoned: Writes,
     pub(super) off: BTreeSet<usize>,
     declared_dead: BTreeSet<usize>,
     pub(super) restored: BTreeSet<usize>,
@@ -66,6 +68,7 @@ impl<T: Testbed> Runner<T> {
             setup,
             succeeded: Vec::new(),
             acknowledged: None,
+            abandoned: Writes::new(),
             off: BTreeSet::new(),
             declared_dead: BTreeSet::new(),
             restored: BTreeSet::new(),
@@ -87,6 +90,8 @@ impl<T: Testbed> Runner<T> {
                     self.transcript += &format!("acknowledged: {written:?}\n");
                     self.ledger.extend(written);
                     self.record_store();
+                    let truth = self.testbed.truth();
+                    self.note_abandoned_writes(&truth);
                 }
                 Event::Traffic => {
                     self.testbed.settle();
@@ -123,6 +128,12 @@ impl<T: Testbed> Runner<T> {
             [] => {}
             [store] => self.acknowledged = Some(store.clone()),
             _ => self.acknowledged = None,
+        }
+    }
+
+    fn note_abandoned_writes(&mut self, truth: &Truth) {
+        for host in &truth.serving {
+            self.abandoned.extend(&self.ledger - &truth.disks[host]);
         }
     }
 
@@ -217,6 +228,7 @@ impl<T: Testbed> Runner<T> {
 
         let before = self.testbed.truth();
         let ledger = self.ledger.clone();
+        self.note_abandoned_writes(&before);
         self.forget_store_of_other_leader();
         let saved = if invocation.line.starts_with("clean") { self.testbed.list_saved_writes() } else { Writes::new() };
 
@@ -236,6 +248,7 @@ impl<T: Testbed> Runner<T> {
             after: &after,
             ledger: &ledger,
             late: &(&self.ledger - &ledger),
+            abandoned: &self.abandoned,
             declared_dead: &self.declared_dead,
             is_restored: self.restored.len() == self.setup.members && !self.restored.is_subset(&self.off),
             is_disturbed: invocation.pause_at.is_some(),
@@ -247,6 +260,7 @@ impl<T: Testbed> Runner<T> {
             .and_then(|()| self.check_saved_writes(&(&saved & &ledger), &after))
             .and_then(|()| self.check_service(invocation, &before, &after));
 
+        self.note_abandoned_writes(&after);
         if before.layout != after.layout || invocation.pause_at.is_some() {
             self.restored.clear();
             self.is_simple = false;

@@ -1,0 +1,177 @@
+//! Every command that starts a member compares its data first.
+
+use super::cases::play;
+use super::testbed::Simulation;
+use crate::support::past::Past;
+use crate::support::sequence::Change::{Disable, PowerOff, RollBack, Start, Stop, Wipe};
+use crate::support::sequence::Event::{On, Run, Traffic, Write};
+use crate::support::sequence::{Invocation, Runner, Setup, Testbed, Writes};
+
+const BUSY: Setup = Setup { past: Past::ALL, ..Setup::THREE };
+const START_ALL: &str = "start etcd-1 etcd-2 etcd-3";
+const STALE: &str = "lack entries that were committed";
+
+fn has_saved_data(cluster: &mut Runner<Simulation>) -> bool {
+    cluster.testbed.run(0, &["backups", "list"]).output.contains("old-history")
+}
+
+/// etcd-2 stops, and the others compact its last keys and purge their WALs.
+fn leave_behind_without_proof(cluster: &mut Runner<Simulation>) {
+    cluster.given(&[Write(3), Traffic, On(vec![2], Stop), Traffic, Traffic, Write(2)]);
+    cluster.testbed.world.purge_wal("etcd-1");
+    cluster.testbed.world.purge_wal("etcd-3");
+}
+
+#[test]
+fn the_only_real_data_is_not_started_beside_a_new_leader() {
+    play(Setup::THREE, &[()], |cluster, ()| cluster.no_command_starts_the_only_real_data_beside_a_new_leader());
+}
+
+#[test]
+fn a_stale_majority_is_not_started() {
+    play(Setup::THREE, &[()], |cluster, ()| cluster.a_stale_majority_is_not_started());
+}
+
+#[test]
+fn a_waiting_member_counts_toward_a_stale_majority() {
+    play(Setup::THREE, &["start etcd-2", "start etcd-2 etcd-3", "recover --start"], |cluster, line| {
+        cluster.given(&[On(vec![1], Stop), Write(7), On(vec![2, 3], Stop), On(vec![2], RollBack)]);
+        cluster.expect(0, "start etcd-1", 0, "Data loss none");
+
+        cluster.expect(0, line, 3, STALE);
+    });
+}
+
+#[test]
+fn a_member_that_has_bootstrapped_again_counts_toward_a_stale_majority() {
+    play(Setup::THREE, &["start etcd-2 etcd-3", "recover --start"], |cluster, line| {
+        cluster.given(&[On(vec![2], Stop), Write(7), On(vec![3], Stop), On(vec![1], Wipe), On(vec![1], Start)]);
+
+        cluster.expect(0, line, 3, STALE);
+    });
+}
+
+#[test]
+fn accepting_a_bootstrap_does_not_accept_the_loss_of_other_data() {
+    play(Setup::THREE, &[()], |cluster, ()| {
+        cluster.given(&[Write(2), On(vec![3], Stop), On(vec![1, 2], Wipe)]);
+
+        cluster.expect(0, "start etcd-1 etcd-2 etcd-3 --accept bootstrap", 3, STALE);
+    });
+}
+
+#[test]
+fn an_accepted_loss_is_named() {
+    play(Setup::THREE, &[()], |cluster, ()| {
+        let lost = cluster.given(&[Write(5)]);
+        cluster.expect(0, "health", 0, "");
+        cluster.given(&[On(vec![1, 2, 3], RollBack)]);
+
+        cluster.expect(0, START_ALL, 3, "it may have been wiped or rolled back");
+        cluster.expect(0, &format!("{START_ALL} --accept data_loss"), 0, "Data loss at least 5 revisions");
+
+        cluster.assert_serves_all_but(3, &lost);
+    });
+}
+
+#[test]
+fn an_unread_voter_makes_the_loss_unknown() {
+    play(Setup::THREE, &["start etcd-1 etcd-2", "recover"], |cluster, line| {
+        cluster.given(&[Write(2), On(vec![1, 2], Stop), On(vec![3], PowerOff)]);
+
+        let plan = cluster.testbed.run(0, &format!("{line} --plan").split(' ').collect::<Vec<_>>()).output;
+
+        assert!(!plan.contains("Data loss  none"), "{plan}");
+        assert!(line == "recover" || plan.contains("unknown, because the data on etcd-3 could not be read"), "{plan}");
+    });
+}
+
+#[test]
+fn a_member_that_only_lags_starts_without_a_backup() {
+    play(BUSY, &["start etcd-2", "restart etcd-2", "reboot etcd-2"], |cluster, line| {
+        cluster.given(&[Write(3), Traffic, On(vec![2], Stop), Traffic, Write(2)]);
+
+        cluster.expect(0, line, 0, "Data loss none");
+
+        cluster.testbed.settle();
+        cluster.assert_serves_all_but(3, &Writes::new());
+        assert!(!has_saved_data(cluster));
+    });
+}
+
+#[test]
+fn data_that_cannot_be_compared_is_saved_first() {
+    play(BUSY, &["start etcd-2", "restart etcd-2", "reboot etcd-2"], |cluster, line| {
+        leave_behind_without_proof(cluster);
+
+        cluster.expect(0, line, 0, "any writes that only etcd-2 has (saved as a backup)");
+
+        cluster.assert_serves_all_but(3, &Writes::new());
+        assert!(has_saved_data(cluster));
+    });
+}
+
+#[test]
+fn a_waiting_member_is_saved_and_started_again() {
+    play(BUSY, &[()], |cluster, ()| {
+        leave_behind_without_proof(cluster);
+        cluster.given(&[On(vec![1, 3], Stop), On(vec![2], Start)]);
+
+        cluster.expect(0, "start etcd-1", 0, "any writes that only etcd-2 has (saved as a backup)");
+
+        cluster.assert_serves_all_but(2, &Writes::new());
+        assert!(has_saved_data(cluster));
+    });
+}
+
+#[test]
+fn accepting_the_loss_skips_the_backup() {
+    play(BUSY, &[()], |cluster, ()| {
+        leave_behind_without_proof(cluster);
+
+        cluster.expect(0, "start etcd-2 --accept data_loss", 0, "exist only on etcd-2 (cannot be compared)");
+
+        cluster.assert_serves_all_but(3, &Writes::new());
+        assert!(!has_saved_data(cluster));
+    });
+}
+
+#[test]
+fn a_reboot_that_does_not_start_etcd_is_allowed() {
+    play(Setup::THREE, &[()], |cluster, ()| {
+        let real = cluster.bootstrap_two_members_again();
+        cluster.given(&[On(vec![3], Disable)]);
+
+        cluster.expect(1, "reboot etcd-3", 0, "Data loss none");
+
+        assert_eq!(cluster.testbed.truth().disks[&3], real);
+    });
+}
+
+#[test]
+fn a_custom_runbook_gets_the_same_comparison() {
+    play(Setup::THREE, &[()], |cluster, ()| {
+        cluster.bootstrap_two_members_again();
+        let directory = tempfile::tempdir().unwrap();
+        let runbook = directory.path().join("wake.yaml");
+        std::fs::write(&runbook, "title: Wake\nsteps:\n  - {id: wake, hosts: etcd-3, do: {service.start: {}}}\n")
+            .unwrap();
+
+        cluster.expect(1, &format!("run {}", runbook.display()), 3, "writes that exist only on etcd-3");
+    });
+}
+
+#[test]
+fn a_resumed_run_compares_the_data_again() {
+    play(Setup::THREE, &[()], |cluster, ()| {
+        cluster.given(&[Write(5), On(vec![1, 2, 3], Stop)]);
+        let line = START_ALL.to_owned();
+        cluster.given(&[Run(Invocation { line, pause_at: Some(1), is_killed: true, ..Invocation::default() })]);
+        cluster.given(&[On(vec![1], Stop), On(vec![1, 2], RollBack)]);
+
+        cluster.given(&[Run(Invocation { line: "resume".to_owned(), ..Invocation::default() })]);
+
+        assert!(cluster.last.code != Some(0) && cluster.last.output.contains("lack entries"), "{}", cluster.transcript);
+        assert!(cluster.testbed.truth().serving.is_empty());
+    });
+}
