@@ -28,7 +28,7 @@ pub fn generate_ca(name: &str, now: jiff::Timestamp) -> Result<Issued, String> {
         let mut params = make_params(&[], name)?;
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
         params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
-        let year = i32::from(now.to_zoned(jiff::tz::TimeZone::UTC).year());
+        let year = i32::from(now.to_zoned_datetime(jiff::tz::TimeZone::UTC).year());
         // Backdated, because clocks differ.
         params.not_before = rcgen::date_time_ymd(year - 1, 12, 31);
         params.not_after = rcgen::date_time_ymd(year + VALID_YEARS, 12, 31);

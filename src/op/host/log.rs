@@ -100,7 +100,7 @@ fn split_time<'a>(line: &'a str, zone: Option<&TimeZone>) -> (Option<Timestamp>,
     // `2026-11-20 12:00:00.123456 I | text`, in the host's zone.
     let plain = || {
         let local: DateTime = line.get(..26)?.parse().ok()?;
-        Some((local.to_zoned(zone?.clone()).ok()?.timestamp(), line.get(27..)?))
+        Some((local.to_zoned_datetime(zone?.clone()).ok()?.timestamp(), line.get(27..)?))
     };
     plain().map_or((None, line), |(at, text)| (Some(at), text))
 }
