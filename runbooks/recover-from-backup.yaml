@@ -25,7 +25,7 @@ parameters:
   raise:
     type: bool
     default: none
-    help: "Bump the revision by 1000000000, or by twice the highest known revision if that is more (default: with keys under /registry/)."
+    help: "Bump the revision by 1000000000, or by twice the highest known revision if that is more (default: if writes may be lost)."
   without: {type: text, many: true, default: "${{ [] }}", help: "The abandoned hosts, which are fenced with their data in place."}
   defragment: {type: bool, default: false, help: Compact and defragment a database that has reached its quota.}
   followed: {type: bool, default: false, help: Later steps of the same plan take a backup and advise on missing members.}
@@ -70,6 +70,7 @@ let:
 requires:
   - backup: {is: "${{ backup }}", verified: true, restorable: true}
   - parts/replaceable: {backup: "${{ backup }}", without: "${{ without }}"}
+  - authentication: {lost: "${{ facts.restore.lost_authentication }}"}
   - v2_data: {backup: "${{ backup }}"}
   - parts/check-restore-hosts:
       backup: ${{ backup }}

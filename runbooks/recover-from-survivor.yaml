@@ -15,7 +15,7 @@ parameters:
   without: {type: text, many: true, default: "${{ [] }}", help: "The abandoned hosts, which are fenced with their data in place."}
   defragment: {type: bool, default: false, help: Compact and defragment a database that has reached its quota.}
   followed: {type: bool, default: false, help: Later steps of the same plan take a backup and advise on missing members.}
-  raise: {type: bool, default: true, help: Raise the revision if the survivor has keys under /registry/ and may lack writes.}
+  raise: {type: bool, default: true, help: Raise the revision if the survivor may lack writes.}
   then: {type: text, default: "''", help: The command that finishes the recovery if this run is only its first part.}
   old_data_to: {type: text, default: "''", help: "Where a host's old data goes before it joins: backups or HOST:PATH (default: it stays)."}
   command: {type: text, default: none, help: "The command of this plan, if it is not `recover --force-new-cluster`."}

@@ -9,6 +9,7 @@ parameters:
     type: host
     default: ((inventory.alive | selectattr('peer_url', 'in', backup.peer_urls) | list) or inventory.alive_members or inventory.alive) | first
     help: "The host that starts the new cluster (default: the first host of a member in the backup)."
+  raise: {type: bool, default: true, help: Raise the revision if the backup has v3 data and may lack writes.}
   leases:
     type: text
     default: "'locks'"
@@ -16,7 +17,7 @@ parameters:
 facts:
   etcd: {hosts: "${{ inventory.alive }}", do: {service.inspect: {by_unit: true}}}
   plane: {do: {control_plane.inspect: {}}}
-  restore: {do: {recovery.from_v2_backup: {backup: "${{ backup }}", host: "${{ host }}", leases: "${{ leases }}"}}}
+  restore: {do: {recovery.from_v2_backup: {backup: "${{ backup }}", host: "${{ host }}", raise: "${{ raise }}", leases: "${{ leases }}"}}}
 briefing: facts.restore
 let:
   chosen: ${{ host.name }}
@@ -25,6 +26,7 @@ let:
 requires:
   - backup: {is: "${{ backup }}", verified: true, v2_backup: true}
   - parts/replaceable: {backup: "${{ backup }}"}
+  - authentication: {lost: "${{ facts.restore.lost_authentication }}"}
   - service: {on: "${{ chosen }}", exists: true, may_override: force-new-cluster}
   # Space for the unpacked data, its initial growth, and the upload.
   - disk: {of: ["${{ chosen }}"], found: "${{ facts.etcd.all }}", free: "${{ backup.size * 2 }}", own: "${{ backup.size }}"}
@@ -111,6 +113,11 @@ steps:
                     within: 5m
               # Restart etcd with its normal settings.
               - {id: unforced, include: parts/restart-unforced, with: {host: "${{ chosen }}"}}
+              # Raise the revision, so that watch clients resync.
+              - id: raised
+                when: facts.restore.raise_to > 0
+                include: parts/restart-raised
+                with: {host: "${{ chosen }}", data_dir: "${{ facts.etcd.data_dir }}", to: "${{ facts.restore.raise_to }}"}
               # Wait until the member is healthy.
               - {id: back, do: {wait: {}}, expect: [{cluster: {healthy: true}}], within: 5m}
               # Give the member the peer URL of its host.

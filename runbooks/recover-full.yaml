@@ -30,7 +30,7 @@ parameters:
   advice: {type: text, default: "''", help: What the cluster still lacks for full strength.}
   advice_command: {type: text, default: "''", help: The command for that advice.}
   bump: {type: number, default: 0, help: "In a restore, bump the revision by this amount."}
-  raise: {type: bool, default: none, help: "Raise the revision if writes may be lost (default: with keys under /registry/)."}
+  raise: {type: bool, default: none, help: "Raise the revision (default: if writes may be lost)."}
   leases: {type: text, default: "'locks'", help: "The leases to revoke if writes may be lost: locks, all or none."}
   old_data_to: {type: text, default: "''", help: "Where a host's old data goes before it joins: backups or HOST:PATH (default: it stays)."}
   upload: {type: choice, values: [auto, once, each], default: auto, help: "In a restore, upload the backup once or to each member."}

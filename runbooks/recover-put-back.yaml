@@ -3,7 +3,7 @@ description: |
   Moves data directories that were set aside back into place, and starts etcd from them. Use it after a failed restore, or if the cluster
   restarted empty because `data-dir` changed. The current data directories are renamed, never deleted.
   If another cluster may have newer data, such as one that was restored since, the cluster of the old data must be named.
-  If Kubernetes data goes back in time, only the newest data directory is put back. Its revision is raised, and the other members rejoin it.
+  If the data goes back in time, only the newest data directory is put back. Its revision is raised, and the other members rejoin it.
 parameters:
   hosts:
     type: host
@@ -14,7 +14,7 @@ parameters:
     type: text
     default: none
     help: "The ID of the cluster that the old data belongs to (default: the newest cluster, if that is certain)."
-  raise: {type: bool, default: true, help: Raise the revision if the old data has keys under /registry/ and lacks writes.}
+  raise: {type: bool, default: true, help: Raise the revision if the old data lacks writes.}
   leases:
     type: text
     default: "'locks'"
@@ -89,7 +89,7 @@ steps:
             within: 2m
           # Wait for a leader.
           - {id: elected, hosts: "${{ facts.old.first[:1] }}", do: {wait: {}}, expect: [{cluster: {quorum: true, leader: true}}], within: 5m}
-      # If Kubernetes data goes back in time, start one member with a raised revision, and add the others to it.
+      # If the data goes back in time, start one member with a raised revision, and add the others to it.
       - id: raised
         when: facts.old.raise_to > 0
         include: parts/rebuild-raised

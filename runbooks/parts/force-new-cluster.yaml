@@ -16,7 +16,7 @@ steps:
   - id: suspect
     when: "'CORRUPT' in facts.data.alarms"
     do: {plan.warn: {text: "The data on ${{ survivor.name }} is suspect. It has a CORRUPT alarm, and no majority is left to verify it."}}
-  # Raise the revision in the database, so that Kubernetes reloads its caches.
+  # Raise the revision in the database, so that watch clients resync.
   - id: raise
     hosts: ${{ survivor }}
     when: rebuild.raise_to > 0 and not rebuild.has_unapplied

@@ -27,7 +27,7 @@ steps:
       done: Started ${{ host.name }} with a raised revision
     hosts: ${{ host }}
     steps:
-      # Raise the revision in the database, so that Kubernetes reloads its caches.
+      # Raise the revision in the database, so that watch clients resync.
       - id: raise
         when: not has_unapplied
         do: {etcd.raise_revision: {data_dir: "${{ facts.copies.data_dir }}", to: "${{ to }}"}}

@@ -83,12 +83,12 @@ pub struct RecoverArgs {
     #[arg(long, value_name = "HOW", value_parser = ["auto", "once", "each"])]
     #[arg(help_heading = "Flags for restores")]
     pub upload: Option<String>,
-    /// Raise the revision so that watchers such as Kubernetes resync (default: 1000000000, or twice the highest known
-    /// revision if greater). Automatic with keys under /registry/, and with --then-restore
+    /// Raise the revision by N, so that watch clients resync (default: 1000000000, or twice the highest known revision
+    /// if greater). Automatic if writes may be lost
     #[arg(long, alias = "bump", value_name = "N", num_args = 0..=1, default_missing_value = "0")]
     #[arg(help_heading = "Flags for restores")]
     pub bump_revision: Option<u64>,
-    /// Do not raise the revision of Kubernetes data. Every kube-apiserver must then be restarted. Also for
+    /// Do not raise the revision. Watch clients such as kube-apiserver must then be restarted. Also for
     /// --force-new-cluster and --put-back
     #[arg(long, conflicts_with = "bump_revision")]
     #[arg(help_heading = "Flags for restores")]

@@ -174,6 +174,7 @@ impl RecoverArgs {
 
         let mut parameters = self.lease_parameters();
         parameters.extend(non_empty_parameters([("host", json!(self.members.first()))]));
+        parameters.extend(non_empty_parameters(self.no_bump_revision.then_some(("raise", json!(false)))));
         Ok(parameters)
     }
 

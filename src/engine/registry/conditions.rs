@@ -9,7 +9,7 @@ use crate::procedures::membership::checks::{
     bootstrap, dns, listens, members, members_listen, peers, spares, unused, version,
 };
 use crate::procedures::recovery::checks::{
-    content, dead, disk, fenced, newest, old_copies, old_data, quota, recovered_version, restorable, startable,
+    authentication, content, dead, disk, fenced, newest, old_copies, old_data, quota, recovered_version, restorable, startable,
     strangers, v2_data,
 };
 use crate::procedures::repair::checks::repairable;
@@ -65,6 +65,7 @@ pub static CONDITIONS: &[ConditionKind] = &[
     repairable::KIND,
     unused::KIND,
     v2_data::KIND,
+    authentication::KIND,
     clock::KIND,
     certificates::KIND,
     tls_available::KIND,

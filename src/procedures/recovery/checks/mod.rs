@@ -1,5 +1,6 @@
 //! The runbook conditions of this procedure. They do no I/O.
 
+pub mod authentication;
 pub mod content;
 pub mod dead;
 pub mod disk;

@@ -16,6 +16,8 @@ use crate::step::{Output, StepContext};
 
 pub(super) const LOSS: Output = Output::text("loss", "The loss and the warnings as one paragraph.");
 pub(super) const AFTERWARDS: Output = Output::text("afterwards", "The loss and the next steps as one paragraph.");
+pub(super) const LOST_AUTHENTICATION: Output =
+    Output::text("lost_authentication", "The evidence that the restore disables authentication, or none.");
 
 fn format_as_sentence(step: &NextStep) -> String {
     if step.command.is_empty() { step.text.clone() } else { format!("{}: {}.", step.text, step.command) }
@@ -29,11 +31,13 @@ pub(super) struct RecoveryBriefing<'a> {
     warnings: Vec<String>,
     next_steps: Vec<NextStep>,
     pub(super) has_patroni: bool,
+    /// The value of [`LOST_AUTHENTICATION`].
+    pub(super) lost_authentication: Option<String>,
 }
 
 impl<'a> RecoveryBriefing<'a> {
     pub(super) fn new(context: &'a StepContext<'a>, remains: &'a Remains<'a>, loss: &'a Loss) -> Self {
-        Self { context, remains, loss, warnings: loss.warnings(), next_steps: Vec::new(), has_patroni: false }
+        Self { context, remains, loss, warnings: loss.warnings(), next_steps: Vec::new(), has_patroni: false, lost_authentication: None }
     }
 
     pub(super) fn warn(&mut self, text: impl Into<String>) {
@@ -101,10 +105,8 @@ impl<'a> RecoveryBriefing<'a> {
             };
             self.warn(format!("{users}. etcdops connects {login}."));
         } else if let Some(evidence) = self.find_authentication(backup, known) {
-            self.warn(format!(
-                "Authentication is disabled in the backup, but {evidence}. After the restore, any client that can \
-                 connect has full access."
-            ));
+            self.warn("After the restore, any client that can connect has full access.");
+            self.lost_authentication = Some(evidence);
 
             let host = self.remains.hosts.first().map(|host| host.name);
             let command = format!("ETCDCTL_API=3 {} auth enable", join(etcdctl_argv(cluster, host)));
@@ -199,18 +201,27 @@ impl<'a> RecoveryBriefing<'a> {
         }
     }
 
-    /// Says whether Kubernetes reloads its caches after its data has gone back in time. `raised`: the new revision.
-    pub(super) fn warn_of_kubernetes_caches(&mut self, raised: Option<u64>) {
-        self.warn(match raised {
-            Some(revision) => {
-                format!("The revision is raised to {}, so Kubernetes reloads its caches.", format_thousands(revision))
-            }
-            None => "The revision is not raised. A kube-apiserver that keeps running serves stale data.".to_owned(),
+    /// Says whether watch clients notice that the data has gone back in time. `raised`: the new revision.
+    pub(super) fn warn_of_watchers(&mut self, raised: Option<u64>, kubernetes: bool) {
+        self.warn(match (raised.map(format_thousands), kubernetes) {
+            (Some(revision), true) => format!("The revision is raised to {revision}, so Kubernetes reloads its caches."),
+            (Some(revision), false) => format!("The revision is raised to {revision}, so watch clients resync."),
+            (None, true) => "The revision is not raised. A kube-apiserver that keeps running serves stale data.".to_owned(),
+            (None, false) => "The revision is not raised. Watch clients miss changes until they restart.".to_owned(),
         });
     }
 
+    /// A raised revision makes etcd cancel the watches, so no client needs a restart.
+    pub(super) fn advise_on_clients(&mut self, is_raised: bool, kubernetes: bool) {
+        if !is_raised && !self.loss.is_nothing() {
+            self.advise_client_restart(kubernetes);
+        } else if is_raised && kubernetes {
+            self.advise_controller_check();
+        }
+    }
+
     /// These controllers exit when they cannot renew their leases. In static pods, kubelet starts them again.
-    pub(super) fn advise_controller_check(&mut self) {
+    fn advise_controller_check(&mut self) {
         if !self.remains.has_static_pods() && !self.remains.has_control_plane {
             self.add_next_step(
                 "Check that kube-controller-manager and kube-scheduler are running. They exit when etcd is down.",
@@ -219,7 +230,7 @@ impl<'a> RecoveryBriefing<'a> {
         }
     }
 
-    pub(super) fn advise_client_restart(&mut self, kubernetes: bool) {
+    fn advise_client_restart(&mut self, kubernetes: bool) {
         if self.remains.has_control_plane {
             self.add_next_step(
                 "Restart other clients that saw later data, such as kubelet on workers and API servers elsewhere.",

@@ -31,6 +31,7 @@ pub mod recovery_put_back;
 pub mod recovery_refresh_patroni;
 pub mod recovery_start;
 mod remains;
+mod restore_loss;
 mod revisions;
 pub mod side_fence;
 mod survivor_copy;

@@ -5,11 +5,12 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::briefing::{AFTERWARDS, LOSS, RecoveryBriefing};
+use super::briefing::{AFTERWARDS, LOSS, LOST_AUTHENTICATION, RecoveryBriefing};
 use super::builders::has_tool;
 use super::leases::{self, LeasePlan, REVOKE, Revoke};
 use super::patroni::LastState;
 use super::remains::{HostRemains, Remains};
+use super::restore_loss::compute_loss;
 use super::revisions::Revisions;
 use super::upload_route::{Comparison, Upload};
 use super::{enable_auth, recovery_dead};
@@ -22,7 +23,7 @@ use crate::host::settings::renamed::has_gate;
 use crate::op::Observations;
 use crate::op::host::old_data_dirs::TO_BACKUPS;
 use crate::procedures::recovery::assess::text::list;
-use crate::procedures::recovery::assess::{Loss, OtherLoss};
+use crate::procedures::recovery::assess::Loss;
 use crate::step::actions::service_inspect::member::{initial_cluster_entry, is_configured};
 use crate::step::briefing::{DATA_LOSS, NEXT_STEPS, RESULT, WARNINGS};
 use crate::step::{Action, ActionKind, Effects, NotDone, Output, Probe, Risk, StepContext, conflict};
@@ -40,7 +41,7 @@ pub struct RecoveryFromBackup {
     #[serde(default)]
     pub bump: u64,
     /// Without `bump`, bump the revision by 1000000000 or by twice the highest known revision, whichever is more.
-    /// Default: if the backup has keys under `/registry/`, or is a copy as of an earlier revision.
+    /// Default: if writes may be lost, or if the backup has keys under `/registry/`.
     #[serde(default)]
     pub raise: Option<bool>,
     /// The host to which old data moves.
@@ -100,6 +101,7 @@ const OUTPUT: &[Output] = &[
     Output::text("initial_cluster", "The `initial-cluster` of the new cluster."),
     Output::number("bump", "The amount by which the restore raises the revision."),
     Output::number("revision", "The revision after the restore."),
+    LOST_AUTHENTICATION,
     REVOKE,
     DATA_LOSS,
     WARNINGS,
@@ -131,9 +133,12 @@ impl Action for RecoveryFromBackup {
         let backup = remains.backup(&self.backup)?;
         let clients = read_client_data(backup, observations);
         let wanted = &Self { known: self.known.clone().with_chosen_host(self.copy_of.as_deref()), ..self.clone() };
-        let revisions = Revisions::of(wanted, context, &remains, backup, clients.kubernetes);
+        let loss = compute_loss(wanted, context, &remains, backup);
+        let raises_by_default = !loss.is_nothing() || backup.manifest.rewound().is_some() || clients.kubernetes;
+        let revisions = Revisions::of(wanted, context, &remains, backup, raises_by_default);
 
-        let mut restoration = Restoration { wanted, context, remains, backup, clients, revisions, single_upload: None };
+        let mut restoration =
+            Restoration { wanted, context, remains, backup, clients, loss, revisions, single_upload: None };
         restoration.single_upload = restoration.choose_single_upload(observations);
         restoration.output(observations)
     }
@@ -193,6 +198,7 @@ struct Restoration<'a> {
     remains: Remains<'a>,
     backup: &'a StoredBackup,
     clients: ClientData,
+    loss: Loss,
     revisions: Revisions,
     single_upload: Option<SingleUpload<'a>>,
 }
@@ -252,7 +258,7 @@ impl<'a> Restoration<'a> {
         self.members().filter(|host| self.is_joiner(host)).collect()
     }
 
-    fn plan_leases(&self, observations: &Observations, loss: &Loss) -> Result<LeasePlan, NotDone> {
+    fn plan_leases(&self, observations: &Observations) -> Result<LeasePlan, NotDone> {
         let assessment = self.remains.assess(self.context, &self.wanted.known);
         let last = LastState::of(&assessment, self.remains.is_serving, None);
 
@@ -263,18 +269,17 @@ impl<'a> Restoration<'a> {
             None => leases::read_from_backup(observations, self.backup, self.wanted.leases, &last)?,
         };
 
-        Ok(LeasePlan::new(&leased, self.wanted.leases, !loss.is_nothing(), &last))
+        Ok(LeasePlan::new(&leased, self.wanted.leases, !self.loss.is_nothing(), &last))
     }
 
     fn output(&self, observations: &Observations) -> Probe {
-        let loss = self.loss();
-        let mut briefing = RecoveryBriefing::new(self.context, &self.remains, &loss);
-        self.add_backup_warnings(&mut briefing, &loss);
+        let mut briefing = RecoveryBriefing::new(self.context, &self.remains, &self.loss);
+        self.add_backup_warnings(&mut briefing);
         self.warn_of_single_upload(&mut briefing);
         self.add_warnings(&mut briefing);
         self.compare_kubernetes_ca(observations, &mut briefing);
 
-        let lease_plan = self.plan_leases(observations, &loss)?;
+        let lease_plan = self.plan_leases(observations)?;
         lease_plan.brief(&mut briefing);
         self.add_next_steps(&mut briefing);
 
@@ -292,7 +297,9 @@ impl<'a> Restoration<'a> {
         let leaving_first = self.without_joiners(leaving.iter().copied());
         let OldDataMoves { sent_away, stored } = OldDataMoves::of(&leaving_first, self.wanted.old_data_on.as_deref());
 
+        let lost_authentication = briefing.lost_authentication.take();
         Ok(briefing.add_to(json!({
+            "lost_authentication": lost_authentication,
             "stopped": self.members().chain(self.others()).collect::<Vec<_>>(),
             "restored": self.without_joiners(self.members()),
             "joiners": self.joiners(),
@@ -417,56 +424,10 @@ impl<'a> Restoration<'a> {
         }
     }
 
-    /// A backup that was just made from a host loses what that host's data lacks, unless the cluster is still serving.
-    fn loss(&self) -> Loss {
-        let known = &self.wanted.known;
-        let of_backup = self.remains.backup_loss(self.context, known, self.backup);
-        let assessment = self.remains.assess(self.context, known);
-
-        let source = self.wanted.copy_of.as_deref().and_then(|host| assessment.data_dirs().on(host));
-        let Some(source) = source else { return of_backup };
-        let of_source = assessment.restore_loss(source);
-
-        if self.remains.is_serving {
-            combine_losses_while_serving(of_backup, of_source)
-        } else {
-            self.combine_losses_without_quorum(of_backup, of_source)
-        }
-    }
-
-    /// The loss of the source host's data, plus whatever was lost when the backup was made from it.
-    fn combine_losses_without_quorum(&self, of_backup: Loss, of_source: Loss) -> Loss {
-        let manifest = &self.backup.manifest;
-        let mut loss = of_source;
-        loss.revisions = loss.revisions.max(of_backup.revisions);
-
-        // Once the backup exists, its manifest says whether the replay was estimated.
-        if !self.backup.is_forecast {
-            loss.other.retain(|other| !other.is_estimated_replay());
-        }
-        if manifest.has_estimated_writes() {
-            loss.other.push(OtherLoss::EstimatedReplay(None));
-        }
-
-        for other in of_backup.other {
-            let still_applies = match other {
-                OtherLoss::V2Data => true,
-                // A database without history, or with fewer keys than an earlier backup, still has every write of its
-                // host.
-                OtherLoss::IncompleteBackup(_) => manifest.lacks_writes(),
-                _ => false,
-            };
-            if still_applies {
-                loss.other.push(other);
-            }
-        }
-        loss
-    }
-
-    /// Adds the warnings that apply to the backup even if they are not part of `loss`.
-    fn add_backup_warnings(&self, briefing: &mut RecoveryBriefing<'_>, loss: &Loss) {
+    /// Adds the warnings that apply to the backup even if they are not part of the loss.
+    fn add_backup_warnings(&self, briefing: &mut RecoveryBriefing<'_>) {
         let of_backup = self.remains.backup_loss(self.context, &self.wanted.known, self.backup);
-        let stated = loss.warnings();
+        let stated = self.loss.warnings();
         for warning in of_backup.warnings() {
             if !stated.contains(&warning) {
                 briefing.warn(warning);
@@ -540,18 +501,14 @@ impl<'a> Restoration<'a> {
     /// Says whether watch clients notice that the data has gone back in time.
     fn warn_of_watchers(&self, briefing: &mut RecoveryBriefing<'_>) {
         if self.revisions.passes_clients() {
-            if self.clients.kubernetes {
-                briefing.warn_of_kubernetes_caches(Some(self.revisions.after));
-            }
+            briefing.warn_of_watchers(Some(self.revisions.after), self.clients.kubernetes);
         } else if self.revisions.bump > 0 {
             let bump = format_thousands(self.revisions.bump);
             briefing.warn(format!(
                 "A bump of {bump} stays below the highest known revision, so watchers will miss changes."
             ));
-        } else if self.clients.kubernetes {
-            briefing.warn_of_kubernetes_caches(None);
-        } else {
-            briefing.warn("Watch clients must be restarted afterwards, unless you add --bump-revision.");
+        } else if !self.loss.is_nothing() {
+            briefing.warn_of_watchers(None, self.clients.kubernetes);
         }
     }
 
@@ -571,11 +528,7 @@ impl<'a> Restoration<'a> {
             recovery_dead::have_quorum(self.context, known, Some(self.backup), self.remains.data_dirs());
         briefing.warn_of_unfenced_hosts(dead_have_quorum, &self.wanted.without);
 
-        if !self.revisions.passes_clients() {
-            briefing.advise_client_restart(self.clients.kubernetes);
-        } else if self.clients.kubernetes {
-            briefing.advise_controller_check();
-        }
+        briefing.advise_on_clients(self.revisions.passes_clients(), self.clients.kubernetes);
 
         if !self.wanted.followed {
             let former = if known.members.is_empty() { &self.backup.manifest.content.members } else { &known.members };
@@ -608,14 +561,6 @@ impl<'a> Restoration<'a> {
             .collect();
         briefing.advise_on_old_data(&staying);
     }
-}
-
-/// The cluster still takes writes, so the loss of the backup counts. Only the lost histories come from the source host.
-fn combine_losses_while_serving(of_backup: Loss, of_source: Loss) -> Loss {
-    let mut loss = of_backup;
-    loss.other.retain(|other| !other.is_history());
-    loss.other.extend(of_source.other.into_iter().filter(OtherLoss::is_history));
-    loss
 }
 
 #[cfg(test)]

@@ -47,7 +47,7 @@ pub struct RecoveryFromSurvivor {
     /// Leave out the next steps that grow the cluster and take a backup.
     #[serde(default)]
     pub followed: bool,
-    /// Raise the revision if the survivor has keys under `/registry/` and may lack writes.
+    /// Raise the revision if the survivor may lack writes.
     #[serde(default)]
     pub raise: bool,
     /// The command that continues afterwards, if this is the first part of a recovery.
@@ -279,11 +279,14 @@ impl<'a> Rebuild<'a> {
         if self.wanted.grow { &self.members } else { &[] }
     }
 
-    /// Whether Kubernetes may have cached writes that the survivor lacks. If a restore follows, it handles the caches.
+    /// Whether clients may have cached writes that the survivor lacks. If a restore follows, it handles the caches.
     fn has_stale_caches(&self) -> bool {
+        !self.loss.is_nothing() && self.wanted.then.is_empty()
+    }
+
+    fn is_kubernetes(&self) -> bool {
         let is_unread = self.data_dir.unread_reason.is_some();
-        let is_kubernetes = self.data_dir.kubernetes || (is_unread && self.remains.suggests_kubernetes());
-        is_kubernetes && !self.loss.is_nothing() && self.wanted.then.is_empty()
+        self.data_dir.kubernetes || (is_unread && self.remains.suggests_kubernetes())
     }
 
     fn raise_to(&self) -> Option<u64> {
@@ -387,13 +390,9 @@ impl<'a> Rebuild<'a> {
         }
 
         if self.has_stale_caches() {
-            briefing.warn_of_kubernetes_caches(self.raise_to());
+            briefing.warn_of_watchers(self.raise_to(), self.is_kubernetes());
         }
-        if self.raise_to().is_some() {
-            briefing.advise_controller_check();
-        } else if !self.loss.is_nothing() {
-            briefing.advise_client_restart(self.has_stale_caches());
-        }
+        briefing.advise_on_clients(self.raise_to().is_some(), self.is_kubernetes());
 
         let members = self.list_members();
         let fenced: Vec<&str> = self.stopped.iter().copied().filter(|host| !members.contains(host)).collect();

@@ -3,12 +3,12 @@
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::briefing::{AFTERWARDS, LOSS, RecoveryBriefing};
+use super::briefing::{AFTERWARDS, LOSS, LOST_AUTHENTICATION, RecoveryBriefing};
 use super::forced_start::{FORCED_SETTINGS, ForcedSettings};
 use super::leases::{self, LeasePlan, REVOKE, Revoke};
 use super::patroni::LastState;
-use super::recovery_dead;
 use super::remains::Remains;
+use super::{recovery_dead, revisions};
 use crate::base::quote::quote;
 use crate::cluster::observed::LastKnownState;
 use crate::etcd_files::StoredBackup;
@@ -28,6 +28,9 @@ pub struct RecoveryFromV2Backup {
     /// The hosts to use if the backup lists none, as with `etcdctl backup`.
     #[schemars(extend("x-host" = true, "x-supplied" = "inventory.member_hosts"))]
     pub otherwise: Vec<String>,
+    /// Raise the revision if the backup has v3 data and may lack writes.
+    #[serde(default)]
+    pub raise: bool,
     /// The leases to revoke if writes may be lost: `locks` (the default), `all` or `none`.
     #[serde(default)]
     #[schemars(with = "String")]
@@ -46,6 +49,8 @@ const OUTPUT: &[Output] = &[
     Output::text("member", "The member ID of the restored data, in hex."),
     Output::text("cluster", "The cluster ID of the restored data, in hex."),
     Output::list("members", "The first member's host and the joiners."),
+    Output::number("raise_to", "The revision to which the first member is raised. 0: it is not raised."),
+    LOST_AUTHENTICATION,
     FORCED_SETTINGS,
     REVOKE,
     DATA_LOSS,
@@ -97,8 +102,17 @@ impl Action for RecoveryFromV2Backup {
         let lease_plan = LeasePlan::new(&leased, self.leases, !loss.is_nothing(), &last);
         lease_plan.brief(&mut briefing);
 
+        // Only the v3 API has revisions. An empty store is at revision 1.
+        let revision = backup.manifest.content.store_revision();
+        let has_stale_caches = revision > 1 && !loss.is_nothing();
+        let raise_to = (self.raise && has_stale_caches)
+            .then(|| revisions::raised(revision, self.known.revision, &remains, &self.known));
+        if has_stale_caches {
+            briefing.warn_of_watchers(raise_to, remains.suggests_kubernetes());
+        }
+
         briefing.add_next_step("Check the v2 keys", "ETCDCTL_API=2 etcdctl ls --recursive");
-        briefing.advise_client_restart(remains.suggests_kubernetes());
+        briefing.advise_on_clients(raise_to.is_some(), remains.suggests_kubernetes());
         briefing.advise_growing_back(&recovered, members.len(), &fenced);
         briefing.add_next_step(
             "Take a backup that includes the v2 data",
@@ -108,7 +122,10 @@ impl Action for RecoveryFromV2Backup {
 
         let own = backup.manifest.own_v2_ids();
         let ids = own.or(backup.manifest.forced_ids());
+        let lost_authentication = briefing.lost_authentication.take();
         Ok(briefing.add_to(json!({
+            "lost_authentication": lost_authentication,
+            "raise_to": raise_to.unwrap_or_default(),
             "stopped": stopped,
             "joiners": joiners,
             "members": recovered,

@@ -34,7 +34,7 @@ pub struct RecoveryPutBack {
     /// The ID of the cluster that the old data belongs to, in hex (default: the newest cluster).
     #[serde(default)]
     pub of_cluster: Option<String>,
-    /// Raise the revision if the old data has keys under `/registry/` and lacks writes.
+    /// Raise the revision if the old data lacks writes.
     #[serde(default)]
     pub raise: bool,
     /// The leases to revoke if writes may be lost: `locks` (the default), `all` or `none`.
@@ -151,7 +151,7 @@ impl RecoveryPutBack {
         let Some(old) = found.first() else { return Ok(output) };
         output["cluster_id"] = json!(old.cluster.to_string());
 
-        let has_stale_caches = old.directories.iter().any(|(_, data)| data.kubernetes) && !old.loss.is_nothing();
+        let has_stale_caches = !old.loss.is_nothing();
         let raised = if has_stale_caches && self.raise { RaisedMember::choose(old) } else { None };
         let data_dirs = assessment.data_dirs();
         let first = match raised {
@@ -176,13 +176,16 @@ impl RecoveryPutBack {
         let mut briefing = RecoveryBriefing::new(context, &remains, &old.loss);
         leases.brief(&mut briefing);
 
-        if let Some(raised) = raised {
-            let highest = assessment.highest_revision_for(Some(old.cluster));
-            let raise_to = revisions::raised(raised.data.revision, highest, &remains, &self.known);
+        let highest = assessment.highest_revision_for(Some(old.cluster));
+        let raise_to = raised.map(|raised| revisions::raised(raised.data.revision, highest, &remains, &self.known));
+        let is_kubernetes = old.directories.iter().any(|(_, data)| data.kubernetes);
+        if has_stale_caches {
+            briefing.warn_of_watchers(raise_to, is_kubernetes);
+        }
+        briefing.advise_on_clients(raised.is_some(), is_kubernetes);
+
+        if let Some((raised, raise_to)) = raised.zip(raise_to) {
             raised.report(old, raise_to, &mut briefing, &mut output);
-        } else if has_stale_caches {
-            briefing.warn_of_kubernetes_caches(None);
-            briefing.advise_client_restart(true);
         }
         Ok(briefing.add_to(output))
     }
@@ -224,14 +227,12 @@ impl<'a> RaisedMember<'a> {
         let Self { host, data, member } = self;
         let joiners: Vec<&str> = old.hosts().into_iter().filter(|other| *other != host).collect();
 
-        briefing.warn_of_kubernetes_caches(Some(raise_to));
         if !joiners.is_empty() {
             briefing.warn(format!(
                 "Only the newest old data is put back, on {host}. The old data on {} stays where it is.",
                 list(&joiners)
             ));
         }
-        briefing.advise_controller_check();
 
         output["raise_to"] = json!(raise_to);
         output["joiners"] = json!(joiners);

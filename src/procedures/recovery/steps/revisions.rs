@@ -59,13 +59,12 @@ pub(super) struct Revisions {
 }
 
 impl Revisions {
-    /// `kubernetes`: the backup has keys of Kubernetes.
     pub(super) fn of(
         wanted: &RecoveryFromBackup,
         context: &StepContext<'_>,
         remains: &Remains<'_>,
         kept: &StoredBackup,
-        kubernetes: bool,
+        raises_by_default: bool,
     ) -> Self {
         let known = &wanted.known;
         let backup = &kept.manifest;
@@ -77,7 +76,7 @@ impl Revisions {
         let in_logs = if remains.is_serving { 0 } else { reached.saturating_sub(lost.highest) };
 
         let ever = highest_ever(remains, known, lost.highest);
-        let raise = wanted.raise.unwrap_or(kubernetes || backup.rewound().is_some());
+        let raise = wanted.raise.unwrap_or(raises_by_default);
         let bump = if wanted.bump == 0 && raise { default_bump(ever) } else { wanted.bump };
 
         // A restore raises the last entry, which a compaction may have passed.
