@@ -8,6 +8,7 @@ mod v0_3;
 mod v0_4;
 mod v0_5;
 mod v0_6;
+mod v0_7;
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -145,7 +146,7 @@ fn every_command_and_flag_is_still_taken() {
     let mut now = etcdops::cli::command();
     now.build();
     let mut wrong = Vec::new();
-    let directories = [".", "0.2.0", "0.3.0", "0.4.0", "0.5.0", "0.6.0"];
+    let directories = [".", "0.2.0", "0.3.0", "0.4.0", "0.5.0", "0.6.0", "0.7.0"];
     for line in directories.map(|directory| text(&Release(directory).file("commands.txt"))).concat().lines() {
         let words: Vec<&str> = line.split(' ').skip(1).collect();
         let end = words.iter().position(|word| !word.starts_with(char::is_lowercase));

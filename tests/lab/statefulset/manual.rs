@@ -399,3 +399,35 @@ fn procedure_warns_of_owners_and_start_scripts() {
     let procedure = print();
     assert!(procedure.contains("script of container rejoin") && !procedure.contains("remove-member"));
 }
+
+#[test]
+fn a_procedure_of_release_0_7_is_continued() {
+    const REPLACE: &str = "replace-member db-2 --manual";
+    let fixture = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/released/0.7.0/procedure.json");
+    let set = StatefulSet::up_with_claims("http");
+    set.etcdctl("put kept yes").expect_success();
+    set.etcdops(INIT).expect_success();
+    let old_id = member_id(&set, "db-2");
+
+    if let Ok(released) = std::env::var("ETCDOPS_RELEASED") {
+        let procedure = run_shell(&set, &format!("{released} --config db.yaml {REPLACE}")).expect_success();
+        run_step(&set, list_steps(&procedure)[0]).expect_success();
+
+        let annotations = set.kubectl("get statefulset db -o jsonpath={.metadata.annotations}");
+        let mut annotations: Value = serde_json::from_str(&annotations).unwrap();
+        annotations.as_object_mut().unwrap().retain(|key, _| key.starts_with("etcdops/"));
+        fs::write(fixture, format!("{:#}\n", serde_json::json!({"metadata": {"annotations": annotations}}))).unwrap();
+        return;
+    }
+
+    // The first step has recorded the procedure, and has removed the member.
+    set.lab.put(fixture.as_ref(), "etcd-1", "/root/procedure.json", "600");
+    set.kubectl("patch statefulset db --type=merge --patch-file /root/procedure.json");
+    wait_until("the member is removed", || set.etcdctl(&format!("member remove {old_id}")).code == Some(0));
+
+    let done = follow_with_reprints(&set, REPLACE);
+    assert!(!done.contains("remove-member"), "{done}");
+    wait_until_healthy(&set);
+    assert_ne!(member_id(&set, "db-2"), old_id);
+    assert_eq!(set.etcdctl("get kept --print-value-only").expect_success(), "yes\n");
+}
