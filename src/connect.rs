@@ -55,6 +55,7 @@ pub struct RealTransport {
     backup_store: Option<BackupStore>,
     cluster: Box<ClusterConfig>,
     records: Option<PathBuf>,
+    own_ca_keys: Option<PathBuf>,
     /// In tests, the simulated cluster that answers all calls.
     simulation: Option<Arc<dyn Transport>>,
     /// `None`: the command works with etcd 2.
@@ -72,7 +73,7 @@ impl RealTransport {
         for secret in in_commands.into_iter().flat_map(find_in_command) {
             register(None, &secret);
         }
-        let hosts = Hosts::new(Arc::new(cluster.clone()), logins.clone());
+        let hosts = Hosts::new(Arc::new(cluster.clone()), logins);
         Self::new(cluster, credentials, Some(Arc::new(hosts)))
     }
 
@@ -109,6 +110,7 @@ impl RealTransport {
             backup_store: BackupStore::for_cluster(cluster),
             cluster: Box::new(cluster.clone()),
             records: None,
+            own_ca_keys: None,
             simulation: None,
             etcd2_gate: None,
         })
@@ -129,6 +131,12 @@ impl RealTransport {
     #[must_use]
     pub fn with_records(self, directory: PathBuf) -> Self {
         Self { records: Some(directory), ..self }
+    }
+
+    /// Also searches this directory for the key of a CA.
+    #[must_use]
+    pub fn with_ca_keys(self, directory: PathBuf) -> Self {
+        Self { own_ca_keys: Some(directory), ..self }
     }
 
     /// The backup store of the cluster.
@@ -283,7 +291,9 @@ impl RealTransport {
 
         let sendable = self.sendable(op)?;
         let op = sendable.as_ref().map_or(op, |(op, _)| op);
-        let access = HostAccess { hosts, dialer: &self.dialer, host, tls: &self.cluster.tls, timeout, watch };
+        let own_ca_keys = self.own_ca_keys.as_deref();
+        let access =
+            HostAccess { hosts, dialer: &self.dialer, host, tls: &self.cluster.tls, own_ca_keys, timeout, watch };
         let call = Box::pin(async {
             match Box::pin(access.perform(op, tag)).await {
                 Some(ended) => ended,

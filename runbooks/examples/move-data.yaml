@@ -10,6 +10,12 @@ facts:
   etcd: {hosts: "${{ host }}", do: {service.inspect: {}}}
 requires:
   - cluster: {healthy: true}
+  # The copy would overwrite the files of other data.
+  - command:
+      on: ${{ host }}
+      script: |
+        folder=${{ folder | quote }}
+        [ ! -e "$folder/member" ] || { echo "$folder already has data of etcd"; exit 1; }
 steps:
   - id: moved
     hosts: ${{ host }}

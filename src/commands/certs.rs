@@ -10,7 +10,7 @@ use jiff::SignedDuration;
 use serde_json::json;
 
 use crate::base::duration::Span;
-use crate::base::files::{MAX_TEXT_FILE_SIZE, read_limited};
+use crate::base::files::{MAX_TEXT_FILE_SIZE, read_limited, read_private_bytes};
 use crate::base::join::join_all;
 use crate::base::quote::quote;
 use crate::cluster::certificate::{Certificate, CertificateAuthority, decode_pem};
@@ -76,7 +76,7 @@ pub struct RenewArgs {
     /// Renew this machine's client certificate instead
     #[arg(long, conflicts_with_all = ["hosts", "command", "ending_in", "plan_out", "manual", "dead", "accept"])]
     pub client: bool,
-    /// Sign with this CA key, a local FILE or HOST:FILE (default: tls.ca_key, or the key next to the CA certificate)
+    /// Sign with this CA key, a local FILE or HOST:FILE (default: tls.ca_key, or the key that matches the CA)
     #[arg(long, value_name = "FILE", value_hint = clap::ValueHint::FilePath, conflicts_with = "command")]
     pub ca_key: Option<String>,
     /// Renew by running COMMAND as root on each host
@@ -241,9 +241,9 @@ fn require_key(key: &str, new: &str, file: &Path) -> Result<(), Failure> {
     if !key.starts_with('/') {
         return Ok(());
     }
-    let read = read_limited(Path::new(key), MAX_TEXT_FILE_SIZE)
-        .map_err(|error| Failure::usage(format!("cannot read the CA key {key}: {error}")))?;
-    let found = CertificateAuthority::from_key(&read, &decode_pem(new));
+    let read = read_private_bytes(Path::new(key))
+        .map_err(|error| Failure::usage(format!("cannot use the CA key: {error}")))?;
+    let found = CertificateAuthority::from_key(read.expose(), &decode_pem(new));
     found.map(drop).map_err(|reason| {
         Failure::refused(format!("{key} cannot sign for {}: {reason}", file.display())).cause("nothing was changed")
     })

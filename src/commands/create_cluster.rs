@@ -21,7 +21,7 @@ pub struct CreateClusterArgs {
     /// Issue TLS certificates, and create a CA on this machine if there is none
     #[arg(long)]
     pub tls: bool,
-    /// Sign with this CA key, a local FILE or HOST:FILE (default: tls.ca_key, or the key next to tls.ca)
+    /// Sign with this CA key, a local FILE or HOST:FILE (default: tls.ca_key, or the key that matches the CA)
     #[arg(long, value_name = "FILE", value_hint = clap::ValueHint::FilePath, requires = "tls")]
     pub ca_key: Option<String>,
     /// Set the lifetime of the certificates

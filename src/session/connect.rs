@@ -1,5 +1,6 @@
 //! Builds a command's transport from its certificates, credentials and hosts.
 
+use std::slice;
 use std::time::Instant;
 
 use super::settings::{PasswordSource, Settings};
@@ -23,7 +24,7 @@ fn tls_failure(error: &TlsError) -> Failure {
 }
 
 fn attach_records(transport: Result<RealTransport, TlsError>) -> Result<RealTransport, Failure> {
-    Ok(transport.map_err(|error| tls_failure(&error))?.with_records(dirs::records()))
+    Ok(transport.map_err(|error| tls_failure(&error))?.with_records(dirs::records()).with_ca_keys(dirs::ca_keys()))
 }
 
 impl Context {
@@ -61,13 +62,13 @@ impl Context {
 
     /// A transport that has no etcd password, for reading the records on the hosts.
     pub(super) async fn connect_to_hosts(&self, cluster: &ClusterConfig) -> Result<RealTransport, Failure> {
-        self.ask_sudo_password(Some(&cluster.name)).await?;
+        self.ask_sudo_password(slice::from_ref(&cluster.name)).await?;
         RealTransport::of_cluster(cluster, None, &self.logins).map_err(|error| tls_failure(&error))
     }
 
     pub(crate) async fn load_secrets(&self, settings: &Settings) -> Result<Secrets, Failure> {
         let credentials = self.load_credentials(settings).await?;
-        self.ask_sudo_password(Some(&settings.cluster.name)).await?;
+        self.ask_sudo_password(slice::from_ref(&settings.cluster.name)).await?;
         Ok(Secrets { credentials, logins: self.logins.clone() })
     }
 
@@ -83,18 +84,22 @@ impl Context {
         settings.credentials(ask).await
     }
 
-    /// With `-K`, prompts before sudo does. Without `cluster`, the password is for all clusters.
-    pub(super) async fn ask_sudo_password(&self, cluster: Option<&str>) -> Result<(), Failure> {
-        if !self.global.ask_sudo_password || self.logins.was_given_sudo_password() {
+    /// With `-K`, prompts before sudo does. The question names the clusters that get the password.
+    pub(super) async fn ask_sudo_password(&self, clusters: &[String]) -> Result<(), Failure> {
+        let logins: Vec<Logins> = clusters.iter().map(|cluster| self.logins.for_cluster(cluster)).collect();
+        if !self.global.ask_sudo_password || logins.iter().all(Logins::was_given_sudo_password) {
             return Ok(());
         }
 
-        let question = format!("Password of sudo on the hosts of {}", cluster.unwrap_or("all clusters"));
+        let place = if let [only] = clusters { only } else { "all clusters" };
+        let question = format!("Password of sudo on the hosts of {place}");
         let password = self.ask_secret(&question).await.ok_or_else(|| {
             Failure::refused("cannot prompt for the sudo password (-K): no terminal or no input")
                 .hint("run the command in a terminal, or configure passwordless sudo")
         })?;
-        self.logins.offer_sudo_password(password);
+        for of_cluster in logins {
+            of_cluster.offer_sudo_password(password.clone());
+        }
         Ok(())
     }
 

@@ -30,6 +30,11 @@ pub fn config() -> PathBuf {
     locate_app_dir(|user| Some(user.config_dir()))
 }
 
+/// The keys of the CAs that etcdops has created. They are apart from the certificates, which a team shares.
+pub fn ca_keys() -> PathBuf {
+    config().join("ca-keys")
+}
+
 /// The user's own runbooks.
 pub fn runbooks() -> PathBuf {
     config().join("runbooks")

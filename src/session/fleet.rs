@@ -124,7 +124,7 @@ impl<'a> Fleet<'a> {
     {
         let ui = &self.context.ui;
         let command = Arc::new(command);
-        self.context.ask_sudo_password(None).await?;
+        self.context.ask_sudo_password(&self.names).await?;
 
         let task = async |name: &str, context: Context| {
             let (ui, output) = ui.capture_cluster(name);

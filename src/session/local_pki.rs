@@ -6,7 +6,7 @@ use super::{Context, Exit, Failure, dirs};
 use crate::base::duration::Span;
 use crate::base::files::{sanitize_file_name, write_private, write_public};
 use crate::base::quote::join;
-use crate::cluster::certificate::{CertificateAuthority, Issued, Terms, decode_pem, generate_ca};
+use crate::cluster::certificate::{CertificateAuthority, Issued, Terms, decode_pem, generate_ca, list_client_names};
 use crate::cluster::host::{ClusterConfig, TlsFiles, is_host_location};
 use crate::cluster::inventory::address::{Address, parse_url};
 
@@ -25,15 +25,15 @@ impl PkiPaths {
     /// The configured paths. The others are in the user's own directory, because an inventory may be in a repository.
     pub(crate) fn of(cluster: &ClusterConfig) -> Self {
         let tls = &cluster.tls;
-        let directory = dirs::config().join("pki").join(sanitize_file_name(&cluster.name));
+        let name = sanitize_file_name(&cluster.name);
+        let directory = dirs::config().join("pki").join(&name);
         let choose =
             |configured: Option<&PathBuf>, file: &str| configured.cloned().unwrap_or_else(|| directory.join(file));
 
-        let ca = choose(tls.ca.as_ref(), "ca.crt");
         let local_key = tls.ca_key.as_ref().filter(|key| !is_host_location(key));
         Self {
-            ca_key: local_key.map_or_else(|| ca.with_extension("key"), PathBuf::from),
-            ca,
+            ca_key: local_key.map_or_else(|| dirs::ca_keys().join(format!("{name}.key")), PathBuf::from),
+            ca: choose(tls.ca.as_ref(), "ca.crt"),
             cert: choose(tls.cert.as_ref(), "client.crt"),
             key: choose(tls.key.as_ref(), "client.key"),
         }
@@ -144,8 +144,8 @@ impl NewCa {
         let ca = generate_ca(&format!("etcd {cluster}"), context.now()).map_err(to_failure)?;
         let issuer =
             CertificateAuthority::from_key(ca.key.as_bytes(), &decode_pem(&ca.certificate)).map_err(to_failure)?;
-        let client =
-            issuer.issue(CLIENT_NAME, Terms { names: &[], now: context.now(), valid_for }).map_err(to_failure)?;
+        let terms = Terms { names: &list_client_names(), now: context.now(), valid_for };
+        let client = issuer.issue(CLIENT_NAME, terms).map_err(to_failure)?;
 
         let certificate = ca.certificate.clone();
         let mut files = NewFiles::default();

@@ -1,5 +1,6 @@
 //! The connections and the time limit of one call to a host.
 
+use std::path::Path;
 use std::time::Duration;
 
 use super::dial::Dialer;
@@ -14,6 +15,8 @@ pub(crate) struct HostAccess<'a> {
     pub(crate) host: &'a str,
     /// The cluster's files on this machine.
     pub(crate) tls: &'a TlsFiles,
+    /// The directory with the keys of the CAs that etcdops has created.
+    pub(crate) own_ca_keys: Option<&'a Path>,
     pub(crate) timeout: Duration,
     pub(crate) watch: &'a dyn ProgressSink,
 }

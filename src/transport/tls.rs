@@ -10,7 +10,7 @@ use rustls::client::Resumption;
 use rustls::client::danger::ServerCertVerifier;
 use rustls::pki_types::CertificateDer;
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
-use rustls::{AlertDescription, CertificateError, ClientConfig, RootCertStore};
+use rustls::{AlertDescription, CertificateError, ClientConfig, ConfigBuilder, RootCertStore, WantsVerifier};
 
 pub(super) use self::any_certificate::AnyCertificate;
 use self::verifier::Verifier;
@@ -83,9 +83,14 @@ pub fn install_provider() {
     let _ = algorithms::provider().install_default();
 }
 
+pub(crate) fn start_client_config() -> ConfigBuilder<ClientConfig, WantsVerifier> {
+    let builder = ClientConfig::builder_with_provider(Arc::new(algorithms::provider()));
+    builder.with_safe_default_protocol_versions().expect("ring supports TLS 1.2 and 1.3")
+}
+
 /// A configuration for clients that connect without TLS: without one, reqwest would read the machine's CAs.
 pub(crate) fn config_for_plain_http() -> ClientConfig {
-    ClientConfig::builder().with_root_certificates(RootCertStore::empty()).with_no_client_auth()
+    start_client_config().with_root_certificates(RootCertStore::empty()).with_no_client_auth()
 }
 
 impl Tls {
@@ -196,7 +201,7 @@ impl Tls {
     }
 
     fn build_config(&self) -> Result<ClientConfig, TlsError> {
-        let builder = ClientConfig::builder().dangerous().with_custom_certificate_verifier(self.build_verifier()?);
+        let builder = start_client_config().dangerous().with_custom_certificate_verifier(self.build_verifier()?);
         Ok(match &self.identity {
             // `with_client_auth_cert` would reject X.509 version 1. The key was compared with the certificate when it was read.
             Some(identity) => {

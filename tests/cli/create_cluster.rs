@@ -19,11 +19,11 @@ clusters:
 fn a_key_in_the_place_of_a_new_one_refuses_the_plan_like_the_run() {
     let cli = Cli::new();
     cli.write("etcdops.yaml", INVENTORY);
-    let key = cli.write("pki/ca.key", "an older key");
+    let key = cli.write("../config/etcdops/ca-keys/new.key", "an older key");
 
     for mode in ["--plan", "--yes"] {
         cli.run(["create-cluster", "--tls", mode])
-            .stderr_contains(&["ca.key exists already", "to keep the existing CA", "mv -i", "ca.key.old"])
+            .stderr_contains(&["new.key exists already", "to keep the existing CA", "mv -i", "new.key.old"])
             .code(3);
     }
 
@@ -35,7 +35,7 @@ fn a_key_in_the_place_of_a_new_one_refuses_the_plan_like_the_run() {
 fn the_hint_for_an_existing_key_moves_it_aside() {
     let cli = Cli::new();
     cli.write("etcdops.yaml", INVENTORY);
-    let key = cli.write("pki/ca.key", "an older key");
+    let key = cli.write("../config/etcdops/ca-keys/new.key", "an older key");
     let refusal = cli.run(["create-cluster", "--tls", "--plan"]).code(3).stderr;
 
     let hint = &refusal[refusal.find("mv -i").unwrap()..];

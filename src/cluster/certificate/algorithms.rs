@@ -28,7 +28,7 @@ const P521_SHA384: Algorithm = &Ecdsa { curve: Curve::P521, hash: Hash::Sha384 }
 /// Every algorithm whose signatures can be verified.
 pub fn supported() -> WebPkiSupportedAlgorithms {
     fn ring_algorithms() -> WebPkiSupportedAlgorithms {
-        rustls::crypto::ring::default_provider().signature_verification_algorithms
+        ring_provider().signature_verification_algorithms
     }
     static ALL: LazyLock<Vec<Algorithm>> =
         LazyLock::new(|| [ring_algorithms().all, &WITH_SHA512, &[P521_SHA256, P521_SHA384]].concat());
@@ -50,7 +50,12 @@ pub fn supported() -> WebPkiSupportedAlgorithms {
 
 /// ring's cryptography with these algorithms.
 pub fn provider() -> CryptoProvider {
-    CryptoProvider { signature_verification_algorithms: supported(), ..rustls::crypto::ring::default_provider() }
+    CryptoProvider { signature_verification_algorithms: supported(), ..ring_provider() }
+}
+
+#[expect(deprecated, reason = "ring lacks post-quantum key exchange, which no release of etcd requires")]
+fn ring_provider() -> CryptoProvider {
+    rustls::crypto::ring::default_provider()
 }
 
 #[derive(Clone, Copy, Debug)]

@@ -10,6 +10,10 @@ use super::{CertificateAuthority, Terms, encode_pem};
 /// The number of years for which a new CA is valid.
 const VALID_YEARS: i32 = 10;
 
+/// The only address in a client's certificate. etcd's peer port rejects a certificate whose addresses do not include
+/// the source of the connection, and accepts one that has none. The client port ignores them.
+const NO_SOURCE_ADDRESS: &str = "0.0.0.0";
+
 /// A certificate with its private key, both as PEM.
 pub struct Issued {
     pub certificate: String,
@@ -39,12 +43,16 @@ pub fn generate_ca(name: &str, now: jiff::Timestamp) -> Result<Issued, String> {
     make().map_err(|error: rcgen::Error| error.to_string())
 }
 
+/// The names that keep a client's certificate from passing as a peer.
+pub fn list_client_names() -> Vec<String> {
+    vec![NO_SOURCE_ADDRESS.to_owned()]
+}
+
 /// A new key with a self-signed certificate for a client, which a CA then signs as a renewal.
 pub fn draft_client_certificate(common_name: Option<&str>) -> Result<Issued, String> {
     let make = || {
-        let mut params = make_params(&[], common_name.unwrap_or_default())?;
+        let mut params = make_params(&list_client_names(), common_name.unwrap_or_default())?;
         if common_name.is_none() {
-            // A certificate without names needs a subject.
             params.distinguished_name = DistinguishedName::new();
             params.distinguished_name.push(DnType::OrganizationalUnitName, "etcd client");
         }

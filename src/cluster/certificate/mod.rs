@@ -20,7 +20,7 @@ use crate::base::clock::rfc3339;
 use crate::base::hash::sha256_hex;
 use crate::base::sort::StableSort;
 
-pub use issue::{Issued, draft_client_certificate, generate_ca};
+pub use issue::{Issued, draft_client_certificate, generate_ca, list_client_names};
 pub use renew::{CertificateAuthority, Terms};
 
 /// The fields of a certificate that determine whether a peer accepts it.

@@ -42,7 +42,7 @@ pub struct EnableArgs {
     /// Use this CA certificate (default: tls.ca, or a new CA)
     #[arg(long, value_name = "FILE")]
     pub ca: Option<PathBuf>,
-    /// Sign with this CA key, a local FILE or HOST:FILE (default: tls.ca_key, or the key next to tls.ca)
+    /// Sign with this CA key, a local FILE or HOST:FILE (default: tls.ca_key, or the key that matches the CA)
     #[arg(long, value_name = "FILE", value_hint = clap::ValueHint::FilePath)]
     pub ca_key: Option<String>,
     /// Serve TLS clients on this port (default: the port of plain HTTP)

@@ -27,7 +27,7 @@ pub struct IssueArgs {
     /// Leave the common name out, as Patroni needs it with authentication
     #[arg(long)]
     pub no_common_name: bool,
-    /// Sign with this CA key, a local FILE or HOST:FILE (default: tls.ca_key, or the key next to the CA certificate)
+    /// Sign with this CA key, a local FILE or HOST:FILE (default: tls.ca_key, or the key that matches the CA)
     #[arg(long, value_name = "FILE", value_hint = clap::ValueHint::FilePath)]
     pub ca_key: Option<String>,
     /// Set the lifetime of the certificate

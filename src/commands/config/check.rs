@@ -10,19 +10,21 @@ use super::findings::{CheckVerdict, Finding, finding, print};
 use super::lines::WrittenHosts;
 use super::{backups, hidden, peers, runbooks};
 use crate::base::duration::Span;
-use crate::base::files::read_private_secret;
+use crate::base::files::{FileError, read_private_bytes, read_private_secret};
 use crate::base::humanize::format_count;
 use crate::base::join::join_all;
 use crate::base::sort::StableSort;
-use crate::cluster::host::{ClusterConfig, Host, Shell};
+use crate::cluster::host::{ClusterConfig, Host, Shell, TlsFiles, is_host_location};
 use crate::cluster::observed::{CauseKind, LastKnownState, MemberHealth, Observed};
 use crate::cluster::tls;
 use crate::host::misplaced::{Mismatch, PlacementCheck};
 use crate::host::service::{Absence, ServiceState, WrongClock};
 use crate::observe::{self, Depth};
 use crate::op::{self, CallError, Query};
+use crate::procedures::certs::key_places::list_local_keys;
 use crate::procedures::health::examine::{Request, examine};
 use crate::procedures::health::verdict::is_unlisted_and_up;
+use crate::session::dirs;
 use crate::session::settings::{PasswordSource, Settings};
 use crate::session::{Context, Exit, Failure};
 use crate::step::checks::next_start::known_cluster;
@@ -88,6 +90,7 @@ fn check_local_files(settings: &Settings, now: Timestamp) -> Vec<Finding> {
             Err(error) => finding("here", "password", CheckVerdict::Wrong, error.to_string()),
         });
     }
+    found.extend(check_ca_keys(&cluster.tls));
     found.extend(backups::encryption(&cluster.backups.encrypt));
 
     let configs: BTreeSet<&Path> = cluster.hosts.iter().filter_map(ssh_config).collect();
@@ -98,6 +101,16 @@ fn check_local_files(settings: &Settings, now: Timestamp) -> Vec<Finding> {
         }
     }
     found
+}
+
+/// The CA keys that other users can read. A key that this account cannot read is no fault.
+fn check_ca_keys(tls: &TlsFiles) -> Vec<Finding> {
+    let mut places: BTreeSet<String> = list_local_keys(tls, Some(&dirs::ca_keys())).into_iter().collect();
+    places.extend(tls.ca_key.clone().filter(|key| !is_host_location(key)));
+
+    let errors = places.iter().filter_map(|place| read_private_bytes(Path::new(place)).err());
+    let exposed = errors.filter(|error| matches!(error, FileError::InsecurePermissions { .. }));
+    exposed.map(|error| finding("here", "CA key", CheckVerdict::Wrong, error.to_string())).collect()
 }
 
 fn check_client_certificate(material: &tls::TlsMaterial, now: Timestamp) -> Finding {

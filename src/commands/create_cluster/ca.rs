@@ -1,6 +1,7 @@
 //! The certificate authority of a new cluster, and this machine's own client certificate.
 
 use super::CreateClusterArgs;
+use crate::procedures::certs::key_places::list_local_keys;
 use crate::session::cert_args::{read_text_file, resolve_key_location};
 use crate::session::confirm::confirm_yes_no;
 use crate::session::local_pki::{NewCa, PkiPaths};
@@ -39,8 +40,9 @@ pub(super) async fn prepare(
 
     let paths = PkiPaths::of(&settings.cluster);
     let own_key = paths.ca_key.display().to_string();
-    let ca_key = args.ca_key.as_ref().or(tls.ca_key.as_ref()).unwrap_or(&own_key);
     if ca.exists() && cert.exists() {
+        let next_to_ca = list_local_keys(tls, None);
+        let ca_key = args.ca_key.as_ref().or(tls.ca_key.as_ref()).or(next_to_ca.first()).unwrap_or(&own_key);
         return Ok(ClusterCa { certificate: read_text_file(ca)?, key: resolve_key_location(ca_key)?, written: true });
     }
 

@@ -4,16 +4,18 @@
 mod create;
 mod signer;
 
+use std::path::Path;
 use std::time::Duration;
 
 use rustls::pki_types::CertificateDer;
 
 use self::signer::{Signer, issuers};
-use crate::base::files::{MAX_TEXT_FILE_SIZE, read_limited};
+use super::key_places::{key_candidates, list_local_keys};
+use crate::base::files::{MAX_TEXT_FILE_SIZE, read_limited, read_private_bytes};
 use crate::base::hash::sha256_hex;
 use crate::base::join::join_all;
 use crate::base::timeouts::Instant;
-use crate::cluster::certificate::{Certificate, Terms, decode_pem, encode_pem};
+use crate::cluster::certificate::{Certificate, Terms, decode_pem, encode_pem, list_client_names};
 use crate::host::service::ServiceState;
 use crate::op::host::{
     CaKey, CaState, CertificatesState, Command, FileState, Issuer, PathState, Renewed, ServedCertificate,
@@ -116,7 +118,7 @@ impl HostAccess<'_> {
         Signer::new(&key, place, among).map_err(|reason| self.refused(READ_KEY, format!("{place}: {reason}")))
     }
 
-    /// Tries `tls.ca_key`, the usual paths next to the host's CA files, and those next to `tls.ca`.
+    /// Tries `tls.ca_key`, the usual paths next to the host's CA files, and the keys on this machine.
     async fn search_signer(&self, ca_files: Vec<&str>, among: &[CertificateDer<'static>]) -> Result<Signer, CallError> {
         let reason = "no CA key was found next to the CA certificates, on the host or on this machine";
         let mut failure = CallError::new(Fault::Missing, READ_KEY, self.host, reason);
@@ -132,13 +134,14 @@ impl HostAccess<'_> {
         for path in &mut places {
             *path = format!("{}:{path}", self.host);
         }
-        // The path is absolute, because the run may be resumed from another directory.
-        let local = self.tls.ca.as_ref().and_then(|path| std::path::absolute(path).ok());
-        places.extend(key_candidates(local.iter().filter_map(|path| path.to_str())));
+        places.extend(list_local_keys(self.tls, self.own_ca_keys));
 
         for place in places {
-            if let Ok(signer) = self.load_signer(&place, among).await {
-                return Ok(signer);
+            match self.load_signer(&place, among).await {
+                Ok(signer) => return Ok(signer),
+                // The key exists, but must not be used as it is.
+                Err(error) if error.target == THIS_MACHINE => failure = error,
+                Err(_) => {}
             }
         }
         Err(failure)
@@ -146,7 +149,9 @@ impl HostAccess<'_> {
 
     async fn issued(&self, issue: &op::IssueCertificate) -> Result<CaState, CallError> {
         let signer = self.signer(&issue.ca, &issue.old).await?;
-        let terms = Terms { names: &[], now: self.ask(op::Certificates).await?.now, valid_for: issue.valid_for };
+        let has_names = Certificate::first_from_pem(&issue.old).is_some_and(|old| !old.names.is_empty());
+        let names = if has_names { Vec::new() } else { list_client_names() };
+        let terms = Terms { names: &names, now: self.ask(op::Certificates).await?.now, valid_for: issue.valid_for };
         let pem = signer.renew_file(&issue.old, terms).map_err(|reason| self.refused("issue a certificate", reason))?;
         Ok(CaState { pem, key: signer.key_location })
     }
@@ -154,9 +159,8 @@ impl HostAccess<'_> {
     async fn key(&self, place: &str) -> Result<Vec<u8>, CallError> {
         let on_host = place.split_once(':').filter(|(_, path)| path.starts_with('/'));
         let Some((host, path)) = on_host else {
-            let read = std::fs::read(place);
-            return read
-                .map_err(|error| CallError::new(Fault::Missing, READ_KEY, THIS_MACHINE, format!("{place}: {error}")));
+            let read = read_private_bytes(Path::new(place)).map(|key| key.expose().clone());
+            return read.map_err(|error| CallError::new(Fault::Missing, READ_KEY, THIS_MACHINE, error.to_string()));
         };
         let part = self.hosts.read_part(host, path, 0, LONGEST_KEY, self.timeout, self.watch);
         part.await.map(|part| part.bytes)
@@ -294,35 +298,4 @@ fn ports(service: &ServiceState) -> Vec<(&'static str, String)> {
         Some((setting, url.to_owned()))
     };
     settings.into_iter().filter_map(url).collect()
-}
-
-/// The usual paths of a CA key, next to its certificate. Deduplicated, because several settings may name one
-/// certificate.
-fn key_candidates<'a>(certificates: impl Iterator<Item = &'a str>) -> Vec<String> {
-    let mut found: Vec<String> = Vec::new();
-    for certificate in certificates {
-        let dir = certificate.rsplit_once('/').map_or("", |(dir, _)| dir);
-        let stem = certificate.rsplit_once('.').map_or(certificate, |(stem, _)| stem);
-        let usual =
-            [format!("{stem}.key"), format!("{stem}-key.pem"), format!("{dir}/ca.key"), format!("{dir}/ca-key.pem")];
-        for path in usual {
-            if !found.contains(&path) {
-                found.push(path);
-            }
-        }
-    }
-    found
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn ca_key_is_searched_next_to_its_certificate() {
-        let of = |certificates: &[&str]| key_candidates(certificates.iter().copied());
-        // Settings for clients and for peers name the same file.
-        assert_eq!(of(&["/pki/etcd/ca.crt", "/pki/etcd/ca.crt"]), ["/pki/etcd/ca.key", "/pki/etcd/ca-key.pem"]);
-        assert_eq!(of(&["/pki/root.pem"]), ["/pki/root.key", "/pki/root-key.pem", "/pki/ca.key", "/pki/ca-key.pem"]);
-    }
 }

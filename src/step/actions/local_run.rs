@@ -47,6 +47,10 @@ pub struct LocalRun {
     #[serde(default)]
     #[schemars(skip)]
     defined_in: Option<StepSource>,
+    /// The variables whose values are written out in the runbook. Set by the catalogue.
+    #[serde(default)]
+    #[schemars(skip)]
+    literal_env: Vec<String>,
     /// Why a stored call must not run.
     #[serde(default)]
     #[schemars(skip)]
@@ -78,7 +82,11 @@ impl LocalRun {
         if self.env.is_empty() {
             return String::new();
         }
-        let each = self.env.iter().map(|(name, value)| format!("{name}={}", quote(&value.to_string())));
+
+        // The description is stored too.
+        let each = self.env.iter().map(|(name, value)| {
+            if self.literal_env.contains(name) { name.clone() } else { format!("{name}={}", quote(&value.to_string())) }
+        });
         format!(" (with {})", each.collect::<Vec<_>>().join(", "))
     }
 

@@ -112,7 +112,7 @@ mod tests {
         let mut cluster = ClusterEntry::empty("c").config;
         cluster.route = Route::Auto;
         cluster.hosts = vec![Host::named("a")];
-        let hosts = Hosts::new(Arc::new(cluster.clone()), crate::transport::host::login::Logins::default());
+        let hosts = Hosts::new(Arc::new(cluster.clone()), &crate::transport::host::login::Logins::default());
         let dialer = Dialer::of_cluster(&cluster, Some(Arc::new(hosts))).unwrap();
         for (url, route) in [("https://a:2379", Route::Auto), ("https://hooks.example.org", Route::Direct)] {
             assert_eq!(dialer.route_to(&parse_target(url).unwrap()), route, "{url}");

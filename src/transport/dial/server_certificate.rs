@@ -3,7 +3,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use rustls::ClientConfig;
 use rustls::pki_types::{CertificateDer, ServerName};
 use tokio::net::UnixStream;
 use tokio_rustls::TlsConnector;
@@ -67,7 +66,7 @@ impl Dialer {
         let name = ServerName::try_from(self.tls_for(target).server_name(&target.host).to_owned())
             .map_err(|error| tls_error(&error))?;
         let verifier = Arc::new(AnyCertificate::default());
-        let config = ClientConfig::builder()
+        let config = crate::transport::tls::start_client_config()
             .dangerous()
             .with_custom_certificate_verifier(verifier.clone())
             .with_no_client_auth();

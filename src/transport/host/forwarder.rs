@@ -58,7 +58,7 @@ mod tests {
             Host::named("c"),
             with_url("d", "https://[2001:db8::4]:2379"),
         ];
-        let hosts = Hosts::new(Arc::new(cluster), crate::transport::host::login::Logins::default());
+        let hosts = Hosts::new(Arc::new(cluster), &crate::transport::host::login::Logins::default());
         let found = |name: &str, port: u16| hosts.find_serving_host(name, port).map(|host| host.name.as_str());
         assert_eq!(found("x", 12379), Some("b"));
         assert_eq!(found("x", 2379), Some("a"));

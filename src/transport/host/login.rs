@@ -35,7 +35,11 @@ pub type LoginRequests = mpsc::UnboundedReceiver<LoginRequest>;
 
 /// A shared handle. The default has no operator, so every question fails.
 #[derive(Clone, Default)]
-pub struct Logins(Arc<State>);
+pub struct Logins {
+    state: Arc<State>,
+    /// The cluster whose passwords this handle uses.
+    cluster: Arc<str>,
+}
 
 #[derive(Default)]
 struct State {
@@ -51,37 +55,51 @@ impl Logins {
     pub fn new(attendance: Attendance) -> (Self, LoginRequests) {
         let (sender, requests) = mpsc::unbounded_channel();
         let state = State { operator: Operator::new(attendance, sender), ..State::default() };
-        (Self(Arc::new(state)), requests)
+        (Self { state: Arc::new(state), ..Self::default() }, requests)
+    }
+
+    /// A handle with the same connections, and the passwords of this cluster.
+    #[must_use]
+    pub fn for_cluster(&self, cluster: &str) -> Self {
+        Self { state: Arc::clone(&self.state), cluster: cluster.into() }
+    }
+
+    pub(super) fn ssh_credential(&self, user: &str) -> Credential {
+        Credential::SshPassword { cluster: self.cluster.to_string(), user: user.to_owned() }
+    }
+
+    pub(super) fn sudo_credential(&self) -> Credential {
+        Credential::SudoPassword { cluster: self.cluster.to_string() }
     }
 
     /// Provides the password before sudo asks for it. Only the first call has an effect, because a host may have
     /// rejected the password since.
     pub fn offer_sudo_password(&self, password: Secret<String>) {
-        self.0.operator.credentials().offer(Credential::SudoPassword, password);
+        self.state.operator.credentials().offer(self.sudo_credential(), password);
     }
 
     pub fn was_given_sudo_password(&self) -> bool {
-        self.0.operator.credentials().was_given(&Credential::SudoPassword)
+        self.state.operator.credentials().was_given(&self.sudo_credential())
     }
 
     /// For a command that runs until the operator ends it.
     pub fn retry_rejected_keys(&self) {
-        self.0.retries_rejected_keys.store(true, Ordering::Relaxed);
+        self.state.retries_rejected_keys.store(true, Ordering::Relaxed);
     }
 
     /// Removes the sockets, and the forwards on the operator's own connections.
     pub async fn close(&self) {
-        let servers: Vec<Arc<Server>> = lock(&self.0.servers).drain().map(|(_, server)| server).collect();
-        let closing = join(join_all(servers.iter().map(|server| server.close())), self.0.local_root_shells.close());
+        let servers: Vec<Arc<Server>> = lock(&self.state.servers).drain().map(|(_, server)| server).collect();
+        let closing = join(join_all(servers.iter().map(|server| server.close())), self.state.local_root_shells.close());
 
         // The ssh processes of this command end with it in any case.
         let _ = tokio::time::timeout(CLOSE_TIMEOUT, closing).await;
-        self.0.control_dir.remove();
+        self.state.control_dir.remove();
     }
 
     /// `name` is what questions call a server that is not known yet.
     pub(super) fn find_or_add_server(&self, name: &str, target: SshTarget) -> Arc<Server> {
-        let mut servers = lock(&self.0.servers);
+        let mut servers = lock(&self.state.servers);
         let new_server = |target: &SshTarget| Arc::new(Server::new(name, target.clone()));
         let server = servers.entry(target).or_insert_with_key(new_server).clone();
 
@@ -91,22 +109,22 @@ impl Logins {
     }
 
     pub(super) fn local_root_shells(&self) -> Arc<Shells> {
-        self.0.local_root_shells.clone()
+        self.state.local_root_shells.clone()
     }
 
     pub(super) fn control_dir(&self) -> &ControlDir {
-        &self.0.control_dir
+        &self.state.control_dir
     }
 
     pub(super) fn start_conversation<'a>(&'a self, host: &'a str, target: SshTarget) -> Conversation<'a> {
-        Conversation::new(&self.0.operator, host, target)
+        Conversation::new(&self.state.operator, host, target, self.sudo_credential())
     }
 
     pub(super) fn may_retry(&self, error: &LoginError, failed_at: Instant) -> bool {
         match error.retry {
             Retry::Allowed => true,
             Retry::WhileWatching => {
-                self.0.retries_rejected_keys.load(Ordering::Relaxed) && failed_at.elapsed() >= RETRY_REJECTED_AFTER
+                self.state.retries_rejected_keys.load(Ordering::Relaxed) && failed_at.elapsed() >= RETRY_REJECTED_AFTER
             }
             Retry::Never => false,
         }

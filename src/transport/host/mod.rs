@@ -104,10 +104,10 @@ impl<'a> HostCall<'a> {
 }
 
 impl Hosts {
-    pub fn new(cluster: Arc<ClusterConfig>, logins: Logins) -> Self {
+    pub fn new(cluster: Arc<ClusterConfig>, logins: &Logins) -> Self {
         Self {
+            logins: logins.for_cluster(&cluster.name),
             cluster,
-            logins,
             states: PlainMutex::default(),
             uploads: transfer::upload::Uploads::default(),
             silent_ports: Arc::default(),

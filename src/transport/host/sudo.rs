@@ -77,12 +77,13 @@ pub(super) async fn elevate(
         SudoMode::Asking(tty) => (tty, ASKING_TIMEOUT),
     };
 
+    let credential = conversation.sudo_credential.clone();
     // PAM may accept a forwarded agent instead of a password, but `sudo -n` does not run it.
     if mode == SudoMode::Asking(Tty::No)
-        && !conversation.prepare_answer(&Credential::SudoPassword).await
+        && !conversation.prepare_answer(&credential).await
         && !launcher.forwards_agent()
     {
-        return Err(messages::explain_unanswered(&password_question(), Unanswered::NoTerminal).into());
+        return Err(messages::explain_unanswered(&password_question(&credential), Unanswered::NoTerminal).into());
     }
 
     let started = tokio::time::timeout(timeout, launcher.start(&dialog_command(&nonce, mode), tty)).await;
@@ -91,8 +92,8 @@ pub(super) async fn elevate(
     Ok(Dialog { launcher, conversation, mode, timeout, nonce, pipes, output, last_question: None }.run().await?)
 }
 
-fn password_question() -> Question {
-    Question { kind: QuestionKind::Reusable(Credential::SudoPassword), text: "sudo password:".to_owned() }
+fn password_question(credential: &Credential) -> Question {
+    Question { kind: QuestionKind::Reusable(credential.clone()), text: "sudo password:".to_owned() }
 }
 
 struct Dialog<'a, 'c> {
@@ -155,8 +156,9 @@ impl Dialog<'_, '_> {
 
     async fn answer(&mut self, prompt: &str) -> Result<(), LoginError> {
         let mut context = self.output.lines();
-        let follows_password = context.is_empty() && self.last_question == Some(password_question());
-        let question = messages::parse_prompt(prompt, follows_password);
+        let credential = &self.conversation.sudo_credential;
+        let follows_password = context.is_empty() && self.last_question == Some(password_question(credential));
+        let question = messages::parse_prompt(prompt, follows_password, credential);
         context.retain(|line| !line.ends_with("try again."));
         self.output.clear();
         self.last_question = Some(question.clone());

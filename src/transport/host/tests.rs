@@ -85,7 +85,7 @@ struct World {
 impl World {
     fn new() -> Self {
         let dir = tempfile::Builder::new().prefix("it's a $(x) ").tempdir().unwrap();
-        let hosts = Hosts::new(cluster(dir.path()), Logins::default());
+        let hosts = Hosts::new(cluster(dir.path()), &Logins::default());
         Self { dir, hosts }
     }
 

@@ -30,7 +30,8 @@ impl Verifier {
     pub(super) fn from_roots(roots: Vec<CertificateDer<'static>>) -> Option<Self> {
         let mut store = RootCertStore::empty();
         store.add_parsable_certificates(roots.iter().cloned());
-        let web = WebPkiServerVerifier::builder(Arc::new(store)).build().ok()?;
+        let provider = Arc::new(algorithms::provider());
+        let web = WebPkiServerVerifier::builder_with_provider(Arc::new(store), provider).build().ok()?;
         Some(Self { web, roots, on_loopback: false, server_name: None })
     }
 

@@ -111,3 +111,26 @@ fn a_plan_names_a_personal_override_and_a_recovery_needs_no_team_directory() {
     assert_eq!(recovered.stderr.matches("ignoring the team's runbooks").count(), 1, "{recovered:?}");
     let _ = play.line("health").code(0);
 }
+
+#[test]
+fn a_literal_value_is_stored_nowhere_and_still_reaches_a_resumed_command() {
+    let play = start_with_team();
+    let script = "test -e ~/ready && echo $TOKEN $WORD >~/log";
+    let parameters = serde_json::json!({ "script": script, "env": { "TOKEN": "s3cr3t", "WORD": "${{ 'computed' }}" } });
+    let on_host = "{id: mark, hosts: etcd-1, do: {host.run: {script: 'true', affects: none}}}";
+    let steps = format!("[{on_host}, {{id: local, do: {{local.run: {parameters}}}}}]");
+    play.cli.write("team/local.yaml", &format!("title: Local\nsteps: {steps}\n"));
+
+    let _ = play.line("run local --yes").code(1);
+    fs::write(play.cli.dir("home").join("ready"), "").unwrap();
+    let _ = play.line("resume --yes").code(0);
+    assert_eq!(read_log(&play), "s3cr3t computed\n");
+
+    let list_files_with = |word: &str| {
+        let mut search = assert_cmd::Command::new("grep");
+        search.args(["-rlF", word]).arg(play.dir()).arg(play.cli.dir("state"));
+        String::from_utf8(search.output().unwrap().stdout).unwrap()
+    };
+    assert!(list_files_with("computed").contains("etcd-1"), "the host has a copy of the journal");
+    assert_eq!(list_files_with("s3cr3t"), "");
+}

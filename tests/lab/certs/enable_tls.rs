@@ -12,6 +12,7 @@ use crate::support::writer::Writer;
 
 const HOSTS: [&str; 3] = ["etcd-1", "etcd-2", "etcd-3"];
 const PLAIN: &str = "http://etcd-1:2379";
+const CA_KEY: &str = ".config/etcdops/ca-keys/lab.key";
 const CLIENT_FILES: [&str; 3] = ["ca.crt", "client.crt", "client.key"];
 
 #[test]
@@ -56,6 +57,8 @@ fn secure_with_kills(version: &str, options: &[&str], port: u16) {
 
     lab.etcdctl(&["del", "--prefix", "writer/"]);
     let pki = issue_client(&lab, &[]);
+    assert_is_no_peer(&lab, &pki);
+    assert_is_no_peer(&lab, &find_pki(&lab));
     let secure = HOSTS.map(|host| format!("{host}:{port}"));
     assert!(
         read_with(&lab, &format!("https://{}", secure[0]), &pki, &["ca.crt"], "leased").is_some(),
@@ -103,6 +106,7 @@ fn abandoned_run_is_continued_with_a_given_ca_on_3_3() {
 
     // The inventory names the key by now.
     let pki = issue_client(&lab, &[]);
+    assert_is_no_peer(&lab, &pki);
     let client = "setsid bash -c 'exec 3<>/dev/tcp/etcd-1/2379; sleep 600' </dev/null >/dev/null 2>&1 &";
     lab.exec("etcd-3", client);
     lab.etcdops(&["certs", "enable", "--require", "--yes"]).assert_output(0, &["10.77.0.1, etcd-3"]);
@@ -206,8 +210,40 @@ pub fn assert_tls_peers(lab: &Lab) {
     }
 }
 
+/// Asserts that a peer port rejects the client certificate in `pki`, also from the host of a member.
+#[track_caller]
+fn assert_is_no_peer(lab: &Lab, pki: &Path) {
+    for file in ["client.crt", "client.key"] {
+        lab.put(&pki.join(file), "etcd-2", &format!("/root/{file}"), "600");
+    }
+    let request = "cd /etc/etcd/pki && curl -sf --http1.1 --cacert ca.crt https://etcd-1:2380/members";
+
+    lab.exec("etcd-2", &format!("{request} --cert server.crt --key server.key"));
+    let as_client = lab.try_exec("etcd-2", &format!("{request} --cert /root/client.crt --key /root/client.key"));
+    assert_ne!(as_client.code, Some(0), "{}", as_client.stdout);
+}
+
+#[test]
+fn a_ca_key_that_others_can_read_is_reported_and_signs_nothing() {
+    let lab = Lab::up(&["--members", "1"]);
+    lab.etcdops(&["certs", "enable", "--write-inventory", "--yes"]).expect_success();
+    lab.etcdops(&["config", "check"]).expect_success();
+
+    // Release 0.7.0 has put the key there.
+    let key = find_pki(&lab).join("ca.key");
+    fs::rename(lab.bastion().home().join(CA_KEY), &key).unwrap();
+    fs::set_permissions(&key, fs::Permissions::from_mode(0o640)).unwrap();
+    lab.etcdops(&["config", "check"]).assert_output(2, &["readable by other users"]);
+    lab.etcdops(&["certs", "issue", "root"]).assert_output(3, &["readable by other users", "chmod 600"]);
+    assert!(!lab.bastion().home().join("root.crt").exists());
+
+    fs::set_permissions(&key, fs::Permissions::from_mode(0o600)).unwrap();
+    assert!(issue_client(&lab, &[]).join("client.crt").exists());
+}
+
 fn assert_ca_key_is_private(lab: &Lab) {
-    let path = find_pki(lab).join("ca.key");
+    assert!(!find_pki(lab).join("ca.key").exists(), "a team shares this directory");
+    let path = lab.bastion().home().join(CA_KEY);
     assert_eq!(fs::metadata(&path).unwrap().permissions().mode() & 0o777, 0o600);
 
     let key = fs::read_to_string(path).unwrap();

@@ -90,3 +90,16 @@ fn a_new_certificate_has_the_shared_names_and_the_address_of_its_host() {
     let plan = ends(&lab, &["add-member", "etcd-4", "--plan"], 0);
     assert!(plan.contains(&format!("on etcd-4 is not valid for {SHARED_NAME}")), "{plan}");
 }
+
+#[test]
+fn after_a_loss_of_quorum_no_new_certificate_is_valid_for_the_survivor() {
+    let lab = Lab::up(&["--members", "2", "--spare", "1", "--tls"]);
+    reinstall(&lab, "etcd-3", PackageState::Stopped);
+    lab.kill("etcd-2");
+    wait_until("the survivor has no leader", || lab.try_etcdctl(&["get", "key"]).code != Some(0));
+
+    let output = ends(&lab, &["recover", "--full", "--dead", "etcd-2", "--yes"], 0);
+
+    assert!(verifies_as(&lab, "etcd-3", "etcd-3"), "{output}");
+    assert!(!verifies_as(&lab, "etcd-3", "etcd-1") && !verifies_as(&lab, "etcd-3", "10.77.0.11"), "{output}");
+}

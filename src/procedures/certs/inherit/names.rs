@@ -55,7 +55,12 @@ fn list_shared_names(members: &[MemberCertificate]) -> BTreeSet<String> {
     }
 
     let count_holders = |name: &String| members.iter().filter(|member| member.names.contains(name)).count();
-    members.iter().flat_map(|member| &member.names).filter(|name| count_holders(name) > 1).cloned().collect()
+    let names = members.iter().flat_map(|member| &member.names);
+    let mut shared: BTreeSet<String> = names.filter(|name| count_holders(name) > 1).cloned().collect();
+
+    // A member's own name is not passed on, even if other certificates have it too.
+    shared.retain(|name| !members.iter().any(|member| member.is_called(name)));
+    shared
 }
 
 impl MemberCertificate {
@@ -66,6 +71,12 @@ impl MemberCertificate {
             return !address.is_loopback() && (is_own || self.host_names.iter().any(|own| own == name));
         }
         self.host_names.iter().any(|own| first_label(own).eq_ignore_ascii_case(first_label(name)))
+    }
+
+    /// Whether the inventory or a URL calls the host by this name.
+    fn is_called(&self, name: &str) -> bool {
+        let is_loopback = name == "localhost" || name.parse::<IpAddr>().is_ok_and(|address| address.is_loopback());
+        !is_loopback && self.host_names.iter().any(|own| own.eq_ignore_ascii_case(name))
     }
 
     /// The addresses in the certificate that lead to its own host.
@@ -123,6 +134,12 @@ mod tests {
     fn inherit(members: &[MemberCertificate]) -> String {
         let addresses = parse_addresses("127.0.0.1 172.17.0.1 192.168.0.4 10.0.4.1 fe80::4");
         inherit_names(members, &addresses).names.into_iter().collect::<Vec<_>>().join(" ")
+    }
+
+    #[test]
+    fn the_name_of_a_member_is_not_inherited_from_other_certificates() {
+        let members = [member(1, "etcd-1 lb.example.com"), member(2, "etcd-1 etcd-2 lb.example.com")];
+        assert_eq!(inherit(&members), "lb.example.com");
     }
 
     #[test]

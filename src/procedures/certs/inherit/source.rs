@@ -45,7 +45,9 @@ impl<'a> Source<'a> {
         let is_other =
             |host: &&str| *host != context.host_name() && !context.dead_hosts.iter().any(|dead| dead == host);
         let rows = observations.cluster()?.members.iter().filter(|row| row.member.is_some() && row.version.is_some());
-        let members = like.into_iter().chain(rows.filter_map(|row| row.host.as_deref())).filter(is_other);
+        // A host that is listed twice would make its own names look shared.
+        let members = rows.filter_map(|row| row.host.as_deref()).filter(|host| Some(*host) != like);
+        let members = like.into_iter().chain(members).filter(is_other);
         let members = inspect_hosts(members, observations)?;
         if let Some(source) = Self::pick(&members, sides) {
             return Ok(Some(source));

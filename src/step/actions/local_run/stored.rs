@@ -9,6 +9,7 @@ use crate::step::Invocation;
 use crate::step::deferred::DEFERRED_KEY;
 
 const SOURCE_KEY: &str = "defined_in";
+const LITERAL_KEY: &str = "literal_env";
 const DISABLED_KEY: &str = "disabled";
 
 /// The step that defines a local command.
@@ -20,10 +21,15 @@ pub struct StepSource {
     pub step: String,
 }
 
-/// Adds the source to the parameters of a step, from where it reaches the plan.
+/// Adds the source and the names of the literal variables to the parameters of a step, from where they reach the plan.
 pub fn set_source(with: &mut Value, source: &StepSource) {
+    let variables = with.get("env").and_then(Value::as_object).into_iter().flatten();
+    let literal: Vec<&String> = variables.filter(|(_, value)| !has_expression(value)).map(|(name, _)| name).collect();
+    let literal = json!(literal);
+
     if let Value::Object(parameters) = with {
         parameters.insert(SOURCE_KEY.to_owned(), json!(source));
+        parameters.insert(LITERAL_KEY.to_owned(), literal);
     }
 }
 
@@ -33,7 +39,7 @@ pub fn read_source(with: &Value) -> Option<StepSource> {
 
 /// The parameters as the runbook has written them.
 pub fn remove_source(with: &Value) -> Value {
-    remove_key(with, SOURCE_KEY)
+    remove_key(&remove_key(with, SOURCE_KEY), LITERAL_KEY)
 }
 
 /// Makes a local command fail with this reason instead of running. Other actions are left alone.
@@ -50,8 +56,16 @@ pub fn disable(call: &mut Invocation, reason: &str) {
 }
 
 /// The call as it is stored. Whether it can run depends on the machine that reads it.
+///
+/// Journals are copied to the hosts, so literal values are left out. The runbook supplies them again.
 pub fn to_stored_form(call: &Invocation) -> Invocation {
-    Invocation { name: call.name.clone(), with: remove_key(&call.with, DISABLED_KEY) }
+    let mut with = remove_key(&remove_key(&call.with, DISABLED_KEY), LITERAL_KEY);
+
+    let literal = call.with.get(LITERAL_KEY).and_then(Value::as_array);
+    if let Some((variables, literal)) = with.get_mut("env").and_then(Value::as_object_mut).zip(literal) {
+        variables.retain(|name, _| !literal.iter().any(|omitted| omitted == name));
+    }
+    Invocation { name: call.name.clone(), with }
 }
 
 /// Returns the parameters of the local step, with the stored value for each variable that has an expression.

@@ -68,6 +68,8 @@ pub(in crate::transport::host) struct Conversation<'a> {
     host: &'a str,
     /// Identifies the host, because different clusters may use the same names.
     target: SshTarget,
+    /// The sudo password of the host's cluster.
+    pub(crate) sudo_credential: Credential,
     /// The answers whose result is not known yet.
     pending: Vec<SentAnswer>,
     rejection_count: u32,
@@ -77,11 +79,12 @@ pub(in crate::transport::host) struct Conversation<'a> {
 }
 
 impl<'a> Conversation<'a> {
-    pub(super) fn new(operator: &'a Operator, host: &'a str, target: SshTarget) -> Self {
+    pub(super) fn new(operator: &'a Operator, host: &'a str, target: SshTarget, sudo_credential: Credential) -> Self {
         Self {
             operator,
             host,
             target,
+            sudo_credential,
             pending: Vec::new(),
             rejection_count: 0,
             needs_person: false,
@@ -296,7 +299,7 @@ mod tests {
         received
     }
 
-    const PASSWORD: QuestionKind = QuestionKind::Reusable(Credential::SudoPassword);
+    const PASSWORD: QuestionKind = QuestionKind::Reusable(Credential::SudoPassword { cluster: String::new() });
 
     #[tokio::test]
     async fn a_mistyped_password_reaches_one_host_once() {
@@ -339,6 +342,17 @@ mod tests {
         for (host, expected) in [("a", vec!["typo"]), ("b", vec![])] {
             logins.offer_sudo_password(Secret::new("typo".to_owned()));
             assert_eq!(log_in(&logins, host, PASSWORD, "right").await, expected);
+        }
+    }
+
+    #[tokio::test]
+    async fn a_password_is_not_tried_on_another_cluster() {
+        let (logins, _operator) = attend(&["of prod", "of staging"]);
+        for (cluster, host) in [("prod", "a"), ("staging", "b"), ("prod", "c"), ("staging", "d")] {
+            let logins = logins.for_cluster(cluster);
+            let right = format!("of {cluster}");
+            let kind = QuestionKind::Reusable(logins.sudo_credential());
+            assert_eq!(log_in(&logins, host, kind, &right).await, [right]);
         }
     }
 

@@ -11,14 +11,18 @@ pub(in crate::transport::host) enum Credential {
     Passphrase {
         key_file: String,
     },
+    /// A password is tried only on the hosts of the cluster for which it was given.
     SshPassword {
+        cluster: String,
         user: String,
     },
     /// A jump host may belong to another team, so it never shares a password with the hosts behind it.
     JumpPassword {
         account: String,
     },
-    SudoPassword,
+    SudoPassword {
+        cluster: String,
+    },
 }
 
 #[derive(Default)]

@@ -165,7 +165,7 @@ impl Connector {
     fn password_credential(&self, settings: Option<&SshSettings>) -> Credential {
         let user = settings.and_then(|settings| settings.get("user")).unwrap_or_default();
         if self.hosts_behind.is_empty() {
-            Credential::SshPassword { user: user.to_owned() }
+            self.logins.ssh_credential(user)
         } else {
             Credential::JumpPassword { account: format!("{user}@{}", self.server.target.destination) }
         }

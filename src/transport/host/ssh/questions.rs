@@ -53,7 +53,7 @@ mod tests {
 
     #[test]
     fn only_passwords_and_passphrases_are_reusable() {
-        let password = Credential::SshPassword { user: "ops".to_owned() };
+        let password = Credential::SshPassword { cluster: "prod".to_owned(), user: "ops".to_owned() };
         let passphrase = Credential::Passphrase { key_file: "'/k':".to_owned() };
         let of_jump_host = Credential::JumpPassword { account: "ops@jump's password:".to_owned() };
 

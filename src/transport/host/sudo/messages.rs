@@ -4,16 +4,16 @@ use super::output::PASSWORD_PROMPT;
 use super::password_question;
 use crate::cluster::observed::Symptom;
 use crate::op::Fault;
-use crate::transport::host::login::{LoginError, Question, QuestionKind, Retry, Unanswered};
+use crate::transport::host::login::{Credential, LoginError, Question, QuestionKind, Retry, Unanswered};
 
 /// A prompt that follows a password, without a rejection in between, is never the one for the password.
-pub(super) fn parse_prompt(prompt: &str, follows_password: bool) -> Question {
+pub(super) fn parse_prompt(prompt: &str, follows_password: bool, password: &Credential) -> Question {
     // sudo-rs puts its own prompt in brackets before that of PAM.
     let prompt = prompt.strip_prefix("[sudo: ").and_then(|rest| rest.split_once("] ")).map_or(prompt, |(_, pam)| pam);
     let is_password = prompt.ends_with(PASSWORD_PROMPT) || prompt == "Password:";
 
     let text = match (is_password, follows_password) {
-        (true, false) => return password_question(),
+        (true, false) => return password_question(password),
         // With `passprompt_override`, sudo hides the text of every prompt.
         (true, true) => "second factor:",
         (false, _) => prompt,
@@ -85,12 +85,13 @@ mod tests {
 
     #[test]
     fn only_the_first_prompt_for_a_password_is_reusable() {
+        let password = Credential::SudoPassword { cluster: "prod".to_owned() };
         for prompt in [PASSWORD_PROMPT, "[sudo: authenticate] Password:"] {
-            assert_eq!(parse_prompt(prompt, false), password_question());
-            assert_eq!(parse_prompt(prompt, true).kind, QuestionKind::OneTime);
+            assert_eq!(parse_prompt(prompt, false, &password), password_question(&password));
+            assert_eq!(parse_prompt(prompt, true, &password).kind, QuestionKind::OneTime);
         }
         for prompt in ["One-time password (OATH) for `ops':", "[sudo: etcdops-password:] Verification code:"] {
-            assert_eq!(parse_prompt(prompt, false).kind, QuestionKind::OneTime);
+            assert_eq!(parse_prompt(prompt, false, &password).kind, QuestionKind::OneTime);
         }
     }
 

@@ -153,7 +153,11 @@ fn identity() -> TlsAcceptor {
     crate::transport::tls::install_provider();
     let made = rcgen::generate_simple_self_signed(["0.0.0.0".to_owned()]).unwrap();
     let key = rustls::pki_types::PrivateKeyDer::try_from(made.signing_key.serialize_der()).unwrap();
-    let config = rustls::ServerConfig::builder().with_no_client_auth();
+    let config =
+        rustls::ServerConfig::builder_with_provider(crate::cluster::certificate::algorithms::provider().into())
+            .with_safe_default_protocol_versions()
+            .unwrap()
+            .with_no_client_auth();
     let config = config.with_single_cert(vec![made.cert.der().clone()], key).unwrap();
     TlsAcceptor::from(Arc::new(config))
 }

@@ -17,7 +17,7 @@ fn with_unit(dir: &Path, name: &str, unit: &str) -> Hosts {
     let mut config = (*cluster(dir)).clone();
     name.clone_into(&mut config.name);
     unit.clone_into(&mut config.hosts[0].service.unit);
-    Hosts::new(Arc::new(config), Logins::default())
+    Hosts::new(Arc::new(config), &Logins::default())
 }
 
 #[tokio::test]

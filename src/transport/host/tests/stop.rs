@@ -21,7 +21,7 @@ async fn the_last_member_runs_while_another_one_is_connected() {
     let peers = listener.local_addr().unwrap();
     let mut cluster = ClusterConfig::clone(&cluster(dir.path()));
     cluster.hosts[0].peer_url = Some(format!("http://{peers}"));
-    let hosts = Hosts::new(Arc::new(cluster), Logins::default());
+    let hosts = Hosts::new(Arc::new(cluster), &Logins::default());
     let ask = async |op: HostOp| hosts.perform("h", &op, None, TIMEOUT, &NoProgress).await.unwrap();
     let start = op::Start { enable: false, unfence: true };
     ask(start.into()).await;
