@@ -33,6 +33,7 @@ impl Policy {
             format!("Each pass restarts or replaces one member that has been broken for {}.", self.after),
             "It needs quorum, verifies that no write is lost, and takes a backup first.".to_owned(),
             "It leaves alone stopped and fenced members, and waits for unfinished runs.".to_owned(),
+            "A member whose host is reachable is never moved to another host.".to_owned(),
             unreachable.to_owned(),
             "Repair stops after a failure, or after two repairs of a host within a day.".to_owned(),
         ]

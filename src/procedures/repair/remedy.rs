@@ -22,13 +22,13 @@ impl Remedy {
     }
 }
 
-/// Hides the hosts without a member that are fenced or have data. Somebody has taken them out of the cluster, or uses
-/// them for something else.
-pub fn exclude_used_spares(findings: &mut Findings) {
+/// Hides the spare hosts that a pass must not use. Clients lose an endpoint with each move, so the policy allows one
+/// only for an unreachable host. A host with a fence or data was taken out of the cluster, or has another use.
+pub fn exclude_forbidden_spares(findings: &mut Findings, replaces_unreachable_host: bool) {
     let observed = &findings.evidence.observed;
     findings.data_dirs.retain(|(host, data_dir)| {
         let is_unused = data_dir.as_ref().is_ok_and(|data| !data.fenced && (!data.has_data || data.is_blank()));
-        is_unused || observed.on_host(host).is_some()
+        (is_unused && replaces_unreachable_host) || observed.on_host(host).is_some()
     });
 }
 
@@ -64,7 +64,7 @@ fn explain_gap(host: &str, sequence: &Sequence) -> Reason {
     let text = if let Some(fault) = faults.find(|fault| fault.host == host) {
         format!("etcd cannot run there: {}.", fault.cause.trim_end_matches('.'))
     } else if sequence.remove.iter().any(|name| name == host) {
-        "The inventory has no unused spare host that can replace it.".to_owned()
+        "Its own host cannot take a new member, and no unused spare host may replace it.".to_owned()
     } else {
         "Neither a restart nor a replacement would bring it back now.".to_owned()
     };
@@ -138,7 +138,10 @@ mod tests {
             ("used".to_owned(), Ok(DataDirState { has_data: true, revision: 9, ..DataDirState::default() })),
         ];
         let mut findings = Findings { data_dirs, ..Findings::default() };
-        exclude_used_spares(&mut findings);
+        exclude_forbidden_spares(&mut findings, true);
         assert_eq!(findings.readable_data_dirs().map(|(host, _)| host).collect::<Vec<_>>(), ["empty"]);
+
+        exclude_forbidden_spares(&mut findings, false);
+        assert_eq!(findings.readable_data_dirs().count(), 0);
     }
 }

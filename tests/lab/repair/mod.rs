@@ -1,3 +1,4 @@
 //! Unattended repairs with `converge --repair`.
 
 pub mod timer;
+mod typo;

@@ -19,7 +19,7 @@ use crate::procedures::health::verdict::{Circumstances, verdict};
 use crate::procedures::recovery::planner::{self, BackupFound, Goal, Impasse, Planner, Sequence};
 use crate::procedures::repair::examination::{Examination, Obstacle, examine, list_serving_hosts};
 use crate::procedures::repair::members::{Earlier, Exemption, Reason};
-use crate::procedures::repair::remedy::exclude_used_spares;
+use crate::procedures::repair::remedy::exclude_forbidden_spares;
 use crate::procedures::repair::sightings::{Clocks, SCHEMA, Sightings};
 use crate::session::backups::read_backup_list;
 use crate::session::remembered::{self, read_last_record};
@@ -159,7 +159,7 @@ pub(super) async fn plan_recovery(
     // A backup can show that the cluster has lost writes. Without a readable store, the repair's own backup fails.
     let store = read_backup_list(cluster).unwrap_or_default();
     let backups = BackupFound::of(&store, cluster, &found.known(record.as_ref()), context.now());
-    exclude_used_spares(&mut found);
+    exclude_forbidden_spares(&mut found, unreachable.is_some());
     Ok(Planner { cluster, findings: &found, backups: &backups, record: record.as_ref(), goal: &goal }.plan_full())
 }
 
