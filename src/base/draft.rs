@@ -229,7 +229,7 @@ mod tests {
         for (minutes, expected) in [(170, false), (190, true)] {
             let modified = crate::base::clock::now() - jiff::SignedDuration::from_mins(minutes);
             for path in [dir.path(), &file] {
-                File::open(path).unwrap().set_modified(modified.into()).unwrap();
+                File::open(path).unwrap().set_modified(modified.try_into().unwrap()).unwrap();
             }
             assert_eq!(super::is_idle(dir.path()), expected);
         }

@@ -119,7 +119,7 @@ pub(super) enum CliCommand {
     Run(commands::run::RunArgs),
     /// Show or save the plan of a runbook without running it
     #[command(after_help = examples::PLAN)]
-    #[command(mut_arg("plan", hide), mut_arg("yes", hide), mut_arg("write_inventory", hide))]
+    #[command(mut_args(hide_flags_of_a_run))]
     Plan(commands::run::RunArgs),
     /// Run a saved plan
     ///

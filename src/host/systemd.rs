@@ -151,7 +151,10 @@ fn expand_braced_variables(word: &str, environment: &BTreeMap<String, String>) -
         if let Some(after) = after.strip_prefix('$') {
             out.push('$');
             rest = after;
-        } else if let Some((name, tail)) = after.strip_prefix('{').and_then(|inner| inner.split_once('}')) {
+        } else if let Some((name, tail)) = after.strip_prefix('{').and_then(|inner| inner.split_once('}'))
+            // systemd leaves `${NAME:-default}` to the shell.
+            && !name.contains(':')
+        {
             out.push_str(environment.get(name).map_or("", String::as_str));
             variable = Some(name.to_owned());
             rest = tail;

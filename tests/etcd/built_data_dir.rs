@@ -136,7 +136,7 @@ fn restore(etcds: &mut Etcds, file: &Path, by: By, bump: u64) {
         };
         let op = HostOp::Restore(with_archive(&wanted, file).unwrap());
         Runtime::new().unwrap().block_on(async {
-            let hosts = Hosts::new(cluster.clone(), etcdops::transport::host::login::Logins::default());
+            let hosts = Hosts::new(cluster.clone(), &etcdops::transport::host::login::Logins::default());
             hosts.perform("h", &op, None, Duration::from_secs(120), &NoProgress).await.unwrap();
         });
         if index == 1 {

@@ -42,7 +42,7 @@ fn hosts_of(cluster: &Etcds) -> Hosts {
         hosts: (0..cluster.nodes.len()).map(host).collect(),
         ..etcdops::cluster::inventory::ClusterEntry::empty("c").config
     };
-    Hosts::new(Arc::new(config), etcdops::transport::host::login::Logins::default())
+    Hosts::new(Arc::new(config), &etcdops::transport::host::login::Logins::default())
 }
 
 async fn read(hosts: &Hosts, name: &str) -> DataDirState {

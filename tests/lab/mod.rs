@@ -16,7 +16,7 @@ mod membership;
 mod packaging;
 mod platforms;
 mod recovery;
-mod repair;
+pub mod repair;
 mod runs;
 mod settings;
 mod statefulset;

@@ -78,6 +78,8 @@ class Supervisor:
             argv += [f"--bind={os.path.dirname(lab.root(host))}/containerd:{containers.STORES[lab.engine]}",
                      f"--bind-ro={containers.images()}:/opt/images", "--system-call-filter=add_key keyctl",
                      "--capability=CAP_NET_ADMIN"]  # docker looks after each network, the host's too
+        if "machine-usr" in lab.conditions:
+            argv.append("--bind-ro=/usr:/opt/usr")
         if lab.data_mount:
             argv.append(f"--bind={lab.data_disk(host)}:{lab.data_dir}")
         network.plug(host, True)

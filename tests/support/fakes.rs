@@ -82,7 +82,10 @@ impl Fake {
             .unwrap();
         let key = PrivateKeyDer::from_pem_file(dir.join(format!("{file}.key"))).unwrap();
 
-        let mut config = rustls::ServerConfig::builder().with_no_client_auth().with_single_cert(chain, key).unwrap();
+        let provider = etcdops::cluster::certificate::algorithms::provider();
+        let builder =
+            rustls::ServerConfig::builder_with_provider(provider.into()).with_safe_default_protocol_versions().unwrap();
+        let mut config = builder.with_no_client_auth().with_single_cert(chain, key).unwrap();
         config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
         let acceptor = tokio_rustls::TlsAcceptor::from(Arc::new(config));
 

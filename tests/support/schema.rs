@@ -14,7 +14,10 @@ print(json.dumps([first(document) for document in asked['documents']]))";
     let documents: Vec<Value> = documents.iter().map(parsed).collect();
     let request = serde_json::json!({"schema": schema, "documents": documents});
 
-    let assertion =
-        assert_cmd::Command::new("python3").args(["-c", CHECK]).write_stdin(request.to_string()).assert().success();
+    let assertion = assert_cmd::Command::new("/usr/bin/python3")
+        .args(["-c", CHECK])
+        .write_stdin(request.to_string())
+        .assert()
+        .success();
     serde_json::from_slice(&assertion.get_output().stdout).unwrap()
 }

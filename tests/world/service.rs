@@ -139,6 +139,8 @@ impl State {
         }
 
         reader::read(&Sources {
+            inherited: "",
+            wildcard: &|_| Vec::new(),
             unit: &target.unit.name,
             machine: &target.name,
             version: Some(target.version),

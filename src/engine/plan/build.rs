@@ -8,6 +8,7 @@ mod changeable;
 mod checks;
 mod conditions;
 mod deletions;
+mod dependents;
 mod facts;
 mod failed_queries;
 mod fallback;
@@ -130,6 +131,7 @@ fn build_plan_with(request: &Request<'_>, observations: &Observations, fallbacks
     builder.blame_blocked_links();
     builder.check_restored_addresses();
     builder.request_service_states();
+    builder.describe_dependents();
     let unusable_hosts = builder.check_hosts(inventory);
     builder.dedup_host_refusals();
     if unusable_hosts.is_empty() {

@@ -91,7 +91,7 @@ impl FailedWrites {
 pub struct OnDiskState {
     /// `None`: they belong to several clusters.
     pub cluster_id: Option<Id>,
-    /// A revision that all of their databases have reached.
+    /// A revision of their databases that the cluster must reach.
     pub revision: u64,
 }
 

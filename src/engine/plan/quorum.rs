@@ -105,6 +105,13 @@ pub fn simulate_step(
 fn predict_worst_case(before: &Model, after: &Model, calls: &[SimulatedCall<'_>], at_once: Option<u32>) -> Model {
     let mut worst = if after.healthy_voters() < before.healthy_voters() { after.clone() } else { before.clone() };
 
+    // A member serves no client while it is defragmented. It still votes, so another voter can serve.
+    if before.voter_count() == 1 && calls.iter().any(|call| call.action.effects().defragments()) {
+        for member in &mut worst.members {
+            member.up = false;
+        }
+    }
+
     // The order of the hosts is unspecified, so assume that healthy voters go down first.
     let mut voter_hosts = Vec::new();
     for SimulatedCall { action, context } in calls {

@@ -29,6 +29,9 @@ pub struct Summary {
     /// Why it is not known whether writes are lost, as a clause. Omitted if absent, like `diff`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub unknown_loss: Option<String>,
+    /// The hosts on which other units depend on an etcd that the plan stops or starts. Omitted if empty, like `diff`.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub dependents: Vec<HostDependents>,
     /// A user's runbook fails if it breaks a promise. Omitted if false, so that plans without it keep their hash.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub enforce: bool,
@@ -41,6 +44,14 @@ impl Summary {
     pub fn is_empty(&self) -> bool {
         *self == Self::default()
     }
+}
+
+/// A host whose dependent units must run at the end, if its etcd does.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct HostDependents {
+    pub host: String,
+    /// The units that are down while etcd is stopped.
+    pub stopped: Vec<String>,
 }
 
 /// Consecutive steps that are shown as one line.

@@ -9,8 +9,8 @@ use crate::procedures::membership::checks::{
     bootstrap, dns, listens, members, members_listen, peers, spares, unused, version,
 };
 use crate::procedures::recovery::checks::{
-    authentication, content, dead, disk, fenced, newest, old_copies, old_data, quota, recovered_version, restorable, startable,
-    strangers, v2_data,
+    authentication, content, dead, disk, fenced, newest, old_copies, old_data, quota, recovered_version, restorable,
+    startable, strangers, v2_data,
 };
 use crate::procedures::repair::checks::repairable;
 use crate::procedures::settings::checks::settings_valid;

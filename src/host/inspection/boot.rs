@@ -22,13 +22,14 @@ pub(super) fn read_boot_faults(service: &mut ServiceState, frame: &Frame) {
     for (directory, record) in
         list_titled_records(frame, "storage").into_iter().filter(|(path, _)| own.contains(&Some(path)))
     {
+        let (record, source) = record.split_once('\n').unwrap_or((&record, ""));
         let (fault, mount_point) = record.split_once(' ').unwrap_or_default();
         let fault = match fault {
             "memory" => StorageFault::InMemory,
             "temporary" => StorageFault::Temporary,
             "undeclared" => StorageFault::Undeclared,
             "other-source" => StorageFault::OtherSource,
-            "hidden" => StorageFault::Hidden,
+            "hidden" => StorageFault::Hidden { source: source.to_owned() },
             _ => {
                 let gap = Gap::Unavailable(format!("the mount of {directory} is unknown"));
                 service.start_environment.needs.unchecked.push((Check::DataFiles, gap));

@@ -11,7 +11,7 @@ pub enum BootFault {
     Storage { directory: String, mount_point: String, fault: StorageFault },
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub enum StorageFault {
     /// tmpfs, ramfs or a RAM disk.
     InMemory,
@@ -21,6 +21,6 @@ pub enum StorageFault {
     Undeclared,
     /// /etc/fstab names another source than the mounted one.
     OtherSource,
-    /// /etc/fstab has a volume that is not mounted now, and that would hide the data.
-    Hidden,
+    /// The file `source` declares a volume that is not mounted now. It may have the real data, and would hide this.
+    Hidden { source: String },
 }

@@ -54,15 +54,20 @@ compare_volume() {
   IFS='	' read -r declared_in target origin options <<END
 $1
 END
-  [ "$declared_in" = /etc/fstab ] || return 0
   target=${target%/}
+  if [ "$declared_in" != /etc/fstab ]; then
+    case $stored/ in "$target"/*) ;; *) return 0 ;; esac
+    [ ${#target} -le ${#mounted_at} ] || systemctl is-active --quiet -- "${declared_in##*/}" ||
+      ! is_boot_unit "${declared_in##*/}" || hidden_by=$target$nl$declared_in
+    return 0
+  fi
   # Resolving the mount point of a network file system can hang.
   case $origin in *:/* | //*) ;; *) [ ! -L "$target" ] && [ ! -L "${target%/*}" ] || target=$(readlink -m -- "$target") ;; esac
   case ,$options, in *,x-systemd.automount,*) automatic=yes ;; *,noauto,*) automatic=no ;; *) automatic=yes ;; esac
   if [ "$target" = "$mounted_at" ]; then
     in_fstab=$automatic fstab_source=$origin fstab_options=$options
   elif [ $automatic = yes ] && [ ${#target} -gt ${#mounted_at} ] && [ "${origin%/}" != "$target" ]; then
-    case $stored/ in "$target"/*) hidden_by=$target ;; esac
+    case $stored/ in "$target"/*) hidden_by=$target$nl$declared_in ;; esac
   fi
 }
 # Whether $mounted_at was mounted before systemd started, as by the manager of a host that is a container.

@@ -2,7 +2,8 @@
 
 use std::path::Path;
 
-use super::ServiceState;
+use super::boot::{BootFault, StorageFault};
+use super::{DirectoryObstacle, ServiceState};
 use crate::cluster::host::ServiceKind;
 use crate::host::settings::{Blocked, ConfigKind};
 
@@ -21,9 +22,6 @@ impl ServiceState {
 
         for (what, path) in std::iter::once(("data", data)).chain(self.storage.wal_dir.iter().map(|path| ("WAL", path)))
         {
-            if !path.starts_with('/') {
-                return doubt(format!("the {what} directory {path} is relative to an unknown directory"), NAME_IT);
-            }
             let is_literal = self.kind == ServiceKind::Process || self.storage.data_dir_exists;
             if path.contains(['$', '`']) && !is_literal {
                 return doubt(
@@ -31,10 +29,17 @@ impl ServiceState {
                     "write it as a literal path",
                 );
             }
+            if !path.starts_with('/') {
+                return doubt(format!("the {what} directory {path} is relative to an unknown directory"), NAME_IT);
+            }
             if let Some(source) = self.find_bind_mount_source(path) {
                 let message = format!("the unit mounts {source} over the {what} directory {path}");
                 return doubt(message, "remove that BindPaths= entry, and give etcd the path on the host");
             }
+        }
+
+        if let Some(volume) = self.find_unmounted_volume() {
+            return doubt(volume.text(), &self.advise_mount(&volume));
         }
 
         if let Some(file) = &self.start_environment.needs.open_elsewhere {
@@ -48,7 +53,27 @@ impl ServiceState {
             return None;
         }
         let message = format!("etcd runs on {now}, but its next start uses {next}");
-        doubt(message, &format!("set data-dir back to {now}, or stop etcd and move the data"))
+        doubt(message, &format!("set data-dir back to {now}"))
+    }
+
+    /// A volume that belongs at the data or WAL directory, and is not mounted. The real data is probably on it.
+    pub fn find_unmounted_volume(&self) -> Option<DirectoryObstacle> {
+        for fault in &self.boot_faults {
+            if let BootFault::Storage { directory, mount_point, fault: StorageFault::Hidden { source } } = fault {
+                let (path, mount_point, source) = (directory.clone(), mount_point.clone(), source.clone());
+                return Some(DirectoryObstacle::NotMounted { path, mount_point, source });
+            }
+        }
+
+        // `boot_faults` only covers directories that have data.
+        let obstacle = self.storage.directories.obstacle.as_ref().filter(|_| self.storage.ids.is_none())?;
+        matches!(obstacle, DirectoryObstacle::NotMounted { .. }).then(|| obstacle.clone())
+    }
+
+    /// etcd must not run while the volume is mounted over its files.
+    pub fn advise_mount(&self, volume: &DirectoryObstacle) -> String {
+        let remedy = volume.remedy(self.unit.user.as_deref().unwrap_or("root"));
+        if self.is_active() { format!("stop etcd and {remedy}") } else { remedy }
     }
 
     /// The other directory that the unit's `BindPaths=` mounts at or above this path.

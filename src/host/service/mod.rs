@@ -52,8 +52,8 @@ pub use peer_link::{LinkFault, PeerLinkState, PeerReply};
 pub use repair::{OwnCertificate, Repair, RepairAdvice, suggest_deleting_leftovers};
 pub use state::{NO_UNIT, ServiceState, find_override_conflict, strip_dir_prefix};
 pub use subjects::{
-    ChangesState, DiskState, KubernetesState, LogExcerpts, NetworkState, ProcessState, SoftwareState, StorageState,
-    UnitState,
+    ChangesState, Dependents, DiskState, KubernetesState, LogExcerpts, NetworkState, ProcessState, SoftwareState,
+    StorageState, UnitState,
 };
 pub use traces::{Absence, Agent, ClientCertificate, Traces};
 pub use unit_start::SetupFailure;

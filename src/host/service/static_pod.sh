@@ -67,8 +67,7 @@ keep_log() {
 }
 take_changes() {
   [ -n "$later" ] && [ -n "$out" ] || return 0
-  try chmod --reference="$out" -- "$later"
-  try chown --reference="$out" -- "$later"
+  copy_attributes "$out" "$later"
   try mv -f -T -- "$later" "$out"
   later=
 }

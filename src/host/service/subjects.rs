@@ -31,6 +31,17 @@ pub struct UnitState {
     pub drop_ins: Vec<String>,
     pub user: Option<String>,
     pub exec_start: Vec<String>,
+    pub dependents: Dependents,
+}
+
+/// The other units on the host that depend on etcd's unit.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Dependents {
+    pub running: Vec<String>,
+    /// Those of `running` that systemd stops whenever etcd stops, because of `BindsTo=`.
+    pub bound: Vec<String>,
+    /// The units that ran when etcdops stopped etcd, and are not active now. The next start of etcd starts them.
+    pub waiting: Vec<String>,
 }
 
 /// The main process of the unit.

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 
 use super::facts::{list_titled_records, read_process_and_log};
 use super::files::Files;
-use super::{Frame, Host, Intent, ServiceManager, ServiceState, SettingsHint};
+use super::{Dependents, Frame, Host, Intent, ServiceManager, ServiceState, SettingsHint};
 use crate::base::sort::CollectMap;
 use crate::cluster::host::ServiceKind;
 use crate::cluster::version::Version;
@@ -21,6 +21,7 @@ impl ServiceManager for Systemd {
     fn script(&self) -> &'static str {
         concat!(
             include_str!("timers.sh"),
+            include_str!("dependents.sh"),
             include_str!("container.sh"),
             include_str!("wrapper.sh"),
             include_str!("systemd.sh")
@@ -96,7 +97,7 @@ fn read_state(service: &mut ServiceState, records: &Frame, properties: &Properti
     service.process.main_pid = property("MainPID").and_then(|pid| pid.parse().ok()).filter(|pid| *pid != 0);
     service.unit.enabled = match property("UnitFileState").as_deref() {
         Some("enabled" | "enabled-runtime" | "alias") => Some(true),
-        Some("disabled" | "masked" | "masked-runtime") => Some(false),
+        Some("disabled" | "linked" | "linked-runtime" | "masked" | "masked-runtime") => Some(false),
         _ => None,
     };
 
@@ -107,6 +108,13 @@ fn read_state(service: &mut ServiceState, records: &Frame, properties: &Properti
     service.unit.user = property("User");
     service.unit.restarts = property("NRestarts").and_then(|count| count.parse().ok()).unwrap_or(0);
     service.unit.has_job = property("Job").is_some_and(|job| job != "0");
+
+    let list_units = |key: &str| records.text(key).unwrap_or_default().lines().map(str::to_owned).collect();
+    service.unit.dependents = Dependents {
+        running: list_units("running_dependents"),
+        bound: list_units("bound_dependents"),
+        waiting: list_units("waiting_dependents"),
+    };
 
     read_process_and_log(service, records);
     if !service.is_active() || service.is_restarting() {
@@ -143,7 +151,10 @@ fn read_files(host: &Host, records: &Frame, properties: &Properties, service: &S
         on_disk.as_ref().unwrap_or(&service.unit.drop_ins).iter().map(|path| files.get(path, ConfigKind::DropIn));
     let machine = records.text("hostname").unwrap_or_default();
     let volumes: BTreeMap<String, String> = list_titled_records(records, "volume").into_iter().collect_map();
+    let matches = list_titled_records(records, "env_match");
     let mut config = reader::read(&Sources {
+        inherited: &records.text("inherited").unwrap_or_default(),
+        wildcard: &|pattern| matches.iter().filter(|(of, _)| of == pattern).map(|(_, path)| path.clone()).collect(),
         unit: host.service.unit.trim_end_matches(".service"),
         machine: machine.trim(),
         version: service.software.version,

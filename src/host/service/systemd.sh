@@ -25,7 +25,7 @@ take_time() {
 }
 # With the argument `timer`, it first waits for the start that a timer has requested. An active run restores the limit itself.
 end_patience() {
-  [ -e "$drop_in/zz-etcdops-start.conf" ] || return 0
+  [ -e "$drop_in/zz-etcdops-start.conf" ] || [ -e "$stopped_dependents" ] || return 0
   if [ "${1:-}" = timer ]; then
     # After six hours, the drop-in is left for the next run.
     n=0
@@ -33,7 +33,7 @@ end_patience() {
     find_marker
     [ ! -s "$marker" ] || return 0
   fi
-  case $(show ActiveState) in active | inactive | failed) ;; *) return 0 ;; esac
+  case $(show ActiveState) in active) rm -f "$stopped_dependents" ;; inactive | failed) ;; *) return 0 ;; esac
   rm -f "$drop_in/zz-etcdops-start.conf"
   rmdir "$drop_in" 2>/dev/null
   systemctl daemon-reload 2>/dev/null
@@ -64,7 +64,7 @@ patient() {
 # Prints all files that decide how etcd starts, without temporary settings of etcdops.
 settings_files() {
   systemctl show "$unit.service" -p FragmentPath -p DropInPaths -p EnvironmentFiles --value 2>/dev/null | sed 's/ (ignore_errors=.*//' | tr ' ' '\n' | while IFS= read -r f; do
-    case $f in '' | */zz-etcdops-* | /run/etcdops/*) ;; *) echo "$f"; cat -- "$f" 2>/dev/null ;; esac
+    case $f in '' | */zz-etcdops-* | /run/etcdops/*) ;; *) echo "$f"; cat -- $f 2>/dev/null ;; esac
   done
 }
 op_start() {
@@ -74,16 +74,40 @@ op_start() {
   [ ! -e "$fence_conf" ] || { try rm -f "$fence_conf" "$fence"; rmdir "${fence_conf%/*}" 2>/dev/null; }
   patient
   try systemctl start --no-block "$unit.service"
+  start_dependents
   [ "$enable" = no ] || systemctl is-enabled --quiet "$unit.service" 2>/dev/null || { try systemctl --no-reload enable "$unit.service"; later=yes; }
   [ -z "$later" ] || reload
   disarm_again
 }
-op_restart() { known; patient; try systemctl restart --no-block "$unit.service"; }
+op_restart() {
+  known
+  patient
+  if [ -z "$(running_dependents)" ]; then
+    try systemctl restart --no-block "$unit.service"
+  else
+    case $(show ActiveState) in inactive | failed) ;; *) try systemctl restart --no-block --job-mode=ignore-requirements "$unit.service" ;; esac
+    # This adds the jobs for the units that etcd itself requires.
+    try systemctl start --no-block "$unit.service"
+  fi
+  start_dependents
+}
+stop_unit() { "$@" systemctl stop --job-mode=ignore-requirements "$unit.service"; }
+# `disable` also removes the link through which systemd finds a unit file in another directory.
+disable_unit() {
+  link=/etc/systemd/system/$unit.service
+  [ -L "$link" ] || link=/etc/systemd/system/${unit%%@*}@.service
+  [ -L "$link" ] || { try systemctl disable "$unit.service"; return; }
+  target=$(readlink -- "$link")
+  try systemctl --no-reload disable "$unit.service"
+  [ -L "$link" ] || try ln -s -- "$target" "$link"
+  reload
+}
 op_stop() {
   case $(show LoadState) in loaded | masked) ;; *) exists ;; esac
-  [ "$disable" = no ] || try systemctl disable "$unit.service"
+  [ "$disable" = no ] || disable_unit
+  record_dependents bound_dependents
   arm_again
-  try systemctl stop "$unit.service"
+  stop_unit try
   end_container
   if [ -e "$drop_in/zz-etcdops-start.conf" ]; then rm -f "$drop_in/zz-etcdops-start.conf"; rmdir "$drop_in" 2>/dev/null; reload; fi
   return 0
@@ -91,6 +115,8 @@ op_stop() {
 op_fence() {
   # A fence that cannot be verified is not written.
   query_unit -p LoadState --value
+  # A unit that requires etcd and exits cannot restart behind the fence.
+  record_dependents running_dependents
   private_dir "$root"
   try mkdir -p "${fence_conf%/*}"
   printf 'since %s\n' "$(date -u +%Y-%m-%dT%H:%M:%SZ)" >"$fence" || fail disk-full "cannot write $fence"
@@ -109,7 +135,7 @@ op_fence() {
     # etcd may wait up to a quarter of an hour before it ends (seen up to 3.5.35), if it has queried the version of a member that then lost its power.
     # Killing it is safe, because everything that it has acknowledged is on the disk.
     code=0
-    said=$(timeout 20 systemctl stop "$unit.service" 2>&1) || code=$?
+    said=$(stop_unit timeout 20 2>&1) || code=$?
     case $code in
       0) n=$((n + 1)) ;;
       124) n=$((n + 60)); said="killed, and it still runs"; systemctl kill -s KILL "$unit.service" 2>/dev/null ;;
@@ -120,7 +146,7 @@ op_fence() {
   if said=$(timeout 10 systemctl start "$unit.service" 2>&1); then started=yes; else started=no; fi
   case $(show ActiveState) in active | activating | reloading) started=yes ;; esac
   if [ $started = yes ]; then
-    systemctl stop "$unit.service"
+    stop_unit
     fail refused "the fence does not hold: a start was not refused (stopped again)"
   fi
   systemctl reset-failed "$unit.service" 2>/dev/null
@@ -134,8 +160,7 @@ op_override() {
   chmod 755 /run/etcdops "$ours"
   if [ -n "$copy" ]; then
     ( umask 077; printf '%s' "$copy" | base64 -d >"$ours/$name.yaml" ) || fail disk-full "cannot write $ours/$name.yaml"
-    try chmod --reference="$original" -- "$ours/$name.yaml"
-    try chown -h --reference="$original" -- "$ours/$name.yaml"
+    copy_attributes "$original" "$ours/$name.yaml"
   fi
   [ -z "${wrapper_copy:-}" ] || write_wrapper_copy
   ( umask 077; printf '%s' "$env" | base64 -d >"$ours/$name.env" ) || fail disk-full "cannot write $ours/$name.env"
@@ -212,11 +237,22 @@ drop_ins_on_disk() {
   put drop_ins "$drop_ins"
 }
 paths_on_disk() {
+  set -f
   for f in $(printf '%s\n' "$text" | sed -n 's|^EnvironmentFile=-\{0,1\}\(/[^%]*\)$|\1|p'); do
     case "$files " in *" $f "*) ;; *) files="$files $f" ;; esac
   done
+  set +f
   f=$(printf '%s\n' "$text" | sed -n 's|^ExecStart=[-+!@:]*\([^ ]*\).*|\1|p' | tail -n 1)
   case $f in *[%\\]*) ;; /*) binary=$f ;; esac
+}
+# Reports the files that each wildcard in $files matches.
+wildcard_facts() {
+  set -f
+  for l in $files; do
+    set +f
+    case $l in *[*?[]*) for f in $l; do [ ! -e "$f" ] || put env_match "$l$nl$f"; done ;; esac
+  done
+  set +f
 }
 # systemd reports no settings of a masked unit. The file that the mask hides still shows where the data is.
 behind_mask() {
@@ -229,8 +265,9 @@ behind_mask() {
 }
 # Reports everything that decides the state and the settings of etcd.
 facts() {
-  query_unit -p LoadState -p ActiveState -p SubState -p InvocationID -p MainPID -p FragmentPath -p DropInPaths -p User -p Environment -p EnvironmentFiles -p ExecStart -p UnitFileState -p ExecMainStatus -p ExecMainCode -p NRestarts -p Job -p NeedDaemonReload -p Names -p ExecStartPre -p StateDirectory -p InactiveExitTimestampMonotonic -p InactiveEnterTimestampMonotonic
+  query_unit -p LoadState -p ActiveState -p SubState -p InvocationID -p MainPID -p FragmentPath -p DropInPaths -p User -p Environment -p EnvironmentFiles -p ExecStart -p UnitFileState -p ExecMainStatus -p ExecMainCode -p NRestarts -p Job -p NeedDaemonReload -p Names -p ExecStartPre -p StateDirectory -p InactiveExitTimestampMonotonic -p InactiveEnterTimestampMonotonic -p RequiredBy -p RequisiteOf -p BoundBy -p ConsistsOf
   put show "$shown"
+  dependent_facts
   fragment= drop_ins= files= before= state= sub= line= begun= stale= restarts= hidden=
   set -f; IFS='
 '
@@ -243,7 +280,8 @@ facts() {
       User=*) maker=$v runs_as=$v ;;
       FragmentPath=*) fragment=$v ;;
       DropInPaths=*) drop_ins=$v ;;
-      EnvironmentFiles=*' (ignore_errors='*) files="$files ${v% (ignore_errors=*}" ;;
+      # Before 238, systemd prints the name without the s.
+      EnvironmentFile*=*' (ignore_errors='*) files="$files ${v% (ignore_errors=*}" ;;
       ExecStart='{ path='*) binary=${v#*path=}; binary=${binary%% *} line=${v#*argv[]=}; line=${line%% ; ignore_errors=*} ;;
       InactiveExitTimestampMonotonic=*) begun=$v ;;
       NRestarts=*) restarts=$v ;;
@@ -270,6 +308,9 @@ $l"
   [ -z "$hidden" ] || runs_as=$(printf '%s\n' "$text" | sed -n 's/^User=//p' | tail -n 1)
   container_facts "$line" "$begun"
   read -r l </proc/sys/kernel/hostname; put hostname "$l"
+  wildcard_facts
+  # A path can depend on a variable of DefaultEnvironment=.
+  case $line in *-dir*\$* | *-config-file*\$*) put inherited "$(systemctl show-environment 2>/dev/null)" ;; esac
   for f in $files; do
     [ ! -e "$f" ] || { l=$(cat "$f"); put env_file "$f
 $l"; text="$text

@@ -74,8 +74,7 @@ write_wrapper_copy() {
   target=$ours/$name.wrapper
   ( umask 077; printf '%s' "$wrapper_copy" | base64 -d >"$target.new" ) || fail disk-full "cannot write $target"
   if [ -n "$wrapper_original" ]; then
-    try chmod --reference="$wrapper_original" -- "$target.new"
-    try chown -h --reference="$wrapper_original" -- "$target.new"
+    copy_attributes "$wrapper_original" "$target.new"
   else
     try chmod 644 -- "$target.new"
   fi

@@ -274,6 +274,12 @@ fn join_names(names: &[String]) -> String {
 
 /// Detects that the next start would look for the data or the WAL in another directory than the one that has them.
 fn check_data_dir(config: &ConfigState, ground: &StartEnvironment) -> Option<StartFault> {
+    // A computed path is a doubt, and no proof of a fault.
+    let is_computed = |key: &str| config.value(key).is_some_and(|path| path.contains(['$', '`']));
+    if [DATA_DIR, WAL_DIR].into_iter().any(|key| is_computed(key) && config.find_doubt_about(key).is_some()) {
+        return None;
+    }
+
     if let Some(now) = &ground.running_data_dir {
         let next = ground.data_dir.as_ref();
         if next.is_some_and(|next| next.path == *now) {
@@ -292,7 +298,12 @@ fn check_data_dir(config: &ConfigState, ground: &StartEnvironment) -> Option<Sta
             ),
             None => format!("no data-dir is set any more: etcd runs on {now}, the next start would begin in {to}"),
         };
-        let remedy = format!("set it back to {now}, or stop etcd and move the data first");
+        // Moving the data there would overwrite the other data.
+        let remedy = if next.is_some_and(|next| next.has_content) {
+            format!("set it back to {now}")
+        } else {
+            format!("set it back to {now}, or stop etcd and move the data first")
+        };
         return Some(
             StartFault::fatal(config.locate_setting(DATA_DIR), message, remedy).with_outcome(StartOutcome::Founds),
         );
@@ -330,7 +341,11 @@ fn check_wal_dir(config: &ConfigState, ground: &StartEnvironment) -> Option<Star
         ),
         None => format!("wal-dir is no longer set: etcd writes its WAL to {now}, but the next start would use {to}"),
     };
-    let remedy = format!("set it back to {now}, or stop etcd and move the log first");
+    let remedy = if ground.wal_dir.as_ref().is_some_and(|next| !next.has_content) {
+        format!("set it back to {now}, or stop etcd and move the WAL first")
+    } else {
+        format!("set it back to {now}")
+    };
     Some(StartFault::fatal(config.locate_setting(WAL_DIR), message, remedy))
 }
 

@@ -3,10 +3,12 @@
 
 mod in_container;
 mod through_script;
+mod variables;
 
 use std::collections::BTreeMap;
 
 use self::in_container::{check_data_is_mounted, check_restart_policy};
+use self::variables::{UnknownVariable, find_unknown_path_variables};
 use super::container::Container;
 use super::{ConfigKind, ConfigState, ConfigText, Doubt, FileLocation, Setting, SettingFrom, literal_argument, shell};
 use crate::base::sort::CollectMap;
@@ -31,6 +33,10 @@ pub struct Sources<'a> {
     pub parts: Vec<ConfigText>,
     /// `Environment=` as systemd reports it, for specifiers that only systemd can expand.
     pub resolved: &'a str,
+    /// The variables that systemd passes to every unit, one on each line.
+    pub inherited: &'a str,
+    /// The files that a wildcard in `EnvironmentFile=` matches, in order.
+    pub wildcard: &'a dyn Fn(&str) -> Vec<String>,
     /// The other files, by the path that names them.
     pub file: &'a dyn Fn(&str, ConfigKind) -> ConfigText,
     /// The directory of a container engine's volume, by its name.
@@ -61,7 +67,7 @@ pub fn read(sources: &Sources<'_>) -> ConfigState {
 
     reader.read_environment(&systemd::list_values(&lines, "Environment"));
     for entry in systemd::list_values(&lines, "EnvironmentFile") {
-        reader.read_env_file(&entry);
+        reader.read_env_files(&entry);
     }
     for line in systemd::list_values(&lines, "UnsetEnvironment") {
         for word in systemd::split_words(&line).unwrap_or_default() {
@@ -102,10 +108,24 @@ impl UnitReader<'_> {
         }
     }
 
-    /// Reads the file that an `EnvironmentFile=` names.
-    fn read_env_file(&mut self, entry: &str) {
+    /// Reads the files that an `EnvironmentFile=` names.
+    fn read_env_files(&mut self, entry: &str) {
         let is_optional = entry.starts_with('-');
         let path = self.specifiers().expand(entry.trim_start_matches('-')).text;
+        if !path.contains(['*', '?', '[']) {
+            return self.read_env_file(path, is_optional);
+        }
+
+        let matches = (self.sources.wildcard)(&path);
+        if matches.is_empty() && !is_optional {
+            self.config.missing_files.push(path);
+        }
+        for path in matches {
+            self.read_env_file(path, is_optional);
+        }
+    }
+
+    fn read_env_file(&mut self, path: String, is_optional: bool) {
         let file = (self.sources.file)(&path, ConfigKind::EnvFile);
         let parsed = env_file::read(file.text.as_deref().unwrap_or_default());
 
@@ -134,7 +154,19 @@ impl UnitReader<'_> {
         let exec = ExecStart::parse(&written);
         let Expanded { text: command, unknown } = self.specifiers().expand(exec.command);
         let exec = ExecStart { command: &command, ..exec };
-        let Some(arguments) = exec.expand_arguments(&strip_sources(&self.environment)) else {
+
+        // systemd may know a variable that etcdops does not, so such a path keeps its variable and counts as computed.
+        let mut variables = self.list_known_variables();
+        for UnknownVariable { name, key } in find_unknown_path_variables(&command, &variables) {
+            self.config.doubts.push(Doubt {
+                place: None,
+                reason: format!("--{key} depends on the variable {name}, whose value is unknown"),
+                about: About::Variable(super::env_var_name(key)),
+            });
+            variables.insert(name.to_owned(), format!("${{{name}}}"));
+        }
+
+        let Some(arguments) = exec.expand_arguments(&variables) else {
             let reason = format!("ExecStart= cannot be read: a quote never ends in `{command}`");
             self.config.doubts.push(Doubt::about_all_settings(reason));
             return Vec::new();
@@ -156,7 +188,7 @@ impl UnitReader<'_> {
 
         let script = (self.sources.file)(&program, ConfigKind::Script);
         let context = shell::ShellContext {
-            environment: &strip_sources(&self.environment),
+            environment: &self.list_known_variables(),
             env_files: &self.list_env_files(),
             machine: self.sources.machine,
             script: script.text.as_deref().filter(|text| text.starts_with("#!")),

@@ -215,10 +215,26 @@ impl StartLine {
                         };
                         self.doubts.push(doubt);
                     }
-                    self.arguments.push(literal_argument(expand_value(word, context)));
+                    let word = self.apply_default(word, context).unwrap_or_else(|| word.clone());
+                    self.arguments.push(literal_argument(expand_value(&word, context)));
                 }
             }
         }
+    }
+
+    /// Replaces a `${NAME:-default}`, unless the script may have set the variable.
+    fn apply_default(&self, word: &str, context: &ShellContext<'_>) -> Option<String> {
+        let (before, rest) = word.split_once("${")?;
+        let (inside, after) = rest.split_once('}')?;
+        let (name, default) = inside.split_once(":-")?;
+
+        let may_be_set = self.environment.contains_key(name) || self.doubts.iter().any(|one| one.about.could_set(name));
+        if may_be_set {
+            return None;
+        }
+
+        let is_set = context.environment.get(name).is_some_and(|value| !value.is_empty());
+        Some(if is_set { format!("{before}${{{name}}}{after}") } else { format!("{before}{default}{after}") })
     }
 }
 

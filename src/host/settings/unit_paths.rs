@@ -1,15 +1,17 @@
 //! The directories that a systemd unit names besides etcd's own settings. Pure.
 
+use std::collections::BTreeMap;
+
 use super::{ConfigKind, ConfigState};
 use crate::host::systemd;
 use crate::host::systemd::specifier::{Expanded, Specifiers};
 
-/// The keys of directories that systemd creates itself, each with its base directory.
-const MANAGED: [(&str, &str); 4] = [
-    ("StateDirectory", "/var/lib"),
-    ("RuntimeDirectory", "/run"),
-    ("LogsDirectory", "/var/log"),
-    ("CacheDirectory", "/var/cache"),
+/// The keys of directories that systemd creates itself, each with its base directory and its variable.
+const MANAGED: [(&str, &str, &str); 4] = [
+    ("StateDirectory", "/var/lib", "STATE_DIRECTORY"),
+    ("RuntimeDirectory", "/run", "RUNTIME_DIRECTORY"),
+    ("LogsDirectory", "/var/log", "LOGS_DIRECTORY"),
+    ("CacheDirectory", "/var/cache", "CACHE_DIRECTORY"),
 ];
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -20,6 +22,8 @@ pub struct UnitPaths {
     pub writable: Vec<WritablePath>,
     /// The directories that systemd creates at each start.
     pub managed: Vec<String>,
+    /// The variables in which systemd passes these directories to the unit.
+    pub variables: BTreeMap<String, String>,
     pub group: Option<String>,
     /// The unit's user exists only while it runs.
     pub has_dynamic_user: bool,
@@ -54,16 +58,25 @@ impl UnitPaths {
             let path = resolve_path(None, word.trim_start_matches(['-', '+']))?;
             Some(WritablePath { path, is_optional: word.starts_with('-') })
         });
-        let managed = MANAGED.iter().flat_map(|(key, base)| {
+
+        let mut managed = Vec::new();
+        let mut variables = BTreeMap::new();
+        for (key, base, variable) in MANAGED {
             // An entry may name a symbolic link after a colon.
-            words(key).into_iter().filter_map(move |word| resolve_path(Some(base), word.split(':').next()?))
-        });
+            let paths: Vec<String> =
+                words(key).iter().filter_map(|word| resolve_path(Some(base), word.split(':').next()?)).collect();
+            if !paths.is_empty() {
+                variables.insert(variable.to_owned(), paths.join(":"));
+            }
+            managed.extend(paths);
+        }
         let working = last("WorkingDirectory").unwrap_or_else(|| "/".to_owned());
 
         Self {
             working: expand(working.trim_start_matches('-')).and_then(|path| resolve_path(None, &path)),
             writable: writable.collect(),
-            managed: managed.collect(),
+            managed,
+            variables,
             group: last("Group").and_then(|group| expand(&group)),
             has_dynamic_user: last("DynamicUser").is_some_and(|set| matches!(&*set, "yes" | "true" | "on" | "1")),
         }

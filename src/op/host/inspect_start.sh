@@ -1,6 +1,4 @@
 # Reports what a fresh start of etcd needs, and a running etcd no longer does. Extra processes run only to explain a fault.
-nl='
-'
 # Adds a path that etcd must be able to use. The first character of $1 is the use: read (r), read as a TLS file (t), read and write (w),
 # write in a directory (d), enter a directory (c), execute (x), or append to a log (l).
 need() {

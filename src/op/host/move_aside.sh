@@ -14,8 +14,7 @@ op_move_aside() {
     if [ -d "$path" ] && [ ! -L "$path" ] && [ ! -e "$to" ] && { [ "${etcds:-no}" = yes ] || ! owner_may_make "$path"; }; then
       [ -d "$empty" ] || try mkdir -m 700 -- "$empty"
       step 5 6 "$name.etcdops-empty"
-      try chmod --reference="$path" -- /proc/self/fd/6/.
-      try chown --reference="$path" -- /proc/self/fd/6/.
+      copy_attributes "$path" /proc/self/fd/6/.
     fi
     if [ ! -d "$empty" ] || [ -e "$path" ]; then from=$path; op_rename; fi
     if [ -d "$empty" ]; then try mv -n -T -- "$empty" "/proc/self/fd/5/$name"; sync -- /proc/self/fd/5/.; fi

@@ -2,7 +2,7 @@ op_put_back() {
   printf '%s\n' "$files" | while IFS= read -r path; do
     input=$keep/$(printf '%s' "$path" | tr / +)
     [ -f "$input" ] || continue
-    mode=$(stat -c %a -- "$input") owner=$(stat -c %u:%g -- "$input")
+    like=$input mode= owner=
     (ends= keep= was=; op_write) || exit 1
   done
 }

@@ -36,24 +36,48 @@ make_data() {
   "$program" snapshot restore "$file" --data-dir "$part" --name "$name" --initial-cluster "$initial_cluster" \
     --initial-cluster-token "$token" --initial-advertise-peer-urls "$peer_urls" "$@" </dev/null 2>&1
 }
-# As the old data directory, if the unit's user has it; else as the unit's user. One that systemd makes up has a number only, until etcd runs.
-dress_data() {
-  owner= mode=700
+# Sets $owner to the unit's user, or to nothing if it has no account. One that systemd makes up exists only while etcd runs.
+find_data_owner() {
+  owner=
   case $user in
-    '' | *[!0-9]*) if id -u -- "$user" >/dev/null 2>&1; then owner=$user:; else user=; fi ;;
+    '') ;;
+    *[!0-9]*) ! id -u -- "$user" >/dev/null 2>&1 || owner=$user: ;;
     # The user of a container is a number, and needs no account on the host.
     *) owner=$user ;;
   esac
-  if [ -d "$data_dir" ]; then
-    old=$(stat -L -c %U:%u:%g -- "$data_dir")
-    if [ -z "$user" ] || [ "${old%%:*}" = "$user" ] || [ "$(stat -L -c %u -- "$data_dir")" = "$user" ]; then owner=${old#*:}; mode=$(stat -L -c %a -- "$data_dir"); fi
+}
+# Gives the new directory $1 the attributes of the old directory $2. The owner is the unit's user in any case.
+dress_directory() {
+  find_data_owner
+  try chmod 700 -- "$1"
+  try find "$1" -exec sync -- {} +
+  # chcon and matchpathcon fail on hosts without SELinux labels.
+  if [ -d "$2" ]; then
+    chcon -R -h --reference="$2/." -- "$1" 2>/dev/null
+    copy_attributes "$2" "$1"
+    if [ -z "$owner" ] || [ "$(stat -c %U -- "$1")" = "$user" ] || [ "$(stat -c %u -- "$1")" = "$user" ]; then
+      owner=$(stat -c %u:%g -- "$1")
+    else
+      # With an ACL, the bits of the group are its mask.
+      case $(ls -ld -- "$1") in ??????????+*) ;; *) try chmod 700 -- "$1" ;; esac
+    fi
+  else
+    ! label=$(matchpathcon -n -- "$2" 2>/dev/null) || chcon -R -h -- "$label" "$1" 2>/dev/null
+    # systemd changes the owner in the state directory of a dynamic user only if that of the top is wrong.
+    [ -n "$owner" ] || [ -z "$user" ] || owner=$(stat -L -c %u:%g -- "$(nearest "$2")")
   fi
-  for made in "$part" ${wal_part:+"$wal_part"}; do
-    try chmod -- "$mode" "$made"
-    try find "$made" -exec sync -- {} +
-    # This is last: in its folder no other account can reach it yet.
-    [ -z "$owner" ] || try chown -R -h -- "$owner" "$made"
-  done
+  [ -z "$owner" ] || try chown -R -h -- "$owner" "$1"
+}
+# No other account can reach the new directories yet.
+dress_data() {
+  case $wal_part in
+    '' | "$part"/*) ;;
+    *)
+      wal_dir=${wal_into%.etcdops-*}
+      [ -d "$wal_dir" ] || wal_dir=$data_dir
+      dress_directory "$wal_part" "$wal_dir" ;;
+  esac
+  dress_directory "$part" "$data_dir"
 }
 # For another host, which sets the owner. Space that etcd has allocated for its log and not written yet need not be sent.
 pack_data() {

@@ -20,8 +20,7 @@ op_swap() {
       [ ! -e "$place" ] || fail refused "$place is there already"
       try mv -n -T -- "$entry" "$place"
     done
-    try chmod --reference=/proc/self/fd/6/. -- /proc/self/fd/5/.
-    try chown --reference=/proc/self/fd/6/. -- /proc/self/fd/5/.
+    copy_attributes /proc/self/fd/6 /proc/self/fd/5/.
     try rmdir -- "/proc/self/fd/7/$(basename -- "$in")"
     sync -- /proc/self/fd/5/.
     return 0

@@ -31,13 +31,13 @@ exchange() {
     at_end 'leave_room 5 6'
     new=/proc/self/fd/6/new
     place=/proc/self/fd/5/$(basename -- "$2")
-    # The SELinux label of the source would keep systemd from executing the binary. The copy gets the label of the file that it replaces, or
-    # else that of the directory. chcon fails on hosts without labels.
+    # The SELinux label of the source would keep systemd from executing the binary. The copy gets the attributes of the file that it replaces,
+    # or else the label of the directory.
     try cp -P --preserve=timestamps -T -- "$1" "$new"
     if [ ! -L "$new" ]; then
       try chown root:root -- "$new"
       try chmod 755 -- "$new"
-      chcon --reference="$place" -- "$new" 2>/dev/null
+      [ ! -f "$place" ] || copy_attributes "$place" "$new"
       sync "$new"
     fi
     shift 2
@@ -67,8 +67,12 @@ install_version() {
       [ $# = 0 ] || said=$(told exchange "$@") || failed_install "the programs could not be replaced: $said" ;;
     package)
       all=$(packages) || { printf '%s\n' "$all"; exit 1; }
-      said=$(DEBIAN_FRONTEND=noninteractive apt-get install -y --allow-downgrades -o Dpkg::Options::=--force-confold $all 2>&1 </dev/null) ||
-        failed_install "apt-get install $all: $(printf '%s\n' "$said" | tail -n 3)" ;;
+      # A restart by the package would also restart the units that require etcd.
+      offline=
+      [ -z "$(running_dependents)" ] || offline=SYSTEMD_OFFLINE=1
+      said=$(env $offline DEBIAN_FRONTEND=noninteractive apt-get install -y --allow-downgrades -o Dpkg::Options::=--force-confold $all 2>&1 </dev/null) ||
+        failed_install "apt-get install $all: $(printf '%s\n' "$said" | tail -n 3)"
+      [ -z "$offline" ] || op_reload ;;
     command)
       said=$(cd /; VERSION=$version sh -c "$what" 2>&1 </dev/null) || failed_install "the command ended with status $?: $(printf '%s\n' "$said" | tail -n 3)" ;;
   esac

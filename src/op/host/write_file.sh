@@ -14,7 +14,7 @@ find_place() {
 }
 op_write() {
   [ ! -d "$path" ] || fail refused "$path is a folder"
-  if [ -f "$path" ] && cmp -s -- "$input" "$path" && [ -z "$mode$owner" ]; then return 0; fi
+  if [ -f "$path" ] && cmp -s -- "$input" "$path" && [ -z "$mode$owner${like:-}" ]; then return 0; fi
   find_place
   make_folder "$(dirname -- "$place")"
   enter 5 "$(dirname -- "$place")"

@@ -7,6 +7,7 @@ use crate::base::quote::quote;
 use crate::cluster::observed::{MemberHealth, Observed};
 use crate::findings::CheckResult;
 use crate::findings::problem::{Code, Problem, warning};
+use crate::host::service::DirectoryObstacle;
 use crate::host::service::boot::{BootFault, StorageFault};
 
 /// A younger process may have become ready between the queries of its unit and of its status.
@@ -62,22 +63,13 @@ fn problem(fault: &BootFault, hosts: &str) -> Problem {
             "The container's restart policy is neither `always` nor `unless-stopped`",
             "set the container's restart policy to `always`",
         ),
-        BootFault::Storage { directory, mount_point, fault } => {
-            let (cause, remedy) = explain(*fault, directory, mount_point);
-            warning(
-                Code::DataNotPersistent,
-                format!("etcd on {hosts} would not find its data in {directory} after a reboot. {cause}."),
-                Hint::text(format!("On {hosts}: {remedy}"))
-                    .line(Hint::when("To take a backup first", etcdops("backup"))),
-            )
-        }
+        BootFault::Storage { directory, mount_point, fault } => describe_storage(fault, directory, mount_point, hosts),
     }
 }
 
-/// The cause and the remedy.
-fn explain(fault: StorageFault, directory: &str, mount: &str) -> (String, String) {
-    let move_data = format!("stop etcd and move {directory} to persistent storage");
-    match fault {
+fn describe_storage(fault: &StorageFault, directory: &str, mount: &str, hosts: &str) -> Problem {
+    let move_data = format!("stop etcd and move {directory} to an empty directory on persistent storage");
+    let (cause, remedy) = match fault {
         StorageFault::InMemory => (format!("The file system at {mount} is in memory"), move_data),
         StorageFault::Temporary => (format!("{mount} may be cleared at boot"), move_data),
         StorageFault::Undeclared => (
@@ -88,9 +80,28 @@ fn explain(fault: StorageFault, directory: &str, mount: &str) -> (String, String
             format!("/etc/fstab has another source for {mount} than the mounted one"),
             format!("correct the entry for {mount} in /etc/fstab"),
         ),
-        StorageFault::Hidden => (
-            format!("/etc/fstab has a volume at {mount} that is not mounted now, and would hide the data"),
-            format!("remove {mount} from /etc/fstab, or stop etcd and move the data to that volume"),
-        ),
-    }
+        StorageFault::Hidden { source } => return describe_unmounted_volume(directory, mount, source, hosts),
+    };
+
+    warning(
+        Code::DataNotPersistent,
+        format!("etcd on {hosts} would not find its data in {directory} after a reboot. {cause}."),
+        Hint::text(format!("On {hosts}: {remedy}")).line(Hint::when("To take a backup first", etcdops("backup"))),
+    )
+}
+
+/// Both the volume and the directory below it may have data, so the advice overwrites neither.
+fn describe_unmounted_volume(directory: &str, mount: &str, source: &str, hosts: &str) -> Problem {
+    let text = format!(
+        "The volume at {mount} in {source} is not mounted on {hosts}. It may have the real data, and would hide the \
+         present data in {directory} after a reboot."
+    );
+    let volume = DirectoryObstacle::NotMounted {
+        path: directory.to_owned(),
+        mount_point: mount.to_owned(),
+        source: source.to_owned(),
+    };
+    let hint = Hint::text(format!("On {hosts}: stop etcd and {}", volume.remedy("root")))
+        .line(Hint::when("Then run", etcdops("recover")));
+    warning(Code::DataNotPersistent, text, hint)
 }

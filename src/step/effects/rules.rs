@@ -110,6 +110,10 @@ impl Effects {
         self.service == Some(ServiceEffect::FencesSide)
     }
 
+    pub fn defragments(&self) -> bool {
+        matches!(self.cluster, Some(ClusterEffect::Defragments { .. }))
+    }
+
     pub fn reboots(&self) -> bool {
         matches!(self.service, Some(ServiceEffect::Reboots { .. }))
     }

@@ -33,6 +33,7 @@ pub(super) fn render(plan: &Plan, pending: &[PendingStep<'_>], view: &View<'_>, 
         None if touches_cluster => Some(describe_predicted_downtime(plan, now, pending, number)),
         None => None,
     };
+    let downtime = downtime.map(|of_etcd| add_stopped_dependents(of_etcd, plan));
     let (loss_tone, loss) = match plan.data_loss(pending) {
         DataLoss::None => (Tone::Plain, touches_cluster.then(|| "none".to_owned())),
         DataLoss::Unknown(steps) => {
@@ -55,6 +56,18 @@ pub(super) fn render(plan: &Plan, pending: &[PendingStep<'_>], view: &View<'_>, 
         Some(text::wrap(&head, &body?, view.columns))
     });
     lines.collect::<Vec<_>>().join("\n")
+}
+
+/// Adds the units that systemd stops together with etcd.
+fn add_stopped_dependents(downtime: String, plan: &Plan) -> String {
+    let affected = plan.summary.dependents.iter().filter(|dependents| !dependents.stopped.is_empty());
+    let places: Vec<String> = affected.map(|one| format!("{} on {}", and_list(&one.stopped), one.host)).collect();
+    if places.is_empty() {
+        return downtime;
+    }
+
+    let units = format!("{} while etcd is stopped there (BindsTo=)", escape_line(&places.join(", ")));
+    if downtime == "none" { format!("only {units}") } else { format!("{downtime}; also {units}") }
 }
 
 /// The hosts on which the plan pauses configuration management, and what becomes of the pause.

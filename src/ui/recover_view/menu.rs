@@ -1,6 +1,7 @@
 //! The screen of `recover` before an option is chosen.
 
 use super::hosts;
+use crate::base::humanize::and_list;
 use crate::procedures::health::summary::predicate;
 use crate::procedures::health::verdict::ClusterVerdict;
 use crate::procedures::recovery::assess::StartObstacle;
@@ -64,7 +65,7 @@ pub fn render(ui: &Ui, found: &Findings, choices: &Choices, listing: Listing) ->
     }
     lines.extend(choices.better.iter().flat_map(|advice| advice.lines()).map(wrap));
     if choices.all.is_empty() && choices.full.is_none() {
-        lines.push(wrap("No reachable host and no backup has the old data."));
+        lines.push(wrap(&describe_missing_data(found)));
     }
 
     let mut parts = hosts::render(ui, found);
@@ -87,6 +88,16 @@ pub fn render(ui: &Ui, found: &Findings, choices: &Choices, listing: Listing) ->
         ));
     }
     parts.join("\n\n")
+}
+
+/// Says where the old data is not. A host whose data was not read may still have it.
+fn describe_missing_data(found: &Findings) -> String {
+    let unread = found.data_dirs.iter().filter(|(_, data_dir)| data_dir.is_err());
+    let unread: Vec<&str> = unread.map(|(host, _)| host.as_str()).collect();
+    if unread.is_empty() {
+        return "The old data is in no data directory and in no backup.".to_owned();
+    }
+    format!("The old data was not found, but the data on {} could not be read.", and_list(&unread))
 }
 
 fn mark_if_recommended(choices: &Choices, choice: &Choice) -> &'static str {

@@ -1,5 +1,7 @@
 //! Recoveries and migrations of etcd on real hosts, under a real Patroni with synchronous replication.
 
+use serde_json::json;
+
 use crate::lab::certs::enable_tls::issue_client;
 use crate::support::lab::Lab;
 use crate::support::patroni::Patroni;
@@ -140,4 +142,67 @@ fn the_primary_stays_while_tls_is_enabled_and_required() {
     patroni.sql("pg1", "insert into orders select generate_series(11, 100)").unwrap();
     wait_until("pg3 has all rows", || patroni.sql("pg3", ROWS).as_deref() == Some("100"));
     assert!(!patroni.log("pg1").to_lowercase().contains("demot"), "{}", patroni.log("pg1"));
+}
+
+/// Patroni and PostgreSQL come from this machine's `/usr`.
+const WITH_MACHINE_USR: &str = "BindReadOnlyPaths=/opt/usr:/usr";
+
+/// Runs Patroni on etcd-1 in a unit with this dependency on etcd.
+fn start_patroni_unit(lab: &Lab, dependency: &str) {
+    let binaries = lab.exec("etcd-1", "cd /opt; ls -d usr/lib/postgresql/*/bin | tail -n 1");
+    let configuration = json!({
+        "scope": "demo",
+        "name": "pg1",
+        "restapi": {"listen": "127.0.0.1:8008", "connect_address": "127.0.0.1:8008"},
+        "etcd3": {"hosts": ["etcd-1:2379", "etcd-2:2379", "etcd-3:2379"]},
+        "bootstrap": {
+            "dcs": {"loop_wait": 1, "postgresql": {"parameters": {"shared_buffers": "16MB"}}},
+            "initdb": [{"wal-segsize": "1"}, "no-sync", {"auth": "trust"}],
+        },
+        "postgresql": {
+            "listen": "127.0.0.1:5432",
+            "connect_address": "127.0.0.1:5432",
+            "data_dir": "/home/ops/pg1",
+            "bin_dir": format!("/{}", binaries.trim()),
+            "authentication": {"superuser": {"username": "postgres"}, "replication": {"username": "repl"}},
+            "parameters": {"unix_socket_directories": "/tmp"},
+        },
+    });
+
+    lab.exec(
+        "etcd-1",
+        &format!(
+            "echo '{configuration}' >/etc/patroni.yml
+             printf '%s\\n' [Unit] {dependency}=etcd.service After=etcd.service [Service] User=ops KillMode=process \
+               {WITH_MACHINE_USR} 'ExecStart=/bin/sh -c \"exec patroni /etc/patroni.yml\"' >/etc/systemd/system/patroni.service
+             systemctl daemon-reload; systemctl start patroni"
+        ),
+    );
+    wait_until("PostgreSQL is the primary", || query_on_host(lab, "select pg_is_in_recovery()") == "f");
+}
+
+fn query_on_host(lab: &Lab, statement: &str) -> String {
+    let psql = format!("set -- /usr/lib/postgresql/*/bin/psql; $1 -h 127.0.0.1 -U postgres -Atc \"{statement}\"");
+    let script = format!("unshare -m sh -c 'mount --bind /opt/usr /usr; {psql}'");
+    lab.try_exec("etcd-1", &script).stdout.trim().to_owned()
+}
+
+#[test]
+fn a_unit_of_patroni_that_depends_on_etcd_survives_a_backup_and_a_restart() {
+    const STARTED: &str = "select pg_postmaster_start_time()";
+    let lab = Lab::up(&["--layout", "rpm", "--condition", "machine-usr", "--disk-mb", "1000"]);
+    let backup = ["backup", "--offline", "10.77.0.11", "--yes"];
+    start_patroni_unit(&lab, "Requires");
+    query_on_host(&lab, "create table orders as select generate_series(1, 10)");
+    let started = query_on_host(&lab, STARTED);
+
+    lab.etcdops(&backup).assert_output(0, &["Downtime none"]);
+    lab.etcdops(&["restart", "10.77.0.11", "--yes"]).assert_output(0, &["Downtime none"]);
+    assert_eq!(query_on_host(&lab, STARTED), started);
+
+    start_patroni_unit(&lab, "BindsTo");
+    lab.etcdops(&backup).assert_output(0, &["Downtime only patroni.service on 10.77.0.11"]);
+    wait_until("PostgreSQL has started again", || query_on_host(&lab, "select pg_is_in_recovery()") == "f");
+    assert_ne!(query_on_host(&lab, STARTED), started);
+    assert_eq!(query_on_host(&lab, ROWS), "10");
 }

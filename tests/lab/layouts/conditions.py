@@ -154,6 +154,29 @@ def use_uutils(disk: Disk) -> None:
             disk.link(path, f"{directory}/{name}")
 
 
+def dependent_unit(disk: Disk) -> None:
+    path = "/etc/systemd/system/client.service"
+    etcd = f"{disk.layout.unit}.service"
+    disk.write(path, lines("[Unit]", f"Requires={etcd}", f"After={etcd}", "[Service]", "ExecStart=sleep infinity"))
+    disk.enable("client", path)
+
+
+def install_acl_tools(disk: Disk) -> None:
+    """Copies them from this machine. The host has their library."""
+    need_tools("setfacl", "getfacl")
+    for path in ("/usr/bin/setfacl", "/usr/bin/getfacl"):
+        disk.copy(path, path)
+
+
+def set_acls(lab: Lab, host: Host) -> None:
+    script = f"""
+        {{ find /etc/etcd /etc/default/etcd -type f || true; }} >{ACL_LIST}
+        xargs setfacl -m u:nobody:r <{ACL_LIST}
+        xargs chcon system_u:object_r:container_file_t:s0 <{ACL_LIST}"""
+    run([doors.door(lab, host.name), "sh", "-ec", script])
+
+
+ACL_LIST = "/root/files-with-acls"
 SCRATCH = ("/tmp", "/var/tmp", "/dev/shm", "/home")
 
 CONDITIONS = (
@@ -201,6 +224,21 @@ CONDITIONS = (
     Condition("hidepid", "/proc hides the processes of other users", apply=hide_processes),
     Condition("no-curl", "curl is not installed", install=remove("/usr/bin/curl")),
     Condition("no-openssl", "openssl is not installed", install=remove("/usr/bin/openssl")),
+    Condition(
+        "dependent-unit",
+        "client.service requires etcd's unit",
+        install=dependent_unit,
+        apply=lambda lab, host: run([doors.door(lab, host.name), "systemctl", "start", "client"]),
+        bystander="systemctl show -p ActiveState -p InvocationID client",
+    ),
+    Condition(
+        "acls",
+        "etcd's settings and certificates have an ACL and an SELinux label",
+        install=install_acl_tools,
+        apply=set_acls,
+        bystander=f"xargs getfacl -p <{ACL_LIST}; xargs stat -c %C <{ACL_LIST}",
+    ),
+    Condition("machine-usr", "this machine's /usr is at /opt/usr, for a unit that runs its Patroni"),
     Condition(
         "stopped-unit",
         "a stopped etcd.service from Debian's package is also there",

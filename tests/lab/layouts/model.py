@@ -51,7 +51,8 @@ class Layout:
         """The command with which an operator starts or stops etcd."""
         if self.container:
             return f"{self.engine} {verb} {self.container}"
-        return f"systemctl {verb} {self.unit}" if verb == "stop" else f"systemctl {verb} --no-block {self.unit}"
+        option = "--job-mode=ignore-requirements" if verb == "stop" else "--no-block"
+        return f"systemctl {verb} {option} {self.unit}"
 
 
 @dataclass(frozen=True)

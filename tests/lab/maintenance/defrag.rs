@@ -1,6 +1,7 @@
-//! `defrag` with only the endpoints of a cluster, without an inventory or SSH.
+//! `defrag` on real hosts.
 
 use crate::support::lab::{Finished, Lab};
+use crate::support::runs::spawn_until_step;
 
 const ENDPOINTS: &str = "http://etcd-1:2379,http://etcd-2:2379,http://etcd-3:2379";
 
@@ -34,4 +35,19 @@ fn hinted_defrag_frees_a_full_database_without_ssh() {
         assert!(member["db_size"].as_u64().unwrap() < 4 << 20, "{member:#}");
     }
     lab.etcdctl(&["put", "a", "b"]);
+}
+
+#[test]
+fn the_only_voter_announces_its_outage_and_may_block_for_long() {
+    let lab = Lab::up(&["--members", "1"]);
+    lab.etcdctl(&["put", "kept", "yes"]);
+    let command = ["defrag", "--compact", "--min-gain", "0"];
+    lab.etcdops(&[&command[..], &["--plan"]].concat()).assert_output(0, &["Downtime during step 2"]);
+
+    // The member does not respond for longer than any election takes.
+    let mut run = spawn_until_step(lab.bastion(), &[&command[..], &["--yes"]].concat(), "defragment");
+    lab.exec("etcd-1", "pkill -STOP -x etcd; sleep 25; pkill -CONT -x etcd");
+
+    assert!(run.wait().unwrap().success());
+    assert!(lab.keys_of_voters(&["etcd-1"]).contains("kept"));
 }

@@ -77,7 +77,7 @@ fn main_commands_on_a_custom_setup() {
 
 #[test]
 fn main_commands_on_3_6() {
-    run("debian", &["--etcd", "3.6"], |_| true);
+    run("debian dependent-unit acls", &["--etcd", "3.6"], |_| true);
 }
 
 #[test]
@@ -152,9 +152,9 @@ mod all {
         leftover: "leftover" without "survivor",
         moved: "moved firewall no-forwarding" without "debug-log",
         pigsty: "pigsty fish hidepid" without "survivor",
-        rpm: "rpm german",
+        rpm: "rpm german dependent-unit",
         template: "template noexec-var" without "debug-log",
         two_instances: "two-instances firewall jump umask" without "debug-log",
-        ubuntu: "ubuntu" without "survivor",
+        ubuntu: "ubuntu acls" without "survivor",
     }
 }

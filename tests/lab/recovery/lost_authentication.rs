@@ -3,13 +3,11 @@
 use crate::support::lab::Lab;
 
 #[test]
-fn a_client_with_a_certificate_is_warned_even_if_no_data_is_left() {
+fn a_client_with_a_certificate_must_accept_it_even_if_no_data_is_left() {
     let lab = Lab::up(&["--members", "1", "--tls", "--client-cert-auth"]);
     lab.etcdctl(&["put", "kept", "yes"]);
     lab.etcdops(&["backup", "--yes"]).expect_success();
-    let warns =
-        |method| lab.etcdops(&["recover", method, "--plan"]).expect_success().contains("Authentication is disabled");
-    assert!(!warns("--from-backup"));
+    lab.etcdops(&["recover", "--from-backup", "--plan"]).expect_success();
 
     for command in [
         "user add root:x",
@@ -22,9 +20,12 @@ fn a_client_with_a_certificate_is_warned_even_if_no_data_is_left() {
         lab.etcdctl(&command.split(' ').collect::<Vec<_>>());
     }
     lab.etcdops(&["health"]).expect_success();
-    assert!(warns("--from-backup"));
+    let refusal = ["Authentication is disabled in the backup", "--accept authentication"];
+    lab.etcdops(&["recover", "--from-backup", "--yes"]).assert_output(3, &refusal);
+    assert!(lab.etcdctl(&["user", "list"]).contains("client"));
+
     lab.exec("etcd-1", "systemctl stop etcd && rm -r /var/lib/etcd/*");
-    assert!(warns("--full"));
-    let restored = lab.etcdops(&["recover", "--full", "--yes"]);
-    assert!(restored.code == Some(0) && restored.stdout.contains("auth enable"), "{restored:#?}");
+    lab.etcdops(&["recover", "--full", "--yes"]).assert_output(3, &refusal);
+    lab.etcdops(&["recover", "--full", "--yes", "--accept", "authentication"]).assert_output(0, &["auth enable"]);
+    assert_eq!(lab.etcdctl(&["get", "kept", "--print-value-only"]), "yes\n");
 }

@@ -14,4 +14,6 @@ mod member_identity;
 mod read_limits;
 mod survivor;
 mod temporary_etcd;
+mod unmounted_volume;
 mod wal_replay;
+mod watchers;

@@ -74,16 +74,17 @@ fn fencing_all_members_needs_the_cluster_name_even_if_none_responds() {
 }
 
 #[test]
-fn a_restore_says_when_it_turns_authentication_off() {
+fn a_restore_that_turns_authentication_off_must_be_accepted() {
     let (world, cluster) = backed_up(V35);
     assert!(world.write());
     world.advance(Duration::from_secs(60));
     world.take_backup("newer");
     let warns = |authentication| {
         let remembered = LastKnownState { authentication, ..LastKnownState::default() };
+        let parameters = json!({"backup": "own"});
         let plan =
-            Asked { parameters: json!({"backup": "own"}), remembered, ..Asked::default() }.planned(&world, &cluster);
-        let warns = loss(&plan).contains("Authentication is disabled in the backup");
+            Asked { parameters, remembered, accept: &["authentication"], ..Asked::default() }.planned(&world, &cluster);
+        let warns = plan.accepted.iter().any(|name| name == "authentication");
         assert_eq!(afterwards(&plan).contains("auth enable"), warns);
         warns
     };

@@ -41,7 +41,7 @@ struct DecliningPrompter(AtomicUsize);
 
 impl Prompter for DecliningPrompter {
     fn ask<'a>(&'a self, _: &'a Question) -> Pin<Box<dyn Future<Output = OperatorAnswer> + Send + 'a>> {
-        let accepts = self.0.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |left| left.checked_sub(1)).is_ok();
+        let accepts = self.0.try_update(Ordering::Relaxed, Ordering::Relaxed, |left| left.checked_sub(1)).is_ok();
         Box::pin(async move { if accepts { OperatorAnswer::Yes } else { OperatorAnswer::No } })
     }
 }

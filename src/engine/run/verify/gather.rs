@@ -96,7 +96,10 @@ impl Driver<'_, '_> {
 
         let first_id = data_dirs.first()?.cluster;
         let cluster_id = if data_dirs.iter().all(|data_dir| data_dir.cluster == first_id) { first_id } else { None };
-        let revision = data_dirs.iter().map(|data_dir| data_dir.revision).min()?;
+
+        // A database has only committed writes, so a plan that loses none must keep those of the newest one.
+        let revisions = data_dirs.iter().map(|data_dir| data_dir.revision);
+        let revision = if self.promises.data == ExpectedData::Kept { revisions.max()? } else { revisions.min()? };
         Some(OnDiskState { cluster_id, revision })
     }
 
@@ -186,7 +189,12 @@ impl Driver<'_, '_> {
     pub(super) async fn unit_issues(&self, expected: &ExpectedState<'_>) -> Vec<Issue> {
         self.evaluate(|observations| {
             let units = observations.query_hosts(&expected.started, &op::InspectUnit).into_iter();
-            units.filter_map(|(host, unit)| expected.check_unit(host, unit.ok()?)).collect()
+            let with_dependents = observations.query_hosts(expected.list_hosts_with_dependents(), &op::InspectUnit);
+
+            let of_etcd = units.filter_map(|(host, unit)| expected.check_unit(host, unit.ok()?));
+            let of_dependents =
+                with_dependents.into_iter().filter_map(|(host, unit)| judge::check_dependents(host, unit));
+            of_etcd.chain(of_dependents).collect()
         })
         .await
     }

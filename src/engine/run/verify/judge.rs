@@ -11,7 +11,7 @@ use crate::engine::plan::promises::{
     Checkpoint, ContentDigest, ExpectedData, InitialState, Promise, Promises, UnmetPromise,
 };
 use crate::engine::plan::types::{Plan, PlannedCall, PlannedStep};
-use crate::host::service::UnitStatus;
+use crate::host::service::{Dependents, UnitStatus};
 use crate::observe::Evidence;
 use crate::observe::alarms::Alarm;
 use crate::observe::streams::{Stream, StreamState};
@@ -151,7 +151,8 @@ impl<'p> ExpectedState<'p> {
             (Promise::Availability, _) if self.plan.steps.iter().all(PlannedStep::keeps_quorum) => NO_DOWNTIME,
             (Promise::Availability, _) => "an end of the downtime",
             (Promise::Quorum, _) => &self.model.quorum_summary(),
-            (Promise::Clients, _) => "ready API servers",
+            (Promise::Clients, _) if self.plan.summary.dependents.is_empty() => "ready API servers",
+            (Promise::Clients, _) => "running clients",
         };
         UnmetPromise { promise: issue.promise, promised: promised.to_owned(), found: issue.found.clone() }
     }
@@ -284,6 +285,18 @@ impl<'p> ExpectedState<'p> {
         } else {
             Issue::broken(Promise::Quorum, SETTLE_GRACE, found)
         })
+    }
+
+    /// The hosts whose dependent units must run. Until the last step, a unit may still be waiting for etcd.
+    pub(super) fn list_hosts_with_dependents(&self) -> Vec<&'p str> {
+        if self.checkpoint.after + 1 < self.plan.steps.len() {
+            return Vec::new();
+        }
+
+        let hosts = self.plan.summary.dependents.iter().map(|dependents| dependents.host.as_str());
+        hosts
+            .filter(|host| self.model.members.is_empty() || self.model.on_host(host).is_some_and(|one| one.up))
+            .collect()
     }
 
     /// Checks that no healthy voter is behind the revision that the plan promises.
@@ -544,6 +557,20 @@ fn check_quota(evidence: &Evidence, state: &MemberState) -> Option<OverQuota> {
     let size = state.db_size?;
 
     (quota > 0 && size >= quota).then(|| OverQuota { member: host_or_endpoint(state), size, quota })
+}
+
+/// The issue if a unit that was stopped together with etcd does not run again.
+pub(super) fn check_dependents(host: &str, status: QueryResult<'_, UnitStatus>) -> Option<Issue> {
+    let Ok(status) = status else {
+        let found = format!("The units that depend on etcd cannot be queried on {host}.");
+        return Some(Issue::unverified(Promise::Clients, RETRY_GRACE, found));
+    };
+
+    let Dependents { waiting, running, .. } = &status.unit.dependents;
+    let unit = waiting.first().filter(|_| status.is_running())?;
+    let timeout = if running.contains(unit) { START_GRACE } else { RETRY_GRACE };
+    let found = format!("{unit} on {host} has not started again. `systemctl status {unit}` there shows why.");
+    Some(Issue::broken(Promise::Clients, timeout, found))
 }
 
 pub(super) fn check_api_server(host: &str, plane: QueryResult<'_, ControlPlaneState>) -> Option<Issue> {

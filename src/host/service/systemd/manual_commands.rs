@@ -19,6 +19,10 @@ pub(super) fn list_commands(
     let fence_conf = format!("/etc/systemd/system/{unit}.service.d/zz-etcdops-fence.conf");
     let reload = || "systemctl daemon-reload".to_owned();
 
+    // Without this job mode, systemd also stops or restarts the units that require etcd.
+    let has_dependents = service.is_some_and(|service| !service.unit.dependents.running.is_empty());
+    let job_mode = if has_dependents { " --job-mode=ignore-requirements" } else { "" };
+
     match intent {
         Intent::Inspect => vec![join(["systemctl", "status", unit])],
         Intent::ReadConfig => vec![join(["systemctl", "cat", unit])],
@@ -35,13 +39,13 @@ pub(super) fn list_commands(
             lines
         }
         Intent::Stop { disable } => {
-            let mut lines = vec![join(["systemctl", "stop", unit])];
+            let mut lines = vec![join(["systemctl", "stop", unit]) + job_mode];
             if disable {
                 lines.push(join(["systemctl", "disable", unit]));
             }
             lines
         }
-        Intent::Restart => vec![join(["systemctl", "restart", "--no-block", unit])],
+        Intent::Restart => vec![join(["systemctl", "restart", "--no-block", unit]) + job_mode],
         Intent::Reload => vec![reload()],
         Intent::Fence => vec![
             format!(

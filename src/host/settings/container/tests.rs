@@ -15,6 +15,8 @@ fn read_config(exec: &str) -> ConfigState {
     );
     let parts = vec![file("/etc/systemd/system/etcd.service", ConfigKind::Unit, Some(&unit))];
     reader::read(&Sources {
+        inherited: "",
+        wildcard: &|_| Vec::new(),
         unit: "etcd",
         machine: "etcd-1",
         version: None,

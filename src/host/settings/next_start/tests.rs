@@ -21,6 +21,8 @@ pub(super) fn config(version: Version, files: &[(&str, &str)]) -> ConfigState {
         ConfigText::new(path, kind, found.map(|(_, text)| (*text).to_owned()))
     };
     reader::read(&Sources {
+        inherited: "",
+        wildcard: &|_| Vec::new(),
         unit: "etcd",
         machine: "etcd-1",
         version: Some(version),

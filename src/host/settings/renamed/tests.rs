@@ -10,6 +10,8 @@ fn read(path: &str, text: &str) -> ConfigState {
     let flags = if path == CONFIG_FILE { " --config-file /etc/etcd.yaml" } else { "" };
     let unit = format!("[Service]\nEnvironmentFile=-{ENV_FILE}\nExecStart=/usr/bin/etcd{flags}\n");
     reader::read(&Sources {
+        inherited: "",
+        wildcard: &|_| Vec::new(),
         unit: "etcd",
         machine: "etcd-1",
         version: None,

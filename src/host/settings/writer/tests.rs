@@ -27,6 +27,8 @@ fn read_config(files: &Files) -> ConfigState {
     let drop_ins = files.keys().filter(|path| path.contains(".service.d/") && !path.contains("settings.env"));
     parts.extend(drop_ins.map(|path| text(files, path, ConfigKind::DropIn)));
     reader::read(&Sources {
+        inherited: "",
+        wildcard: &|_| Vec::new(),
         unit: unit_name(files),
         machine: "etcd-4",
         version: None,

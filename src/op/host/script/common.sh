@@ -1,6 +1,10 @@
 PATH=$PATH:/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:/opt/puppetlabs/bin; export PATH
+# systemd-run does not pass on the locale. `put` must count bytes, and `try` reads messages.
+LC_ALL=C; export LC_ALL
 umask 022
 ends=
+nl='
+'
 put() { printf '%s:%s\n%s\n' "$1" "${#2}" "$2"; }
 pute() { printf '%s!' "$1"; base64 -w0; echo; }
 fail() {
@@ -36,6 +40,21 @@ try() {
 }
 # Creates the file $1 unless it exists. `touch` runs only to report the reason for a failure.
 create_file() { true 2>/dev/null >>"$1" || try touch -- "$1"; }
+# Gives the file or directory $2 the owner, mode, ACL, SELinux label and extended attributes of $1.
+copy_attributes() {
+  [ -d "$1" ] || { try cp_attributes / -T -- "$(readlink -f -- "$1")" "$2"; return; }
+  # cp copies a directory only with its entries, so the attributes pass through one that is emptied.
+  model=$(mktemp -d -p "$root" 2>/dev/null || new_scratch) || fail disk-full 'no temporary directory'
+  cp_attributes "$model" -R -x -- "$1/" like 2>/dev/null
+  try find "$model/like" -mindepth 1 -delete
+  # An entry that cannot be copied must not cost the owner and the mode.
+  try chown --reference="$1/" -- "$model/like"
+  try chmod --reference="$1/" -- "$model/like"
+  try cp_attributes "$model" -R -T -- like "$2"
+  rmdir -- "$model/like" "$model"
+}
+# Runs in the directory $1, because the cp of uutils copies onto an existing directory only from a relative path.
+cp_attributes() (cd "$1" && shift && exec cp --attributes-only --preserve=all --no-preserve=timestamps,links "$@")
 # The SHA-256 of a file. openssl is used for large files, if it is installed: it uses the processor's instructions for this, coreutils often does not.
 digest() {
   hex=

@@ -16,13 +16,16 @@ is_mount() {
 }
 # The first place in a folder at which another file system is mounted.
 mounted_in() { awk -v top="$1/" 'index($5, top) == 1 { print $5; exit }' /proc/self/mountinfo; }
-# Gives the file at $1 the requested mode and owner, or those of the file that it replaces. The owner is changed last: after that the file may be in another account's hands.
+# Gives the file at $1 the attributes of $like, or else of the file that it replaces, and then the requested mode and owner.
 dress() {
-  old=
-  [ ! -e "$path" ] || old=$(stat -L -c '%a %u:%g' -- "$path")
-  old_mode=${old%% *}
-  try chmod -- "${mode:-${old_mode:-644}}" "$1"
-  [ -z "$owner$old" ] || try chown -h -- "${owner:-${old#* }}" "$1"
+  old=${like:-$path}
+  if [ ! -f "$old" ]; then
+    try chmod -- "${mode:-644}" "$1"
+  else
+    [ "$old" -ef "$1" ] || copy_attributes "$old" "$1"
+    [ -z "$mode" ] || try chmod -- "$mode" "$1"
+  fi
+  [ -z "$owner" ] || try chown -h -- "$owner" "$1"
 }
 # A changed manifest waits in a file of its own until etcd is restarted. $replaces: the manifest that it replaces then.
 keep_old() {
@@ -30,5 +33,5 @@ keep_old() {
   [ -e "$replaced" ] && [ -n "$keep" ] || return 0
   private_dir "$keep"
   kept=$keep/$(printf '%s' "$replaced" | tr / +)
-  [ -e "$kept" ] || try cp -p -- "$replaced" "$kept"
+  [ -e "$kept" ] || try cp --preserve=all -- "$replaced" "$kept"
 }

@@ -86,7 +86,8 @@ impl KeyRestorer<'_> {
             let Some(Ok(run)) = name.strip_prefix(KEY_LIST_PREFIX).map(str::parse::<RunId>) else { continue };
             let path = self.0.directory().join(name);
             let changed = directory::open(&path).and_then(|list| list.metadata()?.modified()).ok();
-            let age = changed.and_then(|at| std::time::SystemTime::from(clock::now()).duration_since(at).ok());
+            let age =
+                changed.and_then(|at| std::time::SystemTime::try_from(clock::now()).ok()?.duration_since(at).ok());
             if age.is_some_and(|age| age > KEY_RECORD_AGE) && !self.0.pins().iter().any(|pin| pin.run == run) {
                 let _ = ownership::delete(&path, Kind::KeyLists);
             }

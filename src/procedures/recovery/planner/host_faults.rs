@@ -120,6 +120,9 @@ impl<'a> Planner<'a> {
         if service.has_foreign_listener() {
             return Some(fault("another process is using an etcd port", "stop that process (`ss -ltnp` shows it)"));
         }
+        if let Some(volume) = service.find_unmounted_volume() {
+            return Some(HostFault { hides_data: true, ..fault(&volume.text(), &service.advise_mount(&volume)) });
+        }
         if let Some(obstacle) = &service.storage.directories.obstacle {
             let cure = obstacle.remedy(service.unit.user.as_deref().unwrap_or("root"));
             return Some(HostFault { hides_data: !self.has_intact_data(host), ..fault(&obstacle.text(), &cure) });

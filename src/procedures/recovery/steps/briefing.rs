@@ -37,7 +37,15 @@ pub(super) struct RecoveryBriefing<'a> {
 
 impl<'a> RecoveryBriefing<'a> {
     pub(super) fn new(context: &'a StepContext<'a>, remains: &'a Remains<'a>, loss: &'a Loss) -> Self {
-        Self { context, remains, loss, warnings: loss.warnings(), next_steps: Vec::new(), has_patroni: false, lost_authentication: None }
+        Self {
+            context,
+            remains,
+            loss,
+            warnings: loss.warnings(),
+            next_steps: Vec::new(),
+            has_patroni: false,
+            lost_authentication: None,
+        }
     }
 
     pub(super) fn warn(&mut self, text: impl Into<String>) {
@@ -204,9 +212,13 @@ impl<'a> RecoveryBriefing<'a> {
     /// Says whether watch clients notice that the data has gone back in time. `raised`: the new revision.
     pub(super) fn warn_of_watchers(&mut self, raised: Option<u64>, kubernetes: bool) {
         self.warn(match (raised.map(format_thousands), kubernetes) {
-            (Some(revision), true) => format!("The revision is raised to {revision}, so Kubernetes reloads its caches."),
+            (Some(revision), true) => {
+                format!("The revision is raised to {revision}, so Kubernetes reloads its caches.")
+            }
             (Some(revision), false) => format!("The revision is raised to {revision}, so watch clients resync."),
-            (None, true) => "The revision is not raised. A kube-apiserver that keeps running serves stale data.".to_owned(),
+            (None, true) => {
+                "The revision is not raised. A kube-apiserver that keeps running serves stale data.".to_owned()
+            }
             (None, false) => "The revision is not raised. Watch clients miss changes until they restart.".to_owned(),
         });
     }

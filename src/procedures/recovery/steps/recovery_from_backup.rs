@@ -22,8 +22,8 @@ use crate::host::service::ServiceState;
 use crate::host::settings::renamed::has_gate;
 use crate::op::Observations;
 use crate::op::host::old_data_dirs::TO_BACKUPS;
-use crate::procedures::recovery::assess::text::list;
 use crate::procedures::recovery::assess::Loss;
+use crate::procedures::recovery::assess::text::list;
 use crate::step::actions::service_inspect::member::{initial_cluster_entry, is_configured};
 use crate::step::briefing::{DATA_LOSS, NEXT_STEPS, RESULT, WARNINGS};
 use crate::step::{Action, ActionKind, Effects, NotDone, Output, Probe, Risk, StepContext, conflict};
@@ -550,7 +550,7 @@ impl<'a> Restoration<'a> {
                      unpack it into an empty data directory",
                     list(&leaving)
                 ),
-                "tar -C DATA_DIR -xpf FILE",
+                "tar -C DATA_DIR --keep-old-files -xpf FILE",
             );
         }
 

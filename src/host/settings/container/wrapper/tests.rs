@@ -31,6 +31,8 @@ impl Files {
         let parts = parts.into_iter().filter(|part| part.exists).collect();
         let volume = |_: &str| None;
         reader::read(&Sources {
+            inherited: "",
+            wildcard: &|_| Vec::new(),
             unit: "etcd",
             machine: "h1",
             version: None,
