@@ -1,7 +1,5 @@
 //! The one test binary: its modules group the tests by what they need.
-#![expect(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
 #![expect(clippy::disallowed_methods, reason = "tests write and delete their own files")]
-#![expect(clippy::print_stdout, reason = "what went wrong is said")]
 #![expect(unreachable_pub, reason = "the helpers in `support` are for all topics")]
 
 mod cli;

@@ -161,7 +161,7 @@ impl Hint {
 
     /// The last line, ready for more prose.
     fn open_line(&mut self) -> &mut Line {
-        let prose = self.lines.pop().map(Line::into_prose).unwrap_or_default();
+        let prose = self.lines.pop().map_or_default(Line::into_prose);
         let last = self.lines.len();
         self.lines.push(Line { prose, step: None });
         &mut self.lines[last]

@@ -89,9 +89,10 @@ fn list_settings(suffix: &str) -> Vec<(String, String)> {
 
 fn topics() -> Vec<(String, String)> {
     let root = super::command();
-    let commands = root.get_subcommands().filter(|command| !command.is_hide_set()).map(|command| {
-        (command.get_name().to_owned(), command.get_about().map(ToString::to_string).unwrap_or_default())
-    });
+    let commands = root
+        .get_subcommands()
+        .filter(|command| !command.is_hide_set())
+        .map(|command| (command.get_name().to_owned(), command.get_about().map_or_default(ToString::to_string)));
     commands.chain(super::help::TOPICS.map(|(name, about)| (name.to_owned(), about.to_owned()))).collect()
 }
 
@@ -221,7 +222,7 @@ impl CompletionSource {
             let mut config = entry.config.clone();
             config.backups.store.get_or_insert_with(dirs::backups);
             let found = store::register(&config).and_then(|dir| store::list(&dir).ok());
-            let backups = found.map(|found| found.backups).unwrap_or_default();
+            let backups = found.map_or_default(|found| found.backups);
             let line = |backup: StoredBackup| {
                 let content = &backup.manifest.content;
                 let help =

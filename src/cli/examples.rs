@@ -250,7 +250,7 @@ mod tests {
     fn each_command_shows_examples_that_can_be_typed() {
         for inner in command().get_subcommands().filter(|inner| !inner.is_hide_set()) {
             let name = inner.get_name();
-            let shown = inner.get_after_help().map(ToString::to_string).unwrap_or_default();
+            let shown = inner.get_after_help().map_or_default(ToString::to_string);
             let lines = shown.lines().map(str::trim).filter(|line| line.starts_with("etcdops ") && !line.contains('|'));
             let mut count = 0;
             for line in lines {

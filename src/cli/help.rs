@@ -147,7 +147,7 @@ impl Style {
         let command = scan.command;
         let length = Length::of(scan);
         let about = command.get_long_about().filter(|_| length == Length::Long).or(command.get_about());
-        let about = about.map(ToString::to_string).unwrap_or_default();
+        let about = about.map_or_default(ToString::to_string);
         let mut blocks = vec![self.prose(&about), format!("{} {}", self.paint.bold("Usage:"), usage(scan))];
 
         if scan.path.is_empty() {
@@ -220,7 +220,7 @@ fn usage(scan: &Scan<'_>) -> String {
 }
 
 fn command_row(command: &Command) -> Row {
-    (command.get_name().to_owned(), command.get_about().map(ToString::to_string).unwrap_or_default())
+    (command.get_name().to_owned(), command.get_about().map_or_default(ToString::to_string))
 }
 
 /// The selected arguments under their headings, positional ones first.
@@ -246,7 +246,7 @@ fn argument_row(arg: &Arg, length: Length) -> Row {
     let label = label.strip_suffix("...").filter(|_| !arg.get_action().takes_values()).unwrap_or(&label);
     let label = arg.get_short().map_or_else(|| label.to_owned(), |short| format!("-{short}, {label}"));
 
-    let mut help = arg.get_help().map(ToString::to_string).unwrap_or_default();
+    let mut help = arg.get_help().map_or_default(ToString::to_string);
     if length == Length::Long
         && let Some(long) = arg.get_long_help()
     {

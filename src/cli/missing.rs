@@ -68,11 +68,11 @@ async fn subcommand(prompt: &Prompt, command: &Command) -> Result<Option<Vec<Str
 }
 
 fn help(about: Option<&clap::builder::StyledStr>) -> String {
-    about.map(ToString::to_string).unwrap_or_default()
+    about.map_or_default(ToString::to_string)
 }
 
 fn choices(known: &CompletionSource, argument: &Arg) -> Vec<(String, String)> {
-    let found = ValueKind::of(argument).map(|wanted| known.candidates(wanted, "")).unwrap_or_default();
+    let found = ValueKind::of(argument).map_or_default(|wanted| known.candidates(wanted, ""));
     let possible = argument.get_possible_values();
     let possible = possible.iter().map(|value| (value.get_name().to_owned(), help(value.get_help())));
     let found = found.iter().filter(|candidate| !candidate.is_hide_set());

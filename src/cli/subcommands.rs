@@ -152,8 +152,9 @@ pub(super) enum CliCommand {
 }
 
 /// `plan` has the arguments of `run`; those without an effect there are hidden.
-fn hide(argument: clap::Arg) -> clap::Arg {
-    argument.hide(true)
+fn hide_flags_of_a_run(argument: clap::Arg) -> clap::Arg {
+    let has_no_effect = ["plan", "yes", "write_inventory"].contains(&argument.get_id().as_str());
+    if has_no_effect { argument.hide(true) } else { argument }
 }
 
 /// `recover -h` must fit on one screen.

@@ -69,7 +69,7 @@ fn unknown_flag(scan: &Scan<'_>, typed: &str) -> Failure {
 
 /// The parser's error in the format of all other errors.
 pub(super) fn explain(scan: &Scan<'_>, error: &clap::Error) -> Failure {
-    let context = |kind| error.get(kind).map(|value| escape_line(&value.to_string())).unwrap_or_default();
+    let context = |kind| error.get(kind).map_or_default(|value| escape_line(&value.to_string()));
     let argument = context(ContextKind::InvalidArg);
     let value = context(ContextKind::InvalidValue);
     let name = argument.split(' ').next().unwrap_or_default();

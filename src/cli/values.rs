@@ -11,7 +11,7 @@ pub(super) fn apply(command: Command) -> Command {
 }
 
 fn argument(arg: Arg) -> Arg {
-    let value_name = arg.get_value_names().and_then(<[_]>::first).map(ToString::to_string).unwrap_or_default();
+    let value_name = arg.get_value_names().and_then(<[_]>::first).map_or_default(ToString::to_string);
     let parsed_type = arg.get_value_parser().type_id();
     if parsed_type == ValueParser::path_buf().type_id() {
         arg.value_parser(PathBufValueParser::new().map(expand_home))

@@ -99,7 +99,7 @@ fn read_identity(cert: &Path, key_file: &Path) -> Result<Identity, PemError> {
     let text = read_pem_file("key", key_file)?;
     let key = parse_private_key(key_file, &text)?;
 
-    let leaf = chain.first().map(|leaf| &leaf[..]).unwrap_or_default();
+    let leaf = chain.first().map_or_default(|leaf| &leaf[..]);
     let key = load_signing_key(leaf, key.secret_der()).map_err(|error| {
         let key = key_file.display();
         let cert = cert.display();

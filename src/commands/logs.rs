@@ -257,7 +257,7 @@ fn show(context: &Context, record: &LogLine) {
         ui.json_line(&document);
         return;
     }
-    let at = record.at.map(rfc3339).unwrap_or_default();
+    let at = record.at.map_or_default(rfc3339);
     ui.data(&format!("{at} {} {}", record.host, record.text));
 }
 

@@ -78,7 +78,7 @@ async fn down(context: &Context, root: &Path) -> Result<Exit, Failure> {
     let done = playground::down(root).await.map_err(|error| failure(&error))?;
 
     if ui.is_json() {
-        let stopped = done.as_ref().map(|done| done.stopped.clone()).unwrap_or_default();
+        let stopped = done.as_ref().map_or_default(|done| done.stopped.clone());
         ui.json(&json!({
             "schema": "etcdops/playground-down/v1",
             "stopped": stopped,

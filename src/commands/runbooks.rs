@@ -169,7 +169,7 @@ fn schema_text() -> String {
 }
 
 fn list_warnings(entry: &CatalogueEntry) -> Vec<Diagnostic> {
-    entry.custom_document().map(lint_runbook).unwrap_or_default()
+    entry.custom_document().map_or_default(lint_runbook)
 }
 
 fn report(context: &Context, checked: &[(&CatalogueEntry, Vec<Diagnostic>)]) {

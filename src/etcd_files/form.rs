@@ -80,7 +80,7 @@ fn has_stripped_membership<S: ReadAt + ?Sized>(source: &S) -> Result<bool, Damag
 
     let mut names = Vec::new();
     database.walk_bucket(members, &mut visited, |_, _, value| {
-        names.push(Member::from_json(value).map(|member| member.name).unwrap_or_default());
+        names.push(Member::from_json(value).map_or_default(|member| member.name));
         Ok(())
     })?;
     Ok(names == [PLACEHOLDER_MEMBER])

@@ -29,7 +29,7 @@ fn path(directory: &Path, cluster: &str) -> PathBuf {
 /// A record that cannot be read counts as empty, and the next running member replaces it.
 fn read_services(path: &Path) -> BTreeMap<String, ServiceName> {
     let record = std::fs::read(path).ok().and_then(|text| serde_json::from_slice::<Record>(&text).ok());
-    record.filter(|record| record.schema == SCHEMA).map(|record| record.hosts).unwrap_or_default()
+    record.filter(|record| record.schema == SCHEMA).map_or_default(|record| record.hosts)
 }
 
 /// Saves the service of the host's member if it is running, and adds the record to the inspection.
@@ -38,7 +38,7 @@ pub fn record_service(directory: &Path, cluster: &ClusterConfig, host: &str, ser
     let Some(host) = cluster.host(host).filter(|_| was_searched) else { return };
     let path = path(directory, &cluster.name);
     let mut record = Record { schema: SCHEMA.to_owned(), hosts: read_services(&path) };
-    let members = LastKnown::read(directory, &cluster.name).map(|known| known.members).unwrap_or_default();
+    let members = LastKnown::read(directory, &cluster.name).map_or_default(|known| known.members);
     let is_here = |member: &&Member| cluster.host_of_member(member).is_some_and(|home| home.name == host.name);
     let members: Vec<&Member> = members.iter().filter(is_here).collect();
     let running = service_state.find_service_at(&host.service, &MemberUrls::of_host(cluster, host, &members));

@@ -164,7 +164,8 @@ impl Observations {
     /// Calls `read`, and returns its result only if there was no cache miss.
     pub fn try_evaluate<T>(&self, read: impl FnOnce(&Self) -> T) -> Option<T> {
         let before = self.misses.get();
-        Some(read(self)).filter(|_| self.misses.get() == before)
+        let result = read(self);
+        (self.misses.get() == before).then_some(result)
     }
 
     /// Returns and clears the list of missing queries.

@@ -64,7 +64,9 @@ impl PlaygroundState {
     /// `ports` holds two for each host.
     pub fn new(etcd: PathBuf, version: Version, created: Timestamp, ports: &[u16], members: usize) -> Self {
         let hosts = ports
-            .chunks_exact(2)
+            .as_chunks::<2>()
+            .0
+            .iter()
             .enumerate()
             .map(|(index, pair)| PlayHost {
                 name: format!("etcd-{}", index + 1),

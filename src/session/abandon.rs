@@ -78,7 +78,7 @@ pub(crate) async fn clear_markers(
         return Ok(());
     }
 
-    let from_flag = from_host.map(|host| format!(" --from {host}")).unwrap_or_default();
+    let from_flag = from_host.map_or_default(|host| format!(" --from {host}"));
     let failure = Failure { causes, ..Failure::new(Exit::Failed, "failed to unlock all hosts") };
     Err(failure.hint(format!("once they are reachable: etcdops runs abandon {run}{from_flag}")))
 }

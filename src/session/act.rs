@@ -287,7 +287,7 @@ pub(crate) async fn make_plan(
 }
 
 fn check_agreed_loss(options: &ActOptions, plan: &Plan) -> Result<(), Failure> {
-    let excess = options.agreed_loss.as_ref().map(|agreed| agreed.excess(&plan.loss)).unwrap_or_default();
+    let excess = options.agreed_loss.as_ref().map_or_default(|agreed| agreed.excess(&plan.loss));
     if excess.is_empty() {
         return Ok(());
     }

@@ -68,7 +68,7 @@ pub(crate) async fn report_outcome(
         return Ok(());
     }
 
-    let events = context.runs().load(&plan.run).map(|stored| stored.events).unwrap_or_default();
+    let events = context.runs().load(&plan.run).map_or_default(|stored| stored.events);
     let hidden_risk = match &observed {
         Some(observed) if summary::is_healthy(observed) => {
             find_hidden_risk(context, inventory.settings, plan, observed, transport).await

@@ -14,7 +14,7 @@ pub(crate) fn select_hosts(settings: &Settings, named: &[String]) -> Result<Vec<
         return Err(Failure::usage("the inventory has no hosts for this cluster").hint("etcdops config show"));
     }
 
-    let members = read_last_record(&cluster.name).map(|record| record.members).unwrap_or_default();
+    let members = read_last_record(&cluster.name).map_or_default(|record| record.members);
     let named: Vec<String> = named.iter().map(|name| resolve_host_name(cluster, &members, name).to_owned()).collect();
 
     let known: Vec<&str> = cluster.hosts.iter().map(|host| host.name.as_str()).collect();

@@ -92,7 +92,7 @@ async fn ask_for_value(
         return Ok(Answer::Value(value));
     }
 
-    let default = suggested.as_ref().map(|value| format!(" [{value}]")).unwrap_or_default();
+    let default = suggested.as_ref().map_or_default(|value| format!(" [{value}]"));
     let Ok(typed) = prompt.ask_text(&format!("{question}{default}: ")).await else {
         return Ok(Answer::TerminalUnreadable);
     };

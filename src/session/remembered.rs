@@ -160,7 +160,7 @@ pub(crate) fn read_last_record(cluster: &str) -> Option<LastKnown> {
 
 /// The last known state of the cluster, as plans use it.
 pub(crate) fn read_last_known_state(cluster: &str) -> LastKnownState {
-    read_last_record(cluster).map(|record| record.to_remembered()).unwrap_or_default()
+    read_last_record(cluster).map_or_default(|record| record.to_remembered())
 }
 
 /// The IDs under which the backups of this cluster were taken.

@@ -67,7 +67,7 @@ pub struct Slot {
 impl Slot {
     /// Formats the slot as `${{ step@host#field }}`.
     pub fn text(&self) -> String {
-        let host = self.host.as_ref().map(|host| format!("@{host}")).unwrap_or_default();
+        let host = self.host.as_ref().map_or_default(|host| format!("@{host}"));
         format!("${{{{ {}{host}#{} }}}}", self.step, self.field)
     }
 

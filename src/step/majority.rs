@@ -207,7 +207,7 @@ impl Majority {
     }
 
     fn first_of_majority(&self) -> String {
-        self.names(Agreement::Majority).first().map(|name| quote(name)).unwrap_or_default()
+        self.names(Agreement::Majority).first().map_or_default(|name| quote(name))
     }
 
     /// The command that shows the hashes and the steps to take.

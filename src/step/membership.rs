@@ -105,7 +105,7 @@ pub(crate) fn check_urls(urls: &[String], own: Option<&ModelMember>, model: &Mod
         |member: &&ModelMember, url: &String| member.peer_urls.iter().any(|known| known.trim_end_matches('/') == url);
     for url in urls {
         if let Some(other) = model.members.iter().find(|member| Some(*member) != own && has(member, url)) {
-            let id = other.id.map(|id| id.to_string()).unwrap_or_default();
+            let id = other.id.map_or_default(|id| id.to_string());
             if other.name.is_empty() {
                 return Err(format!(
                     "member {id}, which has never started, has the peer URL {url} already; if it is left over from an earlier attempt, remove it first: etcdops remove-member {id}"

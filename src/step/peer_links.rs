@@ -127,7 +127,7 @@ impl<'a> LinkTests<'a> {
     }
 
     fn cannot_load_key(&self, host: &str) -> bool {
-        let urls = self.observed.on_host(host).map(peer_urls).unwrap_or_default();
+        let urls = self.observed.on_host(host).map_or_default(peer_urls);
         let has_client_key =
             self.service(host).is_some_and(|service| service.setting("peer-client-key-file").is_some());
         let mut links = self.hosts.iter().flat_map(|(_, service)| &service.network.peer_links);
@@ -268,7 +268,7 @@ pub fn diagnose(links: &[&BrokenLink]) -> LinkDiagnosis {
 
 /// Explains a connection that etcd closes without a TLS alert.
 pub fn describe_close_after_handshake(from: &str, address: Option<IpAddr>) -> String {
-    let address = address.map(|address| format!(" {address}")).unwrap_or_default();
+    let address = address.map_or_default(|address| format!(" {address}"));
     format!(
         "etcd closes the connection after the TLS handshake, as it does if the peer certificate of {from} does not cover the source address{address}."
     )

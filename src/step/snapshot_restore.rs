@@ -56,5 +56,5 @@ pub(crate) fn restore_tool_name(version: Option<Version>) -> &'static str {
 
 /// The path of the marker file that records a complete restore to `into`.
 pub(crate) fn restore_marker_path(context: &StepContext<'_>, into: &str) -> String {
-    Restore::stamp_path(&context.host.map(Host::state_root).unwrap_or_default(), into)
+    Restore::stamp_path(&context.host.map_or_default(Host::state_root), into)
 }

@@ -67,7 +67,7 @@ pub struct Dialer {
 
 impl Dialer {
     pub fn new(tls: Tls, route: Route, hosts: Option<Arc<Hosts>>) -> Self {
-        let silent_ports = hosts.as_ref().map(|hosts| hosts.silent_ports.clone()).unwrap_or_default();
+        let silent_ports = hosts.as_ref().map_or_default(|hosts| hosts.silent_ports.clone());
         Self {
             tls,
             route,
@@ -87,7 +87,7 @@ impl Dialer {
     }
 
     pub fn responsiveness(&self, url: &str) -> Responsiveness {
-        parse_target(url).map(|target| self.silent_ports.responsiveness(&target.host_and_port())).unwrap_or_default()
+        parse_target(url).map_or_default(|target| self.silent_ports.responsiveness(&target.host_and_port()))
     }
 
     pub fn set_responsiveness(&self, url: &str, responsiveness: Responsiveness) {

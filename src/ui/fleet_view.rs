@@ -132,7 +132,7 @@ fn describe_first_problem(row: &ClusterRow) -> String {
     let health = &row.health;
     let Some(first) = health.alerting().next() else {
         let gaps = unchecked::failure_phrases(health, &row.observed);
-        return gaps.first().map(|gap| format!("not checked: {gap}")).unwrap_or_default();
+        return gaps.first().map_or_default(|gap| format!("not checked: {gap}"));
     };
     // The end of the line may be cut.
     match health.problems().len() {

@@ -298,7 +298,7 @@ impl Lines {
             }
             EventKind::HookStarted { hook, outcome } => {
                 let label = self.plan.as_ref().and_then(|plan| plan.hook(hook)).map(PlannedHook::label);
-                let outcome = outcome.map(|outcome| format!(" (outcome: {})", outcome.name())).unwrap_or_default();
+                let outcome = outcome.map_or_default(|outcome| format!(" (outcome: {})", outcome.name()));
                 self.print_with_time(
                     event.at,
                     &escape_controls(&format!("{}{outcome}", label.as_ref().unwrap_or(hook))),

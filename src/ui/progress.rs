@@ -252,7 +252,7 @@ impl Progress {
             return;
         }
 
-        let size = current.backup_size.map(|size| format!(" ({})", text::format_bytes(size))).unwrap_or_default();
+        let size = current.backup_size.map_or_default(|size| format!(" ({})", text::format_bytes(size)));
         self.end_phase(at, &current, &self.ui.paint().green("✓"), &format!("{}{size}", current.phase.done));
     }
 

@@ -48,7 +48,7 @@ fn build_data_dir_document((host, data_dir): &(String, Result<DataDirState, Call
         "revision": data.map(|data_dir| data_dir.revision),
         "db_size": data.map(|data_dir| data_dir.db_size),
         "v2_data": data.map(|data_dir| data_dir.v2_data),
-        "alarms": read.map(DataDirState::alarms_after_replay).unwrap_or_default(),
+        "alarms": read.map_or_default(DataDirState::alarms_after_replay),
         "damage": lines(|data_dir| &data_dir.damage),
         "notes": lines(|data_dir| &data_dir.notes),
         "cause": data_dir.as_ref().err().map(|error| &error.message),

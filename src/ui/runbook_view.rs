@@ -39,7 +39,7 @@ impl RunbookRow {
             shadows: entry.override_note().is_some(),
             internal: entry.is_internal(),
             title: runbook.map(|runbook| replace_expressions(&runbook.title)),
-            parameters: runbook.map(|runbook| runbook.parameters.keys().cloned().collect()).unwrap_or_default(),
+            parameters: runbook.map_or_default(|runbook| runbook.parameters.keys().cloned().collect()),
         }
     }
 
@@ -152,7 +152,7 @@ impl Ui {
         let mut lines =
             vec![format!("{}  {}", self.paint().bold(topic.name), topic.sort), text::wrap("  ", &topic.doc, width)];
         for entry in &topic.entries {
-            let gives = entry.gives.map(|gives| format!("{gives}. ")).unwrap_or_default();
+            let gives = entry.gives.map_or_default(|gives| format!("{gives}. "));
             lines.push(render_item(&entry.name, &format!("{gives}{}", entry.doc), width));
         }
         lines.join("\n")

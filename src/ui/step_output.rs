@@ -57,7 +57,7 @@ pub(super) fn is_message(step: &PlannedStep) -> bool {
 
 /// All lines of an output, each prefixed with `host` if it is given.
 pub(super) fn render_in_full(output: &Value, host: Option<&str>) -> Vec<String> {
-    let prefix = host.map(|host| format!("{host}: ")).unwrap_or_default();
+    let prefix = host.map_or_default(|host| format!("{host}: "));
     find_message(output).unwrap_or_default().lines().map(|line| format!("{prefix}{}", escape_controls(line))).collect()
 }
 

@@ -100,7 +100,7 @@ pub fn answer(bytes: &[u8]) {
     parse_as_every_response(bytes);
     let parts: Vec<&[u8]> = bytes.split(|byte| *byte == 0).collect();
     let mut framed = Vec::with_capacity(bytes.len() * 2);
-    for record in parts.chunks_exact(2) {
+    for record in parts.as_chunks::<2>().0 {
         framed.extend_from_slice(record[0]);
         framed.extend_from_slice(format!(":{}\n", record[1].len()).as_bytes());
         framed.extend_from_slice(record[1]);

@@ -310,7 +310,7 @@ impl State {
             (None, None) => return Err(refused(Fault::Missing, &what, &fetch.host, "No such file or directory")),
         };
 
-        let content = archived.map(|data| content_with_log(&self.data_dirs[data])).unwrap_or_default();
+        let content = archived.map_or_default(|data| content_with_log(&self.data_dirs[data]));
         let content = self.with_alarms(content);
         let identity = archived.map(|data| (Id(self.data_dirs[data].member), Id(self.data_dirs[data].cluster)));
         // Up to 3.4, the host also runs `etcdctl backup`, which generates new IDs.

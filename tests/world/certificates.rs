@@ -135,7 +135,7 @@ impl State {
         target.check_disk_space(CERT_FILE)?;
         for file in &renewal.files {
             let old = target.certificates.iter().find(|old| old.path == file.path);
-            let old = old.map(|old| decode_pem(&old.pem)).unwrap_or_default();
+            let old = old.map_or_default(|old| decode_pem(&old.pem));
             let Some(old) = old.first() else { continue };
             if Certificate::from_der(old).is_none_or(|read| read.fingerprint != file.fingerprint) {
                 continue;

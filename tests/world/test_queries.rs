@@ -34,8 +34,7 @@ impl World {
         let on_disk = (0..state.hosts.len()).filter_map(|host| state.current_data(host));
         best.map(|process| process.data)
             .or_else(|| on_disk.max_by_key(|data| state.data_dirs[*data].commit))
-            .map(|data| state.data_dirs[data].applied.members.values().cloned().collect())
-            .unwrap_or_default()
+            .map_or_default(|data| state.data_dirs[data].applied.members.values().cloned().collect())
     }
 
     /// The actual state as a `Model`.

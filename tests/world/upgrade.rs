@@ -117,7 +117,7 @@ impl State {
             return Ok(());
         }
 
-        let reason = self.hosts[host].log.last().map(|(_, line)| line.clone()).unwrap_or_default();
+        let reason = self.hosts[host].log.last().map_or_default(|(_, line)| line.clone());
         for (path, entry) in replaced {
             self.hosts[host].files.remove(&path);
             if let Some(entry) = entry {

@@ -67,7 +67,7 @@ impl CertificateAuthority {
 
         Err(match candidates {
             [only] => {
-                let name = Certificate::from_der(only).map(|ca| ca.subject).unwrap_or_default();
+                let name = Certificate::from_der(only).map_or_default(|ca| ca.subject);
                 format!("it is not the key of {name}")
             }
             _ => "it belongs to none of the trusted CAs".to_owned(),

@@ -35,7 +35,7 @@ impl BackupCommands<'_> {
         let store = if path.exists() { None } else { self.list_backups().await.ok() };
         let stored = store.as_ref().and_then(|store| store.find(path.to_str()?));
         let data = stored.map_or_else(|| path.display().to_string(), |backup| backup.path.clone());
-        let source = stored.map(|backup| backup.manifest.source.clone()).unwrap_or_default();
+        let source = stored.map_or_default(|backup| backup.manifest.source.clone());
         let from =
             vec![DamagedData { host: None, data: data.clone(), wal_dir: log.map(|log| log.display().to_string()) }];
         let salvage = Salvage { name, from, replay: false, etcd_hosts: Vec::new(), source, run: None, step: None };

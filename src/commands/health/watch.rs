@@ -107,7 +107,7 @@ impl Screen<'_> {
             self.draw(Some(&Overdue { waited: begun.elapsed(), silent }));
             let brief = observe(&self.settings.cluster, self.transport, Span(LATE), Depth::Brief);
             let (now, ()) = tokio::join!(brief, timeouts::sleep(Duration::from_secs(1)));
-            silent = self.check.as_ref().map(|check| fell_silent(&check.observed, &now)).unwrap_or_default();
+            silent = self.check.as_ref().map_or_default(|check| fell_silent(&check.observed, &now));
         }
     }
 

@@ -34,7 +34,7 @@ impl<'a> Questions<'a> {
         if !self.enabled {
             return Ok(None);
         }
-        let offer = default.map(|default| format!(" [{default}]")).unwrap_or_default();
+        let offer = default.map_or_default(|default| format!(" [{default}]"));
         let line = trim_answer(Prompt::new(&self.context.ui).ask_text(&format!("? {label}{offer}: ")).await)?;
         Ok(line.and_then(|line| if line.is_empty() { default.map(str::to_owned) } else { Some(line) }))
     }

@@ -57,7 +57,7 @@ impl InventoryFile {
     }
 
     pub(super) fn defaults(&self) -> Defaults {
-        self.before.as_ref().map(|(source, _)| Defaults::of(source)).unwrap_or_default()
+        self.before.as_ref().map_or_default(|(source, _)| Defaults::of(source))
     }
 
     pub(super) fn has_others(&self) -> bool {

@@ -44,7 +44,7 @@ pub(super) async fn advise(restorer: &Restorer<'_>, method: &Method, failure: Fa
 fn advise_after_failed_run(failure: Failure, choices: &Choices) -> Failure {
     let own = failure.hint.iter().flat_map(Hint::lines).filter(|line| !line.commands().any(is_superseded));
     let own: Hint = own.collect();
-    let repairs = choices.better.as_deref().map(Hint::parse).unwrap_or_default();
+    let repairs = choices.better.as_deref().map_or_default(Hint::parse);
 
     let advice = match choices.preferred() {
         Some(choice) => repairs.line(describe_recommendation(choice)),
@@ -110,5 +110,5 @@ fn describe_recommendation(choice: &Choice) -> Hint {
 /// The full recovery with the decision that it needs.
 fn describe_last_resort(choices: &Choices) -> Hint {
     let describe = |full: &Choice| Hint::parse(&format!("or recover with what is left: {}", full.command));
-    choices.full.as_ref().map(describe).unwrap_or_default()
+    choices.full.as_ref().map_or_default(describe)
 }

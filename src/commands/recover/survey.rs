@@ -123,7 +123,7 @@ fn record_and_judge_health(restorer: &Restorer<'_>, found: &mut Findings, runs: 
     let Restorer { context, settings, .. } = *restorer;
     let cluster = &settings.cluster;
 
-    let members = read_last_record(&cluster.name).map(|record| record.members).unwrap_or_default();
+    let members = read_last_record(&cluster.name).map_or_default(|record| record.members);
     let voters = found.evidence.apply_last_known_members(cluster, &members);
     let circumstances = Circumstances { now: context.now(), inventory: settings.knows_hosts, voters };
 

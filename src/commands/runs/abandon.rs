@@ -204,7 +204,7 @@ fn added_members(stored: &StoredRun) -> Vec<Id> {
 fn unfinished_member(member: &Member, cluster: &ClusterConfig) -> Option<(String, String)> {
     let id = member.id;
     let host = cluster.host_of_member(member).map(|host| quote(&host.name));
-    let place = host.as_ref().map(|host| format!(" on {host}")).unwrap_or_default();
+    let place = host.as_ref().map_or_default(|host| format!(" on {host}"));
     let (what, first) = match (member.has_started(), member.learner) {
         (true, false) => return None,
         (true, true) => ("is still a learner", format!("etcdops promote-member {id}")),

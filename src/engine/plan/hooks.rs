@@ -99,7 +99,7 @@ impl PlannedHook {
     pub fn list_untrusted_calls(&self) -> Vec<String> {
         let mut described = Vec::new();
         for call in self.all_steps().filter(|_| self.is_untrusted).flat_map(|step| &step.calls) {
-            let place = call.host.as_ref().map(|host| format!("{host}: ")).unwrap_or_default();
+            let place = call.host.as_ref().map_or_default(|host| format!("{host}: "));
             let scripts = call.list_conditions().filter_map(|condition| build_condition(condition).ok()?.script());
             let own = (!call.effects().only_waits()).then(|| call.describe.clone());
 

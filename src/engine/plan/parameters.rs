@@ -143,7 +143,7 @@ fn find_dependencies(parameter: &Parameter, declared: &BTreeMap<String, Paramete
     let Some(DefaultValue::Expression(text)) = parameter.default_value(declared) else {
         return Vec::new();
     };
-    Expr::parse(&text).map(|expression| expression.roots().map(str::to_owned).collect()).unwrap_or_default()
+    Expr::parse(&text).map_or_default(|expression| expression.roots().map(str::to_owned).collect())
 }
 
 fn bind_parameter(

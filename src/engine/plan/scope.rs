@@ -151,7 +151,7 @@ pub fn member_label(member: &ModelMember) -> String {
         return host.clone();
     }
     if member.name.is_empty() {
-        return member.id.map(|id| id.to_string()).unwrap_or_default();
+        return member.id.map_or_default(|id| id.to_string());
     }
     member.name.clone()
 }
@@ -229,7 +229,7 @@ impl ExpressionCache<'_> {
 
         match &member.host {
             Some(host) => host.clone(),
-            None => member.id.map(|id| id.to_string()).unwrap_or_default(),
+            None => member.id.map_or_default(|id| id.to_string()),
         }
     }
 
@@ -320,11 +320,11 @@ impl ExpressionCache<'_> {
             "has_freeze": host.freeze.is_some(),
             "is_member": member.is_some(),
             "member": member.map(|member| self.member_value(member)),
-            "member_id": member.and_then(|member| member.id).map(|id| id.to_string()).unwrap_or_default(),
+            "member_id": member.and_then(|member| member.id).map_or_default(|id| id.to_string()),
             "voter": member.is_some_and(|member| !member.learner),
             "up": member.is_some_and(|member| member.up),
             "leads": member.is_some_and(|member| self.is_leader(member)),
-            "version": version.map(|version| version.to_string()).unwrap_or_default(),
+            "version": version.map_or_default(|version| version.to_string()),
             "log_level_needs_restart": version.is_none_or(Version::log_level_needs_restart),
         });
         to_entity(&host.name, fields)
@@ -438,8 +438,8 @@ impl ExpressionCache<'_> {
             "suspect": manifest.describe_suspicion().unwrap_or_default(),
             "lacks": manifest.describe_shortcomings().unwrap_or_default(),
             "dead_quorum": self.has_dead_quorum(&manifest.content.members),
-            "forced_member": forced.map(|forced| forced.member_id.to_string()).unwrap_or_default(),
-            "forced_cluster": forced.map(|forced| forced.cluster_id.to_string()).unwrap_or_default(),
+            "forced_member": forced.map_or_default(|forced| forced.member_id.to_string()),
+            "forced_cluster": forced.map_or_default(|forced| forced.cluster_id.to_string()),
         });
         to_entity(&manifest.name, fields)
     }

@@ -165,7 +165,7 @@ impl Plan {
     #[must_use]
     pub(super) fn without_temporary_losses(mut self) -> Self {
         let final_model = self.steps.iter().rev().find_map(|step| step.model_after.as_ref());
-        let stopped_at_end = final_model.map(|model| model.stopped.clone()).unwrap_or_default();
+        let stopped_at_end = final_model.map_or_default(|model| model.stopped.clone());
 
         for call in self.steps.iter_mut().flat_map(|step| &mut step.calls) {
             let stays_stopped = call.host.as_ref().is_some_and(|host| stopped_at_end.contains(host));

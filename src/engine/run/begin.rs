@@ -194,6 +194,7 @@ async fn refuse_without_lock(recorder: &Recorder<'_>, failure: LockFailure, earl
 /// marker remains if its host was unreachable when the run ended.
 ///
 /// `earlier` lists the hosts that may have a marker of this run. A failed try can add to it.
+#[expect(clippy::result_large_err, reason = "a run takes its lock once")]
 async fn acquire_lock(
     recorder: &Recorder<'_>,
     operator: &Operator,

@@ -108,6 +108,7 @@ impl LockedHosts {
 ///
 /// With `adopt`, a resumed run takes over the markers of its earlier processes. Without it, such a marker means that
 /// someone else is running the same plan.
+#[expect(clippy::result_large_err, reason = "a run takes its lock once")]
 pub async fn lock_hosts(
     plan: &Plan,
     operator: &Operator,

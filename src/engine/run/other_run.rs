@@ -213,7 +213,7 @@ impl EarlierRun {
     pub fn from_stored(stored: &StoredRun, from: Option<&str>) -> Option<Self> {
         let run = &stored.id;
         let state = &stored.state;
-        let who = state.operator.as_ref().map(|by| format!(" by {}", by.who)).unwrap_or_default();
+        let who = state.operator.as_ref().map_or_default(|by| format!(" by {}", by.who));
         let show = match from {
             Some(_) => "etcdops health".to_owned(),
             None => format!("etcdops runs show {run}"),
@@ -224,7 +224,7 @@ impl EarlierRun {
             Some(RunOutcome::Refused) => return None,
             Some(RunOutcome::Done) => ("was already applied", show),
             _ => {
-                let from = from.map(|host| format!(" --from {}", quote(host))).unwrap_or_default();
+                let from = from.map_or_default(|host| format!(" --from {}", quote(host)));
                 ("was already started and is unfinished", format!("etcdops resume {run}{from}"))
             }
         };

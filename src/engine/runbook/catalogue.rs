@@ -216,7 +216,7 @@ impl Catalogue {
         let shown = path.display().to_string();
         let is_in_directory = matches!(origin, RunbookOrigin::Team(_) | RunbookOrigin::User(_));
         let name = if is_in_directory {
-            path.file_stem().map(|stem| stem.to_string_lossy().into_owned()).unwrap_or_default()
+            path.file_stem().map_or_default(|stem| stem.to_string_lossy().into_owned())
         } else {
             shown.clone()
         };

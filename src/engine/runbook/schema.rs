@@ -9,8 +9,7 @@ use crate::engine::registry::{ACTIONS, CONDITIONS};
 /// The schema of a whole file.
 pub fn json_schema() -> Value {
     let mut schema = schemars::schema_for!(Runbook).to_value();
-    let mut definitions =
-        schema.get_mut("$defs").and_then(Value::as_object_mut).map(std::mem::take).unwrap_or_default();
+    let mut definitions = schema.get_mut("$defs").and_then(Value::as_object_mut).map_or_default(std::mem::take);
 
     for kind in ACTIONS.iter() {
         add_definition(&format!("action.{}", kind.name), kind.doc(), (kind.schema)().to_value(), &mut definitions);

@@ -168,7 +168,7 @@ impl<'a> Validator<'a> {
     }
 
     fn report_unknown_name(&mut self, name: &str, known: Option<&serde_json::Map<String, Value>>, pointer: &str) {
-        let names: Vec<&str> = known.map(|known| known.keys().map(String::as_str).collect()).unwrap_or_default();
+        let names: Vec<&str> = known.map_or_default(|known| known.keys().map(String::as_str).collect());
         let hint = match closest_match(name, names.iter().copied()) {
             Some(near) => format!("did you mean `{near}`?"),
             None if names.is_empty() => format!("no {}s are allowed here", self.noun),

@@ -65,7 +65,7 @@ impl Edition {
             ..Self::default()
         };
         let is_controlled = object.metadata.owner_references.iter().any(|owner| owner.controller);
-        for entry in metadata.map(|metadata| metadata.list((17, "managedFields"))).unwrap_or_default() {
+        for entry in metadata.map_or_default(|metadata| metadata.list((17, "managedFields"))) {
             let manager = entry.text((1, "manager"));
             let is_user = if is_controlled {
                 manager.starts_with("kubectl")

@@ -61,7 +61,7 @@ impl<'m> Message<'m> {
     }
 
     pub(super) fn text(self, field: Field) -> String {
-        self.get(field).map(Self::string).unwrap_or_default()
+        self.get(field).map_or_default(Self::string)
     }
 
     pub(super) fn texts(self, field: Field) -> Vec<String> {
@@ -98,7 +98,7 @@ impl<'m> Message<'m> {
             Self::Protobuf(_) => self
                 .list(field)
                 .into_iter()
-                .map(|entry| (entry.text((1, "key")), entry.get((2, "value")).map(Self::bytes).unwrap_or_default()))
+                .map(|entry| (entry.text((1, "key")), entry.get((2, "value")).map_or_default(Self::bytes)))
                 .collect(),
             Self::Json(json) => json[field.1]
                 .as_object()

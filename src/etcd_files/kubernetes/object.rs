@@ -110,7 +110,7 @@ impl Object {
 
     /// The node ports of a Service, sorted and each once. The health check node port is not among them.
     pub fn node_ports(&self) -> Vec<u16> {
-        let ports = self.spec_of("", "Service").map(|spec| spec.list((1, "ports"))).unwrap_or_default();
+        let ports = self.spec_of("", "Service").map_or_default(|spec| spec.list((1, "ports")));
         let mut found: Vec<u16> =
             ports.into_iter().filter_map(|item| parse_port(item.number((5, "nodePort")))).collect();
         found.sort_unstable();

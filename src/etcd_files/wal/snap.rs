@@ -68,7 +68,7 @@ pub fn read_snap(bytes: &[u8]) -> Result<Snap, String> {
     let metadata = RaftSnapshotMetadata::decode(metadata).map_err(|error| format!("{INVALID}: {error}"))?;
     Ok(Snap {
         at: Position { term: metadata.term, index: metadata.index },
-        members: metadata.conf_state.as_ref().map(ConfState::members).unwrap_or_default(),
+        members: metadata.conf_state.as_ref().map_or_default(ConfState::members),
         v2: scan_snapshot(store),
     })
 }

@@ -187,7 +187,7 @@ impl<'a> UnitNeeds<'a> {
 }
 
 pub(super) fn find_missing_directories(host: &Host, service: &ServiceState, frame: &Frame) -> Directories {
-    UnitNeeds::find(host, service, frame).map(|needs| needs.find_missing()).unwrap_or_default()
+    UnitNeeds::find(host, service, frame).map_or_default(|needs| needs.find_missing())
 }
 
 /// The paths of the unit that the script has not reported, as requests for a second round.

@@ -41,8 +41,7 @@ impl ServiceManager for Detected {
         service: Option<&ServiceState>,
     ) -> Option<Vec<String>> {
         // A host that was not queried yet counts as one with a systemd unit.
-        manager_for_kind(service.map(|service| service.kind).unwrap_or_default())
-            .manual_commands(host, fence, intent, service)
+        manager_for_kind(service.map_or_default(|service| service.kind)).manual_commands(host, fence, intent, service)
     }
 
     fn settings_hint(&self) -> SettingsHint {

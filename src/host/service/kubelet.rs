@@ -22,7 +22,7 @@ pub fn parse_pod_error(line: &str) -> Option<String> {
 
 /// The state of a pod that has a manifest but no process.
 pub fn describe_pending_pod(what: &str, reason: Option<&str>) -> String {
-    let reason = reason.map(|reason| format!(" ({reason})")).unwrap_or_default();
+    let reason = reason.map_or_default(|reason| format!(" ({reason})"));
     format!("kubelet has not started {what} yet{reason}")
 }
 

@@ -136,7 +136,7 @@ impl RepairAdvice {
             Some(Repair::ExpiredCertificate(_)) => etcdops("certs renew").args(&hosts).into(),
             Some(Repair::Disk(_)) | None => suggest_freeing_space(&volumes),
         };
-        Self { hosts, cause: first.map(Repair::cause).unwrap_or_default(), facts, actions, note }
+        Self { hosts, cause: first.map_or_default(Repair::cause), facts, actions, note }
     }
 
     /// The actions, followed by the command that continues after them.

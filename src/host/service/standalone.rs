@@ -44,10 +44,7 @@ impl ServiceManager for Standalone {
         set_state(service, STOPPED);
         let json = |key: &str| serde_json::from_slice::<Value>(records.bytes(key)?).ok();
         let Some(container) = json("container") else {
-            return records
-                .non_empty_text("engine_error")
-                .map(|error| describe_unreachable_engine(&error))
-                .unwrap_or_default();
+            return records.non_empty_text("engine_error").map_or_default(|error| describe_unreachable_engine(&error));
         };
         read_state(service, records, &container);
         let volumes = json("volumes").unwrap_or_default();

@@ -102,9 +102,8 @@ fn read_state(service: &mut ServiceState, records: &Frame, properties: &Properti
     };
 
     service.unit.file = property("FragmentPath");
-    service.unit.drop_ins = property("DropInPaths")
-        .map(|paths| paths.split_ascii_whitespace().map(str::to_owned).collect())
-        .unwrap_or_default();
+    service.unit.drop_ins =
+        property("DropInPaths").map_or_default(|paths| paths.split_ascii_whitespace().map(str::to_owned).collect());
     service.unit.user = property("User");
     service.unit.restarts = property("NRestarts").and_then(|count| count.parse().ok()).unwrap_or(0);
     service.unit.has_job = property("Job").is_some_and(|job| job != "0");

@@ -215,7 +215,7 @@ pub(super) fn plan_edits(
         after = remove_setting(&after, key).ok_or_else(|| syntax_error(key))?;
         message.push(format!("{key} made a comment"));
     }
-    let pod = PodContainer::find(&before).map(|found| found.volumes.to_container()).unwrap_or_default();
+    let pod = PodContainer::find(&before).map_or_default(|found| found.volumes.to_container());
     for (key, value) in set {
         after = set_value(&after, key, &pod.map_value_to_container(key, value)?).ok_or_else(|| syntax_error(key))?;
         message.push((*key).clone());

@@ -196,7 +196,7 @@ pub fn predict_next_start(start: &Start<'_>) -> NextStart {
     if let Some(request) = &ground.v2_request {
         let message = format!(
             "the log holds a request of the v2 API ({request}) after its last raft snapshot: etcd {} does not start with it",
-            ground.version.map(|version| version.to_string()).unwrap_or_default()
+            ground.version.map_or_default(|version| version.to_string())
         );
         let remedy =
             "install the version from before and start it once with --snapshot-count=1, write a few keys, then upgrade";

@@ -255,7 +255,7 @@ fn describe_set_aside(found: &FoundData, data_dir: DataDirState) -> SetAsideData
 /// Whether the data belongs to the member of this host, known by its peer URL. Other members may run here, too, even of other clusters.
 fn is_of_this_host(data_dir: &DataDirState, service: &ServiceState) -> bool {
     let urls = service.settings.get("initial-advertise-peer-urls");
-    let known = data_dir.own_member().map(|own| own.peer_urls.as_slice()).unwrap_or_default();
+    let known = data_dir.own_member().map_or_default(|own| own.peer_urls.as_slice());
     urls.is_some_and(|urls| {
         let mut own = urls.value.split(',').filter_map(parse_url);
         own.any(|own| known.iter().filter_map(|url| parse_url(url)).any(|known| known == own))

@@ -52,8 +52,7 @@ impl CertificatesState {
             return file.not_after;
         }
         let setting = if file.setting.starts_with("peer-") { "peer-trusted-ca-file" } else { "trusted-ca-file" };
-        let bundle =
-            self.files.iter().find(|one| one.setting == setting).map(|one| decode_pem(&one.pem)).unwrap_or_default();
+        let bundle = self.files.iter().find(|one| one.setting == setting).map_or_default(|one| decode_pem(&one.pem));
         find_limiting_ca(&decode_pem(&file.pem), &bundle).map_or(file.not_after, |ca| ca.not_after.min(file.not_after))
     }
 }

@@ -54,7 +54,7 @@ impl Addresses<'_> {
     /// Where etcd listens with the advertised scheme. The addresses inside a container mean nothing outside.
     fn listeners(&self) -> Vec<Address> {
         let service = self.service.filter(|service| service.config.container.is_none());
-        let mut urls = service.map(|service| urls_in(service, "listen-client-urls")).unwrap_or_default();
+        let mut urls = service.map_or_default(|service| urls_in(service, "listen-client-urls"));
         urls.retain(|at| self.advertised.first().is_some_and(|first| first.is_https == at.is_https));
         urls
     }

@@ -77,8 +77,7 @@ pub(super) async fn resolve_on_seed(
     let query = op::InspectWithLinks { peer_urls, ..Default::default() };
     let links = query_host(&seed.host, query, &*transport, HOST_QUERY_TIMEOUT)
         .await
-        .map(|service| service.network.peer_links)
-        .unwrap_or_default();
+        .map_or_default(|service| service.network.peer_links);
 
     let mut has_new = false;
     for member in unknown {

@@ -163,7 +163,7 @@ pub fn examine<'a>(
 
         let (tap, first_list) = MemberListTap::new(cluster, transport);
         let mut etcd = Box::pin(query_etcd(cluster, &tap, request));
-        let last_known = || request.before.map(|record| record.members.clone()).unwrap_or_default();
+        let last_known = || request.before.map_or_default(|record| record.members.clone());
 
         let mut finished = None;
         let members = tokio::select! {

@@ -25,7 +25,7 @@ pub struct Note {
 /// For a healthy cluster that has no backup on this machine. Backups may be taken with another tool, so it is no warning.
 pub fn no_backup(cluster: &ClusterConfig, health: &Health, backups: &BackupList, runs: &KnownRuns) -> Option<Note> {
     let is_reported = health.has(Code::BackupMissing);
-    let elsewhere = backup_elsewhere(runs).map(|sentence| format!(" {sentence}")).unwrap_or_default();
+    let elsewhere = backup_elsewhere(runs).map_or_default(|sentence| format!(" {sentence}"));
     (health.verdict == ClusterVerdict::Healthy && backups.regular().next().is_none() && !is_reported).then(|| Note {
         text: format!("This machine has no backup of {}.{elsewhere}", cluster.name),
         hint: etcdops("backup").into(),

@@ -28,8 +28,7 @@ pub fn overrule_probes(observed: &Observed, hosts: &mut [(String, ServiceState)]
         if ends.any(|(_, service)| service.process.age.is_some_and(|age| age < CONNECTING_SECONDS)) {
             continue;
         }
-        let urls =
-            responsive_members(observed).find(|state| member_label(state) == to).map(peer_urls).unwrap_or_default();
+        let urls = responsive_members(observed).find(|state| member_label(state) == to).map_or_default(peer_urls);
         let probed =
             hosts.iter_mut().filter(|(host, _)| host == from).flat_map(|(_, service)| &mut service.network.peer_links);
         for link in probed.filter(|link| urls.contains(&link.url)) {

@@ -44,7 +44,7 @@ pub fn find(source: &DatabasePart, text: &str, namespace: Option<&str>, among: A
                 Found::Ambiguous(keys)
             }
         }
-        other => Found::Missing(other.map(|(_, keys)| keys).unwrap_or_default()),
+        other => Found::Missing(other.map_or_default(|(_, keys)| keys)),
     })
 }
 

@@ -169,7 +169,7 @@ pub(super) fn on_member(name: &str, member: &Inspected<'_>) -> OnMember {
     };
     let place = service.config.locate_setting(&key).filter(|_| !matches!(source, Source::Process | Source::Default));
 
-    let next = || given(&service.config.settings, &key).map(|setting| kind.normalize(setting)).unwrap_or_default();
+    let next = || given(&service.config.settings, &key).map_or_default(|setting| kind.normalize(setting));
     OnMember {
         host: member.host.to_owned(),
         canonical: value.as_deref().map(|value| canonical(name, value, service)),

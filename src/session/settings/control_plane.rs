@@ -151,7 +151,7 @@ fn read_stored_members(config: &ConfigState) -> Vec<Member> {
         // A running etcd may reuse a page while it is read.
         (0..3).find_map(|_| summary::read_summary(&source, ReadingDepth::Few).ok())
     };
-    let members = read().map(|summary| summary.members).unwrap_or_default();
+    let members = read().map_or_default(|summary| summary.members);
     members.iter().filter_map(|text| Member::from_json(text.as_bytes()).ok()).collect()
 }
 

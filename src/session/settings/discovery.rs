@@ -148,7 +148,7 @@ fn apply_new_lookup(
 fn lookup_error(entry: &ClusterEntry, process_env: &ProcessEnv, error: &LookupError, unreachable: Exit) -> Failure {
     let cluster = &entry.config;
     let policy = UrlPolicy::of(cluster);
-    let members = LastKnown::read(&process_env.records, &cluster.name).map(|record| record.members).unwrap_or_default();
+    let members = LastKnown::read(&process_env.records, &cluster.name).map_or_default(|record| record.members);
     let mut urls: Vec<&str> = members.iter().filter_map(|member| policy.pick_client_url(&member.client_urls)).collect();
     if urls.is_empty() {
         urls.extend(cluster.hosts.iter().filter_map(|host| host.client_url.as_deref()));

@@ -32,7 +32,7 @@ impl GivenEndpoints {
     pub(super) fn name(&self) -> String {
         match self {
             Self::Urls(urls, _) => {
-                let first = urls.first().map(String::as_str).unwrap_or_default();
+                let first = urls.first().map_or_default(String::as_str);
                 address::parse_address(first, true).map_or_else(|_| "unnamed".to_owned(), |parsed| parsed.host)
             }
             Self::Discovery(discovery, _) => discovery.name.as_ref().unwrap_or(&discovery.domain).clone(),

@@ -119,7 +119,7 @@ impl Action for ConfigFreeze {
     }
 
     fn describe(&self, context: &StepContext<'_>) -> String {
-        let limit = self.at_most.map(|span| format!(", for at most {span}")).unwrap_or_default();
+        let limit = self.at_most.map_or_default(|span| format!(", for at most {span}"));
         let waits = freeze_commands(context).is_some_and(|freeze| freeze.busy_command().is_some());
         let waits = if waits { ", and wait for its current run to finish" } else { "" };
         describe_action(context, "freeze", &format!("{limit}{waits}"))

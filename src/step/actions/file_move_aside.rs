@@ -63,7 +63,7 @@ impl Action for FileMoveAside {
     }
 
     fn describe(&self, context: &StepContext<'_>) -> String {
-        let to = self.destination(context).map(|to| format!(" to {to}")).unwrap_or_default();
+        let to = self.destination(context).map_or_default(|to| format!(" to {to}"));
         format!("move {} aside{to}", self.path)
     }
 

@@ -36,7 +36,7 @@ impl Action for FileOwn {
     }
 
     fn describe(&self, _context: &StepContext<'_>) -> String {
-        let mode = self.mode.as_ref().map(|mode| format!(", mode {mode}")).unwrap_or_default();
+        let mode = self.mode.as_ref().map_or_default(|mode| format!(", mode {mode}"));
         format!("give {} to {}{mode}", self.path, self.owner)
     }
 

@@ -99,7 +99,7 @@ impl Action for FilePut {
             (Some(backup), _) => format!("backup {backup}"),
             (None, local) => local.clone().or_else(|| self.tool.clone()).unwrap_or_default(),
         };
-        let path = self.path(context).map(|path| format!(" to {path}")).unwrap_or_default();
+        let path = self.path(context).map_or_default(|path| format!(" to {path}"));
         format!("send {what}{path}")
     }
 

@@ -261,7 +261,7 @@ fn summary(service: &ServiceState, host: &str, level: &str) -> String {
     if !service.unit.exists {
         return describe_missing_unit(service);
     }
-    let version = service.software.version.map(|version| format!("etcd {version}, ")).unwrap_or_default();
+    let version = service.software.version.map_or_default(|version| format!("etcd {version}, "));
     let until = if is_debug_until_restart(service) { " until etcd restarts: debug logging has ended" } else { "" };
     let mut text = format!("{version}{}, log level {level}{until}", service.unit.active);
     for (name, ends) in &service.changes.revert_timers {

@@ -192,9 +192,8 @@ pub(crate) fn check_start_failure(
     }
 
     let (ending, cause) = WaitContext { context, latest, periodic: latest }.explain_exit(host, service);
-    let remedy = cause
-        .map(|cause| format!("{REMEDY_SEPARATOR}{}", fill_member_hint(&cause.hint, host, host)))
-        .unwrap_or_default();
+    let remedy =
+        cause.map_or_default(|cause| format!("{REMEDY_SEPARATOR}{}", fill_member_hint(&cause.hint, host, host)));
     Err(NotDone::Conflict(format!("etcd exited after it started{ending}{remedy}")))
 }
 

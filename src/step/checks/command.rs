@@ -53,7 +53,7 @@ impl Condition for CommandSucceeds {
 
     fn describe(&self, context: &StepContext<'_>) -> String {
         let command = self.script.clone().unwrap_or_else(|| crate::base::quote::join(&self.argv));
-        let with = self.contains.as_ref().map(|text| format!(" and says `{text}`")).unwrap_or_default();
+        let with = self.contains.as_ref().map_or_default(|text| format!(" and says `{text}`"));
         format!(
             "`{}`{} on {} exits with status {}{with}",
             command.trim(),
@@ -75,7 +75,7 @@ impl Condition for CommandSucceeds {
         let found = wanted.is_none_or(|text| ran.stdout.contains(text.as_str()));
         let mut texts = [&ran.stdout, &ran.stderr].into_iter();
         let last = texts.find_map(|text| text.trim().lines().last());
-        let last = last.map(|line| format!(": {line}")).unwrap_or_default();
+        let last = last.map_or_default(|line| format!(": {line}"));
         let saw = format!("the command exited with status {}{last}", ran.code);
         if ran.code == self.code && found {
             return Ok(saw);

@@ -30,7 +30,7 @@ pub const KIND: ConditionKind = ConditionKind::new::<HttpResponds>("http");
 
 impl Condition for HttpResponds {
     fn describe(&self, _context: &StepContext<'_>) -> String {
-        let with = self.contains.as_ref().map(|text| format!(" with `{text}`")).unwrap_or_default();
+        let with = self.contains.as_ref().map_or_default(|text| format!(" with `{text}`"));
         format!("{} responds as expected{with}", self.url)
     }
 

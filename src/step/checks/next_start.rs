@@ -48,10 +48,7 @@ pub fn known_cluster(observed: Option<&Observed>, host: &str) -> KnownCluster {
         lowest: versions.collect::<Option<Vec<_>>>().and_then(|all| all.into_iter().min()),
         downgrade_to: observed.downgrade_to,
         oldest_running: members().filter_map(|state| state.version).min(),
-        peer_urls: own
-            .and_then(|state| state.member.as_ref())
-            .map(|member| member.peer_urls.clone())
-            .unwrap_or_default(),
+        peer_urls: own.and_then(|state| state.member.as_ref()).map_or_default(|member| member.peer_urls.clone()),
         endpoint: own.filter(|state| state.raft_term.is_some()).map(|state| state.endpoint.clone()),
         database_size: own.and_then(|state| state.db_size),
         accepts_writes: observed.quorum_verified

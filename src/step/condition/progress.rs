@@ -225,7 +225,7 @@ fn invalid_certificates(observed: &Observed) -> Option<Obstacle> {
 }
 
 fn with_evidence(cause: &Explanation, host: &str) -> String {
-    let evidence = cause.evidence.as_ref().map(|evidence| format!(". {evidence}")).unwrap_or_default();
+    let evidence = cause.evidence.as_ref().map_or_default(|evidence| format!(". {evidence}"));
     format!("{}{evidence}", cause.text.replace(HOST, &quote(host)))
 }
 

@@ -145,7 +145,7 @@ impl<'a> Investigation<'a> {
         };
         let lines = service.logs.last.iter().chain(self.lines_since_start(self.subject.log).map(|line| &line.text));
         let warning = lines.rev().find(|line| is_warning(line) && !is_about_request(line));
-        let warning = warning.map(|line| format!(". Last warning: {}", extract_message(line))).unwrap_or_default();
+        let warning = warning.map_or_default(|line| format!(". Last warning: {}", extract_message(line)));
         Some(format!("The service is {}. {logs}{warning}", service.unit.active))
     }
 

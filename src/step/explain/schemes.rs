@@ -20,14 +20,14 @@ pub(super) fn explain_mismatch(case: &Investigation<'_>) -> Option<Explanation> 
         .and_then(|state| find_scheme_mismatch(&[state.endpoint.as_str()], service.setting("listen-client-urls")?));
 
     // The inventory's peer URL may be outdated, so only a registered one counts.
-    let registered = case.subject.member.map(|_| case.subject.peer_urls(case.cluster)).unwrap_or_default();
+    let registered = case.subject.member.map_or_default(|_| case.subject.peer_urls(case.cluster));
     let peer = service.setting("listen-peer-urls").and_then(|listeners| find_scheme_mismatch(&registered, listeners));
     let peer =
         peer.map(|(used, served)| format!("serves its peers over {served}, but its registered peer URL uses {used}"));
 
     let found = match (client, peer) {
         (Some((used, served)), peer) => {
-            let peer = peer.map(|peer| format!(". It also {peer}")).unwrap_or_default();
+            let peer = peer.map_or_default(|peer| format!(". It also {peer}"));
             new_explanation(
                 Reason::EndpointWrong,
                 format!("etcd is running and serves clients over {served}, but its endpoint uses {used}{peer}"),

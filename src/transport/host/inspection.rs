@@ -137,6 +137,6 @@ impl HostCall<'_> {
         let script = check.script(&self.state.host).map_err(|reason| self.error(Fault::Refused, reason))?;
         let report = FlagReport::parse(&self.run_query(&script).await?.text("report").unwrap_or_default());
         // A binary that does not run is a finding of its own.
-        Ok(report.map(|report| report.rejected).unwrap_or_default())
+        Ok(report.map_or_default(|report| report.rejected))
     }
 }

@@ -134,7 +134,7 @@ impl Scripts<'_> {
         let dir = service.process_dir.as_ref().map(|path| path.display().to_string());
         let init = if service::manager_for_host(self.host).has_systemd() { "systemd" } else { "" };
         let root = self.host.state_root();
-        let keep = run.map(|run| format!("{root}/{run}/replaced")).unwrap_or_default();
+        let keep = run.map_or_default(|run| format!("{root}/{run}/replaced"));
         let mut text = String::new();
         for (name, value) in [
             ("init", init),

@@ -138,7 +138,7 @@ pub(super) fn last_line(output: &[u8]) -> String {
 /// Returns an empty text if the connection was lost.
 pub(super) async fn describe_exit(exit_code: BoxFuture<'static, Option<i32>>) -> String {
     let code = tokio::time::timeout(EXIT_TIMEOUT, exit_code).await.ok().flatten();
-    code.map(|code| format!("the login shell exited with status {code}")).unwrap_or_default()
+    code.map_or_default(|code| format!("the login shell exited with status {code}"))
 }
 
 pub(super) fn explain_missing_shell(output: String) -> LoginError {

@@ -53,7 +53,7 @@ impl Kubectl {
     pub async fn list_secrets(&self) -> Result<Vec<Value>, CallError> {
         let arguments = ["get", "secrets", "--field-selector=type!=helm.sh/release.v1", "--output=json"];
         let mut list = self.parse_object(&self.run(&arguments, "").await?)?;
-        Ok(list["items"].as_array_mut().map(std::mem::take).unwrap_or_default())
+        Ok(list["items"].as_array_mut().map_or_default(std::mem::take))
     }
 
     /// Runs requests with a timeout, after which their processes are killed.

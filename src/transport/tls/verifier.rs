@@ -41,7 +41,7 @@ impl Verifier {
         if path::is_valid_for(certificate, &name.to_str()) || is_local() {
             return Ok(());
         }
-        let names = Certificate::from_der(certificate).map(|parsed| parsed.names).unwrap_or_default();
+        let names = Certificate::from_der(certificate).map_or_default(|parsed| parsed.names);
         let presented = names.iter().map(|name| name.escape_debug().to_string()).collect();
         Err(CertificateError::NotValidForNameContext { expected: name.to_owned(), presented }.into())
     }

@@ -142,7 +142,7 @@ fn list_certificate_expiries(row: &ClusterRow) -> impl Iterator<Item = Sample> {
 /// usually called so. A collector refuses the whole file if two values have the same labels.
 fn choose_unique_name(observed: &Observed, state: &MemberState) -> String {
     let name = |state: &MemberState| match &state.member {
-        Some(member) => Some(member.name.clone()).filter(|_| member.has_started()),
+        Some(member) => member.has_started().then(|| member.name.clone()),
         None => state.host.clone().filter(|_| !observed.member_list_known),
     };
     let own = name(state);

@@ -35,7 +35,7 @@ pub(super) fn render_at(plan: &Plan, position: usize, view: &View<'_>) -> Vec<St
 
 fn render_hook(plan: &Plan, hook: &PlannedHook, view: &View<'_>) -> Vec<String> {
     let head = format!("     {}  ", text::pad(&view.paint.tone(Tone::Strong, "hook"), 7));
-    let place = hook.host.as_ref().map(|host| format!(" for {host}")).unwrap_or_default();
+    let place = hook.host.as_ref().map_or_default(|host| format!(" for {host}"));
     let title = format!("{}{place} ({})", hook.runbook, hook.point.name());
     let mut lines = vec![text::wrap(&head, &escape_line(&title), view.columns)];
 

@@ -70,7 +70,7 @@ fn build_cells(data_dir: &DataDirState, verbose: bool) -> Vec<Cell> {
         cells.push(Cell::new(format_revision(data_dir)));
     }
     if data_dir.has_data && verbose {
-        cells.push(Cell::new(data_dir.member.map(|id| id.to_string()).unwrap_or_default()));
+        cells.push(Cell::new(data_dir.member.map_or_default(|id| id.to_string())));
         cells.extend(
             [data_dir.committed(), data_dir.uncommitted(), data_dir.last_term]
                 .map(|number| Cell::new(number.to_string())),

@@ -104,7 +104,7 @@ impl Page<'_> {
             let lines = match &call.end {
                 Some(CallEnd::Done { output, .. }) => step_output::render_truncated(plan, output, host),
                 _ => {
-                    let prefix = host.map(|host| format!("{host}: ")).unwrap_or_default();
+                    let prefix = host.map_or_default(|host| format!("{host}: "));
                     call.output().lines().map(|line| format!("{prefix}{line}")).collect()
                 }
             };

@@ -14,7 +14,7 @@ async fn concurrent_writes_do_not_make_hashes_differ() {
     until(&cluster, "healthy", all_healthy).await;
     let mut client = etcd_client::Client::connect([etcds.url(0)], None).await.unwrap();
     let writer = tokio::spawn(async move {
-        for number in 0_u64.. {
+        for number in 0..u64::MAX {
             client.put("key", number.to_string(), None).await.unwrap();
         }
     });

@@ -99,7 +99,7 @@ impl Recording {
             self.add(&step.path, &format!("no calls{}", options.concat()));
         }
         for call in &step.calls {
-            let host = call.host.as_ref().map(|host| format!(" @{host}")).unwrap_or_default();
+            let host = call.host.as_ref().map_or_default(|host| format!(" @{host}"));
             self.add(&format!("{}{host}", step.path), &(format_call(call) + &options.concat()));
         }
     }

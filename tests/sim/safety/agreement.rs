@@ -44,7 +44,7 @@ impl Case<'_> {
     }
 
     fn last_known_state(&self) -> LastKnownState {
-        self.record.as_ref().map(LastKnown::to_remembered).unwrap_or_default()
+        self.record.as_ref().map_or_default(LastKnown::to_remembered)
     }
 
     fn menu(&self, findings: &Findings) -> Vec<Choice> {
@@ -103,7 +103,7 @@ impl Case<'_> {
             };
 
             let plan = self.plan(&choice, runbook, parameters);
-            let refusals = plan.as_ref().err().map(Vec::as_slice).unwrap_or_default();
+            let refusals = plan.as_ref().err().map_or_default(Vec::as_slice);
             let context = format!("{}\n{choice:#?}\n{refusals:#?}", self.name);
             // The menu does not offer a start that would do nothing, but the guard allows it.
             let does_nothing = choice.method.name() == "start" && from.is_empty() && plan.is_ok();

@@ -58,7 +58,7 @@ impl Tally {
         let (count, example) = failures.entry(kind).or_default();
         *count += 1;
         if *count == 1 {
-            let records = journal.map(MemoryJournal::text).unwrap_or_default();
+            let records = journal.map_or_default(MemoryJournal::text);
             *example = format!("{scenario}, {case}: {reason}\n{records}");
         }
     }

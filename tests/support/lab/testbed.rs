@@ -88,7 +88,7 @@ impl RealHosts {
         let lab = Lab::up(&options);
 
         let password = fs::read_to_string(lab.dir().join("password"));
-        let login = password.map(|password| format!("--user root:{}", password.trim())).unwrap_or_default();
+        let login = password.map_or_default(|password| format!("--user root:{}", password.trim()));
         let written = fs::read_to_string(lab.dir().join("etcdops.yaml")).unwrap();
         let inventory = written.split_once("    hosts:").unwrap().0.to_owned();
         let accounts = ["first", "second"].map(|name| lab.other_bastion(name));

@@ -36,7 +36,7 @@ mod tests {
         let backup = step("backup", Risk::Change, vec![call(None, "backup.take", "take a snapshot")]);
         let mut plan = Plan { accepted: Vec::new(), steps: vec![backup], ..plan() };
         change(&mut plan);
-        find_violation(&plan).map(|reason| reason.text).unwrap_or_default()
+        find_violation(&plan).map_or_default(|reason| reason.text)
     }
 
     #[test]

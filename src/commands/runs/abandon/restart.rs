@@ -85,7 +85,7 @@ impl Restarts {
         let ui = &context.ui;
         for (host, restart) in &self.0 {
             if let Restart::Skip(failure) = restart {
-                let cause = failure.as_ref().map(|reason| format!(": {reason}")).unwrap_or_default();
+                let cause = failure.as_ref().map_or_default(|reason| format!(": {reason}"));
                 ui.warn(&format!("etcd is not running on {host}. Its last start failed and is not repeated{cause}"));
                 ui.hint(&next_command(&quote(host)));
             }

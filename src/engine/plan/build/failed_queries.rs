@@ -40,7 +40,7 @@ impl Builder<'_> {
     fn explain_missing_source(&self, fact: SourcedFact) -> Option<String> {
         let members = &self.observed.members;
         let cause = members.iter().find_map(|state| state.cause.as_ref());
-        let cause = cause.map(|cause| format!(": {}", cause.message)).unwrap_or_default();
+        let cause = cause.map_or_default(|cause| format!(": {}", cause.message));
 
         match fact {
             SourcedFact::Backups => self.backups.err().map(|error| format!("the backup store is unreadable: {error}")),

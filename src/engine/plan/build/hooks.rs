@@ -87,7 +87,7 @@ impl Builder<'_> {
             return Ok(());
         }
 
-        let place = attachment.host.as_ref().map(|host| format!("[{host}]")).unwrap_or_default();
+        let place = attachment.host.as_ref().map_or_default(|host| format!("[{host}]"));
         let path = format!("hooks/{}-{}{place}", self.hooks.len() + 1, name.replace(['/', '@', '#'], "-"));
         let usual = attachment.point.is_after().then_some(HookOutcome::Succeeded);
         let Expansion { steps, summary } = self.expand_hook(name, &runbook, &path, attachment, usual)?;

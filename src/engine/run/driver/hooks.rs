@@ -27,7 +27,7 @@ pub async fn run_hooks_before_abandonment(
         () = Box::pin(driver.run_abandonment_hooks()) => {}
         () = interrupt.wait_for_abort() => {}
     }
-    recorder.take_uncopied().map(|tail| tail.text).unwrap_or_default()
+    recorder.take_uncopied().map_or_default(|tail| tail.text)
 }
 
 impl<'a> Driver<'a, '_> {
@@ -95,7 +95,7 @@ impl<'a> Driver<'a, '_> {
 
 fn describe_step_error(step: &PlannedStep, state: &State) -> String {
     for call in &step.calls {
-        let place = call.host.as_ref().map(|host| format!(" on {host}")).unwrap_or_default();
+        let place = call.host.as_ref().map_or_default(|host| format!(" on {host}"));
         let id = step.path.rsplit('/').next().unwrap_or_default();
 
         match state.call(&step.path, call.host.as_deref()).and_then(|call| call.end.as_ref()) {

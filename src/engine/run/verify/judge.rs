@@ -258,7 +258,7 @@ impl<'p> ExpectedState<'p> {
         if state.standing != MemberHealth::Healthy {
             let may_be_loading = is_started && state.symptom() != Some(Symptom::ConnectionRefused);
             let timeout = if may_be_loading { START_GRACE } else { SETTLE_GRACE };
-            let cause = state.cause.as_ref().map(|cause| format!(" ({})", cause.message)).unwrap_or_default();
+            let cause = state.cause.as_ref().map_or_default(|cause| format!(" ({})", cause.message));
             return Some(broken(timeout, format!("{name} is not healthy{cause}.")));
         }
 

@@ -22,7 +22,7 @@ impl Catalogue {
             return Err(format!("{} is invalid ({error})", entry.origin));
         }
 
-        let steps = entry.document().map(|document| document.runbook.all_steps()).unwrap_or_default();
+        let steps = entry.document().map_or_default(|document| document.runbook.all_steps());
         let mut actions = steps.into_iter().filter(|known| known.id == *step).flat_map(|known| &known.action).flatten();
         match actions.find(|(name, _)| is_local_run(name)) {
             Some((_, with)) => Ok(with),

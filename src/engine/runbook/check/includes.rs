@@ -122,7 +122,7 @@ fn count_steps(
     if is_cycle {
         return None;
     }
-    let steps = catalogue.load(name).map(|document| document.runbook.all_steps()).unwrap_or_default();
+    let steps = catalogue.load(name).map_or_default(|document| document.runbook.all_steps());
     let mut size = steps.len();
     for next in steps.iter().filter_map(|step| step.include.as_deref()) {
         size = size.saturating_add(count_steps(catalogue, next, chain, sizes)?);

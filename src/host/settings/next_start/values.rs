@@ -29,7 +29,7 @@ pub(super) fn find_faults(start: &Start<'_>) -> Vec<StartFault> {
         catalog::find(key).zip(start.environment.version).is_none_or(|(known, version)| known.is_in(version))
     });
 
-    let accepted = start.running_settings().filter(|_| !next.is_empty()).map(find_invalid).unwrap_or_default();
+    let accepted = start.running_settings().filter(|_| !next.is_empty()).map_or_default(find_invalid);
     let mut found = Vec::new();
     for invalid in next {
         if accepted.contains(&invalid) || config.find_doubt_about(invalid.key).is_some() {

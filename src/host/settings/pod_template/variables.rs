@@ -83,7 +83,7 @@ impl PodTemplate {
         let mut names: BTreeSet<String> =
             whole.chain(single).filter_map(|source| Some(source["name"].as_str()?.to_owned())).collect();
 
-        let files = self.setting("config-file").map(|path| self.find_mounted_keys(path)).unwrap_or_default();
+        let files = self.setting("config-file").map_or_default(|path| self.find_mounted_keys(path));
         let objects = files.into_iter().map(|file| file.object);
         names.extend(objects.filter(|object| object.kind == ObjectKind::ConfigMap).map(|object| object.name));
         names

@@ -36,7 +36,7 @@ impl BackupStore {
                 Ok(response) => response.map_err(|error| error.message),
                 Err(_) => Err(format!("no response within {} s", timeout.as_secs())),
             };
-            let abandoned = listing.as_ref().map(|listing| listing.abandoned(clock::now())).unwrap_or_default();
+            let abandoned = listing.as_ref().map_or_default(|listing| listing.abandoned(clock::now()));
             OffSiteCopies { to: place.to.clone(), found: listing.map(|listing| listing.backup_list), abandoned }
         });
         join_all(asked).await

@@ -57,7 +57,7 @@ pub(super) struct Metadata {
 
 /// The backups in a directory, the latest date first. Each path can be named in place of the directory.
 pub fn list_backups_in(dir: &Path) -> Vec<PathBuf> {
-    let candidates = search_directory(dir).map(|(_, candidates)| candidates).unwrap_or_default();
+    let candidates = search_directory(dir).map_or_default(|(_, candidates)| candidates);
     candidates.iter().map(|candidate| dir.join(&candidate.path)).collect()
 }
 
@@ -202,7 +202,7 @@ impl Metadata {
 
         let has_neighbors = is_kops_snapshot(name) || parse_full_revision(name).is_some();
         let neighbors = if has_neighbors { Tree::read(Path::new(dir), 0).ok() } else { None };
-        let found = neighbors.map(|mut tree| Self::read(&mut tree, name)).unwrap_or_default();
+        let found = neighbors.map_or_default(|mut tree| Self::read(&mut tree, name));
         found.or(Self { date: RecordedDate::from_path(&path), delta_revision: None })
     }
 

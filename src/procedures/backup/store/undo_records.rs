@@ -42,7 +42,7 @@ impl BackupStore {
 
     /// The records of the runs that can be undone, newest first.
     pub fn undoable(&self) -> Vec<StoredBackup> {
-        backup_list::list(&self.undo_records().dir).map(|backup_list| backup_list.backups).unwrap_or_default()
+        backup_list::list(&self.undo_records().dir).map_or_default(|backup_list| backup_list.backups)
     }
 
     /// Deletes old records, and begins the record of a run. `None`: the run already has one.

@@ -82,8 +82,8 @@ fn list_names(conversion: &Conversion) -> Vec<String> {
 }
 
 fn advise_moving_clients(cluster: &ClusterConfig, port: Option<u16>, briefing: &mut Briefing) {
-    let ca = cluster.tls.ca.as_ref().map(|path| format!(" {}", path.display())).unwrap_or_default();
-    let port = port.map(|port| format!(" with port {port}")).unwrap_or_default();
+    let ca = cluster.tls.ca.as_ref().map_or_default(|path| format!(" {}", path.display()));
+    let port = port.map_or_default(|port| format!(" with port {port}"));
     briefing.add_next_step(format!("Give every client the CA{ca}, and change its URLs to https://{port}."), "");
     briefing.add_next_step("Then close plain HTTP", format!("{COMMAND} --require"));
 }

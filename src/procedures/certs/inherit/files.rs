@@ -306,7 +306,7 @@ impl Planner<'_> {
         let model = self.theirs.get(flag).copied();
         let known: Vec<_> = self.theirs.values().flat_map(|pem| decode_pem(pem)).collect();
         let leaf = model.and_then(|pem| decode_pem(pem).into_iter().next());
-        let chain = leaf.map(|leaf| build_chain(&leaf, &known).split_off(1)).unwrap_or_default();
+        let chain = leaf.map_or_default(|leaf| build_chain(&leaf, &known).split_off(1));
 
         // A CA that only the clients trust is not on the members.
         if chain.is_empty() {
@@ -324,7 +324,7 @@ impl Planner<'_> {
         if let Some(found) = results.iter().find_map(|(_, found)| found.ok()) {
             return Ok(Issuer { chain, key: found.key.clone() });
         }
-        Err(results.iter().find_map(|(_, found)| found.err()).map(|error| error.message.clone()).unwrap_or_default())
+        Err(results.iter().find_map(|(_, found)| found.err()).map_or_default(|error| error.message.clone()))
     }
 
     fn describe_certificate(&self, needed: &Needed) -> String {

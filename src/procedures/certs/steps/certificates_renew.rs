@@ -85,7 +85,7 @@ impl Action for CertificatesRenew {
         if let Some(reason) = certificate_mismatch(&found.files, shown?) {
             return not_yet(reason);
         }
-        let until = until.map(rfc3339).unwrap_or_default();
+        let until = until.map_or_default(rfc3339);
         Ok(json!({ "until": until, SUMMARY_KEY: format!("new connections see it; valid until {until}") }))
     }
 

@@ -64,7 +64,7 @@ impl Action for TlsInherit {
 
 fn format_diff(context: &StepContext<'_>, setup: &TlsSetup) -> Vec<String> {
     let host = context.host_name();
-    let origin = setup.source.as_ref().map(|source| format!(", to match {source}")).unwrap_or_default();
+    let origin = setup.source.as_ref().map_or_default(|source| format!(", to match {source}"));
     let mut lines = vec![format!("TLS settings on {host}{origin}")];
     lines.extend(setup.settings.iter().map(|(flag, value)| format!("+ {flag}={value}")));
 

@@ -132,7 +132,7 @@ impl UnhealthyGroup {
         let hosts: Vec<String> = self.names.iter().map(|names| quote(&names.host)).collect();
         let text = text.replace(HOST, &hosts.join(", "));
         if let [one] = self.names.as_slice() {
-            let detail = detail.as_ref().map(|detail| format!(" {detail}.")).unwrap_or_default();
+            let detail = detail.as_ref().map_or_default(|detail| format!(" {detail}."));
             return format!("{} is {state}: {}.{detail}", one.shown, text.trim_end_matches('.'));
         }
         let shown: Vec<&str> = self.names.iter().map(|names| names.shown.as_str()).collect();

@@ -237,7 +237,7 @@ impl Ranking {
 
         let rank = |row: &Row| {
             let likelihood = (row.is_routine, row.state, row.kind(), u64::MAX - row.keys());
-            (Some(likelihood).filter(|_| !self.listing.by_revision), u64::MAX - row.first)
+            ((!self.listing.by_revision).then_some(likelihood), u64::MAX - row.first)
         };
         let index = self.best.partition_point(|(known, _)| rank(known) <= rank(&row));
         self.best.insert(index, (row, lead));

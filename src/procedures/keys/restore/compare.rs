@@ -233,7 +233,7 @@ impl KeyComparison<'_> {
                 self.tally.found.unchanged += 1;
                 continue;
             }
-            difference.object = live.map(|live| live.object.clone()).unwrap_or_default();
+            difference.object = live.map_or_default(|live| live.object.clone());
             self.tally.add(&difference, mark.bytes)?;
         }
         Ok(())

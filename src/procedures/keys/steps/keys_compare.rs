@@ -170,9 +170,7 @@ impl Action for KeysCompare {
         let flags =
             RevertFlags { leased: self.leased, overwrite: self.overwrite, single: self.single, partial: self.partial };
         let command = |flags| {
-            self.change
-                .map(|change| revert(&found.selection, &self.backup, change, flags).to_string())
-                .unwrap_or_default()
+            self.change.map_or_default(|change| revert(&found.selection, &self.backup, change, flags).to_string())
         };
         let overwrite = command(RevertFlags { overwrite: true, ..flags });
 

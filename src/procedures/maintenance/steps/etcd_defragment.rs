@@ -112,10 +112,8 @@ impl Action for EtcdDefragment {
         if error.maybe_done {
             return None;
         }
-        let found = self
-            .service(context, observations)
-            .map(|service| service.storage.defrag_leftovers.clone())
-            .unwrap_or_default();
+        let found =
+            self.service(context, observations).map_or_default(|service| service.storage.defrag_leftovers.clone());
         if !found.is_empty() {
             return Some(remove_left(self.host.as_deref().unwrap_or(&self.member), &found));
         }

@@ -40,8 +40,8 @@ fn learner(member: &ModelMember) -> (String, String) {
     if let (Some(id), "") = (member.id, member.name.as_str()) {
         return membership::describe_unstarted_member(id, host);
     }
-    let id = member.id.map(|id| id.to_string()).unwrap_or_default();
-    let place = host.map(|host| format!(" on {host}")).unwrap_or_default();
+    let id = member.id.map_or_default(|id| id.to_string());
+    let place = host.map_or_default(|host| format!(" on {host}"));
     (
         format!("{} ({id}){place} is a learner", member.name),
         format!("etcdops promote-member {id}; or remove it: etcdops remove-member {id}"),

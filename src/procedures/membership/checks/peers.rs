@@ -225,7 +225,7 @@ impl Condition for Peers {
     fn describe(&self, _context: &StepContext<'_>) -> String {
         let how = if self.tls && !self.unprepared { " over TLS" } else { "" };
         let others: Vec<&str> = self.between.iter().filter(|host| **host != self.and).map(String::as_str).collect();
-        let at = self.at.as_ref().map(|url| format!(" at {url}")).unwrap_or_default();
+        let at = self.at.as_ref().map_or_default(|url| format!(" at {url}"));
         let others = match others.as_slice() {
             [] => "the other members".to_owned(),
             others => others.join(", "),

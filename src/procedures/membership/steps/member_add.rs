@@ -124,7 +124,7 @@ impl Action for MemberAdd {
             && learners.clone().count() >= most
             && let Some(other) = learners.clone().next()
         {
-            let id = other.id.map(|id| id.to_string()).unwrap_or_default();
+            let id = other.id.map_or_default(|id| id.to_string());
             let (name, promote) = if other.name.is_empty() {
                 ("never started", String::new())
             } else {

@@ -105,7 +105,7 @@ impl Action for MemberPromote {
 
     fn manual_calls(&self, context: &StepContext<'_>) -> Vec<Call> {
         let typed = |id| membership::manual_calls(context, EtcdOp::MemberPromote { id });
-        self.id.known_text().parse().map(typed).unwrap_or_default()
+        self.id.known_text().parse().map_or_default(typed)
     }
 
     fn settle_time(&self) -> Span {

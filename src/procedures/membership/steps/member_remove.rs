@@ -126,7 +126,7 @@ impl Action for MemberRemove {
 
     fn manual_calls(&self, context: &StepContext<'_>) -> Vec<Call> {
         let typed = |id| membership::manual_calls(context, EtcdOp::MemberRemove { id });
-        self.member.parse().map(typed).unwrap_or_default()
+        self.member.parse().map_or_default(typed)
     }
 
     fn settle_time(&self) -> Span {

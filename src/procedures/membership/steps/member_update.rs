@@ -102,7 +102,7 @@ impl Action for MemberUpdate {
     fn manual_calls(&self, context: &StepContext<'_>) -> Vec<Call> {
         let peer_urls = self.urls();
         let typed = |id| membership::manual_calls(context, EtcdOp::MemberUpdate { id, peer_urls });
-        self.member.parse().map(typed).unwrap_or_default()
+        self.member.parse().map_or_default(typed)
     }
 
     fn settle_time(&self) -> Span {

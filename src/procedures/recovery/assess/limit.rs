@@ -108,7 +108,7 @@ impl LossLimit {
     pub fn of(data_dirs: &[(&str, Option<&DataDirState>)], observed: &Observed, if_serving: UpTo) -> Self {
         let mut marks = BTreeMap::new();
         for &(host, data_dir) in data_dirs {
-            let mark = data_dir.map(DataMark::of).unwrap_or_default();
+            let mark = data_dir.map_or_default(DataMark::of);
             let up_to = if is_in_serving_cluster(host, observed) { if_serving } else { UpTo::LastEntry };
             marks.insert(host.to_owned(), DataMark { up_to, ..mark });
         }

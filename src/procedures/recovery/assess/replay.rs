@@ -86,7 +86,7 @@ impl Assessment<'_> {
         let mut sources = [data_dir, &database].into_iter().chain(peers.iter().map(|(_, peer)| *peer));
         let with_members = sources.find(|source| !source.members.is_empty());
         let data = DataDirState {
-            members: with_members.map(|source| source.members.clone()).unwrap_or_default(),
+            members: with_members.map_or_default(|source| source.members.clone()),
             database_intact: true,
             consistent_index: database.consistent_index,
             revision: database.revision.max(1),

@@ -39,7 +39,7 @@ impl Rival {
     }
 
     pub fn option(&self, dead: &[String]) -> HistoryOption {
-        let host = self.hosts.first().map(|host| quote(host)).unwrap_or_default();
+        let host = self.hosts.first().map_or_default(|host| quote(host));
         HistoryOption {
             label: self.label(),
             command: format!("etcdops recover --from-copy {host}{}", dead_flags(dead)),

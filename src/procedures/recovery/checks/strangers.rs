@@ -192,7 +192,7 @@ impl NoUnknownVoters {
         let backup = observations.backup(&self.backup);
         let history = History::summarized(None, self.revision);
         let assessment = Assessment::from_observations(context.cluster, observations, &self.on, history);
-        let in_backup = backup?.map(|backup| backup.manifest.content.members.as_slice()).unwrap_or_default();
+        let in_backup = backup?.map_or_default(|backup| backup.manifest.content.members.as_slice());
 
         let remembered = LastKnownState {
             cluster_id: self.of_cluster.as_ref().and_then(|id| id.parse().ok()),

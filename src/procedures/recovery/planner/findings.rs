@@ -209,10 +209,8 @@ impl Findings {
 
     /// The cluster's state according to the reachable members, or else the last recorded state.
     pub fn known(&self, record: Option<&LastKnown>) -> LastKnownState {
-        let before = LastKnownState {
-            placement: self.placement.clone(),
-            ..record.map(LastKnown::to_remembered).unwrap_or_default()
-        };
+        let before =
+            LastKnownState { placement: self.placement.clone(), ..record.map_or_default(LastKnown::to_remembered) };
         self.evidence.observed.merge_with_last_known(&before)
     }
 

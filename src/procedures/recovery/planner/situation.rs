@@ -171,7 +171,7 @@ impl Classifier<'_> {
             Some((_, survivor)) => survivor.members.clone(),
             None => self.assessment.newest_members().to_vec(),
         };
-        let in_backup = backup.map(|backup| backup.members.clone()).unwrap_or_default();
+        let in_backup = backup.map_or_default(|backup| backup.members.clone());
         [on_disk, known, in_backup].into_iter().find(|members| !members.is_empty()).unwrap_or_default()
     }
 

@@ -65,7 +65,7 @@ impl EtcdForce {
             return Ok(false);
         }
 
-        let cluster_id = observed.cluster_id.map(|id| id.to_string()).unwrap_or_default();
+        let cluster_id = observed.cluster_id.map_or_default(|id| id.to_string());
         if cluster_id != self.cluster {
             return Err(format!("the cluster ID is {cluster_id}, expected {}", self.cluster));
         }

@@ -122,7 +122,7 @@ impl Action for RecoveryFromSurvivor {
         if survivor.data_dir.is_ok_and(|data_dir| data_dir.is_intact_voter() && data_dir.unread_reason.is_some()) {
             let _replaces_the_partial_read = observations.query_host(name, op::VerifyDataDir);
         }
-        let state_root = context.cluster.host(name).map(Host::state_root).unwrap_or_default();
+        let state_root = context.cluster.host(name).map_or_default(Host::state_root);
         let disk = observations.query_host(name, op::Disk { path: state_root });
 
         let unread = DataDirState::default();

@@ -134,8 +134,8 @@ impl Action for RecoveryFromV2Backup {
             "result": format!("Restored {} with its v2 data", context.cluster.name),
             "revoke": lease_plan.revoke(),
             "packed": own.is_some(),
-            "member": ids.map(|ids| ids.member_id.to_string()).unwrap_or_default(),
-            "cluster": ids.map(|ids| ids.cluster_id.to_string()).unwrap_or_default(),
+            "member": ids.map_or_default(|ids| ids.member_id.to_string()),
+            "cluster": ids.map_or_default(|ids| ids.cluster_id.to_string()),
         })))
     }
 }

@@ -146,7 +146,7 @@ impl RecoveryPutBack {
             "raise_to": 0, "joiners": [], "member_id": "", "cluster_id": "", "name": "", "peer_url": "", "commit": 0,
             "revoke": null, "first": [], "term": 0,
             "size": 0, "has_unapplied": false, "warnings": [], "next_steps": [], "loss": "", "afterwards": "",
-            "data_loss": found.first().map(|old| old.loss.summary()).unwrap_or_default(),
+            "data_loss": found.first().map_or_default(|old| old.loss.summary()),
         });
         let Some(old) = found.first() else { return Ok(output) };
         output["cluster_id"] = json!(old.cluster.to_string());

@@ -177,7 +177,7 @@ impl<'a> Remains<'a> {
         let query = BackupStoreOp::sample_for(backup, self.data_dirs()).map(Query::BackupStore);
         // An unreadable backup gives no proof, and the plan then names the hosts.
         let samples = query.and_then(|query| self.observations.read::<Box<[KeySample]>>(&query).ok());
-        DataDirState::from_backup(&backup.manifest, samples.map(|samples| samples.to_vec()).unwrap_or_default())
+        DataDirState::from_backup(&backup.manifest, samples.map_or_default(|samples| samples.to_vec()))
     }
 
     /// The names of the wanted hosts.

@@ -52,7 +52,7 @@ impl Condition for Repairable {
             return Ok("the member has recovered".to_owned());
         }
 
-        let earlier = row.map(|row| self.recall(row)).unwrap_or_default();
+        let earlier = row.map_or_default(|row| self.recall(row));
         let examination = examine(context.cluster, Some(context.run), &earlier, observations)
             .map_err(|obstacle| to_refusal(obstacle.explain(&context.cluster.name)))?;
         let member = self.find_broken_member(&examination).map_err(to_refusal)?;

@@ -107,7 +107,7 @@ impl SettingsApply {
             return Some("etcd exited with the new settings".to_owned());
         }
         let cause = member.status.and_then(|status| status.cause.as_ref());
-        let cause = cause.map(|cause| format!(" ({})", cause.message)).unwrap_or_default();
+        let cause = cause.map_or_default(|cause| format!(" ({})", cause.message));
         let is_overdue = member.service.process.age.is_some_and(|age| age >= self.start_timeout.0.as_secs());
         is_overdue.then(|| format!("etcd was not healthy within {} with the new settings{cause}", self.start_timeout))
     }

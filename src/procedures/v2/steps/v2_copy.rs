@@ -69,7 +69,7 @@ impl Action for V2Copy {
 
     fn output_from_reply(&self, reply: &Reply) -> Option<Value> {
         let Reply::V2(report) = reply else { return None };
-        let skipped = report.describe_skipped().map(|skipped| format!(", {skipped}")).unwrap_or_default();
+        let skipped = report.describe_skipped().map_or_default(|skipped| format!(", {skipped}"));
         Some(json!({
             "equal": report.equal,
             "skipped": report.missing.count + report.conflicts.count,

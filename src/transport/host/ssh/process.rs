@@ -59,7 +59,7 @@ impl SshCommand<'_> {
         };
         argv.extend(target.iter().map(String::as_str));
 
-        let environment = askpass.as_ref().map(Askpass::environment).unwrap_or_default();
+        let environment = askpass.as_ref().map_or_default(Askpass::environment);
         let mut process = Tethered::spawn_without_terminal(&argv, &environment).await?;
         let stderr = process.child.stderr.take().ok_or(io::ErrorKind::BrokenPipe)?;
         Ok((SshProcess { process, output: Output::follow(stderr)? }, askpass))

@@ -20,7 +20,7 @@ impl LeftoverLock {
     /// A marker may remain if its host was unreachable when the run stopped, and the result names that host.
     pub(super) fn on_unreachable_hosts(world: &World, run: &RunId, result: Option<&RunResult>) -> Self {
         let locked_hosts = world.hosts_locked_by(run);
-        let text = result.map(RunResult::text).unwrap_or_default();
+        let text = result.map_or_default(RunResult::text);
         let is_reported = |host: &str| text.contains("runs abandon") && text.contains(host);
         let reason = match locked_hosts.iter().find(|(host, is_reachable)| *is_reachable || !is_reported(host)) {
             Some((host, true)) => Err(format!("the marker on {host} could have been removed")),

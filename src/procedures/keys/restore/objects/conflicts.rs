@@ -124,7 +124,7 @@ async fn taken_addresses(survey: &Survey, member: MemberClient<'_>) -> Result<Ve
     if !survey.addresses.is_empty() {
         any_live(member, "/registry/services/specs/", |key, value| {
             let live = Object::parse(value).filter(|_| !survey.services.contains(key));
-            for address in live.as_ref().map(addresses_of).unwrap_or_default() {
+            for address in live.as_ref().map_or_default(addresses_of) {
                 if let Some(restored) = survey.addresses.get(&address) {
                     taken.insert(format!("{address} of {} now belongs to {}", describe(restored), describe(key)));
                 }

@@ -72,7 +72,7 @@ fn sequence(objects: &[(String, Vec<u8>)]) -> String {
     let (survey, changes) = surveyed(objects);
     let name = |write: Difference| {
         let key = String::from_utf8(write.key).unwrap();
-        let wait = write.object.wait.map(|seconds| format!("|{seconds}| ")).unwrap_or_default();
+        let wait = write.object.wait.map_or_default(|seconds| format!("|{seconds}| "));
         let (joined, reserved) = (usize::from(write.object.joined), usize::from(write.object.reserve));
         format!("{wait}{}{}{}", "+".repeat(joined), key.rsplit('/').next().unwrap(), "?".repeat(reserved))
     };
