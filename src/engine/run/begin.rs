@@ -129,7 +129,9 @@ async fn lock_and_drive(
         Ok(locked) => locked,
         Err(ending) => return ending,
     };
-    Driver::new(confirmation, recorder, operator, interrupt, locked).run().await
+    let mut driver = Driver::new(confirmation, recorder, operator, interrupt, locked);
+    driver.is_plan_stored = origin != PlanOrigin::Fresh;
+    driver.run().await
 }
 
 /// Locks the hosts if the plan needs that, and records the lock. The error is the result of the refused run.

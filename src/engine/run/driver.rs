@@ -51,6 +51,8 @@ pub struct Driver<'a, 'r> {
     skips_hooks: bool,
     /// An earlier process has made changes.
     is_resumed: bool,
+    /// An earlier process has made the plan.
+    pub(super) is_plan_stored: bool,
     pub(super) locked: LockedHosts,
     pub(super) promises: Promises,
     pub(super) outage: OutageTracker,
@@ -90,6 +92,7 @@ impl<'a, 'r> Driver<'a, 'r> {
             acknowledged: None,
             skips_hooks: false,
             is_resumed: recorder.with_state(|state| state.changes_began),
+            is_plan_stored: false,
             locked: LockedHosts::default(),
             promises: Promises::from_plan(recorder.plan),
             outage: OutageTracker::default(),

@@ -175,3 +175,21 @@ fn a_resumed_run_compares_the_data_again() {
         assert!(cluster.testbed.truth().serving.is_empty());
     });
 }
+
+#[test]
+fn a_saved_plan_compares_the_data_again() {
+    play(Setup::THREE, &[()], |cluster, ()| {
+        let directory = tempfile::tempdir().unwrap();
+        let plan = directory.path().join("start.json");
+        cluster.given(&[Write(5), On(vec![1, 2, 3], Stop)]);
+        let saved =
+            cluster.testbed.run(0, &["start", "etcd-1", "etcd-2", "etcd-3", "--plan-out", plan.to_str().unwrap()]);
+        assert_eq!(saved.code, Some(0), "{}", saved.output);
+        cluster.given(&[On(vec![1, 2], RollBack)]);
+
+        let applied = cluster.testbed.run(0, &["apply", plan.to_str().unwrap(), "--yes"]);
+
+        assert!(applied.code != Some(0) && applied.output.contains("lack entries"), "{}", applied.output);
+        assert!(cluster.testbed.truth().serving.is_empty());
+    });
+}

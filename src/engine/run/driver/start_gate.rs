@@ -13,7 +13,7 @@ use crate::procedures::recovery::assess::{History, StartHazard, StartRequest};
 use crate::step::Effects;
 use crate::step::explain::missing_data_dir;
 
-/// A comparison reads whole databases, so it is not repeated for a plan that is younger than this.
+/// A comparison reads whole databases, so it is not repeated if this process has made the plan within this time.
 const MAX_PLAN_AGE: SignedDuration = SignedDuration::from_mins(1);
 
 impl Driver<'_, '_> {
@@ -38,7 +38,8 @@ impl Driver<'_, '_> {
 
     /// The hosts that the step has yet to start, unless the plan's proof for them is recent.
     fn list_hosts_to_compare(&self, step: &PlannedStep, starts: &Starts) -> Vec<String> {
-        let is_plan_old = self.transport.now().duration_since(self.plan.run.reference_time()) > MAX_PLAN_AGE;
+        let plan_age = self.transport.now().duration_since(self.plan.run.reference_time());
+        let is_plan_old = self.is_plan_stored || plan_age > MAX_PLAN_AGE;
 
         let mut hosts = Vec::new();
         for call in &step.calls {

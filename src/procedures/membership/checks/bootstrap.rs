@@ -44,6 +44,12 @@ impl Condition for Bootstrap {
                     "etcd's data directory on {host} is unknown: name it with `data_dir:` in the inventory"
                 )));
             }
+            // Whatever lies in the mount point is not the data that belongs there.
+            if let Some(volume) = service.find_unmounted_volume().filter(|_| !service.is_active()) {
+                let hint = format!("on {host}: {}", service.advise_mount(&volume));
+                return refuse(format!("{host}: {}", volume.text()), hint);
+            }
+
             let is_new = observed.is_ok_and(|observed| observed.is_new_on(host));
             let Some(directory) = missing_data_dir(service, is_new) else { continue };
 
