@@ -10,7 +10,9 @@ unit_runs() {
     *) return 1 ;;
   esac
 }
-units_that_follow() { systemctl show --value -p RequiredBy -p RequisiteOf -p BoundBy -p ConsistsOf -- "$1" 2>/dev/null; }
+# systemctl quotes a name that has a backslash, such as patroni@15\x2dmain.service.
+show_units() { systemctl show --value "$@" 2>/dev/null | sed 's/"//g; s/\\\\/\\/g'; }
+units_that_follow() { show_units -p RequiredBy -p RequisiteOf -p BoundBy -p ConsistsOf -- "$1"; }
 # Prints the running units among the arguments, and those that would stop with them. Starting a target again would start other units too.
 with_followers() {
   seen=" $unit.service "
@@ -29,7 +31,7 @@ with_followers() {
 # shellcheck disable=SC2046
 running_dependents() { with_followers $(units_that_follow "$unit.service"); }
 # shellcheck disable=SC2046
-bound_dependents() { with_followers $(systemctl show --value -p BoundBy -- "$unit.service" 2>/dev/null); }
+bound_dependents() { with_followers $(show_units -p BoundBy -- "$unit.service"); }
 # Records the units that the function $1 prints, for the next start of etcd. While etcd is not active, earlier ones still wait for that start.
 record_dependents() {
   listed=$("$1")

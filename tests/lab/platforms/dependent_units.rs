@@ -30,7 +30,15 @@ fn units_that_require_etcd_keep_their_processes() {
         start_unit(&lab, host, "requiring", "Requires=etcd.service");
         start_unit(&lab, host, "part", "PartOf=etcd.service");
     }
-    let read_state = || HOSTS.map(|host| lab.exec(host, "systemctl show -p ActiveState -p MainPID requiring part"));
+    // systemctl quotes this name. No other unit depends on etcd there.
+    lab.exec(
+        "etcd-2",
+        "systemctl stop requiring part; cp /etc/systemd/system/part.service /etc/systemd/system/db@.service",
+    );
+    lab.exec("etcd-2", r"systemctl daemon-reload; systemctl start 'db@15\x2dmain'");
+
+    let show = "systemctl show -p ActiveState -p MainPID requiring part 'db@*'";
+    let read_state = || HOSTS.map(|host| lab.exec(host, show));
     let before = read_state();
 
     lab.etcdops(&["backup", "--offline", "etcd-1", "--yes"]).assert_output(0, &["Downtime none"]);
@@ -71,7 +79,8 @@ fn units_that_are_bound_to_etcd_are_named_and_started_again() {
     lab.etcdops(&["start", "etcd-1", "--yes"]).assert_output(0, &["also starts bound.service and indirect.service"]);
     assert_eq!(read_state(), [true, true, false]);
 
-    kill_run(spawn_until_step(lab.bastion(), &["recover", "--from-backup", "--yes"], "swap"));
+    lab.etcdops(&["backup", "--yes"]).expect_success();
+    kill_run(spawn_until_step(lab.bastion(), &["recover", "--from-backup", "--yes"], "fenced"));
     lab.etcdops(&["resume", &run_id(lab.bastion()), "--yes"]).expect_success();
     assert_eq!(read_state(), [true, true, false]);
 
