@@ -53,7 +53,15 @@ fn wrap_paragraph(paragraph: &str, available: usize) -> Vec<String> {
 
 /// A command extends to the end of the paragraph. It starts at the paragraph's beginning, or behind a colon.
 fn find_command_start(paragraph: &str) -> Option<usize> {
-    let programs = ["etcdctl ", "ETCDCTL_API=3 etcdctl ", "etcdops ", "docker compose -p ", "podman compose -p "];
+    let programs = [
+        "etcdctl ",
+        "ETCDCTL_API=3 etcdctl ",
+        "etcdops ",
+        "docker compose -p ",
+        "podman compose -p ",
+        "mv -i ",
+        "tar -C ",
+    ];
     let prose = ["; ", ", ", ": ", "`"];
     let behind_colons = paragraph.match_indices(": ").map(|(at, _)| at + 2);
     std::iter::once(0).chain(behind_colons).find(|at| {

@@ -39,7 +39,7 @@ fn the_hint_for_an_existing_key_moves_it_aside() {
     let refusal = cli.run(["create-cluster", "--tls", "--plan"]).code(3).stderr;
 
     let hint = &refusal[refusal.find("mv -i").unwrap()..];
-    let status = Command::new("sh").args(["-c", hint]).current_dir(cli.work()).status().unwrap();
+    let status = Command::new("sh").args(["-c", hint]).env("ROOT", cli.work().parent().unwrap()).status().unwrap();
     assert!(status.success(), "{hint}");
 
     assert_eq!(std::fs::read_to_string(key.with_extension("key.old")).unwrap(), "an older key");
