@@ -6,6 +6,7 @@ parameters:
   hosts: {type: host, many: true, help: The hosts whose data could not be compared.}
   waiting: {type: host, many: true, help: "Those of them on which etcd waits for a leader, and that the runbook does not start."}
 steps:
+  # Keep the writes that the leader may lack.
   - id: save
     for_each: hosts
     steps:

@@ -18,8 +18,8 @@ mod cache;
 mod filters;
 mod names;
 
-/// The instruction budget for one evaluation.
-const FUEL: u64 = 100_000;
+/// The budget for one evaluation. Each instruction counts, and each item that a filter handles.
+const FUEL: u64 = 1_000_000;
 /// In bytes. The limit is needed because minijinja's parser recurses on long chains.
 const MAX_EXPRESSION_LEN: usize = 2000;
 const OPEN: &str = "${{";

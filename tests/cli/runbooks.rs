@@ -243,7 +243,9 @@ fn a_part_is_included_but_not_run() {
     for (name, _) in PARTS {
         assert!(catalogue.find(name).unwrap_err().to_string().contains("cannot be used alone"), "{name}");
         assert!(catalogue.names().all(|listed| listed != *name));
-        assert!(EMBEDDED.iter().chain(PARTS).any(|(_, text)| text.contains(name)), "nothing includes {name}");
+        let is_included = EMBEDDED.iter().chain(PARTS).any(|(_, text)| text.contains(name));
+        let is_added_by_planner = *name == "parts/save-before-start";
+        assert!(is_included || is_added_by_planner, "nothing includes {name}");
     }
     assert!(told("x.yaml", "title: x\nrequires: [cluster: {quorum: true}]\nsteps: []").contains("has no steps"));
     let required =

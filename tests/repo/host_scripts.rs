@@ -18,9 +18,9 @@ const BUILTINS: &str = ": [ break cd command continue echo eval exec exit export
 const BINARIES: &str = "\
     apt-cache apt-get awk base64 basename cat chcon chmod chown cmp cp curl cut date dd df dirname dpkg-deb \
     dpkg-query du env fallocate find findfs findmnt flock getent grep gzip head hostname id ip journalctl ln logger \
-    ls mkdir mkfifo mktemp mv namei nice nsenter od openssl paste podman readlink restorecon rm rmdir runuser sed \
-    setpriv setsid sh sha256sum sleep sort stat sync systemctl systemd-escape systemd-run tail tar tee timeout touch \
-    tr truncate uname uniq wc xargs zstd";
+    ls matchpathcon mkdir mkfifo mktemp mv namei nice nsenter od openssl paste podman readlink restorecon rm rmdir \
+    runuser sed setpriv setsid sh sha256sum sleep sort stat sync systemctl systemd-escape systemd-run tail tar tee \
+    timeout touch tr truncate uname uniq wc xargs zstd";
 
 /// The functions that run one of their arguments as a command, with the index of that argument.
 const RUNNERS: &[(&str, usize)] = &[

@@ -155,6 +155,9 @@ impl State {
         let mut copy = Manifest { run: None, ..conversion.preview(&source).manifest };
 
         if let Conversion::Rewind(revision) = conversion {
+            if let Some(data) = self.archives.get(&copy.sha256).copied() {
+                self.save_database_as_snapshot(data, copy.sha256.clone());
+            }
             let snapshot = self.snapshots[&copy.sha256].rewind_to(revision);
             copy.content.keys = snapshot.writes.len() as u64;
             copy.sha256 = etcdops::base::hash::sha256_hex(copy.name.as_bytes());

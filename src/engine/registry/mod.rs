@@ -206,7 +206,7 @@ mod tests {
         names.sort_unstable();
         assert_eq!(
             names.join(" "),
-            "api_servers backup bootstrap certificates clock data_files data_loss defrag_room disk encryption_key host_tools identity \
+            "api_servers authentication backup bootstrap certificates clock data_files data_loss defrag_room disk encryption_key host_tools identity \
              listens members_listen next_boot next_start peers quorum quota room root_role running_pod service_address service_moved \
              strangers terminating untested_version v2_data version"
         );

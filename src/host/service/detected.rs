@@ -21,6 +21,7 @@ impl ServiceManager for Detected {
             include_str!("static_pod.sh"),
             "find_manifests\n! has_pod || systemctl -q is-active \"$unit.service\" 2>/dev/null || is_other=yes\nfi\n",
             "if [ -z \"${is_other:-}\" ]; then\n",
+            include_str!("dependents.sh"),
             include_str!("container.sh"),
             include_str!("wrapper.sh"),
             include_str!("systemd.sh"),

@@ -148,7 +148,7 @@ fn longer_log_of_a_rolled_back_cluster_does_not_rule_out_data_loss() {
     for host in ["etcd-1", "etcd-3"] {
         assert!(play.run_shell(host, "rm -r data/member; mv image data/member"));
     }
-    play.start(&["etcd-1", "etcd-3"]);
+    let _ = play.run(&["start", "etcd-1", "etcd-3", "--yes", "--accept", "data_loss"]).code(0);
     for _ in 0..10 {
         play.compact();
     }

@@ -135,7 +135,8 @@ fn a_second_restore_of_a_file_shows_what_was_written_since_the_first() {
     let _ = play.run(&["recover", "--from-backup", &file, "--yes"]).code(0);
     play.control(&["put", "since", "2"]);
     let runs = play.runs();
-    let _ = play.run(&["recover", "--from-backup", &file]).code(3).stderr_contains(&["1 revision", "not a terminal"]);
+    let shown = ["all writes since the backup", "not a terminal"];
+    let _ = play.run(&["recover", "--from-backup", &file]).code(3).stderr_contains(&shown);
     assert_eq!((play.runs(), keys(&play).as_str()), (runs, "kept since"));
 }
 

@@ -162,17 +162,17 @@ def dependent_unit(disk: Disk) -> None:
 
 
 def install_acl_tools(disk: Disk) -> None:
-    """Copies them from this machine. The host has their library."""
-    need_tools("setfacl", "getfacl")
-    for path in ("/usr/bin/setfacl", "/usr/bin/getfacl"):
-        disk.copy(path, path)
+    """Copies them from this machine. The host has their libraries."""
+    for name in ("setfacl", "getfacl", "setfattr", "getfattr"):
+        need_tools(name)
+        disk.copy(f"/usr/bin/{name}", f"/usr/bin/{name}")
 
 
 def set_acls(lab: Lab, host: Host) -> None:
     script = f"""
         {{ find /etc/etcd /etc/default/etcd -type f || true; }} >{ACL_LIST}
         xargs setfacl -m u:nobody:r <{ACL_LIST}
-        xargs chcon system_u:object_r:container_file_t:s0 <{ACL_LIST}"""
+        xargs setfattr -n security.selinux -v system_u:object_r:container_file_t:s0 <{ACL_LIST}"""
     run([doors.door(lab, host.name), "sh", "-ec", script])
 
 
@@ -236,7 +236,7 @@ CONDITIONS = (
         "etcd's settings and certificates have an ACL and an SELinux label",
         install=install_acl_tools,
         apply=set_acls,
-        bystander=f"xargs getfacl -p <{ACL_LIST}; xargs stat -c %C <{ACL_LIST}",
+        bystander=f"xargs getfacl -p <{ACL_LIST}; xargs getfattr --only-values -n security.selinux <{ACL_LIST}",
     ),
     Condition("machine-usr", "this machine's /usr is at /opt/usr, for a unit that runs its Patroni"),
     Condition(

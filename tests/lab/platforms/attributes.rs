@@ -7,7 +7,7 @@ const DATA: &str = "/var/lib/etcd/default";
 const LABEL: &str = "system_u:object_r:container_file_t:s0";
 
 fn read_attributes(lab: &Lab, paths: &str) -> [String; 3] {
-    HOSTS.map(|host| lab.exec(host, &format!("getfacl -p {paths} && stat -c %C {paths}")))
+    HOSTS.map(|host| lab.exec(host, &format!("getfacl -p {paths} && getfattr -n security.selinux {paths}")))
 }
 
 #[test]
@@ -24,9 +24,17 @@ fn keep_attributes(layout: &str) {
     let lab = Lab::up(&["--layout", layout, "--condition", "acls"]);
     lab.etcdctl_on("etcd-1", &["put", "kept", "yes"]).expect_success();
     for host in HOSTS {
+        lab.exec(
+            host,
+            "mkdir -p /etc/systemd/system/etcd.service.d; cd /etc/systemd/system/etcd.service.d
+             printf '%s\\n' [Service] 'ExecStartPre=test x${ETCD_MAX_TXN_OPS} = x' >check.conf; systemctl daemon-reload",
+        );
         // etcd itself depends on the ACL.
         lab.exec(host, "cd /etc/etcd; chown root: *; setfacl -m u:etcd:r,g::-,o::- *");
-        lab.exec(host, &format!("setfacl -m u:nobody:rx,d:u:nobody:rx {DATA}; chcon -R {LABEL} {DATA}"));
+        lab.exec(
+            host,
+            &format!("setfacl -m u:nobody:rx,d:u:nobody:rx {DATA}; setfattr -n security.selinux -v {LABEL} {DATA}"),
+        );
     }
     let paths = format!("/etc/etcd/* /etc/default/etcd {DATA}");
     let before = read_attributes(&lab, &paths);
@@ -38,15 +46,16 @@ fn keep_attributes(layout: &str) {
         (&["settings", "set", "snapshot-count=5000"], 0),
         (&["replace-member", "etcd-3"], 0),
         (&["recover", "--from-backup"], 0),
-        // etcd does not start with this value, so the file is rolled back.
-        (&["settings", "set", "cipher-suites=unknown", "--accept", "settings_valid"], 1),
+        // The unit does not start with this setting, so the file is rolled back.
+        (&["settings", "set", "max-txn-ops=200"], 1),
     ] {
         lab.etcdops(&[command, &["--yes"]].concat()).assert_output(code, &[]);
         assert_eq!(read_attributes(&lab, &paths), before, "{command:?}");
     }
 
     for host in HOSTS {
-        assert_eq!(lab.exec(host, &format!("stat -c %C {DATA}/member/snap/db")).trim(), LABEL);
+        let label = lab.exec(host, &format!("getfattr --only-values -n security.selinux {DATA}/member/snap/db"));
+        assert_eq!(label.trim_end_matches('\0'), LABEL);
         let value = lab.etcdctl_on(host, &["get", "kept", "--print-value-only"]).expect_success();
         assert_eq!(value, "yes\n");
     }

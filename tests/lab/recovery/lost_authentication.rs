@@ -20,7 +20,7 @@ fn a_client_with_a_certificate_must_accept_it_even_if_no_data_is_left() {
         lab.etcdctl(&command.split(' ').collect::<Vec<_>>());
     }
     lab.etcdops(&["health"]).expect_success();
-    let refusal = ["Authentication is disabled in the backup", "--accept authentication"];
+    let refusal = ["authentication is disabled in the backup", "--accept authentication"];
     lab.etcdops(&["recover", "--from-backup", "--yes"]).assert_output(3, &refusal);
     assert!(lab.etcdctl(&["user", "list"]).contains("client"));
 

@@ -33,7 +33,7 @@ fn every_recovery_that_loses_a_write_cancels_the_watches() {
 
     let seen = write(&lab, "/app/after-the-restore");
     lab.etcdops(&["health"]);
-    lab.exec("etcd-1", "systemctl stop etcd");
+    lab.exec("etcd-1", "systemctl stop etcd; rm -r /var/lib/etcd/default/member");
     recover(&["--put-back", "--of-cluster", &read_backup_cluster(&lab)]).assert_output(0, &["so watch clients resync"]);
     assert!(must_resync(&lab, seen));
     assert_eq!(lab.etcdctl(&["get", "--prefix", "/app/", "--keys-only"]), "/app/kept\n\n/app/lost\n\n");

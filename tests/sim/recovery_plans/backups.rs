@@ -39,19 +39,19 @@ fn restore_of_an_archive_is_refused_with_a_hint_to_extract_it() {
 #[test]
 fn etcdops_builds_the_data_directories_only_if_no_tool_fits() {
     for (version, has_tools, parameters, is_built) in [
-        (V35, true, json!({"raise": true}), false),
-        (V34, true, json!({}), false),
-        (V34, true, json!({"raise": true}), true),
+        (V35, true, json!({}), false),
+        (V34, true, json!({"raise": false}), false),
+        (V34, true, json!({}), true),
         (V34, true, json!({"bump": 7}), true),
-        (V35, false, json!({}), true),
+        (V35, false, json!({"raise": false}), true),
     ] {
         let (world, cluster) = backed_up(version);
         for host in cluster.hosts.iter().filter(|_| !has_tools) {
             world.remove_tools(&host.name);
         }
-        let is_raised = parameters != json!({});
+        let is_raised = parameters != json!({"raise": false});
         let plan = Asked { parameters, ..Asked::default() }.planned(&world, &cluster);
-        assert_eq!(loss(&plan).contains("unless you add --bump-revision"), !is_raised, "{}", loss(&plan));
+        assert_eq!(loss(&plan).contains("The revision is not raised"), !is_raised, "{}", loss(&plan));
         let calls = plan.steps.iter().flat_map(|step| &step.calls).filter(|call| call.action.name == "etcd.restore");
         let built: Vec<bool> = calls.map(|call| call.action.with.get("build") == Some(&json!("own"))).collect();
         assert_eq!(built, [is_built; 3], "{version}, tools: {has_tools}");

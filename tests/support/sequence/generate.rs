@@ -31,8 +31,13 @@ const RECOVERIES: &[&str] = &[
     "recover --from-backup --old-data-to SPARE:/var/tmp",
 ];
 const FAILOVERS: &[&str] = &["recover --full", "recover --full", "recover --full", "recover --force-new-cluster"];
-const MEMBER_COMMANDS: &[&str] =
-    &["replace-member HOST", "remove-member HOST", "add-member HOST", "restart HOST", "converge --members FEWER"];
+const MEMBER_COMMANDS: &[&str] = &[
+    "replace-member HOST",
+    "remove-member HOST",
+    "add-member HOST",
+    "converge --members FEWER",
+    "converge --members FEWER",
+];
 /// `ALL` is replaced with the hosts of the first members.
 const STARTS: &[&str] = &["start HOST", "start ALL", "start ALL", "restart HOST", "restart ALL", "reboot HOST"];
 const RESTORES: &[&str] = &["recover --from-backup", "recover --from-copy"];

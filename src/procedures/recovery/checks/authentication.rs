@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::op::Observations;
 use crate::step::StepContext;
-use crate::step::condition::{Condition, ConditionKind, Verdict, refuse};
+use crate::step::condition::{Condition, ConditionKind, Verdict, refuse_without_hint};
 
 /// The restore does not disable authentication.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -24,12 +24,8 @@ impl Condition for Authentication {
 
     fn evaluate(&self, _context: &StepContext<'_>, _now: &Observations, _earlier: Option<&Observations>) -> Verdict {
         let Some(evidence) = &self.lost else { return Ok("nothing shows that it does".to_owned()) };
-        refuse(
-            format!(
-                "Authentication is disabled in the backup, but {evidence}. Any client that can connect would have \
-                 full access."
-            ),
-            "to choose another backup: etcdops backups list",
-        )
+        refuse_without_hint(format!(
+            "authentication is disabled in the backup, but {evidence}. Any client that can connect would have full access"
+        ))
     }
 }

@@ -385,7 +385,9 @@ fn check_all_voters_settled(situation: &Situation) -> Result<(), Impasse> {
 
     let unmanaged = voters_with(Reach::Unmanaged);
     if !unmanaged.is_empty() {
-        return Err(Impasse::Unmanaged(unmanaged));
+        let mut hiding = situation.list_faults_on(&unmanaged);
+        hiding.retain(|fault| fault.hides_data);
+        return Err(if hiding.is_empty() { Impasse::Unmanaged(unmanaged) } else { Impasse::Faulty(hiding) });
     }
 
     let unreachable = voters_with(Reach::Unreachable);

@@ -229,7 +229,7 @@ impl Decision {
             Outcome::StaysPaused => format!("Patroni {name} stays paused, and promotes no replica."),
             Outcome::Elects { among, certain } => {
                 let candidates = if among.is_empty() {
-                    "an asynchronous replica. PostgreSQL loses every commit that this replica lacks".to_owned()
+                    "an asynchronous replica, which can lose commits".to_owned()
                 } else {
                     format!("only {}", among.join(" or "))
                 };

@@ -392,7 +392,9 @@ impl<'a> Rebuild<'a> {
         if self.has_stale_caches() {
             briefing.warn_of_watchers(self.raise_to(), self.is_kubernetes());
         }
-        briefing.advise_on_clients(self.raise_to().is_some(), self.is_kubernetes());
+        // The raised revision does not reach v2 watchers, which follow an index of their own.
+        let is_noticed = self.raise_to().is_some() && !self.data_dir.v2_data;
+        briefing.advise_on_clients(is_noticed, self.is_kubernetes());
 
         let members = self.list_members();
         let fenced: Vec<&str> = self.stopped.iter().copied().filter(|host| !members.contains(host)).collect();

@@ -112,7 +112,8 @@ impl Action for RecoveryFromV2Backup {
         }
 
         briefing.add_next_step("Check the v2 keys", "ETCDCTL_API=2 etcdctl ls --recursive");
-        briefing.advise_on_clients(raise_to.is_some(), remains.suggests_kubernetes());
+        // The raised revision does not reach v2 watchers, which follow an index of their own.
+        briefing.advise_on_clients(false, remains.suggests_kubernetes());
         briefing.advise_growing_back(&recovered, members.len(), &fenced);
         briefing.add_next_step(
             "Take a backup that includes the v2 data",

@@ -16,7 +16,6 @@ use crate::cluster::observed::LastKnownState;
 use crate::etcd_files::leased::Leased;
 use crate::op::data_dir::{DataDirState, SetAsideData};
 use crate::op::{self, Observations};
-use crate::procedures::recovery::assess::text::list;
 use crate::procedures::recovery::assess::{Assessment, OldData};
 use crate::step::briefing::{DATA_LOSS, NEXT_STEPS, NextStep, RESULT, WARNINGS};
 use crate::step::{Action, ActionKind, Effects, Output, Probe, Risk, StepContext};
@@ -106,7 +105,8 @@ impl Action for RecoveryPutBack {
         output["swapped"] = json!(roles.swapped);
         output["swapped_wals"] = json!(roles.swapped_wals);
         output["started"] = json!(roles.list_started());
-        output[RESULT.name] = json!(format!("Put the old data back on {}", roles.stopped.join(", ")));
+        let returned: Vec<&str> = roles.stopped.iter().copied().filter(|host| !joiners.contains(host)).collect();
+        output[RESULT.name] = json!(format!("Put the old data back on {}", returned.join(", ")));
         output[NEXT_STEPS.name] = json!(next_steps);
         Ok(output)
     }
@@ -228,10 +228,7 @@ impl<'a> RaisedMember<'a> {
         let joiners: Vec<&str> = old.hosts().into_iter().filter(|other| *other != host).collect();
 
         if !joiners.is_empty() {
-            briefing.warn(format!(
-                "Only the newest old data is put back, on {host}. The old data on {} stays where it is.",
-                list(&joiners)
-            ));
+            briefing.warn(format!("Only {host} gets its old data back. The other hosts keep theirs aside."));
         }
 
         output["raise_to"] = json!(raise_to);

@@ -86,5 +86,8 @@ async fn the_timer_of_an_earlier_stop_is_removed_before_etcd_stops() {
     assert_eq!(done.unwrap().code, Some(0));
     let told = std::fs::read_to_string(told).unwrap();
     let stops: Vec<&str> = told.lines().filter(|line| line.starts_with("systemctl stop")).collect();
-    assert_eq!(stops, ["systemctl stop etcdops-start-again-etcd.timer", "systemctl stop etcd.service"]);
+    assert_eq!(
+        stops,
+        ["systemctl stop etcdops-start-again-etcd.timer", "systemctl stop --job-mode=ignore-requirements etcd.service"]
+    );
 }

@@ -342,6 +342,14 @@ pub(super) fn variants(name: &str) -> Option<Vec<Variant>> {
                 parameters: |_| json!({ "backup": BACKUP }),
                 ..DEFAULT
             },
+            Variant {
+                label: "without raising the revision",
+                sizes: &[3],
+                applies_to: |_, version| version < Version::new(3, 5, 0),
+                prepare: |world, _| world.take_offline_backup(BACKUP, "etcd-2"),
+                parameters: |_| json!({ "backup": BACKUP, "raise": false }),
+                ..DEFAULT
+            },
         ],
         "recover-full" => vec![
             Variant {

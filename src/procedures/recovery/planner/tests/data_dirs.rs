@@ -342,7 +342,7 @@ fn stale_data_is_not_started_while_a_host_is_unreachable() {
     let choices = begun_again(Some(empty())).choices(&cluster(), &[], Some(&record));
     let refused = choices.all[0].refusal().unwrap();
     assert!(refused.contains("the data on disk is at revision 7"), "{refused}");
-    assert!(refused.ends_with("to start it as it is: etcdops start etcd-2 etcd-3"), "{refused}");
+    assert!(refused.ends_with("to start it as it is: etcdops start etcd-2 etcd-3 --accept data_loss"), "{refused}");
 }
 
 /// A fully verified database of member `number` at this revision.
