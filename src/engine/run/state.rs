@@ -85,8 +85,17 @@ pub(super) fn find_service_calls_to_recheck<'p>(plan: &'p Plan, state: &State) -
     }
 
     let mut last: BTreeMap<&str, StepCall<'_>> = BTreeMap::new();
-    for (step, call) in plan.calls().filter(|(step, call)| state.is_call_done(&step.path, call)) {
+    for (step, call) in plan.calls() {
         let Some(host) = call.host.as_deref() else { continue };
+        if !state.is_call_done(&step.path, call) {
+            // An interrupted fence may have stopped etcd, and then the earlier start must not be repeated.
+            let is_fencing = call.effects().fences_member() && state.call(&step.path, Some(host)).is_some();
+            if is_fencing && last.get(host).is_some_and(|(_, earlier)| earlier.starts_member()) {
+                last.remove(host);
+            }
+            continue;
+        }
+
         match call.effects().service {
             Some(ServiceEffect::Starts { .. } | ServiceEffect::Restarts) => {
                 last.insert(host, (step, call));
