@@ -38,6 +38,14 @@ fn valid_yaml_parses() {
     assert_eq!((file.title.as_str(), file.steps[0].timeout), ("a", Some(3)));
 }
 
+/// YAML 1.2 asks for more indentation, but inventories and runbooks that 0.7.0 read must still open.
+#[test]
+fn a_quoted_list_item_may_continue_below_its_dash() {
+    let source = SourceFile::new("f.yaml", "stop:\n  - \"systemctl stop\n  patroni\"\n");
+    let file: BTreeMap<String, Vec<String>> = parse(&source).unwrap();
+    assert_eq!(file["stop"], ["systemctl stop patroni"]);
+}
+
 #[test]
 fn positions_are_those_of_keys_and_values() {
     let text = "é: 1\nhosts:\n  a/b: {ssh: 'x y'}\n  list:\n    - one\n    - two: 2\nlast: >\n  folded\n";
