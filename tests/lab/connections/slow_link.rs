@@ -79,8 +79,7 @@ fn upload_uses_the_compressor_of_each_host_and_resume_skips_finished_hosts() {
     lab.exec("etcd-1", "rm /usr/local/sbin/zstd");
     let resumed = lab.etcdops_over_slow_link(&["resume", "--yes"]);
     resumed.finished.expect_success();
-    // The tools of this version cannot raise the revision, so each host also gets the pages that etcdops has changed.
-    assert!(resumed.sent < DATA * 3 / 4, "{}", resumed.sent);
+    assert!(resumed.sent < DATA / 3, "{}", resumed.sent);
     assert!(!resumed.trace.contains("etcd-2 upload") && !resumed.trace.contains("etcd-3 upload"), "{}", resumed.trace);
     assert!(read_data(&lab) == before);
 }

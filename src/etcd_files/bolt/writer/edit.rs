@@ -72,7 +72,7 @@ impl<S: ReadAt + ?Sized> Database<'_, S> {
         Ok(Patch { page_size, first_page, pages: writer.file, meta_page, meta: page })
     }
 
-    /// Puts the entries of the bucket's last leaf into the writer. Returns the other children of each branch above that leaf, the root first.
+    /// Gives the bucket's last leaf to the writer. Returns the other children of each branch above that leaf, the root first.
     /// Keys from `end` on are left out.
     fn reopen_last_leaf(
         &self,
@@ -89,11 +89,17 @@ impl<S: ReadAt + ?Sized> Database<'_, S> {
             let page =
                 if is_inline { Page::inline(bucket.page, &bucket.inline)? } else { self.read_page(id, &mut buffer)? };
             if page.kind == PageKind::Leaf {
-                for leaf in page.leaves() {
-                    let leaf = leaf?;
-                    if is_kept(leaf.key) {
-                        writer.put(leaf.key, leaf.value).map_err(|error| to_overflow_error(&error))?;
-                    }
+                let entries = page.leaves().collect::<Result<Vec<_>, Damage>>()?;
+
+                // A leaf can have several megabytes, and a patch is uploaded to each host.
+                let is_large = entries.iter().map(|entry| entry.value.len()).sum::<usize>() > writer.page_size;
+                if is_large && !is_inline && end.is_none() {
+                    writer.leaves.push((entries[0].key.to_vec(), id));
+                    return Ok(path);
+                }
+
+                for entry in entries.iter().filter(|entry| is_kept(entry.key)) {
+                    writer.put(entry.key, entry.value).map_err(|error| to_overflow_error(&error))?;
                 }
                 return Ok(path);
             }
@@ -150,6 +156,29 @@ mod tests {
             all.push((bucket.name, entries));
         }
         all
+    }
+
+    #[test]
+    fn appending_does_not_copy_large_values() {
+        for count in [1_u32, 2, 9] {
+            let mut wanted: Entries =
+                (0..count).map(|number| (number.to_be_bytes().to_vec(), vec![b'v'; 100_000])).collect();
+            let mut writer = Writer::new(tempfile::tempfile().unwrap()).unwrap();
+            for (key, value) in &wanted {
+                writer.put(key, value).unwrap();
+            }
+            writer.end_bucket(b"key").unwrap();
+            let (mut file, mut bytes) = (writer.finish().unwrap(), Vec::new());
+            file.rewind().unwrap();
+            file.read_to_end(&mut bytes).unwrap();
+
+            let edits = BTreeMap::from([(&b"key"[..], Edit::Append(numbered(count..count + 1)))]);
+            let patch = Database::open(bytes.as_slice()).unwrap().patch_buckets(&edits).unwrap();
+
+            wanted.extend(numbered(count..count + 1));
+            assert!(read_content(&patch.apply_to(&bytes)) == [(b"key".to_vec(), wanted)], "{count}");
+            assert!(patch.pages.len() <= 3 * 4096, "{} bytes after {count} values", patch.pages.len());
+        }
     }
 
     /// Trees of one, two and three levels, which keep their depth or grow.
