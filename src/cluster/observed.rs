@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::certificate::Certificate;
 use super::doubt::Doubt;
-use super::member::{Id, Member};
+use super::member::{Id, Member, MemberIds};
 use super::model::{Model, ModelMember};
 use super::proxy::Proxy;
 use super::side::ServingSide;
@@ -503,6 +503,11 @@ impl Observed {
     /// The highest revision that a member reports. Ignores endpoints outside the member list.
     pub fn highest_revision(&self) -> Option<u64> {
         self.possible_members().filter_map(|state| state.revision).max()
+    }
+
+    /// The IDs that the data directory of this member has.
+    pub fn ids_of(&self, state: &MemberState) -> Option<MemberIds> {
+        Some(MemberIds { cluster: self.cluster_id?, member: state.id()? })
     }
 
     /// Merges this observation into the last known state.

@@ -327,6 +327,11 @@ impl DataDirState {
             .is_some_and(|ids| other.cluster == Some(ids.cluster) && other.voters.contains(&ids.member))
     }
 
+    /// Whether this is the data of that member. A wrong `ssh:` or `service:` leads to the data of another etcd.
+    pub fn belongs_to(&self, ids: MemberIds) -> bool {
+        self.cluster == Some(ids.cluster) && self.member == Some(ids.member)
+    }
+
     /// Neither a unit nor a data directory is known: the host may or may not have etcd.
     pub fn is_unknown(&self) -> bool {
         !self.has_unit && self.data_dir.is_none()

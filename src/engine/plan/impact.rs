@@ -58,7 +58,10 @@ impl Plan {
     /// The declared data loss, or else the loss that follows from the actions.
     pub fn data_loss(&self, pending: &[PendingStep<'_>]) -> DataLoss {
         if let Some(declared) = &self.summary.data_loss {
-            return DataLoss::Lost(declared.clone());
+            return DataLoss::Lost(match &self.summary.unknown_loss {
+                Some(reason) => format!("{declared}; otherwise unknown, {reason}"),
+                None => declared.clone(),
+            });
         }
 
         // The planner has compared the data of every member that the plan starts.

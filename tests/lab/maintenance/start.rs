@@ -24,6 +24,11 @@ fn a_stale_majority_is_not_started() {
 }
 
 #[test]
+fn the_cluster_from_before_a_restore_is_not_started() {
+    cluster(6, Past::NONE).the_cluster_from_before_a_restore_is_not_started();
+}
+
+#[test]
 fn a_member_that_only_lags_starts_without_a_backup() {
     let mut cluster = cluster(4, Past::ALL);
     cluster.given(&[Write(3), Traffic, On(vec![2], Stop), Traffic, Traffic, Write(2)]);

@@ -3,8 +3,10 @@
 use super::cases::play;
 use super::testbed::Simulation;
 use crate::support::past::Past;
-use crate::support::sequence::Change::{Disable, PowerOff, RollBack, Start, Stop, Wipe};
-use crate::support::sequence::Event::{On, Run, Traffic, Write};
+use crate::support::sequence::Change::{
+    DamageWal, Disable, PowerOff, RestoreWithNewToken, RollBack, Start, Stop, Wipe,
+};
+use crate::support::sequence::Event::{Mistype, On, Run, Traffic, Write};
 use crate::support::sequence::{Invocation, Runner, Setup, Testbed, Writes};
 
 const BUSY: Setup = Setup { past: Past::ALL, ..Setup::THREE };
@@ -30,6 +32,101 @@ fn the_only_real_data_is_not_started_beside_a_new_leader() {
 #[test]
 fn a_stale_majority_is_not_started() {
     play(Setup::THREE, &[()], |cluster, ()| cluster.a_stale_majority_is_not_started());
+}
+
+#[test]
+fn the_cluster_from_before_a_restore_is_not_started() {
+    play(Setup::THREE, &[()], |cluster, ()| cluster.the_cluster_from_before_a_restore_is_not_started());
+}
+
+#[test]
+fn a_rolled_back_member_that_responds_does_not_make_its_cluster_the_current_one() {
+    play(Setup::THREE, &[()], |cluster, ()| {
+        cluster.given(&[On(vec![1, 2, 3], RestoreWithNewToken), On(vec![1, 2, 3], Start), Write(4)]);
+        cluster.testbed.run(0, &["health", "--accept-state"]);
+        cluster.given(&[On(vec![1, 2, 3], Stop), On(vec![1, 2], RollBack), On(vec![1], Start)]);
+        cluster.testbed.run(0, &["health"]);
+
+        cluster.expect(0, "start etcd-2", 3, "without the writes of another cluster on etcd-3");
+    });
+}
+
+#[test]
+fn a_recovery_names_the_writes_of_another_cluster() {
+    let variants = [("run recover-start --set hosts=etcd-1,etcd-2", Stop), ("recover --start", DamageWal)];
+    play(Setup::THREE, &variants, |cluster, (line, change)| {
+        cluster.roll_two_members_back_past_a_restore();
+        cluster.given(&[On(vec![3], change)]);
+
+        cluster.expect(1, line, 0, "Data loss the writes of another history on etcd-3");
+    });
+}
+
+#[test]
+fn data_of_a_cluster_that_was_given_up_does_not_prevent_a_start() {
+    play(Setup::THREE, &[()], |cluster, ()| {
+        let lost = cluster.given(&[Write(4)]);
+        cluster.expect(0, "health", 0, "");
+        cluster.given(&[On(vec![1, 2, 3], Stop), On(vec![1, 2], RestoreWithNewToken), On(vec![1, 2], Start), Write(2)]);
+        cluster.testbed.run(0, &["health", "--accept-state"]);
+        cluster.given(&[On(vec![1, 2], Stop)]);
+
+        cluster.expect(0, "start etcd-1 etcd-2", 0, "Data loss none");
+
+        cluster.assert_serves_all_but(2, &lost);
+    });
+}
+
+#[test]
+fn a_spare_host_of_another_cluster_does_not_prevent_a_start() {
+    play(Setup { lists_neighbor: true, ..Setup::THREE }, &[0, 1], |cluster, account| {
+        cluster.given(&[Write(4), On(vec![Setup::THREE.neighbor()], Stop)]);
+        cluster.expect(0, "health", 0, "");
+        cluster.given(&[On(vec![1, 2, 3], Stop)]);
+
+        cluster.expect(account, START_ALL, 0, "Data loss none");
+
+        cluster.assert_serves_all_but(3, &Writes::new());
+    });
+}
+
+#[test]
+fn a_mistyped_host_does_not_stand_in_for_the_leader() {
+    play(Setup::THREE, &[1, 2], |cluster, mistyped| {
+        let real = cluster.bootstrap_two_members_again();
+        cluster.given(&[Mistype(Some(mistyped))]);
+
+        cluster.expect(1, "reboot etcd-3", 3, "the leader would overwrite writes that exist only on etcd-3");
+
+        assert_eq!(cluster.testbed.truth().disks[&3], real);
+    });
+}
+
+#[test]
+fn a_mistyped_voter_makes_the_loss_unknown() {
+    play(Setup::THREE, &[()], |cluster, ()| {
+        cluster.expect(0, "health", 0, "");
+        cluster.given(&[Write(4), On(vec![1, 2, 3], Stop), On(vec![1, 2], RollBack), Mistype(Some(3))]);
+
+        let plan = cluster.testbed.run(0, &["start", "etcd-1", "etcd-2", "--plan"]).output;
+
+        assert!(plan.contains("unknown, because the data on etcd-3 could not be read"), "{plan}");
+    });
+}
+
+#[test]
+fn a_declared_loss_does_not_hide_an_unknown_one() {
+    play(Setup::THREE, &[()], |cluster, ()| {
+        cluster.given(&[Write(2), On(vec![1, 2], Stop), On(vec![3], PowerOff)]);
+        let directory = tempfile::tempdir().unwrap();
+        let runbook = directory.path().join("wake.yaml");
+        let steps = "  - {id: impact, do: {plan.impact: {data_loss: none}}}
+  - {id: wake, hosts: [etcd-1, etcd-2], do: {service.start: {}}}";
+        std::fs::write(&runbook, format!("title: Wake\nsteps:\n{steps}\n")).unwrap();
+
+        let line = format!("run {}", runbook.display());
+        cluster.expect(0, &line, 0, "otherwise unknown, because the data on etcd-3 could not be read");
+    });
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! Starts of members after their peers have lost data, for the simulation and the lab.
 
-use super::Change::{RollBack, Start, Stop, Wipe};
+use super::Change::{RestoreWithNewToken, RollBack, Start, Stop, Wipe};
 use super::Event::{On, Write};
 use super::{Runner, Testbed, Writes};
 
@@ -46,6 +46,28 @@ impl<T: Testbed> Runner<T> {
         assert!(self.testbed.truth().serving.is_empty());
 
         self.expect(0, "recover --full", 0, "");
+        self.assert_serves_all_but(3, &Writes::new());
+    }
+
+    /// Only etcd-3 has the writes since a manual restore. The others return from disks of the cluster before it.
+    pub fn roll_two_members_back_past_a_restore(&mut self) {
+        self.given(&[On(vec![1, 2, 3], RestoreWithNewToken), On(vec![1, 2, 3], Start)]);
+        assert_eq!(self.given(&[Write(4)]).len(), 4, "{}", self.transcript);
+        self.given(&[On(vec![1, 2, 3], Stop), On(vec![1, 2], RollBack)]);
+    }
+
+    pub fn the_cluster_from_before_a_restore_is_not_started(&mut self) {
+        self.roll_two_members_back_past_a_restore();
+
+        for account in [0, 1] {
+            for line in ["start etcd-1 etcd-2 etcd-3", "start etcd-1 etcd-2"] {
+                self.expect(account, line, 3, "without the writes of another cluster on etcd-3");
+            }
+        }
+        assert!(self.testbed.truth().serving.is_empty());
+
+        self.assert_last_outcome(3, "etcdops recover --from-copy etcd-3");
+        self.expect(1, "recover --from-copy etcd-3", 0, "");
         self.assert_serves_all_but(3, &Writes::new());
     }
 }

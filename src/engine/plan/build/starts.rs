@@ -6,14 +6,17 @@ use std::collections::BTreeMap;
 use serde_json::json;
 
 use super::Builder;
+use crate::cluster::observed::LastKnownState;
 use crate::engine::plan::bind::Scope;
+use crate::engine::plan::hosts::peek_data_dir;
 use crate::engine::plan::request::Refusal;
 use crate::engine::plan::starts::Starts;
 use crate::engine::plan::targets::Target;
 use crate::engine::plan::types::PlannedCall;
 use crate::findings::Override;
+use crate::host::misplaced::IDENTITY;
 use crate::procedures::recovery::assess::text::{Explanation, list};
-use crate::procedures::recovery::assess::{OtherLoss, StartRequest, StartRisk};
+use crate::procedures::recovery::assess::{Footprint, Loss, OtherLoss, StartRequest, StartRisk};
 use crate::procedures::recovery::steps::history;
 use crate::step::actions::declarations::{Declaration, Impact};
 use crate::step::effects::ChangeLevel;
@@ -55,6 +58,8 @@ impl<'a> Builder<'a> {
         }
         // A recovery has chosen its members by the same comparison, and saves their data itself.
         if self.is_recovery {
+            // The operator may have limited it to the hosts of one cluster.
+            self.declare_loss(&risk.loss.only_other_histories());
             return None;
         }
 
@@ -69,8 +74,7 @@ impl<'a> Builder<'a> {
         if is_accepted && !risk.uncompared.is_empty() {
             risk.loss.other.push(OtherLoss::NotCompared(std::mem::take(&mut risk.uncompared)));
         }
-        let impact = Impact { downtime: String::new(), data_loss: risk.loss.summary(), enforce: false };
-        self.add_to_summary(Declaration::Impact(impact));
+        self.declare_loss(&risk.loss);
 
         if risk.uncompared.is_empty() {
             return None;
@@ -78,6 +82,11 @@ impl<'a> Builder<'a> {
         let mut waiting = risk.uncompared.clone();
         waiting.retain(|host| !starts.hosts.contains(host));
         Some(SavesBeforeStart { hosts: risk.uncompared, waiting })
+    }
+
+    fn declare_loss(&mut self, loss: &Loss) {
+        let impact = Impact { downtime: String::new(), data_loss: loss.summary(), enforce: false };
+        self.add_to_summary(Declaration::Impact(impact));
     }
 
     fn find_starts(&self) -> Starts {
@@ -103,20 +112,35 @@ impl<'a> Builder<'a> {
 
     /// Returns `None` if a query is missing.
     fn assess_starts(&self, starts: &Starts) -> Option<StartRisk> {
-        let mut alive: Vec<String> = self.request.cluster.hosts.iter().map(|host| host.name.clone()).collect();
-        alive.retain(|host| !self.request.is_dead(host));
-
         let known = self.observed.merge_with_last_known(self.request.remembered);
+        let among = self.list_hosts_with_own_data(&known);
+
         let request = StartRequest {
             cluster: self.request.cluster,
             started: &starts.hosts,
             saved: &starts.saved,
-            among: &alive,
+            among: &among,
             dead: self.request.dead,
             // An unreadable backup store must not prevent a start.
             history: history(&self.context(None, ""), &known, self.backups.ok()),
         };
         self.observations.try_evaluate(|observations| request.assess(self.observed, observations))
+    }
+
+    /// A wrong `ssh:` leads to an unrelated etcd. Such a host is left out, so its own data counts as unread.
+    fn list_hosts_with_own_data(&self, known: &LastKnownState) -> Vec<String> {
+        let footprint = Footprint { cluster: self.request.cluster, known };
+
+        let mut hosts = Vec::new();
+        for host in &self.request.cluster.hosts {
+            let data_dir = peek_data_dir(self.observations, &host.name);
+            let is_unrelated = data_dir.is_some_and(|data_dir| footprint.excludes(host, data_dir));
+            let is_mistyped = is_unrelated && !self.request.accepts(IDENTITY);
+            if !is_mistyped && !self.request.is_dead(&host.name) {
+                hosts.push(host.name.clone());
+            }
+        }
+        hosts
     }
 
     /// Whether there is a risk, and the operator has accepted it. Nothing is saved then, so that a full backup store

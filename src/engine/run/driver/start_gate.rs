@@ -81,6 +81,12 @@ impl Driver<'_, '_> {
             dead: &self.plan.dead,
             history: History::default(),
         };
-        request.assess(observed, observations).hazard
+        let hazard = request.assess(observed, observations).hazard?;
+
+        // The planner has judged other clusters too. If a started host has another cluster ID now, its identity check fails.
+        if matches!(hazard, StartHazard::OtherClusters { .. }) {
+            return None;
+        }
+        Some(hazard)
     }
 }

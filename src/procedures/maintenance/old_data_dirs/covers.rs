@@ -3,6 +3,7 @@
 use super::OldDataOnHost;
 use super::history::History;
 use crate::base::duration::Span;
+use crate::cluster::member::MemberIds;
 use crate::cluster::observed::{MemberHealth, Observed};
 use crate::etcd_files::{BackupList, Manifest};
 use crate::observe::lookups::{sample_backup, sample_data_dirs};
@@ -22,7 +23,7 @@ struct Cover {
 }
 
 enum Source {
-    Member { host: Option<String> },
+    Member { host: Option<String>, ids: MemberIds },
     Backup(Box<Manifest>),
     DataDir,
 }
@@ -60,7 +61,7 @@ impl Covers {
         let members = healthy.filter_map(|state| {
             Some(Cover {
                 name: format!("the member {}", state.member.as_ref()?.name),
-                source: Source::Member { host: state.host.clone() },
+                source: Source::Member { host: state.host.clone(), ids: observed.ids_of(state)? },
                 history: History::of_member(state, observed)?,
                 data: DataDirState::default(),
             })
@@ -92,9 +93,10 @@ impl Covers {
         let mut data_dirs = Vec::new();
         for cover in &mut self.0 {
             let is_needed = list_entries(found).any(|data_dir| cover.reaches(data_dir));
-            if let Source::Member { host: Some(host) } = &cover.source
+            if let Source::Member { host: Some(host), ids } = &cover.source
                 && is_needed
                 && let Ok(data) = query_host(host, op::ReadCurrentData, transport, timeout).await
+                && data.belongs_to(*ids)
             {
                 cover.data = data;
                 data_dirs.push((host.as_str(), &mut cover.data));

@@ -17,6 +17,8 @@ pub struct History {
     /// The ID of the cluster that was last observed.
     pub(super) last_cluster: Option<Id>,
     pub(super) last_revision: u64,
+    /// The IDs of the clusters that were observed before that one.
+    earlier_clusters: Vec<Id>,
     /// A revision that the present cluster is known to have reached.
     reached: u64,
     pub(super) backups: Vec<BackupRevision>,
@@ -31,6 +33,7 @@ impl History {
         Self {
             last_cluster: known.cluster_id,
             last_revision: known.revision,
+            earlier_clusters: known.earlier.clusters.clone(),
             retired: known.placement.retired.clone(),
             accepted: known.accepted,
             ..Self::default()
@@ -66,6 +69,13 @@ impl History {
     pub(super) fn for_start_of(mut self, hosts: &[String]) -> Self {
         self.retired.retain(|host, _| !hosts.contains(host));
         self
+    }
+
+    /// Whether the operator has accepted `later` in place of `earlier`. To be observed last is not enough, because one
+    /// rolled-back member can respond with an old cluster ID.
+    pub(super) fn has_replaced(&self, later: Id, earlier: Id) -> bool {
+        let is_accepted = self.accepted.is_some_and(|state| state.cluster_id == later);
+        is_accepted && self.earlier_clusters.contains(&earlier) && !self.earlier_clusters.contains(&later)
     }
 
     /// The highest revision that certainly belongs to the present cluster.

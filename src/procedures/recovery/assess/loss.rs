@@ -154,6 +154,13 @@ impl Loss {
         rest
     }
 
+    #[must_use]
+    pub fn only_other_histories(&self) -> Self {
+        let mut other = self.other.clone();
+        other.retain(|other| matches!(other, OtherLoss::OtherHistory(_)));
+        Self { other, ..Self::default() }
+    }
+
     /// Whether it ends a history that may be the one that the operator wants.
     pub fn needs_choice(&self) -> bool {
         self.other.iter().any(|other| {

@@ -155,6 +155,19 @@ impl<'a> Assessment<'a> {
         rivals.into_iter().map(|(rival, _)| rival).collect()
     }
 
+    /// The other clusters that have writes which `started` lacks, as after a rollback to the disks from before a restore.
+    /// A start leaves their data on its hosts, but clients no longer see it.
+    pub(super) fn find_rival_clusters(&self, started: &DataDirState) -> Vec<Rival> {
+        let mut rivals = self.rivals_among(started, |_, data_dir| {
+            let Some((own, other)) = started.cluster.zip(data_dir.cluster) else { return false };
+
+            let is_given_up = data_dir.fenced || self.history.has_replaced(own, other);
+            own != other && !is_given_up
+        });
+        rivals.retain(|rival| rival.has_own_writes);
+        rivals
+    }
+
     fn judge_replacement(&self, data_dir: &DataDirState, kept: &DataDirState) -> Replacement {
         let has_keys = data_dir.revision > 1;
         let is_rolled_back = self.is_in_quorum_behind(data_dir, kept);

@@ -21,17 +21,19 @@ pub(super) fn follows_leader(observed: &Observed, host: &str) -> bool {
 /// The data of a healthy member, sampled for a comparison with `older`. It is empty if no member can be read.
 pub fn read_serving_data(older: &DataDirState, observed: &Observed, observations: &Observations) -> DataDirState {
     // One member is enough, so the next one is read only if this one is unreadable.
-    let Some(host) = list_serving_hosts(observed).find(|host| may_be_readable(host, observations)) else {
+    let Some(host) = list_serving_hosts(observed).find(|host| may_be_readable(host, observed, observations)) else {
         return DataDirState::default();
     };
     let Ok(kept) = read_data_dir(observations, host) else { return DataDirState::default() };
     add_lookups(observations, host, kept, &[older])
 }
 
-/// Whether the host's database was read, or its query has not run yet.
-fn may_be_readable(host: &str, observations: &Observations) -> bool {
+/// Whether the database of the host's member was read, or its query has not run yet.
+fn may_be_readable(host: &str, observed: &Observed, observations: &Observations) -> bool {
+    let Some(ids) = observed.on_host(host).and_then(|row| observed.ids_of(row)) else { return false };
+
     let is_readable = |observations: &Observations| {
-        read_data_dir(observations, host).is_ok_and(|kept| kept.store_revision().is_some())
+        read_data_dir(observations, host).is_ok_and(|kept| kept.belongs_to(ids) && kept.store_revision().is_some())
     };
     observations.try_evaluate(is_readable).unwrap_or(true)
 }

@@ -119,6 +119,9 @@ impl Assessment<'_> {
         let mut uncompared = Vec::new();
         if let Some((_, newest)) = data_dirs.newest() {
             loss.other.extend(self.find_other_cluster_loss(newest));
+            if outcome.is_ok() {
+                loss.other.extend(self.find_rival_clusters(newest).into_iter().map(Rival::loss));
+            }
             uncompared = self.list_overwritten_hosts(newest, will_run);
         }
         if !uncompared.is_empty() {

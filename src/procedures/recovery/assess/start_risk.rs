@@ -41,6 +41,8 @@ pub enum StartHazard {
     Overwritten { started: Vec<Rival>, serving: Vec<String> },
     /// The members could elect a leader that lacks writes.
     Election(StartObstacle),
+    /// The members would serve their cluster, although other clusters on the hosts have writes that it lacks.
+    OtherClusters { started: Rival, others: Vec<Rival> },
 }
 
 impl StartRequest<'_> {
@@ -146,16 +148,18 @@ fn judge_rejoin(data_dir: &DataDirState, leader: &DataDirState) -> Rejoin {
 }
 
 impl Assessment<'_> {
-    /// Applies the rules of [`Self::start`] to the cluster in which the started members can elect a leader.
+    /// Applies the rules of [`Self::start`] to each cluster in which the started members can elect a leader.
     fn assess_election(&self, request: &StartRequest<'_>) -> StartRisk {
         let all = self.data_dirs();
         let mut risk = StartRisk::default();
 
-        let mut clusters = all.clusters().into_iter().map(|cluster| DataDirs { only: Some(cluster.id), ..all.clone() });
-        match clusters.find(|data_dirs| self.may_elect(data_dirs, request)) {
-            Some(data_dirs) => self.compare_with_newest(&data_dirs, request, &mut risk),
-            None => self.check_blank_start(&all, request, &mut risk),
+        for cluster in all.clusters() {
+            let data_dirs = DataDirs { only: Some(cluster.id), ..all.clone() };
+            if risk.hazard.is_none() && self.may_elect(&data_dirs, request) {
+                self.compare_with_newest(&data_dirs, request, &mut risk);
+            }
         }
+        self.check_blank_start(&all, request, &mut risk);
 
         let unread_started = all.unread_hosts().into_iter().filter(|host| request.starts(host));
         risk.unread.extend(unread_started.map(str::to_owned));
@@ -210,7 +214,7 @@ impl Assessment<'_> {
 
     fn compare_with_newest(&self, data_dirs: &DataDirs<'_>, request: &StartRequest<'_>, risk: &mut StartRisk) {
         let Some((newest_host, newest)) = data_dirs.newest() else { return };
-        risk.unread = self.list_unread_voters(data_dirs, newest, request);
+        risk.unread.extend(self.list_unread_voters(data_dirs, newest, request));
         risk.loss.other.extend(self.find_other_cluster_loss(newest));
 
         let mut stale = data_dirs.list_voters_behind(newest);
@@ -231,6 +235,12 @@ impl Assessment<'_> {
                 add_loss_of_obstacle(&obstacle, newest_host, &mut risk.loss);
                 risk.hazard = Some(StartHazard::Election(obstacle));
             }
+        }
+
+        let others = self.find_rival_clusters(newest);
+        if !others.is_empty() {
+            risk.loss.other.extend(others.iter().cloned().map(Rival::loss));
+            risk.hazard.get_or_insert(StartHazard::OtherClusters { started: Rival::on(newest_host, newest), others });
         }
 
         let will_run = |host: &str, data_dir: &DataDirState| request.will_run(host, data_dir);

@@ -106,8 +106,20 @@ impl StartHazard {
             }
             Self::Election(obstacle) => obstacle.explain(),
             Self::Overwritten { started, serving } => explain_overwrite(started, serving),
+            Self::OtherClusters { started, others } => explain_other_clusters(started, others),
         }
     }
+}
+
+fn explain_other_clusters(started: &Rival, others: &[Rival]) -> Explanation {
+    let labels: Vec<String> = others.iter().map(Rival::label).collect();
+    let saw = format!(
+        "the members would serve without the writes of another cluster on {}\nOne side was restored or rolled back.",
+        and_list(&labels)
+    );
+
+    let options = others.iter().chain([started]).map(|rival| rival.option(&[]));
+    Explanation { saw, ..choose_history(options) }
 }
 
 /// Only the operator knows which side is right, so the hint has both.
