@@ -4,7 +4,7 @@ use super::cases::play;
 use super::testbed::Simulation;
 use crate::support::past::Past;
 use crate::support::sequence::Change::{
-    DamageWal, Disable, PowerOff, RestoreWithNewToken, RollBack, Start, Stop, Wipe,
+    DamageWal, Disable, PowerOff, PowerOn, RestoreWithNewToken, RollBack, Start, Stop, Wipe,
 };
 use crate::support::sequence::Event::{Mistype, On, Run, Traffic, Write};
 use crate::support::sequence::{Invocation, Runner, Setup, Testbed, Writes};
@@ -74,6 +74,32 @@ fn data_of_a_cluster_that_was_given_up_does_not_prevent_a_start() {
         cluster.expect(0, "start etcd-1 etcd-2", 0, "Data loss none");
 
         cluster.assert_serves_all_but(2, &lost);
+    });
+}
+
+#[test]
+fn the_operator_can_start_the_cluster_that_has_a_quorum() {
+    play(Setup::THREE, &[()], |cluster, ()| {
+        cluster.expect(0, "health", 0, "");
+        let lost = cluster.given(&[Write(4), On(vec![1, 2, 3], Stop), On(vec![1, 2], RestoreWithNewToken)]);
+
+        // Nothing shows which side is newer, so the operator chooses.
+        let chosen = "start etcd-1 etcd-2 --accept data_loss";
+        cluster.expect(1, START_ALL, 3, chosen);
+        cluster.expect(1, chosen, 0, "the writes of another history on etcd-3");
+        cluster.assert_serves_all_but(2, &lost);
+    });
+}
+
+#[test]
+fn a_recorded_recovery_shows_which_cluster_is_current() {
+    play(Setup::THREE, &[()], |cluster, ()| {
+        cluster.expect(0, "health", 0, "");
+        cluster.given(&[Write(4), On(vec![1, 2, 3], Stop), On(vec![1, 2], Wipe), On(vec![3], PowerOff)]);
+        cluster.expect(0, "recover --from-backup --hosts etcd-1,etcd-2", 0, "");
+        cluster.given(&[Write(2), On(vec![1, 2], Stop), On(vec![3], PowerOn), On(vec![3], Stop)]);
+
+        cluster.expect(0, "start etcd-1 etcd-2", 0, "Data loss none");
     });
 }
 

@@ -112,8 +112,11 @@ impl<'a> Builder<'a> {
 
     /// Returns `None` if a query is missing.
     fn assess_starts(&self, starts: &Starts) -> Option<StartRisk> {
-        let known = self.observed.merge_with_last_known(self.request.remembered);
+        let mut known = self.observed.merge_with_last_known(self.request.remembered);
         let among = self.list_hosts_with_own_data(&known);
+
+        // Only a run or the operator gives a cluster up, and not a rolled-back member that responds with another ID.
+        known.earlier = self.request.remembered.earlier.clone();
 
         let request = StartRequest {
             cluster: self.request.cluster,

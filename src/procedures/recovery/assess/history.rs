@@ -71,11 +71,11 @@ impl History {
         self
     }
 
-    /// Whether the operator has accepted `later` in place of `earlier`. To be observed last is not enough, because one
-    /// rolled-back member can respond with an old cluster ID.
+    /// Whether `later` is the last observed cluster, and has taken the place of `earlier`. The order is unknown if the
+    /// cluster has ever returned to that ID.
     pub(super) fn has_replaced(&self, later: Id, earlier: Id) -> bool {
-        let is_accepted = self.accepted.is_some_and(|state| state.cluster_id == later);
-        is_accepted && self.earlier_clusters.contains(&earlier) && !self.earlier_clusters.contains(&later)
+        let is_current = self.last_cluster == Some(later) && !self.earlier_clusters.contains(&later);
+        is_current && self.earlier_clusters.contains(&earlier)
     }
 
     /// The highest revision that certainly belongs to the present cluster.

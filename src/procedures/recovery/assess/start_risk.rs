@@ -1,7 +1,7 @@
 //! What a start of some members on their existing data puts at risk. The leader may overwrite their data, or they may
 //! elect a leader that overwrites the data of others.
 
-use super::data_dirs::{DataDirs, is_quorum};
+use super::data_dirs::{DataDirs, is_quorum, is_voter_of};
 use super::loss::{Loss, OtherLoss};
 use super::serving::{follows_leader, list_serving_hosts, read_serving_data};
 use super::{Assessment, History, Rival, StartObstacle, read_data_dir, to_strings};
@@ -41,8 +41,8 @@ pub enum StartHazard {
     Overwritten { started: Vec<Rival>, serving: Vec<String> },
     /// The members could elect a leader that lacks writes.
     Election(StartObstacle),
-    /// The members would serve their cluster, although other clusters on the hosts have writes that it lacks.
-    OtherClusters { started: Rival, others: Vec<Rival> },
+    /// The voters on the `running` hosts would serve their cluster, although other clusters have writes that it lacks.
+    OtherClusters { running: Vec<String>, others: Vec<Rival> },
 }
 
 impl StartRequest<'_> {
@@ -237,13 +237,14 @@ impl Assessment<'_> {
             }
         }
 
+        let will_run = |host: &str, data_dir: &DataDirState| request.will_run(host, data_dir);
         let others = self.find_rival_clusters(newest);
         if !others.is_empty() {
+            let running = data_dirs.hosts(|host, data_dir| is_voter_of(data_dir, newest) && will_run(host, data_dir));
             risk.loss.other.extend(others.iter().cloned().map(Rival::loss));
-            risk.hazard.get_or_insert(StartHazard::OtherClusters { started: Rival::on(newest_host, newest), others });
+            risk.hazard.get_or_insert(StartHazard::OtherClusters { running: to_strings(&running), others });
         }
 
-        let will_run = |host: &str, data_dir: &DataDirState| request.will_run(host, data_dir);
         for host in self.list_overwritten_hosts(newest, will_run) {
             if let Some(data_dir) = data_dirs.on(&host) {
                 risk.note_uncompared(&host, data_dir);

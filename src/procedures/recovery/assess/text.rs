@@ -106,19 +106,25 @@ impl StartHazard {
             }
             Self::Election(obstacle) => obstacle.explain(),
             Self::Overwritten { started, serving } => explain_overwrite(started, serving),
-            Self::OtherClusters { started, others } => explain_other_clusters(started, others),
+            Self::OtherClusters { running, others } => explain_other_clusters(running, others),
         }
     }
 }
 
-fn explain_other_clusters(started: &Rival, others: &[Rival]) -> Explanation {
+/// A start leaves the data of the other clusters on their hosts, so it is the option for the side that has a quorum.
+fn explain_other_clusters(running: &[String], others: &[Rival]) -> Explanation {
     let labels: Vec<String> = others.iter().map(Rival::label).collect();
     let saw = format!(
-        "the members would serve without the writes of another cluster on {}\nOne side was restored or rolled back.",
+        "{} would serve without the writes of another cluster on {}\nOne side was restored or rolled back.",
+        list(running),
         and_list(&labels)
     );
 
-    let options = others.iter().chain([started]).map(|rival| rival.option(&[]));
+    let mut options: Vec<HistoryOption> = others.iter().map(|rival| rival.option(&[])).collect();
+    options.push(HistoryOption {
+        label: list(running),
+        command: format!("etcdops start {} --accept data_loss", join(running)),
+    });
     Explanation { saw, ..choose_history(options) }
 }
 
