@@ -22,13 +22,17 @@ impl DataDirState {
 
     /// Whether this looks like an ordinary member of the cluster of `kept`, which may have fallen behind.
     pub fn may_be_peer_of(&self, kept: &Self) -> bool {
-        // Only a restore gives a store more revisions than entries.
-        let kept_descends_from_restore = kept.restored || kept.revision > kept.consistent_index;
+        let kept_descends_from_restore = kept.restored || kept.has_more_revisions_than_entries();
         // A restore starts a new history, possibly with the same IDs.
         if self.restored && !kept_descends_from_restore {
             return false;
         }
         self.may_share_log(kept)
+    }
+
+    /// Only a restore or a raised revision leads to this. A replay of the log from its start does not reach it.
+    pub fn has_more_revisions_than_entries(&self) -> bool {
+        self.revision > self.consistent_index
     }
 
     /// Whether the Raft state allows that both data directories have the same log.

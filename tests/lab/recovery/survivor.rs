@@ -311,6 +311,28 @@ fn survivor_recovers_on_3_3_even_if_the_run_is_killed() {
     one_of_three_becomes_three(&lab, THREE);
 }
 
+/// The raised revision is only in the survivor's database. The second recovery loses nothing, and raises nothing.
+#[test]
+fn new_members_get_a_revision_that_a_killed_recovery_has_raised() {
+    let lab = lab_of("3", &[]);
+    put(&lab, "kept", 5);
+    for host in ["etcd-2", "etcd-3"] {
+        lab.exec(host, &format!("systemctl stop etcd && mv {DATA} /var/away"));
+    }
+    wait_until("quorum is lost", || lab.etcdops(&["recover", "--force-new-cluster", "--plan"]).code == Some(0));
+    kill_recovery_in_step(&lab, "alone/forced/hold");
+    for host in ["etcd-2", "etcd-3"] {
+        lab.exec(host, &format!("mv -T /var/away {DATA}"));
+    }
+
+    let output = done(&lab.etcdops(&["recover", "--full", "--yes"]));
+
+    assert!(output.contains("Data loss none"), "{output}");
+    equal(&lab, &THREE);
+    assert_eq!(keys(&lab, &["etcd-3"], "kept"), 5);
+    assert!(copy(&lab, "etcd-3")["revision"].as_u64().unwrap() > 1_000_000_000);
+}
+
 fn five_members_recover_twice(options: &[&str]) {
     let lab = lab_of("5", options);
     two_of_five_become_three(&lab);

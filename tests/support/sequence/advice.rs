@@ -96,7 +96,11 @@ impl<T: Testbed> Runner<T> {
         let output = join_words(&(refusal + &listed));
         // Without a spare host, the operator must find the unknown fault that the advice reports, or abandon its host.
         let names_broken_host = self.has_hidden_fault && output.contains("etcd has failed on");
-        let needs_decision = names_broken_host || DECISIONS.iter().any(|words| output.contains(words));
+        // A suspect backup has the latest writes, and a host has those of another history.
+        let has_rival_backup =
+            output.contains("is skipped (possibly behind)") && output.contains("of another history on");
+        let needs_decision =
+            names_broken_host || has_rival_backup || DECISIONS.iter().any(|words| output.contains(words));
         if needs_decision { Advice::Decide } else { Advice::Missing(output) }
     }
 

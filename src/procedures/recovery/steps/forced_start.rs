@@ -33,8 +33,8 @@ impl ForcedSettings {
     ///
     /// If the survivor's WAL has requests that its database lacks, etcd must apply them first, so the revision is
     /// raised during one more restart.
-    pub(super) fn choose(wal_may_be_short: bool, raises_revision: bool) -> Self {
-        if wal_may_be_short || raises_revision { Self::WITH_SNAPSHOT } else { Self::FAST_ELECTION }
+    pub(super) fn choose(wal_may_be_short: bool, is_raised: bool) -> Self {
+        if wal_may_be_short || is_raised { Self::WITH_SNAPSHOT } else { Self::FAST_ELECTION }
     }
 }
 

@@ -318,6 +318,8 @@ impl<'a> Rebuild<'a> {
         // A member that runs may still be killed.
         let wal_may_be_short = self.data_dir.is_wal_commit_behind() || self.data_dir.running;
         let raise_to = self.raise_to().unwrap_or_default();
+        // An interrupted recovery may have raised the revision already.
+        let is_raised = raise_to > 0 || self.data_dir.has_more_revisions_than_entries();
 
         let mut output = briefing.add_to(json!({
             "discarded": self.discarded,
@@ -342,7 +344,7 @@ impl<'a> Rebuild<'a> {
             "downloads_after": downloads_after,
             "downloads_late": copy == SurvivorCopy::LateArchive,
             "command": self.format_command(),
-            "forced_settings": ForcedSettings::choose(wal_may_be_short, raise_to > 0),
+            "forced_settings": ForcedSettings::choose(wal_may_be_short, is_raised),
             "result": format!("Recovered {} from {}", self.context.cluster.name, self.survivor.name),
         }));
         output[DATA_LOSS.name] = json!(describe_data_loss(self.loss.summary(), !self.wanted.then.is_empty()));
