@@ -139,7 +139,7 @@ mod all {
 
     chains! {
         autobase: "autobase max-sessions-1" without "debug-log",
-        cdist: "cdist no-openssl",
+        cdist: "cdist no-openssl dependent-unit",
         compose: "compose stopped-unit",
         debian: "debian firewall slow-jump" without "survivor",
         docker_script: "docker-script" without "survivor",
@@ -152,7 +152,7 @@ mod all {
         leftover: "leftover" without "survivor",
         moved: "moved firewall no-forwarding" without "debug-log",
         pigsty: "pigsty fish hidepid" without "survivor",
-        rpm: "rpm german dependent-unit",
+        rpm: "rpm german",
         template: "template noexec-var" without "debug-log",
         two_instances: "two-instances firewall jump umask" without "debug-log",
         ubuntu: "ubuntu acls" without "survivor",
