@@ -51,6 +51,8 @@ steps:
   # Remove the member from the cluster.
   - id: out
     when: member.is_member
+    # A removed member exits. If systemd restarted it, it would also stop the units that require etcd.
+    also: {hosts: "${{ facts.removal.with_dependents }}", hold: {service.override: {name: auto-restart-off, no_restart: true}}}
     steps:
       # Back up the member if its data differs from the majority's.
       - id: minority
@@ -80,6 +82,13 @@ steps:
         do: {member.remove: {member: "${{ member.id }}"}}
         expect: [{member: {is: "${{ member.id }}", gone: true}}, {members: {agree: true}}]
         within: 1m
+
+      # Keep the automatic restart off until etcd has exited.
+      - id: exit
+        for_each: facts.removal.with_dependents
+        steps:
+          # Stop etcd, in case it has not noticed its removal yet.
+          - {id: exited, phase: *remove, hosts: "${{ item }}", do: {service.stop: {}}, within: 2m}
 
   - id: left
     phase:

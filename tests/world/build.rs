@@ -272,6 +272,7 @@ impl Builder {
                 invocation: None,
                 started: None,
                 starts: 0,
+                dependents: Vec::new(),
             },
             process: None,
             control_plane: None,

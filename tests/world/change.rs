@@ -21,7 +21,7 @@ impl State {
                 self.drop_override(host, name);
                 self.change_unit(host, &op::Restart.into())?;
             }
-            HostOp::SetOverride(op::SetOverride { name, settings }) => {
+            HostOp::SetOverride(op::SetOverride { name, settings, .. }) => {
                 if let Some(reason) = find_override_conflict(&self.hosts[host].overrides, name) {
                     return Err((Fault::Refused, reason));
                 }

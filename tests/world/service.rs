@@ -12,8 +12,8 @@ use etcdops::cluster::host::ServiceKind;
 use etcdops::cluster::member::{Id, MemberIds};
 use etcdops::cluster::version::Version;
 use etcdops::host::service::{
-    ActiveState, ChangesState, LogExcerpts, NetworkState, ProcessState, ServiceState, SoftwareState, StorageState,
-    Traces, UnitState,
+    ActiveState, ChangesState, Dependents, LogExcerpts, NetworkState, ProcessState, ServiceState, SoftwareState,
+    StorageState, Traces, UnitState,
 };
 use etcdops::host::settings::next_start::{ResolvedDir, StartEnvironment};
 use etcdops::host::settings::overriding::{OverridePath, plan_override};
@@ -239,6 +239,7 @@ impl State {
                 drop_ins: self.unit_parts(host).into_iter().skip(1).collect(),
                 user: Some("etcd".to_owned()),
                 exec_start: self.configured(host).arguments.clone(),
+                dependents: Dependents { running: target.unit.dependents.clone(), ..Dependents::default() },
                 ..UnitState::default()
             },
             process: ProcessState {

@@ -218,6 +218,8 @@ pub(super) struct Unit {
     pub(super) invocation: Option<String>,
     pub(super) started: Option<u64>,
     pub(super) starts: u32,
+    /// The running units that require this one.
+    pub(super) dependents: Vec<String>,
 }
 
 #[derive(Clone, Debug)]

@@ -288,6 +288,11 @@ impl World {
         });
     }
 
+    /// Starts a unit with `Requires=etcd.service`.
+    pub fn add_dependent_unit(&self, host: &str, unit: &str) {
+        self.with_host(host, |state, index| state.hosts[index].unit.dependents.push(unit.to_owned()));
+    }
+
     /// The longest copy of a run's journal on any host.
     pub fn journal_copy(&self, run: &etcdops::base::id::RunId) -> Option<String> {
         let state = self.state();

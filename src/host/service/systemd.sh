@@ -157,6 +157,8 @@ op_override() {
   exists
   try mkdir -p "$ours" "$drop_in"
   take_time
+  # etcd is about to exit by itself, and takes these units with it.
+  [ -z "${no_restart:-}" ] || record_dependents bound_dependents
   chmod 755 /run/etcdops "$ours"
   if [ -n "$copy" ]; then
     ( umask 077; printf '%s' "$copy" | base64 -d >"$ours/$name.yaml" ) || fail disk-full "cannot write $ours/$name.yaml"

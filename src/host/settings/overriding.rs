@@ -121,6 +121,9 @@ pub fn plan_valid_override(
     if let Some(standalone) = config.container.as_ref().and_then(Container::standalone) {
         return Err(standalone.immutable_reason());
     }
+    if settings.is_empty() {
+        return Ok(Override::default());
+    }
     if let Some(doubt) = settings.keys().find_map(|key| config.find_doubt_about(key)) {
         return Err(doubt.to_string());
     }

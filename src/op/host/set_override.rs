@@ -6,7 +6,8 @@ use std::collections::BTreeMap;
 use super::script::{EntryPoint, Script, ScriptVariables};
 use super::{Inspection, ManualContext, Op};
 use crate::base::frame::encode_base64;
-use crate::cluster::host::Host;
+use crate::base::quote::quote;
+use crate::cluster::host::{Host, ServiceKind};
 use crate::host::service::{Intent, ServiceState, find_override_conflict, override_target};
 use crate::host::settings::overriding::{ChangedCopy, plan_override};
 
@@ -14,6 +15,12 @@ use crate::host::settings::overriding::{ChangedCopy, plan_override};
 pub struct SetOverride {
     pub name: String,
     pub settings: BTreeMap<String, String>,
+    /// systemd does not restart etcd when it exits.
+    pub no_restart: bool,
+}
+
+impl SetOverride {
+    pub const NO_RESTART: &str = "Restart=no";
 }
 
 impl Op for SetOverride {
@@ -30,19 +37,29 @@ impl Op for SetOverride {
     }
 
     fn script_variables(&self, host: &Host, service: &ServiceState) -> Result<ScriptVariables, String> {
-        let Self { name, settings } = self;
-        if let Some(reason) = find_override_conflict(&service.changes.overrides, name) {
+        let Self { name, settings, no_restart } = self;
+        if *no_restart && service.kind != ServiceKind::Systemd {
+            return Err("`no_restart` needs a systemd unit".to_owned());
+        }
+        if let Some(reason) = find_override_conflict(&service.changes.overrides, name).filter(|_| !settings.is_empty())
+        {
             return Err(reason);
         }
+
         let to = override_target(host, name);
         let draft = plan_override(&service.config, to, settings)?;
         let encoded = |text: &str| encode_base64(text.as_bytes());
         let lines: Vec<String> = settings.iter().map(|(key, value)| format!("{key}={value}")).collect();
-        let mut variables = vec![
-            ("env", encoded(&draft.env_text(to))),
-            ("exec", encoded(&draft.drop_in_text(to))),
-            ("settings", lines.join("\n")),
-        ];
+        let mut drop_in = draft.drop_in_text(to);
+        if *no_restart {
+            drop_in += &format!("{}\n", Self::NO_RESTART);
+        }
+
+        let mut variables =
+            vec![("env", encoded(&draft.env_text(to))), ("exec", encoded(&drop_in)), ("settings", lines.join("\n"))];
+        if *no_restart {
+            variables.push(("no_restart", "yes".to_owned()));
+        }
         let ChangedCopy { original_path: original, text: copy } = draft.config.unwrap_or_default();
         variables.extend([("original", original), ("copy", encoded(&copy))]);
         if let Some(ChangedCopy { original_path: original, text: copy }) = draft.wrapper {
@@ -52,7 +69,13 @@ impl Op for SetOverride {
     }
 
     fn manual_commands(&self, prompt: &ManualContext<'_>) -> Option<Vec<String>> {
-        prompt.service_commands(Intent::Override { name: &self.name, settings: &self.settings })
+        let mut commands = prompt.service_commands(Intent::Override { name: &self.name, settings: &self.settings })?;
+        if self.no_restart {
+            let drop_in = override_target(prompt.host, &self.name).drop_in();
+            commands.push(format!("echo {} >>{}", Self::NO_RESTART, quote(&drop_in)));
+            commands.extend(prompt.service_commands(Intent::Reload)?);
+        }
+        Some(commands)
     }
 }
 
@@ -85,7 +108,8 @@ mod tests {
                 ..ServiceState::default()
             };
             let wanted = BTreeMap::from([("heartbeat-interval".to_owned(), "10".to_owned())]);
-            SetOverride { name: name.to_owned(), settings: wanted }.script_variables(&Host::named("h"), &service)
+            SetOverride { name: name.to_owned(), settings: wanted, no_restart: false }
+                .script_variables(&Host::named("h"), &service)
         };
         let forced = beside("debug-log", "force-new-cluster").unwrap();
         let text = String::from_utf8(decode_base64(forced[1].1.as_bytes()).unwrap()).unwrap();

@@ -23,6 +23,9 @@ pub struct ServiceOverride {
     /// The etcd settings, such as `log-level: debug`.
     #[serde(default)]
     pub settings: BTreeMap<String, String>,
+    /// Keep systemd from restarting etcd when it exits. Such a restart also stops the units that require etcd.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub no_restart: bool,
     /// After this time, the host removes the override and restarts etcd once all voters are healthy.
     #[serde(rename = "lease", default)]
     pub revert_after: Option<Span>,
@@ -51,6 +54,12 @@ pub(crate) fn arm_revert_timer(context: &StepContext<'_>, name: &str, after: Spa
     .into()
 }
 
+impl ServiceOverride {
+    fn build_op(&self) -> HostOp {
+        op::SetOverride { name: self.name.clone(), settings: self.settings.clone(), no_restart: self.no_restart }.into()
+    }
+}
+
 impl Action for ServiceOverride {
     fn effects(&self) -> Effects {
         SettingsEffect::Overrides(TemporarySettings {
@@ -70,7 +79,10 @@ impl Action for ServiceOverride {
         if self.off {
             return format!("remove the override {}", self.name);
         }
-        let settings: Vec<String> = self.settings.iter().map(|(key, value)| format!("{key}={value}")).collect();
+        let mut settings: Vec<String> = self.settings.iter().map(|(key, value)| format!("{key}={value}")).collect();
+        if self.no_restart {
+            settings.push(op::SetOverride::NO_RESTART.to_owned());
+        }
         let revert_timer = self.revert_after.map(|span| format!(", which the host reverts after {span}"));
         format!("override {} under /run{}", settings.join(" "), revert_timer.unwrap_or_default())
     }
@@ -110,16 +122,13 @@ impl Action for ServiceOverride {
             (true, _) => op::DropOverride { name }.into(),
             // The timer is armed before the override, so that the host reverts it in any case.
             (false, Some(after)) if !armed || context.attempts == 0 => arm_revert_timer(context, &name, after),
-            (false, _) => op::SetOverride { name, settings: self.settings.clone() }.into(),
+            (false, _) => self.build_op(),
         };
         Some(observation::host_call(context, op))
     }
 
     fn manual_calls(&self, context: &StepContext<'_>) -> Vec<Call> {
-        let name = self.name.clone();
-        let settings = self.settings.clone();
-        let op: HostOp =
-            if self.off { op::DropOverride { name }.into() } else { op::SetOverride { name, settings }.into() };
+        let op = if self.off { op::DropOverride { name: self.name.clone() }.into() } else { self.build_op() };
         vec![observation::host_call(context, op)]
     }
 

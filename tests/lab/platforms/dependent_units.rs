@@ -88,6 +88,33 @@ fn units_that_are_bound_to_etcd_are_named_and_started_again() {
     lab.etcdops(&backup).assert_output(1, &["bound.service on etcd-1 has not started again"]);
 }
 
+/// A removed member exits by itself, and systemd passes an automatic restart on to the dependent units.
+#[test]
+fn the_exit_of_a_removed_member_leaves_no_unit_stopped() {
+    let lab = Lab::up(&[]);
+    lab.exec(
+        "etcd-3",
+        "cd /etc/systemd/system; mkdir -p etcd.service.d; printf '[Service]\\nRestart=always\\n' >etcd.service.d/again.conf",
+    );
+    start_unit(&lab, "etcd-3", "requiring", "Requires=etcd.service");
+    start_unit(&lab, "etcd-3", "bound", "BindsTo=etcd.service");
+    let read_state = || lab.exec("etcd-3", "systemctl show -p ActiveState -p MainPID requiring");
+    let before = read_state();
+
+    lab.etcdops(&["replace-member", "etcd-3", "--yes"]).assert_output(0, &["Downtime only bound.service"]);
+
+    assert_eq!(read_state(), before);
+    assert!(is_active(&lab, "etcd-3", "bound"));
+    assert_eq!(lab.exec("etcd-3", "systemctl show -P Restart etcd"), "always\n");
+
+    kill_run(spawn_until_step(lab.bastion(), &["replace-member", "etcd-3", "--yes"], "exited"));
+    lab.etcdops(&["resume", &run_id(lab.bastion()), "--yes"]).expect_success();
+
+    assert_eq!(read_state(), before);
+    assert!(is_active(&lab, "etcd-3", "bound"));
+    assert_eq!(lab.exec("etcd-3", "systemctl show -P Restart etcd"), "always\n");
+}
+
 #[test]
 fn a_linked_unit_survives_the_replacement_of_its_member() {
     let lab = Lab::up(&[]);

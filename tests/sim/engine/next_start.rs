@@ -90,7 +90,7 @@ fn changed_data_dir_refuses_a_restart() {
 fn restart_removes_the_override_of_an_abandoned_upgrade() {
     let (world, cluster) = world();
     let settings = [("snapshot-count".to_owned(), "10".to_owned())].into();
-    let op = op::SetOverride { name: SNAPSHOT_OVERRIDE.to_owned(), settings };
+    let op = op::SetOverride { name: SNAPSHOT_OVERRIDE.to_owned(), settings, no_restart: false };
     let call = Call {
         to: CallTarget::Host { host: "etcd-2".to_owned(), op: op.into(), tag: None },
         timeout: Span::seconds(10),

@@ -32,7 +32,7 @@ fn override_applies_at_the_next_start_and_its_timer_reverts_it() {
     let (world, _) = World::of(V3535, 3).build();
     let settings = [("log-level".to_owned(), "debug".to_owned())].into();
     let name = || "debug-log".to_owned();
-    on(&world, "etcd-2", op::SetOverride { name: name(), settings }.into()).unwrap();
+    on(&world, "etcd-2", op::SetOverride { name: name(), settings, no_restart: false }.into()).unwrap();
     assert!(!world.is_debug_logging("etcd-2"));
     let lease =
         op::ArmRevertTimer { name: name(), after: Span::seconds(60), turn: Span::seconds(0), round: Span::seconds(15) };

@@ -38,6 +38,7 @@ const OUTPUT: &[Output] = &[
     Output::text("name", "The member's name, or else its host or its ID."),
     Output::bool("fences", "etcd is stopped and fenced on the member's host."),
     Output::list("fenced_hosts", "That host, or nothing without `fences`."),
+    Output::list("with_dependents", "That host if its member is up and other units depend on it, or nothing."),
     Output::bool("renames", "Neither `abandon` nor `keep_data` keeps the data in place."),
     Output::text("data_dir", "The data directory to rename, or none."),
     Output::text("wal_dir", "The WAL directory to rename, or none."),
@@ -52,6 +53,7 @@ struct Removal {
     name: String,
     fences: bool,
     fenced_hosts: Vec<String>,
+    with_dependents: Vec<String>,
     renames: bool,
     data_dir: Option<String>,
     wal_dir: Option<String>,
@@ -137,6 +139,9 @@ impl MemberRemoval {
         {
             removal.fences = true;
             removal.fenced_hosts.push(name.to_owned());
+            if self.member.up && !service.unit.dependents.running.is_empty() {
+                removal.with_dependents.push(name.to_owned());
+            }
             if self.renames_data(service) {
                 removal.data_dir = service.storage.data_dir.clone();
                 removal.wal_dir = service.storage.wal_dir.clone();

@@ -187,7 +187,7 @@ impl Action for EtcdForce {
         if !service.changes.overrides.contains_key(SETTING) {
             let name = SETTING.to_owned();
             let settings = self.settings.clone();
-            return Some(observation::host_call(context, op::SetOverride { name, settings }));
+            return Some(observation::host_call(context, op::SetOverride { name, settings, no_restart: false }));
         }
 
         if service.changes.fenced || !service.is_active() {

@@ -57,6 +57,7 @@ impl Action for RaftSnapshot {
             let op = op::SetOverride {
                 name: SNAPSHOT_OVERRIDE.to_owned(),
                 settings: [(COUNT.to_owned(), EACH.to_owned())].into(),
+                no_restart: false,
             };
             return Some(observation::host_call(context, op));
         }

@@ -76,6 +76,13 @@ pub(super) fn variants(name: &str) -> Option<Vec<Variant>> {
                 parameters: |size| json!({ "member": host(size + 1), "take_backup": false }),
                 ..DEFAULT
             },
+            Variant {
+                label: "that another unit requires",
+                sizes: &[2, 3],
+                prepare: |world, size| world.add_dependent_unit(&host(size), "patroni.service"),
+                parameters: last_member,
+                ..DEFAULT
+            },
         ],
         "replace-member" => vec![
             Variant {
