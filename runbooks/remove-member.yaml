@@ -51,7 +51,7 @@ steps:
   # Remove the member from the cluster.
   - id: out
     when: member.is_member
-    # A removed member exits. If systemd restarted it, it would also stop the units that require etcd.
+    # A removed member exits. If systemd restarted it, it would also restart the units that require etcd.
     also: {hosts: "${{ facts.removal.with_dependents }}", hold: {service.override: {name: auto-restart-off, no_restart: true}}}
     steps:
       # Back up the member if its data differs from the majority's.

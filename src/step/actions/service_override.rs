@@ -23,7 +23,7 @@ pub struct ServiceOverride {
     /// The etcd settings, such as `log-level: debug`.
     #[serde(default)]
     pub settings: BTreeMap<String, String>,
-    /// Keep systemd from restarting etcd when it exits. Such a restart also stops the units that require etcd.
+    /// Keep systemd from restarting etcd when it exits. Such a restart also restarts the units that require etcd.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub no_restart: bool,
     /// After this time, the host removes the override and restarts etcd once all voters are healthy.
