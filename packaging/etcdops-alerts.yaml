@@ -31,6 +31,13 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Some checks of {{ $labels.cluster }} give no result"
+      - alert: EtcdJobStopped
+        expr: >-
+          etcdops_problem{code="job-missed", ignored="false"} > 0
+          or etcdops_job_failures > 1 and on (cluster) etcdops_problem{code="job-failed", ignored="false"}
+        labels: {severity: critical}
+        annotations:
+          summary: "A scheduled job of {{ $labels.cluster }} has not succeeded for two intervals"
       - alert: EtcdBackupVeryOld
         expr: time() - etcdops_backup_newest_timestamp_seconds > 3 * 86400
         labels: {severity: critical}

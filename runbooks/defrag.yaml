@@ -18,6 +18,7 @@ command:
     - "etcdops defrag                           # all members, leader last"
     - "etcdops defrag etcd-2 --min-gain 30"
     - "etcdops defrag --compact --plan"
+    - "etcdops defrag --install-timer 1d"
 parameters:
   members:
     type: member

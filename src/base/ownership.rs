@@ -46,6 +46,8 @@ pub enum Kind {
     ClusterRecord,
     /// A systemd unit that `--install-timer` wrote.
     TimerUnit,
+    /// The record of a scheduled job.
+    JobRecord,
 }
 
 /// Where the marker is, relative to the data that it marks.
@@ -75,6 +77,7 @@ impl Kind {
             Self::RunFile => contains("\"etcdops/journal/v"),
             Self::ClusterRecord => contains("\"etcdops/record/v"),
             Self::TimerUnit => head.starts_with(b"# Written by `etcdops "),
+            Self::JobRecord => contains("\"etcdops/job/v"),
         }
     }
 
@@ -86,7 +89,7 @@ impl Kind {
             Self::Playground => Location::Inside("playground.json"),
             Self::KeyLists => Location::AnyInside,
             Self::RunFile => Location::Beside("journal.jsonl"),
-            Self::KeyList | Self::Pin | Self::ClusterRecord | Self::TimerUnit => Location::Itself,
+            Self::KeyList | Self::Pin | Self::ClusterRecord | Self::TimerUnit | Self::JobRecord => Location::Itself,
         }
     }
 
@@ -299,6 +302,7 @@ mod tests {
             (Kind::KeyList, "x/data", "x/data", "etcdops/key-changes/v1\n"),
             (Kind::ClusterRecord, "x/data", "x/data", r#"{"schema": "etcdops/record/v1"}"#),
             (Kind::TimerUnit, "x/data", "x/data", "# Written by `etcdops backup --install-timer`.\n"),
+            (Kind::JobRecord, "x/data", "x/data", r#"{"schema": "etcdops/job/v1"}"#),
         ] {
             let root = tempfile::tempdir().unwrap();
             let [target, marker, data] = [target, marker, "x/data"].map(|name| root.path().join(name));

@@ -168,6 +168,9 @@ codes! {
         OverrideActive: "A temporary override of etcd's settings is in effect.",
         OverrideRevertFailed: "The timer that reverts an override has given up.",
         RepairStopped: "[Automatic repair](../guide/repair.md#when-repair-stops) has stopped after a failed or repeated repair.",
+        JobFailed: "The last run of a [scheduled job](../guide/team.md#monitor-scheduled-jobs) failed.",
+        JobMissed: "A scheduled job has not run for two of its intervals.",
+        RunbooksUnusable: "The team's [runbook directory](../guide/hooks.md#share-runbooks) is missing or untrusted.",
         DeadHostUnfenced: "A host is not fenced because it was declared dead or was removed while unreachable.",
         DeadHostServing: "A host that was declared dead serves stale data.",
     }

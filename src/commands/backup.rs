@@ -11,6 +11,8 @@ use crate::connect::RealTransport;
 use crate::etcd_files::StoredBackup;
 use crate::observe::{Depth, observe_with_evidence};
 use crate::procedures::backup::steps::backup_take::rank_survivors;
+use crate::procedures::jobs::Task;
+use crate::procedures::jobs::record::Job;
 use crate::session::act::{non_empty_parameters, plan_and_run_on};
 use crate::session::act_options::ActOptions;
 use crate::session::backups;
@@ -18,8 +20,8 @@ use crate::session::confirm::confirm_yes_no;
 use crate::session::fleet::Fleet;
 use crate::session::remembered::save_observed;
 use crate::session::settings::Settings;
-use crate::session::timer::{self, TimerTask};
-use crate::session::{Context, Exit, Failure, choose, run_retention, signals};
+use crate::session::timer::job::{self, JobArgs};
+use crate::session::{Context, Exit, Failure, choose, run_retention, signals, timer};
 use crate::ui::can_prompt;
 use crate::ui::text::count;
 
@@ -41,6 +43,8 @@ pub struct BackupArgs {
     #[arg(long, conflicts_with_all = ["offline", "install_timer", "remove_timer", "plan_out", "dead"])]
     pub all: bool,
     #[command(flatten)]
+    pub job: JobArgs,
+    #[command(flatten)]
     pub act: ActOptions,
 }
 
@@ -48,16 +52,23 @@ pub async fn run(context: &Context, args: &BackupArgs) -> Result<Exit, Failure> 
     if let Some(every) = args.install_timer {
         let command_line = ["backup", "--yes"].into_iter().chain(args.boot.then_some("--boot"));
         let command_line = command_line.map(str::to_owned).collect();
-        return timer::install(context, TimerTask::Backup, every, command_line, &[], &args.act).await;
+        return timer::install(context, Task::Backup, every, command_line, &[], &args.act).await;
     }
     if args.remove_timer {
-        return timer::remove(context, TimerTask::Backup, &args.act).await;
+        return timer::remove(context, Task::Backup, &args.act).await;
     }
-    if args.all { back_up_fleet(context, args).await } else { back_up_cluster(context, args).await }
+
+    let job = args.job.identify(Task::Backup).await.filter(|_| !args.act.is_dry_run());
+    if args.all { back_up_fleet(context, args, job).await } else { back_up_and_record(context, args, job).await }
+}
+
+/// A backup does not change the cluster, so the trial of a timer is an ordinary one.
+async fn back_up_and_record(context: &Context, args: &BackupArgs, job: Option<Job>) -> Result<Exit, Failure> {
+    job::run(context, job, async |_| Box::pin(back_up_cluster(context, args)).await).await
 }
 
 /// One confirmation covers all clusters. As for one cluster, it is needed only because old backups may be deleted.
-async fn back_up_fleet(context: &Context, args: &BackupArgs) -> Result<Exit, Failure> {
+async fn back_up_fleet(context: &Context, args: &BackupArgs, job: Option<Job>) -> Result<Exit, Failure> {
     let fleet = Fleet::load(context)?;
     let mut args = args.clone();
     if args.act.is_dry_run() {
@@ -83,7 +94,7 @@ async fn back_up_fleet(context: &Context, args: &BackupArgs) -> Result<Exit, Fai
         if interrupt.is_stop_requested() {
             return Err(Failure::refused("interrupted before the backup started"));
         }
-        back_up_cluster(context, &args).await
+        back_up_and_record(context, &args, job.clone()).await
     });
     let exit = exit.await;
 

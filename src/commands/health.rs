@@ -3,6 +3,7 @@
 mod accept;
 mod backups;
 mod fleet;
+mod jobs;
 mod preview;
 mod round;
 mod trends;
@@ -23,7 +24,6 @@ use crate::playground::layout::CLUSTER as PLAYGROUND;
 use crate::procedures::health::notes::{self, Note};
 use crate::procedures::health::verdict::{ClusterVerdict, Health};
 use crate::procedures::health::{unchecked, unfenced};
-use crate::session::catalogue::warn_if_team_is_unusable;
 use crate::session::settings::Settings;
 use crate::session::{Context, Exit, Failure, next_step};
 use crate::transport::Transport;
@@ -74,7 +74,6 @@ pub async fn run(context: &Context, args: &HealthArgs) -> Result<Exit, Failure> 
         return fleet::run(context, args).await;
     }
     let (settings, transport, left) = context.load_and_connect_timed().await?;
-    warn_if_team_is_unusable(context, settings.team_runbooks.as_ref());
     let timeout = time_limit(context.ui.options.format, settings.timeout, left);
     let mut rounds = Rounds::new(args);
     let Some(interval) = args.watch else {

@@ -1,11 +1,13 @@
 //! The commands that only run a runbook, such as `restart` and `defrag`. They are made from the `command:` headers of the built-in runbooks.
 
 mod debug_log_status;
+mod defrag_job;
 
 use clap::error::ErrorKind;
 use clap::{Arg, ArgAction, ArgMatches, Args, Command, FromArgMatches, Subcommand};
 use serde_json::{Value, json};
 
+use self::defrag_job::DefragJobArgs;
 use crate::engine::runbook::command::{COMMANDS, CommandArgument, RunbookCommand};
 use crate::engine::runbook::types::{DefaultValue, Parameter, ParameterType};
 use crate::session::act::{non_empty_parameters, plan_and_run};
@@ -19,10 +21,15 @@ pub struct PlainCommand {
     command: &'static RunbookCommand,
     parameters: Parameters,
     act: ActOptions,
+    /// Set if `defrag` is or manages a scheduled job.
+    defrag_job: Option<DefragJobArgs>,
 }
 
 pub async fn run(context: &Context, typed: &PlainCommand) -> Result<Exit, Failure> {
     let PlainCommand { command, act: options, .. } = typed;
+    if let Some(args) = &typed.defrag_job {
+        return Box::pin(defrag_job::run(context, args, &typed.parameters, options)).await;
+    }
     if command.runbook == debug_log_status::RUNBOOK {
         let hosts = typed.parameters.get("hosts").and_then(Value::as_array).into_iter().flatten();
         let hosts: Vec<String> = hosts.filter_map(Value::as_str).map(str::to_owned).collect();
@@ -57,7 +64,11 @@ fn examples<'a>(commands: impl IntoIterator<Item = &'a RunbookCommand>) -> Strin
 fn described(name: &'static str, command: &'static RunbookCommand) -> Command {
     let header = &command.header;
     let arguments = header.arguments.iter().map(|one| argument(one, &command.parameters));
-    let own = Command::new(name).args(arguments);
+    let mut own = Command::new(name).args(arguments);
+    if command.runbook == defrag_job::RUNBOOK {
+        own = DefragJobArgs::augment_args(own);
+    }
+
     // After the flags, which bring a description of their own.
     if header.read_only { own } else { ActOptions::augment_args(own) }.about(&header.about).long_about(None)
 }
@@ -142,8 +153,15 @@ impl FromArgMatches for PlainCommand {
         let matches = matches.subcommand().map_or(matches, |(_, inner)| inner);
         let command = COMMANDS.iter().find(|command| command.split_name() == command_path).ok_or_else(unknown)?;
         let names = command.header.arguments.iter().map(|argument| argument.parameter.as_str());
+
+        let mut defrag_job = None;
+        if command.runbook == defrag_job::RUNBOOK {
+            defrag_job = Some(DefragJobArgs::from_arg_matches(matches)?).filter(DefragJobArgs::is_given);
+        }
+
         Ok(Self {
             command,
+            defrag_job,
             parameters: non_empty_parameters(names.map(|name| (name, value(matches, name, &command.parameters[name])))),
             act: if command.header.read_only { ActOptions::default() } else { ActOptions::from_arg_matches(matches)? },
         })

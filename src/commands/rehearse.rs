@@ -17,12 +17,13 @@ use crate::base::humanize::format_count;
 use crate::base::machine;
 use crate::base::size::format_bytes;
 use crate::etcd_files::BackupList;
+use crate::procedures::jobs::Task;
 use crate::procedures::recovery::rehearsal::{Rehearsal, SCHEMA};
 use crate::session::act_options::ActOptions;
 use crate::session::backups::reader::resolve_file_path;
 use crate::session::settings::Settings;
-use crate::session::timer::{self, TimerTask};
-use crate::session::{Context, Exit, Failure, dirs, signals};
+use crate::session::timer::job::{self, JobArgs};
+use crate::session::{Context, Exit, Failure, dirs, signals, timer};
 use crate::ui::text::wrap;
 
 #[derive(Clone, Debug, clap::Args)]
@@ -42,6 +43,8 @@ pub struct RehearseArgs {
     /// Remove the rehearsal timer
     #[arg(long, conflicts_with_all = ["backup", "install_timer"])]
     pub remove_timer: bool,
+    #[command(flatten)]
+    pub job: JobArgs,
     /// Show the plan and exit
     #[arg(long)]
     pub plan: bool,
@@ -60,14 +63,20 @@ pub async fn run(context: &Context, args: &RehearseArgs) -> Result<Exit, Failure
     }
     let options = ActOptions { plan: args.plan, yes: args.yes, ..ActOptions::default() };
     if args.remove_timer {
-        return timer::remove(context, TimerTask::Rehearse, &options).await;
+        return timer::remove(context, Task::Rehearse, &options).await;
     }
+    if let Some(every) = args.install_timer {
+        return timer::install(context, Task::Rehearse, every, build_argv(args)?, &[], &options).await;
+    }
+
+    let job = args.job.identify(Task::Rehearse).await;
+    job::run(context, job, async |_| Box::pin(plan_or_rehearse(context, args)).await).await
+}
+
+async fn plan_or_rehearse(context: &Context, args: &RehearseArgs) -> Result<Exit, Failure> {
     let is_file = args.backup.as_ref().is_some_and(|name| resolve_file_path(&BackupList::default(), name).is_some());
     let settings = if is_file { context.settings_or_standalone().await? } else { context.local_settings().await? };
     let chosen = choice::chosen(context, &settings, args).await?;
-    if let Some(every) = args.install_timer {
-        return timer::install(context, TimerTask::Rehearse, every, build_argv(args)?, &[], &options).await;
-    }
     if args.plan {
         context.ui.data(&plan(context, &settings, &chosen));
         return Ok(Exit::Done);

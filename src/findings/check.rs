@@ -141,6 +141,9 @@ impl Check {
             | Code::OverrideActive
             | Code::OverrideRevertFailed
             | Code::RepairStopped
+            | Code::JobFailed
+            | Code::JobMissed
+            | Code::RunbooksUnusable
             | Code::DeadHostUnfenced => Self::Runs,
             Code::BackupMissing
             | Code::BackupOld

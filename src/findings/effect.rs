@@ -180,6 +180,9 @@ impl Code {
             | Self::OverrideActive
             | Self::OverrideRevertFailed
             | Self::RepairStopped
+            | Self::JobFailed
+            | Self::JobMissed
+            | Self::RunbooksUnusable
             | Self::DeadHostUnfenced
             | Self::DeadHostServing
             | Self::BackupMissing

@@ -5,6 +5,7 @@ pub mod certs;
 pub mod diagnosis;
 pub(crate) mod discovery;
 pub mod health;
+pub mod jobs;
 pub mod keys;
 pub mod maintenance;
 pub mod membership;

@@ -4,8 +4,9 @@ mod hooks;
 
 pub(crate) use self::hooks::describe_due_hooks;
 use self::hooks::{AfterHooks, run_due_hooks};
+use super::adopt::AdoptedRun;
 use super::settings::Settings;
-use super::{Context, Exit, Failure, runs};
+use super::{Context, Exit, Failure, pins, runs};
 use crate::base::id::RunId;
 use crate::base::join::join_all;
 use crate::cluster::host::ClusterConfig;
@@ -15,6 +16,27 @@ use crate::engine::run::store::StoredRun;
 use crate::engine::run::{lock, operator, summary};
 use crate::op;
 use crate::transport::Transport;
+
+/// Abandons a run whose process has ended, and releases its hosts and backups.
+pub(crate) async fn close_run(
+    context: &Context,
+    settings: &Settings,
+    run: &AdoptedRun,
+    dead: &[String],
+    transport: &dyn Transport,
+) -> Result<(), Failure> {
+    if !run.stored.summary().is_closed() {
+        let mut journal = run.open_journal()?;
+        record_abandonment(context, settings, &run.stored, &mut journal, dead, transport).await?;
+    }
+
+    let mut plan = run.stored.plan.clone();
+    plan.cluster.hosts.retain(|host| !dead.contains(&host.name));
+    // The next run refuses a host that it needs and that is still locked.
+    let _still_locked = clear_markers(&plan.cluster, &run.stored.id, transport, None).await;
+    pins::release(context, &plan).await;
+    Ok(())
+}
 
 /// Runs the `after_` hooks. Then appends the last record to the journal, and to its copies on all hosts but the dead ones.
 pub(crate) async fn record_abandonment(

@@ -22,22 +22,16 @@ pub(crate) fn open_catalogue_or_warn(context: &Context, team: Option<&TeamDirect
     })
 }
 
-/// For a command that needs no runbook, but should tell that maintenance will be refused.
-pub(crate) fn warn_if_team_is_unusable(context: &Context, team: Option<&TeamDirectory>) {
-    if let Some(Err(failure)) = team.map(TeamDirectory::verify) {
-        warn_of_ignored_team(context, &failure);
-    }
-}
-
 /// The catalogue for planning this runbook. Maintenance must not omit the team's steps, but a recovery cannot wait for
-/// them.
+/// them, and a backup is better than none.
 pub(crate) fn open_catalogue_for_plan(
     context: &Context,
     settings: &Settings,
     runbook: &str,
 ) -> Result<Catalogue, Failure> {
     let team = settings.team_runbooks.as_ref();
-    if is_urgent(context, runbook) { open_catalogue_or_warn(context, team) } else { open_catalogue(team) }
+    let is_optional = runbook == "backup" || is_urgent(context, runbook);
+    if is_optional { open_catalogue_or_warn(context, team) } else { open_catalogue(team) }
 }
 
 /// Whether the command must work even if the team's runbooks or hooks do not.

@@ -321,6 +321,15 @@ impl Context {
         Box::pin(self.load_settings(EndpointUse::Local)).await
     }
 
+    /// Like [`Self::local_settings`], but prints nothing, because the command loads its settings again.
+    pub(crate) async fn quiet_local_settings(&self) -> Result<Settings, Failure> {
+        let process_env = self.process_env();
+        match &self.fleet {
+            Some(loaded) => Box::pin(merge_settings(EndpointUse::Local, &self.global, &process_env, loaded)).await,
+            None => Box::pin(resolve(&self.global, &process_env)).await,
+        }
+    }
+
     /// Like [`Self::settings`], without the pods of a StatefulSet.
     pub async fn settings_without_pods(&self) -> Result<Settings, Failure> {
         Box::pin(self.load_settings(EndpointUse::current_for(&self.global.command))).await

@@ -9,7 +9,7 @@ use super::adopt::{self, AdoptedRun};
 use super::failed_starts;
 use super::runs::{self, LocalRuns};
 use super::settings::Settings;
-use super::{Context, Exit, Failure, abandon, pins};
+use super::{Context, Exit, Failure, abandon};
 use crate::base::humanize::and_list;
 use crate::base::sort::CollectMap;
 use crate::cluster::host::ClusterConfig;
@@ -136,16 +136,7 @@ impl Takeover {
         transport: &dyn Transport,
     ) -> Result<(), Failure> {
         for run in &self.0 {
-            let mut stored = run.stored.clone();
-            stored.plan.cluster.hosts.retain(|host| !plan.dead.contains(&host.name));
-            if !stored.summary().is_closed() {
-                let mut journal = run.open_journal()?;
-                abandon::record_abandonment(context, settings, &run.stored, &mut journal, &plan.dead, transport)
-                    .await?;
-            }
-            // The new run refuses a host that it needs and that is still locked.
-            let _still_locked = abandon::clear_markers(&stored.plan.cluster, &stored.id, transport, None).await;
-            pins::release(context, &stored.plan).await;
+            abandon::close_run(context, settings, run, &plan.dead, transport).await?;
         }
         Ok(())
     }

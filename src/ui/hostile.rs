@@ -111,6 +111,7 @@ fn build_health() -> Health {
         .collect(),
         ignored: Vec::new(),
         newest_backup: None,
+        jobs: Vec::new(),
         certificate_ends: std::collections::BTreeMap::new(),
         rehearsed: Some(Rehearsal {
             backup: NAME.to_owned(),

@@ -59,7 +59,11 @@ fn find_command_start(paragraph: &str) -> Option<usize> {
         "etcdops ",
         "docker compose -p ",
         "podman compose -p ",
+        "journalctl -",
+        "systemctl enable --now ",
+        "systemctl --user ",
         "mv -i ",
+        "rm /",
         "tar -C ",
     ];
     let prose = ["; ", ", ", ": ", "`"];

@@ -85,7 +85,7 @@ fn each_cluster_can_have_its_own_directory() {
 
 #[track_caller]
 fn assert_directory_is_refused(cli: &Cli, reason: &str) {
-    let _ = cli.run(["backup", "--plan", "--no-ssh"]).code(2).stderr_contains(&["the runbook directory", reason]);
+    let _ = cli.run(["defrag", "--plan"]).code(2).stderr_contains(&["the runbook directory", reason]);
     let _ = cli.run(["runbooks", "check"]).code(2).stderr_contains(&[reason]);
     assert!(list_findings(cli, "wrong").concat().contains(reason));
 

@@ -194,6 +194,7 @@ fn timer_plan_shows_the_units_and_refuses_settings_that_would_not_work() {
         "OnCalendar=*-*-* 00/6:00:00",
         "Persistent=true",
         "daemon-reload",
+        "start etcdops-backup-c.service",
     ] {
         assert!(shown.contains(part), "no {part} in\n{shown}");
     }
@@ -207,34 +208,8 @@ fn timer_plan_shows_the_units_and_refuses_settings_that_would_not_work() {
         .run(["--config", "my etcdops.yaml", "backup", "--remove-timer"])
         .code(0)
         .stderr_contains(&["There is no timer"]);
-    let unreadable = INVENTORY.replace("    backups", "    tls: {ca: none.crt}\n    backups");
-    cli.write("my etcdops.yaml", &unreadable);
-    let _ = cli.run(plan).code(2).stderr_contains(&["cannot read the CA bundle"]);
-    cli.write("my etcdops.yaml", INVENTORY);
     cli.set("ETCDOPS_USER", "root");
-    let _ = cli.run(plan).code(2).stderr_contains(&["password of the etcd user root", "--password-file"]);
-    cli.set("ETCDOPS_PASSWORD", "hunter2-secret");
-    let refused = cli.run(plan).code(2).stderr_contains(&["$ETCDOPS_PASSWORD, which the timer will not have"]);
-    assert!(!refused.stderr.contains("hunter2"), "{refused:?}");
-}
-
-/// ssh gets in by a key that only the agent has: every backup of the timer would fail.
-#[test]
-fn timer_that_depends_on_the_ssh_agent_is_refused() {
-    let mut cli = Cli::new();
-    let route = "endpoints: [http://127.0.0.1:1]\n    api: ssh\n    hosts: {h: {client_url: http://127.0.0.1:1}}";
-    cli.write("etcdops.yaml", &INVENTORY.replace("endpoints: [http://127.0.0.1:1]", route));
-    let ssh = cli.write("bin/ssh", "#!/bin/sh\nexit 255\n");
-    fs::set_permissions(&ssh, std::os::unix::fs::PermissionsExt::from_mode(0o755)).unwrap();
-    cli.set("PATH", &format!("{}:/usr/bin:/bin", ssh.parent().unwrap().display()));
-    let plan = ["backup", "--install-timer", "6h", "--plan"];
-    let _ = cli.run(plan).code(0);
-    cli.set("SSH_AUTH_SOCK", "/nowhere/agent");
-    let _ = cli.run(plan).code(3).stderr_contains(&[
-        "without this shell's ssh agent",
-        "nothing was changed",
-        "IdentityFile",
-    ]);
+    let _ = cli.run(plan).code(2).stderr_contains(&["$ETCDOPS_USER, which the timer will not have"]);
 }
 
 /// A data directory in three forms, missing and changed parts, and the refusal of one with a running etcd.

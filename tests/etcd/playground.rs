@@ -4,6 +4,7 @@ mod accidents;
 mod clients;
 mod corrupt;
 mod hooks;
+mod jobs;
 mod json_reference;
 mod leases;
 mod lost_data;

@@ -142,7 +142,7 @@ pub struct Changes {
     pub settled: Vec<String>,
     /// The hosts that have left the cluster, and are meant to stay fenced.
     pub departed: Vec<String>,
-    /// The host whose member an automatic repair restarts or replaces.
+    /// The host whose member an automatic repair has begun to restart or replace.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub repaired: Option<String>,
     /// The automatic repairs that no longer keep `converge --repair` from acting.

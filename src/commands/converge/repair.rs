@@ -2,6 +2,7 @@
 
 mod limits;
 mod report;
+mod retry;
 mod survey;
 
 use serde_json::json;
@@ -9,7 +10,9 @@ use serde_json::json;
 use self::report::{Outcome, Report};
 use self::survey::Survey;
 use crate::base::duration::Span;
+use crate::base::hint::{Hint, etcdops};
 use crate::cluster::runs::summary::{REARM_RUNBOOK, REPAIR_RUNBOOK};
+use crate::procedures::jobs::Task;
 use crate::procedures::repair::decision::{Decision, Policy, Status, decide};
 use crate::procedures::repair::examination::Obstacle;
 use crate::procedures::repair::members::{Breakage, Reason};
@@ -17,8 +20,8 @@ use crate::procedures::repair::remedy::{Remedy, choose_remedy};
 use crate::session::act::{make_plan, non_empty_parameters, plan_and_run_on, run_plan, show_plan};
 use crate::session::act_options::{ActOptions, Parameters};
 use crate::session::settings::Settings;
-use crate::session::timer::{self, TimerTask};
-use crate::session::{Context, Exit, Failure};
+use crate::session::timer::job::{self, JobArgs, Occasion};
+use crate::session::{Context, Exit, Failure, timer};
 use crate::transport::Transport;
 
 /// A repair overrides no check, skips no backup, and changes neither the size nor the version.
@@ -28,6 +31,7 @@ const EXCLUDED_BY_REPAIR: [&str; 10] =
 const POLICY_FLAGS: [&str; 3] = ["after", "replace_unreachable", "install_timer"];
 
 #[derive(Clone, Debug, clap::Args)]
+#[command(group = clap::ArgGroup::new("job").arg("scheduled").requires("repair").conflicts_with("rearm"))]
 pub struct RepairArgs {
     /// Restart or replace one broken member instead, if that is safe
     #[arg(long, conflicts_with_all = EXCLUDED_BY_REPAIR)]
@@ -47,23 +51,38 @@ pub struct RepairArgs {
     /// Allow repairs again after a failed or repeated one
     #[arg(long, requires = "repair", conflicts_with_all = POLICY_FLAGS, conflicts_with = "remove_timer")]
     pub rearm: bool,
+    #[command(flatten)]
+    pub job: JobArgs,
 }
 
 pub(super) async fn run(context: &Context, args: &RepairArgs, options: &ActOptions) -> Result<Exit, Failure> {
     let policy = Policy { after: args.after, replaces_unreachable: args.replace_unreachable };
     if let Some(every) = args.install_timer {
-        return timer::install(context, TimerTask::Repair, every, list_timer_args(policy), &policy.describe(), options)
+        return timer::install(context, Task::Repair, every, list_timer_args(policy), &policy.describe(), options)
             .await;
     }
     if args.remove_timer {
-        return timer::remove(context, TimerTask::Repair, options).await;
+        return timer::remove(context, Task::Repair, options).await;
     }
 
+    if args.rearm {
+        let (settings, transport) = context.load_and_connect().await?;
+        return Pass { context, options, settings: &settings, transport: &transport }.rearm().await;
+    }
+
+    let job = args.job.identify(Task::Repair).await.filter(|_| !options.is_dry_run());
+    let work = async |occasion| {
+        let options = ActOptions { plan: options.plan || occasion == Occasion::Trial, ..options.clone() };
+        let exit = Box::pin(run_pass(context, policy, &options)).await?;
+        // systemd would take the exit code of a due repair for a failed trial.
+        Ok(if occasion == Occasion::Trial { Exit::Done } else { exit })
+    };
+    job::run(context, job, work).await
+}
+
+async fn run_pass(context: &Context, policy: Policy, options: &ActOptions) -> Result<Exit, Failure> {
     let (settings, transport) = context.load_and_connect().await?;
     let pass = Pass { context, options, settings: &settings, transport: &transport };
-    if args.rearm {
-        return pass.rearm().await;
-    }
 
     let mut report = Report::new(&settings.cluster.name, policy);
     let result = pass.repair(policy, &mut report).await;
@@ -101,6 +120,10 @@ struct Repair {
 impl Pass<'_> {
     async fn repair(self, policy: Policy, report: &mut Report) -> Result<Outcome, Failure> {
         let ui = &self.context.ui;
+        if !self.options.is_dry_run() {
+            retry::close_unchanged_repairs(self).await;
+        }
+
         let mut survey = self.take_survey().await?;
         survey.record(self).await;
 
@@ -115,6 +138,13 @@ impl Pass<'_> {
         ui.set_status(None);
         report.print_decisions(ui, self.options.is_dry_run());
         let Some(repair) = repair else { return Ok(report.find_idle_outcome()) };
+
+        if self.options.yes
+            && !self.options.is_dry_run()
+            && let Some(reason) = examination.history.explain_backoff(self.context.now())
+        {
+            return Err(to_failure(Exit::Refused, &self.settings.cluster.name, reason));
+        }
 
         report.repair = Some((repair.host, repair.remedy));
         self.plan_and_run(&repair.parameters, report).await
@@ -187,8 +217,15 @@ impl Pass<'_> {
         }
 
         report.run = Some(plan.run.clone());
-        run_plan(context, options, settings, transport, &plan).await?;
-        Ok(Outcome::Repaired)
+        let Err(mut failure) = run_plan(context, options, settings, transport, &plan).await else {
+            return Ok(Outcome::Repaired);
+        };
+
+        if retry::close_unchanged_repairs(self).await.contains(&plan.run) {
+            let details = etcdops("runs show").arg(plan.run.to_string());
+            failure = failure.hint(Hint::when("No member was changed, so the next pass tries again. Details", details));
+        }
+        Err(failure)
     }
 
     async fn rearm(self) -> Result<Exit, Failure> {

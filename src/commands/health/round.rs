@@ -3,9 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::Mode;
 use super::backups::BackupStoreReading;
 use super::preview::Preview;
+use super::{Mode, jobs};
 use crate::base::duration::Span;
 use crate::base::timeouts::{Instant, observe_after_logins};
 use crate::cluster::host::Host;
@@ -158,6 +158,10 @@ pub(super) async fn examine(
     let remaining = Span(timeout.0.saturating_sub(started.elapsed()));
     add_backups(context, settings, &evidence, &mut health, &mut rounds.backup_store, remaining).await;
     add_runs(context, settings, transport, &evidence, &mut health, left, &runs).await;
+    jobs::add_team_runbooks(settings, &mut health);
+    if rounds.backup_store.found.is_some() {
+        jobs::add_jobs(context, settings, &mut health);
+    }
 
     let errors = old_data_dirs.iter().filter_map(|(host, found)| Some((host, found.as_ref().err()?)));
     let errors = errors.filter(|(host, _)| health.report.of(Check::Runs).all(|known| !known.hosts.contains(host)));

@@ -57,7 +57,8 @@ fn is_locked(path: &Path) -> Option<bool> {
     }
 }
 
-fn look_up_user() -> String {
+/// The name of this account, or its number if it has no name.
+pub fn look_up_user() -> String {
     let name = uzers::get_current_username();
     name.map_or_else(|| uzers::get_current_uid().to_string(), |name| name.to_string_lossy().into_owned())
 }

@@ -13,8 +13,8 @@ use crate::cluster::runs::summary::{
     Changes, Effect, Progress, REPAIR_RUNBOOK, RestoreRevert, RunBackup, RunOutcome, RunSummary, SCHEMA, UnfencedHost,
 };
 use crate::engine::plan::types::{Plan, PlannedCall, StepCall};
-use crate::step::Effects;
 use crate::step::effects::{BackupEffect, DataEffect, DependentEffect, Replacement, ServiceEffect};
+use crate::step::{Effects, Risk};
 
 pub fn summarize_run(plan: &Plan, state: &State) -> RunSummary {
     let TimeRange { first: began, last } = state.time_range.unwrap_or_default();
@@ -116,9 +116,15 @@ fn collect_changes(plan: &Plan, state: &State) -> Changes {
     let mut settled = list_hosts(&finished, is_fence);
     settled.extend(find_confirmed_removal(plan, state));
 
-    let repaired = find_repaired_host(plan);
+    let repaired = find_repaired_host(plan).filter(|_| has_started_changes(plan, state));
     let rearmed = list_rearmed_runs(plan);
     Changes { effects, restored, backup, unfenced, joined, settled, departed, repaired, rearmed }
+}
+
+/// Whether a step may have changed the cluster or a host. Hooks and backups do not count.
+pub fn has_started_changes(plan: &Plan, state: &State) -> bool {
+    let mut attempted = plan.calls().filter(|(step, call)| state.was_ever_attempted(&step.path, call));
+    attempted.any(|(step, call)| step.risk > Risk::ReadOnly && !call.effects().is_confined_to_backup_store())
 }
 
 fn find_repaired_host(plan: &Plan) -> Option<String> {

@@ -20,6 +20,7 @@ use crate::host::service::{ActiveState, ServiceState};
 use crate::observe::Evidence;
 use crate::observe::compare::Comparison;
 use crate::op::host::PodState;
+use crate::procedures::jobs::record::JobRecord;
 use crate::procedures::recovery::rehearsal::Rehearsal;
 use crate::step::explain::explain;
 
@@ -71,6 +72,8 @@ pub struct Health {
     pub report: Report,
     /// The last rehearsal of a recovery, if there was one.
     pub rehearsed: Option<Rehearsal>,
+    /// The scheduled jobs that have a record in the backup store.
+    pub jobs: Vec<JobRecord>,
     /// The codes of problems that raise no alert. The report, the verdict and the guards of plans still have them.
     pub ignored: Vec<Code>,
     /// When the newest verified backup was taken.

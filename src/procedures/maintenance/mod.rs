@@ -9,4 +9,5 @@
 
 pub mod checks;
 pub mod old_data_dirs;
+pub mod scheduled_defrag;
 pub mod steps;

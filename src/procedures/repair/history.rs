@@ -3,19 +3,23 @@
 
 use std::collections::BTreeMap;
 
-use jiff::SignedDuration;
+use jiff::{SignedDuration, Timestamp};
 
 use super::members::Reason;
 use crate::base::hint::{Hint, etcdops};
+use crate::base::humanize::format_seconds;
 use crate::base::id::RunId;
 use crate::base::sort::StableSort;
 use crate::cluster::host::ClusterConfig;
-use crate::cluster::runs::summary::RunSummary;
+use crate::cluster::runs::summary::{REPAIR_RUNBOOK, RunSummary};
 use crate::findings::problem::{Code, Problem, warning};
 use crate::host::service::LeftoversState;
 
 /// A host that needs two repairs within this time has a fault that repairs do not fix.
 const REPEAT_WINDOW: SignedDuration = SignedDuration::from_hours(24);
+
+/// The wait after the first repeated attempt. It doubles with each further one.
+const FIRST_BACKOFF: SignedDuration = SignedDuration::from_mins(15);
 
 #[derive(Clone, Debug, Default)]
 pub struct History {
@@ -102,6 +106,27 @@ impl History {
             }
         }
         None
+    }
+
+    /// Why an unattended pass must wait. A repair that always fails after its backup would otherwise fill the store.
+    pub fn explain_backoff(&self, now: Timestamp) -> Option<Reason> {
+        let repairs = self.runs.iter().rev().filter(|run| run.runbook == REPAIR_RUNBOOK);
+        let attempts: Vec<&RunSummary> = repairs
+            .take_while(|run| run.changes.repaired.is_none())
+            .filter(|run| run.changes.backup.is_some() && now.duration_since(run.last).abs() < REPEAT_WINDOW)
+            .collect();
+        let [last, _, earlier @ ..] = attempts.as_slice() else { return None };
+
+        let backoff = earlier.iter().fold(FIRST_BACKOFF, |wait, _| wait.saturating_mul(2)).min(REPEAT_WINDOW);
+        let remaining = backoff - now.duration_since(last.last);
+        if !remaining.is_positive() {
+            return None;
+        }
+
+        let (count, wait) = (attempts.len(), format_seconds(remaining.as_secs()));
+        let text = format!("{count} attempts failed after their backup. The next one is in {wait}.");
+        let details = Hint::when("For the cause", etcdops("runs show").arg(last.run.to_string()));
+        Some(Reason::new(text, details.line(Hint::when("To try now", etcdops("converge").arg("--repair")))))
     }
 
     /// Another run may have stopped the member on purpose, and may be resumed at any time.

@@ -1,32 +1,30 @@
 //! Shows, writes and removes a timer's unit files.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
-use serde_json::json;
+use etcetera::BaseStrategy;
+use serde_json::{Value, json};
 
-use super::{COMMAND_TIMEOUT, TimerTask};
-use crate::base::duration::Span;
-use crate::base::files;
+use super::units::UnitTexts;
+use crate::base::files::{self, FileError};
 use crate::base::ownership::{self, Kind};
-use crate::base::quote::{join, quote};
-use crate::session::{Context, Exit, Failure};
-use crate::transport::process;
+use crate::base::quote::quote;
+use crate::procedures::jobs::record::Timer;
+use crate::session::{Exit, Failure};
 
-/// The planned changes on this machine.
-pub(super) struct TimerChanges {
-    pub(super) task: TimerTask,
-    /// The unit name without `.service` or `.timer`.
-    pub(super) name: String,
-    pub(super) is_user_unit: bool,
-    pub(super) files: Vec<UnitFile>,
-    pub(super) commands: Vec<Vec<String>>,
+const SYSTEM_UNIT_DIR: &str = "/etc/systemd/system";
+
+/// The files of a service and its timer.
+pub(super) struct UnitFiles {
+    service: UnitFile,
+    timer: UnitFile,
 }
 
-pub(super) struct UnitFile {
-    pub(super) path: PathBuf,
-    pub(super) current: Option<String>,
+struct UnitFile {
+    path: PathBuf,
+    current: Option<String>,
     /// The new content, or `None` to remove the file.
-    pub(super) wanted: Option<String>,
+    wanted: Option<String>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -53,7 +51,7 @@ impl FileAction {
 
 impl UnitFile {
     /// Refuses a unit that etcdops did not write, so that it is neither replaced nor deleted.
-    pub(super) fn load(path: PathBuf, wanted: Option<String>) -> Result<Self, Failure> {
+    fn load(path: PathBuf, wanted: Option<String>) -> Result<Self, Failure> {
         if let Err(error) = ownership::claim(&path, Kind::TimerUnit)
             && path.symlink_metadata().is_ok()
         {
@@ -76,10 +74,40 @@ impl UnitFile {
     }
 }
 
-impl TimerChanges {
+impl UnitFiles {
+    /// Without `wanted`, the files are to be removed.
+    pub(super) fn load(timer: &Timer, wanted: Option<UnitTexts>) -> Result<Self, Failure> {
+        let dir = if timer.is_user_unit {
+            etcetera::choose_base_strategy()
+                .map_err(|error| Failure::refused("cannot find your home directory").cause(error.to_string()))?
+                .config_dir()
+                .join("systemd/user")
+        } else {
+            PathBuf::from(SYSTEM_UNIT_DIR)
+        };
+
+        let (service_text, timer_text) = wanted.map(|texts| (texts.service, texts.timer)).unzip();
+        Ok(Self {
+            service: UnitFile::load(dir.join(timer.service_unit()), service_text)?,
+            timer: UnitFile::load(dir.join(timer.timer_unit()), timer_text)?,
+        })
+    }
+
+    fn all(&self) -> [&UnitFile; 2] {
+        [&self.service, &self.timer]
+    }
+
+    pub(super) fn has_timer(&self) -> bool {
+        self.timer.current.is_some()
+    }
+
+    pub(super) fn has_any(&self) -> bool {
+        self.all().iter().any(|file| file.current.is_some())
+    }
+
     pub(super) fn render_text(&self) -> String {
         let mut text = String::new();
-        for file in &self.files {
+        for file in self.all() {
             let path = file.path.display();
             match (file.action(), &file.wanted) {
                 (FileAction::Keep, _) => text.push_str(&format!("{path} is up to date.\n\n")),
@@ -92,91 +120,40 @@ impl TimerChanges {
                 (_, None) => text.push_str(&format!("remove {path}\n")),
             }
         }
-        text.push_str("then:\n");
-        for command in &self.commands {
-            text.push_str(&format!("    {}\n", join(command)));
-        }
-        text.trim_end().to_owned()
+        text
     }
 
-    pub(super) fn to_json(&self) -> serde_json::Value {
-        let files = self.files.iter().map(|file| {
+    pub(super) fn to_json(&self) -> Value {
+        json!(self.all().map(|file| {
             json!({ "path": file.path.display().to_string(), "do": file.action().name(), "content": file.wanted })
-        });
-        json!({
-            "schema": format!("etcdops/{}-timer/v1", self.task.name()),
-            "name": self.name,
-            "files": files.collect::<Vec<_>>(),
-            "commands": self.commands,
-        })
+        }))
     }
 
-    /// New files exist before systemd reloads; old files are removed once their timer has stopped.
-    pub(super) async fn apply(&self) -> Result<(), Failure> {
-        let to_failure = |error: files::FileError| {
-            Failure::from_error(Exit::Failed, &error).hint("run the same command again to continue")
-        };
-
-        for file in &self.files {
-            if let Some(wanted) = &file.wanted
-                && matches!(file.action(), FileAction::Write | FileAction::Change)
-            {
-                files::write_public(&file.path, wanted.as_bytes()).map_err(to_failure)?;
-            }
-        }
-
-        for (index, command) in self.commands.iter().enumerate() {
-            let argv: Vec<&str> = command.iter().map(String::as_str).collect();
-            let hint = if self.is_user_unit {
-                "if you have no systemd user session, run: loginctl enable-linger"
-            } else {
-                "run the same command again to continue"
-            };
-            let failed = |reason: String| {
-                Failure::new(Exit::Failed, format!("`{}` failed", join(command))).cause(reason).hint(hint)
-            };
-            let output = process::run(&argv, &[], COMMAND_TIMEOUT).await.map_err(|error| failed(error.to_string()))?;
-            if output.code != Some(0) {
-                return Err(failed(output.stderr.trim().to_owned()));
-            }
-
-            if index == 0 {
-                for file in self.files.iter().filter(|file| file.action() == FileAction::Remove) {
-                    let deleted = ownership::delete(&file.path, Kind::TimerUnit);
-                    deleted.map_err(|source| {
-                        to_failure(files::FileError::Io { action: "remove", path: file.path.clone(), source })
-                    })?;
-                }
-            }
-        }
-        Ok(())
+    /// Gives the files their wanted content, or removes them.
+    pub(super) fn write(&self) -> Result<(), Failure> {
+        self.list_changed().try_for_each(|file| set_content(&file.path, file.wanted.as_deref()))
     }
 
-    pub(super) async fn print_installed(&self, context: &Context, every: Span, cluster: &str) {
-        let ui = &context.ui;
-        let done = match self.task {
-            TimerTask::Backup => format!("{cluster} is backed up"),
-            TimerTask::Rehearse => format!("A recovery of {cluster} is rehearsed"),
-            TimerTask::Repair => format!("{cluster} is checked for broken members"),
-        };
-        ui.info(&format!("{done} every {every} by {}.timer.", self.name));
-        let user = if self.is_user_unit { "--user " } else { "" };
-        let service = quote(&format!("{}.service", self.name));
-        ui.info(&format!("  run it now:  systemctl {user}start {service}"));
-        ui.info(&format!("  view logs:   journalctl {user}-u {service}"));
-        ui.info(&format!("  next run:    systemctl {user}list-timers {}", quote(&format!("{}.timer", self.name))));
+    /// Reverts [`Self::write`].
+    pub(super) fn restore(&self) -> Result<(), Failure> {
+        self.list_changed().try_for_each(|file| set_content(&file.path, file.current.as_deref()))
+    }
 
-        if self.is_user_unit && !is_lingering_enabled().await {
-            ui.warn("your timers run only while you are logged in");
-            ui.hint("loginctl enable-linger");
-        }
+    fn list_changed(&self) -> impl Iterator<Item = &UnitFile> {
+        self.all().into_iter().filter(|file| file.current != file.wanted)
     }
 }
 
-async fn is_lingering_enabled() -> bool {
-    let uid = rustix::process::geteuid().as_raw().to_string();
-    let argv = ["loginctl", "show-user", "--property=Linger", "--value", &uid];
-    process::run(&argv, &[], COMMAND_TIMEOUT).await.is_ok_and(|output| output.stdout.trim() == "yes")
+fn set_content(path: &Path, content: Option<&str>) -> Result<(), Failure> {
+    let result = match content {
+        Some(text) => files::write_public(path, text.as_bytes()),
+        None => ownership::delete(path, Kind::TimerUnit).map_err(|source| FileError::Io {
+            action: "remove",
+            path: path.to_owned(),
+            source,
+        }),
+    };
+    result.map_err(|error| Failure::from_error(Exit::Failed, &error).hint("run the same command again"))
 }
 
 #[cfg(test)]
@@ -204,13 +181,7 @@ mod tests {
             current: current.map(str::to_owned),
             wanted: None,
         };
-        let changes = TimerChanges {
-            task: TimerTask::Backup,
-            name: "a".to_owned(),
-            is_user_unit: false,
-            files: vec![file("a.service", Some("[Service]")), file("a.timer", None)],
-            commands: Vec::new(),
-        };
-        assert_eq!(changes.render_text(), "remove a.service\nthen:");
+        let files = UnitFiles { service: file("a.service", Some("[Service]")), timer: file("a.timer", None) };
+        assert_eq!(files.render_text(), "remove a.service\n");
     }
 }

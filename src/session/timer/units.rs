@@ -1,8 +1,8 @@
 //! Renders the systemd service and timer units.
 
-use super::TimerTask;
 use crate::base::duration::Span;
 use crate::host::systemd::write::{escape_description, escape_name_part, quote_argument, quote_environment_word};
+use crate::procedures::jobs::Task;
 use crate::session::Exit;
 
 /// Shorter intervals would only add load.
@@ -13,10 +13,10 @@ const WEEK: u64 = 7 * DAY;
 /// The longest random delay, in seconds: many clusters must not start at the same moment.
 const MAX_DELAY_SECONDS: u64 = 900;
 
-/// The action and its interval.
+/// What the service and its timer are made from.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Job {
-    pub(super) task: TimerTask,
+pub(super) struct Units {
+    pub(super) task: Task,
     pub(super) cluster: String,
     pub(super) interval: Span,
     pub(super) argv: Vec<String>,
@@ -33,20 +33,21 @@ pub(super) struct UnitTexts {
 }
 
 /// The unit name without `.service` or `.timer`.
-pub(super) fn format_unit_name(task: TimerTask, cluster: &str) -> String {
+pub(super) fn format_unit_name(task: Task, cluster: &str) -> String {
     format!("etcdops-{}-{}", task.name(), escape_name_part(cluster))
 }
 
-impl Job {
+impl Units {
     /// Fails if the interval is too short, or a value cannot be written in a unit file.
-    pub(super) fn render_units(&self) -> Result<UnitTexts, String> {
+    pub(super) fn render(&self) -> Result<UnitTexts, String> {
         let command = self.task.command();
         let description = match self.task {
-            TimerTask::Backup => format!("Backup of the etcd cluster {}", escape_description(&self.cluster)),
-            TimerTask::Rehearse => {
+            Task::Backup => format!("Backup of the etcd cluster {}", escape_description(&self.cluster)),
+            Task::Rehearse => {
                 format!("Rehearsal of a recovery of the etcd cluster {}", escape_description(&self.cluster))
             }
-            TimerTask::Repair => format!("Repair of the etcd cluster {}", escape_description(&self.cluster)),
+            Task::Repair => format!("Repair of the etcd cluster {}", escape_description(&self.cluster)),
+            Task::Defrag => format!("Defragmentation of the etcd cluster {}", escape_description(&self.cluster)),
         };
 
         let network = if self.is_user_unit { "" } else { "Wants=network-online.target\nAfter=network-online.target\n" };
@@ -54,7 +55,7 @@ impl Job {
             "# Written by `etcdops {command} --install-timer`, which also changes it; `--remove-timer` takes it away.\n[Unit]\nDescription={description}\n{network}\n[Service]\nType=oneshot\nUMask=0077\nNice=10\n"
         );
         // A pass that waits, or leaves a member alone, has done its job.
-        if self.task == TimerTask::Repair {
+        if self.task == Task::Repair {
             service.push_str(&format!("SuccessExitStatus={}\n", Exit::Degraded.code()));
         }
         for (name, value) in &self.environment {
@@ -122,9 +123,9 @@ impl Job {
 mod tests {
     use super::*;
 
-    fn job(every: &str) -> Job {
-        Job {
-            task: TimerTask::Backup,
+    fn job(every: &str) -> Units {
+        Units {
+            task: Task::Backup,
             cluster: "prod 100%".to_owned(),
             interval: every.parse().unwrap(),
             argv: ["/usr/local/bin/etcdops", "--config", "/srv/a b/$x%.yaml", "backup", "--yes"]
@@ -137,8 +138,8 @@ mod tests {
 
     #[test]
     fn unusual_characters_are_escaped() {
-        assert_eq!(format_unit_name(TimerTask::Backup, "prod 1"), r"etcdops-backup-prod\x201");
-        let UnitTexts { service, timer } = job("6h").render_units().unwrap();
+        assert_eq!(format_unit_name(Task::Backup, "prod 1"), r"etcdops-backup-prod\x201");
+        let UnitTexts { service, timer } = job("6h").render().unwrap();
         assert!(
             service
                 .contains("ExecStart=/usr/local/bin/etcdops \"--config\" \"/srv/a b/$$x%%.yaml\" backup \"--yes\"\n"),
@@ -148,7 +149,7 @@ mod tests {
         assert!(timer.contains("Description=Backup of the etcd cluster prod 100%% every 6h\n"));
         let mut odd = job("6h");
         odd.argv[0] = "/home/me/my tools/etcdops".to_owned();
-        assert!(odd.render_units().unwrap_err().contains("/usr/local/bin"));
+        assert!(odd.render().unwrap_err().contains("/usr/local/bin"));
     }
 
     #[test]
@@ -162,11 +163,11 @@ mod tests {
             ("5h", "OnStartupSec=15min\nOnUnitActiveSec=18000s\nRandomizedDelaySec=900s\n"),
             ("1h30m", "OnStartupSec=15min\nOnUnitActiveSec=5400s\nRandomizedDelaySec=450s\n"),
         ] {
-            let timer = job(every).render_units().unwrap().timer;
+            let timer = job(every).render().unwrap().timer;
             assert!(timer.contains(expected), "{every}: {timer}");
         }
         for every in ["0s", "4m59s", "300s1ms"] {
-            assert!(job(every).render_units().unwrap_err().contains("too often"), "{every}");
+            assert!(job(every).render().unwrap_err().contains("too often"), "{every}");
         }
     }
 }

@@ -48,6 +48,7 @@ struct State {
     local_root_shells: Arc<Shells>,
     control_dir: ControlDir,
     retries_rejected_keys: AtomicBool,
+    ignores_operator_sessions: AtomicBool,
 }
 
 impl Logins {
@@ -85,6 +86,15 @@ impl Logins {
     /// For a command that runs until the operator ends it.
     pub fn retry_rejected_keys(&self) {
         self.state.retries_rejected_keys.store(true, Ordering::Relaxed);
+    }
+
+    /// Makes logins do without the operator's master connections and agent, which a timer will not have for long.
+    pub fn ignore_operator_sessions(&self) {
+        self.state.ignores_operator_sessions.store(true, Ordering::Relaxed);
+    }
+
+    pub(super) fn uses_operator_sessions(&self) -> bool {
+        !self.state.ignores_operator_sessions.load(Ordering::Relaxed)
     }
 
     /// Removes the sockets, and the forwards on the operator's own connections.

@@ -10,6 +10,7 @@ use crate::cluster::observed::{MemberHealth, MemberState, Observed};
 use crate::findings::problem::Severity;
 use crate::procedures::health::unchecked;
 use crate::procedures::health::verdict::{ClusterVerdict, Health};
+use crate::procedures::jobs::record::JobRecord;
 use crate::ui::text::escape_line;
 
 struct Metric {
@@ -65,6 +66,12 @@ fn collect_metrics(rows: &[ClusterRow], now: Timestamp) -> Vec<Metric> {
             .collect(),
     };
 
+    let by_job = |name, help, value: fn(&JobRecord) -> Option<u64>| Metric {
+        name,
+        help,
+        samples: rows.iter().flat_map(|row| sample_jobs(row, value)).collect(),
+    };
+
     vec![
         Metric {
             name: "etcdops_look_timestamp_seconds",
@@ -107,12 +114,30 @@ fn collect_metrics(rows: &[ClusterRow], now: Timestamp) -> Vec<Metric> {
         by_cluster("etcdops_backup_newest_timestamp_seconds", "When the newest verified backup was taken.", |health| {
             usize::try_from(health.newest_backup?.as_second()).ok()
         }),
+        by_job("etcdops_job_interval_seconds", "How often the scheduled job is due.", |record| {
+            Some(record.job.interval.0.as_secs())
+        }),
+        by_job("etcdops_job_last_success_timestamp_seconds", "When the scheduled job last succeeded.", |record| {
+            u64::try_from(record.last_success?.as_second()).ok()
+        }),
+        by_job("etcdops_job_failures", "Runs of the scheduled job that failed since its last success.", |record| {
+            Some(record.failures.into())
+        }),
         Metric {
             name: "etcdops_member_certificate_expiry_timestamp_seconds",
             help: "When the first certificate or CA of the member expires.",
             samples: rows.iter().flat_map(list_certificate_expiries).collect(),
         },
     ]
+}
+
+/// The label is `task`, because Prometheus sets `job` itself.
+fn sample_jobs(row: &ClusterRow, value: fn(&JobRecord) -> Option<u64>) -> impl Iterator<Item = Sample> {
+    row.health.jobs.iter().filter_map(move |record| {
+        let job = &record.job;
+        let labels = format_labels(&[("cluster", &row.cluster), ("task", job.task.name()), ("owner", &job.owner())]);
+        Some(Sample { labels, value: value(record)?.to_string() })
+    })
 }
 
 fn count_problems(row: &ClusterRow) -> Vec<Sample> {

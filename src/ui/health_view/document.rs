@@ -7,6 +7,7 @@ use crate::cluster::host::ClusterConfig;
 use crate::cluster::observed::{Cause, CauseKind, MemberState, Observed};
 use crate::procedures::health::risk::is_tolerance_verified;
 use crate::procedures::health::verdict::Health;
+use crate::procedures::jobs::record::JobRecord;
 use crate::ui::Ui;
 
 fn build_cause_document(cause: &Cause) -> Value {
@@ -55,6 +56,17 @@ fn build_member_list_entry(state: &MemberState) -> Value {
     })
 }
 
+fn build_job_document(record: &JobRecord) -> Value {
+    json!({
+        "task": record.job.task,
+        "owner": record.job.owner(),
+        "interval_seconds": record.job.interval.0.as_secs(),
+        "last_success": record.last_success,
+        "last_error": record.last_error,
+        "failures": record.failures,
+    })
+}
+
 pub(in crate::ui) fn build_health_document(cluster: &str, observed: &Observed, health: &Health) -> Value {
     json!({
         "schema": "etcdops/health/v1",
@@ -68,6 +80,7 @@ pub(in crate::ui) fn build_health_document(cluster: &str, observed: &Observed, h
         "ignored": health.ignored_problems(),
         "newest_backup": health.newest_backup,
         "rehearsed": health.rehearsed,
+        "jobs": health.jobs.iter().map(build_job_document).collect::<Vec<_>>(),
         "tolerance_verified": is_tolerance_verified(health, observed),
         "checks": checks::build_documents(&health.report),
     })

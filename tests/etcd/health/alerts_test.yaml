@@ -12,6 +12,8 @@ tests:
       - {series: 'etcdops_problem{cluster="a", code="member-slow", severity="notice", ignored="false"}', values: 1x60}
       - {series: 'etcdops_backup_newest_timestamp_seconds{cluster="a"}', values: 0x60}
       - {series: 'etcdops_member_certificate_expiry_timestamp_seconds{cluster="a", member="m"}', values: 900000x60}
+      - {series: 'etcdops_job_failures{cluster="a", task="backup", owner="b"}', values: 2x60}
+      - {series: 'etcdops_problem{cluster="a", code="job-failed", severity="warning", ignored="true"}', values: 1x60}
     promql_expr_test:
       - {expr: 'count_over_time(ALERTS{alertstate="firing"}[1h])', eval_time: 1h, exp_samples: []}
   - name: each fault raises its alert
@@ -25,6 +27,9 @@ tests:
       - {series: 'etcdops_problem{cluster="c", code="backup-old", severity="warning", ignored="false"}', values: 1x60}
       - {series: 'etcdops_backup_newest_timestamp_seconds{cluster="d"}', values: -260000x60}
       - {series: 'etcdops_member_certificate_expiry_timestamp_seconds{cluster="e", member="m"}', values: 200000x60}
+      - {series: 'etcdops_problem{cluster="f", code="job-missed", severity="warning", ignored="false"}', values: _x44 1}
+      - {series: 'etcdops_problem{cluster="g", code="job-failed", severity="warning", ignored="false"}', values: _x44 1}
+      - {series: 'etcdops_job_failures{cluster="g", task="backup", owner="b"}', values: 2x60}
     promql_expr_test:
       - expr: count by (alertname, cluster, severity) (ALERTS{alertstate="firing"})
         eval_time: 45m
@@ -34,6 +39,8 @@ tests:
           - {labels: '{alertname="EtcdCriticalProblem", cluster="c", severity="critical"}', value: 1}
           - {labels: '{alertname="EtcdProblem", cluster="c", severity="warning"}', value: 1}
           - {labels: '{alertname="EtcdChecksIncomplete", cluster="c", severity="warning"}', value: 1}
+          - {labels: '{alertname="EtcdJobStopped", cluster="f", severity="critical"}', value: 1}
+          - {labels: '{alertname="EtcdJobStopped", cluster="g", severity="critical"}', value: 1}
           - {labels: '{alertname="EtcdBackupVeryOld", cluster="d", severity="critical"}', value: 1}
           - {labels: '{alertname="EtcdCertificateExpiresSoon", cluster="e", severity="critical"}', value: 1}
           - {labels: '{alertname="EtcdopsNotRunning", severity="warning"}', value: 1}

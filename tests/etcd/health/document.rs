@@ -127,6 +127,7 @@ async fn unknown_values_are_null() {
             "ignored",
             "newest_backup",
             "rehearsed",
+            "jobs",
             "tolerance_verified",
             "checks"
         ]

@@ -55,7 +55,7 @@ async fn an_ignored_problem_stays_visible_and_raises_no_alert() {
     );
 
     let before = jiff::Timestamp::now().as_second();
-    let _ = cli.run(["backup", "--yes"]).code(0);
+    let _ = cli.run(["backup", "--yes", "--scheduled", "1h"]).code(0);
     let text = health(&["-o", "prometheus"]).stdout;
     let value = |name: &str| -> i64 {
         let line = text.lines().find(|line| line.starts_with(name)).unwrap_or_else(|| panic!("{name}: {text}"));

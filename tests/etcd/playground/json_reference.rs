@@ -15,7 +15,7 @@ use crate::support::certificates::CertificateAuthority;
 use crate::support::etcd::binary_dir;
 
 /// In this order, each command finds a state in which its lists are not empty. `{etcd}` is the directory of the binaries.
-const COMMANDS: [&str; 41] = [
+const COMMANDS: [&str; 43] = [
     "playground up --sample --etcd {etcd}",
     "playground status",
     "replace-member etcd-3 --yes",
@@ -38,6 +38,8 @@ const COMMANDS: [&str; 41] = [
     "backup --install-timer 6h --plan",
     "rehearse --install-timer 7d --plan --etcd {etcd}",
     "converge --repair --install-timer --plan",
+    "defrag --install-timer 1d --plan",
+    "backup --yes --scheduled 1h",
     "restart etcd-1 --plan",
     "runs list",
     "runbooks list",

@@ -103,7 +103,9 @@ fn a_plan_names_a_personal_override_and_a_recovery_needs_no_team_directory() {
 
     fs::remove_dir_all(play.cli.work().join("team")).unwrap();
     let _ = play.line("restart etcd-1 --yes").code(2).stderr_contains(&["cannot read the runbook directory"]);
-    let _ = play.line("health").code(0).stderr_contains(&["ignoring the team's runbooks"]);
+    let _ = play.line("health -o nagios").code(1).stdout_contains(&["cannot read the runbook directory"]);
+    let _ = play.line("backup --yes").code(0).stderr_contains(&["ignoring the team's runbooks"]);
+    let _ = play.line("backups verify").code(0);
 
     play.kill(2);
     play.kill(3);

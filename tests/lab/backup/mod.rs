@@ -3,6 +3,7 @@
 mod broken_member;
 mod live;
 mod offline;
+mod timer_trials;
 mod timers;
 
 use std::path::PathBuf;

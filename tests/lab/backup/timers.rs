@@ -34,7 +34,6 @@ fn timers_back_up_and_rehearse_and_log_a_failure() {
     assert_eq!((show("ActiveState"), show("UnitFileState")), ("active\n".to_owned(), "enabled\n".to_owned()));
     assert!(show("TimersCalendar").contains("00/6:00:00"), "{}", show("TimersCalendar"));
 
-    lab.exec(here, "systemctl start etcdops-backup-lab.service");
     let list = etcdops("backups list -o json").expect_success();
     let list: Value = serde_json::from_str(&list).unwrap();
     let found = list["backups"].as_array().unwrap();
@@ -42,7 +41,6 @@ fn timers_back_up_and_rehearse_and_log_a_failure() {
 
     // The data has a login, which the rehearsal does not need.
     done(&etcdops("rehearse --install-timer 7d --yes"));
-    lab.exec(here, "systemctl start etcdops-rehearse-lab.service");
     let health: Value = serde_json::from_str(&etcdops("health -o json").expect_success()).unwrap();
     assert!(!health["rehearsed"].is_null(), "{health:#}");
     done(&etcdops("rehearse --remove-timer --yes"));
@@ -62,8 +60,11 @@ fn timers_back_up_and_rehearse_and_log_a_failure() {
     assert_eq!(lab.try_exec(here, "systemctl is-failed etcdops-backup-lab.service").stdout, "failed\n");
     let journal = lab.exec(here, "journalctl -o cat -u etcdops-backup-lab.service");
     assert!(journal.contains("no member is healthy enough"), "{journal}");
+    let health = etcdops("health -o prometheus").stdout;
+    assert!(health.contains(r#"etcdops_job_failures{cluster="lab",task="backup",owner="etcd-4"} 1"#), "{health}");
 
     done(&etcdops("backup --remove-timer --yes"));
     assert_ne!(lab.try_exec(here, units).code, Some(0));
     assert_ne!(lab.try_exec(here, "systemctl is-active etcdops-backup-lab.timer").stdout, "active\n");
+    assert!(!etcdops("health -o prometheus").stdout.contains("job"));
 }

@@ -179,6 +179,11 @@ fn configure_force(world: &World, host: &str) {
     world.configure_force_new_cluster(host, true);
 }
 
+fn run_backup_job(scene: &Scene<'_>) {
+    let ran = scene.bastion.run(&["etcdops", "backup", "--yes", "--scheduled", "5m"]);
+    assert_eq!(ran.exit, Exit::Done, "{}", ran.stderr);
+}
+
 fn remove_force(scene: &Scene<'_>) {
     scene.each(&[|world, host| world.configure_force_new_cluster(host, false)]);
 }
@@ -289,6 +294,12 @@ pub static FAULTS: &[Fault] = &[
         }
     })
     .only(one_of_three_or_more),
+    fault("job-missed", |scene| {
+        run_backup_job(scene);
+        scene.world.advance(Duration::from_mins(11));
+    })
+    .repaired(run_backup_job)
+    .only(once),
     fault("restart-interrupted", |scene| scene.interrupt("restart", 6)).only(one_of_three_or_more),
     fault("replace-interrupted", |scene| scene.interrupt("replace-member", 20)).only(one_of_three_or_more),
 ];

@@ -11,6 +11,7 @@ use crate::support::sequence::Change::{
 };
 use crate::support::sequence::Event::{Mistype, On, RepairPass, Run, Write};
 use crate::support::sequence::{Event, Invocation, Runner, Setup, Testbed, Writes};
+use crate::world::LocalBehavior;
 
 type Cluster = Runner<Simulation>;
 type Cause = fn(&mut Cluster);
@@ -243,6 +244,58 @@ fn a_failed_repair_stops_both_bastions_until_a_rearm() {
         cluster.expect(1, REARM, 0, "");
         expect_repair(cluster, 0, NOW, "Restarted etcd on etcd-3");
         assert!(!is_stop_reported(cluster, 1));
+    });
+}
+
+#[test]
+fn a_repair_that_fails_before_its_first_change_is_tried_again_by_any_bastion() {
+    play(Setup::THREE, &[()], |cluster, ()| {
+        cluster.testbed.add_hook("before_run");
+        cluster.testbed.world.set_local_behavior("hook", LocalBehavior::Fails);
+        crash(cluster);
+        for account in [0, 0, 1, 0] {
+            cluster.expect(account, NOW, 1, "the next pass tries again");
+            assert!(!is_stop_reported(cluster, 1));
+        }
+
+        cluster.testbed.world.set_local_behavior("hook", LocalBehavior::Prints(String::new()));
+        expect_repair(cluster, 1, NOW, "Restarted etcd on etcd-3");
+        assert_eq!(run_for_json(cluster, 0, "health").0["problems"], json!([]));
+    });
+}
+
+#[test]
+fn repairs_that_fail_after_their_backup_become_rare() {
+    play(Setup::THREE, &[()], |cluster, ()| {
+        let fail_after_backup = |cluster: &mut Cluster| {
+            cluster.given(&[pause_pass(1, vec![On(vec![3], Stop)])]);
+            cluster.assert_last_outcome(1, "the next pass tries again");
+            cluster.given(&[On(vec![3], Start)]);
+            crash(cluster);
+        };
+
+        crash(cluster);
+        fail_after_backup(cluster);
+        fail_after_backup(cluster);
+        expect_no_change(cluster, 0, NOW, 3, "2 attempts failed after their backup");
+
+        wait(cluster, 16);
+        fail_after_backup(cluster);
+        wait(cluster, 16);
+        expect_no_change(cluster, 1, NOW, 3, "3 attempts failed after their backup");
+
+        wait(cluster, 15);
+        expect_repair(cluster, 1, NOW, "Restarted etcd on etcd-3");
+    });
+}
+
+#[test]
+fn a_repair_that_is_killed_during_its_backup_is_tried_again() {
+    play(Setup::THREE, &[()], |cluster, ()| {
+        crash(cluster);
+        let killed = Invocation { line: NOW.to_owned(), pause_at: Some(1), is_killed: true, ..Invocation::default() };
+        cluster.given(&[Run(killed)]);
+        expect_repair(cluster, 0, NOW, "Restarted etcd on etcd-3");
     });
 }
 

@@ -89,6 +89,17 @@ impl Simulation {
         fs::write(self.home.join("etcdops.yaml"), text).unwrap();
     }
 
+    /// Adds a hook whose script is the word `hook`.
+    pub fn add_hook(&self, point: &str) {
+        let runbook = "title: Hook\nsteps: [{id: call, do: {local.run: {script: hook}}}]\n";
+        fs::create_dir_all(self.home.join("team")).unwrap();
+        fs::write(self.home.join("team/hook.yaml"), runbook).unwrap();
+
+        let path = self.home.join("etcdops.yaml");
+        let inventory = fs::read_to_string(&path).unwrap();
+        fs::write(path, format!("runbooks: team\nhooks: {{{point}: hook}}\n{inventory}")).unwrap();
+    }
+
     /// The accounts share the inventory and the backup store.
     fn switch_account(&mut self, account: usize) {
         for path in ACCOUNT_STATE.map(|name| self.home.join(name)).iter().filter(|_| account != self.account) {

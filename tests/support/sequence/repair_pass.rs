@@ -71,6 +71,11 @@ impl<T: Testbed> Runner<T> {
             return Err(self.violation(Rule::UnsafeRepair, &line, (*broken).to_owned()));
         }
 
+        if output.contains("No member was changed") && before.layout == after.layout {
+            self.repairs = ledger;
+            return Ok(());
+        }
+
         ledger.must_stop = self.last.code != Some(0) || ledger.repaired.contains(&host);
         ledger.repaired.push(host);
         let is_unreported = ledger.must_stop

@@ -43,7 +43,8 @@ struct FailedAttempt {
 impl Connector {
     pub(super) async fn connect(self) -> Result<Master, Failure> {
         let role = if self.hosts_behind.is_empty() { HostRole::Destination } else { HostRole::JumpHost };
-        if let Some(settings) = self.server.settings().await
+        if self.logins.uses_operator_sessions()
+            && let Some(settings) = self.server.settings().await
             && let Some(socket) = settings.control_path()
             && let Some(master) = Master::borrow(socket, self.create_dir()?, settings, role).await
         {
@@ -131,6 +132,7 @@ impl Connector {
             jump_socket: jump.map(|jump| jump.master.socket()),
             keep_alive,
             is_attended: conversation.is_attended(),
+            uses_operator_sessions: self.logins.uses_operator_sessions(),
         };
         let (mut ssh, askpass) = command.spawn(dir.path()).await.map_err(|error| explain_local_error(&error))?;
 

@@ -33,6 +33,7 @@ pub(super) struct SshCommand<'a> {
     pub(super) jump_socket: Option<&'a Path>,
     pub(super) keep_alive: KeepAlive,
     pub(super) is_attended: bool,
+    pub(super) uses_operator_sessions: bool,
 }
 
 impl SshCommand<'_> {
@@ -95,6 +96,10 @@ impl SshCommand<'_> {
         // Versions before 8.7 reject this option.
         if self.setting("forkafterauthentication").is_some() {
             options.push("ForkAfterAuthentication=no".to_owned());
+        }
+        // The ssh config may name the operator's agent. An agent that a unit has set for its job stays usable.
+        if !self.uses_operator_sessions {
+            options.push("IdentityAgent=SSH_AUTH_SOCK".to_owned());
         }
         if let Some(ciphers) = cipher::choose_ciphers(self.settings).await {
             options.push(format!("Ciphers={ciphers}"));

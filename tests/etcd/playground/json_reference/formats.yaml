@@ -37,6 +37,7 @@ formats:
       members.connected_peers: strings
       members.cause: object with `kind` and `message`
       problems.commands.when: string
+      jobs.last_error: object with `at` and `text`
       checks.hosts: strings
       checks.reason: string
       checks.cause: string
@@ -150,6 +151,9 @@ formats:
     types: {commands: lists of strings}
   - name: repair-timer/v1
     text: Printed by `converge --repair --install-timer` and `--remove-timer`.
+    types: {commands: lists of strings}
+  - name: defrag-timer/v1
+    text: Printed by `defrag --install-timer` and `--remove-timer`.
     types: {commands: lists of strings}
   - name: repair/v1
     text: >-

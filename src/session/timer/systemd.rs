@@ -1,0 +1,55 @@
+//! Runs the tools of this machine's systemd.
+
+use std::time::Duration;
+
+use crate::base::quote::join;
+use crate::procedures::jobs::record::Timer;
+use crate::session::{Context, Exit, Failure};
+use crate::transport::process;
+
+const TIMEOUT: Duration = Duration::from_secs(60);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The output of a command, or `None` if it has failed.
+pub(super) async fn query(argv: &[String]) -> Option<String> {
+    run(argv, TIMEOUT).await.ok()
+}
+
+pub(super) async fn execute(argv: &[String]) -> Result<(), Failure> {
+    let failed = |reason| Failure::new(Exit::Failed, format!("`{}` failed", join(argv))).cause(reason);
+    run(argv, TIMEOUT).await.map(drop).map_err(failed)
+}
+
+pub(super) async fn execute_all(commands: &[Vec<String>]) -> Result<(), Failure> {
+    for command in commands {
+        execute(command).await.map_err(|failure| failure.hint("run the same command again"))?;
+    }
+    Ok(())
+}
+
+/// Waits until the timer's service does not run. Stopping it could interrupt a repair.
+pub(super) async fn wait_until_idle(context: &Context, timer: &Timer) {
+    let argv = timer.build_argv("systemctl", &["show", "--property=ActiveState", "--value", &timer.service_unit()]);
+    while query(&argv).await.is_some_and(|state| matches!(state.trim(), "activating" | "deactivating")) {
+        context.ui.set_status(Some("Waiting for the running job to finish"));
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
+    context.ui.set_status(None);
+}
+
+/// Returns the output, or why the command has failed.
+pub(super) async fn run(argv: &[String], timeout: Duration) -> Result<String, String> {
+    let argv: Vec<&str> = argv.iter().map(String::as_str).collect();
+    let finished = process::run(&argv, &[], timeout).await.map_err(|error| error.to_string())?;
+    if finished.code != Some(0) {
+        return Err(finished.stderr.trim().to_owned());
+    }
+    Ok(finished.stdout)
+}
+
+/// Without lingering, the timers of an account end at its logout.
+pub(super) async fn is_lingering() -> bool {
+    let uid = rustix::process::geteuid().as_raw().to_string();
+    let argv = ["loginctl", "show-user", "--property=Linger", "--value", &uid].map(str::to_owned);
+    query(&argv).await.is_some_and(|shown| shown.trim() == "yes")
+}
