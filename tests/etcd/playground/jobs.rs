@@ -73,7 +73,7 @@ fn a_cron_job_is_monitored_until_its_record_is_removed() {
     assert!(job["interval_seconds"] == 3600 && job["last_success"].is_string(), "{job:#}");
 
     let listed: Value = serde_json::from_str(&play.line("backups list -o json").stdout).unwrap();
-    let snapshot = PathBuf::from(listed["backups"][0]["path"].as_str().unwrap());
+    let snapshot = play.cli.work().with_file_name(listed["backups"][0]["path"].as_str().unwrap().replace("$ROOT/", ""));
     let name = format!(".job-backup-{}.json", job["owner"].as_str().unwrap());
     let path = snapshot.ancestors().map(|dir| dir.join(&name)).find(|path| path.exists()).unwrap();
     let mut record: Value = serde_json::from_slice(&fs::read(&path).unwrap()).unwrap();
