@@ -66,6 +66,20 @@ pub struct OffSiteCopies {
     /// The names of uploads of etcdops that were interrupted long enough ago to be deleted.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub abandoned: Vec<String>,
+    /// The newest first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unusable: Vec<UnusableCopy>,
+}
+
+/// A copy of etcdops that cannot be read, for example because it is archived. Retention neither counts nor deletes it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct UnusableCopy {
+    pub name: String,
+    pub why: String,
+    /// Without a manifest, the latest time at which its backup can have been taken.
+    pub taken: Timestamp,
+    /// It is known to be corrupt, so another upload loses nothing.
+    pub is_replaceable: bool,
 }
 
 /// The names of off-site copies to delete, by place.

@@ -274,7 +274,14 @@ pub fn build_list_document(cluster: &ClusterConfig, backup_list: &BackupList, of
 
 fn build_off_site_document(place: &OffSiteCopies) -> Value {
     let found = place.found.as_ref();
-    json!({ "to": place.to, "backups": found.map_or(&[][..], |backup_list| &backup_list.backups), "error": found.err() })
+    let unusable: Vec<Value> =
+        place.unusable.iter().map(|copy| json!({ "name": copy.name, "why": copy.why })).collect();
+    json!({
+        "to": place.to,
+        "backups": found.map_or(&[][..], |backup_list| &backup_list.backups),
+        "unusable": unusable,
+        "error": found.err(),
+    })
 }
 
 /// The kept and removed backups, with the reasons.

@@ -2,6 +2,8 @@
 
 mod compatibility;
 mod deletion;
+mod retries;
+mod unusable;
 
 use std::fs;
 use std::io::{BufRead, BufReader, Write};
@@ -13,11 +15,12 @@ use crate::etcd::backups_memory::most;
 use crate::support::cli::Cli;
 use crate::support::etcd::{DEFAULT_VERSION, Etcds};
 use crate::support::keys::key;
-use crate::support::s3::{BUCKET, KEY, SECRET, Storage, credentials, entries};
+use crate::support::s3::{BUCKET, KEY, Relay, SECRET, Storage, credentials, entries};
 use crate::support::wait_until;
 
 /// Text that no copy may contain unencrypted.
 const VALUE: &str = "the-password-of-the-payments-database";
+const CONTAINER_ENDPOINT: &str = "AWS_CONTAINER_CREDENTIALS_FULL_URI";
 
 struct World {
     etcds: Etcds,
@@ -30,7 +33,11 @@ impl World {
     fn new(more: &str) -> Self {
         let etcds = Etcds::start(DEFAULT_VERSION, 1, false, &[]);
         wait_until("etcd serves", || etcds.etcdctl(0, &["put", "secret", VALUE]).status.success());
-        let (storage, cli) = (Storage::start(), Cli::new());
+        let (storage, mut cli) = (Storage::start(), Cli::new());
+        let metadata = metadata();
+        for name in ["AWS_EC2_METADATA_SERVICE_ENDPOINT", CONTAINER_ENDPOINT, "AWS_ENDPOINT_URL_STS"] {
+            cli.set(name, &metadata);
+        }
         credentials(&cli, SECRET);
         let world = Self { etcds, storage, cli };
         world.inventory(&world.storage.place(more));
@@ -52,6 +59,13 @@ impl World {
             self.etcds.url(0)
         );
         self.cli.write("etcdops.yaml", &text);
+    }
+
+    /// Sends all later requests through a new relay. `more`: further keys of the place.
+    fn use_relay(&self, more: &str) -> Relay {
+        let relay = Relay::start(&self.storage);
+        self.inventory(&relay.place(more));
+        relay
     }
 
     fn backup(&self) {
@@ -240,7 +254,7 @@ fn metadata() -> String {
                 "/latest/api/token" => "token".to_owned(),
                 path if path.ends_with("/security-credentials/") => "bastion".to_owned(),
                 _ => format!(
-                    "{{\"AccessKeyId\":\"{KEY}\",\"SecretAccessKey\":\"{SECRET}\",\"Token\":\"\",\"Expiration\":\"2099-01-01T00:00:00Z\"}}"
+                    "{{\"Code\":\"Success\",\"AccessKeyId\":\"{KEY}\",\"SecretAccessKey\":\"{SECRET}\",\"Token\":\"\",\"Expiration\":\"2099-01-01T00:00:00Z\"}}"
                 ),
             };
             let length = response.len();
@@ -257,8 +271,9 @@ fn metadata() -> String {
 fn instance_role_is_used_only_if_the_inventory_enables_it() {
     let mut world = World::new("");
     fs::remove_dir_all(world.cli.dir("home").join(".aws")).unwrap();
-    world.cli.set("AWS_EC2_METADATA_SERVICE_ENDPOINT", &metadata());
     let _ = world.cli.run(["config", "check"]).code(2).stdout_contains(&["there are no credentials"]);
     world.inventory(&world.storage.place(", instance_role: true"));
+    let _ = world.cli.run(["config", "check"]).stdout_contains(&["s3://etcd-backups/etcd is readable and writable"]);
+    world.cli.set(CONTAINER_ENDPOINT, "");
     let _ = world.cli.run(["config", "check"]).stdout_contains(&["s3://etcd-backups/etcd is readable and writable"]);
 }

@@ -1,14 +1,20 @@
 //! A real S3-compatible server on loopback, with its buckets in a directory. It stops on drop.
 
-use std::io::{self, BufRead, BufReader, Read, Write};
-use std::net::{Ipv4Addr, Shutdown, TcpListener, TcpStream};
+mod relay;
+
+use std::fs;
+use std::net::{Ipv4Addr, TcpStream};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
-use std::sync::{Arc, Mutex};
 
+use etcdops::base::files::write_cache;
+use etcdops::base::id::RunId;
+use etcdops::etcd_files::Manifest;
+use jiff::SignedDuration;
 use rustix::process::{Pid, Signal, kill_process};
 use tempfile::TempDir;
 
+pub use self::relay::Relay;
 use super::cli::Cli;
 use super::etcd::Port;
 use super::wait_until;
@@ -29,7 +35,7 @@ impl Storage {
     /// Starts the server with one empty bucket.
     pub fn start() -> Self {
         let dir = tempfile::Builder::new().prefix("etcdops-s3-").tempdir().unwrap();
-        std::fs::create_dir(dir.path().join(BUCKET)).unwrap();
+        fs::create_dir(dir.path().join(BUCKET)).unwrap();
         let mut storage = Self { port: Port::take(), dir, server: None };
         storage.up();
         storage
@@ -98,70 +104,44 @@ impl Storage {
     pub fn copies(&self, cluster: &str) -> PathBuf {
         self.dir.path().join(BUCKET).join("etcd").join(cluster)
     }
-}
 
-/// A relay on loopback in front of a [`Storage`]. It records the request line and the headers of every request, in
-/// lowercase. Access to objects in a directory named `forbidden` is denied.
-pub struct Recorder {
-    pub address: String,
-    requests: Arc<Mutex<Vec<String>>>,
-}
+    /// Adds a copy for each of the `count` hours before the copy `model`, with its data. Returns their names, newest first.
+    pub fn add_older_copies(&self, cluster: &str, model: &str, count: u32) -> Vec<String> {
+        let root = self.copies(cluster);
+        let text = fs::read(root.join(model).join("manifest.json")).unwrap();
+        let mut manifest: Manifest = serde_json::from_slice(&text).unwrap();
 
-impl Recorder {
-    pub fn start(storage: &Storage) -> Self {
-        let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
-        let recorder = Self { address: listener.local_addr().unwrap().to_string(), requests: Arc::default() };
-        let server = storage.address();
-        let requests = recorder.requests.clone();
-        std::thread::spawn(move || {
-            for client in listener.incoming().flatten() {
-                let server = server.clone();
-                let requests = requests.clone();
-                std::thread::spawn(move || relay(&client, &TcpStream::connect(server)?, &requests));
-            }
-        });
-        recorder
-    }
+        let mut names = Vec::new();
+        for _ in 0..count {
+            manifest.taken -= SignedDuration::from_hours(1);
+            let run = RunId::new(manifest.taken);
+            manifest.name = format!("{run}-snapshot");
+            manifest.run = Some(run);
 
-    pub fn requests(&self) -> Vec<String> {
-        self.requests.lock().unwrap().clone()
-    }
-}
-
-fn relay(client: &TcpStream, mut server: &TcpStream, requests: &Mutex<Vec<String>>) -> io::Result<()> {
-    let mut responses = server.try_clone()?;
-    let mut back = client.try_clone()?;
-    std::thread::spawn(move || io::copy(&mut responses, &mut back).and_then(|_| back.shutdown(Shutdown::Both)));
-
-    let mut client = BufReader::new(client);
-    loop {
-        let mut head = String::new();
-        while !head.ends_with("\r\n\r\n") {
-            if client.read_line(&mut head)? == 0 {
-                return server.shutdown(Shutdown::Both);
-            }
+            let dir = root.join(&manifest.name);
+            fs::create_dir(&dir).unwrap();
+            fs::hard_link(root.join(model).join(&manifest.file), dir.join(&manifest.file)).unwrap();
+            write_cache(&dir.join("manifest.json"), &serde_json::to_vec(&manifest).unwrap()).unwrap();
+            let marker =
+                serde_json::json!({ "schema": "etcdops/upload/v1", "name": manifest.name, "file": manifest.file });
+            write_cache(&dir.join(".made-by-etcdops"), marker.to_string().as_bytes()).unwrap();
+            names.push(manifest.name.clone());
         }
-
-        let lowercase = head.to_lowercase();
-        let length = lowercase.lines().find_map(|line| line.strip_prefix("content-length: ")?.parse().ok());
-        requests.lock().unwrap().push(lowercase);
-        // Another path invalidates the signature.
-        server.write_all(head.replace("/forbidden/", "/denied/").as_bytes())?;
-        io::copy(&mut client.by_ref().take(length.unwrap_or(0)), &mut server)?;
+        names
     }
 }
 
 /// Writes the credentials to `~/.aws/credentials`.
 pub fn credentials(cli: &Cli, secret: &str) {
     let dir = cli.dir("home").join(".aws");
-    std::fs::create_dir_all(&dir).unwrap();
+    fs::create_dir_all(&dir).unwrap();
     let text = format!("[default]\naws_access_key_id = {KEY}\naws_secret_access_key = {secret}\n");
     etcdops::base::files::write_private(&dir.join("credentials"), text.as_bytes()).unwrap();
 }
 
 /// The sorted names in a directory. Empty if it does not exist.
 pub fn entries(dir: &Path) -> Vec<String> {
-    let found = std::fs::read_dir(dir).into_iter().flatten();
+    let found = fs::read_dir(dir).into_iter().flatten();
     let mut names: Vec<String> = found.map(|entry| entry.unwrap().file_name().into_string().unwrap()).collect();
     names.sort();
     names

@@ -1,12 +1,16 @@
 //! `etcdops backups sync` and `fetch`, and the off-site section of `list`.
 
+use std::collections::BTreeSet;
+
 use super::BackupCommands;
 use crate::base::duration::Span;
 use crate::base::humanize::format_count;
 use crate::etcd_files::off_site::{Deletions, OffSiteCopies};
 use crate::etcd_files::{BackupList, StoredBackup};
 use crate::op::{BackupStoreOp, BackupStoreResponse, CallError};
+use crate::procedures::backup::off_site_choice::add_copies;
 use crate::procedures::backup::off_site_retention::due;
+use crate::procedures::backup::store::BackupStore;
 use crate::session::calls::call_backup_store_with_progress;
 use crate::session::confirm::confirm_yes_no;
 use crate::session::{Exit, Failure, other_stores};
@@ -15,6 +19,8 @@ use crate::ui::{backups_view, text};
 
 /// Transfers end when they make no progress, not after this time.
 const LONGEST: Span = Span::seconds(7 * 86_400);
+/// The number of unusable copies that a list names. The others are counted.
+const NAMED_UNUSABLE: usize = 3;
 
 impl BackupCommands<'_> {
     /// What every place has; nothing is asked if the inventory names none.
@@ -33,6 +39,7 @@ impl BackupCommands<'_> {
     /// Below the backup store's table: the number of copies at each place, and the backups that exist only there.
     pub(super) fn show_copies(&self, backup_list: &BackupList, copies: &[OffSiteCopies]) {
         let ui = &self.context.ui;
+        let local: BTreeSet<&String> = backup_list.backups.iter().map(|backup| &backup.manifest.name).collect();
         for place in copies {
             let there = match &place.found {
                 Ok(there) => there,
@@ -43,7 +50,7 @@ impl BackupCommands<'_> {
                 }
             };
 
-            let is_here = |backup: &&StoredBackup| backup_list.find(&backup.manifest.name).is_some();
+            let is_here = |backup: &&StoredBackup| local.contains(&backup.manifest.name);
             let (here, only): (Vec<&StoredBackup>, Vec<&StoredBackup>) = there.backups.iter().partition(is_here);
             if !backup_list.backups.is_empty() {
                 let of = text::count(backup_list.regular().count(), "backup");
@@ -56,6 +63,14 @@ impl BackupCommands<'_> {
             }
             for (name, reason) in &there.broken {
                 ui.warn(&format!("cannot use off-site copy {name}: {reason}"));
+            }
+            for copy in place.unusable.iter().take(NAMED_UNUSABLE) {
+                ui.warn(&format!("cannot use off-site copy {}: {}", copy.name, copy.why));
+            }
+            if place.unusable.len() > NAMED_UNUSABLE {
+                let count = format_count((place.unusable.len() - NAMED_UNUSABLE) as u64, "older copy", "older copies");
+                ui.warn(&format!("cannot use {count} in {} either", place.to));
+                ui.hint("to list them: etcdops backups list -o json");
             }
         }
     }
@@ -76,8 +91,8 @@ impl BackupCommands<'_> {
         let mut only = Deletions::new();
         for (place, found) in backups.copies.iter().zip(&copies) {
             let Ok(there) = &found.found else { continue };
-            let due =
-                due(&backup_list.backups, &there.backups, place.retention_rules(&backups.keep), self.context.now());
+            let rules = place.retention_rules(&backups.keep);
+            let due = due(&backup_list.backups, &there.backups, &found.unusable, rules, self.context.now());
             let deletions = due.deletions(&found.abandoned);
             pending += due.send.len() + deletions.len();
 
@@ -131,24 +146,10 @@ impl BackupCommands<'_> {
             other_stores::warn_of_newer_backup(self.context, &self.settings).await;
         }
 
-        let copies = self.copies().await?;
-        let mut all = BackupList::default();
-        for place in &copies {
-            match &place.found {
-                Ok(there) => all.backups.extend(there.backups.iter().cloned()),
-                Err(reason) => {
-                    self.context.ui.warn(&format!("cannot list the off-site copies in {}: {reason}", place.to));
-                }
-            }
-        }
-
-        crate::etcd_files::off_site::sort_newest_first(&mut all.backups);
-        all.backups.dedup_by(|one, other| one.manifest.name == other.manifest.name);
-        if all.backups.is_empty() {
-            return Err(Failure::refused("no off-site copies found").hint("etcdops config check"));
-        }
-
-        let name = self.find(&all, name)?.manifest.name.clone();
+        let name = match self.find_by_full_name(name).await? {
+            Some(name) => name,
+            None => self.find_in_listing(name).await?,
+        };
         let response = self.watched(BackupStoreOp::Download { name }, LONGEST).await;
         let response = response.map_err(|error| {
             Failure::from_error(Exit::Refused, &error).cause("The local backup store is unchanged.")
@@ -157,6 +158,41 @@ impl BackupCommands<'_> {
             self.context.ui.info(&format!("Fetched {} to {} (SHA-256 verified).", backup.manifest.name, backup.path));
         }
         Ok(Exit::Done)
+    }
+
+    /// Needs no listing, which takes long in a large bucket.
+    async fn find_by_full_name(&self, name: Option<&str>) -> Result<Option<String>, Failure> {
+        let (Some(name), Some(store)) = (name, BackupStore::for_cluster(&self.settings.cluster)) else {
+            return Ok(None);
+        };
+        let copy = Box::pin(store.find_copy(name, self.settings.query_timeout().0)).await.map_err(|error| {
+            Failure::from_error(Exit::Refused, &error).cause("The local backup store is unchanged.")
+        })?;
+
+        let Some(copy) = copy else { return Ok(None) };
+        if let Some(warning) = copy.manifest.describe_suspicion() {
+            self.context.ui.warn(&warning);
+        }
+        Ok(Some(copy.manifest.name))
+    }
+
+    /// The copy whose name begins with `prefix`, or else the newest.
+    async fn find_in_listing(&self, prefix: Option<&str>) -> Result<String, Failure> {
+        let mut all = BackupList::default();
+        let gaps = add_copies(&mut all, self.copies().await?);
+        if all.backups.is_empty() {
+            let reason = gaps.describe_doubt(None).unwrap_or_else(|| "no off-site copies found".to_owned());
+            return Err(Failure::refused(reason).hint("etcdops config check"));
+        }
+
+        for error in &gaps.listing_errors {
+            self.context.ui.warn(error);
+        }
+        let copy = self.find(&all, prefix)?;
+        if let (None, Some(warning)) = (prefix, gaps.describe_newer_copy(Some(copy))) {
+            self.context.ui.warn(&warning);
+        }
+        Ok(copy.manifest.name.clone())
     }
 
     fn no_places(&self) -> Failure {

@@ -5,7 +5,7 @@ use serde_json::json;
 use super::chain::{Restore, stopped_between_runs};
 use super::from_copy::ChosenDataDir;
 use super::survey::{self, Survey};
-use super::{RecoverArgs, Restorer, RunbookCall};
+use super::{RecoverArgs, Restorer, RunbookCall, off_site};
 use crate::base::humanize::format_count;
 use crate::etcd_files::StoredBackup;
 use crate::observe::{Depth, observe_with_evidence};
@@ -15,7 +15,7 @@ use crate::procedures::recovery::assess::FULL_RECOVERY;
 use crate::procedures::recovery::assess::text::list;
 use crate::procedures::recovery::method::{Flag, Method};
 use crate::procedures::recovery::planner::{Gap, GapAdvice, Sequence};
-use crate::procedures::recovery::source::Conversion;
+use crate::procedures::recovery::source::{Conversion, RestoreSource};
 use crate::session::act::{make_plan, non_empty_parameters};
 use crate::session::act_options::{ActOptions, Parameters};
 use crate::session::new_host::NewHost;
@@ -280,6 +280,9 @@ async fn run_sequence(
     match method {
         Method::Backup(source) => {
             other_stores::refuse_if_newer_backup_exists(context, settings).await?;
+            if let RestoreSource::Named(name) = &source {
+                off_site::refuse_doubtful_choice(restorer, &survey.off_site_gaps, survey.store.find(name))?;
+            }
             let chosen = restorer.convert(restorer.locate(&source).await?, &[Conversion::Extract]).await?;
             restorer.restore(chosen, FULL_RECOVERY, parameters).await
         }

@@ -1,10 +1,14 @@
 //! Finds backups that exist only off-site, and downloads the chosen one before the recovery.
 
+use std::path::Path;
+
 use super::from_backup::Chosen;
 use super::{BACKUP_TIMEOUT, Restorer};
-use crate::etcd_files::off_site::{is_url, sort_newest_first};
+use crate::base::hint::{Hint, etcdops};
+use crate::etcd_files::off_site::is_url;
 use crate::etcd_files::{BackupList, StoredBackup};
 use crate::op::{BackupStoreOp, BackupStoreResponse};
+use crate::procedures::backup::off_site_choice::{Gaps, add_copies};
 use crate::session::backups::read_backup_list;
 use crate::session::calls::{call_backup_store, call_backup_store_with_progress};
 use crate::session::remembered::load_lineage;
@@ -15,17 +19,15 @@ use crate::ui::transfer_progress::TransferProgress;
 pub(super) async fn locate(restorer: &Restorer<'_>, wanted: Option<&str>) -> Result<Option<Chosen>, Failure> {
     let Restorer { context, options, settings, transport, .. } = *restorer;
     let ui = &context.ui;
-    let cluster = &settings.cluster;
     let is_by_url = wanted.is_some_and(is_url);
-    if cluster.backups.copies.is_empty() && !is_by_url {
+    if settings.cluster.backups.copies.is_empty() && !is_by_url {
         return Ok(None);
     }
 
-    let all = with_copies(restorer, read_backup_list(cluster)?).await;
     let backup = match wanted {
-        None => all.default_for_restore(&load_lineage(&all, cluster), context.now()),
-        Some(url) if is_by_url => Some(by_url(&all, url)?),
-        Some(name) => all.find(name),
+        None => Box::pin(find_default(restorer)).await?,
+        Some(url) if is_by_url => Some(Box::pin(find_by_url(restorer, url)).await?),
+        Some(name) => Box::pin(find_by_name(restorer, name)).await?,
     };
     let Some(backup) = backup else { return Ok(None) };
 
@@ -42,7 +44,7 @@ pub(super) async fn locate(restorer: &Restorer<'_>, wanted: Option<&str>) -> Res
     }
     if options.plan {
         ui.info(&format!("Backup {name} is only in {}. Without --plan it is fetched first.", backup.path));
-        return Ok(Some(Chosen::Previewed(Box::new(backup.clone()))));
+        return Ok(Some(Chosen::Previewed(Box::new(backup))));
     }
 
     let op = BackupStoreOp::Download { name: name.clone() };
@@ -58,68 +60,103 @@ pub(super) async fn locate(restorer: &Restorer<'_>, wanted: Option<&str>) -> Res
     Ok(Some(Chosen::Named(name)))
 }
 
-/// Adds the off-site copies of backups that are missing or damaged locally. Unreachable locations are reported and
-/// skipped.
-pub(super) async fn with_copies(restorer: &Restorer<'_>, mut all: BackupList) -> BackupList {
-    let Restorer { context, settings, transport, .. } = *restorer;
-    if settings.cluster.backups.copies.is_empty() {
-        return all;
+async fn find_default(restorer: &Restorer<'_>) -> Result<Option<StoredBackup>, Failure> {
+    let cluster = &restorer.settings.cluster;
+    let mut all = read_backup_list(cluster)?;
+    restorer.context.ui.set_status(Some("Listing off-site copies"));
+    let gaps = add_off_site_copies(restorer, &mut all).await;
+    restorer.context.ui.set_status(None);
+
+    let backup = all.default_for_restore(&load_lineage(&all, cluster), restorer.context.now());
+    refuse_doubtful_choice(restorer, &gaps, backup)?;
+    Ok(backup.cloned())
+}
+
+/// Sends no request if the backup store has an intact backup with this name, so a restore works during an outage of S3.
+async fn find_by_name(restorer: &Restorer<'_>, name: &str) -> Result<Option<StoredBackup>, Failure> {
+    let local = read_backup_list(&restorer.settings.cluster)?;
+    if let Some(backup) = local.find(name).filter(|backup| backup.manifest.damage.is_none()) {
+        return Ok(Some(backup.clone()));
     }
 
-    let copies = match call_backup_store(transport, BackupStoreOp::OffSiteCopies, settings.query_timeout()).await {
-        Ok(BackupStoreResponse::OffSiteCopies(copies)) => copies,
-        _ => Vec::new(),
+    let store = restorer.backup_store()?;
+    let error = match store.find_copy(name, restorer.settings.query_timeout().0).await {
+        Ok(copy) => return Ok(copy.or_else(|| local.find(name).cloned())),
+        Err(error) => error,
     };
 
-    for place in copies {
-        match place.found {
-            Ok(found) => {
-                for backup in found.backups {
-                    add_copy(&mut all, backup);
-                }
-            }
-            Err(reason) => context.ui.warn(&format!("failed to list the off-site backups in {}: {reason}", place.to)),
-        }
+    let may_be_local =
+        Path::new(name).exists() || local.backups.iter().any(|backup| backup.manifest.name.starts_with(name));
+    if may_be_local {
+        restorer.context.ui.warn(&error.to_string());
+        return Ok(local.find(name).cloned());
     }
-
-    sort_newest_first(&mut all.backups);
-    all
+    Err(Failure::from_error(Exit::Refused, &error)
+        .cause("nothing was changed")
+        .hint("choose another backup: etcdops backups list"))
 }
 
-/// A local backup of the same name takes precedence, unless it is damaged.
-fn add_copy(all: &mut BackupList, copy: StoredBackup) {
-    match all.backups.iter_mut().find(|local| local.manifest.name == copy.manifest.name) {
-        None => all.backups.push(copy),
-        Some(local) if local.manifest.damage.is_some() => *local = copy,
-        Some(_) => {}
-    }
-}
-
-/// Finds a backup by the URL of its directory, or of a file in it.
-fn by_url<'s>(backup_list: &'s BackupList, url: &str) -> Result<&'s StoredBackup, Failure> {
-    // The cluster, whose directory has the backups, may be called like one of them.
-    let mut parts = url.trim_end_matches('/').rsplit('/').take(2);
-    parts.find_map(|part| backup_list.find(part)).ok_or_else(|| {
+async fn find_by_url(restorer: &Restorer<'_>, url: &str) -> Result<StoredBackup, Failure> {
+    find_by_name(restorer, parse_backup_name(url)).await?.ok_or_else(|| {
         Failure::usage(format!("off-site backup {url} was not found"))
             .cause("nothing was changed")
             .hint("check that its location is in `backups.copies` in the inventory, then run: etcdops backups list")
     })
 }
 
+/// The name of the backup in the URL of its directory, or of a file in it.
+fn parse_backup_name(url: &str) -> &str {
+    let mut parts = url.trim_end_matches('/').rsplit('/');
+    let last = parts.next().unwrap_or_default();
+    let is_file = ["manifest.json", "snapshot.db", "data.tar"].iter().any(|file| last.starts_with(file));
+    if is_file { parts.next().unwrap_or_default() } else { last }
+}
+
+/// Adds the off-site copies of backups that are missing or damaged locally.
+pub(super) async fn add_off_site_copies(restorer: &Restorer<'_>, all: &mut BackupList) -> Gaps {
+    let Restorer { settings, transport, .. } = *restorer;
+    if settings.cluster.backups.copies.is_empty() {
+        return Gaps::default();
+    }
+
+    let response = call_backup_store(transport, BackupStoreOp::OffSiteCopies, settings.query_timeout()).await;
+    match response {
+        Ok(BackupStoreResponse::OffSiteCopies(copies)) => add_copies(all, copies),
+        // The cluster has no backup store, to which a copy could be downloaded.
+        _ => Gaps::default(),
+    }
+}
+
+/// Refuses a backup that etcdops has chosen, if a bucket may have a newer one. Its writes would be lost unnoticed.
+pub(super) fn refuse_doubtful_choice(
+    restorer: &Restorer<'_>,
+    gaps: &Gaps,
+    chosen: Option<&StoredBackup>,
+) -> Result<(), Failure> {
+    let Some(doubt) = gaps.describe_doubt(chosen) else { return Ok(()) };
+    let failure = Failure::refused(format!("cannot select a backup: {doubt}"));
+    let Some(chosen) = chosen else {
+        return Err(failure.cause("nothing was changed").hint(etcdops("config check")));
+    };
+
+    let mut command = etcdops("recover").args(["--from-backup", &chosen.manifest.name]);
+    for (flag, hosts) in [("--dead", restorer.options.dead.as_slice()), ("--without", restorer.without)] {
+        for host in hosts {
+            command = command.args([flag, host]);
+        }
+    }
+    let condition = Hint::text("to restore the newest backup that is available");
+    Err(failure.cause("nothing was changed").hint(Hint::when(condition, command)))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::etcd_files::manifest::tests::sample;
 
     #[test]
     fn a_url_names_its_own_backup_and_not_one_that_is_called_like_the_cluster() {
-        let backups = ["prod", "nightly"].map(|name| sample(name, jiff::Timestamp::UNIX_EPOCH));
-        let backup_list = BackupList { backups: backups.into(), broken: Vec::new() };
-        let dir = "s3://bucket/etcd/prod/nightly";
-        for url in [dir.to_owned(), format!("{dir}/"), format!("{dir}/snapshot.db.zst.age")] {
-            assert_eq!(by_url(&backup_list, &url).unwrap().manifest.name, "nightly", "{url}");
+        for rest in ["", "/", "/snapshot.db.zst.age", "/manifest.json"] {
+            assert_eq!(parse_backup_name(&format!("s3://bucket/etcd/prod/nightly{rest}")), "nightly", "{rest}");
         }
-        let unknown = by_url(&backup_list, "s3://bucket/etcd/other/b").unwrap_err();
-        assert!(unknown.hint_text().unwrap().contains("`backups.copies`"));
     }
 }

@@ -13,6 +13,7 @@ use crate::host::misplaced::{IDENTITY, Mismatch, SERVICE_MOVED};
 use crate::observe::known_runs::KnownRuns;
 use crate::observe::record::LastKnown;
 use crate::observe::slow_members::{Deadline, WaitResult};
+use crate::procedures::backup::off_site_choice::Gaps;
 use crate::procedures::health::leftovers::{self, HostLeftovers};
 use crate::procedures::health::verdict::{Circumstances, Health, verdict};
 use crate::procedures::recovery::assess::{Assessment, History};
@@ -36,6 +37,7 @@ pub(super) struct Survey {
     pub(super) goal: Goal,
     /// The backup store with the off-site copies.
     pub(super) store: BackupList,
+    pub(super) off_site_gaps: Gaps,
     pub(super) attempts: FailedRecoveries,
     leftovers: Vec<HostLeftovers>,
     runs: KnownRuns,
@@ -93,7 +95,11 @@ impl Survey {
 
         let health = record_and_judge_health(restorer, &mut found, &runs);
 
-        let store = list_all_backups(restorer).await;
+        let mut store = list_local_backups(restorer).await;
+        let off_site_gaps = off_site::add_off_site_copies(restorer, &mut store).await;
+        if let Some(doubt) = off_site_gaps.describe_doubt(store.regular().find(|backup| backup.manifest.is_good())) {
+            ui.warn(&doubt);
+        }
         let record = read_last_record(&cluster.name);
         let mut backups = BackupFound::of(&store, cluster, &found.known(record.as_ref()), context.now());
         found.read_backups(&store, &mut backups, transport).await;
@@ -103,7 +109,18 @@ impl Survey {
         found.has_unfinished_recovery = takeover::list_unfinished_recoveries(&runs).next().is_some();
 
         ui.set_status(None);
-        Ok(Self { found, health, backups, record, goal: derive_goal(restorer), store, attempts, leftovers, runs })
+        Ok(Self {
+            found,
+            health,
+            backups,
+            record,
+            goal: derive_goal(restorer),
+            store,
+            off_site_gaps,
+            attempts,
+            leftovers,
+            runs,
+        })
     }
 
     pub(super) fn planner<'a>(&'a self, restorer: &Restorer<'a>) -> Planner<'a> {
@@ -138,17 +155,15 @@ fn record_and_judge_health(restorer: &Restorer<'_>, found: &mut Findings, runs: 
     verdict(&found.evidence, cluster, circumstances)
 }
 
-/// The local and off-site backups. An unreadable backup store counts as empty, because it does not rule out the other
-/// methods.
-async fn list_all_backups(restorer: &Restorer<'_>) -> BackupList {
-    let stored = match fetch_backup_list(restorer.transport, BACKUP_TIMEOUT).await {
+/// An unreadable backup store counts as empty, because it does not rule out the other methods.
+async fn list_local_backups(restorer: &Restorer<'_>) -> BackupList {
+    match fetch_backup_list(restorer.transport, BACKUP_TIMEOUT).await {
         Ok(stored) => stored,
         Err(error) => {
             restorer.context.ui.warn(&error.to_string());
             BackupList::default()
         }
-    };
-    off_site::with_copies(restorer, stored).await
+    }
 }
 
 /// The goal of a full recovery. Without `want`, the inventory declares one member for each host under `endpoints`.

@@ -10,6 +10,7 @@ pub mod accepted;
 pub mod checks;
 pub mod choice;
 pub mod naming;
+pub mod off_site_choice;
 pub mod off_site_problems;
 pub mod off_site_retention;
 pub mod other_stores;

@@ -1,32 +1,46 @@
 //! Decides which off-site copies are sent and which are deleted. Pure.
 
+use std::collections::BTreeSet;
+
 use jiff::Timestamp;
 
 use super::retention;
 use crate::cluster::host::Keep;
 use crate::etcd_files::backup_list::{Protection, StoredBackup};
-use crate::etcd_files::off_site::{SyncPlan, sort_newest_first};
+use crate::etcd_files::off_site::{SyncPlan, UnusableCopy, sort_newest_first};
 
-pub fn due(backup_store: &[StoredBackup], there: &[StoredBackup], keep: &Keep, now: Timestamp) -> SyncPlan {
-    let intact = || there.iter().filter(|copy| copy.manifest.damage.is_none());
-    let is_there = |kept: &StoredBackup| intact().any(|copy| copy.manifest.name == kept.manifest.name);
-    let missing = || backup_store.iter().filter(|kept| !is_there(kept));
-    let mut all: Vec<StoredBackup> = missing().cloned().collect();
+pub fn due(
+    backup_store: &[StoredBackup],
+    there: &[StoredBackup],
+    unusable: &[UnusableCopy],
+    keep: &Keep,
+    now: Timestamp,
+) -> SyncPlan {
+    let intact: Vec<&StoredBackup> = there.iter().filter(|copy| copy.manifest.damage.is_none()).collect();
+    let intact_names: BTreeSet<&String> = intact.iter().map(|copy| &copy.manifest.name).collect();
+
+    // Another upload would undo the bucket's lifecycle rule, again and again.
+    let unreadable: BTreeSet<&String> =
+        unusable.iter().filter(|copy| !copy.is_replaceable).map(|copy| &copy.name).collect();
+    let is_missing = |name: &String| !intact_names.contains(name) && !unreadable.contains(name);
+    let missing: Vec<&StoredBackup> = backup_store.iter().filter(|backup| is_missing(&backup.manifest.name)).collect();
+
+    let mut all: Vec<StoredBackup> = missing.iter().copied().cloned().collect();
     for backup in &mut all {
         // A temporary protection is no reason to upload an expired backup.
         backup.protection.take_if(|protection| *protection != Protection::OtherCluster);
     }
-    all.extend(intact().cloned());
+    all.extend(intact.into_iter().cloned());
     sort_newest_first(&mut all);
-    let fates = retention::decide(&all, keep, now);
-    let is_wanted = |kept: &&StoredBackup| {
-        let name = &kept.manifest.name;
-        kept.manifest.is_good()
-            && kept.manifest.is_regular()
-            && fates.iter().any(|fate| fate.keep && fate.name == *name)
-    };
-    let send: Vec<String> = missing().filter(is_wanted).map(|kept| kept.manifest.name.clone()).collect();
-    all.retain(|kept| is_there(kept) || send.contains(&kept.manifest.name));
+
+    let expired: BTreeSet<String> = retention::leaving(&all, keep, now).into_iter().collect();
+    let manifests = missing.iter().map(|backup| &backup.manifest);
+    let wanted = manifests.filter(|manifest| manifest.is_good() && manifest.is_regular());
+    let send: Vec<String> =
+        wanted.map(|manifest| manifest.name.clone()).filter(|name| !expired.contains(name)).collect();
+
+    let there_afterwards: BTreeSet<&String> = intact_names.iter().copied().chain(&send).collect();
+    all.retain(|backup| there_afterwards.contains(&backup.manifest.name));
     SyncPlan { remove: retention::leaving(&all, keep, now), send }
 }
 
@@ -47,7 +61,7 @@ mod tests {
         let all = Keep::default();
         let three = keep_last(3);
         let due = |there: &[StoredBackup], keep: &Keep| {
-            let due = due(&backup_store, there, keep, at(10));
+            let due = due(&backup_store, there, &[], keep, at(10));
             (due.send, due.remove)
         };
         assert_eq!(due(&there, &all), (names(&[9, 6]), names(&[])), "a damaged one stays here");
@@ -57,5 +71,16 @@ mod tests {
         assert_eq!(due(&there, &all).0, names(&[9, 7, 6]), "what was cut off goes again");
         let known = DestinationRecord::of(&there);
         assert_eq!((known.backups, known.newest), (names(&[2]), Some(at(2))));
+    }
+
+    #[test]
+    fn an_unusable_copy_is_sent_again_only_if_it_is_corrupt() {
+        let backup_store = [sample("b", Timestamp::UNIX_EPOCH)];
+        for is_replaceable in [false, true] {
+            let copy =
+                UnusableCopy { name: "b".to_owned(), why: String::new(), taken: Timestamp::UNIX_EPOCH, is_replaceable };
+            let plan = due(&backup_store, &[], &[copy], &keep_last(1), Timestamp::UNIX_EPOCH);
+            assert_eq!((plan.send.len(), plan.remove.len()), (usize::from(is_replaceable), 0));
+        }
     }
 }

@@ -3,16 +3,10 @@
 use std::fs;
 
 use super::{World, noise};
-use crate::support::s3::{BUCKET, Recorder};
+use crate::support::s3::{BUCKET, Relay};
 
-fn record(world: &World, more: &str) -> Recorder {
-    let recorder = Recorder::start(&world.storage);
-    world.inventory(&world.storage.place(more).replace(&world.storage.address(), &recorder.address));
-    recorder
-}
-
-fn with_method(recorder: &Recorder, method: &str) -> Vec<String> {
-    recorder.requests().into_iter().filter(|request| request.starts_with(method)).collect()
+fn with_method(relay: &Relay, method: &str) -> Vec<String> {
+    relay.requests().into_iter().filter(|request| request.starts_with(method)).collect()
 }
 
 /// A bucket with an Object Lock retention period rejects uploads without one.
@@ -26,33 +20,33 @@ fn every_upload_has_a_checksum_unless_that_is_disabled() {
             client.put(format!("large{number}"), noise(&mut state), None).await.unwrap();
         }
     });
-    let recorder = record(&world, "");
+    let relay = world.use_relay("");
     world.backup();
-    let uploads = with_method(&recorder, "put ");
+    let uploads = with_method(&relay, "put ");
     assert!(uploads.iter().any(|request| request.contains("partnumber=2")), "{uploads:#?}");
     assert!(uploads.iter().all(|request| request.contains("\nx-amz-checksum-sha256: ")), "{uploads:#?}");
 
-    let recorder = record(&world, "");
+    let relay = world.use_relay("");
     world.cli.set("AWS_REQUEST_CHECKSUM_CALCULATION", "when_required");
     let _ = world.cli.run(["config", "check"]).stdout_contains(&["is readable and writable"]);
-    let [upload] = with_method(&recorder, "put ").try_into().unwrap();
+    let [upload] = with_method(&relay, "put ").try_into().unwrap();
     assert!(!upload.contains("x-amz-checksum"), "{upload}");
 }
 
 #[test]
 fn objects_are_deleted_without_the_bulk_api() {
     let world = World::new("");
-    let recorder = record(&world, ", keep: {last: 1}");
+    let relay = world.use_relay(", keep: {last: 1}");
     world.backup();
     world.backup();
-    assert_eq!(with_method(&recorder, "post "), [""; 0]);
-    assert_eq!((with_method(&recorder, "delete ").len(), world.copies().len()), (3, 1));
+    assert_eq!(with_method(&relay, "post "), [""; 0]);
+    assert_eq!((with_method(&relay, "delete ").len(), world.copies().len()), (3, 1));
 }
 
 #[test]
 fn the_endpoint_can_come_from_a_services_section() {
     let world = World::new("");
-    let (general, service) = (Recorder::start(&world.storage), world.storage.address());
+    let (general, service) = (Relay::start(&world.storage), world.storage.address());
     let config = format!(
         "[default]\nservices = own\nendpoint_url = http://{}\n[services own]\ns3 =\n  endpoint_url = http://{service}\n",
         general.address

@@ -7,7 +7,7 @@ use std::time::{Duration, UNIX_EPOCH};
 use serde_json::{Value, json};
 
 use super::{VALUE, World};
-use crate::support::s3::{Recorder, entries};
+use crate::support::s3::entries;
 
 const MARKER: &str = ".made-by-etcdops";
 const FILE: &str = "snapshot.db.zst.age";
@@ -136,8 +136,8 @@ fn a_copy_without_a_marker_is_listed_restored_and_pruned() {
 /// Backups are uploaded, pruned and fetched while these objects exist.
 fn assert_copies_work_beside(foreign: &[&str]) {
     let world = World::new("");
-    let (root, relay) = (world.storage.copies("c"), Recorder::start(&world.storage));
-    world.inventory(&world.storage.place(", keep: {last: 1}").replace(&world.storage.address(), &relay.address));
+    let root = world.storage.copies("c");
+    world.use_relay(", keep: {last: 1}").forbid("/forbidden/");
     for name in foreign {
         put_old(&root.join(name), "data");
     }

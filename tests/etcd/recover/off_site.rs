@@ -2,6 +2,7 @@
 
 use super::repeated::wiped;
 use super::*;
+use crate::support::s3::{Relay, entries};
 
 #[test]
 fn cluster_is_restored_from_an_off_site_copy_if_the_store_is_lost() {
@@ -31,4 +32,37 @@ fn cluster_is_restored_from_an_off_site_copy_if_the_store_is_lost() {
     let health = play.json(&["health"]);
     let problems = health["problems"].as_array().unwrap();
     assert!(problems.iter().all(|problem| problem["code"] != "off-site-copy-missing"), "{health:#}");
+}
+
+#[test]
+fn an_older_backup_is_restored_only_by_name_if_a_bucket_may_have_a_newer_one() {
+    let play = Play::up();
+    let mut storage = Storage::start();
+    let relay = Relay::start(&storage);
+    let copies = play.copies_in(&storage).replace(&storage.address(), &relay.address);
+    play.0.write("etcdops.yaml", &play.inventory_with(&format!("store: library, {copies}")));
+    let back_up = |key| {
+        play.control(&["put", key, "1"]);
+        let before = entries(&storage.copies("playground"));
+        let _ = play.run(&["backup", "--yes"]).code(0);
+        entries(&storage.copies("playground")).into_iter().find(|name| !before.contains(name)).unwrap()
+    };
+    let (older, newer) = (back_up("early"), back_up("late"));
+    play.crash();
+    wiped(&play, &MEMBERS);
+    fs::remove_dir_all(play.0.work().join("library/playground").join(&newer)).unwrap();
+
+    relay.archive(&older);
+    let _ = play.run(&["recover", "--from-backup", "--plan"]).code(0).stderr_contains(&[&newer]);
+
+    let by_name = format!("recover --from-backup {older}");
+    relay.archive(&newer);
+    for method in ["--from-backup", "--full"] {
+        let _ = play.run(&["recover", method, "--yes"]).code(3).stderr_contains(&[&newer, "GLACIER", &by_name]);
+    }
+
+    storage.down();
+    let _ = play.run(&["recover", "--from-backup", "--yes"]).code(3).stderr_contains(&["failed to list", &by_name]);
+    let _ = play.run(&["recover", "--from-backup", &older, "--yes"]).code(0);
+    assert_eq!(play.control(&["get", "--prefix", "", "--keys-only"]).trim(), "early");
 }

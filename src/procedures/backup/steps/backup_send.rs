@@ -81,6 +81,7 @@ impl Action for BackupSend {
             let due = due(
                 &upcoming.added_to(backup_store, there),
                 there,
+                &listed.unusable,
                 place.retention_rules(&backups.keep),
                 upcoming.taken,
             );

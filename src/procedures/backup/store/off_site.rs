@@ -1,12 +1,14 @@
 //! Uploads and downloads off-site copies of backups.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::path::Path;
 use std::time::Duration;
 
 use rustix::fs::OFlags;
 
-use super::bucket::{Listing, ObjectBucket};
+use super::backup_list::is_name;
+use super::bucket::{IDLE_TIMEOUT, Listing, ObjectBucket, is_outage};
 use super::take::digest;
 use super::{BackupStore, disk_error, file_error, publish_backup, stored_sha256, unreadable};
 use crate::base::directory::{self, Entry};
@@ -26,20 +28,50 @@ use crate::procedures::backup::off_site_retention::due;
 pub(super) const RECORD: &str = ".copies.json";
 /// The lock of a process that sends copies.
 pub(super) const LOCK: &str = ".copies.lock";
+/// The number of copies that are deleted in parallel.
+const DELETIONS_AT_ONCE: usize = 16;
+
+/// What became of an expired copy.
+enum Deletion {
+    Done,
+    /// The copy stays, because it cannot be read for this reason.
+    Skipped(String),
+}
 
 impl BackupStore {
-    /// The copies at each place. All places are asked in parallel.
+    /// The copies at each place. All places are asked in parallel. `timeout` applies to each response.
     pub(crate) async fn copies(&self, timeout: Duration) -> Vec<OffSiteCopies> {
         let asked = self.off_site.iter().map(|place| async move {
-            let response = async { self.list_bucket(&self.bucket(place).await?).await };
-            let listing = match tokio::time::timeout(timeout, response).await {
-                Ok(response) => response.map_err(|error| error.message),
-                Err(_) => Err(format!("no response within {} s", timeout.as_secs())),
-            };
-            let abandoned = listing.as_ref().map_or_default(|listing| listing.abandoned(clock::now()));
-            OffSiteCopies { to: place.to.clone(), found: listing.map(|listing| listing.backup_list), abandoned }
+            let to = place.to.clone();
+            let listing = async { self.list_bucket(&self.open_within(place, timeout).await?, timeout).await };
+            match Box::pin(listing).await {
+                Ok(listing) => {
+                    let abandoned = listing.abandoned(clock::now());
+                    OffSiteCopies { to, found: Ok(listing.backup_list), abandoned, unusable: listing.unusable }
+                }
+                Err(error) => {
+                    OffSiteCopies { to, found: Err(error.message), abandoned: Vec::new(), unusable: Vec::new() }
+                }
+            }
         });
         join_all(asked).await
+    }
+
+    /// The first usable copy with this name, without a listing. `timeout` applies to each response.
+    pub(crate) async fn find_copy(&self, name: &str, timeout: Duration) -> Result<Option<StoredBackup>, CallError> {
+        if !is_name(name) {
+            return Ok(None);
+        }
+
+        let mut failed = None;
+        for place in &self.off_site {
+            match Box::pin(async { self.open_within(place, timeout).await?.find(name, timeout).await }).await {
+                Ok(Some(copy)) => return Ok(Some(copy)),
+                Ok(None) => {}
+                Err(error) => _ = failed.get_or_insert(error),
+            }
+        }
+        failed.map_or(Ok(None), Err)
     }
 
     /// Sends the missing copies to each place, then removes those that its rules no longer keep. A place that fails does not stop the
@@ -52,7 +84,7 @@ impl BackupStore {
             let mut sent = sent(&self.dir);
             let known = sent.places.entry(place.to.clone()).or_default();
             let only = only.map(|only| only.get(&place.to).map_or(&[][..], Vec::as_slice));
-            if let Err(error) = self.send_to(place, only, known, watch).await {
+            if let Err(error) = Box::pin(self.send_to(place, only, known, watch)).await {
                 known.failed = Some(Failed { at: clock::now(), why: error.message.clone() });
                 failed.get_or_insert(error);
             }
@@ -99,34 +131,35 @@ impl BackupStore {
         watch: &dyn ProgressSink,
     ) -> Result<(), CallError> {
         let bucket = self.bucket(place).await?;
-        let mut listing = self.list_bucket(&bucket).await?;
-        let backup_list = self.list_protected()?;
+        let mut listing = self.list_bucket(&bucket, IDLE_TIMEOUT).await?;
+        let local = self.list_protected()?.backups;
         let now = clock::now();
-        let due = due(&backup_list.backups, &listing.backup_list.backups, place.retention_rules(&self.keep), now);
+        let rules = place.retention_rules(&self.keep);
+        let due = due(&local, &listing.backup_list.backups, &listing.unusable, rules, now);
         let mut expired = due.deletions(&listing.abandoned(now));
+        if let Some(only) = only {
+            let allowed: BTreeSet<&String> = only.iter().collect();
+            expired.retain(|name| allowed.contains(name));
+        }
 
-        let send = due.send.iter().filter_map(|name| backup_list.find(name));
-        let mut result = self.upload_all(&bucket, send.collect(), &mut listing, watch).await;
-        if result.is_ok() && !due.send.is_empty() && !expired.is_empty() {
+        let missing: BTreeSet<&String> = due.send.iter().collect();
+        let send = local.iter().filter(|backup| missing.contains(&backup.manifest.name));
+        let mut result = Box::pin(self.upload_all(&bucket, send.collect(), &mut listing, watch)).await;
+        if result.is_ok() && !missing.is_empty() && !expired.is_empty() {
             // A run may have begun during the uploads.
-            let current = self.list_bucket(&bucket).await?.backup_list;
-            expired.retain(|name| current.find(name).is_none_or(|copy| copy.protection.is_none()));
+            let current = self.list_bucket(&bucket, IDLE_TIMEOUT).await?.backup_list.backups;
+            let protected = current.iter().filter(|copy| copy.protection.is_some());
+            let protected: BTreeSet<&String> = protected.map(|copy| &copy.manifest.name).collect();
+            expired.retain(|name| !protected.contains(name));
         }
 
         // An earlier attempt of the same run may have deleted some of them.
-        let gone = only.unwrap_or_default().iter().filter(|name| !listing.owned.contains_key(*name));
-        let mut deleted: Vec<String> = gone.filter(|name| !due.send.contains(name)).cloned().collect();
-        for name in expired.iter().filter(|name| only.is_none_or(|only| only.contains(name))) {
-            if result.is_err() {
-                break;
-            }
-            let Some(copy) = listing.owned.get(name) else { continue };
-            watch.line(&format!("deleting {name} from {}", place.to));
-            result = bucket.delete_copy(copy).await;
-            if result.is_ok() {
-                listing.backup_list.backups.retain(|copy| copy.manifest.name != *name);
-                deleted.push(name.clone());
-            }
+        let unusable = listing.unusable.iter().map(|copy| &copy.name);
+        let present: BTreeSet<&String> = listing.owned.keys().chain(unusable).chain(&due.send).collect();
+        let mut deleted: Vec<String> =
+            only.unwrap_or_default().iter().filter(|name| !present.contains(name)).cloned().collect();
+        if result.is_ok() {
+            result = Box::pin(delete_expired(&bucket, &expired, &mut listing, &mut deleted, watch)).await;
         }
 
         *record = DestinationRecord { deleted, ..DestinationRecord::of(&listing.backup_list.backups) };
@@ -141,6 +174,7 @@ impl BackupStore {
         listing: &mut Listing,
         watch: &dyn ProgressSink,
     ) -> Result<(), CallError> {
+        let newest = backups.first().map(|backup| &backup.manifest.name);
         let mut refused = None;
         for backup in backups {
             let name = &backup.manifest.name;
@@ -158,7 +192,7 @@ impl BackupStore {
             }
 
             watch.line(&format!("copies {name} to {}", bucket.url()));
-            match self.upload(bucket, backup, watch).await {
+            match Box::pin(self.upload(bucket, backup, watch)).await {
                 Ok(manifest) => {
                     listing.backup_list.backups.retain(|copy| copy.manifest.name != *name);
                     listing.backup_list.backups.push(StoredBackup::new(manifest, String::new()));
@@ -168,7 +202,14 @@ impl BackupStore {
             }
         }
 
-        refused.map_or(Ok(()), Err)
+        if let Some(error) = refused {
+            return Err(error);
+        }
+        // Listings tolerate unreadable copies, so nothing else would report a key that can write but not read.
+        if let Some(name) = newest {
+            bucket.find(name, IDLE_TIMEOUT).await?;
+        }
+        Ok(())
     }
 
     /// Sends an encrypted backup unchanged. One from before backups were encrypted is encrypted first, next to the others.
@@ -216,7 +257,7 @@ impl BackupStore {
 
         let mut failed = None;
         for place in &self.off_site {
-            match self.bring_from(place, name, watch).await {
+            match Box::pin(self.bring_from(place, name, watch)).await {
                 Ok(Some(backup)) => {
                     // The record only informs `health`, and must not stop a recovery.
                     if let Err(error) = self.record_fetched(place, &backup.manifest, watch).await {
@@ -242,7 +283,7 @@ impl BackupStore {
     ) -> Result<Option<StoredBackup>, CallError> {
         let what = format!("fetch backup {name}");
         let bucket = self.bucket(place).await?;
-        let Some(copy) = bucket.find(name).await? else {
+        let Some(copy) = bucket.find(name, IDLE_TIMEOUT).await? else {
             return Ok(None);
         };
 
@@ -266,16 +307,23 @@ impl BackupStore {
     /// Checks that the place can be read and written; returns the source of its credentials.
     pub async fn try_place(&self, place: &OffSite) -> Result<String, CallError> {
         let bucket = self.bucket(place).await?;
-        bucket.list().await?;
+        bucket.try_listing(IDLE_TIMEOUT).await?;
         bucket.try_out().await?;
         Ok(bucket.access_from().to_owned())
     }
 
     /// Lists a bucket, and marks the copies that retention must keep.
-    async fn list_bucket(&self, bucket: &ObjectBucket) -> Result<Listing, CallError> {
-        let mut listing = bucket.list().await?;
+    async fn list_bucket(&self, bucket: &ObjectBucket, timeout: Duration) -> Result<Listing, CallError> {
+        let mut listing = Box::pin(bucket.list(timeout)).await?;
         self.mark_protected(&mut listing.backup_list.backups, &listing.pins);
         Ok(listing)
+    }
+
+    async fn open_within(&self, place: &OffSite, timeout: Duration) -> Result<ObjectBucket, CallError> {
+        tokio::time::timeout(timeout, Box::pin(self.bucket(place))).await.unwrap_or_else(|_| {
+            let reason = format!("no credentials within {} s", timeout.as_secs());
+            Err(CallError::new(Fault::Timeout, "use the copies", &place.to, reason))
+        })
     }
 
     pub(super) async fn bucket(&self, place: &OffSite) -> Result<ObjectBucket, CallError> {
@@ -300,6 +348,64 @@ impl BackupStore {
         }
         Ok(file)
     }
+}
+
+/// Moves the expired copies from the listing to `deleted`. One that cannot be deleted, for example because of an Object
+/// Lock, does not stop the others. Returns the first error.
+async fn delete_expired(
+    bucket: &ObjectBucket,
+    expired: &[String],
+    listing: &mut Listing,
+    deleted: &mut Vec<String>,
+    watch: &dyn ProgressSink,
+) -> Result<(), CallError> {
+    let mut unreadable = BTreeMap::new();
+    let mut failed = None;
+    for batch in expired.chunks(DELETIONS_AT_ONCE) {
+        let deletions = batch.iter().map(|name| Box::pin(delete_if_readable(bucket, listing, name, watch)));
+        let results = join_all(deletions).await;
+        let is_server_down = results.iter().all(|result| result.as_ref().is_err_and(is_outage));
+
+        for (name, result) in batch.iter().zip(results) {
+            match result {
+                Ok(Deletion::Done) => deleted.push(name.clone()),
+                Ok(Deletion::Skipped(reason)) => {
+                    watch.line(&format!("keeping {name} in {}: {reason}", bucket.url()));
+                    unreadable.insert(name.clone(), reason);
+                }
+                Err(error) => _ = failed.get_or_insert(error),
+            }
+        }
+        if is_server_down {
+            break;
+        }
+    }
+
+    bucket.remember_unreadable(&unreadable);
+    let lost: BTreeSet<&String> = deleted.iter().chain(unreadable.keys()).collect();
+    listing.backup_list.backups.retain(|copy| !lost.contains(&copy.manifest.name));
+    failed.map_or(Ok(()), Err)
+}
+
+async fn delete_if_readable(
+    bucket: &ObjectBucket,
+    listing: &Listing,
+    name: &str,
+    watch: &dyn ProgressSink,
+) -> Result<Deletion, CallError> {
+    let Some(copy) = listing.owned.get(name) else {
+        return Ok(Deletion::Skipped("etcdops did not write it".to_owned()));
+    };
+
+    // The listing may have its manifest from the cache, and someone may have archived or locked the copy since then.
+    match bucket.find(name, IDLE_TIMEOUT).await {
+        Ok(_) => {}
+        Err(error) if is_outage(&error) => return Err(error),
+        Err(error) => return Ok(Deletion::Skipped(error.message)),
+    }
+
+    watch.line(&format!("deleting {name} from {}", bucket.url()));
+    bucket.delete_copy(copy).await.map(|()| Deletion::Done)
 }
 
 /// The last known state of the copies. A record that cannot be read counts as empty: the places themselves have the facts.

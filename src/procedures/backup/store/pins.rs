@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::time::Duration;
 
+use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use super::bucket::ObjectBucket;
@@ -43,6 +44,12 @@ impl Pin {
     pub(super) fn parse(file_name: &str, content: &[u8]) -> Option<Self> {
         let pin: Self = serde_json::from_slice(content).ok()?;
         (Kind::Pin.is_marker(content) && file_name == Self::file_name(&pin.run)).then_some(pin)
+    }
+
+    /// Stands in for a pin that cannot be read. That pin can only name backups that were taken before it was `written`.
+    pub(super) fn covering_all_before(run: RunId, written: Timestamp, backup_list: &BackupList) -> Self {
+        let older = backup_list.backups.iter().filter(|backup| backup.manifest.taken <= written);
+        Self { schema: SCHEMA.to_owned(), run, backups: older.map(|backup| backup.manifest.name.clone()).collect() }
     }
 
     pub(super) fn to_json(&self) -> Vec<u8> {

@@ -106,7 +106,7 @@ formats:
   - name: backups/v1
     text: >-
       Printed by `backups list`. `backups verify` prints only `cluster` and `backups`. `broken` lists the backups that cannot be read, and
-      `copies` the off-site copies.
+      `copies` the off-site copies. Each location in `copies` has a list `unusable`, with the `name` and `why` of each copy that cannot be read.
     types: {broken: objects with `name` and `why`, copies: objects}
   - name: backup/v1
     text: >-

@@ -2,7 +2,6 @@
 
 use std::io;
 use std::pin::Pin;
-use std::sync::Arc;
 use std::time::Duration;
 
 use object_store::ClientOptions;
@@ -11,14 +10,14 @@ use object_store::client::{
 };
 use reqwest::redirect::Policy;
 
-use super::{PART, foreign_keys};
-use crate::cluster::host::{OffSite, TlsFiles};
-use crate::procedures::backup::store::aws::Access;
-use crate::transport::tls::{Protocol, Tls, config_for_plain_http, install_provider};
+use super::foreign_keys;
+use super::storage_class::ArchivedObjects;
+use super::transfer::PART;
+use crate::procedures::backup::store::aws::{Access, load_tls_config};
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// The longest time in which a server may neither send nor accept any data.
-const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
+pub(in crate::procedures::backup::store) const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 /// The lowest supported upload rate of one connection, in bytes per second.
 const SLOWEST_UPLOAD: usize = 8 << 10;
 
@@ -31,20 +30,13 @@ pub(super) struct S3Client {
     downloads: reqwest::Client,
     uploads: reqwest::Client,
     idle_timeout: Duration,
+    pub(super) archived: ArchivedObjects,
 }
 
 impl S3Client {
     /// The proxy variables of the environment apply, as they do for other S3 clients.
-    pub(super) fn new(place: &OffSite, access: &Access) -> Result<Self, String> {
-        install_provider();
-        let is_plain = access.endpoint.as_ref().is_some_and(|endpoint| endpoint.starts_with("http://"));
-        let config = if is_plain {
-            config_for_plain_http()
-        } else {
-            let files = TlsFiles { ca: place.ca.clone(), ..TlsFiles::default() };
-            let tls = Tls::load(&files).and_then(|tls| tls.config(Protocol::Http1));
-            Arc::unwrap_or_clone(tls.map_err(|error| error.to_string())?)
-        };
+    pub(super) fn new(access: &Access) -> Result<Self, String> {
+        let config = load_tls_config(access.endpoint.as_deref(), access.ca.as_deref())?;
         Self::build(|| reqwest::Client::builder().tls_backend_preconfigured(config.clone()), IDLE_TIMEOUT)
     }
 
@@ -63,13 +55,19 @@ impl S3Client {
         };
         // A part can exceed `PART` by the size of one read.
         let longest_upload = idle_timeout + upload_time(2 * PART);
-        Ok(Self { downloads: client(idle_timeout)?, uploads: client(longest_upload)?, idle_timeout })
+        Ok(Self {
+            downloads: client(idle_timeout)?,
+            uploads: client(longest_upload)?,
+            idle_timeout,
+            archived: ArchivedObjects::default(),
+        })
     }
 
     async fn send(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {
         if let Some(prefix) = foreign_keys::listed_prefix(request.uri()) {
             let (head, body) = self.downloads.call(request).await?.into_parts();
             let page = foreign_keys::remove_from_page(&String::from_utf8_lossy(&body.bytes().await?), &prefix);
+            self.archived.add_from_page(&page, &prefix);
             return Ok(HttpResponse::from_parts(head, page.into()));
         }
         let allowance = upload_time(request.body().content_length());
@@ -114,6 +112,7 @@ mod tests {
     use tokio::net::TcpListener;
 
     use super::*;
+    use crate::transport::tls::{config_for_plain_http, install_provider};
 
     const SHORT_IDLE_TIMEOUT: Duration = Duration::from_millis(200);
 

@@ -2,18 +2,23 @@
 
 use std::error::Error;
 
-use crate::op::Fault;
+use super::storage_class::read_element;
+use crate::op::{CallError, Fault};
 use crate::procedures::backup::store::aws::Access;
 use crate::transport::error_chain;
+
+pub(super) const HOW_TO_UNARCHIVE: &str = "restore its objects with `aws s3api restore-object`, then fetch it by name";
+
+/// Whether the server did not respond at all, so that the error says nothing about the object.
+pub(in crate::procedures::backup::store) fn is_outage(error: &CallError) -> bool {
+    matches!(error.fault, Fault::Connect | Fault::Timeout | Fault::Dns | Fault::Tls)
+}
 
 /// The fault and the message for a failure: the server's response, or why there is none, with advice.
 pub(super) fn explain(error: &(dyn Error + 'static), access: &Access) -> (Fault, String) {
     let root = error_chain(error).last().unwrap_or(error);
     let text = error_chain(error).map(ToString::to_string).collect::<Vec<_>>().join(": ");
-    let between = |tag: &str| {
-        let (_, rest) = text.split_once(&format!("<{tag}>"))?;
-        Some(rest.split_once(&format!("</{tag}>"))?.0.to_owned())
-    };
+    let between = |name| read_element(&text, name).map(str::to_owned);
     let from = &access.from;
     let other_region = || (Fault::Refused, "the bucket is in another region: set `region`".to_owned());
 
@@ -27,6 +32,7 @@ pub(super) fn explain(error: &(dyn Error + 'static), access: &Access) -> (Fault,
             Fault::Auth,
             format!("{from} may not do this: it needs s3:ListBucket, GetObject, PutObject and DeleteObject"),
         ),
+        "InvalidObjectState" => (Fault::Refused, format!("it is archived; {HOW_TO_UNARCHIVE}")),
         "NoSuchBucket" => (Fault::Missing, "there is no such bucket: create it, or correct `copies.to`".to_owned()),
         "RequestTimeTooSkewed" => (Fault::Refused, "this machine's clock is wrong".to_owned()),
         "PermanentRedirect" | "AuthorizationHeaderMalformed" | "IllegalLocationConstraintException" => other_region(),

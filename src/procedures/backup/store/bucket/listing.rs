@@ -1,29 +1,41 @@
 //! Lists the off-site copies of a cluster.
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use futures_util::{StreamExt, TryStreamExt};
 use jiff::Timestamp;
-use object_store::{ObjectMeta, ObjectStore};
+use object_store::ObjectStore;
 
 use super::ObjectBucket;
+use super::cache::Contents;
+use super::directory::{Directory, Entry, round_up_modification_time};
+use super::errors::is_outage;
 use super::owned::OwnedCopy;
 use crate::base::id::RunId;
-use crate::base::ownership::{Kind, MARKER_FILE};
-use crate::etcd_files::off_site::sort_newest_first;
-use crate::etcd_files::{BackupList, StoredBackup};
+use crate::base::sort::StableSort;
+use crate::etcd_files::BackupList;
+use crate::etcd_files::off_site::{UnusableCopy, sort_newest_first};
 use crate::op::CallError;
-use crate::procedures::backup::store::backup_list::{MANIFEST, is_name};
-use crate::procedures::backup::store::{ARCHIVE, Pin, SNAPSHOT, pins};
+use crate::procedures::backup::store::backup_list::is_name;
+use crate::procedures::backup::store::{Pin, pins};
 
+const LIST: &str = "list the off-site copies";
 /// The number of directories that are read in parallel.
-const AT_ONCE: usize = 16;
+const AT_ONCE: usize = 64;
+/// Every listing checks that this many of the newest copies can be read, because a restore is likely to need them.
+const RECENT: usize = 16;
+/// If this many copies in a row get no response, the fault is the server's and not theirs.
+const OUTAGE_THRESHOLD: usize = 16;
 
 /// The contents of the cluster's directory in a bucket.
 #[derive(Default)]
 pub(in crate::procedures::backup::store) struct Listing {
     pub(in crate::procedures::backup::store) backup_list: BackupList,
-    /// The copies and unfinished uploads that etcdops owns, by name.
+    /// The newest first.
+    pub(in crate::procedures::backup::store) unusable: Vec<UnusableCopy>,
+    /// The copies and unfinished uploads that etcdops may delete or replace, by name.
     pub(in crate::procedures::backup::store) owned: BTreeMap<String, OwnedCopy>,
     pub(in crate::procedures::backup::store) pins: Vec<Pin>,
 }
@@ -36,92 +48,157 @@ impl Listing {
 
     /// Reports whether the directory `name` has a manifest that etcdops did not write.
     pub(in crate::procedures::backup::store) fn is_foreign(&self, name: &str) -> bool {
-        !self.owned.contains_key(name) && self.backup_list.broken.iter().any(|(broken, _)| broken == name)
+        self.backup_list.broken.iter().any(|(broken, _)| broken == name)
+    }
+
+    fn add(&mut self, name: &str, entry: Entry) {
+        let owned = match entry {
+            Entry::Incomplete(owned) => owned,
+            Entry::Copy(copy, owned) => {
+                self.backup_list.backups.push(*copy);
+                owned
+            }
+            Entry::Unusable(copy, owned) => {
+                self.unusable.push(copy);
+                owned
+            }
+            Entry::Foreign(reason) => {
+                self.backup_list.broken.push((name.to_owned(), reason));
+                None
+            }
+        };
+        if let Some(owned) = owned {
+            self.owned.insert(name.to_owned(), owned);
+        }
     }
 }
 
-/// One directory below the cluster's directory.
-struct Directory {
-    name: String,
-    /// `None` if it has no manifest, and an error if the manifest is invalid.
-    copy: Option<Result<StoredBackup, String>>,
-    owned: Option<OwnedCopy>,
+/// The objects of a listing, before any of them is read.
+#[derive(Default)]
+struct Objects {
+    directories: BTreeMap<String, Directory>,
+    /// The time at which each pin was written.
+    pins: BTreeMap<RunId, Timestamp>,
 }
 
 impl ObjectBucket {
     /// Lists all copies, newest first. A copy whose file does not have the size in its manifest counts as damaged.
-    pub(in crate::procedures::backup::store) async fn list(&self) -> Result<Listing, CallError> {
-        let mut directories: BTreeMap<String, Vec<ObjectMeta>> = BTreeMap::new();
-        let mut listing = Listing::default();
-        let dir = self.path(&[])?;
-        let mut objects = self.store.list(Some(&dir));
-        while let Some(object) =
-            objects.try_next().await.map_err(|error| self.failed("list the off-site copies", &error))?
-        {
-            let inner = object.location.as_ref().strip_prefix(&format!("{}/", self.dir));
-            if let Some(run) = inner.and_then(|inner| inner.strip_prefix(pins::PREFIX)?.parse::<RunId>().ok()) {
-                listing.pins.extend(self.read_pin(&run).await?);
-            } else if let Some((name, file)) = inner.and_then(|inner| inner.split_once('/'))
-                && is_name(name)
-                && !file.contains('/')
-            {
-                directories.entry(name.to_owned()).or_default().push(object);
-            }
-        }
+    ///
+    /// `timeout` applies to each page and each copy, so the size of the bucket does not matter.
+    pub(in crate::procedures::backup::store) async fn list(&self, timeout: Duration) -> Result<Listing, CallError> {
+        let objects = Box::pin(self.list_objects(timeout)).await?;
 
-        let reads = directories.into_iter().map(|(name, objects)| self.read_directory(name, objects));
-        let mut reads = futures_util::stream::iter(reads).buffer_unordered(AT_ONCE);
-        while let Some(Directory { name, copy, owned }) = reads.try_next().await? {
-            if let Some(owned) = owned {
-                listing.owned.insert(name.clone(), owned);
-            }
-            match copy {
-                Some(Ok(copy)) => listing.backup_list.backups.push(copy),
-                Some(Err(reason)) => listing.backup_list.broken.push((name, reason)),
-                None => {}
+        // The cache also keeps the progress of a listing that fails.
+        let cached = self.cache.load();
+        let mut current = cached.clone();
+        current.retain(|name, _| objects.directories.contains_key(name));
+        let listing = Box::pin(self.read_directories(&objects.directories, &cached, &mut current, timeout)).await;
+        if current != cached {
+            self.cache.save(&current);
+        }
+        let mut listing = listing?;
+
+        for (run, written) in objects.pins {
+            match self.limit_time("read a pin", timeout, Box::pin(self.read_pin(&run))).await {
+                Ok(pin) => listing.pins.extend(pin),
+                Err(error) if is_outage(&error) => return Err(error),
+                Err(_) => listing.pins.push(Pin::covering_all_before(run, written, &listing.backup_list)),
             }
         }
 
         sort_newest_first(&mut listing.backup_list.backups);
         listing.backup_list.broken.sort();
+        listing.unusable.stable_sort_by_key(|copy| Reverse((copy.taken, copy.name.clone())));
         Ok(listing)
     }
 
-    async fn read_directory(&self, name: String, objects: Vec<ObjectMeta>) -> Result<Directory, CallError> {
-        let size = |file: &str| {
-            let found = objects.iter().find(|object| object.location.filename() == Some(file));
-            found.map(|object| object.size)
-        };
+    /// Checks that the bucket can be listed, with one request.
+    pub(in crate::procedures::backup::store) async fn try_listing(&self, timeout: Duration) -> Result<(), CallError> {
+        let mut objects = self.store.list(Some(&self.path(&[])?));
+        let first = async { objects.try_next().await.map_err(|error| self.failed(LIST, &error)) };
+        self.limit_time(LIST, timeout, first).await.map(drop)
+    }
 
-        // Older versions wrote no marker, but every copy has an encrypted file with one of these names.
-        let is_own_file = |file: &str| {
-            file == MARKER_FILE || [SNAPSHOT, ARCHIVE].iter().any(|own| file.starts_with(own) && file.contains(".age"))
-        };
-        let may_be_copy = objects.iter().filter_map(|object| object.location.filename()).any(is_own_file);
-        let manifest = if size(MANIFEST).is_some() { self.read_small(&name, MANIFEST).await } else { Ok(None) };
-        // The manifest of another program may be archived, or closed to these credentials.
-        if let Err(error) = &manifest
-            && !may_be_copy
-        {
-            return Ok(Directory { name, copy: Some(Err(error.message.clone())), owned: None });
+    /// Makes later listings check these copies again. Each name has the reason why its copy could not be read.
+    pub(in crate::procedures::backup::store) fn remember_unreadable(&self, copies: &BTreeMap<String, String>) {
+        if copies.is_empty() {
+            return;
         }
 
-        let mut copy = None;
-        let mut owned = None;
-        if let Some(content) = manifest? {
-            owned = OwnedCopy::claim(Kind::Backup, &content, &name, &objects);
-            copy = Some(self.parse_manifest(&name, &content).map(|manifest| {
-                let size = size(&manifest.file);
-                self.kept(manifest, size)
-            }));
+        let mut cached = self.cache.load();
+        for (name, reason) in copies {
+            if let Some(contents) = cached.get_mut(name) {
+                contents.error = Some(reason.clone());
+            }
+        }
+        self.cache.save(&cached);
+    }
+
+    async fn list_objects(&self, timeout: Duration) -> Result<Objects, CallError> {
+        let prefix = format!("{}/", self.dir);
+        let mut found = Objects::default();
+
+        let mut objects = self.store.list(Some(&self.path(&[])?));
+        loop {
+            let next = async { objects.try_next().await.map_err(|error| self.failed(LIST, &error)) };
+            let Some(object) = self.limit_time(LIST, timeout, next).await? else { break };
+            let Some(key) = object.location.as_ref().strip_prefix(&prefix) else { continue };
+
+            if let Some(run) = key.strip_prefix(pins::PREFIX).and_then(|run| run.parse().ok()) {
+                found.pins.insert(run, round_up_modification_time(&object));
+            } else if let Some((name, file)) = key.split_once('/')
+                && is_name(name)
+                && !file.contains('/')
+            {
+                let new = || Directory { name: name.to_owned(), ..Directory::default() };
+                found.directories.entry(name.to_owned()).or_insert_with(new).objects.push(object);
+            }
         }
 
-        if owned.is_none()
-            && size(MARKER_FILE).is_some()
-            && let Some(content) = self.read_small(&name, MARKER_FILE).await?
-        {
-            owned = OwnedCopy::claim(Kind::Upload, &content, &name, &objects);
+        for (key, class) in self.archived.take() {
+            if let Some((name, file)) = key.split_once('/')
+                && let Some(directory) = found.directories.get_mut(name)
+            {
+                directory.archived.insert(file.to_owned(), class);
+            }
         }
-        Ok(Directory { name, copy, owned })
+        Ok(found)
+    }
+
+    /// Stores what it reads in `current`.
+    async fn read_directories(
+        &self,
+        directories: &BTreeMap<String, Directory>,
+        cached: &BTreeMap<String, Contents>,
+        current: &mut BTreeMap<String, Contents>,
+        timeout: Duration,
+    ) -> Result<Listing, CallError> {
+        let mut copies_newest_first: Vec<_> = directories
+            .values()
+            .map(|directory| (directory.may_be_copy().then(|| directory.estimate_date()), directory))
+            .collect();
+        copies_newest_first.stable_sort_by_key(|(date, directory)| Reverse((*date, directory.name.clone())));
+
+        let mut reads = Vec::new();
+        for (position, (date, directory)) in copies_newest_first.into_iter().enumerate() {
+            let is_recent = date.is_some() && position < RECENT;
+            let cached = cached.get(&directory.name);
+            reads.push(async move { (directory, self.read_directory(directory, cached, is_recent, timeout).await) });
+        }
+        let mut reads = futures_util::stream::iter(reads).buffer_unordered(AT_ONCE);
+
+        let mut listing = Listing::default();
+        let mut unanswered = 0;
+        while let Some((directory, reading)) = reads.next().await {
+            listing.add(&directory.name, self.classify_directory(directory, &reading));
+            current.insert(directory.name.clone(), reading.contents);
+
+            match reading.failure.filter(is_outage) {
+                Some(error) if unanswered + 1 == OUTAGE_THRESHOLD => return Err(error),
+                Some(_) => unanswered += 1,
+                None => unanswered = 0,
+            }
+        }
+        Ok(listing)
     }
 }
