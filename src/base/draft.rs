@@ -49,7 +49,7 @@ impl DirDraft {
                 let busy = io::Error::new(io::ErrorKind::ResourceBusy, "another etcdops process is using it");
                 return Err(wrap_io_error("create the directory", &dir)(busy));
             };
-            let remains = ownership::claim(&dir, Kind::Draft).map_err(wrap_io_error("create the directory", &dir))?;
+            let remains = claim_leftover(&dir).map_err(wrap_io_error("create the directory", &dir))?;
             mark_and_delete(&remains).map_err(wrap_io_error("remove", &dir))?;
         }
         create_private_dir(&dir)?;
@@ -76,19 +76,19 @@ impl DirDraft {
 
     /// Renames the draft to its final name. The caller must have synced the files in it.
     pub fn finish(mut self) -> Result<PathBuf, FileError> {
-        let draft = self.dir.entry();
         let target = self.dir.entry().sibling(&self.name);
         if let Some(group) = self.group {
-            group.share_entry(draft, 1).map_err(wrap_io_error("change the group of", draft.path()))?;
+            group.share_entry(self.dir.entry(), 1).map_err(wrap_io_error("change the group of", self.dir.path()))?;
         }
-        let finish = || -> io::Result<()> {
-            self.dir.delete_marker()?;
-            self.dir.open_directory()?.file().sync_all()?;
-            draft.rename_to(&target)?;
-            target.sync_parent()
-        };
-        finish().map_err(wrap_io_error("rename the directory to", target.path()))?;
+
+        let failed = || wrap_io_error("rename the directory to", target.path());
+        self.dir.open_directory().and_then(|directory| directory.file().sync_all()).map_err(failed())?;
+        self.dir.rename(&self.name).map_err(failed())?;
         self.finished = true;
+        target.sync_parent().map_err(failed())?;
+
+        // The marker goes last, because nothing would remove a draft without it. Under the final name it has no effect.
+        let _ = self.dir.delete_marker();
         Ok(target.path().to_owned())
     }
 }
@@ -109,7 +109,7 @@ pub fn remove_stale_drafts(parent: &Path) {
         let path = parent.join(&name);
         if name.starts_with('.')
             && name.ends_with(DRAFT_SUFFIX)
-            && let Ok(remains) = claim_leftover(&path, &name)
+            && let Ok(remains) = claim_leftover(&path)
             && (is_from_this_boot(&path) || is_idle(&path))
             && let Some(_lock) = lock_if_unused(&path)
         {
@@ -119,11 +119,10 @@ pub fn remove_stale_drafts(parent: &Path) {
     }
 }
 
-/// A backup whose deletion was interrupted may belong to another account of the group.
-fn claim_leftover(path: &Path, name: &str) -> io::Result<Owned> {
-    let claimed = ownership::claim(path, Kind::Draft);
-    claimed
-        .or_else(|error| if name.ends_with(DELETED_SUFFIX) { ownership::claim(path, Kind::Backup) } else { Err(error) })
+/// A hidden backup has its manifest as proof. It may lack the marker after an interrupted deletion or a kill of an
+/// earlier version, and may belong to another account of the group.
+fn claim_leftover(path: &Path) -> io::Result<Owned> {
+    ownership::claim(path, Kind::Draft).or_else(|_| ownership::claim(path, Kind::Backup))
 }
 
 /// Whether a process works on this draft.
@@ -233,6 +232,23 @@ mod tests {
             }
             assert_eq!(super::is_idle(dir.path()), expected);
         }
+    }
+
+    #[test]
+    fn a_hidden_backup_without_a_marker_is_removed_once_it_is_idle() {
+        let root = tempfile::tempdir().unwrap();
+        let dir = root.path().join(".x.part");
+        let manifest = dir.join("manifest.json");
+        std::fs::create_dir(&dir).unwrap();
+        write_private(&manifest, br#"{"schema": "etcdops/backup/v1"}"#).unwrap();
+        remove_stale_drafts(root.path());
+        assert!(manifest.exists(), "another machine may be about to rename it");
+
+        for path in [&manifest, &dir] {
+            File::open(path).unwrap().set_modified(std::time::UNIX_EPOCH).unwrap();
+        }
+        remove_stale_drafts(root.path());
+        assert!(!dir.exists());
     }
 
     #[test]
