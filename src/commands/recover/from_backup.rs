@@ -46,9 +46,10 @@ pub(super) async fn run(restorer: &Restorer<'_>, args: &RecoverArgs, source: &Re
     if args.logical {
         conversions.push(Conversion::Logical);
     }
-    let mut chosen = restorer.convert(chosen, &conversions).await?;
+    let mut store = read_backup_list(&settings.cluster)?;
+    let mut chosen = restorer.convert_in(&mut store, chosen, &conversions).await?;
 
-    if let Some(backup) = restorer.select_forced_start(&chosen)? {
+    if let Some(backup) = restorer.select_forced_start(&chosen, &store)? {
         return restorer.restore(backup, "recover-from-v2-backup", args.v2_parameters()?).await;
     }
 
@@ -121,21 +122,31 @@ impl Restorer<'_> {
     }
 
     /// Applies those of the conversions that are needed, in order.
-    pub(super) async fn convert(&self, mut chosen: Chosen, conversions: &[Conversion]) -> Result<Chosen, Failure> {
+    pub(super) async fn convert(&self, chosen: Chosen, conversions: &[Conversion]) -> Result<Chosen, Failure> {
+        self.convert_in(&mut read_backup_list(&self.settings.cluster)?, chosen, conversions).await
+    }
+
+    /// Like [`Self::convert`], with a listing of the store that it keeps up to date.
+    async fn convert_in(
+        &self,
+        store: &mut BackupList,
+        mut chosen: Chosen,
+        conversions: &[Conversion],
+    ) -> Result<Chosen, Failure> {
         let cluster = &self.settings.cluster.name;
         for &conversion in conversions {
-            let store = read_backup_list(&self.settings.cluster)?;
-            let from = match (self.find(&chosen, &store), &chosen) {
+            let from = match (self.find(&chosen, store), &chosen) {
                 (Some(from), _) => from,
                 // The runbook reports the missing backup.
                 _ if matches!(conversion, Conversion::Extract | Conversion::DisableAuth) => continue,
-                (None, Chosen::Named(name)) => find_named_backup(cluster, &store, name)?,
+                (None, Chosen::Named(name)) => find_named_backup(cluster, store, name)?,
                 _ => {
                     return Err(Failure::usage(format!("there is no backup of {cluster}")).hint("etcdops backups list"));
                 }
             };
             if conversion.is_needed(&from.manifest) {
-                chosen = self.apply_conversion(conversion, from, &store).await?;
+                chosen = self.apply_conversion(conversion, from, store).await?;
+                *store = read_backup_list(&self.settings.cluster)?;
             }
         }
         Ok(chosen)
@@ -195,9 +206,8 @@ impl Restorer<'_> {
     /// The backup, if one member must start from it with force-new-cluster, as v2 data requires.
     ///
     /// If none is named and only an older backup has v2 data, the operator must choose.
-    fn select_forced_start(&self, chosen: &Chosen) -> Result<Option<Chosen>, Failure> {
-        let store = read_backup_list(&self.settings.cluster)?;
-        let Some(StoredBackup { manifest, .. }) = self.find(chosen, &store) else { return Ok(None) };
+    fn select_forced_start(&self, chosen: &Chosen, store: &BackupList) -> Result<Option<Chosen>, Failure> {
+        let Some(StoredBackup { manifest, .. }) = self.find(chosen, store) else { return Ok(None) };
 
         let needs_forced_start = manifest.forced_ids().is_some() && !manifest.is_cold();
         if !matches!(chosen, Chosen::Newest) {
@@ -207,7 +217,7 @@ impl Restorer<'_> {
             return Ok(Some(Chosen::Named(manifest.name.clone())));
         }
 
-        let Some(v2) = store.newest_v2(&load_lineage(&store, &self.settings.cluster), self.context.now()) else {
+        let Some(v2) = store.newest_v2(&load_lineage(store, &self.settings.cluster), self.context.now()) else {
             return Ok(None);
         };
         Err(Failure::usage(

@@ -231,7 +231,7 @@ impl<'a> Scope<'a> {
                 continue;
             }
 
-            let value = match self.roots.get(root).cloned().or_else(|| self.cache.root(root)) {
+            let value = match self.roots.get(root).cloned().or_else(|| self.cache.root(root, expression)) {
                 Some(value) => Some(value),
                 None => self.eval_let(root, depth)?,
             };

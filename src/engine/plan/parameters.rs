@@ -118,7 +118,7 @@ pub fn suggest_value(
     let cache = ExpressionCache::new(sources, observed.model());
 
     let variables: Vec<(&str, EngineValue)> =
-        expression.roots().filter_map(|root| Some((root, cache.root(root)?))).collect();
+        expression.roots().filter_map(|root| Some((root, cache.root(root, &expression)?))).collect();
     let value = collapse_entities(expression.eval_with(&variables).ok()?);
     let items = value.as_array().map_or(std::slice::from_ref(&value), Vec::as_slice);
 
@@ -192,7 +192,7 @@ fn eval_default(
 
     let mut roots: Vec<(&str, EngineValue)> = Vec::new();
     for root in expression.roots() {
-        if let Some(value) = variables.get(root).cloned().or_else(|| cache.root(root)) {
+        if let Some(value) = variables.get(root).cloned().or_else(|| cache.root(root, &expression)) {
             roots.push((root, value));
         }
     }

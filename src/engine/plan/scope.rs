@@ -127,13 +127,25 @@ impl<'a> ExpressionCache<'a> {
         self.read_facts.borrow().contains(&fact)
     }
 
-    pub fn root(&self, name: &str) -> Option<EngineValue> {
+    /// The built-in variable `name`, as far as this expression reads it.
+    pub fn root(&self, name: &str, reader: &Expr) -> Option<EngineValue> {
+        // A store may have years of backups, and few runbooks list them.
+        if name == "backups" && !reads_all_backups(reader) {
+            return get_or_compute(&self.roots, "backups.newest", || Some(self.newest_backups_value().into()));
+        }
         get_or_compute(&self.roots, name, || self.root_value(name).map(EngineValue::from))
     }
 
     pub fn host(&self, host: &Host) -> EngineValue {
         get_or_compute(&self.hosts, &host.name, || self.host_value(host).into())
     }
+}
+
+fn reads_all_backups(expression: &Expr) -> bool {
+    expression.references().iter().any(|reference| {
+        let mut path = reference.split('.');
+        path.next() == Some("backups") && path.next().is_none_or(|field| field == "all")
+    })
 }
 
 fn get_or_compute<T: Clone>(known: &RefCell<BTreeMap<String, T>>, name: &str, compute: impl FnOnce() -> T) -> T {
@@ -360,8 +372,13 @@ impl ExpressionCache<'_> {
     }
 
     fn backups_value(&self) -> Value {
+        let mut value = self.newest_backups_value();
+        value["all"] = self.sources.backup_list().backups.iter().map(|stored| self.backup_value(stored)).collect();
+        value
+    }
+
+    fn newest_backups_value(&self) -> Value {
         let backups = self.sources.backup_list();
-        let all: Vec<Value> = backups.backups.iter().map(|stored| self.backup_value(stored)).collect();
         let lineage = Lineage::of(backups, self.sources.config, &self.known);
         let now = self.sources.run.reference_time();
         let verified = backups.newest_verified(&lineage, now);
@@ -371,7 +388,6 @@ impl ExpressionCache<'_> {
             "newest": backups.last_taken().map(|stored| self.backup_value(stored)),
             "newest_verified": verified.map(|stored| self.backup_value(stored)),
             "newest_v2": v2.map(|stored| self.backup_value(stored)),
-            "all": all,
         })
     }
 

@@ -89,9 +89,13 @@ impl BackupList {
         let is_first = !self.backups.iter().any(is_older);
         let earlier = self.backups.iter().filter(|other| {
             // A cluster that was rebuilt without its data has a new ID and the same peer URLs.
-            let is_rebuilt =
-                other.manifest.content.peer_urls().any(|url| backup.manifest.content.peer_urls().any(|own| own == url));
-            let same = own.is_none() || other.manifest.source.cluster_id == own || is_rebuilt && is_first;
+            let is_rebuilt = is_first
+                && other
+                    .manifest
+                    .content
+                    .peer_urls()
+                    .any(|url| backup.manifest.content.peer_urls().any(|own| own == url));
+            let same = own.is_none() || other.manifest.source.cluster_id == own || is_rebuilt;
             same && other.manifest.is_good() && backup.manifest.is_newer_than(&other.manifest)
         });
         let reach = |backup: &StoredBackup| backup.manifest.content.store_revision();

@@ -1,9 +1,12 @@
 use super::{ExpressionCache, NO_BACKUPS, ValueSources};
+use crate::base::expr::Expr;
 use crate::cluster::host::{Become, ClusterConfig, Host, Shell};
 use crate::cluster::model::{Model, ModelMember};
 use crate::cluster::observed::{LastKnownState, Observed};
 use crate::engine::runbook::scope::ROOTS;
 use crate::engine::runbook::scope::tests::find_type_mismatches;
+use crate::etcd_files::BackupList;
+use crate::etcd_files::manifest::tests::sample;
 
 #[test]
 fn member_hosts_exclude_spares_when_no_member_responds() {
@@ -69,4 +72,34 @@ fn every_value_has_the_fields_and_types_of_the_table() {
     let found: Vec<String> =
         ROOTS.iter().flat_map(|root| find_type_mismatches(&value(root.name), root.ty, root.name)).collect();
     assert_eq!(found, Vec::<String>::new());
+}
+
+#[test]
+fn all_backups_are_listed_only_for_an_expression_that_can_read_them() {
+    let config = crate::cluster::inventory::ClusterEntry::empty("c").config;
+    let store = BackupList { backups: vec![sample("b", jiff::Timestamp::UNIX_EPOCH)], broken: Vec::new() };
+    let sources = ValueSources {
+        config: &config,
+        observed: &Observed::default(),
+        backups: Ok(&store),
+        run: &crate::base::id::RunId::from_parts(jiff::Timestamp::UNIX_EPOCH, 1),
+        dead: &[],
+        given: &std::collections::BTreeMap::new(),
+        remembered: &LastKnownState::default(),
+    };
+    let cache = ExpressionCache::new(sources, Model::default());
+
+    for (text, is_listed) in [
+        ("backups.newest_verified.name", false),
+        ("backups.all[0].name", true),
+        ("backups.all[:1][0].name", true),
+        ("backups['all'][0].name", true),
+        ("(backups.all | first).name if backups.newest else none", true),
+        ("backups.newest.name", false),
+    ] {
+        let expression = Expr::parse(text).unwrap();
+        let backups = cache.root("backups", &expression).unwrap();
+        assert_eq!(backups.value().get("all").is_some(), is_listed, "{text}");
+        assert_eq!(expression.eval_with(&[("backups", backups)]).unwrap(), "b", "{text}");
+    }
 }

@@ -1,15 +1,16 @@
 //! Lists the backups in the store.
 
-use std::io;
+use std::io::{self, Read};
 use std::path::Path;
 
 use jiff::Timestamp;
+use rustix::fs::OFlags;
 
 use super::describe_store;
 use super::sharing::HOW_TO_SHARE;
-use crate::base::directory::{self, Directory};
-use crate::base::files::read_limited;
+use crate::base::directory::{Directory, Entry};
 use crate::base::format;
+use crate::base::size::format_bytes;
 use crate::etcd_files::off_site::sort_newest_first;
 use crate::etcd_files::{BackupList, Manifest, StoredBackup, manifest};
 use crate::op::{CallError, Fault};
@@ -19,6 +20,9 @@ pub(super) const MANIFEST: &str = "manifest.json";
 
 /// The longest manifest that is read, in bytes: real ones are far shorter.
 pub(super) const LONGEST: u64 = 1 << 20;
+
+/// Enough to read a usual manifest with one system call.
+const USUAL_LENGTH: usize = 8 << 10;
 
 /// Whether this can be the name of a backup: a visible directory, and no path.
 pub(super) fn is_name(name: &str) -> bool {
@@ -45,11 +49,12 @@ pub fn list(dir: &Path) -> Result<BackupList, CallError> {
         let reason = if is_denied { format!("permission denied; {HOW_TO_SHARE}") } else { error.to_string() };
         CallError::new(Fault::Refused, "list the backups", describe_store(dir), reason)
     };
-    let names = match Directory::open(dir).and_then(|directory| directory.names()) {
-        Ok(names) => names,
+    let store = match Directory::open(dir) {
+        Ok(store) => store,
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(BackupList::default()),
         Err(error) => return Err(failed(&error)),
     };
+    let names = store.names().map_err(|error| failed(&error))?;
 
     let mut backup_list = BackupList::default();
     for name in names {
@@ -57,7 +62,7 @@ pub fn list(dir: &Path) -> Result<BackupList, CallError> {
         if !is_dir(&name) {
             continue;
         }
-        match read(dir, &name) {
+        match read_entry(&store.entry(&*name), &name) {
             Ok(Some(kept)) => backup_list.backups.push(kept),
             Ok(None) => {}
             Err(reason) => backup_list.broken.push((name.into_owned(), reason)),
@@ -95,7 +100,9 @@ pub(super) fn stored_manifest(dir: &Path, name: &str) -> Result<Option<Manifest>
     if !is_name(name) {
         return Ok(None);
     }
-    read_manifest(dir, name).map_err(|reason| unreadable(dir, name, reason))
+    let Some(entry) = locate(dir, name).map_err(|reason| unreadable(dir, name, reason))? else { return Ok(None) };
+    let opened = open_backup(&entry, name).map_err(|reason| unreadable(dir, name, reason))?;
+    Ok(opened.map(|opened| opened.manifest))
 }
 
 fn unreadable(dir: &Path, name: &str, reason: String) -> CallError {
@@ -117,32 +124,77 @@ pub(super) fn outside(path: &Path) -> Result<Option<StoredBackup>, String> {
     }
 }
 
-fn read_manifest(dir: &Path, name: &str) -> Result<Option<Manifest>, String> {
-    let path = dir.join(name).join(MANIFEST);
-    match read_limited(&path, LONGEST) {
-        Ok(text) => parse(&text, name, &path.display().to_string()).map(Some),
+struct OpenBackup {
+    directory: Directory,
+    /// As its file has it.
+    manifest: Manifest,
+}
+
+/// Turns the errors that mean "not a backup" into `None`.
+fn unless_absent<T>(result: io::Result<T>, path: &Path) -> Result<Option<T>, String> {
+    match result {
+        Ok(found) => Ok(Some(found)),
         Err(error) if matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory) => Ok(None),
         Err(error) if error.kind() == io::ErrorKind::InvalidInput => Err(error.to_string()),
         Err(error) => Err(format!("{}: {error}", path.display())),
     }
 }
 
+fn locate(dir: &Path, name: &str) -> Result<Option<Entry>, String> {
+    let path = dir.join(name);
+    unless_absent(Entry::at(&path), &path)
+}
+
+fn open_backup(entry: &Entry, name: &str) -> Result<Option<OpenBackup>, String> {
+    let path = entry.path().join(MANIFEST);
+    let Some(directory) = unless_absent(entry.open_directory(), &path)? else { return Ok(None) };
+    let Some(text) = unless_absent(read_manifest_text(&directory), &path)? else { return Ok(None) };
+
+    let manifest = parse(&text, name, &path.to_string_lossy())?;
+    Ok(Some(OpenBackup { directory, manifest }))
+}
+
+fn read_manifest_text(directory: &Directory) -> io::Result<Vec<u8>> {
+    let mut text = Vec::with_capacity(USUAL_LENGTH);
+    directory.entry(MANIFEST).open(OFlags::RDONLY)?.take(LONGEST + 1).read_to_end(&mut text)?;
+    if text.len() as u64 > LONGEST {
+        return Err(io::Error::other(format!("the file is larger than {}", format_bytes(LONGEST))));
+    }
+    Ok(text)
+}
+
 fn read(dir: &Path, name: &str) -> Result<Option<StoredBackup>, String> {
-    let Some(mut manifest) = read_manifest(dir, name)? else { return Ok(None) };
-    let path = dir.join(name).join(&manifest.file);
+    let Some(entry) = locate(dir, name)? else { return Ok(None) };
+    read_entry(&entry, name)
+}
+
+fn read_entry(entry: &Entry, name: &str) -> Result<Option<StoredBackup>, String> {
+    let Some(OpenBackup { directory, mut manifest }) = open_backup(entry, name)? else { return Ok(None) };
+    let file = directory.entry(&manifest.file);
     let size = manifest.stored_size();
-    manifest.damage = manifest.damage.or_else(|| incomplete(&path, size));
-    let path = path.display().to_string();
-    Ok(Some(StoredBackup::new(manifest, path)))
+    manifest.damage = manifest.damage.or_else(|| incomplete(&file, size));
+    Ok(Some(StoredBackup::new(manifest, file.path().to_string_lossy().into_owned())))
 }
 
 /// The manifest in the directory `name`, here or elsewhere. `place`: its path, for errors.
 pub(super) fn parse(text: &[u8], name: &str, place: &str) -> Result<Manifest, String> {
     let wrong = |error: serde_json::Error| format!("{place}: {error}");
-    let header: ManifestHeader = serde_json::from_slice(text).map_err(wrong)?;
-    format::parse_format_version(Some(&header.schema), manifest::FORMAT, header.made_by.as_deref())
-        .map_err(|reason| format!("{place}: {reason}"))?;
-    let manifest: Manifest = serde_json::from_slice(text).map_err(wrong)?;
+    let check_format = |schema: &str, made_by: Option<&str>| {
+        format::parse_format_version(Some(schema), manifest::FORMAT, made_by)
+            .map_err(|reason| format!("{place}: {reason}"))
+    };
+
+    let manifest: Manifest = match serde_json::from_slice(text) {
+        Ok(manifest) => manifest,
+        Err(error) => {
+            // A newer format is the better explanation.
+            let header: ManifestHeader = serde_json::from_slice(text).map_err(wrong)?;
+            check_format(&header.schema, header.made_by.as_deref())?;
+            return Err(wrong(error));
+        }
+    };
+
+    check_format(&manifest.schema, manifest.made_by.as_deref())?;
     if manifest.name != name || !is_name(name) || !is_name(&manifest.file) {
         return Err(format!("{place} belongs to backup {}: rename the directory to match", manifest.name));
     }
@@ -159,8 +211,8 @@ struct ManifestHeader {
 
 /// Describes what is wrong with the backup file. An interrupted copy may leave the manifest, whose name sorts first,
 /// with a truncated file.
-fn incomplete(file: &Path, size: u64) -> Option<String> {
-    match directory::open(file).and_then(|file| file.metadata()) {
+fn incomplete(file: &Entry, size: u64) -> Option<String> {
+    match file.open(OFlags::RDONLY).and_then(|file| file.metadata()) {
         Ok(metadata) if metadata.len() == size => None,
         Ok(metadata) => Some(format!("it has {} bytes, not {size}", metadata.len())),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Some("the file is gone".to_owned()),
