@@ -287,7 +287,17 @@ pub fn read_limited(path: &Path, limit: u64) -> io::Result<Vec<u8>> {
 pub fn free_space(dir: &Path) -> Result<u64, FileError> {
     let stats = rustix::fs::statvfs(nearest_existing_dir(dir));
     let stats = stats.map_err(|error| wrap_io_error("read the free space of", dir)(error.into()))?;
+    // A file system without a fixed size, such as ramfs or a mounted bucket, reports no blocks at all.
+    if stats.f_blocks == 0 {
+        return Ok(u64::MAX);
+    }
     Ok(stats.f_bavail.saturating_mul(stats.f_frsize))
+}
+
+/// Whether two directories, which need not exist yet, are on the same file system.
+pub fn share_file_system(one: &Path, other: &Path) -> bool {
+    let device = |dir| nearest_existing_dir(dir).metadata().ok().map(|found| found.dev());
+    device(one).is_some_and(|own| device(other) == Some(own))
 }
 
 fn sync_dir(dir: &Path) -> io::Result<()> {

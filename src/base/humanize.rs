@@ -14,6 +14,24 @@ pub fn and_list(names: &[impl AsRef<str>]) -> String {
     }
 }
 
+/// The most items that a screen shows of a list that can be long.
+pub const MAX_LISTED: usize = 5;
+
+/// The first items, followed by `and 1,204 more` if the list is long.
+pub fn abbreviate(items: &[impl AsRef<str>]) -> Vec<String> {
+    let shown = if items.len() > MAX_LISTED { MAX_LISTED - 2 } else { items.len() };
+    let mut lines: Vec<String> = items[..shown].iter().map(|item| item.as_ref().to_owned()).collect();
+    if shown < items.len() {
+        lines.push(format!("and {} more", format_thousands((items.len() - shown) as u64)));
+    }
+    lines
+}
+
+/// `a, b`, or `a, b, c, and 1,204 more`.
+pub fn abbreviate_inline(names: &[impl AsRef<str>]) -> String {
+    abbreviate(names).join(", ")
+}
+
 /// `1,204`.
 pub fn format_thousands(number: u64) -> String {
     indicatif::HumanCount(number).to_string()
@@ -33,6 +51,13 @@ pub fn format_seconds(seconds: i64) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_a_long_list_is_abbreviated() {
+        let names: Vec<String> = (1..=1207).map(|number| format!("b{number}")).collect();
+        assert_eq!(abbreviate_inline(&names[..5]), "b1, b2, b3, b4, b5");
+        assert_eq!(abbreviate_inline(&names), "b1, b2, b3, and 1,204 more");
+    }
 
     #[test]
     fn formats_counts_and_durations() {

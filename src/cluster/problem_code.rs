@@ -179,6 +179,7 @@ codes! {
         BackupOld: "The newest verified backup is at least 25 hours old.",
         BackupInFuture: "A backup is dated in the future.",
         BackupStoreUnavailable: "The backup store cannot be read.",
+        BackupStoreNearlyFull: "The disk of the backup store has [too little space](backups.md#disk-space) for the next backups.",
         OffSiteSyncFailed: "The last copy to off-site storage failed.",
         OffSiteCopyMissing: "No backup has been copied to off-site storage.",
         OffSiteCopyOld: "The newest off-site copy is at least 25 hours old.",

@@ -1,5 +1,7 @@
 //! The backups of one cluster in the backup store.
 
+use std::collections::BTreeSet;
+
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
@@ -31,6 +33,8 @@ pub enum Protection {
     Pinned(RunId),
     /// Another process has selected it, for example for a plan that awaits confirmation.
     InUse,
+    /// This account cannot delete it. An attempt would fail every scheduled backup.
+    WriteProtected,
     /// Its manifest names another cluster, so it does not count toward any rule either.
     OtherCluster,
 }
@@ -53,6 +57,11 @@ pub struct BackupList {
 impl BackupList {
     pub fn find(&self, name: &str) -> Option<&StoredBackup> {
         self.backups.iter().find(|backup| backup.manifest.name == name)
+    }
+
+    /// For many lookups, each of which would otherwise scan the list.
+    pub fn collect_names(&self) -> BTreeSet<&str> {
+        self.backups.iter().map(|backup| backup.manifest.name.as_str()).collect()
     }
 
     /// The backups without history snapshots and copies as of a revision, the newest first.

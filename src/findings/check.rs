@@ -149,6 +149,7 @@ impl Check {
             | Code::BackupOld
             | Code::BackupInFuture
             | Code::BackupStoreUnavailable
+            | Code::BackupStoreNearlyFull
             | Code::OffSiteSyncFailed
             | Code::OffSiteCopyMissing
             | Code::OffSiteCopyOld

@@ -189,6 +189,7 @@ impl Code {
             | Self::BackupOld
             | Self::BackupInFuture
             | Self::BackupStoreUnavailable
+            | Self::BackupStoreNearlyFull
             | Self::OffSiteSyncFailed
             | Self::OffSiteCopyMissing
             | Self::OffSiteCopyOld

@@ -21,7 +21,7 @@ use super::runs::LockPolicy;
 use super::secrets::PlanOrigin;
 use super::settings::Settings;
 use super::takeover::Takeover;
-use super::{Context, Exit, Failure, catch_up, local_commands, resume, run_retention, runs, secrets};
+use super::{Context, Exit, Failure, catch_up, local_commands, local_disk, resume, run_retention, runs, secrets};
 use crate::base::files::write_private;
 use crate::base::id::RunId;
 use crate::base::quote::quote;
@@ -454,6 +454,7 @@ pub(crate) async fn confirm_and_execute(
     check_backup_store_access(plan)?;
     secrets::load_for_plan(context, plan, PlanOrigin::Local).await?;
     let confirmation = obtain_confirmation(context, mode, plan, &State::default()).await?;
+    Box::pin(local_disk::free_space_for_backup(context, plan, transport)).await;
 
     let store = context.runs();
     // A saved plan that was refused can be retried with a fresh journal.
@@ -462,8 +463,9 @@ pub(crate) async fn confirm_and_execute(
         Some(earlier) => (earlier.bytes, Some("")),
         None => (0, None),
     };
-    let journal =
-        store.open(&plan.run, known_len, replacement).map_err(|error| Failure::from_error(Exit::Refused, &error))?;
+    let journal = store
+        .open(&plan.run, known_len, replacement)
+        .map_err(|error| local_disk::explain_unopened_journal(&error, &plan.cluster))?;
 
     let interrupt = super::signals::listen(&context.ui);
     super::pins::add(context, plan).await;

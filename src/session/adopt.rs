@@ -32,7 +32,7 @@ impl AdoptedRun {
     pub(crate) fn open_journal(&self) -> Result<FileJournal, Failure> {
         Store::new(dirs::runs())
             .open(&self.stored.id, self.local_len, self.host_journal.as_deref())
-            .map_err(|error| Failure::from_error(Exit::Refused, &error).cause("nothing was changed"))
+            .map_err(|error| super::local_disk::explain_unopened_journal(&error, &self.stored.plan.cluster))
     }
 }
 

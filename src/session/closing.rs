@@ -51,11 +51,19 @@ pub(crate) async fn report_outcome(
 
     if ending.outcome != RunOutcome::Done {
         let cluster = observed.as_ref().map(|observed| (plan.cluster.name.as_str(), observed));
-        let failure = failure_from_ending(ending, cluster);
-        return Err(match context.runs().load(&plan.run) {
-            Ok(stored) if failure.has_run_record => super::runs::advise_after_run(failure, &stored),
-            _ => failure,
-        });
+        let journal_fault = ending.journal_fault;
+        let mut failure = failure_from_ending(ending, cluster);
+        if failure.has_run_record
+            && let Ok(stored) = context.runs().load(&plan.run)
+        {
+            failure = super::runs::advise_after_run(failure, &stored);
+        }
+        if let Some(fault) = journal_fault {
+            let repair = super::local_disk::suggest_journal_repair(fault, &plan.cluster);
+            let sequel = failure.hint.take().unwrap_or_default();
+            failure = failure.hint(repair.line(sequel));
+        }
+        return Err(failure);
     }
 
     super::runs::share_settled_hosts(context, plan, transport).await;

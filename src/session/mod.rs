@@ -26,6 +26,7 @@ pub(crate) mod hosts;
 pub(crate) mod install_options;
 pub(crate) mod inventory_change;
 pub(crate) mod local_commands;
+mod local_disk;
 pub(crate) mod local_pki;
 pub(crate) mod logins;
 pub(crate) mod manual;

@@ -1,6 +1,7 @@
 //! Backups for people and as JSON.
 
-use std::collections::BTreeSet;
+use std::cmp::Ordering;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Value, json};
 
@@ -8,7 +9,7 @@ use super::paint::Tone;
 use super::table::{Cell, Column, Table};
 use super::{Ui, text};
 use crate::base::clock::rfc3339;
-use crate::base::humanize::format_count;
+use crate::base::humanize::{format_count, format_thousands};
 use crate::cluster::host::ClusterConfig;
 use crate::etcd_files::off_site::OffSiteCopies;
 use crate::etcd_files::{BackupList, BackupMethod, BootVerification, Form, Manifest, StoredBackup};
@@ -284,15 +285,27 @@ fn build_off_site_document(place: &OffSiteCopies) -> Value {
     })
 }
 
-/// The kept and removed backups, with the reasons.
-pub fn build_prune_table(decisions: &[BackupDecision]) -> Table {
-    let mut table = Table::new([Column::Name("BACKUP"), Column::Name("ACTION"), Column::Prose("REASON")]);
+/// The kept and removed backups. Of those with the same reason, only the first `max_alike` get a row of their own.
+pub fn build_prune_table(decisions: &[BackupDecision], max_alike: usize) -> Table {
+    let mut totals: BTreeMap<&str, usize> = BTreeMap::new();
     for decision in decisions {
-        table.row([
-            Cell::new(decision.name.as_str()),
-            Cell::keep_or_delete(decision.keep),
-            Cell::new(decision.why.as_str()),
-        ]);
+        *totals.entry(&decision.why).or_default() += 1;
+    }
+
+    let mut table = Table::new([Column::Name("BACKUP"), Column::Name("ACTION"), Column::Prose("REASON")]);
+    let mut seen: BTreeMap<&str, usize> = BTreeMap::new();
+    for decision in decisions {
+        let earlier = seen.entry(&decision.why).or_default();
+        let name = match (*earlier).cmp(&max_alike) {
+            Ordering::Less => decision.name.clone(),
+            Ordering::Equal => {
+                let rest = totals[decision.why.as_str()] - max_alike;
+                format!("{} more (-v lists all)", format_thousands(rest as u64))
+            }
+            Ordering::Greater => continue,
+        };
+        *earlier += 1;
+        table.row([Cell::new(name), Cell::keep_or_delete(decision.keep), Cell::new(decision.why.as_str())]);
     }
     table
 }

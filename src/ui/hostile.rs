@@ -183,7 +183,7 @@ fn backups_and_recovery_options_escape_hostile_names() {
         assert_harmless("backup", &captured.stdout());
 
         ui.data(
-            &backups_view::build_prune_table(std::slice::from_ref(&decision))
+            &backups_view::build_prune_table(std::slice::from_ref(&decision), 1)
                 .render(ui.paint(), ui.screen.stdout_columns),
         );
         assert_harmless("backups", &captured.stdout());

@@ -4,6 +4,7 @@ mod actions;
 mod adoption;
 mod backup_keys;
 mod backups;
+mod backups_aged;
 mod backups_boot;
 mod backups_by_path;
 mod backups_encrypted;

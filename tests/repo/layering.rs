@@ -53,7 +53,7 @@ const LAYERS: [&str; 40] = [
 const GROUPS: [&str; 4] = ["", "host", "procedures", "engine"];
 
 /// The modules at or above `transport` that decide without I/O. `*` matches any name.
-const PURE: [&str; 28] = [
+const PURE: [&str; 29] = [
     "step",
     "procedures/*/steps",
     "procedures/*/checks",
@@ -68,6 +68,7 @@ const PURE: [&str; 28] = [
     "procedures/backup/naming",
     "procedures/backup/retention",
     "procedures/backup/off_site_choice",
+    "procedures/backup/space",
     "procedures/backup/off_site_retention",
     "procedures/repair/decision",
     "procedures/repair/examination",

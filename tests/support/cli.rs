@@ -174,7 +174,7 @@ impl Cli {
             .ok()
     }
 
-    fn capture(&self, output: &Output) -> CliOutput {
+    pub fn capture(&self, output: &Output) -> CliOutput {
         let text =
             |bytes: &[u8]| String::from_utf8_lossy(bytes).replace(self.root.path().to_string_lossy().as_ref(), "$ROOT");
         CliOutput {

@@ -1,5 +1,6 @@
 //! Helpers that the tests of all topics share.
 
+pub mod aged_store;
 pub mod certificates;
 pub mod cli;
 pub mod dns;
@@ -22,6 +23,7 @@ pub mod s3;
 pub mod schema;
 pub mod sequence;
 pub mod slowness;
+pub mod small_disk;
 pub mod terminal;
 pub mod writer;
 

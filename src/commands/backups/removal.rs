@@ -4,6 +4,7 @@ use jiff::Timestamp;
 
 use super::BackupCommands;
 use crate::base::clock::rfc3339;
+use crate::base::humanize::{MAX_LISTED, abbreviate};
 use crate::base::ownership::{self, Kind};
 use crate::base::quote::quote;
 use crate::engine::run::confirmation::{Question, QuestionKind};
@@ -30,13 +31,14 @@ impl BackupCommands<'_> {
         } else if fates.is_empty() {
             ui.info("No backups to prune.");
         } else {
-            ui.data(&backups_view::build_prune_table(&fates).render(ui.paint(), ui.screen.stdout_columns));
+            let max_alike = if ui.options.verbose > 0 { usize::MAX } else { MAX_LISTED };
+            ui.data(&backups_view::build_prune_table(&fates, max_alike).render(ui.paint(), ui.screen.stdout_columns));
         }
         if plan || leaving.is_empty() {
             return Ok(Exit::Done);
         }
         let question = format!("Permanently delete {}?", text::count(leaving.len(), "backup"));
-        confirm_yes_no(self.context, question, leaving.clone(), yes, UNDONE).await?;
+        confirm_yes_no(self.context, question, abbreviate(&leaving), yes, UNDONE).await?;
         self.delete(leaving).await
     }
 
@@ -95,7 +97,7 @@ fn questions(cluster: &str, backup_list: &BackupList, leaving: &[String], now: T
     };
     let mut questions = vec![Question {
         text: format!("Permanently delete {} of {cluster}?", text::count(leaving.len(), "backup")),
-        detail: leaving.iter().map(described).collect(),
+        detail: abbreviate(&leaving.iter().map(described).collect::<Vec<_>>()),
         kind: QuestionKind::Typed(cluster.to_owned()),
     }];
 

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use tokio::task::JoinHandle;
 
+use crate::base::files::free_space;
 use crate::base::hint::etcdops;
 use crate::cluster::inventory::Origin;
 use crate::cluster::observed::Observed;
@@ -11,15 +12,30 @@ use crate::etcd_files::off_site::OffSiteRecord;
 use crate::etcd_files::{BackupList, Lineage};
 use crate::findings::problem::{Code, Problem, warning};
 use crate::op::CallError;
+use crate::procedures::backup::space::StoreUsage;
+use crate::procedures::backup::store::BackupStore;
 use crate::procedures::backup::{off_site_problems, problems, store};
 use crate::session::Context;
 use crate::session::remembered::read_last_known_state;
 use crate::session::settings::Settings;
 
+struct StoreContents {
+    found: BackupList,
+    sent: OffSiteRecord,
+    free_bytes: Option<u64>,
+}
+
+fn read_contents(backup_store: &BackupStore) -> Result<StoreContents, CallError> {
+    let dir = backup_store.directory();
+    // Some file servers list files but do not report their free space, which is no fault of the store.
+    let free_bytes = free_space(dir).ok();
+    Ok(StoreContents { found: backup_store.list_protected()?, sent: store::sent(dir), free_bytes })
+}
+
 /// The backup store, read in parallel: it may be on a file server that never responds.
 #[derive(Default)]
 pub(super) struct BackupStoreReading {
-    reading: Option<JoinHandle<Result<(BackupList, OffSiteRecord), CallError>>>,
+    reading: Option<JoinHandle<Result<StoreContents, CallError>>>,
     /// It did not respond in time before, and is no longer waited for.
     late: bool,
     /// What it has; nothing if there is no backup store. `None`: not known.
@@ -31,13 +47,13 @@ pub(super) struct BackupStoreReading {
 impl BackupStoreReading {
     pub(super) fn query(&mut self, settings: &Settings) {
         let by_default = settings.origins.of("backups.store") == Origin::Default;
-        if let (None, Some(dir)) = (&self.reading, settings.cluster.backup_store_dir()) {
+        if let (None, Some(backup_store)) = (&self.reading, BackupStore::for_cluster(&settings.cluster)) {
             // The records next to this directory are read in any case. Starting a thread takes longer than finding out
             // that the directory does not exist.
-            if by_default && !dir.exists() {
+            if by_default && !backup_store.directory().exists() {
                 return;
             }
-            self.reading = Some(tokio::task::spawn_blocking(move || Ok((store::list(&dir)?, store::sent(&dir)))));
+            self.reading = Some(tokio::task::spawn_blocking(move || read_contents(&backup_store)));
         }
     }
 
@@ -70,7 +86,7 @@ impl BackupStoreReading {
         let by_default = settings.origins.of("backups.store") == Origin::Default;
         self.found = None;
         match response {
-            Ok(Ok((found, sent))) => {
+            Ok(Ok(StoreContents { found, sent, free_bytes })) => {
                 let mut problems = Vec::new();
                 if !by_default || found.regular().next().is_some() {
                     let known = observed.merge_with_last_known(&read_last_known_state(&settings.cluster.name));
@@ -80,6 +96,11 @@ impl BackupStoreReading {
                     problems = problems::problems(&found, &lineage, context.now());
                     let places = &settings.cluster.backups.copies;
                     problems.extend(off_site_problems::problems(places, &sent, context.now()));
+                    if let Some(free_bytes) = free_bytes {
+                        let settings = &settings.cluster.backups;
+                        let usage = StoreUsage { settings, store: &found, free_bytes, now: context.now() };
+                        problems.extend(usage.find_problem(observed));
+                    }
                 }
                 self.found = Some(found);
                 problems

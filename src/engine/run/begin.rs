@@ -298,5 +298,5 @@ fn record_refusal(recorder: &Recorder<'_>, ending: RunResult) -> RunResult {
 }
 
 fn report_journal_error(error: &JournalError) -> RunResult {
-    RunResult::new(RunOutcome::Refused, error.to_string()).unchanged()
+    RunResult::from_journal_error(RunOutcome::Refused, error).unchanged()
 }

@@ -82,6 +82,28 @@ pub enum JournalError {
     Other(String),
 }
 
+/// Why the directory of the journals takes no data.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum WriteFault {
+    DiskFull,
+    NotWritable,
+}
+
+impl From<&FileError> for WriteFault {
+    fn from(error: &FileError) -> Self {
+        if error.is_disk_full() { Self::DiskFull } else { Self::NotWritable }
+    }
+}
+
+impl JournalError {
+    pub fn write_fault(&self) -> Option<WriteFault> {
+        match self {
+            Self::Write(error) => Some(error.into()),
+            _ => None,
+        }
+    }
+}
+
 #[derive(Debug)]
 pub struct FileJournal {
     appender: Appender,

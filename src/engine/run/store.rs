@@ -14,7 +14,7 @@ use crate::engine::event::{Event, EventKind};
 use crate::engine::plan::types::Plan;
 
 use super::index::{FileStamp, FinishedRun, Index};
-use super::journal::{self, FileJournal, JournalError};
+use super::journal::{self, FileJournal, JournalError, WriteFault};
 use super::state::State;
 
 const JOURNAL: &str = "journal.jsonl";
@@ -40,6 +40,17 @@ pub enum StoreError {
     Busy(RunId),
     #[error("another process has continued run {0} in the meantime. Check its state: etcdops runs show {0}")]
     JournalChanged(RunId),
+}
+
+impl StoreError {
+    /// For an error of [`Store::open`].
+    pub fn write_fault(&self) -> Option<WriteFault> {
+        match self {
+            Self::File(error) => Some(error.into()),
+            Self::Journal(error) => error.write_fault(),
+            _ => None,
+        }
+    }
 }
 
 /// `$XDG_STATE_HOME/etcdops/runs`.

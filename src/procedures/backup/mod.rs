@@ -16,5 +16,6 @@ pub mod off_site_retention;
 pub mod other_stores;
 pub mod problems;
 pub mod retention;
+pub mod space;
 pub mod steps;
 pub mod store;

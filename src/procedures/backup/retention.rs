@@ -92,7 +92,7 @@ fn list_reasons_to_keep(backups: &[StoredBackup], keep: &Keep) -> Vec<Vec<String
     // Each rule keeps the newest backup of each of its most recent periods.
     let counted: Vec<usize> = (0..backups.len()).filter(|place| counts(&backups[*place])).collect();
     for (rule, limit, period) in rules(keep) {
-        let limit = limit.unwrap_or(0);
+        let Some(limit) = limit else { continue };
         let mut newest = counted.clone();
         newest.dedup_by_key(|place| period(backups[*place].manifest.taken));
         for (place, number) in newest.into_iter().zip(1..=limit) {
@@ -181,6 +181,7 @@ fn describe_protection(backup: &StoredBackup) -> Option<String> {
     Some(match backup.protection.as_ref()? {
         Protection::Pinned(run) => format!("needed by unfinished run {run}"),
         Protection::InUse => "in use by another process".to_owned(),
+        Protection::WriteProtected => "expired, but its directory is not writable".to_owned(),
         Protection::OtherCluster => format!("belongs to cluster {} (never pruned)", backup.manifest.cluster),
     })
 }

@@ -10,7 +10,7 @@ use crate::engine::plan::promises::{Promise, UnmetPromise};
 use crate::engine::plan::types::{Plan, PlannedCall, PlannedStep};
 use crate::engine::registry;
 use crate::engine::run::executor;
-use crate::engine::run::journal::JournalError;
+use crate::engine::run::journal::{JournalError, WriteFault};
 use crate::engine::run::lock::LockLost;
 use crate::engine::run::next::list_due_releases;
 use crate::engine::run::pause::Pause;
@@ -73,6 +73,8 @@ pub struct RunResult {
     pub is_auto_abandoned: bool,
     /// The run waits at a manual step, whose instruction is the headline.
     pub is_paused: bool,
+    /// The run has ended because its journal could not be written.
+    pub journal_fault: Option<WriteFault>,
 }
 
 impl RunResult {
@@ -86,7 +88,12 @@ impl RunResult {
             broke_promise: false,
             is_auto_abandoned: false,
             is_paused: false,
+            journal_fault: None,
         }
+    }
+
+    pub fn from_journal_error(outcome: RunOutcome, error: &JournalError) -> Self {
+        Self { journal_fault: error.write_fault(), ..Self::new(outcome, error.to_string()) }
     }
 
     #[must_use]
@@ -141,10 +148,10 @@ impl Driver<'_, '_> {
             Halt::Journal(error) => {
                 let cleanup = self.release_without_journal().await;
                 if !began {
-                    return RunResult::new(RunOutcome::Refused, error.to_string()).unchanged().causes(cleanup);
+                    return RunResult::from_journal_error(RunOutcome::Refused, &error).unchanged().causes(cleanup);
                 }
 
-                RunResult::new(RunOutcome::InDoubt, error.to_string())
+                RunResult::from_journal_error(RunOutcome::InDoubt, &error)
                     .causes(["The run stopped making changes."])
                     .causes(cleanup)
                     .hints(self.resume_hints("make the journal writable, then run"))

@@ -1,8 +1,11 @@
 //! The action `backup.prune`.
 
+use std::collections::BTreeSet;
+
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
+use crate::base::humanize::abbreviate_inline;
 use crate::base::id::RunId;
 use crate::cluster::host::Keep;
 use crate::etcd_files::BackupList;
@@ -47,7 +50,7 @@ impl Action for BackupPrune {
         match self.only.as_deref() {
             None => format!("remove backups that the rules no longer keep ({rules})"),
             Some([]) => format!("apply the retention rules ({rules}); no backup expires"),
-            Some(names) => format!("delete expired backups {} (keep: {rules})", names.join(", ")),
+            Some(names) => format!("delete expired backups {} (keep: {rules})", abbreviate_inline(names)),
         }
     }
 
@@ -58,10 +61,14 @@ impl Action for BackupPrune {
         observations: &Observations,
     ) -> Option<NamedDeletions> {
         // If the store is unreadable, the plan names no backup, so the run deletes none.
-        let existing = observations.backup_list().map_or(&[][..], |backup_list| &backup_list.backups);
-        let mut names =
-            retention::leaving(&upcoming.added_to(existing, &[]), &context.cluster.backups.keep, upcoming.taken);
-        names.retain(|name| self.may_delete(name) && existing.iter().any(|backup| backup.manifest.name == *name));
+        let unreadable = BackupList::default();
+        let existing = observations.backup_list().unwrap_or(&unreadable);
+        let expected = upcoming.added_to(&existing.backups, &[]);
+        let mut names = retention::leaving(&expected, &context.cluster.backups.keep, upcoming.taken);
+
+        let stored = existing.collect_names();
+        names.retain(|name| stored.contains(name.as_str()));
+        self.retain_allowed(&mut names);
         Some(NamedDeletions { with: json!(Self { only: Some(names) }), notes: Vec::new() })
     }
 
@@ -73,11 +80,12 @@ impl Action for BackupPrune {
         }
         let kept = found.backups.len();
         let names = before.and_then(Value::as_array).into_iter().flatten().filter_map(Value::as_str);
-        let deleted: Vec<&str> = names.filter(|name| found.find(name).is_none()).collect();
+        let stored = found.collect_names();
+        let deleted: Vec<&str> = names.filter(|name| !stored.contains(name)).collect();
         let message = match deleted.len() {
             // Older versions recorded only a count.
             0 => format!("{kept} kept, {} removed", before.and_then(Value::as_u64).unwrap_or(0)),
-            count => format!("{kept} kept, {count} removed: {}", deleted.join(", ")),
+            count => format!("{kept} kept, {count} removed: {}", abbreviate_inline(&deleted)),
         };
         Ok(json!({ "kept": kept, "deleted": deleted, SUMMARY_KEY: message }))
     }
@@ -93,15 +101,17 @@ impl Action for BackupPrune {
 }
 
 impl BackupPrune {
-    fn may_delete(&self, name: &String) -> bool {
-        self.only.as_ref().is_none_or(|only| only.contains(name))
+    fn retain_allowed(&self, names: &mut Vec<String>) {
+        let Some(only) = &self.only else { return };
+        let allowed: BTreeSet<&String> = only.iter().collect();
+        names.retain(|name| allowed.contains(name));
     }
 
     /// The backups that have expired by now and that the plan names.
     fn expired(&self, context: &StepContext<'_>, observations: &Observations) -> Vec<String> {
         let Ok(store) = observations.backup_list() else { return Vec::new() };
         let mut names = expired_in(store, context.run, &context.cluster.backups.keep);
-        names.retain(|name| self.may_delete(name));
+        self.retain_allowed(&mut names);
         names
     }
 }
@@ -109,13 +119,12 @@ impl BackupPrune {
 /// The backups that the rules no longer keep, except those of this run, whatever the clock says. The time of its newest backup counts as the
 /// present one: other backups with a later date have a wrong date.
 fn expired_in(backup_list: &BackupList, run: &RunId, keep: &Keep) -> Vec<String> {
-    let own = || {
-        let all = backup_list.backups.iter().map(|backup| &backup.manifest);
-        all.filter(|manifest| manifest.run.as_ref() == Some(run))
-    };
-    let now = own().map(|manifest| manifest.taken).max().or(run.latest_start_time());
+    let all = backup_list.backups.iter().map(|backup| &backup.manifest);
+    let own: Vec<_> = all.filter(|manifest| manifest.run.as_ref() == Some(run)).collect();
+    let now = own.iter().map(|manifest| manifest.taken).max().or(run.latest_start_time());
+
     let mut names = retention::leaving(&backup_list.backups, keep, now.unwrap_or_default());
-    names.retain(|name| own().all(|manifest| manifest.name != *name));
+    names.retain(|name| own.iter().all(|manifest| manifest.name != *name));
     names
 }
 

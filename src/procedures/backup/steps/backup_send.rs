@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use crate::base::humanize::format_count;
+use crate::base::humanize::{abbreviate_inline, format_count};
 use crate::etcd_files::backup_list::Upcoming;
 use crate::etcd_files::off_site::{Deletions, OffSiteCopies, OffSiteRecord};
 use crate::etcd_files::{BackupList, StoredBackup};
@@ -47,7 +47,7 @@ impl Action for BackupSend {
         let Some(only) = &self.only else {
             return format!("{copy}; copies there that the rules no longer keep are removed");
         };
-        let deletions = only.iter().map(|(place, names)| format!("; delete {} from {place}", names.join(", ")));
+        let deletions = only.iter().map(|(place, names)| format!("; delete {} from {place}", abbreviate_inline(names)));
         format!("{copy}{}", deletions.collect::<String>())
     }
 
@@ -118,7 +118,7 @@ impl Action for BackupSend {
                 && context.attempts > 0
                 && !known.deleted.is_empty()
             {
-                text.push_str(&format!(" (deleted {})", known.deleted.join(", ")));
+                text.push_str(&format!(" (deleted {})", abbreviate_inline(&known.deleted)));
                 deleted.insert(place.to_owned(), known.deleted.clone());
             }
             summaries.push(text);

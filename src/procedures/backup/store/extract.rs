@@ -8,7 +8,7 @@ use tokio::task::block_in_place;
 
 use super::apply_wal::EtcdSearch;
 use super::check::difference;
-use super::copy_and_remove::not_copied;
+use super::copy::not_copied;
 use super::derived::Derived;
 use super::intake::copy_into;
 use super::take::check_written;

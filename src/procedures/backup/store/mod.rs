@@ -11,7 +11,7 @@ mod bucket;
 mod check;
 mod container;
 mod contents;
-mod copy_and_remove;
+mod copy;
 mod data_dir;
 mod derived;
 mod disable_auth;
@@ -29,6 +29,7 @@ mod outside;
 mod pack;
 mod pins;
 mod preview;
+mod remove;
 mod replay;
 mod rewind;
 mod rewrite;
@@ -36,6 +37,7 @@ mod salvage;
 mod search;
 mod select;
 mod sharing;
+mod space;
 mod take;
 mod tool;
 mod undo_records;
@@ -67,7 +69,6 @@ use crate::base::draft::{self, DirDraft};
 use crate::base::files::{FileError, free_space, write_private};
 use crate::base::id::RunId;
 use crate::cluster::host::{ClusterConfig, Encrypt, Keep, OffSite};
-use crate::etcd_files::backup_list::Protection;
 use crate::etcd_files::manifest::{HISTORY_SCHEMA, SCHEMA};
 use crate::etcd_files::{
     BackupMethod, BackupSource, DigestAlgorithm, Inspected, Manifest, READER_VERSION, StoredBackup, Verified,
@@ -150,15 +151,7 @@ impl BackupStore {
         match op {
             BackupStoreOp::List => {
                 draft::remove_stale_drafts(&self.dir);
-                let mut found = self.list_protected()?;
-                if self.keep != Keep::default() {
-                    for backup in &mut found.backups {
-                        if backup.protection.is_none() && in_use::by_others(&self.dir.join(&backup.manifest.name)) {
-                            backup.protection = Some(Protection::InUse);
-                        }
-                    }
-                }
-                Ok(BackupStoreResponse::BackupList(found))
+                self.list_for_retention().map(BackupStoreResponse::BackupList)
             }
             BackupStoreOp::Find { name } | BackupStoreOp::Check { name } => {
                 let mut found = match op {

@@ -11,12 +11,13 @@ use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use super::bucket::ObjectBucket;
-use super::{BackupStore, backup_list, disk_error, file_error, in_use, is_path};
+use super::{BackupStore, backup_list, disk_error, file_error, in_use, is_path, remove};
 use crate::base::directory;
 use crate::base::files::{read_limited, write_with_mode};
 use crate::base::id::RunId;
 use crate::base::join::join_all;
 use crate::base::ownership::{self, Kind};
+use crate::cluster::host::Keep;
 use crate::etcd_files::backup_list::Protection;
 use crate::etcd_files::{BackupList, Manifest, StoredBackup};
 use crate::op::{CallError, Fault};
@@ -69,9 +70,17 @@ impl BackupStore {
 
     /// The unfinished run that needs this backup.
     pub fn pinned_by(&self, name: &str) -> Option<RunId> {
+        self.find_pinning_run(&self.pins(), name)
+    }
+
+    pub(super) fn find_pinning_run(&self, pins: &[Pin], name: &str) -> Option<RunId> {
+        if pins.is_empty() {
+            return None;
+        }
+
         let manifest = backup_list::stored_manifest(&self.dir, name).ok().flatten();
-        let covers = |pin: &Pin| manifest.as_ref().map_or(pin.backups.contains(name), |manifest| pin.covers(manifest));
-        self.pins().into_iter().find(covers).map(|pin| pin.run)
+        let covers = |pin: &&Pin| manifest.as_ref().map_or(pin.backups.contains(name), |manifest| pin.covers(manifest));
+        pins.iter().find(covers).map(|pin| pin.run.clone())
     }
 
     /// A pin for those of the names and paths that refer to backups from before the run.
@@ -130,8 +139,26 @@ impl BackupStore {
         join_all(requests).await
     }
 
+    /// Lists the store, and marks every backup that the retention rules must not delete now.
+    pub fn list_for_retention(&self) -> Result<BackupList, CallError> {
+        let mut found = self.list_protected()?;
+        if self.keep == Keep::default() {
+            return Ok(found);
+        }
+
+        for backup in found.backups.iter_mut().filter(|backup| backup.protection.is_none()) {
+            let directory = self.dir.join(&backup.manifest.name);
+            if in_use::by_others(&directory) {
+                backup.protection = Some(Protection::InUse);
+            } else if remove::is_write_protected(&directory) {
+                backup.protection = Some(Protection::WriteProtected);
+            }
+        }
+        Ok(found)
+    }
+
     /// Lists the store, and marks the backups that are pinned or belong to another cluster.
-    pub(super) fn list_protected(&self) -> Result<BackupList, CallError> {
+    pub fn list_protected(&self) -> Result<BackupList, CallError> {
         let mut found = backup_list::list(&self.dir)?;
         self.mark_protected(&mut found.backups, &[]);
         Ok(found)

@@ -94,6 +94,24 @@ fn a_backup_of_etcdops_from_elsewhere_keeps_what_is_known_of_it() {
 }
 
 #[test]
+fn backups_that_cannot_be_removed_do_not_stop_the_others() {
+    let root = tempfile::tempdir().unwrap();
+    let store = backup_store(root.path());
+    let names: Vec<String> = (0..70).map(|number| format!("b{number}")).collect();
+    for name in &names {
+        put(root.path(), name, 1);
+    }
+    write_private(&root.path().join("b1/manifest.json"), b"of another program").unwrap();
+    let run = RunId::from_parts(Timestamp::UNIX_EPOCH, 1);
+    store.add_pin(&store.new_pin(&run, &["b66".to_owned()].into())).unwrap();
+
+    let error = store.remove(&names).unwrap_err();
+    assert!(error.message.contains("b1: ") && error.message.contains("b66: unfinished run"), "{error}");
+    let left: Vec<&String> = names.iter().filter(|name| root.path().join(name).exists()).collect();
+    assert_eq!(left, ["b1", "b66"]);
+}
+
+#[test]
 fn an_expired_undo_record_stays_while_an_unfinished_undo_needs_it() {
     let root = tempfile::tempdir().unwrap();
     let store = backup_store(root.path());

@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use super::enable_auth::etcdctl_argv;
 use super::remains::Remains;
-use crate::base::humanize::{format_count, format_thousands};
+use crate::base::humanize::{abbreviate_inline, format_count, format_thousands};
 use crate::base::quote::{join, quote};
 use crate::cluster::observed::{Authentication, LastKnownState};
 use crate::etcd_files::{BackupList, ClientData, Lineage, Manifest, StoredBackup};
@@ -88,7 +88,7 @@ impl<'a> RecoveryBriefing<'a> {
                 store.group_newer_by_skip_reason(&backup.manifest, &lineage, self.context.run.reference_time())
             {
                 let backups = if names.len() == 1 { "backup" } else { "backups" };
-                self.warn(format!("Skips the newer {backups} {} ({reason}).", names.join(", ")));
+                self.warn(format!("Skips the newer {backups} {} ({reason}).", abbreviate_inline(&names)));
             }
             self.warn_of_higher_revision(store, &backup.manifest, known);
         }

@@ -1,15 +1,13 @@
-//! Copies backups out of the backup store, removes them, and makes the directories of new ones.
+//! Copies backups out of the backup store, and makes the directories of new ones.
 
 use std::fs::File;
 use std::io;
 use std::path::Path;
 
 use super::intake::{check_digest, copy_into};
-use super::{BackupStore, backup_list, file_error, in_use, publish_backup, refused, unnamed_file};
+use super::{BackupStore, backup_list, file_error, publish_backup, refused, unnamed_file};
 use crate::base::directory;
-use crate::base::draft::{self, DirDraft};
-use crate::base::id::RunId;
-use crate::base::ownership::{self, Kind};
+use crate::base::draft::DirDraft;
 use crate::etcd_files::StoredBackup;
 use crate::op::{CallError, Fault, ProgressSink, THIS_MACHINE};
 
@@ -66,60 +64,9 @@ impl BackupStore {
         }
         publish_backup(draft, manifest, what)
     }
-
-    /// Hides each backup with one rename before its files are deleted. Nothing is deleted if any of the names is not a backup of etcdops.
-    pub(super) fn remove(&self, names: &[String]) -> Result<(), CallError> {
-        self.remove_unless(names, |name| self.pinned_by(name))
-    }
-
-    /// Removes a corrupt backup that an intact copy replaces, even if it is pinned.
-    pub(super) fn remove_corrupt(&self, name: &str) -> Result<(), CallError> {
-        self.remove_unless(&[name.to_owned()], |_| None)
-    }
-
-    fn remove_unless(&self, names: &[String], pinned_by: impl Fn(&str) -> Option<RunId>) -> Result<(), CallError> {
-        let failed = |name: &str, error: &io::Error| {
-            CallError::new(Fault::Refused, format!("remove backup {name}"), self.label(), error.to_string())
-        };
-
-        let mut backups = Vec::new();
-        for name in names.iter().filter(|name| backup_list::is_dir(name)) {
-            match ownership::claim(&self.dir.join(name), Kind::Backup) {
-                Ok(owned) => backups.push((name, owned)),
-                // Another process may have removed it while its manifest was read.
-                Err(_) if is_missing(&self.dir.join(name)) => {}
-                Err(error) => return Err(failed(name, &error)),
-            }
-        }
-
-        let mut used = None;
-        for (name, mut owned) in backups {
-            let Ok(_lock) = in_use::exclude_others(owned.path()) else {
-                used = Some(failed(name, &io::Error::other("another etcdops process is using it")));
-                continue;
-            };
-            if let Some(run) = pinned_by(name) {
-                used = Some(failed(name, &io::Error::other(format!("unfinished run {run} needs it"))));
-                continue;
-            }
-
-            // A new backup of this name may be in the making.
-            match owned.rename(&format!(".{name}{}", draft::DELETED_SUFFIX)) {
-                Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
-                moved => moved.map_err(|error| failed(name, &error))?,
-            }
-            draft::mark_and_delete(&owned).map_err(|error| failed(name, &error))?;
-        }
-
-        used.map_or(Ok(()), Err)
-    }
 }
 
 pub(super) fn not_copied(what: &str, from: &Path, to: &Path, error: &io::Error) -> CallError {
     let message = format!("{} to {}: {error}", from.display(), to.display());
     CallError::new(Fault::from_disk_error(error), what, THIS_MACHINE, message)
-}
-
-fn is_missing(path: &Path) -> bool {
-    path.symlink_metadata().is_err_and(|error| error.kind() == io::ErrorKind::NotFound)
 }
