@@ -1,6 +1,6 @@
 //! Updates the inventory after a membership change, if the operator requests or confirms it.
 
-mod tls;
+pub(crate) mod tls;
 
 use std::path::Path;
 

@@ -22,6 +22,7 @@ use crate::session::act::{confirm_plan, make_plan, non_empty_parameters, plan_an
 use crate::session::act_options::{ActOptions, Parameters};
 use crate::session::cert_args::{DEFAULT_VALIDITY, read_text_file, resolve_key_location};
 use crate::session::confirm::confirm_yes_no;
+use crate::session::inventory_change::tls::{RequiredTls, require_tls_in_file};
 use crate::session::local_pki::{CLIENT_NAME, NewCa, NewFiles, PkiPaths, find_tls_files};
 use crate::session::runs::LockPolicy;
 use crate::session::settings::Settings;
@@ -62,6 +63,12 @@ pub struct EnableArgs {
     pub write_inventory: bool,
     #[command(flatten)]
     pub act: ActOptions,
+}
+
+impl EnableArgs {
+    fn closes_http(&self) -> bool {
+        self.require || self.client_certs
+    }
 }
 
 fn parse_name(name: &str) -> Result<String, String> {
@@ -105,6 +112,7 @@ pub(super) async fn run(context: &Context, args: &EnableArgs) -> Result<Exit, Fa
     let paths = PkiPaths::of(&settings.cluster);
     let ca = choose_ca(context, args, &settings, &paths)?;
 
+    let had_certificate = settings.cluster.tls.cert.is_some();
     settings.cluster.tls = find_tls_files(&settings.cluster);
     if args.ca_key.is_some() {
         settings.cluster.tls.ca_key.clone_from(&ca.key);
@@ -124,6 +132,13 @@ pub(super) async fn run(context: &Context, args: &EnableArgs) -> Result<Exit, Fa
     }
 
     let options = ActOptions { write_inventory: args.write_inventory, ..args.act.clone() };
+    // If TLS does not work yet, the plan is refused with that reason.
+    let uses_tls = settings.cluster == settings.cluster.with_https(None);
+    if args.closes_http() && uses_tls {
+        let lacks_certificate = args.client_certs && !had_certificate && settings.cluster.tls.cert.is_some();
+        require_tls_in_file(context, &settings, &options, &RequiredTls { port: args.port, lacks_certificate })?;
+    }
+
     let command = Enabling { context, args: &args, options, ca, paths };
     if matches!(command.ca.source, CaSource::Installed) {
         let transport = context.connect(&settings).await?;
@@ -210,17 +225,13 @@ async fn find_port_in_use(context: &Context, settings: &Settings) -> Result<Opti
 async fn prefer_https(context: &Context, args: &EnableArgs, settings: Settings) -> Result<Settings, Failure> {
     let secure = Settings { cluster: settings.cluster.with_https(args.port), ..settings.clone() };
     let (with_tls, without_tls) = (survey(context, &secure).await?, survey(context, &settings).await?);
-    let closes_http = args.require || args.client_certs;
     let reached = count_reachable(&with_tls);
     if reached > 0 && reached >= count_reachable(&without_tls) {
-        if closes_http && !args.write_inventory && count_reachable(&without_tls) > 0 {
-            context.ui.warn("other commands and timers will fail until the inventory has https:// URLs");
-        }
         return Ok(secure);
     }
 
     let failed = with_tls.members.iter().find_map(|state| Some((&state.endpoint, state.cause.as_ref()?)));
-    if let Some((endpoint, cause)) = failed.filter(|_| closes_http) {
+    if let Some((endpoint, cause)) = failed.filter(|_| args.closes_http()) {
         context.ui.warn(&format!("cannot connect to {endpoint}: {}", cause.message));
     }
     Ok(settings)

@@ -1,16 +1,22 @@
-//! Switches the inventory to TLS after `certs enable`.
+//! Switches the inventory to TLS after `certs enable`, or before it closes plain HTTP.
+
+use std::path::Path;
 
 use serde_json::Value;
 
 use super::{UpdateMode, require_manual_edit, save_edit};
+use crate::base::files::{can_replace, replace};
+use crate::base::hint::{Hint, etcdops};
+use crate::base::quote::quote;
 use crate::cluster::host::TlsFiles;
 use crate::cluster::inventory::edit;
 use crate::cluster::observed::MemberHealth;
 use crate::engine::plan::summary::NextStep;
 use crate::engine::plan::types::Plan;
 use crate::observe::{Depth, observe};
+use crate::session::act_options::ActOptions;
 use crate::session::settings::Settings;
-use crate::session::{Context, Failure};
+use crate::session::{Context, Exit, Failure};
 
 pub(super) async fn switch_to_tls(
     context: &Context,
@@ -47,6 +53,61 @@ pub(super) async fn switch_to_tls(
         return require_manual_edit(file, update, &reason);
     }
     save_edit(context, plan, file, &text, &edited, update).await
+}
+
+/// The changes without which other commands and timers would lose access once plain HTTP is closed.
+pub(crate) struct RequiredTls {
+    /// The separate TLS port, if there is one.
+    pub port: Option<u16>,
+    /// The inventory lacks the client certificate that the members will require.
+    pub lacks_certificate: bool,
+}
+
+/// Refuses to close plain HTTP while the inventory file depends on it. `--write-inventory` updates the file instead.
+/// `settings` has URLs and files that are known to work with TLS.
+pub(crate) fn require_tls_in_file(
+    context: &Context,
+    settings: &Settings,
+    options: &ActOptions,
+    required: &RequiredTls,
+) -> Result<(), Failure> {
+    let Some(file) = &settings.file else { return Ok(()) };
+    let name = &settings.cluster.name;
+    let text = std::fs::read_to_string(file)
+        .map_err(|error| Failure::refused(format!("failed to read {file}: {error}")).cause("nothing was changed"))?;
+
+    // A cluster that only flags describe has no entry.
+    let Some(written) = edit::read_cluster(&text, name) else { return Ok(()) };
+    let lack = if written != written.with_https(None) {
+        "still has http:// URLs"
+    } else if required.lacks_certificate {
+        "names no client certificate"
+    } else {
+        return Ok(());
+    };
+    let refusal = Failure::refused(format!("cannot close plain HTTP: {file} {lack}"))
+        .cause("Backups and other commands would lose access. Nothing was changed.");
+
+    let edited = match edit::with_tls(&text, name, &settings.cluster.tls, required.port) {
+        Ok(edited) => edited,
+        Err(reason) => return Err(refusal.cause(reason).hint("change its URLs to https://, and set `tls:`")),
+    };
+    if !can_replace(Path::new(file)) {
+        context.ui.eprint(&format!("{}\n", edit::format_diff(file, &text, &edited)));
+        return Err(refusal.hint(format!("apply the diff above: sudoedit {}", quote(file))));
+    }
+    // A saved plan runs without this check.
+    if !options.write_inventory || options.plan_out.is_some() || options.manual {
+        return Err(refusal.hint(Hint::when("update it", etcdops("certs enable").arg("--write-inventory"))));
+    }
+
+    if options.is_dry_run() {
+        context.ui.info(&format!("Without --plan, {file} is switched to TLS first."));
+        return Ok(());
+    }
+    replace(Path::new(file), edited.as_bytes()).map_err(|error| Failure::from_error(Exit::Refused, &error))?;
+    context.ui.eprint(&format!("Switched {file} to TLS."));
+    Ok(())
 }
 
 /// Why an endpoint does not work with TLS, as behind a proxy that speaks only HTTP.

@@ -35,7 +35,7 @@ fn killed_run_resumes_on_3_7_with_flags() {
     secure_with_kills("3.7.3", &["--config", "args"], 2379);
 }
 
-/// The inventory keeps its plain URLs until the very end.
+/// The inventory keeps its plain URLs until plain HTTP is closed.
 fn secure_with_kills(version: &str, options: &[&str], port: u16) {
     let lab = Lab::up(&[&["--etcd", version], options].concat());
     let inventory = read_inventory(&lab);
@@ -66,9 +66,11 @@ fn secure_with_kills(version: &str, options: &[&str], port: u16) {
     );
     let writer = Writer::start_with_tls(&lab, version, &secure.each_ref().map(String::as_str), &pki);
 
-    kill_run(spawn_until_step(lab.bastion(), &["certs", "enable", "--client-certs", "--yes"], "await/back"));
     assert_eq!(read_inventory(&lab), inventory);
-    lab.etcdops(&["resume", "--yes", "--write-inventory"]).expect_success();
+    let close = ["certs", "enable", "--client-certs", "--write-inventory", "--yes"];
+    kill_run(spawn_until_step(lab.bastion(), &close, "await/back"));
+    assert!(!read_inventory(&lab).contains("http://"));
+    lab.etcdops(&["resume", "--yes"]).expect_success();
     print_workload_summary("TLS client", writer.end(&lab));
 
     assert_healthy_with(&lab, &HOSTS);
