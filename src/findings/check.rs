@@ -123,6 +123,7 @@ impl Check {
             | Code::NeverCompacted
             | Code::ApiServerEndpointsStale
             | Code::ClockSkew
+            | Code::SpareCannotJoin
             | Code::SettingsDiffer => Self::Configuration,
             Code::CertificateExpiring
             | Code::CertificateExpired
@@ -150,6 +151,7 @@ impl Check {
             | Code::BackupInFuture
             | Code::BackupStoreUnavailable
             | Code::BackupStoreNearlyFull
+            | Code::BackupAccessDenied
             | Code::OffSiteSyncFailed
             | Code::OffSiteCopyMissing
             | Code::OffSiteCopyOld

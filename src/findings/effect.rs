@@ -190,6 +190,8 @@ impl Code {
             | Self::BackupInFuture
             | Self::BackupStoreUnavailable
             | Self::BackupStoreNearlyFull
+            | Self::BackupAccessDenied
+            | Self::SpareCannotJoin
             | Self::OffSiteSyncFailed
             | Self::OffSiteCopyMissing
             | Self::OffSiteCopyOld

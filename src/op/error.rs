@@ -5,6 +5,7 @@ use serde::Deserialize;
 use crate::base::files::is_disk_full;
 use crate::cluster::observed::{Cause, CauseKind, FailedQuery, Symptom};
 use crate::cluster::statefulset::MANUAL;
+use crate::findings::login::MissingGrant;
 
 /// The kind of failure; it decides the hint, and whether a change may have happened.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
@@ -61,6 +62,10 @@ pub enum Rejection {
     /// The requested revision has been compacted. Before 3.4.27 and 3.5.10, etcd also says so about the hash of exactly
     /// the revision up to which it has compacted. That hash can then only be queried as the latest one (revision 0).
     Compacted,
+    /// The common name of the client certificate is no etcd user.
+    UnknownUser,
+    /// The etcd user lacks a permission or the root role.
+    PermissionDenied,
     /// A member has not been connected to enough voters for 5 s.
     UnhealthyCluster,
     /// There is no leader, or it has changed.
@@ -204,6 +209,15 @@ impl CallError {
             Some(CHECK_CONNECTIONS_HINT.to_owned())
         } else {
             self.remedy()
+        }
+    }
+
+    /// What etcd's denial says about the user. `None`: it does not show that the client has a user.
+    pub fn missing_grant(&self) -> Option<MissingGrant> {
+        match self.rejection? {
+            Rejection::UnknownUser => Some(MissingGrant::User),
+            Rejection::PermissionDenied => Some(MissingGrant::Role),
+            _ => None,
         }
     }
 

@@ -42,6 +42,8 @@ use crate::engine::run::state::State;
 use crate::engine::runbook::catalogue::Catalogue;
 use crate::engine::runbook::check::check_runbook;
 use crate::engine::runbook::types::Runbook;
+use crate::findings::login::COMMON_NAME;
+use crate::procedures::backup::access::read_certificate_user;
 use crate::procedures::backup::store::BackupStore;
 use crate::procedures::health::notes::backup_elsewhere;
 use crate::procedures::recovery::assess::text::{EXCEEDED, PLAN_AGAIN};
@@ -278,6 +280,11 @@ pub(crate) async fn make_plan(
 
     let mut failure = failure_from_refusals(&name, &refusals);
     failure.causes.extend(warnings);
+    if let Some(hint) = failure.hint.as_mut().filter(|hint| hint.has_variable(COMMON_NAME))
+        && let Some(user) = read_certificate_user(&settings.cluster.tls)
+    {
+        *hint = hint.fill(COMMON_NAME, &[user]);
+    }
     if refusals.iter().any(|refusal| refusal.detail.lacks_backup) {
         let known_runs =
             runs::load_known_runs(context, &settings.cluster, &Observed::default(), &options.dead, transport).await;

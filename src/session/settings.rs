@@ -217,6 +217,12 @@ pub struct Settings {
 }
 
 impl Settings {
+    /// Whether a flag or a variable replaces the inventory's etcd user, which scheduled backups use by default.
+    pub fn overrides_etcd_user(&self) -> bool {
+        let key = if self.cluster.auth.user.is_some() { "auth.user" } else { "tls.cert" };
+        self.file.is_some() && matches!(self.origins.of(key), Origin::Flag(_) | Origin::Environment(_))
+    }
+
     /// Whether no cluster is configured. See [`Context::settings_or_standalone`].
     pub fn is_standalone(&self) -> bool {
         self.cluster.name == STANDALONE && self.cluster.endpoints.is_empty()

@@ -23,6 +23,10 @@ const MESSAGES: &[(&str, Rejection)] = &[
     ("can only promote a learner member", Rejection::NotLearner),
     ("not supported for learner", Rejection::UnsupportedForLearner),
     ("downgrade job in progress", Rejection::DowngradeInProgress),
+    ("etcdserver: user name not found", Rejection::UnknownUser),
+    ("auth: user not found", Rejection::UnknownUser),
+    ("etcdserver: permission denied", Rejection::PermissionDenied),
+    ("auth: permission denied", Rejection::PermissionDenied),
     ("is destructive", Rejection::ShutdownInProgress),
 ];
 
@@ -48,7 +52,8 @@ mod tests {
             ),
             ("etcdserver: can only promote a learner member", Some(Rejection::NotLearner)),
             ("etcdserver: requested lease not found", Some(Rejection::LeaseNotFound)),
-            ("etcdserver: permission denied", None),
+            ("etcdserver: permission denied", Some(Rejection::PermissionDenied)),
+            ("mkdir: permission denied", None),
         ] {
             assert_eq!(classify(CallError::new(Fault::Refused, "call", "etcd-1", message)).rejection, expected);
         }

@@ -1,6 +1,7 @@
 //! The playground with real etcd processes on loopback.
 
 mod accidents;
+mod authentication;
 mod clients;
 mod corrupt;
 mod hooks;

@@ -1,12 +1,33 @@
-//! Whether backups can be encrypted and copied, and whether the configured private key decrypts them: better known on a quiet day than during
+//! Whether backups can be taken, encrypted and copied, and whether the configured private key decrypts them: better known on a quiet day than during
 //! a recovery.
 
 use super::findings::{CheckVerdict, Finding, finding};
 use crate::base::encryption::{KeyError, PrivateKeys, Recipients, check_round_trip};
 use crate::base::join::join_all;
 use crate::cluster::host::{ClusterConfig, Encrypt};
-use crate::procedures::backup::store::BackupStore;
+use crate::cluster::observed::Observed;
+use crate::procedures::backup::access::{BackupHistory, find_denial};
+use crate::procedures::backup::store::{BackupStore, STORE_TIMEOUT, list};
+use crate::session::settings::Settings;
+use crate::transport::Transport;
 use crate::ui::text;
+
+/// `None`: etcd does not deny snapshots to these credentials.
+pub(super) async fn access(settings: &Settings, observed: &Observed, transport: &dyn Transport) -> Option<Finding> {
+    let cluster = &settings.cluster;
+    let denial = find_denial(cluster, observed, transport, settings.query_timeout()).await?;
+
+    let read_history = |store: &BackupStore| list(store.directory()).ok().as_ref().map(BackupHistory::of);
+    let history =
+        BackupStore::for_cluster(cluster).and_then(|store| store.unless_hung(STORE_TIMEOUT, read_history).ok()?);
+    if settings.overrides_etcd_user() || !denial.stops_backups(history.unwrap_or(BackupHistory::Empty)) {
+        let text = format!("{} A monitor does not need them.", denial.describe());
+        return Some(finding("here", "login", CheckVerdict::Warning, text));
+    }
+
+    let repair = Some(denial.suggest_repair(cluster).to_string());
+    Some(Finding { repair, ..finding("here", "login", CheckVerdict::Wrong, denial.describe()) })
+}
 
 /// `None`: backups are not encrypted.
 pub(super) fn encryption(encrypt: &Encrypt) -> Option<Finding> {

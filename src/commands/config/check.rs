@@ -23,6 +23,7 @@ use crate::observe::{self, Depth};
 use crate::op::{self, CallError, Query};
 use crate::procedures::certs::key_places::list_local_keys;
 use crate::procedures::health::examine::{Request, examine};
+use crate::procedures::health::spares;
 use crate::procedures::health::verdict::is_unlisted_and_up;
 use crate::session::dirs;
 use crate::session::settings::{PasswordSource, Settings};
@@ -36,7 +37,11 @@ pub(super) async fn run(context: &Context) -> Result<Exit, Failure> {
     let mut found = check_local_files(&settings, context.now());
     found.extend(runbooks::findings(&settings));
     match context.connect(&settings).await {
-        Ok(transport) => found.extend(check_hosts(&settings.cluster, &transport, settings.query_timeout()).await),
+        Ok(transport) => {
+            let checked = check_hosts(&settings.cluster, &transport, settings.query_timeout()).await;
+            found.extend(checked.found);
+            found.extend(backups::access(&settings, &checked.observed, &transport).await);
+        }
         // A file that is wrong has been reported already.
         Err(_) if found.iter().any(|one| one.verdict == CheckVerdict::Wrong) => {}
         Err(failure) => found.push(finding("here", "connect", CheckVerdict::Wrong, failure.one_line())),
@@ -141,8 +146,13 @@ fn ssh_config(host: &Host) -> Option<&Path> {
     }
 }
 
+struct CheckedHosts {
+    found: Vec<Finding>,
+    observed: Observed,
+}
+
 /// Checks all hosts in parallel, and every endpoint.
-async fn check_hosts(cluster: &ClusterConfig, transport: &dyn Transport, timeout: Span) -> Vec<Finding> {
+async fn check_hosts(cluster: &ClusterConfig, transport: &dyn Transport, timeout: Span) -> CheckedHosts {
     let hosts = join_all(cluster.hosts.iter().map(async |host| {
         if host.shell == Shell::Pod {
             return Err(check_pod_access(host, transport, timeout).await);
@@ -177,6 +187,19 @@ async fn check_hosts(cluster: &ClusterConfig, transport: &dyn Transport, timeout
         for fault in service.next_start(&around).faults {
             let text = format!("{fault}; {}", fault.remedy);
             found.push(finding(&host.name, "next start", CheckVerdict::Warning, text));
+        }
+    }
+
+    for (host, service) in cluster.hosts.iter().zip(&services) {
+        if let Some(problem) =
+            service.as_deref().and_then(|service| spares::check_version(&observed, &host.name, service))
+        {
+            found.push(finding(
+                &host.name,
+                "version",
+                CheckVerdict::Warning,
+                format!("{} {}", problem.text, problem.hint),
+            ));
         }
     }
 
@@ -217,7 +240,7 @@ async fn check_hosts(cluster: &ClusterConfig, transport: &dyn Transport, timeout
         let host = cluster.hosts.iter().position(|host| host.name == one.place);
         host.unwrap_or(usize::MAX)
     });
-    found
+    CheckedHosts { found, observed }
 }
 
 fn report_clock(clock: &WrongClock) -> Vec<Finding> {
@@ -409,7 +432,7 @@ mod tests {
         };
         let config = cluster(&["etcd-1", "etcd-2", "etcd-3"]);
         let leads = [("etcd-1", member("etcd-1")), ("etcd-2", member("etcd-3")), ("etcd-3", member("etcd-2"))];
-        let found = check_hosts(&config, &Stage(BTreeMap::from(leads)), Span::seconds(2)).await;
+        let found = check_hosts(&config, &Stage(BTreeMap::from(leads)), Span::seconds(2)).await.found;
         let wrong = found.iter().filter(|one| one.what == "ssh" && one.verdict == CheckVerdict::Wrong);
         let lines: Vec<&str> = wrong.filter_map(|one| one.line.as_deref()).collect();
         assert_eq!(lines, ["etcd-2: {ssh: etcd-3}", "etcd-3: {ssh: etcd-2}"], "{found:#?}");
@@ -429,7 +452,7 @@ mod tests {
         }];
         let mut events = cluster(&["etcd-1"]);
         events.hosts[0].client_url = Some("http://etcd-1:2479".to_owned());
-        let found = check_hosts(&events, &Stage(BTreeMap::from([("etcd-1", Ok(main))])), Span::seconds(2)).await;
+        let found = check_hosts(&events, &Stage(BTreeMap::from([("etcd-1", Ok(main))])), Span::seconds(2)).await.found;
         let wrong = found.iter().find(|one| one.what == "unit" && one.verdict == CheckVerdict::Wrong);
         let line = wrong.and_then(|one| one.line.as_deref());
         assert_eq!(line, Some("etcd-1: {service: {unit: etcd-events}}"), "{found:#?}");
@@ -458,7 +481,7 @@ mod tests {
             ("no-ssh", Err(no_ssh)),
             ("silent", Err(CallError::new(Fault::Timeout, "use the shell", "silent", "no answer"))),
         ]));
-        let found = check_hosts(&config, &stage, Span::seconds(2)).await;
+        let found = check_hosts(&config, &stage, Span::seconds(2)).await.found;
         let has = |place: &str, what: &str, verdict: CheckVerdict, part: &str| {
             found
                 .iter()

@@ -4,9 +4,9 @@ use serde::Serialize;
 use serde_json::json;
 
 use crate::session::settings::Settings;
-use crate::ui::Ui;
 use crate::ui::paint::Tone;
 use crate::ui::table::{Cell, Column, Table};
+use crate::ui::{Ui, text};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
@@ -30,10 +30,13 @@ pub(super) struct Finding {
     /// The file has a line for this host, whose place it takes.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub(super) replaces: bool,
+    /// Commands that are too long for the table.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) repair: Option<String>,
 }
 
 pub(super) fn finding(place: &str, what: &'static str, verdict: CheckVerdict, text: impl Into<String>) -> Finding {
-    Finding { place: place.to_owned(), what, verdict, text: text.into(), line: None, replaces: false }
+    Finding { place: place.to_owned(), what, verdict, text: text.into(), line: None, replaces: false, repair: None }
 }
 
 /// A problem that several hosts share is spelled out only for the first.
@@ -74,6 +77,10 @@ pub(super) fn print(ui: &Ui, settings: &Settings, found: &[Finding]) {
         table.row([Cell::new(host), Cell::new(one.what), Cell::toned(word, tone), Cell::new(detail)]);
     }
     ui.data(&table.render(ui.paint(), ui.screen.stdout_columns));
+
+    for repair in found.iter().filter_map(|one| one.repair.as_deref()) {
+        ui.data(&format!("\n{}", text::wrap("", repair, ui.screen.prose_width())));
+    }
 
     for (replaces, what) in [(false, "Add"), (true, "Replace")] {
         let lines = found.iter().filter(|one| one.replaces == replaces).filter_map(|one| one.line.as_ref());

@@ -7,6 +7,7 @@ use crate::cluster::member::Member;
 use crate::cluster::observed::Observed;
 use crate::cluster::url_policy::UrlPolicy;
 use crate::host::service::ServiceState;
+use crate::procedures::health::spares::{correct_scheme, has_tls_peers};
 
 /// `services` has the units of the hosts that responded, in host order.
 pub(super) fn missing_lines(
@@ -21,14 +22,13 @@ pub(super) fn missing_lines(
     let rows = observed.members.iter();
     let members: Vec<(&Member, Option<&str>)> =
         rows.filter_map(|state| Some((state.member.as_ref()?, state.host.as_deref()))).collect();
-    let is_https = members.iter().any(|(member, _)| member.peer_urls.iter().any(|url| url.starts_with("https:")));
 
     let of_hosts = cluster.hosts.iter().zip(services).filter_map(|(host, service)| {
         let member = members.iter().find(|(_, on)| *on == Some(host.name.as_str()));
         match member {
             Some((member, _)) => of_member(host, member),
             None if is_balancer(cluster, observed, host) => None,
-            None => of_spare(host, service.as_deref(), is_https),
+            None => of_spare(host, service.as_deref(), observed),
         }
     });
 
@@ -62,12 +62,13 @@ fn of_member(host: &Host, member: &Member) -> Option<Finding> {
 }
 
 /// Only the inventory can contain the peer URL of a future member.
-fn of_spare(host: &Host, service: Option<&ServiceState>, is_https: bool) -> Option<Finding> {
-    let scheme = if is_https { "https" } else { "http" };
+fn of_spare(host: &Host, service: Option<&ServiceState>, observed: &Observed) -> Option<Finding> {
+    let is_https = has_tls_peers(observed);
     if let Some(url) = &host.peer_url {
-        let right = url.replacen(if is_https { "http:" } else { "https:" }, &format!("{scheme}:"), 1);
+        let right = correct_scheme(url, observed)?;
+        let scheme = if is_https { "https" } else { "http" };
         let text = format!("this spare host has {url}, but all members use {scheme}");
-        return (right != *url).then(|| missing_line(&host.name, text, &format!("peer_url: \"{right}\"")));
+        return Some(missing_line(&host.name, text, &format!("peer_url: \"{right}\"")));
     }
     let own = service.and_then(|service| service.settings.get("initial-advertise-peer-urls"));
     if own.and_then(|urls| parse_url(&urls.value)).is_some_and(|at| !at.is_loopback()) {

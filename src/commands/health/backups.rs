@@ -4,20 +4,29 @@ use std::time::Duration;
 
 use tokio::task::JoinHandle;
 
+use crate::base::duration::Span;
 use crate::base::files::free_space;
 use crate::base::hint::etcdops;
 use crate::cluster::inventory::Origin;
-use crate::cluster::observed::Observed;
+use crate::cluster::observed::{Authentication, Observed};
 use crate::etcd_files::off_site::OffSiteRecord;
 use crate::etcd_files::{BackupList, Lineage};
+use crate::findings::login::login_hint;
 use crate::findings::problem::{Code, Problem, warning};
+use crate::observe::Evidence;
 use crate::op::CallError;
+use crate::procedures::backup::access::{BackupHistory, find_denial};
 use crate::procedures::backup::space::StoreUsage;
 use crate::procedures::backup::store::BackupStore;
 use crate::procedures::backup::{off_site_problems, problems, store};
+use crate::procedures::health::verdict::Health;
 use crate::session::Context;
 use crate::session::remembered::read_last_known_state;
 use crate::session::settings::Settings;
+use crate::transport::Transport;
+
+/// Short, because it comes after the examination, in which the member has just responded.
+const ACCESS_TIMEOUT: Span = Span::seconds(2);
 
 struct StoreContents {
     found: BackupList,
@@ -108,5 +117,40 @@ impl BackupStoreReading {
             Ok(Err(error)) => vec![warning(Code::BackupStoreUnavailable, error.to_string(), etcdops("backups list"))],
             Err(broken) => std::panic::resume_unwind(broken.into_panic()),
         }
+    }
+}
+
+/// Reports credentials that cannot take snapshots, and gives their repair to the problems that they cause.
+pub(super) async fn check_access(
+    settings: &Settings,
+    transport: &dyn Transport,
+    evidence: &Evidence,
+    health: &mut Health,
+    stored: Option<&BackupList>,
+) {
+    let observed = &evidence.observed;
+    let history = stored.map_or(BackupHistory::Empty, BackupHistory::of);
+    let is_authenticated = observed.authentication != Some(Authentication::Disabled);
+    let may_stop_backups = match history {
+        _ if settings.overrides_etcd_user() || !is_authenticated => false,
+        // An unknown user cannot read either.
+        BackupHistory::Empty => observed.read_revision.is_none(),
+        BackupHistory::BeforeAuthentication => true,
+        BackupHistory::Authenticated => false,
+    };
+    let has_login_advice = health.has(Code::AuthenticationFailed);
+    if !observed.quorum_verified || evidence.login_failure.is_some() || !may_stop_backups && !has_login_advice {
+        return;
+    }
+
+    let cluster = &settings.cluster;
+    let Some(denial) = find_denial(cluster, observed, transport, ACCESS_TIMEOUT).await else { return };
+    if denial.has_user() {
+        for problem in health.problems_mut().filter(|problem| problem.hint == login_hint()) {
+            problem.hint = denial.suggest_repair(cluster);
+        }
+    }
+    if may_stop_backups && denial.stops_backups(history) {
+        health.add_first(denial.to_problem(cluster));
     }
 }

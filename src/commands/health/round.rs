@@ -157,6 +157,7 @@ pub(super) async fn examine(
 
     let remaining = Span(timeout.0.saturating_sub(started.elapsed()));
     add_backups(context, settings, &evidence, &mut health, &mut rounds.backup_store, remaining).await;
+    super::backups::check_access(settings, transport, &evidence, &mut health, rounds.backup_store.found.as_ref()).await;
     add_runs(context, settings, transport, &evidence, &mut health, left, &runs).await;
     jobs::add_team_runbooks(settings, &mut health);
     if rounds.backup_store.found.is_some() {

@@ -12,7 +12,7 @@ use crate::observe::responses::{EndpointResponses, Responses};
 use crate::observe::{Evidence, separate_clusters, sides};
 use crate::op::etcd::EndpointStatus;
 use crate::op::v2::V2Content;
-use crate::op::{EtcdResponse, Fault};
+use crate::op::{CallError, EtcdResponse, Fault};
 
 pub fn build_evidence(cluster: &ClusterConfig, responses: Responses) -> Evidence {
     let Responses { endpoints, services, pods, logs } = responses;
@@ -109,8 +109,8 @@ fn list_failed_queries(endpoints: &[EndpointResponses], quorum_verified: bool) -
         let members = endpoint.members.as_ref().and_then(|result| result.as_ref().err());
         let read = endpoint.read.as_ref().and_then(|result| result.as_ref().err()).filter(|_| !quorum_verified);
         let error = endpoint.status_error().or(members).or(read);
-        failures
-            .extend(error.filter(|error| !error.is_unreachable() && error.rejection.is_none()).map(FailedQuery::from));
+        let has_failed = |error: &&CallError| error.rejection.is_none() || error.fault == Fault::Auth;
+        failures.extend(error.filter(|error| !error.is_unreachable()).filter(has_failed).map(FailedQuery::from));
     }
     failures
 }

@@ -7,6 +7,7 @@
 //! - Conditions: `backup`
 
 pub mod accepted;
+pub mod access;
 pub mod checks;
 pub mod choice;
 pub mod naming;

@@ -307,6 +307,7 @@ fn judge(
     health.report.links = links;
     health.report.add(results);
     health.report.add(package_defaults::check(&evidence, &hosts));
+    health.report.add(super::spares::check(cluster, observed, &hosts));
     health.report.add(compaction::check(&evidence, &hosts));
     health.report.add(api_servers);
     quotas::apply(&mut health.report, observed, &next_start::own_units(cluster, observed, &hosts));

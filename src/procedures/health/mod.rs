@@ -29,6 +29,7 @@ mod requirements;
 pub mod risk;
 pub mod run_symptoms;
 mod settings_drift;
+pub mod spares;
 pub mod summary;
 pub mod trends;
 pub mod unchecked;

@@ -260,6 +260,9 @@ pub static FAULTS: &[Fault] = &[
     fault("removed", |scene| scene.each(&[World::remove_by_hand])).only(one_of_several),
     fault("learner", |scene| scene.world.join(&scene.spare, true)).on_spare(),
     fault("unstarted", |scene| scene.world.add_unstarted_member(&scene.spare)).on_spare(),
+    fault("spare-outdated", |scene| install_older(scene.world, &scene.spare))
+        .repaired(|scene| install_newer(scene.world, &scene.spare))
+        .on_spare(),
     fault("learner-stopped", |scene| {
         scene.world.join(&scene.spare, true);
         scene.world.stop_etcd(&scene.spare);

@@ -10,7 +10,7 @@ use crate::engine::plan::hosts::peek_data_dir;
 use crate::engine::plan::request::Refusal;
 use crate::engine::plan::types::{PlannedCall, PlannedStep};
 use crate::engine::registry::build_action;
-use crate::findings::login::{HAS_ROOT_ROLE, ROOT_ROLE, login_hint};
+use crate::findings::login::{COMMON_NAME, HAS_ROOT_ROLE, ROOT_ROLE, grant_root_hint, login_hint};
 use crate::op::{CallError, EtcdResponse, Fault, Query};
 use crate::procedures::recovery::checks::content;
 use crate::step::Invocation;
@@ -130,8 +130,14 @@ impl<'a> Builder<'a> {
             return;
         }
 
+        let cluster = self.request.cluster;
+        let missing = error.missing_grant().filter(|_| !is_restored);
         let mut hint = login_hint();
-        if self.request.name == "backup" {
+        if let Some(missing) = missing {
+            let member = self.select_login_member(cluster.auth.user.is_some());
+            let user = cluster.auth.user.as_deref().unwrap_or(COMMON_NAME);
+            hint = grant_root_hint(missing, user, cluster, member.and_then(|state| state.host.as_deref()));
+        } else if self.request.name == "backup" {
             let offline = etcdops("backup").arg("--offline").placeholder("HOST");
             hint = hint.line(Hint::when("Without credentials, copy a data directory", offline));
         }

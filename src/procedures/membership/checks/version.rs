@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::base::sort::StableSort;
+use crate::cluster::model::Model;
 use crate::cluster::version::Version;
 use crate::op::Observations;
 use crate::step::StepContext;
@@ -59,16 +60,21 @@ impl VersionIs {
                 }
             }
         } else {
-            let model = observations.cluster()?.model();
-            for member in model.voters().filter(|member| member.up && self.stays(member.host.as_ref())) {
-                if let Some(version) = member.version {
-                    voters.push(Voter { name: member.host.clone().unwrap_or_else(|| member.name.clone()), version });
-                }
-            }
+            voters = self.list_running_voters(&observations.cluster()?.model());
         }
 
         voters.stable_sort_by_key(|voter| voter.version);
         Ok(voters)
+    }
+
+    fn list_running_voters(&self, model: &Model) -> Vec<Voter> {
+        let mut voters = Vec::new();
+        for member in model.voters().filter(|member| member.up && self.stays(member.host.as_ref())) {
+            if let Some(version) = member.version {
+                voters.push(Voter { name: member.host.clone().unwrap_or_else(|| member.name.clone()), version });
+            }
+        }
+        voters
     }
 
     /// Whether the voter on this host is still there at the time of the join. Its removal can raise the cluster version.
@@ -108,6 +114,14 @@ impl VersionIs {
             format!("install etcd {lowest} on {host}, then try again"),
         )
     }
+}
+
+/// Whether `add-member` would accept this version on `host` now.
+pub fn check_may_join(host: &str, version: Version, model: &Model) -> Verdict {
+    let condition = VersionIs { may_join: true, ..VersionIs::default() };
+    let mut voters = condition.list_running_voters(model);
+    voters.stable_sort_by_key(|voter| voter.version);
+    condition.check_join(host, version, &voters)
 }
 
 /// A voter at the time of a join.

@@ -2,12 +2,12 @@
 
 use serde_json::{Value, json};
 
-use super::enable_auth::etcdctl_argv;
 use super::remains::Remains;
 use crate::base::humanize::{abbreviate_inline, format_count, format_thousands};
 use crate::base::quote::{join, quote};
 use crate::cluster::observed::{Authentication, LastKnownState};
 use crate::etcd_files::{BackupList, ClientData, Lineage, Manifest, StoredBackup};
+use crate::findings::login::etcdctl_argv;
 use crate::procedures::recovery::assess::Loss;
 use crate::procedures::recovery::assess::text::list;
 use crate::step::api_server::list_node_replacement_steps;

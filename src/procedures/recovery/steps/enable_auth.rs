@@ -3,6 +3,7 @@
 use super::briefing::RecoveryBriefing;
 use crate::base::quote::join;
 use crate::cluster::host::ClusterConfig;
+use crate::findings::login::etcdctl_argv;
 
 /// Adds the steps that close the cluster again. `host`: a restored member. `v2_default`: its etcdctl defaults to the v2
 /// API.
@@ -23,22 +24,4 @@ pub(super) fn add_next_steps(
         None => "Update the password wherever root logs in, such as `auth.password_file` in the inventory.".to_owned(),
     };
     briefing.add_next_step(text, "");
-}
-
-/// etcdctl with the endpoint and certificates of a member, and without a user.
-pub(super) fn etcdctl_argv(cluster: &ClusterConfig, host: Option<&str>) -> Vec<String> {
-    let host = host.and_then(|name| cluster.host(name));
-    let endpoint = host.and_then(|host| host.client_url.as_ref()).or(cluster.endpoints.first());
-    let tls = host.map_or(&cluster.tls, |host| cluster.tls_for(host));
-
-    let mut argv = vec!["etcdctl".to_owned()];
-    if let Some(url) = endpoint {
-        argv.push(format!("--endpoints={url}"));
-    }
-    for (flag, file) in [("cacert", &tls.ca), ("cert", &tls.cert), ("key", &tls.key)] {
-        if let Some(file) = file {
-            argv.push(format!("--{flag}={}", file.display()));
-        }
-    }
-    argv
 }
