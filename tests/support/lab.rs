@@ -8,6 +8,7 @@
 
 mod account;
 mod bastion;
+mod forward;
 mod hints;
 mod kubeadm;
 mod link;

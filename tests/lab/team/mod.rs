@@ -2,3 +2,4 @@
 
 mod accounts;
 mod guides;
+mod year;

@@ -41,7 +41,7 @@ pub struct Account {
     name: &'static str,
 }
 
-fn as_root_in(lab: &std::path::Path) -> Command {
+pub(super) fn as_root_in(lab: &std::path::Path) -> Command {
     let mut command = run_as_root(&[]);
     command.args(["env", "--unset=SUDO_UID"]).arg(entry_script(lab, "bastion")).current_dir("/");
     command
