@@ -6,7 +6,7 @@ use std::path::Path;
 use super::sources::{self, Source};
 
 /// Lowest first.
-const LAYERS: [&str; 40] = [
+const LAYERS: [&str; 41] = [
     "base",
     "cluster",
     "findings",
@@ -21,6 +21,7 @@ const LAYERS: [&str; 40] = [
     "transport",
     "observe",
     "step",
+    "procedures/jobs",
     "procedures/backup",
     "procedures/keys",
     "procedures/membership",
@@ -53,7 +54,7 @@ const LAYERS: [&str; 40] = [
 const GROUPS: [&str; 4] = ["", "host", "procedures", "engine"];
 
 /// The modules at or above `transport` that decide without I/O. `*` matches any name.
-const PURE: [&str; 29] = [
+const PURE: [&str; 31] = [
     "step",
     "procedures/*/steps",
     "procedures/*/checks",
@@ -64,6 +65,8 @@ const PURE: [&str; 29] = [
     "procedures/diagnosis/judge",
     "procedures/diagnosis/past",
     "procedures/diagnosis/samples",
+    "procedures/jobs",
+    "procedures/maintenance/scheduled_defrag",
     "procedures/backup/choice",
     "procedures/backup/naming",
     "procedures/backup/retention",
