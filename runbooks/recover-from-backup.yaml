@@ -5,6 +5,7 @@ description: |
   The old data directories are kept. If a disk cannot hold both, the old data can be moved to the backup store or another host first.
   Over a slow link, a cluster that is down is restored on one host, and the other members join it.
   If a member has no fitting etcdutl or etcdctl, etcdops builds the data directories itself.
+  The v2 keys of the backup are written back before clients are started.
 parameters:
   backup: {type: backup, default: backups.newest_verified, help: The backup to restore.}
   members:
@@ -71,7 +72,7 @@ requires:
   - backup: {is: "${{ backup }}", verified: true, restorable: true}
   - parts/replaceable: {backup: "${{ backup }}", without: "${{ without }}"}
   - authentication: {lost: "${{ facts.restore.lost_authentication }}"}
-  - v2_data: {backup: "${{ backup }}"}
+  - v2_data: {backup: "${{ backup }}", through: "${{ facts.restore.v2_host }}"}
   - parts/check-restore-hosts:
       backup: ${{ backup }}
       members: ${{ members }}
@@ -201,6 +202,12 @@ steps:
           - {id: disarm, when: "'NOSPACE' in backup.alarms", do: {etcd.alarm_disarm: {alarm: nospace}}}
           # Disarm a restored CORRUPT alarm. It was about the old members, and all new ones start from the same database.
           - {id: disarm_corrupt, when: "'CORRUPT' in backup.alarms", do: {etcd.alarm_disarm: {alarm: corrupt}}}
+
+          - id: v2_keys
+            title: Write the v2 keys back and verify them
+            when: facts.restore.v2_host is not none
+            do:
+              v2.restore: {backup: "${{ backup }}", host: "${{ facts.restore.v2_host }}", pause_patroni: "${{ facts.restore.pause_patroni }}"}
 
       - id: grow
         phase:

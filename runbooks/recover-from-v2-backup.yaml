@@ -1,6 +1,6 @@
 title: Restore ${{ cluster.name }} and its v2 data from backup ${{ backup.name }}
 description: |
-  Restores data of the v2 API (etcd 3.5 and older), which snapshots do not contain. The backup is unpacked on one host before etcd is stopped.
+  Restores data of the v2 API (etcd 3.5 and older), with its users, roles and indexes. The backup is unpacked on one host before etcd is stopped.
   That host is started with force-new-cluster, its peer URL is corrected, and the other hosts rejoin it one at a time.
   Writes made after the backup are lost. The old data directories are kept.
 parameters:

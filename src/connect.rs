@@ -225,7 +225,7 @@ impl RealTransport {
                     let hosts = self.hosts.as_deref();
                     let done = match Box::pin(KeyRestorer(backup_store).perform(op, &self.etcd, timeout, watch)).await {
                         Some(done) => done,
-                        None => Box::pin(backup_store.perform(op, &self.etcd, hosts, timeout, watch)).await,
+                        None => Box::pin(backup_store.perform(op, &self.etcd, hosts, self, timeout, watch)).await,
                     };
                     done.map(Reply::BackupStore)
                 }
@@ -236,7 +236,8 @@ impl RealTransport {
             },
             CallTarget::V2(op) => {
                 let v3 = MemberClient { etcd: &self.etcd, endpoint: &op.endpoint, timeout, watch };
-                Box::pin(Migration::new(op, self, v3).perform()).await.map(|report| Reply::V2(Box::new(report)))
+                let report = Box::pin(Migration::new(op, self, v3).perform(self.backup_store.as_ref())).await?;
+                Ok(Reply::V2(Box::new(report)))
             }
             CallTarget::Bastion { command, .. } => {
                 Box::pin(run_locally(command, timeout)).await.map(Reply::CommandOutput)

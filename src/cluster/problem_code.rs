@@ -135,7 +135,7 @@ codes! {
         DowngradeInProgress: "A downgrade has not finished.",
         VersionLimited: "Some commands refuse this [version of etcd](../guide/upgrades.md#supported-versions), or need `--accept`.",
         StaleMemberStore: "An upgrade to 3.6 from this version may bring back removed members.",
-        V2Data: "The v2 store has data, which v3 snapshots do not include.",
+        V2Data: "The v2 store has users, roles, or keys that its API does not serve. Snapshots lack them.",
         V2RequestsInWal: "The WAL has v2 requests, which keep etcd 3.6 from starting.",
     }
     "Hosts" {

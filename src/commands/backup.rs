@@ -150,6 +150,13 @@ async fn back_up_cluster(context: &Context, args: &BackupArgs) -> Result<Exit, F
             .cause(format!("{outcome} It may lack the latest writes."))
             .hint(etcdops("health")));
     }
+    if let Some(source) = taken.map(|backup| &backup.manifest.source)
+        && let Some(error) = &source.v2_error
+    {
+        return Err(Failure::new(Exit::Degraded, "the backup has only the v3 data")
+            .cause(error)
+            .hint(etcdops("backup").args(["--offline", source.host.as_deref().unwrap_or("HOST")])));
+    }
     Ok(Exit::Done)
 }
 

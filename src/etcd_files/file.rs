@@ -11,6 +11,7 @@ use super::data_dir::{self, DATABASE};
 use super::digests::{self, FileSha256, WantedDigests};
 use super::manifest::{BackupContent, ForcedIds, Form};
 use super::source::{FileSource, ReadAt, SourcePart};
+use super::v2_export::V2Export;
 use super::wal::Unapplied;
 use crate::cluster::member::Id;
 
@@ -84,7 +85,10 @@ pub fn inspect(file: File, wanted: WantedDigests) -> Result<Inspected, Damage> {
     let (digests, content) = digests::hash_while(&file_to_hash, body, size, wanted, read)?;
 
     // Damage of the content is reported first, because it names the page.
-    let content = content?;
+    let mut content = content?;
+    if form == Form::Snapshot {
+        content.v2_keys = V2Export::read(&SourcePart::of(&source, 0, body))?.map(|export| export.summarize());
+    }
     let trailer_is_wrong = |sha: &FileSha256| form == Form::Snapshot && !sha.is_trailer_valid;
     if digests.sha256.as_ref().is_some_and(trailer_is_wrong) {
         // Pages have no checksums: a changed value looks like any other.

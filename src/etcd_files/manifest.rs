@@ -17,6 +17,7 @@ pub use super::rewound::Rewound;
 use super::salvage::Salvaged;
 use super::store_position::StorePosition;
 use super::suspect::Agreement;
+use super::v2_export::V2Summary;
 use super::wal::Position;
 
 /// The format of manifests.
@@ -92,6 +93,9 @@ pub struct BackupSource {
     /// What the directory or archive around an imported file has shown.
     #[serde(default, skip_serializing_if = "Origin::is_empty")]
     pub origin: Origin,
+    /// Why the keys that the v2 API serves are not in the snapshot.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub v2_error: Option<String>,
 }
 
 /// The content of the database, as our reader found it.
@@ -134,6 +138,9 @@ pub struct BackupContent {
     /// `None` in the manifests of older versions. `BackupStoreOp::Check` then reads it from the file.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub clients: Option<ClientData>,
+    /// Set if keys of the v2 API follow the database.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub v2_keys: Option<V2Summary>,
 }
 
 impl BackupContent {
@@ -249,7 +256,7 @@ pub struct Manifest {
     pub source: BackupSource,
     #[serde(flatten)]
     pub content: BackupContent,
-    /// It holds data of etcd's v2 API.
+    /// It is a data directory with data of etcd's v2 API. Snapshots have `v2_keys` instead.
     pub v2_data: bool,
     /// Set if it has the output of `etcdctl backup`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -418,6 +425,7 @@ impl Manifest {
             .describe_suspicion()
             .into_iter()
             .chain(self.describe_missing_parts())
+            .chain(self.describe_v2_omissions())
             .chain(self.source.origin.list_omissions());
         warnings.reduce(|first, second| format!("{first}; {second}"))
     }

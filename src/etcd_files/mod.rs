@@ -38,6 +38,7 @@ pub mod source;
 pub mod store_position;
 pub mod summary;
 pub(crate) mod suspect;
+pub mod v2_export;
 pub mod voters;
 pub mod wal;
 

@@ -92,7 +92,7 @@ impl BackupList {
         self.select_newest(clusters, now, Manifest::restores_as_snapshot)
     }
 
-    /// The newest verified backup of this cluster with v2 data, which snapshots do not have.
+    /// The newest verified backup of this cluster that is a data directory with v2 data.
     pub fn newest_v2(&self, clusters: impl ClusterFilter, now: Timestamp) -> Option<&StoredBackup> {
         self.select_newest(clusters, now, Manifest::is_v2_backup)
     }

@@ -3,15 +3,18 @@
 //! Neither source is enough alone. The API omits hidden names, and may be disabled or deny access. The disk shows every
 //! name, but also names that are gone. A name on disk therefore counts until the API rules it out.
 
+mod client;
+
 use futures_util::future::{join, join_all};
 
+pub use self::client::V2Client;
 use crate::base::duration::Span;
 use crate::etcd_files::wal::{V2Kind, V2Name};
 use crate::op::v2::{V2Content, V2Sources, build_request, is_not_found};
 use crate::op::{self, Call, CallError, CallTarget, HttpRequest, HttpResponse, NoProgress, Reply, extract_response};
 use crate::transport::{Transport, query_host};
 
-/// The number of v2 requests in flight. Each needs its own connection.
+/// The number of v2 requests in flight. Each has its own connection.
 pub const PARALLEL_REQUESTS: usize = 8;
 
 pub async fn send_request(

@@ -7,6 +7,7 @@ use jiff::Timestamp;
 use super::DataDirState;
 use super::host::old_data_dirs::LeavingData;
 use super::keys::{CompareKeys, KeysCompared, KeysRestored, RestoreKeys};
+use super::v2::V2Member;
 use crate::base::id::RunId;
 use crate::cluster::version::Version;
 use crate::etcd_files::key_sample::KeySample;
@@ -93,6 +94,8 @@ pub struct TakeSnapshot {
     pub agreement: Option<Agreement>,
     /// The member has no quorum, so the snapshot cannot be compared with the cluster's revision.
     pub without_quorum: bool,
+    /// The members that may serve the v2 API. The keys of the first one that does are saved too.
+    pub v2_members: Vec<V2Member>,
     pub run: Option<RunId>,
     pub step: Option<String>,
 }

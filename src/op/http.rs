@@ -23,7 +23,7 @@ pub enum RequestKind {
     MetricsOf(Id),
     /// A request to etcd's v2 API. If it is denied, it is repeated as the etcd user.
     V2,
-    /// Like `V2`, but the response is neither cut off nor redacted, and must not be printed.
+    /// Like `V2`, but the response is neither cut off nor redacted, and must not be printed. A body is a form.
     V2Data,
 }
 

@@ -34,6 +34,30 @@ pub fn is_not_found(response: &HttpResponse) -> bool {
     response.status == 404 && response.body.starts_with('{') || response.body.starts_with("{\"errorCode\":104,")
 }
 
+/// A node in a response.
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct ListedNode {
+    pub key: String,
+    pub value: Option<String>,
+    pub dir: bool,
+    /// An overdue node has an expiration, but no positive TTL.
+    pub expiration: Option<serde::de::IgnoredAny>,
+    pub ttl: i64,
+    pub modified_index: u64,
+    pub nodes: Vec<ListedNode>,
+}
+
+impl ListedNode {
+    pub fn parse(body: &str) -> serde_json::Result<Self> {
+        #[derive(Deserialize)]
+        struct Response {
+            node: ListedNode,
+        }
+        serde_json::from_str(body).map(|response: Response| response.node)
+    }
+}
+
 /// Where to look for v2 data.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct V2Sources {
@@ -120,6 +144,15 @@ impl V2Content {
         (!parts.is_empty()).then(|| parts.join("; "))
     }
 
+    /// Like [`Self::describe`], but without the keys that the API serves, because snapshots have them.
+    pub fn describe_unsaved(&self) -> Option<String> {
+        if self.api != V2Api::Readable {
+            return self.describe();
+        }
+        let accounts = self.served.iter().filter(|name| name.kind != V2Kind::Key).cloned().collect();
+        Self { api: self.api, served: accounts, ..Self::default() }.describe()
+    }
+
     /// The predicate of a sentence about the cluster, such as `has v2 data (/app)`. `None` if it has none.
     pub fn describe(&self) -> Option<String> {
         let found = self.describe_names().or_else(|| Some(format!("failed to {}", self.disk_error.as_ref()?)))?;
@@ -167,7 +200,7 @@ impl std::fmt::Display for NameSample {
 pub struct V2Op {
     pub host: String,
     pub endpoint: String,
-    /// Selects the keys. Empty for [`V2Task::Drop`].
+    /// Selects the keys. Empty for [`V2Task::Drop`] and [`V2Task::Restore`].
     pub prefix: String,
     pub task: V2Task,
 }
@@ -178,6 +211,7 @@ pub enum V2Task {
     Compare,
     Copy { planned: V2Mark, partial: bool },
     Drop { planned: V2Mark, others: Vec<V2Member> },
+    Restore { backup: String, pauses_patroni: bool },
 }
 
 /// A member whose v2 store may differ from that of the member that is read.
@@ -205,6 +239,7 @@ impl V2Op {
             V2Task::Compare => "read the v2 keys",
             V2Task::Copy { .. } => "copy the v2 keys",
             V2Task::Drop { .. } => "delete the v2 data",
+            V2Task::Restore { .. } => "restore the v2 keys",
         }
     }
 }
@@ -228,6 +263,15 @@ pub struct KeyCounts {
     pub expiring: u64,
 }
 
+/// The v2 keys of a backup, compared with the cluster after they were written.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct RestoredKeys {
+    pub equal: u64,
+    pub expired: u64,
+    /// A client has written or deleted them.
+    pub changed: u64,
+}
+
 /// The selected v2 keys, compared with v3.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct V2Report {
@@ -246,6 +290,8 @@ pub struct V2Report {
     pub not_utf8: NameSample,
     /// The directory of each Patroni cluster, and whether that cluster is paused.
     pub patroni: BTreeMap<String, bool>,
+    /// The only result of [`V2Task::Restore`].
+    pub restored: RestoredKeys,
 }
 
 impl V2Report {

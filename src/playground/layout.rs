@@ -94,6 +94,9 @@ fn environment(root: &Path, state: &PlaygroundState, host: &PlayHost) -> String 
     if host.tls {
         settings.extend(certificates::settings(root));
     }
+    if state.enables_v2 {
+        settings.push(("ENABLE_V2", "true".to_owned()));
+    }
     if needs_arch_waiver(std::env::consts::ARCH, state.version) {
         settings.push(("UNSUPPORTED_ARCH", "arm64".to_owned()));
     }

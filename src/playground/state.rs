@@ -55,6 +55,9 @@ pub struct PlaygroundState {
     /// Distinguishes this cluster from one of an earlier playground on the same ports.
     pub token: String,
     pub hosts: Vec<PlayHost>,
+    /// The members serve the v2 API, even if their version does not by default.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub enables_v2: bool,
     /// The hosts in the last member list that a command has seen. Empty if there is none.
     #[serde(skip)]
     last_members: Vec<String>,
@@ -83,6 +86,7 @@ impl PlaygroundState {
             token: format!("playground-{}", created.as_nanosecond()),
             created,
             hosts,
+            enables_v2: false,
             last_members: Vec::new(),
         }
     }

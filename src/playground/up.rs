@@ -36,6 +36,8 @@ pub struct Options {
     pub etcd: Option<PathBuf>,
     /// See [`PlaygroundState::for_rehearsal`].
     pub is_rehearsal: bool,
+    /// Serve the v2 API if the version has it.
+    pub enables_v2: bool,
     /// See [`PlaygroundState::with_last_members`]. A new playground ignores them.
     pub last_members: Vec<Member>,
     /// The time to wait for health.
@@ -107,6 +109,7 @@ async fn make(root: &Path, members: usize, options: &Options) -> Result<Playgrou
     let count = 2 * (members + options.spare.unwrap_or_default());
     let ports = ports::choose(count, root).ok_or(PlaygroundError::NoPorts { count })?;
     let mut state = PlaygroundState::new(etcd, version, now(), &ports, members);
+    state.enables_v2 = options.enables_v2 && version.has_v2_api();
     if options.is_rehearsal {
         certificates::write(root)?;
         state = state.for_rehearsal();

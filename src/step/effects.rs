@@ -134,6 +134,7 @@ pub enum DataEffect {
     RestoresKeys {
         deletes: bool,
     },
+    /// Creates keys from those of a v2 store or a backup, and overwrites none.
     CopiesV2Keys,
     DropsV2Keys,
 }

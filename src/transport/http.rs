@@ -166,7 +166,11 @@ impl SentRequest<'_> {
         let method = Method::from_bytes(self.request.method.as_bytes()).unwrap_or_default();
         let mut message = client.request(method, self.dialer.request_url(&self.request.url, &self.target));
         if let Some(body) = self.request.body.clone().filter(|body| !body.is_empty()) {
-            message = message.header(CONTENT_TYPE, "application/json").body(body);
+            let content_type = match self.request.kind {
+                RequestKind::V2Data => "application/x-www-form-urlencoded",
+                _ => "application/json",
+            };
+            message = message.header(CONTENT_TYPE, content_type).body(body);
         }
         let is_metrics = self.request.url.ends_with("/metrics");
         if is_metrics {

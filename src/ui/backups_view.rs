@@ -12,6 +12,7 @@ use crate::base::clock::rfc3339;
 use crate::base::humanize::{format_count, format_thousands};
 use crate::cluster::host::ClusterConfig;
 use crate::etcd_files::off_site::OffSiteCopies;
+use crate::etcd_files::v2_export::V2Summary;
 use crate::etcd_files::{BackupList, BackupMethod, BootVerification, Form, Manifest, StoredBackup};
 use crate::procedures::backup::retention::BackupDecision;
 
@@ -100,9 +101,10 @@ fn describe_type(manifest: &Manifest) -> String {
         _ if manifest.is_logical() => "logical",
         _ if manifest.rewound().is_some() => "rewound",
         _ if manifest.moved_from.is_some() => "old data",
+        (BackupMethod::Live, _) if manifest.content.v2_keys.is_some() => "snapshot, v2",
         (BackupMethod::Live, _) => "snapshot",
         (BackupMethod::History, _) => "history",
-        (BackupMethod::Added, _) if manifest.is_v2_backup() => "added, v2",
+        (BackupMethod::Added, _) if manifest.restores_v2_data() => "added, v2",
         (BackupMethod::Added, Form::Database) => "added, bare db",
         (BackupMethod::Added, Form::DataDir | Form::V2Backup) => "added, data dir",
         (BackupMethod::Added, Form::Snapshot) => "added",
@@ -111,6 +113,16 @@ fn describe_type(manifest: &Manifest) -> String {
         (BackupMethod::Cold, _) => "offline",
     };
     description.to_owned()
+}
+
+fn describe_v2_data(manifest: &Manifest) -> String {
+    let saved = manifest.content.v2_keys.map(V2Summary::format_keys);
+    match (saved, manifest.describe_v2_omissions()) {
+        (Some(saved), Some(omissions)) => format!("{saved}; {omissions}"),
+        (Some(text), None) | (None, Some(text)) => text,
+        (None, None) if manifest.v2_data => "yes".to_owned(),
+        (None, None) => "none found".to_owned(),
+    }
 }
 
 fn summarize_verification(manifest: &Manifest, detail: Detail) -> Cell {
@@ -177,7 +189,7 @@ pub fn render_details(backup: &StoredBackup) -> String {
         ("applied index", content.applied_index.to_string()),
         ("term", or_unknown(content.term.map(|term| term.to_string()))),
         ("storage version", or_unknown(content.storage_version.clone())),
-        ("v2 data", if manifest.v2_data { "yes" } else { "none found" }.to_owned()),
+        ("v2 data", describe_v2_data(manifest)),
         ("auth", if content.auth { "on" } else { "off" }.to_owned()),
         ("users", content.users.to_string()),
         ("alarms", if content.alarms.is_empty() { "none".to_owned() } else { content.alarms.join(", ") }),

@@ -9,6 +9,7 @@ mod pins;
 mod repeated;
 mod revision;
 mod upgrade_backup;
+mod v2_keys;
 
 use std::fs;
 use std::path::PathBuf;

@@ -144,6 +144,7 @@ fn temporary_cluster_requires_its_own_client_certificate() {
         spare: None,
         etcd: Some(binary_dir(DEFAULT_VERSION)),
         is_rehearsal: true,
+        enables_v2: false,
         timeout: SOON,
         last_members: Vec::new(),
     };

@@ -256,7 +256,10 @@ impl State {
             step: take.step.clone(),
             sha256,
             source,
-            content: self.with_alarms(content(data)),
+            content: BackupContent {
+                v2_keys: self.export_v2_keys(&take.v2_members),
+                ..self.with_alarms(content(data))
+            },
             verified: Some(Verified { at: self.bastion_time(), run: take.run.clone(), digest: None, boot: None }),
             ..self.manifest(&take.name, BackupMethod::Live)
         };

@@ -312,6 +312,7 @@ impl World {
                 host: None,
                 agreement: None,
                 without_quorum: false,
+                v2_members: vec![etcdops::op::v2::V2Member { endpoint: endpoint.clone(), host: None }],
                 run: None,
                 step: None,
             };

@@ -72,6 +72,7 @@ pub(super) async fn bring_up(launcher: &Launcher<'_>, args: &UpArgs) -> Result<U
         spare: args.spares.or(default_spares),
         etcd: args.etcd.clone(),
         is_rehearsal: false,
+        enables_v2: false,
         last_members: remembered::read_last_known_state(layout::CLUSTER).members,
         timeout: context.global.timeout.map_or(TIMEOUT, |timeout| timeout.0),
     };

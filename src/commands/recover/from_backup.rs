@@ -217,15 +217,17 @@ impl Restorer<'_> {
             return Ok(Some(Chosen::Named(manifest.name.clone())));
         }
 
+        if manifest.restores_v2_data() {
+            return Ok(None);
+        }
+
         let Some(v2) = store.newest_v2(&load_lineage(store, &self.settings.cluster), self.context.now()) else {
             return Ok(None);
         };
-        Err(Failure::usage(
-            "cannot choose a backup: the cluster had data of the v2 API, which snapshots do not contain",
-        )
-        .cause(format!("with v2 data: etcdops recover --from-backup {}", v2.manifest.name))
-        .cause(format!("without: etcdops recover --from-backup {}", manifest.name))
-        .cause("nothing was changed"))
+        Err(Failure::usage("cannot choose a backup: the cluster had data of the v2 API, which the newest backup lacks")
+            .cause(format!("with v2 data: etcdops recover --from-backup {}", v2.manifest.name))
+            .cause(format!("without: etcdops recover --from-backup {}", manifest.name))
+            .cause("nothing was changed"))
     }
 
     /// Runs a runbook that has the parameter `backup`.

@@ -75,7 +75,7 @@ fn list_member_hosts(
     let accepts_v2_loss = restorer.options.accept.iter().any(|guard| guard == "v2_data");
     if data_dir.v2_data && !accepts_v2_loss {
         return Err(Failure::refused("refused; nothing was changed")
-            .cause("the survivor has data of the v2 API, which a snapshot does not contain. To discard that data, add --accept v2_data")
+            .cause("the survivor has data of the v2 API, and a snapshot has only the keys that this API serves. To discard the rest, add --accept v2_data")
             .hint("to keep it, omit --then-restore: etcdops recover --force-new-cluster"));
     }
 

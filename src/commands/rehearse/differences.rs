@@ -18,6 +18,9 @@ pub(super) fn all(cluster: &ClusterConfig, manifest: &Manifest, version: Version
     if cluster.hosts.iter().any(|host| host.freeze.is_some()) {
         all.push("configuration management is frozen first (`freeze` of the inventory)".to_owned());
     }
+    if manifest.content.v2_keys.is_some() {
+        all.push("the hosts must be configured to serve the v2 API".to_owned());
+    }
     all.push(match cluster.clients {
         Some(_) => "clients are stopped and started (`clients` of the inventory)".to_owned(),
         None => "clients that saw later data must be restarted".to_owned(),

@@ -65,6 +65,7 @@ async fn lost_cluster(context: &Context, chosen: &Rehearsed, root: &Path) -> Res
         members: Some(chosen.members),
         etcd: Some(chosen.binaries.etcd.clone()),
         is_rehearsal: true,
+        enables_v2: chosen.kept.manifest.content.v2_keys.is_some(),
         timeout: TIMEOUT,
         ..Options::default()
     };
@@ -112,6 +113,10 @@ fn arguments(settings: &Settings, chosen: &Rehearsed, is_silent: bool) -> Vec<St
     let name = &chosen.kept.manifest.name;
     let recover = ["recover", "--from-backup", name, "--yes", "--accept", "backup", "--accept", "strangers"];
     argv.extend(recover.map(str::to_owned));
+    // The temporary cluster admits only its own client certificate, so it needs no v2 users.
+    if chosen.kept.manifest.content.v2_keys.is_some_and(|saved| saved.lacks_accounts) {
+        argv.extend(["--accept", "v2_data"].map(str::to_owned));
+    }
     argv
 }
 

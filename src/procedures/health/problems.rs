@@ -161,7 +161,7 @@ fn old_data(evidence: &Evidence) -> Option<Problem> {
     // The copy needs a stop, which matters least on a follower.
     let by_preference = |state: &&MemberState| (state.host.is_some(), state.role == Some(Role::Follower));
     let host = members.iter().max_by_key(by_preference);
-    evidence.v2.describe().map(|found| {
+    evidence.v2.describe_unsaved().map(|found| {
         let backup = etcdops("backup").arg("--offline");
         let backup = match host {
             Some(state) => backup.arg(host_or_name(state)),
@@ -169,7 +169,7 @@ fn old_data(evidence: &Evidence) -> Option<Problem> {
         };
         warning(
             Code::V2Data,
-            format!("The cluster {found}. Snapshots do not include v2 data."),
+            format!("The cluster {found}. Snapshots include only the keys that the v2 API serves."),
             Hint::when("To back it up", backup)
                 .line(Hint::when("Before you upgrade to etcd 3.6", etcdops("migrate-v2"))),
         )

@@ -1,4 +1,4 @@
-//! Reads the whole v2 store of one member, and compares, copies or deletes it.
+//! Reads the whole v2 store of one member, and compares, copies, deletes or restores it.
 //!
 //! Values come from the API, and the names of hidden keys from the disk. No progress is stored, because a repeated task
 //! finds what is left to do.
@@ -8,18 +8,18 @@ use std::time::{Duration, Instant};
 
 use futures_util::future::try_join_all;
 
+use super::restore::restore_keys;
 use super::store::{Expiry, V2Node, V2Store};
 use crate::base::duration::Span;
 use crate::base::printable::escape_key;
 use crate::base::secret::Secret;
 use crate::cluster::observed::Symptom;
 use crate::etcd_files::wal::{V2Kind, V2Name};
-use crate::observe::v2::{PARALLEL_REQUESTS, find_content, send_request};
+use crate::observe::v2::{V2Client, find_content};
 use crate::op::keys::KeyWrite;
-use crate::op::v2::{
-    NameSample, V2Api, V2Content, V2Mark, V2Member, V2Op, V2Report, V2Sources, V2Task, build_request, is_not_found,
-};
-use crate::op::{CallError, EtcdOp, EtcdResponse, Fault, HttpRequest, RequestKind};
+use crate::op::v2::{NameSample, V2Api, V2Content, V2Mark, V2Member, V2Op, V2Report, V2Sources, V2Task};
+use crate::op::{CallError, EtcdOp, EtcdResponse, Fault, HttpRequest};
+use crate::procedures::backup::store::BackupStore;
 use crate::procedures::keys::restore::{MAX_TXN_OPS, MemberClient};
 use crate::transport::Transport;
 
@@ -52,14 +52,29 @@ impl<'a> Migration<'a> {
         Self { op, transport, v3 }
     }
 
-    pub(crate) async fn perform(self) -> Result<V2Report, CallError> {
-        let store = self.read_store().await?;
+    pub(crate) async fn perform(self, backups: Option<&BackupStore>) -> Result<V2Report, CallError> {
         match &self.op.task {
-            V2Task::Compare => Ok(self.compare(&store).await?.0),
-            V2Task::Copy { planned, partial } => self.copy_keys(&store, planned, *partial).await,
+            V2Task::Compare => Ok(self.compare(&self.read_store().await?).await?.0),
+            V2Task::Copy { planned, partial } => self.copy_keys(&self.read_store().await?, planned, *partial).await,
             V2Task::Drop { planned, others } => {
-                self.delete_all(&store, planned, others).await.map(|()| V2Report::default())
+                self.delete_all(&self.read_store().await?, planned, others).await.map(|()| V2Report::default())
             }
+            V2Task::Restore { backup, pauses_patroni } => {
+                let backups = backups.ok_or_else(|| self.error(Fault::Missing, "the cluster has no backup store"))?;
+                let export = tokio::task::block_in_place(|| backups.read_v2_keys(backup))?;
+                let restored = restore_keys(export, *pauses_patroni, self.v2(), self.v3.watch).await?;
+                Ok(V2Report { restored, ..V2Report::default() })
+            }
+        }
+    }
+
+    fn v2(self) -> V2Client<'a> {
+        V2Client {
+            transport: self.transport,
+            endpoint: &self.op.endpoint,
+            timeout: Span(self.v3.timeout),
+            operation: self.op.description(),
+            member: &self.op.host,
         }
     }
 
@@ -77,18 +92,9 @@ impl<'a> Migration<'a> {
             return Err(error);
         }
 
-        // In this order, each directory comes before its children.
-        let roots = [vec![V2Name::new(V2Kind::Key, "")], std::mem::take(&mut content.disk.hidden)].concat();
+        let hidden = std::mem::take(&mut content.disk.hidden);
         let mut store = V2Store { content, ..V2Store::default() };
-        for names in roots.chunks(PARALLEL_REQUESTS) {
-            let now = Instant::now();
-            for body in self.send_recursive("GET", names).await?.into_iter().flatten() {
-                // The parser's message may quote a value.
-                store
-                    .add_listing(body, now)
-                    .map_err(|_| self.error(Fault::Refused, "the listing is invalid or nested too deeply"))?;
-            }
-        }
+        self.v2().list_all(hidden, |listing, requested| store.add_listing(listing, requested)).await?;
 
         store.nodes.retain(|path, _| path.starts_with(&self.op.prefix));
         Ok(store)
@@ -197,7 +203,7 @@ impl<'a> Migration<'a> {
 
     async fn delete_all(self, store: &V2Store, planned: &V2Mark, others: &[V2Member]) -> Result<(), CallError> {
         if store.content.api == V2Api::Denied {
-            return Err(self.denied());
+            return Err(self.v2().denied());
         }
         // The backup may lack these. Deletions are expected, because an earlier attempt may have been interrupted.
         self.check_no_new_keys(store, planned)?;
@@ -215,10 +221,10 @@ impl<'a> Migration<'a> {
 
         let (keys, accounts): (Vec<V2Name>, Vec<V2Name>) = names.into_iter().partition(|name| name.kind == V2Kind::Key);
         // Authentication protects the keys until they are gone. The root user cannot be deleted while it is enabled.
-        self.send_recursive("DELETE", &keys).await?;
+        self.v2().send_recursive("DELETE", &keys).await?;
         if !accounts.is_empty() {
-            self.send("DELETE", HttpRequest::get(&self.op.endpoint, "/v2/auth/enable")).await?;
-            self.send_recursive("DELETE", &accounts).await?;
+            self.v2().send("DELETE", HttpRequest::get(&self.op.endpoint, "/v2/auth/enable")).await?;
+            self.v2().send_recursive("DELETE", &accounts).await?;
         }
 
         // The WAL marks an entry as committed only with the next one.
@@ -286,40 +292,7 @@ impl<'a> Migration<'a> {
         Err(self.error(Fault::Refused, reason).with_symptom(Symptom::V2StoreChanged))
     }
 
-    async fn send_recursive(self, method: &str, names: &[V2Name]) -> Result<Vec<Option<String>>, CallError> {
-        let mut bodies = Vec::new();
-        for names in names.chunks(PARALLEL_REQUESTS) {
-            let responses = try_join_all(names.iter().map(|name| {
-                let mut request = build_request(&self.op.endpoint, name);
-                request.url.push_str("?recursive=true");
-                self.send(method, request)
-            }));
-            bodies.extend(responses.await?);
-        }
-        Ok(bodies)
-    }
-
-    /// Returns the body, or `None` if there was nothing to read or delete.
-    async fn send(self, method: &str, request: HttpRequest) -> Result<Option<String>, CallError> {
-        let request =
-            HttpRequest { method: method.to_owned(), change: method != "GET", kind: RequestKind::V2Data, ..request };
-        let response = send_request(request, self.transport, Span(self.v3.timeout)).await?;
-        match response.status {
-            200 => Ok(Some(response.body)),
-            401 => Err(self.denied()),
-            // Authentication is already disabled.
-            409 => Ok(None),
-            _ if is_not_found(&response) => Ok(None),
-            404 => Err(self.error(Fault::Unsupported, "the v2 API is disabled")),
-            status => Err(self.error(Fault::InvalidResponse, format!("the v2 API responded with HTTP {status}"))),
-        }
-    }
-
-    fn denied(self) -> CallError {
-        self.error(Fault::Auth, "the v2 API denies access")
-    }
-
     fn error(self, fault: Fault, reason: impl Into<String>) -> CallError {
-        CallError::new(fault, self.op.description(), &self.op.host, reason)
+        self.v2().error(fault, reason)
     }
 }

@@ -3,11 +3,9 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use serde::Deserialize;
-
 use crate::base::printable::escape_key;
 use crate::etcd_files::wal::{V2Kind, V2Name};
-use crate::op::v2::{V2Content, V2Mark, V2Report};
+use crate::op::v2::{ListedNode, V2Content, V2Mark, V2Report};
 
 /// A key that is this close to its expiry is not copied. etcd grants no shorter lease.
 const MIN_TTL: Duration = Duration::from_secs(2);
@@ -15,20 +13,6 @@ const MIN_TTL: Duration = Duration::from_secs(2);
 const MAX_TTL_SECONDS: u64 = 9_000_000_000;
 /// The leader's clock expires keys, and may be ahead of the member that reported the TTL.
 const CLOCK_SKEW: Duration = Duration::from_secs(60);
-
-/// A node in a response.
-#[derive(Default, Deserialize)]
-#[serde(default, rename_all = "camelCase")]
-struct ListedNode {
-    key: String,
-    value: Option<String>,
-    dir: bool,
-    /// An overdue node has an expiration, but no positive TTL.
-    expiration: Option<serde::de::IgnoredAny>,
-    ttl: i64,
-    modified_index: u64,
-    nodes: Vec<ListedNode>,
-}
 
 /// When a key disappears. Keys with the same expiry share a lease.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -69,16 +53,9 @@ pub(super) struct V2Store {
 
 impl V2Store {
     /// Adds a recursive listing that was requested at `now`. Its parent directory must have been added before.
-    pub(super) fn add_listing(&mut self, body: String, now: Instant) -> serde_json::Result<()> {
-        #[derive(Deserialize)]
-        struct Listing {
-            node: ListedNode,
-        }
-        let listing: Listing = serde_json::from_str(&body)?;
-        drop(body);
-        let parent = listing.node.key.rsplit_once('/').and_then(|(parent, _)| self.nodes.get(parent));
-        self.add_node(listing.node, parent.and_then(|parent| parent.expiry), now);
-        Ok(())
+    pub(super) fn add_listing(&mut self, listing: ListedNode, now: Instant) {
+        let parent = listing.key.rsplit_once('/').and_then(|(parent, _)| self.nodes.get(parent));
+        self.add_node(listing, parent.and_then(|parent| parent.expiry), now);
     }
 
     fn add_node(&mut self, node: ListedNode, inherited: Option<Expiry>, now: Instant) {
@@ -164,7 +141,7 @@ mod tests {
         ]});
         let (mut store, now) = (V2Store::default(), Instant::now());
         for node in [root, json!({"key": "/d/_hidden", "value": "x"})] {
-            store.add_listing(json!({ "node": node }).to_string(), now).unwrap();
+            store.add_listing(serde_json::from_value(node).unwrap(), now);
         }
         let keys = store.nodes.iter().filter(|(_, node)| node.is_live_key());
         let ttls: Vec<_> =

@@ -10,6 +10,7 @@ use crate::observe::losses::UnexplainedLoss;
 use crate::observe::{Depth, observe};
 use crate::op::backup_store::TakeSnapshot;
 use crate::op::{BackupStoreOp, Fault};
+use crate::procedures::backup::steps::backup_take::list_v2_members;
 use crate::session::calls::call_backup_store;
 use crate::session::remembered::read_last_record;
 use crate::session::settings::Settings;
@@ -37,6 +38,7 @@ pub(crate) async fn save(context: &Context, settings: &Settings, transport: &Rea
             host: member.host.clone(),
             agreement: find_known_disagreement(&cluster.name),
             without_quorum: false,
+            v2_members: list_v2_members([member]),
             run: None,
             step: None,
         };

@@ -4,10 +4,10 @@ use super::repeated::wiped;
 use super::*;
 use crate::support::keys::key;
 
-const SECRET: &str = "the-password-of-the-payments-database";
+pub(super) const SECRET: &str = "the-password-of-the-payments-database";
 
 /// The playground's inventory with encrypted backups.
-fn encrypts(play: &Play, to: &str, identity: &str) {
+pub(super) fn encrypts(play: &Play, to: &str, identity: &str) {
     let own = play.0.dir("data").join("etcdops/playground/inventory.yaml");
     let text = fs::read_to_string(own).unwrap();
     let backups = format!("  playground:\n    backups: {{store: library, encrypt: {{to: [{to}]{identity}}}}}\n");
@@ -19,7 +19,7 @@ fn keys(play: &Play) -> String {
 }
 
 /// Files of this folder in which the secret can be read.
-fn readable(dir: &std::path::Path) -> Vec<PathBuf> {
+pub(super) fn readable(dir: &std::path::Path) -> Vec<PathBuf> {
     let entries = fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().path());
     entries
         .flat_map(|path| {

@@ -86,7 +86,7 @@ fn hidden_keys_and_ttls_migrate_from_3_4_to_3_6_with_authentication() {
 
     let names = "/_app, /app and /jobs; user root and role guest";
     expect(&lab, "health --timeout 30s", 0, &[names, "denies access"]);
-    expect(&lab, "backup", 0, &[names]);
+    expect(&lab, "backup", 10, &["has only the v3 data", "denies access"]);
     expect(&lab, &upgrade(), 3, &[names, "`migrate-v2` cannot run yet", "adding: --user root"]);
     expect(&lab, "migrate-v2 --yes", 3, &["denies access", "--user root"]);
     expect(&lab, &format!("migrate-v2 --prefix /app/ --yes {LOGIN}"), 0, &["/app: 3 keys, 2 hidden", "/app/empty"]);
@@ -130,9 +130,10 @@ fn leftovers_block_an_upgrade_until_they_are_dropped() {
     expect(&lab, &upgrade(), 3, &["has v2 data (/_job)"]);
     v2(&lab, "DELETE", "keys/_job");
     add_user(&lab, "app");
-    for (command, code) in [(upgrade().as_str(), 3), ("backup", 0), ("health --no-ssh", 0)] {
+    for (command, code) in [(upgrade().as_str(), 3), ("health --no-ssh", 0)] {
         expect(&lab, command, code, &["v2 data (user app)"]);
     }
+    expect(&lab, "backup", 0, &["lacks v2 users and roles"]);
 
     expect(&lab, "settings set enable-v2=false --yes", 0, &[]);
     expect(&lab, "health --timeout 30s", 0, &["may have v2 data (/_expired; user app)"]);

@@ -1,4 +1,4 @@
-//! Snapshots lack v2 data, so it is restored from an offline backup.
+//! v2 data is restored from an offline backup, or from the keys in a snapshot.
 
 use serde_json::Value;
 
@@ -31,7 +31,6 @@ fn ways() -> Vec<&'static [&'static str]> {
     ways
 }
 
-/// Data of etcd's old API is in no snapshot: it comes back from the `etcdctl backup` of a stopped member.
 #[test]
 fn offline_backup_restores_v2_data_after_a_total_loss() {
     for options in ways() {
@@ -42,10 +41,9 @@ fn offline_backup_restores_v2_data_after_a_total_loss() {
             let line = format!("ETCDCTL_API=2 etcdctl {tls} --endpoints {scheme}://{host}:2379 {words}");
             lab.exec(host, &line)
         };
-        old_api("etcd-1", "set /app/old one");
         lab.etcdctl(&["put", "new", "two"]);
-        let live = lab.etcdops(&["backup", "--yes"]);
-        assert!(live.code == Some(0) && live.stdout.contains("lacks the cluster's v2 data"), "{live:#?}");
+        lab.etcdops(&["backup", "--yes"]).expect_success();
+        old_api("etcd-1", "set /app/old one");
         lab.etcdops(&["backup", "--offline", "etcd-2", "--yes"]).expect_success();
         old_api("etcd-1", "set /app/late three");
         let listed: Value =
@@ -54,7 +52,7 @@ fn offline_backup_restores_v2_data_after_a_total_loss() {
         // From 3.5 on the data directory itself brings it back.
         let form = if options.contains(&"3.5.35") { "data-dir" } else { "v2-backup" };
         assert_eq!((&cold["form"], &cold["v2_data"]), (&form.into(), &true.into()), "{cold:#}");
-        // A snapshot in their place would drop all of it, in one step or in three.
+        // The snapshot is older than the v2 data, and would drop all of it.
         let snapshot = listed["backups"][1]["name"].as_str().unwrap();
         no_snapshot_in_its_place(&lab, snapshot);
         for host in HOSTS {
@@ -81,10 +79,15 @@ fn offline_backup_restores_v2_data_after_a_total_loss() {
         let members = lab.etcdctl(&["member", "list"]);
         assert!(members.lines().count() == 3 && !members.contains("localhost"), "{members}");
 
-        // The newest backup now lacks the v2 data.
+        // A newer snapshot has the keys, including the hidden ones.
+        old_api("etcd-1", "set /app/_hidden four");
         lab.etcdops(&["backup", "--yes"]).expect_success();
-        let asked = lab.etcdops(&["recover", "--from-backup", "--yes"]);
-        assert!(asked.code == Some(2) && asked.stderr.contains("cannot choose a backup"), "{asked:?}");
+        old_api("etcd-1", "rm --recursive /app");
+        lab.etcdops(&["recover", "--from-backup", "--yes"]).expect_success();
+        for host in HOSTS {
+            assert_eq!(old_api(host, "get --quorum /app/old"), "one\n");
+            assert_eq!(old_api(host, "get --quorum /app/_hidden"), "four\n");
+        }
     }
 }
 

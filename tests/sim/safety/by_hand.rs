@@ -150,6 +150,7 @@ fn manual_output_is_valid_shell_on_the_bastion_and_on_the_hosts() {
         "repair.rearm",
         "v2.copy",
         "v2.drop",
+        "v2.restore",
     ];
     let exempt = exempt.map(str::to_owned).into();
     assert!(without_commands.is_subset(&exempt), "actions without a manual command: {without_commands:?}");

@@ -14,7 +14,7 @@ use crate::cluster::version::Version;
 use crate::etcd_files::{Agreement, Manifest, StoredBackup};
 use crate::findings::login::login_hint;
 use crate::op::backup_store::TakeSnapshot;
-use crate::op::v2::{V2Api, V2Content, V2Sources, WARNING_TIMEOUT};
+use crate::op::v2::V2Member;
 use crate::op::{BackupStoreOp, Call, CallError, CallTarget, Fault, Observation, Observations, Query};
 use crate::procedures::backup::naming::name;
 use crate::step::effects::BackupEffect;
@@ -26,7 +26,8 @@ use crate::step::{
 };
 
 /// Takes and verifies a snapshot from a healthy member. If the members' data is in doubt, it uses a member with the
-/// majority's hash. Without a majority, or after a data loss, the backup is marked as suspect.
+/// majority's hash. Without a majority, or after a data loss, the backup is marked as suspect. The keys that the v2 API
+/// serves are saved too.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct BackupTake {
@@ -66,14 +67,15 @@ pub(super) fn output(backup: &StoredBackup) -> Value {
         "sha256": manifest.sha256,
         "revision": manifest.content.revision,
         "keys": manifest.content.keys,
-        "warning": manifest.damage_warning().or_else(|| alarm_warning(manifest)),
+        "warning": manifest.damage_warning().or_else(|| join_warnings(manifest)),
         "suspect": manifest.suspect_reason().is_some(),
         SUMMARY_KEY: manifest.damage_warning().unwrap_or_else(|| format!(
-            "{}: {}, revision {}, keys {}{}",
+            "{}: {}, revision {}, keys {}{}{}",
             manifest.name,
             format_bytes(manifest.size),
             manifest.content.revision,
             manifest.content.keys,
+            manifest.content.v2_keys.map_or_default(|saved| format!(", v2 keys {}", saved.keys)),
             alarm_note(manifest)
         )),
     })
@@ -95,19 +97,21 @@ pub(super) fn alarm_note(manifest: &Manifest) -> String {
     }
 }
 
-/// The warning if the cluster has v2 data. A backup needs no SSH, so the disk is read only if the v2 API is enabled.
-fn v2_warning(observed: &Observed, observations: &Observations) -> Option<String> {
-    // Only a warning depends on these queries, and their failure must not cost a backup.
-    let mut old = candidates(observed).into_iter().filter(|state| state.version.is_none_or(Version::has_v2_api));
-    let member = old.find(|state| observations.v2_api(&state.endpoint).is_ok_and(V2Api::is_enabled))?;
-    let sources = V2Sources {
-        endpoints: vec![member.endpoint.clone()],
-        hosts: member.host.iter().cloned().collect(),
-        timeout: WARNING_TIMEOUT,
-    };
-    let names = observations.read::<V2Content>(&Query::V2Content(sources)).ok()?.describe_names()?;
-    let offline = etcdops("backup").args(["--offline", member.host.as_deref().unwrap_or("HOST")]);
-    Some(format!("The backup lacks the cluster's v2 data ({names}). To include it: {offline}"))
+fn join_warnings(manifest: &Manifest) -> Option<String> {
+    let warnings = alarm_warning(manifest).into_iter().chain(v2_warning(manifest));
+    warnings.reduce(|first, second| format!("{first} {second}"))
+}
+
+fn v2_warning(manifest: &Manifest) -> Option<String> {
+    let omissions = manifest.describe_v2_omissions()?;
+    let offline = etcdops("backup").args(["--offline", manifest.source.host.as_deref().unwrap_or("HOST")]);
+    Some(format!("The backup is incomplete: {omissions}. To save all v2 data: {offline}"))
+}
+
+/// The members whose version has the v2 API. Each may have it enabled or not.
+pub fn list_v2_members<'o>(members: impl IntoIterator<Item = &'o MemberState>) -> Vec<V2Member> {
+    let capable = members.into_iter().filter(|state| state.version.is_none_or(Version::has_v2_api));
+    capable.map(|state| V2Member { endpoint: state.endpoint.clone(), host: state.host.clone() }).collect()
 }
 
 impl BackupTake {
@@ -118,6 +122,7 @@ impl BackupTake {
             host: None,
             agreement: None,
             without_quorum: false,
+            v2_members: Vec::new(),
             run: Some(context.run.clone()),
             step: Some(context.step.to_owned()),
         }
@@ -182,11 +187,7 @@ impl Action for BackupTake {
         let kept = observations.backup(&name(context, self.purpose.as_deref()));
         let observed = observations.cluster();
         if let Some(kept) = kept? {
-            let mut output = output(kept);
-            if output["warning"].is_null() {
-                output["warning"] = json!(observed.ok().and_then(|observed| v2_warning(observed, observations)));
-            }
-            return Ok(output);
+            return Ok(output(kept));
         }
         let observed = observed?;
         if let Some(equal) = self.find_equal_backup(observed, observations) {
@@ -227,9 +228,11 @@ impl Action for BackupTake {
         };
 
         let host = member.host.clone();
+        let mut v2_members = list_v2_members(candidates.iter().copied());
+        v2_members.stable_sort_by_key(|other| other.endpoint != member.endpoint);
         Some(call_store(
             context,
-            TakeSnapshot { host, agreement, without_quorum, ..self.request(context, &member.endpoint) },
+            TakeSnapshot { host, agreement, without_quorum, v2_members, ..self.request(context, &member.endpoint) },
         ))
     }
 

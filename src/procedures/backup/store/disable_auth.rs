@@ -1,7 +1,7 @@
 //! Copies a backup with authentication disabled, for a restore after the root password was lost.
 
 use super::derived::Derived;
-use super::{BackupStore, SNAPSHOT, disk_error, refused, unnamed_file, unreadable};
+use super::{BackupStore, SNAPSHOT, disk_error, refused, unnamed_file, unreadable, v2_keys};
 use crate::etcd_files::disable_auth::disable_auth;
 use crate::etcd_files::keys::DatabasePart;
 use crate::etcd_files::{BackupContent, Extracted, StoredBackup, WantedDigests, inspect};
@@ -25,6 +25,7 @@ impl BackupStore {
         let dir = draft.dir();
         let to = unnamed_file::create(dir).map_err(|error| disk_error(&what, dir, &error))?;
         let file = disable_auth(&source, to).map_err(|damage| refused(&what, damage))?;
+        v2_keys::carry_over(plain.path(), &file, &what)?;
 
         let read = file.try_clone().map_err(|error| refused(&what, error))?;
         let found = inspect(read, WantedDigests::Both).map_err(|damage| unreadable(&dir.join(SNAPSHOT), damage))?;

@@ -43,6 +43,7 @@ mod tool;
 mod undo_records;
 mod unnamed_file;
 mod unpack;
+mod v2_keys;
 
 pub use backup_list::list;
 pub use check::note_restore;
@@ -75,6 +76,7 @@ use crate::etcd_files::{
 };
 use crate::op::{BackupStoreOp, BackupStoreResponse, CallError, Fault, ProgressSink, THIS_MACHINE};
 
+use crate::transport::Transport;
 use crate::transport::etcd::Etcd;
 use crate::transport::host::Hosts;
 
@@ -124,10 +126,11 @@ impl BackupStore {
         op: &BackupStoreOp,
         etcd: &Etcd,
         hosts: Option<&Hosts>,
+        transport: &dyn Transport,
         timeout: Duration,
         watch: &dyn ProgressSink,
     ) -> Result<BackupStoreResponse, CallError> {
-        let response = self.dispatch(op, etcd, hosts, timeout, watch).await;
+        let response = self.dispatch(op, etcd, hosts, transport, timeout, watch).await;
         if op.is_change() {
             self.share_own_entries();
         }
@@ -142,6 +145,7 @@ impl BackupStore {
         op: &BackupStoreOp,
         etcd: &Etcd,
         hosts: Option<&Hosts>,
+        transport: &dyn Transport,
         timeout: Duration,
         watch: &dyn ProgressSink,
     ) -> Result<BackupStoreResponse, CallError> {
@@ -179,9 +183,11 @@ impl BackupStore {
             BackupStoreOp::OffSiteCopies => Ok(BackupStoreResponse::OffSiteCopies(self.copies(timeout).await)),
             BackupStoreOp::SyncOffSite { only } => self.send(only.as_ref(), watch).await.map(done),
             BackupStoreOp::Download { name } => self.bring(name, watch).await.map(found),
-            BackupStoreOp::Take(take) => self.take(take, BackupMethod::Live, etcd, timeout, watch).await.map(done),
+            BackupStoreOp::Take(take) => {
+                self.take(take, BackupMethod::Live, etcd, transport, timeout, watch).await.map(done)
+            }
             BackupStoreOp::SaveHistory(take) => {
-                self.take(take, BackupMethod::History, etcd, timeout, watch).await.map(done)
+                self.take(take, BackupMethod::History, etcd, transport, timeout, watch).await.map(done)
             }
             BackupStoreOp::Rewind { from, revision, name } => {
                 self.rewind(from, *revision, name, watch).await.map(found)

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use super::derived::Derived;
-use super::{BackupStore, Plain, SNAPSHOT, disk_error, refused, unnamed_file, unreadable};
+use super::{BackupStore, Plain, SNAPSHOT, disk_error, refused, unnamed_file, unreadable, v2_keys};
 use crate::etcd_files::keys::{DatabasePart, write_rewound};
 use crate::etcd_files::manifest::Rewound;
 use crate::etcd_files::{Extracted, StoredBackup, WantedDigests, inspect};
@@ -42,12 +42,13 @@ impl BackupStore {
 
         tokio::task::block_in_place(|| {
             let draft = self.begin(name, &what)?;
-            let (source, _plain) = self.database(&backup, Some(revision))?;
+            let (source, plain) = self.database(&backup, Some(revision))?;
 
             watch.line("copying the database");
             let dir = draft.dir();
             let to = unnamed_file::create(dir).map_err(|error| disk_error(&what, dir, &error))?;
             let file = write_rewound(&source, to).map_err(|damage| refused(&what, damage))?;
+            v2_keys::carry_over(plain.path(), &file, &what)?;
 
             let read = file.try_clone().map_err(|error| refused(&what, error))?;
             let found = inspect(read, WantedDigests::Both).map_err(|damage| unreadable(&dir.join(SNAPSHOT), damage))?;

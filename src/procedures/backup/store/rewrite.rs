@@ -1,7 +1,7 @@
 //! Writes the keys of a backup into a new one, which every version of etcd can restore.
 
 use super::derived::Derived;
-use super::{BackupStore, SNAPSHOT, backup_list, disk_error, refused, unnamed_file, unreadable};
+use super::{BackupStore, SNAPSHOT, backup_list, disk_error, refused, unnamed_file, unreadable, v2_keys};
 use crate::etcd_files::keys::{DatabasePart, write_logical_copy};
 use crate::etcd_files::{Extracted, StoredBackup, WantedDigests, inspect};
 use crate::op::{CallError, ProgressSink};
@@ -23,6 +23,7 @@ impl BackupStore {
         let dir = draft.dir();
         let to = unnamed_file::create(dir).map_err(|error| disk_error(&what, dir, &error))?;
         let file = write_logical_copy(&source, to).map_err(|damage| refused(&what, damage))?;
+        v2_keys::carry_over(plain.path(), &file, &what)?;
 
         let read = file.try_clone().map_err(|error| refused(&what, error))?;
         let found = inspect(read, WantedDigests::Both).map_err(|damage| unreadable(&dir.join(SNAPSHOT), damage))?;

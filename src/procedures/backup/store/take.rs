@@ -5,9 +5,12 @@ use std::io;
 use std::path::Path;
 use std::time::Duration;
 
+use rustix::fs::OFlags;
+
 use super::{BackupStore, SNAPSHOT, backup_list, disk_error, publish_backup, unreadable};
-use crate::base::directory;
+use crate::base::directory::{self, Entry};
 use crate::cluster::member::Id;
+use crate::etcd_files::v2_export::V2Export;
 use crate::etcd_files::{
     BackupMethod, BackupSource, Damage, Form, Inspected, Manifest, WantedDigests, compute_blake3, inspect,
     inspect_archive,
@@ -15,6 +18,7 @@ use crate::etcd_files::{
 use crate::op::backup_store::TakeSnapshot;
 use crate::op::etcd::EndpointStatus;
 use crate::op::{CallError, EtcdOp, EtcdResponse, Fault, ProgressSink};
+use crate::transport::Transport;
 use crate::transport::etcd::Etcd;
 
 const WHAT: &str = "take a snapshot";
@@ -26,6 +30,7 @@ impl BackupStore {
         take: &TakeSnapshot,
         how: BackupMethod,
         etcd: &Etcd,
+        transport: &dyn Transport,
         timeout: Duration,
         watch: &dyn ProgressSink,
     ) -> Result<(), CallError> {
@@ -34,7 +39,7 @@ impl BackupStore {
         let (path, hidden) = self.new_file(draft.dir(), SNAPSHOT, WHAT)?;
 
         let op = EtcdOp::Snapshot { path: path.display().to_string() };
-        let (sha256, blake3) = match etcd.perform(&take.endpoint, &op, timeout, watch).await? {
+        let (mut sha256, blake3) = match etcd.perform(&take.endpoint, &op, timeout, watch).await? {
             EtcdResponse::Snapshot { sha256, blake3, .. } => (sha256, blake3),
             other => return Err(unexpected_response(take, &other)),
         };
@@ -49,7 +54,7 @@ impl BackupStore {
         };
         let (found, synced) = tokio::join!(read(&path, Form::Snapshot, WantedDigests::Blake3), sync_to_disk);
         synced?;
-        let found = found?.map_err(|damage| unreadable(&path, damage))?;
+        let mut found = found?.map_err(|damage| unreadable(&path, damage))?;
         check_written(found.blake3 == blake3, WHAT, &path)?;
 
         let revision = found.content.store_revision();
@@ -57,6 +62,19 @@ impl BackupStore {
             let reason = format!("its snapshot ends at revision {revision}, but {at_least} was acknowledged before");
             return Err(CallError::new(Fault::Refused, WHAT, &take.endpoint, reason));
         }
+
+        // The snapshot is kept even if the v2 keys cannot be added.
+        let added = match Box::pin(self.export_v2_keys(take, etcd, transport, timeout)).await {
+            Ok(None) => None,
+            Ok(Some(export)) => Some(tokio::task::block_in_place(|| append_v2_keys(&export, &path, hidden.as_ref()))),
+            Err(error) => Some(Err(error)),
+        };
+        if added.is_some() {
+            found =
+                read(&path, Form::Snapshot, WantedDigests::Both).await?.map_err(|damage| unreadable(&path, damage))?;
+            sha256 = found.sha256.clone().unwrap_or_default();
+        }
+        let v2_error = added.and_then(Result::err).map(|error| format!("failed to {error}"));
 
         let mut manifest = Manifest {
             step: take.step.clone(),
@@ -69,6 +87,7 @@ impl BackupStore {
                 agreement: take.agreement,
                 possibly_behind: take.without_quorum,
                 raft_index: take.without_quorum.then_some(status.raft_index),
+                v2_error,
                 ..BackupSource::default()
             },
             ..self.new_manifest(&take.name, how, take.run.as_ref(), SNAPSHOT, found)
@@ -82,6 +101,18 @@ impl BackupStore {
         }
         publish_backup(draft, manifest, WHAT).map(drop)
     }
+}
+
+/// `unnamed` is the file at `path` if it will be encrypted.
+fn append_v2_keys(export: &V2Export, path: &Path, unnamed: Option<&File>) -> Result<(), CallError> {
+    let appended = match unnamed {
+        Some(file) => export.append_to(file),
+        None => Entry::at(path).and_then(|entry| {
+            let file = entry.open(OFlags::RDWR)?;
+            export.append_to(&file).and(file.sync_all())
+        }),
+    };
+    appended.map_err(|error| disk_error("save the v2 keys", path, &error))
 }
 
 /// The status of the member, and the present revision of the cluster, which the snapshot must contain. A history snapshot, or one without

@@ -70,7 +70,7 @@ pub enum OtherLoss {
     HistoryInBackup(String),
     /// Writes after the revision to which the operator goes back.
     AfterRevision(u64),
-    /// Data of the v2 API, which snapshots do not contain.
+    /// Data of the v2 API that the backup lacks, or that the restored members would not serve.
     V2Data,
     /// The backup itself is incomplete, as its manifest describes.
     IncompleteBackup(String),

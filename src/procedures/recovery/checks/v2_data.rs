@@ -1,13 +1,14 @@
-//! The condition `v2_data`. Snapshots never contain data of etcd's old API.
+//! The condition `v2_data`. A snapshot has only the keys that the v2 API served when it was taken.
 
 use serde::{Deserialize, Serialize};
 
+use crate::etcd_files::v2_export::V2Summary;
 use crate::op::Observations;
 use crate::procedures::recovery::assess::{Assessment, History};
 use crate::step::StepContext;
 use crate::step::condition::{Condition, ConditionKind, Unmet, Verdict, refuse};
 
-/// The hosts have no v2 data that the backup lacks.
+/// The restore of the backup brings back the v2 data of the cluster, if there is any.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct V2Data {
@@ -16,9 +17,40 @@ pub struct V2Data {
     pub on: Vec<String>,
     /// The backup to restore.
     pub backup: String,
+    /// The restored member that will serve the v2 API, if any.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub through: Option<String>,
 }
 
 pub const KIND: ConditionKind = ConditionKind::new::<V2Data>("v2_data").overridable();
+
+const CHOOSE_ANOTHER: &str =
+    "choose a backup that holds it (`v2` in etcdops backups list), or take one: etcdops backup --offline HOST";
+
+impl V2Data {
+    fn judge_saved_keys(&self, saved: V2Summary) -> Verdict {
+        if saved.has_nodes() && self.through.is_none() {
+            return refuse(
+                format!(
+                    "backup {} has {}, but the restored members would not serve the v2 API",
+                    self.backup,
+                    saved.format_keys()
+                ),
+                "set enable-v2=true in etcd's configuration on the hosts, with etcd 3.5 or older",
+            );
+        }
+        if saved.lacks_accounts {
+            return refuse(
+                format!(
+                    "backup {} lacks the v2 users and roles, so every client could read and write the v2 keys",
+                    self.backup
+                ),
+                "choose an offline backup (`offline, v2` in etcdops backups list), or create them again afterwards",
+            );
+        }
+        Ok("its v2 keys are written back".to_owned())
+    }
+}
 
 impl Condition for V2Data {
     fn describe(&self, _context: &StepContext<'_>) -> String {
@@ -40,6 +72,13 @@ impl Condition for V2Data {
         if backup.manifest.is_v2_backup() {
             return Ok("it brings v2 data back".to_owned());
         }
+        if let Some(saved) = backup.manifest.content.v2_keys {
+            return self.judge_saved_keys(saved);
+        }
+        // The hosts may have lost their data, and cannot show what is missing.
+        if let Some(error) = &backup.manifest.source.v2_error {
+            return refuse(format!("backup {} lacks the v2 keys ({error})", self.backup), CHOOSE_ANOTHER);
+        }
 
         let data_dirs = assessment.data_dirs();
         let holding = data_dirs.hosts(|_, data_dir| data_dir.v2_data);
@@ -50,7 +89,7 @@ impl Condition for V2Data {
                     holding.join(", "),
                     self.backup
                 ),
-                "choose a backup that holds it (`v2` in etcdops backups list), or take one: etcdops backup --offline HOST",
+                CHOOSE_ANOTHER,
             );
         }
 
@@ -84,7 +123,8 @@ mod tests {
 
     #[test]
     fn a_snapshot_is_refused_if_v2_data_would_be_lost() {
-        let condition = V2Data { on: vec!["etcd-1".to_owned(), "etcd-2".to_owned()], backup: "b".to_owned() };
+        let condition =
+            V2Data { on: vec!["etcd-1".to_owned(), "etcd-2".to_owned()], backup: "b".to_owned(), through: None };
         let copy = |v2_data| {
             let data_dir = DataDirState { v2_data, ..DataDirState::default() };
             Observation::Host(HostResponse::DataDir(Box::new(data_dir)))

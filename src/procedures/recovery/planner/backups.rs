@@ -9,6 +9,7 @@ use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::Member;
 use crate::cluster::member_lookup::list_hosts_to_restore;
 use crate::cluster::observed::LastKnownState;
+use crate::etcd_files::v2_export::V2Summary;
 use crate::etcd_files::{BackupList, Lineage};
 use crate::observe::lookups::sample_backup;
 use crate::op::{DataDirState, Fault};
@@ -29,8 +30,12 @@ pub struct BackupFound {
     /// The formatted age of the backup.
     pub age: String,
     pub revision: BackupRevision,
-    /// It restores data of the v2 API.
+    /// It restores data of the v2 API from a data directory.
     pub v2: bool,
+    /// The v2 keys of a snapshot.
+    pub v2_keys: Option<V2Summary>,
+    /// The v2 API had keys, or may have had some, but they could not be saved.
+    pub misses_v2_keys: bool,
     /// Why it may be another cluster's.
     pub doubt: Option<String>,
     /// Why only the operator can choose it.
@@ -61,6 +66,8 @@ impl BackupFound {
                 age: backup.manifest.format_age(now),
                 revision,
                 v2: backup.manifest.is_v2_backup(),
+                v2_keys: backup.manifest.content.v2_keys,
+                misses_v2_keys: backup.manifest.source.v2_error.is_some(),
                 doubt: candidate.doubt,
                 passed_over: candidate.passed_over,
                 later: LaterWrites::of(&backup.manifest, backup_list, &lineage, now),
@@ -74,7 +81,7 @@ impl BackupFound {
     }
 
     fn has_keys(&self) -> bool {
-        self.v2 || self.revision.revision > 1
+        self.v2 || self.v2_keys.is_some() || self.revision.revision > 1
     }
 
     /// Whether a restore makes a member on this host by default, as its runbook decides that. If the former hosts are
@@ -94,7 +101,7 @@ impl BackupFound {
         let label = format!("Restore the {skipped}{kind} from {}", self.taken.strftime("%b %d %H:%M UTC"));
 
         let mut what = format!("Restore backup {} from {}", self.name, self.taken.strftime("%Y-%m-%d %H:%M UTC"));
-        if self.v2 {
+        if self.v2 || self.v2_keys.is_some() {
             what.push_str(", with data of the v2 API");
         }
         if !dead.is_empty() {
@@ -180,7 +187,7 @@ impl Findings {
         let mut choices = Vec::new();
         for backup in backups {
             let unmanaged = UnmanagedVoters::of(cluster, &dead, &data_dirs, known, &backup.members);
-            let drops_v2_data = has_v2_data && !backup.v2;
+            let drops_v2_data = (has_v2_data || backup.misses_v2_keys) && !backup.v2 && backup.v2_keys.is_none();
 
             let mut choice = backup.choice(&dead);
             choice.loss = assessment.backup_loss(RestoredBackup {
@@ -193,7 +200,7 @@ impl Findings {
                 gaps: backup.fell.iter().chain(&backup.lacks).cloned().collect(),
                 later: backup.later.clone(),
             });
-            if drops_v2_data {
+            if drops_v2_data || backup.v2_keys.is_some_and(|saved| saved.lacks_accounts) {
                 choice.accept.push("v2_data".to_owned());
                 choice.command.push_str(" --accept v2_data");
             }

@@ -91,6 +91,8 @@ fn backup(revision: u64) -> BackupFound {
         age: "41 minutes".to_owned(),
         revision: BackupRevision { cluster: None, revision, standing: BackupStanding::Current, base: None },
         v2: false,
+        v2_keys: None,
+        misses_v2_keys: false,
         doubt: None,
         passed_over: None,
         later: crate::procedures::recovery::assess::LaterWrites::default(),

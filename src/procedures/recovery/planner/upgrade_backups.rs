@@ -44,6 +44,8 @@ impl HostUpgradeBackup {
                 base: None,
             },
             v2: false,
+            v2_keys: None,
+            misses_v2_keys: false,
             doubt,
             passed_over: None,
             later: LaterWrites::default(),

@@ -36,6 +36,7 @@ mod revisions;
 pub mod side_fence;
 mod survivor_copy;
 mod upload_route;
+mod v2_keys;
 
 pub use self::remains::history;
 

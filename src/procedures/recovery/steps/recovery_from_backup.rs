@@ -13,6 +13,7 @@ use super::remains::{HostRemains, Remains};
 use super::restore_loss::compute_loss;
 use super::revisions::Revisions;
 use super::upload_route::{Comparison, Upload};
+use super::v2_keys::{V2Plan, will_serve_v2};
 use super::{enable_auth, recovery_dead};
 use crate::base::humanize::{format_count, format_seconds, format_thousands};
 use crate::cluster::observed::LastKnownState;
@@ -22,8 +23,8 @@ use crate::host::service::ServiceState;
 use crate::host::settings::renamed::has_gate;
 use crate::op::Observations;
 use crate::op::host::old_data_dirs::TO_BACKUPS;
-use crate::procedures::recovery::assess::Loss;
 use crate::procedures::recovery::assess::text::list;
+use crate::procedures::recovery::assess::{Loss, OtherLoss};
 use crate::step::actions::service_inspect::member::{initial_cluster_entry, is_configured};
 use crate::step::briefing::{DATA_LOSS, NEXT_STEPS, RESULT, WARNINGS};
 use crate::step::{Action, ActionKind, Effects, NotDone, Output, Probe, Risk, StepContext, conflict};
@@ -101,6 +102,8 @@ const OUTPUT: &[Output] = &[
     Output::text("initial_cluster", "The `initial-cluster` of the new cluster."),
     Output::number("bump", "The amount by which the restore raises the revision."),
     Output::number("revision", "The revision after the restore."),
+    Output::text("v2_host", "The member through which the backup's v2 keys are written, or none."),
+    Output::bool("pause_patroni", "Those keys include a Patroni cluster, which is paused."),
     LOST_AUTHENTICATION,
     REVOKE,
     DATA_LOSS,
@@ -138,8 +141,9 @@ impl Action for RecoveryFromBackup {
         let revisions = Revisions::of(wanted, context, &remains, backup, raises_by_default);
 
         let mut restoration =
-            Restoration { wanted, context, remains, backup, clients, loss, revisions, single_upload: None };
+            Restoration { wanted, context, remains, backup, clients, loss, revisions, single_upload: None, v2: None };
         restoration.single_upload = restoration.choose_single_upload(observations);
+        restoration.plan_v2_keys();
         restoration.output(observations)
     }
 }
@@ -201,6 +205,7 @@ struct Restoration<'a> {
     loss: Loss,
     revisions: Revisions,
     single_upload: Option<SingleUpload<'a>>,
+    v2: Option<V2Plan<'a>>,
 }
 
 impl<'a> Restoration<'a> {
@@ -223,8 +228,18 @@ impl<'a> Restoration<'a> {
         }
     }
 
+    fn plan_v2_keys(&mut self) {
+        let restored = self.without_joiners(self.members());
+        let plan = V2Plan::new(&self.backup.manifest, &self.remains, &restored, self.wanted.leases);
+
+        if plan.as_ref().is_some_and(|plan| plan.host.is_none()) {
+            self.loss.other.push(OtherLoss::V2Data);
+        }
+        self.v2 = plan;
+    }
+
     /// No member can join a newer release than its own. The others copy the first one's settings, so it should have
-    /// some. Clients should be able to reach it.
+    /// some. It must accept the backup's v2 keys, and clients should be able to reach it.
     fn choose_first_member(&self) -> Option<&'a str> {
         let cluster = self.context.cluster;
         let newcomers = self.newcomers();
@@ -233,7 +248,9 @@ impl<'a> Restoration<'a> {
             let series = host.and_then(|host| host.service?.software.version).map(Version::series);
             let client_url = cluster.host(name).and_then(|host| host.client_url.as_ref());
             let is_endpoint = client_url.is_some_and(|url| cluster.endpoints.contains(url));
-            (series.is_none(), series, newcomers.contains(name), !is_endpoint)
+            let rejects_v2_keys = self.backup.manifest.content.v2_keys.is_some()
+                && !host.and_then(|host| host.service).is_some_and(will_serve_v2);
+            (series.is_none(), series, rejects_v2_keys, newcomers.contains(name), !is_endpoint)
         };
         self.wanted.members.iter().map(String::as_str).min_by_key(rank)
     }
@@ -281,6 +298,9 @@ impl<'a> Restoration<'a> {
 
         let lease_plan = self.plan_leases(observations)?;
         lease_plan.brief(&mut briefing);
+        if let Some(v2) = &self.v2 {
+            v2.brief(&mut briefing);
+        }
         self.add_next_steps(&mut briefing);
 
         let other_data = self.remains.names(|host| self.moves_data_aside(host));
@@ -320,6 +340,8 @@ impl<'a> Restoration<'a> {
             "initial_cluster": entries.join(","),
             "bump": self.revisions.bump,
             "revision": self.revisions.after,
+            "v2_host": self.v2.as_ref().and_then(|v2| v2.host),
+            "pause_patroni": self.v2.as_ref().is_some_and(|v2| v2.pauses_patroni),
             "revoke": lease_plan.revoke(),
             "result": format!("Restored {} at revision {}", self.context.cluster.name, self.revisions.after),
         })))
@@ -456,7 +478,9 @@ impl<'a> Restoration<'a> {
             let count = format_count(self.revisions.in_logs, "revision", "revisions");
             briefing.warn(format!("The WAL on a host may hold up to {count} more, which would also be lost."));
         }
-        if let Some(v2) = self.remains.v2_backup(self.context, &self.wanted.known) {
+        if !self.backup.manifest.restores_v2_data()
+            && let Some(v2) = self.remains.v2_backup(self.context, &self.wanted.known)
+        {
             briefing.warn(format!("Data of the v2 API is not restored. Backup {} has such data.", v2.manifest.name));
         }
 

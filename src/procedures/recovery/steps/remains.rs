@@ -141,7 +141,9 @@ impl<'a> Remains<'a> {
             &manifest.content.members,
         );
 
-        let has_v2_data = self.data_dirs().any(|data_dir| data_dir.v2_data) || self.v2_backup(context, known).is_some();
+        let has_v2_data = self.data_dirs().any(|data_dir| data_dir.v2_data)
+            || manifest.source.v2_error.is_some()
+            || self.v2_backup(context, known).is_some();
         let fewer_keys = match self.backup_store {
             Some(store) if !backup.is_forecast => store.key_loss_warning(backup),
             _ => None,
@@ -162,7 +164,7 @@ impl<'a> Remains<'a> {
             age: manifest.format_age(context.run.reference_time()),
             rewound: manifest.rewound(),
             empty_hosts: voters.empty_hosts,
-            drops_v2_data: has_v2_data && !manifest.is_v2_backup(),
+            drops_v2_data: has_v2_data && !manifest.restores_v2_data(),
             gaps: fewer_keys.into_iter().chain(manifest.describe_shortcomings()).collect(),
             later,
         });

@@ -1,4 +1,4 @@
-//! How `v2.copy` and `v2.drop` make their call and handle its failure.
+//! How `v2.copy`, `v2.drop` and `v2.restore` make their call and handle its failure.
 
 use crate::base::hint::Command;
 use crate::cluster::observed::Symptom;

@@ -6,6 +6,7 @@ recover-from-backup:
     with: {backup: last, defragment: true}
   onto a new host: {size: 1, spares: 1, setup: [take_backup last, destroy_host etcd-1], dead: [etcd-1], with: {members: etcd-2}}
   with clients to stop: {size: 1, setup: [take_backup last, add_clients]}
+  with v2 keys: {version: 3.3.25, size: 1, setup: [add_v2_data, take_backup last, add_clients]}
   with a WAL directory:
     size: 1
     setup: [take_backup last, stop_etcd etcd-1, configure etcd-1 ETCD_WAL_DIR=/var/lib/etcd/wal]

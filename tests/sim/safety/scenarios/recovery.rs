@@ -251,6 +251,21 @@ pub(super) fn variants(name: &str) -> Option<Vec<Variant>> {
                 ..DEFAULT
             },
             Variant {
+                label: "with v2 keys in the backup",
+                sizes: &[3],
+                agent: false,
+                recovers: true,
+                applies_to: |_, version| version < Version::new(3, 4, 0),
+                prepare: |world, size| {
+                    world.add_v2_data();
+                    world.take_backup(BACKUP);
+                    world.allow_quorum_loss();
+                    (1..=size).for_each(|number| world.stop_etcd(&host(number)));
+                },
+                check_end: |world| (!world.v2_state().is_restored).then(|| "the v2 keys are not restored".to_owned()),
+                ..DEFAULT
+            },
+            Variant {
                 label: "when there is v2 data",
                 sizes: &[3],
                 applies_to: |_, version| version < Version::new(3, 5, 0),
