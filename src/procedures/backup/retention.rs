@@ -34,6 +34,7 @@ type Rule = (&'static str, Option<u32>, fn(Timestamp) -> String);
 /// - Of each period (in UTC), the newest backup is kept.
 /// - These stay regardless of the rules: the newest verified backup, the newest one that a recovery chooses automatically (the former may be a cold
 ///   copy, or a file that does not name its cluster), and the last one of each cluster.
+/// - The last backup with v2 keys stays while newer ones fail to save them.
 /// - A backup that is dated after `now` stays and is not counted, because its age is unknown.
 /// - A backup with a [`Protection`] stays.
 pub fn decide(backups: &[StoredBackup], keep: &Keep, now: Timestamp) -> Vec<BackupDecision> {
@@ -89,6 +90,10 @@ fn list_reasons_to_keep(backups: &[StoredBackup], keep: &Keep) -> Vec<Vec<String
         }
     }
 
+    if let Some(place) = find_last_v2_keys(backups) {
+        reasons[place].push("last backup with v2 keys".to_owned());
+    }
+
     // Each rule keeps the newest backup of each of its most recent periods.
     let counted: Vec<usize> = (0..backups.len()).filter(|place| counts(&backups[*place])).collect();
     for (rule, limit, period) in rules(keep) {
@@ -108,6 +113,14 @@ fn find_newest(backups: &[StoredBackup], fits: fn(&Manifest) -> bool) -> Option<
     backups.iter().position(|backup| {
         is_own(backup) && backup.manifest.is_good() && backup.manifest.is_original() && fits(&backup.manifest)
     })
+}
+
+/// The position of the last backup with v2 keys, if all later ones have failed to save them.
+fn find_last_v2_keys(backups: &[StoredBackup]) -> Option<usize> {
+    let newest = backups.iter().position(counts)?;
+    let complete = backups.iter().position(|backup| counts(backup) && backup.manifest.source.v2_error.is_none())?;
+
+    (complete != newest && backups[complete].manifest.content.v2_keys.is_some()).then_some(complete)
 }
 
 /// The names of the backups to remove.
@@ -224,6 +237,7 @@ mod tests {
     use crate::etcd_files::manifest::{Extracted, Form};
     use crate::etcd_files::suspect::Agreement;
     use crate::etcd_files::suspect::tests::during_alarm;
+    use crate::etcd_files::v2_export::V2Summary;
 
     /// One backup each hour, the newest first.
     fn hourly(count: i64) -> Vec<StoredBackup> {
@@ -250,6 +264,22 @@ mod tests {
         assert_eq!(fates[2].why, "no rule keeps it");
         let monthly = Keep { monthly: Some(12), ..Keep::default() };
         assert_eq!(kept(&backups, &monthly), ["b0"]);
+    }
+
+    #[test]
+    fn the_last_v2_keys_stay_while_newer_backups_fail_to_save_them() {
+        let mut backups = hourly(4);
+        for backup in &mut backups[..2] {
+            backup.manifest.source.v2_error = Some("denied".to_owned());
+        }
+        for backup in &mut backups[2..] {
+            backup.manifest.content.v2_keys = Some(V2Summary::default());
+        }
+        assert_eq!(kept(&backups, &keep_last(1)), ["b0", "b2"]);
+
+        // The keys were dropped, as after a migration to v3.
+        backups[0].manifest.source.v2_error = None;
+        assert_eq!(kept(&backups, &keep_last(1)), ["b0"]);
     }
 
     #[test]
