@@ -63,6 +63,16 @@ fn a_recovery_names_the_writes_of_another_cluster() {
 }
 
 #[test]
+fn a_fence_allows_the_start_but_the_plan_still_names_the_writes_behind_it() {
+    play(Setup::THREE, &["start etcd-1 etcd-2", "run recover-start --set hosts=etcd-1,etcd-2"], |cluster, line| {
+        cluster.roll_two_members_back_past_a_restore();
+        cluster.testbed.world.fence("etcd-3");
+
+        cluster.expect(1, line, 0, "Data loss the writes of another history on etcd-3");
+    });
+}
+
+#[test]
 fn data_of_a_cluster_that_was_given_up_does_not_prevent_a_start() {
     play(Setup::THREE, &[()], |cluster, ()| {
         let lost = cluster.given(&[Write(4)]);

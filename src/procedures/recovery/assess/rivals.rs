@@ -160,9 +160,7 @@ impl<'a> Assessment<'a> {
     pub(super) fn find_rival_clusters(&self, started: &DataDirState) -> Vec<Rival> {
         let mut rivals = self.rivals_among(started, |_, data_dir| {
             let Some((own, other)) = started.cluster.zip(data_dir.cluster) else { return false };
-
-            let is_given_up = data_dir.fenced || self.history.has_replaced(own, other);
-            own != other && !is_given_up
+            own != other && !self.history.has_replaced(own, other)
         });
         rivals.retain(|rival| rival.has_own_writes);
         rivals

@@ -238,10 +238,14 @@ impl Assessment<'_> {
         }
 
         let will_run = |host: &str, data_dir: &DataDirState| request.will_run(host, data_dir);
-        let others = self.find_rival_clusters(newest);
+        let mut others = self.find_rival_clusters(newest);
+        risk.loss.other.extend(others.iter().cloned().map(Rival::loss));
+
+        // A fence shows that somebody has decided against that cluster, but not that its writes are kept.
+        let unfenced = data_dirs.hosts(|_, data_dir| !data_dir.fenced);
+        others.retain(|rival| rival.hosts.iter().any(|host| unfenced.contains(&host.as_str())));
         if !others.is_empty() {
             let running = data_dirs.hosts(|host, data_dir| is_voter_of(data_dir, newest) && will_run(host, data_dir));
-            risk.loss.other.extend(others.iter().cloned().map(Rival::loss));
             risk.hazard.get_or_insert(StartHazard::OtherClusters { running: to_strings(&running), others });
         }
 
