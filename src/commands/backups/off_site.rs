@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use super::BackupCommands;
 use crate::base::duration::Span;
-use crate::base::humanize::format_count;
+use crate::base::humanize::{abbreviate, format_count};
 use crate::etcd_files::off_site::{Deletions, OffSiteCopies};
 use crate::etcd_files::{BackupList, StoredBackup};
 use crate::op::{BackupStoreOp, BackupStoreResponse, CallError};
@@ -96,12 +96,11 @@ impl BackupCommands<'_> {
             let deletions = due.deletions(&found.abandoned);
             pending += due.send.len() + deletions.len();
 
-            for name in &due.send {
-                ui.info(&format!("upload {name} to {}", place.to));
-            }
-            for name in &deletions {
-                let reason = if due.remove.contains(name) { "no rule keeps it" } else { "its upload was interrupted" };
-                ui.info(&format!("delete {name} from {}: {reason}", place.to));
+            self.show_changes(due.send.iter().map(|name| format!("upload {name} to {}", place.to)).collect());
+            for (names, reason) in [(&due.remove, "no rule keeps it"), (&found.abandoned, "its upload was interrupted")]
+            {
+                let deleted = names.iter().filter(|name| !due.send.contains(name));
+                self.show_changes(deleted.map(|name| format!("delete {name} from {}: {reason}", place.to)).collect());
             }
 
             leaving.extend(deletions.iter().map(|name| format!("{}/{name}", place.to)));
@@ -125,7 +124,7 @@ impl BackupCommands<'_> {
                 "Permanently delete {}?",
                 format_count(leaving.len() as u64, "off-site copy", "off-site copies")
             );
-            confirm_yes_no(self.context, question, leaving, yes, "nothing was copied or removed").await?;
+            confirm_yes_no(self.context, question, abbreviate(&leaving), yes, "nothing was copied or removed").await?;
         }
 
         self.watched(BackupStoreOp::SyncOffSite { only: Some(only) }, LONGEST).await.map_err(|error| {
@@ -135,6 +134,15 @@ impl BackupCommands<'_> {
         })?;
         ui.info("All off-site copies are up to date.");
         Ok(Exit::Done)
+    }
+
+    /// Prints the first lines, or all of them with `-v`.
+    fn show_changes(&self, lines: Vec<String>) {
+        let ui = &self.context.ui;
+        let shown = if ui.options.verbose > 0 { lines } else { abbreviate(&lines) };
+        for line in shown {
+            ui.info(&line);
+        }
     }
 
     /// Downloads the backup with this name, or else the newest off-site copy.

@@ -28,6 +28,22 @@ fn add_copy(world: &World) -> String {
 }
 
 #[test]
+fn a_sync_names_a_few_copies_and_counts_the_rest() {
+    let world = World::new("");
+    let newest = add_copy(&world);
+    let older = world.storage.add_older_copies("c", &newest, 40);
+    world.inventory(&world.storage.place(", keep: {last: 1}"));
+
+    let short = world.cli.run(["backups", "sync", "--plan"]).code(0).stderr_contains(&["and 37 more"]);
+    assert!(short.stderr.lines().count() < 12, "{short:?}");
+    let full = world.cli.run(["backups", "sync", "--plan", "-v"]).code(0);
+    assert!(older.iter().all(|name| full.stderr.contains(name)), "{full:?}");
+
+    let _ = world.cli.run(["backups", "sync", "--yes"]).code(0);
+    assert_eq!(world.copies(), [newest]);
+}
+
+#[test]
 fn an_unreadable_copy_is_listed_and_kept_and_stops_nothing() {
     let world = World::new("");
     let relay = world.use_relay("");
