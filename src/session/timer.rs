@@ -129,11 +129,11 @@ pub async fn remove(context: &Context, task: Task, options: &ActOptions) -> Resu
     let question = format!("Remove the {removed} of the scheduled {noun} of {cluster}?");
     confirm_yes_no(context, question, Vec::new(), options.yes, "nothing was changed").await?;
 
-    systemd::execute_all(&before_removal).await?;
     // A run that ends later would write the record again.
     if files.has_any() {
-        systemd::wait_until_idle(context, &timer).await;
+        systemd::require_idle(context, &timer).await?;
     }
+    systemd::execute_all(&before_removal).await?;
     files.write()?;
     systemd::execute_all(&after_removal).await?;
     for job in &own_jobs {

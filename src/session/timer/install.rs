@@ -53,11 +53,11 @@ impl Installation {
 
     /// If the trial fails, the earlier timer and its record are as they were.
     pub(super) async fn apply(&self, context: &Context) -> Result<(), Failure> {
+        // A start would join a run of the earlier unit, and take its result for the trial's.
+        systemd::require_idle(context, &self.timer).await?;
         if self.needs_lingering {
             self.enable_lingering().await?;
         }
-        // A start would join a run of the earlier unit, and take its result for the trial's.
-        systemd::wait_until_idle(context, &self.timer).await;
 
         let earlier = self.records.read(&self.job);
         let trial = tokio::select! {

@@ -91,8 +91,7 @@ pub async fn run(
 }
 
 fn describe_failure(failure: &Failure) -> String {
-    let causes = failure.causes.iter().filter(|cause| *cause != "nothing was changed");
-    let mut text = Failure { causes: causes.cloned().collect(), ..failure.clone() }.one_line();
+    let mut text = failure.one_line();
     secret::redact(&mut text);
     text
 }

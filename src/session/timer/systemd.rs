@@ -8,6 +8,7 @@ use crate::session::{Context, Exit, Failure};
 use crate::transport::process;
 
 const TIMEOUT: Duration = Duration::from_secs(60);
+const RUNNING_JOB_TIMEOUT: Duration = Duration::from_secs(30);
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The output of a command, or `None` if it has failed.
@@ -27,14 +28,24 @@ pub(super) async fn execute_all(commands: &[Vec<String>]) -> Result<(), Failure>
     Ok(())
 }
 
-/// Waits until the timer's service does not run. Stopping it could interrupt a repair.
-pub(super) async fn wait_until_idle(context: &Context, timer: &Timer) {
-    let argv = timer.build_argv("systemctl", &["show", "--property=ActiveState", "--value", &timer.service_unit()]);
-    while query(&argv).await.is_some_and(|state| matches!(state.trim(), "activating" | "deactivating")) {
-        context.ui.set_status(Some("Waiting for the running job to finish"));
-        tokio::time::sleep(POLL_INTERVAL).await;
-    }
+/// Gives a running job some time to finish, because stopping it could interrupt a repair.
+pub(super) async fn require_idle(context: &Context, timer: &Timer) -> Result<(), Failure> {
+    let service = timer.service_unit();
+    let argv = timer.build_argv("systemctl", &["show", "--property=ActiveState", "--value", &service]);
+    let wait = async {
+        while query(&argv).await.is_some_and(|state| matches!(state.trim(), "activating" | "deactivating")) {
+            context.ui.set_status(Some("Waiting for the running job to finish"));
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+    };
+
+    let waited = tokio::time::timeout(RUNNING_JOB_TIMEOUT, wait).await;
     context.ui.set_status(None);
+    waited.map_err(|_| {
+        let stop = join(timer.build_argv("systemctl", &["stop", &service]));
+        Failure::refused(format!("cannot change the timer: {service} is still running"))
+            .hint(format!("try again once it has finished. If it hangs: {stop}"))
+    })
 }
 
 /// Returns the output, or why the command has failed.

@@ -42,6 +42,8 @@ fn a_timer_is_installed_only_if_its_job_works_without_the_operator() {
     keep_the_earlier_timer_after_a_failed_trial(&lab, &station);
     require_lingering(&lab, &station);
     follow_the_times_of_a_packaged_timer(&station);
+    follow_the_hints(&station);
+    give_up_on_a_job_that_hangs(&station);
 }
 
 fn refuse_the_sessions_of_the_operator(lab: &Lab, station: &Workstation<'_>) {
@@ -116,4 +118,55 @@ fn follow_the_times_of_a_packaged_timer(station: &Workstation<'_>) {
         let jobs = list_jobs(station);
         assert!(jobs.len() == 1 && jobs[0]["interval_seconds"] == seconds, "{jobs:#?}");
     }
+}
+
+/// The commands in the hint of the only problem.
+#[track_caller]
+fn read_hint(station: &Workstation<'_>, code: &str) -> Vec<String> {
+    let health: Value = serde_json::from_str(&station.run("monitor", "etcdops health -o json").stdout).unwrap();
+    let [problem] = health["problems"].as_array().unwrap().as_slice() else { panic!("{health:#}") };
+    assert_eq!(problem["code"], code);
+
+    let lines = problem["hint"].as_str().unwrap().lines();
+    lines.map(|line| line.split_once(": ").unwrap().1.to_owned()).collect()
+}
+
+fn follow_the_hints(station: &Workstation<'_>) {
+    let assert_quiet = || station.run("monitor", "etcdops health -o nagios").expect_success();
+    let age_record = r#"sed -i 's/"last_end": "[0-9]*/"last_end": "2020/' /var/backups/etcdops/prod/.job-*"#;
+
+    station.run("root", age_record).expect_success();
+    station.run("root", &read_hint(station, "job-missed")[0]).expect_success();
+    station.run("root", "systemctl is-active etcdops-backup@prod.timer").expect_success();
+    assert_quiet();
+
+    let fail = r"dir=/run/systemd/system/etcdops-backup@prod.service.d; mkdir $dir
+        printf '[Service]\nPrivateNetwork=yes\n' >$dir/cut.conf; systemctl daemon-reload
+        ! systemctl start etcdops-backup@prod.service
+        rm -r $dir; systemctl daemon-reload; journalctl --sync";
+    station.run("root", fail).expect_success();
+    let hint = read_hint(station, "job-failed");
+    assert!(station.run("root", &hint[0]).expect_success().contains("no member is healthy enough"));
+    station.run("root", &hint[1]).expect_success();
+    assert_quiet();
+
+    station.run("root", &format!("systemctl disable --now etcdops-backup@prod.timer; {age_record}")).expect_success();
+    station.run("root", &read_hint(station, "job-missed")[1]).expect_success();
+    assert_quiet();
+}
+
+fn give_up_on_a_job_that_hangs(station: &Workstation<'_>) {
+    let hang = r"etcdops defrag --install-timer 1d --yes
+        dir=/run/systemd/system/etcdops-defrag-prod.service.d; mkdir $dir
+        printf '[Service]\nExecStartPre=sleep infinity\n' >$dir/hang.conf; systemctl daemon-reload
+        systemctl start --no-block etcdops-defrag-prod.service";
+    station.run("root", hang).expect_success();
+
+    let remove = "etcdops defrag --remove-timer --yes";
+    let stop = "systemctl stop etcdops-defrag-prod.service";
+    station.run("root", remove).assert_output(3, &["is still running", stop]);
+    station.run("root", "systemctl is-active etcdops-defrag-prod.timer").expect_success();
+
+    station.run("root", &format!("{stop}; {remove}")).expect_success();
+    assert!(list_jobs(station).is_empty());
 }
