@@ -239,6 +239,10 @@ pub(crate) async fn make_plan(
     check_dead_and_accept_flags(options, &settings.cluster)?;
     if defaults_to_newest_backup(&document, parameters) {
         super::other_stores::refuse_if_newer_backup_exists(context, settings).await?;
+        // `recover` has already looked at the buckets, and has fetched a newer copy.
+        if options.is_named {
+            super::backups::off_site::refuse_if_bucket_may_be_newer(context, settings, transport).await?;
+        }
     }
 
     let refresh = Box::pin(catch_up::refresh_state(context, settings, &options.dead, transport));

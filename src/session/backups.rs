@@ -2,6 +2,7 @@
 
 pub(crate) mod history_snapshot;
 pub(crate) mod import;
+pub(crate) mod off_site;
 pub(crate) mod reader;
 pub(crate) mod revision;
 pub(crate) mod selection;

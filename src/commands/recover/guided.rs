@@ -11,6 +11,7 @@ use crate::procedures::health::summary::predicate;
 use crate::procedures::health::verdict::{ClusterVerdict, Health};
 use crate::procedures::recovery::method::Method;
 use crate::procedures::recovery::planner::{Choice, Choices, Findings, HostFault, RevisionDrop};
+use crate::procedures::recovery::source::RestoreSource;
 use crate::session::act_options::ActOptions;
 use crate::session::backups::read_backup_list;
 use crate::session::refusal::check_dead_and_accept_flags;
@@ -147,12 +148,27 @@ async fn list_choices(restorer: &Restorer<'_>, survey: &mut Survey, state: Clust
         choices.withdraw(&reason, |_| true);
     }
 
+    withdraw_doubtful_restore(restorer, survey, &mut choices);
     if state != ClusterState::Serving {
         withdraw_refused_methods(restorer.context, &mut choices).await;
     }
 
     add_cluster_flags(restorer.context, &mut choices);
     Ok(choices)
+}
+
+/// Recommends no restore if a bucket may have a newer backup. The operator can still choose it.
+fn withdraw_doubtful_restore(restorer: &Restorer<'_>, survey: &Survey, choices: &mut Choices) {
+    let method = match choices.preferred().map(|choice| &choice.method) {
+        Some(Method::Full) => survey.planner(restorer).plan_full().ok().and_then(|sequence| sequence.method),
+        other => other.cloned(),
+    };
+    let Some(Method::Backup(RestoreSource::Named(name))) = method else { return };
+
+    if let Some(doubt) = survey.off_site_gaps.describe_doubt(survey.store.find(&name)) {
+        let reason = format!("A newer backup may exist: {doubt}");
+        choices.withdraw(&reason, |choice| matches!(choice.method, Method::Backup(_)));
+    }
 }
 
 /// Plans the single method that would be recommended, until one passes or none is left.

@@ -5,12 +5,13 @@ use std::path::Path;
 use super::from_backup::Chosen;
 use super::{BACKUP_TIMEOUT, Restorer};
 use crate::base::hint::{Hint, etcdops};
+use crate::etcd_files::StoredBackup;
 use crate::etcd_files::off_site::is_url;
-use crate::etcd_files::{BackupList, StoredBackup};
-use crate::op::{BackupStoreOp, BackupStoreResponse};
-use crate::procedures::backup::off_site_choice::{Gaps, add_copies};
+use crate::op::BackupStoreOp;
+use crate::procedures::backup::off_site_choice::Gaps;
+use crate::session::backups::off_site::add_off_site_copies;
 use crate::session::backups::read_backup_list;
-use crate::session::calls::{call_backup_store, call_backup_store_with_progress};
+use crate::session::calls::call_backup_store_with_progress;
 use crate::session::remembered::load_lineage;
 use crate::session::{Exit, Failure};
 use crate::ui::transfer_progress::TransferProgress;
@@ -64,7 +65,7 @@ async fn find_default(restorer: &Restorer<'_>) -> Result<Option<StoredBackup>, F
     let cluster = &restorer.settings.cluster;
     let mut all = read_backup_list(cluster)?;
     restorer.context.ui.set_status(Some("Listing off-site copies"));
-    let gaps = add_off_site_copies(restorer, &mut all).await;
+    let gaps = add_off_site_copies(restorer.settings, restorer.transport, &mut all).await;
     restorer.context.ui.set_status(None);
 
     let backup = all.default_for_restore(&load_lineage(&all, cluster), restorer.context.now());
@@ -110,21 +111,6 @@ fn parse_backup_name(url: &str) -> &str {
     let last = parts.next().unwrap_or_default();
     let is_file = ["manifest.json", "snapshot.db", "data.tar"].iter().any(|file| last.starts_with(file));
     if is_file { parts.next().unwrap_or_default() } else { last }
-}
-
-/// Adds the off-site copies of backups that are missing or damaged locally.
-pub(super) async fn add_off_site_copies(restorer: &Restorer<'_>, all: &mut BackupList) -> Gaps {
-    let Restorer { settings, transport, .. } = *restorer;
-    if settings.cluster.backups.copies.is_empty() {
-        return Gaps::default();
-    }
-
-    let response = call_backup_store(transport, BackupStoreOp::OffSiteCopies, settings.query_timeout()).await;
-    match response {
-        Ok(BackupStoreResponse::OffSiteCopies(copies)) => add_copies(all, copies),
-        // The cluster has no backup store, to which a copy could be downloaded.
-        _ => Gaps::default(),
-    }
 }
 
 /// Refuses a backup that etcdops has chosen, if a bucket may have a newer one. Its writes would be lost unnoticed.

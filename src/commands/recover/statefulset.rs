@@ -11,6 +11,7 @@ use crate::procedures::recovery::method::Method;
 use crate::procedures::recovery::source::RestoreSource;
 use crate::procedures::statefulset::recover::Recovery;
 use crate::procedures::statefulset::source::{Choice, Sources};
+use crate::session::backups::off_site::refuse_if_bucket_may_be_newer;
 use crate::session::backups::reader::{BackupReader, require_v3_data, resolve_file_path};
 use crate::session::refusal::check_hosts;
 use crate::session::remembered::{load_lineage, read_last_record};
@@ -36,6 +37,9 @@ pub(super) async fn run(
         return Err(unsupported_error(set));
     }
 
+    if method == Method::Backup(RestoreSource::Newest) {
+        refuse_if_bucket_may_be_newer(context, settings, transport).await?;
+    }
     let backup = match &method {
         Method::Backup(source) => {
             Some(find_backup(context, settings, source, &store, &lineage)?.ok_or_else(|| unsupported_error(set))?)

@@ -2,7 +2,7 @@
 
 use futures_util::future::join;
 
-use super::{BACKUP_TIMEOUT, Restorer, off_site};
+use super::{BACKUP_TIMEOUT, Restorer};
 use crate::base::humanize::and_list;
 use crate::base::timeouts::observe_after_logins;
 use crate::cluster::host::Host;
@@ -18,6 +18,7 @@ use crate::procedures::health::leftovers::{self, HostLeftovers};
 use crate::procedures::health::verdict::{Circumstances, Health, verdict};
 use crate::procedures::recovery::assess::{Assessment, History};
 use crate::procedures::recovery::planner::{self, BackupFound, Findings, Goal, Planner};
+use crate::session::backups::off_site::add_off_site_copies;
 use crate::session::backups::read_backup_list;
 use crate::session::calls::fetch_backup_list;
 use crate::session::misplaced::{UnknownService, refuse_other_cluster, require_known_services};
@@ -96,7 +97,7 @@ impl Survey {
         let health = record_and_judge_health(restorer, &mut found, &runs);
 
         let mut store = list_local_backups(restorer).await;
-        let off_site_gaps = off_site::add_off_site_copies(restorer, &mut store).await;
+        let off_site_gaps = add_off_site_copies(restorer.settings, transport, &mut store).await;
         if let Some(doubt) = off_site_gaps.describe_doubt(store.regular().find(|backup| backup.manifest.is_good())) {
             ui.warn(&doubt);
         }

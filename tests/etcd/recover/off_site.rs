@@ -55,11 +55,18 @@ fn an_older_backup_is_restored_only_by_name_if_a_bucket_may_have_a_newer_one() {
     relay.archive(&older);
     let _ = play.run(&["recover", "--from-backup", "--plan"]).code(0).stderr_contains(&[&newer]);
 
+    let runbook = ["run", "recover-from-backup", "--yes"];
+    let _ = play.run(&runbook).code(3).stderr_contains(&[&format!("backups fetch {newer}")]);
+
     let by_name = format!("recover --from-backup {older}");
     relay.archive(&newer);
     for method in ["--from-backup", "--full"] {
         let _ = play.run(&["recover", method, "--yes"]).code(3).stderr_contains(&[&newer, "GLACIER", &by_name]);
     }
+
+    let _ = play.run(&runbook).code(3).stderr_contains(&[&newer, "GLACIER"]);
+    let menu = play.run(&["recover"]).code(3).stdout_contains(&["A newer backup may exist", &by_name]);
+    assert!(!menu.stdout.contains("recommended") && !menu.stderr.contains(&by_name), "{menu:?}");
 
     storage.down();
     let _ = play.run(&["recover", "--from-backup", "--yes"]).code(3).stderr_contains(&["failed to list", &by_name]);
