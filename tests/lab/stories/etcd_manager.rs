@@ -125,7 +125,7 @@ fn restore_onto_a_spare(lab: &Lab) {
     lab.kill("etcd-2");
 
     let pki = lab.dir().join("pki").display().to_string();
-    run_on_bastion(lab, &format!("mv {pki}/ca.key {pki}/elsewhere.key"));
+    run_on_bastion(lab, &format!("mv ~/.config/etcdops/ca-keys/lab.key {pki}/elsewhere.key"));
     let restore = ["recover", "--from-backup", &backup, "--dead", "etcd-2", "--host-map", "etcd-2=etcd-4", "--yes"];
     let needed = ["tls.ca_key", "/etc/etcd/pki/server.crt: a server and client certificate for etcd-4", "server.key"];
     lab.etcdops(&[&restore[..], &["-v"]].concat()).assert_output(3, &needed);
