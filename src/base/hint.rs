@@ -1,7 +1,8 @@
-//! What the operator can do next. A hint holds its etcdops commands as data, so that code can add flags to them, check
-//! them and run them without parsing text.
+//! What the operator can do next. A hint is data until it is printed, so that code can choose its step, add flags to its
+//! commands and plan them. Its wording decides nothing.
 
 mod command;
+mod line;
 mod next_step;
 mod parse;
 #[cfg(test)]
@@ -10,34 +11,37 @@ mod tests;
 use std::fmt;
 use std::ops::Add;
 
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
-pub use self::command::{Command, etcdops};
+pub use self::command::{Command, SUBCOMMANDS, etcdops, same_command};
+use self::line::{Line, Part, Timing};
 pub use self::next_step::NextStep;
-pub use self::parse::SUBCOMMANDS;
 use super::quote::quote;
+use super::sort::StableSort;
 
-/// Lines of advice, in the order in which to follow them.
+/// One next step, and its alternatives from the best to the worst. Each consists of lines to follow in their order:
+/// remarks, repairs by hand, and commands with their conditions.
 ///
-/// A line may end in a *step*: a command to run, with the prose before it as its condition ([`Hint::when`]). `+`
-/// appends to the prose of the last line. A command that is added with `+` is only mentioned, and is never offered
-/// on its own.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+/// | Method | Result |
+/// |---|---|
+/// | `Hint::when("if it is stopped", start)` | `if it is stopped: etcdops start` |
+/// | `Hint::repair("Free space").and_run(start)` | `Free space, then run: etcdops start` |
+/// | `.then(start)` | `Then run: etcdops start` on the next line |
+/// | `.or(recover)` | `or run: etcdops recover`, an alternative |
+/// | `+ start` | The command in the prose of the last line. It is never offered on its own. |
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Hint {
+    /// Empty if the hint is only an alternative to whatever it is appended to.
+    step: Vec<Line>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    alternatives: Vec<Alternative>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+struct Alternative {
+    /// It gives something up, so it does not become the step just because the step is refused.
+    needs_decision: bool,
     lines: Vec<Line>,
-}
-
-/// Rendered as `prose: step`.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-struct Line {
-    prose: Vec<Part>,
-    step: Option<Command>,
-}
-
-#[derive(Clone, Debug, PartialEq, Eq)]
-enum Part {
-    Text(String),
-    Mention(Command),
 }
 
 /// One command of a hint, as the menu and the JSON output present it.
@@ -52,76 +56,137 @@ pub struct Suggestion {
 }
 
 impl Hint {
-    /// One line of prose.
+    /// A fact or a remark.
     pub fn text(text: impl Into<String>) -> Self {
-        Self { lines: vec![Line { prose: vec![Part::Text(text.into())], step: None }] }
+        Self::from_lines(text.into().split('\n').map(Line::text).collect())
+    }
+
+    /// A concrete change that the operator makes by hand. To check or to compare something is no repair.
+    pub fn repair(repair: impl Into<Self>) -> Self {
+        let mut hint = repair.into();
+        hint.step.iter_mut().for_each(|line| line.is_repair = true);
+        hint
     }
 
     /// `condition: advice`.
     pub fn when(condition: impl Into<Self>, advice: impl Into<Self>) -> Self {
         let mut hint = condition.into();
-        let mut lines = advice.into().lines.into_iter();
-        if let Some(first) = lines.next() {
-            let last = hint.open_line();
-            if !first.prose.is_empty() {
-                last.prose.push(Part::Text(": ".to_owned()));
-                last.prose.extend(first.prose);
-            }
-            last.step = first.step;
+        let mut advice = advice.into();
+
+        if !advice.step.is_empty() {
+            hint.open_line().continue_after_colon(advice.step.remove(0));
         }
-        hint.lines.extend(lines);
-        hint
+        hint.line(advice)
     }
 
-    /// Appends the lines of `next`.
+    /// `event: command`, for a command that can pass only after that event, or after the lines before it.
+    pub fn after(event: impl Into<Self>, command: Command) -> Self {
+        event.into().end_with(command, Timing::Later)
+    }
+
+    /// Ends the last line with a command that can pass only after what that line says.
+    #[must_use]
+    pub fn and_run(self, command: Command) -> Self {
+        self.end_with(command, Timing::AfterProse)
+    }
+
+    /// Appends a line with a command that can pass only after the lines before it.
+    #[must_use]
+    pub fn then(self, command: Command) -> Self {
+        let is_capitalized = self.step.first().is_some_and(Line::is_capitalized);
+        self.line(Self::after(if is_capitalized { "Then run" } else { "then run" }, command))
+    }
+
+    /// Appends the step of `next` to the last step or alternative, and keeps its alternatives.
     #[must_use]
     pub fn line(mut self, next: impl Into<Self>) -> Self {
-        self.lines.extend(next.into().lines);
+        let next = next.into();
+        self.last_lines().extend(next.step);
+        self.alternatives.extend(next.alternatives);
         self
+    }
+
+    /// Appends an alternative that only the operator can choose. It is printed behind `or`.
+    #[must_use]
+    pub fn or(self, alternative: impl Into<Self>) -> Self {
+        let mut alternative = alternative.into();
+        if let Some(first) = alternative.step.first_mut() {
+            first.start_with_or();
+        }
+        self.or_at_own_risk(alternative)
+    }
+
+    /// Like [`Self::or`], for an alternative whose own words set it apart.
+    #[must_use]
+    pub fn or_at_own_risk(self, alternative: impl Into<Self>) -> Self {
+        self.add_alternative(alternative.into(), true)
+    }
+
+    /// Appends an alternative that starts with its own condition. It becomes the step if the step is refused.
+    #[must_use]
+    pub fn otherwise(self, alternative: impl Into<Self>) -> Self {
+        self.add_alternative(alternative.into(), false)
+    }
+
+    /// The advice for several faults at once: all their steps, and then all their alternatives, each only once.
+    pub fn merge(hints: impl IntoIterator<Item = Self>) -> Self {
+        let mut merged = Self::default();
+        for hint in hints {
+            extend_with_new(&mut merged.step, hint.step);
+            extend_with_new(&mut merged.alternatives, hint.alternatives);
+        }
+
+        // The command is repeated after all the repairs.
+        merged.step.stable_sort_by_key(Line::only_repeats_command);
+        merged
     }
 
     /// The whole hint on one line. Several lines are joined with semicolons, and their steps become mentions.
     #[must_use]
     pub fn on_one_line(self) -> Self {
-        if self.lines.len() < 2 { self } else { Self::default() + self }
+        if self.all_lines().count() < 2 { self } else { Self::default() + self }
     }
 
     pub fn is_empty(&self) -> bool {
-        self.lines.is_empty()
+        self.step.is_empty() && self.alternatives.is_empty()
     }
 
-    /// Each line as a hint of its own.
+    /// Each line as a hint of its own. Collected again, they give the same step and the same alternatives.
     pub fn lines(&self) -> impl Iterator<Item = Self> {
-        self.lines.iter().map(|line| Self { lines: vec![line.clone()] })
+        let step = self.step.iter().map(|line| Self::from_lines(vec![line.clone()]));
+        step.chain(self.alternatives.iter().flat_map(Alternative::split_lines))
     }
 
     /// All commands, both steps and mentions.
     pub fn commands(&self) -> impl Iterator<Item = &Command> {
-        self.lines.iter().flat_map(|line| line.mentions().chain(&line.step))
+        self.all_lines().flat_map(|line| line.mentions().chain(line.named_command()))
     }
 
     /// The commands to run, without those that are only mentioned.
     pub fn steps(&self) -> impl Iterator<Item = &Command> {
-        self.lines.iter().filter_map(|line| line.step.as_ref())
+        self.all_lines().filter_map(Line::named_command)
     }
 
     /// The command of the first line, if that line is a command without a condition.
     pub fn first_step(&self) -> Option<&Command> {
-        self.lines.first().filter(|line| line.prose.is_empty())?.step.as_ref()
+        self.all_lines().next().filter(|line| line.prose.is_empty())?.named_command()
     }
 
-    /// The commands with their conditions. Those that were found in text are left out, because their arguments are
-    /// not exact.
+    pub fn has_repair(&self) -> bool {
+        self.all_lines().any(|line| line.is_repair)
+    }
+
+    /// The commands with their conditions. Those of a runbook's text are left out, because their arguments are not exact.
     pub fn suggestions(&self) -> Vec<Suggestion> {
         let mut all = Vec::new();
-        for line in &self.lines {
+        for line in self.all_lines() {
             let mentions = line.mentions().filter(|command| command.is_exact());
             all.extend(mentions.map(|command| Suggestion { argv: command.argv(), when: None, runnable: false }));
-            all.extend(line.step.iter().filter(|command| command.is_exact()).map(|command| Suggestion {
-                argv: command.argv(),
-                when: (!line.prose.is_empty()).then(|| line.prose_text()),
-                runnable: command.is_complete(),
-            }));
+
+            if let Some(command) = line.named_command().filter(|command| command.is_exact()) {
+                let when = (!line.prose.is_empty()).then(|| line.format_condition());
+                all.push(Suggestion { argv: command.argv(), when, runnable: command.is_complete() });
+            }
         }
         all
     }
@@ -129,18 +194,18 @@ impl Hint {
     /// The hint with every piece of prose and every command passed through these functions.
     #[must_use]
     pub fn map(&self, text: impl Fn(&str) -> String, command: impl Fn(&Command) -> Command) -> Self {
-        let part = |part: &Part| match part {
-            Part::Text(prose) => Part::Text(text(prose)),
-            Part::Mention(mentioned) => Part::Mention(command(mentioned)),
-        };
-        let line =
-            |line: &Line| Line { prose: line.prose.iter().map(part).collect(), step: line.step.as_ref().map(&command) };
-        Self { lines: self.lines.iter().map(line).collect() }
+        self.map_lines(|line| line.map(&text, &command))
+    }
+
+    /// The hint with its prose and the arguments of its commands passed through this function.
+    #[must_use]
+    pub fn map_words(&self, replace: impl Fn(&str) -> String) -> Self {
+        self.map(&replace, |command| command.map_arguments(&replace))
     }
 
     /// Whether the hint has a template variable such as `{host}`.
     pub fn has_variable(&self, variable: &str) -> bool {
-        let mut parts = self.lines.iter().flat_map(|line| &line.prose);
+        let mut parts = self.all_lines().flat_map(|line| &line.prose);
         parts.any(|part| matches!(part, Part::Text(text) if text.contains(variable)))
             || self.commands().any(|command| command.arguments().iter().any(|word| word == variable))
     }
@@ -159,53 +224,82 @@ impl Hint {
         self.map(|text| text.replace(variable, value), Command::clone)
     }
 
+    fn from_lines(step: Vec<Line>) -> Self {
+        Self { step, alternatives: Vec::new() }
+    }
+
+    fn all_lines(&self) -> impl Iterator<Item = &Line> {
+        self.step.iter().chain(self.alternatives.iter().flat_map(|alternative| &alternative.lines))
+    }
+
+    fn map_lines(&self, change: impl Fn(&Line) -> Line) -> Self {
+        let change_all = |lines: &[Line]| lines.iter().map(&change).collect();
+        let alternatives = self.alternatives.iter().map(|alternative| Alternative {
+            needs_decision: alternative.needs_decision,
+            lines: change_all(&alternative.lines),
+        });
+        Self { step: change_all(&self.step), alternatives: alternatives.collect() }
+    }
+
+    fn add_alternative(mut self, alternative: Self, needs_decision: bool) -> Self {
+        if !alternative.step.is_empty() {
+            self.alternatives.push(Alternative { needs_decision, lines: alternative.step });
+        }
+        self.alternatives.extend(alternative.alternatives);
+        self
+    }
+
+    fn last_lines(&mut self) -> &mut Vec<Line> {
+        self.alternatives.last_mut().map_or(&mut self.step, |alternative| &mut alternative.lines)
+    }
+
     /// The last line, ready for more prose.
     fn open_line(&mut self) -> &mut Line {
-        let prose = self.lines.pop().map_or_default(Line::into_prose);
-        let last = self.lines.len();
-        self.lines.push(Line { prose, step: None });
-        &mut self.lines[last]
+        let lines = self.last_lines();
+        let last = lines.pop().unwrap_or_default();
+        lines.push_mut(last.into_prose())
+    }
+
+    fn end_with(mut self, command: Command, timing: Timing) -> Self {
+        let line = self.open_line();
+        line.command = Some(command);
+        line.timing = timing;
+        self
     }
 }
 
-impl Line {
-    fn mentions(&self) -> impl Iterator<Item = &Command> {
-        self.prose.iter().filter_map(|part| match part {
-            Part::Text(_) => None,
-            Part::Mention(command) => Some(command),
+impl Alternative {
+    fn split_lines(&self) -> impl Iterator<Item = Hint> {
+        self.lines.iter().enumerate().map(|(index, line)| {
+            let hint = Hint::from_lines(vec![line.clone()]);
+            if index == 0 { Hint::default().add_alternative(hint, self.needs_decision) } else { hint }
         })
     }
+}
 
-    fn prose_text(&self) -> String {
-        let parts = self.prose.iter().map(|part| match part {
-            Part::Text(text) => text.clone(),
-            Part::Mention(command) => command.to_string(),
-        });
-        parts.collect()
-    }
-
-    /// The same text, with the step as a mention.
-    fn into_prose(mut self) -> Vec<Part> {
-        if let Some(step) = self.step {
-            if !self.prose.is_empty() {
-                self.prose.push(Part::Text(": ".to_owned()));
-            }
-            self.prose.push(Part::Mention(step));
+fn extend_with_new<T: PartialEq>(known: &mut Vec<T>, items: Vec<T>) {
+    for item in items {
+        if !known.contains(&item) {
+            known.push(item);
         }
-        self.prose
     }
 }
 
 impl fmt::Display for Hint {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let lines = self.lines.iter().map(|line| Line { prose: line.clone().into_prose(), step: None }.prose_text());
-        f.write_str(&lines.collect::<Vec<_>>().join("\n"))
+        f.write_str(&self.all_lines().map(Line::to_string).collect::<Vec<_>>().join("\n"))
     }
 }
 
 impl From<Command> for Hint {
     fn from(command: Command) -> Self {
-        Self { lines: vec![Line { prose: Vec::new(), step: Some(command) }] }
+        Self::default().end_with(command, Timing::Now)
+    }
+}
+
+impl From<&Self> for Hint {
+    fn from(hint: &Self) -> Self {
+        hint.clone()
     }
 }
 
@@ -238,11 +332,11 @@ impl<T: Into<Self>> Add<T> for Hint {
 
     fn add(mut self, more: T) -> Self {
         let last = self.open_line();
-        for (index, line) in more.into().lines.into_iter().enumerate() {
+        for (index, line) in more.into().all_lines().enumerate() {
             if index > 0 {
                 last.prose.push(Part::Text("; ".to_owned()));
             }
-            last.prose.extend(line.into_prose());
+            last.append(line.clone());
         }
         self
     }

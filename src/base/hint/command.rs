@@ -1,26 +1,88 @@
 //! An etcdops command line as data.
 
+use std::borrow::Cow;
 use std::fmt;
 
-use crate::base::quote::join;
+use serde::{Deserialize, Serialize};
+
+use crate::base::quote::quote;
+
+/// The subcommands of etcdops. A test compares them with the argument parser.
+pub const SUBCOMMANDS: [&str; 44] = [
+    "add-member",
+    "alarms",
+    "apply",
+    "backup",
+    "backups",
+    "certs",
+    "clean",
+    "completions",
+    "config",
+    "converge",
+    "create-cluster",
+    "debug-log",
+    "defrag",
+    "diagnose",
+    "downgrade",
+    "generate",
+    "health",
+    "help",
+    "history",
+    "init",
+    "logs",
+    "members",
+    "migrate-v2",
+    "move-leader",
+    "plan",
+    "playground",
+    "promote-member",
+    "reboot",
+    "recover",
+    "rehearse",
+    "remove-member",
+    "replace-member",
+    "restart",
+    "restore-keys",
+    "resume",
+    "run",
+    "runbooks",
+    "runs",
+    "settings",
+    "start",
+    "stop",
+    "top",
+    "update-member",
+    "upgrade",
+];
 
 /// What may follow a command at the end of a text.
 const PUNCTUATION: [char; 3] = ['.', ',', ':'];
 
 /// A suggested invocation of etcdops. Arguments are stored unquoted, and are quoted for a shell when displayed.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
 pub struct Command {
+    /// They are added when the command is printed.
+    #[serde(skip)]
     global_flags: Vec<String>,
-    name: &'static str,
+    /// Empty for [`same_command`].
+    name: Cow<'static, str>,
     arguments: Vec<String>,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
     has_placeholder: bool,
     /// What follows the name, if the command was found in a text. It is displayed unchanged.
+    #[serde(skip_serializing_if = "Option::is_none")]
     written: Option<String>,
 }
 
 /// The command with this name, such as `start` or `certs renew`.
 pub fn etcdops(name: &'static str) -> Command {
-    Command { global_flags: Vec::new(), name, arguments: Vec::new(), has_placeholder: false, written: None }
+    Command { name: name.into(), ..Command::default() }
+}
+
+/// The command that gives this advice. It is printed as "the command again", unless another command shows the advice.
+pub fn same_command() -> Command {
+    Command::default()
 }
 
 impl Command {
@@ -30,8 +92,8 @@ impl Command {
     }
 
     #[must_use]
-    pub fn arg(self, word: impl AsRef<str>) -> Self {
-        self.args([word])
+    pub fn arg(self, word: impl fmt::Display) -> Self {
+        self.args([word.to_string()])
     }
 
     #[must_use]
@@ -62,8 +124,8 @@ impl Command {
         Self { global_flags: flags.to_vec(), ..self.clone() }
     }
 
-    pub fn name(&self) -> &'static str {
-        self.name
+    pub fn name(&self) -> &str {
+        &self.name
     }
 
     pub fn arguments(&self) -> &[String] {
@@ -86,12 +148,27 @@ impl Command {
         std::iter::once("etcdops").chain(flags).chain(self.name_and_args()).map(str::to_owned).collect()
     }
 
+    /// Whether the command only shows a state, and repairs nothing.
+    pub fn is_diagnostic(&self) -> bool {
+        let names: [&[&str]; 5] = [&["health"], &["logs"], &["config"], &["members"], &["runs", "show"]];
+        names.iter().any(|words| self.starts_with(words))
+    }
+
+    pub(super) fn is_repetition(&self) -> bool {
+        self.name.is_empty()
+    }
+
     pub(super) fn is_exact(&self) -> bool {
         self.written.is_none()
     }
 
     pub(super) fn is_complete(&self) -> bool {
         !self.has_placeholder
+    }
+
+    pub(super) fn map_arguments(&self, replace: impl Fn(&str) -> String) -> Self {
+        let arguments = self.arguments.iter().map(|word| replace(word)).collect();
+        Self { arguments, written: self.written.as_deref().map(replace), ..self.clone() }
     }
 
     /// Replaces each argument that is this template variable with the names.
@@ -104,9 +181,25 @@ impl Command {
 
 impl fmt::Display for Command {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match &self.written {
-            Some(written) => write!(f, "{}{written}", etcdops(self.name).with_global_flags(&self.global_flags)),
-            None => f.write_str(&join(self.argv())),
+        if self.is_repetition() {
+            return f.write_str("the command again");
         }
+
+        f.write_str("etcdops")?;
+        for word in self.global_flags.iter().map(String::as_str).chain(self.name.split(' ')) {
+            write!(f, " {}", quote(word))?;
+        }
+        match &self.written {
+            Some(written) => f.write_str(written),
+            None => self.arguments.iter().try_for_each(|word| write!(f, " {}", quote_argument(word))),
+        }
+    }
+}
+
+/// `NAME=VALUE` needs quotes only at the start of a command.
+fn quote_argument(word: &str) -> String {
+    match word.split_once('=') {
+        Some((name, value)) if quote(name) == name && quote(value) == value => word.to_owned(),
+        _ => quote(word),
     }
 }

@@ -1,56 +1,18 @@
-//! Turns the commands in a text into data. Runbooks, journals and messages have their hints as text.
+//! Reads advice that is text: the hints of a runbook, and those of a journal that an earlier release has written.
 //!
-//! A command is the word `etcdops` followed by a subcommand. Everything else is prose, and is never changed.
+//! A command is the word `etcdops` followed by a subcommand. Everything else is prose, and is never changed. The first
+//! words of a line say how it relates to the lines before it:
+//!
+//! | The line | Meaning |
+//! |---|---|
+//! | starts with `or` or `to override` | An alternative |
+//! | starts with `if`, `otherwise`, `to` or `for`, and has a second command | An alternative |
+//! | starts with `to keep`, or with `if` as the line of the first command does | Another branch of one decision |
+//! | follows a line that ends with a colon | A part of that line |
+//! | starts with `then` or `once`, or has `, then` | Its command can pass only after a repair or an earlier command. |
 
-use super::{Command, Hint, Line, Part};
-
-/// The subcommands of etcdops. A test compares them with the argument parser.
-pub const SUBCOMMANDS: [&str; 44] = [
-    "add-member",
-    "alarms",
-    "apply",
-    "backup",
-    "backups",
-    "certs",
-    "clean",
-    "completions",
-    "config",
-    "converge",
-    "create-cluster",
-    "debug-log",
-    "defrag",
-    "diagnose",
-    "downgrade",
-    "generate",
-    "health",
-    "help",
-    "history",
-    "init",
-    "logs",
-    "members",
-    "migrate-v2",
-    "move-leader",
-    "plan",
-    "playground",
-    "promote-member",
-    "reboot",
-    "recover",
-    "rehearse",
-    "remove-member",
-    "replace-member",
-    "restart",
-    "restore-keys",
-    "resume",
-    "run",
-    "runbooks",
-    "runs",
-    "settings",
-    "start",
-    "stop",
-    "top",
-    "update-member",
-    "upgrade",
-];
+use super::line::{Line, Part, THEN_RUN, Timing};
+use super::{Command, Hint, SUBCOMMANDS, same_command};
 
 const BINARY: &str = "etcdops ";
 
@@ -60,43 +22,109 @@ const DETERMINERS: [&str; 8] = ["a", "an", "another", "any", "known", "no", "the
 /// What ends a command inside a sentence.
 const TERMINATORS: [&str; 9] = ["\n", "`", ")", "; ", ", ", ". ", ": ", " #", " && "];
 
+const DECISION: [&str; 4] = ["or ", "or,", "or:", "to override "];
+const CONDITION: [&str; 4] = ["if ", "otherwise", "to ", "for "];
+const SEQUEL: [&str; 2] = ["then", "once "];
+
 impl Hint {
     /// The hint that displays as this text.
     pub fn parse(text: &str) -> Self {
-        Self { lines: text.split('\n').map(parse_line).collect() }
+        group_lines(text.split('\n').map(parse_line).collect())
     }
 
     /// The same hint, with the commands that its prose quotes as data too.
     #[must_use]
     pub fn with_parsed_prose(&self) -> Self {
-        let mut lines = Vec::new();
-        for line in &self.lines {
-            if let ([Part::Text(text)], None) = (line.prose.as_slice(), &line.step) {
-                lines.extend(Self::parse(text).lines);
-                continue;
+        let parsed = self.map_lines(|line| {
+            if let ([Part::Text(text)], None) = (line.prose.as_slice(), &line.command) {
+                return Line { is_repair: line.is_repair, ..parse_line(text) };
             }
 
             let prose = line.prose.iter().flat_map(|part| match part {
                 Part::Text(text) => split_commands(text),
                 Part::Mention(_) => vec![part.clone()],
             });
-            lines.push(Line { prose: prose.collect(), step: line.step.clone() });
-        }
-        Self { lines }
+            read_timing(Line { prose: prose.collect(), ..line.clone() })
+        });
+        group_lines(parsed.step).line(Self { step: Vec::new(), alternatives: parsed.alternatives })
     }
 }
 
-/// A command that ends the line is its step, if it stands alone or follows a colon.
+fn group_lines(lines: Vec<Line>) -> Hint {
+    let mut hint = Hint::default();
+    let mut first_command: Option<Line> = None;
+    let mut is_in_block = false;
+
+    for line in lines {
+        let is_decision = starts_with_any(&line, &DECISION);
+        let is_competing = !is_in_block && first_command.as_ref().is_some_and(|first| competes_with(&line, first));
+        if is_decision || is_competing {
+            first_command = None;
+            is_in_block = false;
+        }
+
+        if first_command.is_none() && has_command(&line) {
+            first_command = Some(line.clone());
+        }
+        is_in_block |= line.command.is_none() && line.format_prose().ends_with(':');
+
+        let line = Hint::from_lines(vec![line]);
+        hint = if is_decision || is_competing { hint.add_alternative(line, is_decision) } else { hint.line(line) };
+    }
+    hint
+}
+
+fn competes_with(line: &Line, earlier: &Line) -> bool {
+    // To show only one branch would make a decision that only the operator can make.
+    let is_other_case = starts_with_any(line, &["if "]) && starts_with_any(earlier, &["if "]);
+    let is_other_branch = is_other_case || starts_with_any(line, &["to keep "]);
+    has_command(line) && starts_with_any(line, &CONDITION) && !is_other_branch
+}
+
+fn starts_with_any(line: &Line, words: &[&str]) -> bool {
+    let text = format!("{}:", line.format_prose().to_lowercase());
+    words.iter().any(|word| text.starts_with(word))
+}
+
+fn has_command(line: &Line) -> bool {
+    line.named_command().is_some() || line.mentions().next().is_some()
+}
+
+pub(super) fn is_sequel(line: &Line) -> bool {
+    let text = line.format_prose();
+    starts_with_any(line, &SEQUEL) || [", then", "; then", ". Then"].iter().any(|word| text.contains(word))
+}
+
+/// A command that ends the line is the one to run, if it stands alone or follows a colon.
 fn parse_line(text: &str) -> Line {
+    if let Some(before) = text.strip_suffix(&format!(" {}", same_command())) {
+        return read_timing(Line { command: Some(same_command()), ..Line::text(before) });
+    }
+
     let parts = split_commands(text);
-    match parts.as_slice() {
-        [Part::Mention(command)] => Line { prose: Vec::new(), step: Some(command.clone()) },
+    let line = match parts.as_slice() {
+        [Part::Mention(command)] => Line { command: Some(command.clone()), ..Line::default() },
         [earlier @ .., Part::Text(before), Part::Mention(command)] if before.ends_with(": ") => {
             let condition = Part::Text(before[..before.len() - 2].to_owned());
-            Line { prose: [earlier, &[condition]].concat(), step: Some(command.clone()) }
+            Line { prose: [earlier, &[condition]].concat(), command: Some(command.clone()), ..Line::default() }
         }
-        _ => Line { prose: parts, step: None },
+        _ => Line { prose: parts, ..Line::default() },
+    };
+    read_timing(line)
+}
+
+fn read_timing(mut line: Line) -> Line {
+    if line.command.is_none() || line.timing != Timing::Now || !is_sequel(&line) {
+        return line;
     }
+
+    if let Some(Part::Text(text)) = line.prose.last_mut()
+        && let Some(repair) = text.strip_suffix(THEN_RUN)
+    {
+        *text = repair.to_owned();
+        return Line { is_repair: true, timing: Timing::AfterProse, ..line };
+    }
+    Line { timing: Timing::Later, ..line }
 }
 
 fn split_commands(text: &str) -> Vec<Part> {
@@ -172,5 +200,54 @@ mod tests {
     fn only_a_command_at_the_end_of_its_line_is_a_step() {
         let hint = Hint::parse("keep these writes: etcdops runs abandon k3f9, then: etcdops recover");
         assert_eq!(hint.steps().map(Command::name).collect::<Vec<_>>(), ["recover"]);
+    }
+
+    /// `|` marks where the alternatives begin.
+    #[track_caller]
+    fn assert_split(marked: &str) {
+        let (step, alternatives) = marked.split_once("\n|").unwrap_or((marked, ""));
+        let split = Hint::parse(&marked.replace('|', "")).split_next_step();
+        assert_eq!((split.step.to_string().as_str(), split.alternatives.to_string().as_str()), (step, alternatives));
+    }
+
+    #[test]
+    fn a_second_command_with_a_condition_is_an_alternative() {
+        assert_split("etcdops start a\n|If the host is gone for good: etcdops replace-member a");
+        assert_split("Check the power of a.\nIf it is gone: etcdops recover\n|To see why: etcdops logs");
+        assert_split("etcdops config check\nif a is gone, add: --dead a\n|otherwise: etcdops health");
+    }
+
+    #[test]
+    fn an_alternative_to_a_repair_is_not_part_of_it() {
+        assert_split("free space on a\nfree space on b\n|or abandon a: etcdops recover --full --without a");
+        assert_split("install etcd 3.6 on a\n|to override at your own risk, add: --accept version");
+        assert_split("to override at your own risk, add: --accept quorum");
+    }
+
+    #[test]
+    fn a_step_keeps_its_sequel_its_warning_and_its_block() {
+        assert_split("take a backup: etcdops backup\nthen export it: etcdops backups copy BACKUP DIR");
+        assert_split("etcdops stop a\netcdops backup --offline a");
+        assert_split("If it is complete: etcdops health --accept-state\nIf it is not: etcdops recover");
+        assert_split("etcdops backup\nDo not restart the member.\n|or: etcdops stop a");
+        assert_split("name the cluster:\netcdops recover --put-back a\netcdops recover --put-back b\n|or wait");
+    }
+
+    #[test]
+    fn a_command_after_a_repair_cannot_run_yet() {
+        let runs_now = |text: &str| Hint::parse(text).command_to_run_now().map(|command| command.name().to_owned());
+        assert_eq!(runs_now("etcdops start a").as_deref(), Some("start"));
+        assert_eq!(runs_now("recommended now: etcdops recover --full").as_deref(), Some("recover"));
+        for text in ["Free space, then run: etcdops start a", "once it is up: etcdops start a", "x\netcdops start a"] {
+            assert_eq!(runs_now(text), None, "{text}");
+        }
+    }
+
+    #[test]
+    fn a_repair_is_separated_from_its_command() {
+        let repair = |text: &str| Hint::parse(text).repair_before_command().map(|repair| repair.to_string());
+        assert_eq!(repair("Free space, then run: etcdops start a").as_deref(), Some("Free space"));
+        assert_eq!(repair("Then run: etcdops start a").as_deref(), Some(""));
+        assert_eq!(repair("If it is gone: etcdops replace-member a"), None);
     }
 }

@@ -56,3 +56,56 @@ fn a_variable_becomes_a_list_in_prose_and_arguments_in_commands() {
     assert_eq!(filled.to_string(), "free space on a, 'b c', then: etcdops start a 'b c'");
     assert_eq!(filled.suggestions()[0].argv, ["etcdops", "start", "a", "b c"]);
 }
+
+fn format_split(hint: &Hint) -> (String, String) {
+    let NextStep { step, alternatives } = hint.split_next_step();
+    (step.to_string(), alternatives.to_string())
+}
+
+#[test]
+fn a_command_waits_for_the_repair_before_it() {
+    let start = || etcdops("start").arg("a");
+    let same_line = Hint::repair("Free space").and_run(start());
+    assert_eq!(same_line.to_string(), "Free space, then run: etcdops start a");
+    assert_eq!(same_line.command_to_run_now(), None);
+    assert_eq!(same_line.repair_before_command(), Some(Hint::repair("Free space")));
+
+    assert_eq!(Hint::repair("Free space").then(start()).to_string(), "Free space\nThen run: etcdops start a");
+    assert_eq!(Hint::after("when it is back", start()).command_to_run_now(), None);
+}
+
+#[test]
+fn lines_keep_the_step_apart_from_the_alternatives() {
+    let hint = Hint::from(etcdops("start"))
+        .otherwise(Hint::when("if it is gone", etcdops("replace-member")))
+        .or(Hint::repair("Unplug it").then(etcdops("recover")));
+    let alternatives = "if it is gone: etcdops replace-member\nor unplug it\nThen run: etcdops recover";
+
+    assert_eq!(format_split(&hint), ("etcdops start".to_owned(), alternatives.to_owned()));
+    assert_eq!(hint.lines().collect::<Hint>(), hint);
+    assert_eq!(serde_json::from_value::<Hint>(serde_json::json!(hint)).unwrap(), hint);
+}
+
+#[test]
+fn merged_hints_have_every_repair_before_the_command_and_the_alternatives() {
+    let advise = |host: &str| Hint::repair(format!("free space on {host}")).then(same_command()).or("wait");
+    let merged = Hint::merge([advise("a"), advise("b")]);
+
+    let step = "free space on a\nfree space on b\nthen run the command again";
+    assert_eq!(format_split(&merged), (step.to_owned(), "or wait".to_owned()));
+}
+
+#[test]
+fn a_repetition_names_the_command_and_still_waits_for_the_repair() {
+    let hint = Hint::repair("set A").and_run(same_command());
+    assert_eq!((hint.to_string().as_str(), hint.commands().count()), ("set A, then run the command again", 0));
+
+    let spelled = hint.spell_out_repetition(&etcdops("defrag"));
+    assert_eq!((spelled.to_string().as_str(), spelled.command_to_run_now()), ("set A, then run: etcdops defrag", None));
+}
+
+#[test]
+fn arguments_are_quoted_only_where_a_shell_needs_it() {
+    let command = etcdops("settings set").args(["a=1", "b=x y", "$c=1"]);
+    assert_eq!(command.to_string(), "etcdops settings set a=1 'b=x y' '$c=1'");
+}

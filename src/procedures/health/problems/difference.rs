@@ -193,5 +193,5 @@ fn difference(found: &Comparison) -> (String, Hint) {
 
 /// The command for each of these members, one on each line: it takes only one.
 fn each(command: &Command, places: impl IntoIterator<Item = impl AsRef<str>>) -> Hint {
-    places.into_iter().map(|place| command.clone().arg(place)).collect()
+    places.into_iter().map(|place| command.clone().arg(place.as_ref())).collect()
 }

@@ -103,7 +103,8 @@ fn take_needed_repair(
 
 /// A member's hint, with `recover` in place of the commands that need quorum or that presume intact data.
 pub(super) fn without_quorum(hint: &Hint) -> Hint {
-    let is_premature = |name| matches!(name, "start" | "restart" | "add-member" | "remove-member" | "replace-member");
+    let is_premature =
+        |name: &str| matches!(name, "start" | "restart" | "add-member" | "remove-member" | "replace-member");
     let hint = hint
         .map(str::to_owned, |command| if is_premature(command.name()) { etcdops("recover") } else { command.clone() });
     // A later line could only repeat that command under another condition.

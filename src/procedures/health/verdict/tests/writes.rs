@@ -66,7 +66,7 @@ fn a_database_that_is_nearly_full_is_one_warning_with_numbers() {
     for part in [
         "e1, e2 and e3 is 89% full",
         "28.8 MiB (28.5 MiB in use) of the quota of 32 MiB",
-        "etcdops settings set 'quota-backend-bytes=64MiB'",
+        "etcdops settings set quota-backend-bytes=64MiB",
     ] {
         assert!(message.contains(part), "no `{part}` in {message}");
     }
