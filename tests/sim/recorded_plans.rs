@@ -7,6 +7,7 @@
 //! |---|---|
 //! | `scenarios` | Scenarios that are only planned, for the branches that the sweep does not reach |
 //! | `plans` | The plans of those scenarios, and of each variant of the sweep on its typical cluster |
+//! | `hints` | The hints of the refused scenarios, and of runs that fail |
 //! | `released` | Digests of the same scenarios, with the runbooks of 0.6.0 as overrides |
 //! | `full_sweep` | Digests of each variant on every version and size, without and with those overrides |
 //!
@@ -19,6 +20,7 @@
 //! A step that has no recorded title may get one. Any other difference fails.
 
 mod branches;
+mod hints;
 mod recording;
 mod reply_edits;
 mod runbooks;

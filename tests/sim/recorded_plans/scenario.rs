@@ -21,7 +21,7 @@ pub struct PlanScenario {
     /// Unique among all scenarios.
     pub title: String,
     pub runbook: String,
-    world: World,
+    pub world: World,
     cluster: ClusterConfig,
     parameters: BTreeMap<String, Value>,
     dead: Vec<String>,
