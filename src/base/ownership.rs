@@ -42,7 +42,7 @@ pub enum Kind {
     Playground,
     /// The journal of a run, or the progress file next to it.
     RunFile,
-    /// The last known state of a cluster.
+    /// The last known state of a cluster, or of its hosts.
     ClusterRecord,
     /// A systemd unit that `--install-timer` wrote.
     TimerUnit,
@@ -75,7 +75,7 @@ impl Kind {
             Self::Pin => contains("\"etcdops/pin/v"),
             Self::Playground => contains("\"etcdops/playground/v"),
             Self::RunFile => contains("\"etcdops/journal/v"),
-            Self::ClusterRecord => contains("\"etcdops/record/v"),
+            Self::ClusterRecord => contains("\"etcdops/record/v") || contains("\"etcdops/last-healthy/v"),
             Self::TimerUnit => head.starts_with(b"# Written by `etcdops "),
             Self::JobRecord => contains("\"etcdops/job/v"),
         }

@@ -1,6 +1,7 @@
 //! Cluster types: configured hosts, observed members, and the model used for planning.
 
 pub mod certificate;
+pub mod description;
 pub mod discover;
 pub mod doubt;
 pub mod hooks;

@@ -181,6 +181,10 @@ async fn list(context: &Context, args: &ListArgs) -> Result<Exit, Failure> {
     for fault in &overview.faults {
         ui.warn(fault);
     }
+    for odd in &overview.odd {
+        ui.warn(&odd.text);
+        ui.suggest_next_step(&odd.hint);
+    }
     let due = overview.due(now, within);
     for due in &due {
         ui.warn(&due.text);

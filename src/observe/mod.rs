@@ -7,6 +7,7 @@ pub mod alarms;
 pub mod compare;
 pub mod hashes;
 pub mod known_runs;
+pub mod last_healthy;
 pub mod lookups;
 pub mod loss_causes;
 pub mod losses;

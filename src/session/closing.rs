@@ -1,6 +1,7 @@
 //! Reports the end of a run: its result and next steps, or its error and the state of the cluster.
 
 use super::accepted::IntendedLosses;
+use super::descriptions::Inspected;
 use super::runs::LocalRuns;
 use super::settings::Settings;
 use super::{Context, Exit, Failure, inventory_change};
@@ -190,6 +191,8 @@ async fn find_hidden_risk(
     };
 
     let found = examine(&plan.cluster, transport, request).await;
+    Inspected::from_responses(&plan.cluster.name, &found.evidence.observed, &found.hosts)
+        .remember(context, &found.health);
     if !risk::is_at_risk(&found.health) && found.health.alert.is_none() {
         return None;
     }

@@ -16,6 +16,7 @@ pub mod closing;
 pub(crate) mod confirm;
 pub(crate) mod connect;
 pub mod context;
+pub(crate) mod descriptions;
 pub mod dirs;
 pub(crate) mod etcd2;
 pub(crate) mod failed_starts;

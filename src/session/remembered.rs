@@ -12,6 +12,7 @@ use crate::engine::run::summary;
 use crate::etcd_files::{BackupList, Lineage, Manifest};
 use crate::observe::compare::compare_voters;
 use crate::observe::known_runs::KnownRuns;
+use crate::observe::last_healthy::LastHealthy;
 use crate::observe::losses::CurrentState;
 use crate::observe::record::LastKnown;
 use crate::procedures::backup::store;
@@ -171,4 +172,5 @@ pub(crate) fn load_lineage(store: &BackupList, cluster: &ClusterConfig) -> Linea
 /// Forgets a deleted cluster: the next one of this name must not be compared with it.
 pub(crate) fn forget(cluster: &str) {
     LastKnown::remove(&dirs::records(), cluster);
+    LastHealthy::remove(&dirs::records(), cluster);
 }

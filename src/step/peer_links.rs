@@ -2,6 +2,7 @@
 
 use std::net::IpAddr;
 
+use super::peer_faults::{PeerFault, find_peer_faults};
 use crate::base::hint::{Hint, etcdops};
 use crate::base::humanize::and_list;
 use crate::cluster::host::ClusterConfig;
@@ -61,6 +62,10 @@ pub struct BrokenLink {
     /// The address that `url` resolves to on the source.
     pub address: Option<IpAddr>,
     pub fault: LinkFault,
+    /// The cause that a comparison of the hosts shows.
+    pub measured: Option<PeerFault>,
+    /// The peer TLS files of both hosts fit together.
+    pub has_matching_files: bool,
 }
 
 /// The members, and the inspections of the hosts that responded.
@@ -94,14 +99,30 @@ impl<'a> LinkTests<'a> {
                 Outcome::Passed => return Outcome::Passed,
                 Outcome::NotChecked(found) => gap = Some(found),
                 Outcome::Failed(fault) => {
-                    let from = host.clone();
-                    let to = member_label(to).to_owned();
-                    let url = link.url.clone();
-                    result = Outcome::Failed(BrokenLink { from, to, url, address: link.address, fault });
+                    result = Outcome::Failed(self.explain_failure(host, member_label(to), link, fault));
                 }
             }
         }
         gap.map_or(result, Outcome::NotChecked)
+    }
+
+    /// The faults that a comparison of the hosts shows.
+    pub fn find_faults(&self) -> Vec<PeerFault> {
+        let hosts: Vec<_> = self.hosts.iter().map(|(host, service)| (host.as_str(), service)).collect();
+        find_peer_faults(self.observed, &hosts)
+    }
+
+    fn explain_failure(&self, from: &str, to: &str, link: &PeerLinkState, fault: LinkFault) -> BrokenLink {
+        let files = |host: &str| Some(self.service(host)?.read_peer_files(host));
+        BrokenLink {
+            from: from.to_owned(),
+            to: to.to_owned(),
+            url: link.url.clone(),
+            address: link.address,
+            measured: self.find_faults().into_iter().find(|measured| measured.explains(from, to, &fault)),
+            has_matching_files: files(from).zip(files(to)).is_some_and(|(one, other)| one.is_compatible_with(&other)),
+            fault,
+        }
     }
 
     fn evaluate_reply(&self, from: &str, to: &MemberState, link: &PeerLinkState) -> Outcome<LinkFault> {
@@ -190,6 +211,9 @@ pub struct LinkDiagnosis {
 }
 
 pub fn diagnose(links: &[&BrokenLink]) -> LinkDiagnosis {
+    if let Some(measured) = links.iter().find_map(|link| link.measured.as_ref()) {
+        return LinkDiagnosis { cause: Some(measured.sentence()), hint: measured.hint.clone() };
+    }
     let Some(first) = links.iter().min_by_key(|link| &link.fault) else {
         return LinkDiagnosis { cause: None, hint: Hint::default() };
     };
@@ -202,9 +226,16 @@ pub fn diagnose(links: &[&BrokenLink]) -> LinkDiagnosis {
     let url = &first.url;
     let leads = first.address.map_or_else(|| url.clone(), |address| format!("{url} ({address})"));
 
-    let check_name = || Hint::text(format!("Check DNS and /etc/hosts on {from}."));
-    let check_files =
-        |on: &str| Hint::text(format!("Check that etcd can read peer-cert-file and peer-key-file on {on}."));
+    let name = parse_url(url).map_or_else(|| url.clone(), |url| url.host);
+    let correct_name = || match name.parse::<IpAddr>() {
+        Ok(_) => Hint::repair(format!("Give the address {name} back to {}.", first.to)),
+        Err(_) => {
+            Hint::repair(format!("On {from}, make {name} resolve to the address of {} in /etc/hosts or DNS.", first.to))
+        }
+    };
+    let install_files = |on: &str| {
+        Hint::repair(format!("On {on}, install a matching peer-cert-file and peer-key-file that etcd's user can read."))
+    };
 
     let (cause, hint) = match &first.fault {
         LinkFault::TimedOut => return LinkDiagnosis { cause: None, hint: network_hint(links) },
@@ -224,43 +255,46 @@ pub fn diagnose(links: &[&BrokenLink]) -> LinkDiagnosis {
             "A probe as root connects, but etcd logs that it cannot.".to_owned(),
             Hint::when("To see the error", etcdops("logs").args(&sources).args(["--grep", "peer"])),
         ),
-        LinkFault::Unresolved => (format!("The name in {url} does not resolve."), check_name()),
-        LinkFault::OtherMember(other) => (format!("{leads} leads to {other}."), check_name()),
-        LinkFault::OtherCluster => (format!("{leads} leads to another etcd cluster."), check_name()),
-        LinkFault::NotEtcd => (format!("{leads} is not an etcd peer port."), check_name()),
+        LinkFault::Unresolved => (format!("The name in {url} does not resolve."), correct_name()),
+        LinkFault::OtherMember(other) => (format!("{leads} leads to {other}."), correct_name()),
+        LinkFault::OtherCluster => (format!("{leads} leads to another etcd cluster."), correct_name()),
+        LinkFault::NotEtcd => (format!("{leads} is not an etcd peer port."), correct_name()),
         LinkFault::Scheme => (
             format!("The port does not speak the protocol of {url}."),
-            Hint::text(format!("Check http and https in listen-peer-urls on {to}.")),
+            Hint::repair(format!("On {to}, give listen-peer-urls the scheme of the peer URL"))
+                .and_run(etcdops("restart").args(&targets)),
         ),
         LinkFault::ListensElsewhere(listens) => (
             format!("{} listens at {listens}, but its peer URL is {url}.", first.to),
-            Hint::when(format!("Correct listen-peer-urls on {to}, then run"), etcdops("restart").args(&targets)),
+            Hint::repair(format!("Correct listen-peer-urls on {to}")).and_run(etcdops("restart").args(&targets)),
         ),
-        LinkFault::ServerKey => (format!("etcd cannot load its peer certificate on {to}."), check_files(&to)),
-        LinkFault::ClientKey => (format!("etcd cannot load its peer certificate on {from}."), check_files(&from)),
+        LinkFault::ServerKey => (format!("etcd cannot load its peer certificate on {to}."), install_files(&to)),
+        LinkFault::ClientKey => (format!("etcd cannot load its peer certificate on {from}."), install_files(&from)),
         LinkFault::Expired => (
             format!("The peer certificate of {to}, or its CA, has expired."),
             etcdops("certs renew").args(&targets).into(),
         ),
         LinkFault::NotYetValid => (
             format!("The peer certificate of {to} is not valid yet."),
-            Hint::text(format!("Check the clock on {from}.")),
+            Hint::repair(format!("Set the clock of {from} to the correct time.")),
         ),
-        LinkFault::WrongName => (
-            format!("The peer certificate of {} is not valid for {url}.", first.to),
-            Hint::text(format!("Install a peer certificate on {to} that has the name in its peer URL.")),
-        ),
+        LinkFault::WrongName => {
+            (format!("The peer certificate of {} is not valid for {url}.", first.to), advise_new_name(&targets))
+        }
         LinkFault::Untrusted => (
             format!("The CA file on {from} does not cover the peer certificate of {to}."),
-            Hint::text(format!("Check peer-cert-file on {to}, and peer-trusted-ca-file on {from}.")),
+            advise_common_ca(&to, &from),
+        ),
+        LinkFault::Rejected if first.has_matching_files => (
+            format!("The peer certificate of {from} is rejected by {to}, although their files match."),
+            advise_reload(&targets),
         ),
         LinkFault::Rejected => (
             format!("The peer certificate of {from} is rejected by {to}."),
-            Hint::text(format!("Check peer-cert-file on {from}, and peer-trusted-ca-file on {to}."))
-                .line("etcd reads its CA file only when it starts."),
+            advise_common_ca(&from, &to).line("etcd reads its CA file only when it starts."),
         ),
         LinkFault::SourceAddress(address) => {
-            (describe_close_after_handshake(&from, *address), source_address_hint(&from).into())
+            (describe_close_after_handshake(&from, *address), Hint::repair(source_address_hint(&from)))
         }
     };
     LinkDiagnosis { cause: Some(cause), hint }
@@ -279,13 +313,36 @@ pub fn source_address_hint(from: &str) -> String {
 }
 
 pub fn mtu_hint(hosts: &str) -> Hint {
-    Hint::text(format!("Correct the MTU of {hosts} and of the network path from the other members."))
+    Hint::repair(format!("Correct the MTU of {hosts} and of the network path from the other members."))
 }
 
 fn network_hint(links: &[&BrokenLink]) -> Hint {
     let mut hosts = [distinct_values(links, |link| &link.from), distinct_values(links, |link| &link.to)].concat();
     hosts.sort_unstable();
     hosts.dedup();
-    let hosts = if hosts.len() == 2 { "these two hosts" } else { "these hosts" };
-    Hint::text(format!("Check the firewall and routes between {hosts}."))
+
+    let mut ports: Vec<String> = links.iter().filter_map(|link| Some(parse_url(&link.url)?.port.to_string())).collect();
+    ports.sort_unstable();
+    ports.dedup();
+    Hint::repair(format!("Allow port {} between {} in the firewalls and routes.", and_list(&ports), and_list(&hosts)))
+}
+
+fn advise_common_ca(holders: &str, verifiers: &str) -> Hint {
+    Hint::repair(format!(
+        "On {holders}, install a peer certificate from a CA in the peer-trusted-ca-file of {verifiers}."
+    ))
+}
+
+/// The advice for members that reject a peer, although their files on disk would accept it.
+pub fn advise_reload(verifiers: &[&str]) -> Hint {
+    Hint::when("etcd reads its CA file only when it starts", etcdops("restart").args(verifiers)).otherwise(Hint::when(
+        "If the certificate is in peer-crl-file, or peer-cert-allowed-cn excludes it",
+        Hint::repair("reissue it"),
+    ))
+}
+
+/// A renewal adds the names of the peer URLs.
+pub fn advise_new_name(hosts: &[&str]) -> Hint {
+    let by_hand = format!("On {}, install a peer certificate that has the name in the peer URL.", and_list(hosts));
+    Hint::from(etcdops("certs renew").args(hosts)).otherwise(Hint::when("Without the CA key", Hint::repair(by_hand)))
 }

@@ -30,7 +30,7 @@ pub fn build_table(overview: &Overview, now: Timestamp, soon: Timestamp, with_na
         let mut cells = vec![
             Cell::new(expiry.strftime("%Y-%m-%d").to_string()),
             Cell::toned(left.as_str(), tone),
-            Cell::new(found.certificate.subject.as_str()),
+            build_subject_cell(overview, found),
             Cell::new(found.uses.join(", ")),
             Cell::new(describe_files(found)),
         ];
@@ -40,6 +40,14 @@ pub fn build_table(overview: &Overview, now: Timestamp, soon: Timestamp, with_na
         table.row(cells);
     }
     table
+}
+
+fn build_subject_cell(overview: &Overview, found: &FoundCertificate) -> Cell {
+    let subject = found.certificate.subject.as_str();
+    match overview.list_labels(found).as_slice() {
+        [] => Cell::new(subject),
+        labels => Cell::toned(format!("{subject} ({})", labels.join(", ")), Tone::Bad),
+    }
 }
 
 fn describe_files(found: &FoundCertificate) -> String {
@@ -60,6 +68,7 @@ pub fn build_document(cluster: &str, overview: &Overview, now: Timestamp) -> Val
             "authority": certificate.is_ca,
             "fingerprint": certificate.fingerprint,
             "uses": found.uses,
+            "odd": overview.list_labels(found),
             "places": found.places.iter().map(|(path, hosts)| json!({ "path": path, "hosts": hosts })).collect::<Vec<_>>(),
         })
     });
@@ -67,6 +76,6 @@ pub fn build_document(cluster: &str, overview: &Overview, now: Timestamp) -> Val
         "schema": "etcdops/certs/v1",
         "cluster": cluster,
         "certificates": certificates.collect::<Vec<_>>(),
-        "troubles": overview.faults,
+        "troubles": overview.faults.iter().chain(overview.odd.iter().map(|odd| &odd.text)).collect::<Vec<_>>(),
     })
 }

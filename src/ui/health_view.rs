@@ -1,5 +1,6 @@
 //! The output of health and the member list: for people, as JSON, as a monitoring plugin's line.
 
+pub(super) mod changes;
 mod checks;
 mod document;
 pub mod log_levels;
@@ -224,6 +225,7 @@ fn render_complete(ui: &Ui, overview: &str, health: &Health, gaps: Option<&str>,
         parts.push(checks::render_table(ui, &health.report));
     }
     parts.extend(render_problems(&health.problems(), ui.paint(), width));
+    parts.extend(changes::render(ui, &health.differences, changes::MAX_LINES));
     parts.extend(render_ignored_problems(ui, health));
     parts.extend(gaps.map(str::to_owned));
 

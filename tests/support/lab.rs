@@ -190,6 +190,15 @@ impl Lab {
         output.expect_success();
     }
 
+    /// Applies a sed script to the bastion's /etc/hosts and SSH configuration. The first is a mount, so it is not replaced.
+    #[track_caller]
+    pub fn edit_names_of_bastion(&self, edit: &str) {
+        let script =
+            r#"for file in hosts ssh/config; do text=$(sed "$1" "$2/$file") && echo "$text" >"$2/$file"; done"#;
+        let output = run_as_root(&[]).args(["sh", "-c", script, "sh", edit]).arg(&self.dir).output();
+        Finished::from(output.expect("sh starts")).expect_success();
+    }
+
     /// Copies a file or directory from the host into the home directory of the bastion.
     pub fn fetch(&self, host: &str, path: &str) {
         let (parent, name) = path.rsplit_once('/').expect("an absolute path");

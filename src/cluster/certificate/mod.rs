@@ -2,9 +2,11 @@
 
 pub mod algorithms;
 mod der;
+pub mod identity;
 mod issue;
 pub mod key;
 pub mod path;
+pub mod peers;
 mod renew;
 
 use std::net::IpAddr;

@@ -1,4 +1,4 @@
-//! Renews a certificate for the same key. Its subject, key, usage and all other extensions are kept byte for byte.
+//! Renews a certificate for the same key. Apart from added names and usages, all its extensions are kept byte for byte.
 
 use std::net::IpAddr;
 
@@ -14,6 +14,7 @@ use super::der::{
     BIT_STRING, Element, INTEGER, OBJECT_IDENTIFIER, OCTET_STRING, SEQUENCE, encode_element, parse_elements,
     parse_sequence,
 };
+use super::identity::KeyUsage;
 use super::{Certificate, is_signed_by};
 use crate::base::duration::Span;
 
@@ -23,6 +24,7 @@ const BACKDATED: SignedDuration = SignedDuration::from_hours(1);
 const RSA_OID: &[u8] = b"\x2a\x86\x48\x86\xf7\x0d\x01\x01\x01";
 const EC_OID: &[u8] = b"\x2a\x86\x48\xce\x3d\x02\x01";
 const SUBJECT_ALT_NAME_OID: &[u8] = b"\x55\x1d\x11";
+const EXTENDED_KEY_USAGE_OID: &[u8] = b"\x55\x1d\x25";
 const AUTHORITY_KEY_ID_OID: &[u8] = b"\x55\x1d\x23";
 
 // The context-specific tags of X.509 and SEC 1.
@@ -75,6 +77,16 @@ impl CertificateAuthority {
     }
 
     pub fn renew(&self, old: &[u8], terms: Terms<'_>) -> Result<CertificateDer<'static>, String> {
+        self.renew_with_usages(old, terms, &[])
+    }
+
+    /// Also adds key usages that the old certificate lacks.
+    pub fn renew_with_usages(
+        &self,
+        old: &[u8],
+        terms: Terms<'_>,
+        usages: &[KeyUsage],
+    ) -> Result<CertificateDer<'static>, String> {
         let (_, ca) = x509_parser::parse_x509_certificate(&self.certificate).map_err(|error| error.to_string())?;
         let malformed = || "the old certificate is damaged".to_owned();
 
@@ -89,7 +101,7 @@ impl CertificateAuthority {
 
         let old_names = Certificate::from_der(old).ok_or_else(malformed)?.names;
         let added_names: Vec<&String> = terms.names.iter().filter(|name| !old_names.contains(name)).collect();
-        let extensions = renew_extensions(&old_extensions, &added_names, &ca).ok_or_else(malformed)?;
+        let extensions = renew_extensions(&old_extensions, &added_names, usages, &ca).ok_or_else(malformed)?;
 
         let algorithm = self.encode_signature_algorithm()?;
         let version_3: &[u8] = b"\xa0\x03\x02\x01\x02";
@@ -140,19 +152,29 @@ fn parse_signed_fields(certificate: &[u8]) -> Option<Vec<Element<'_>>> {
     Some(fields)
 }
 
-/// Encodes the old extensions with the added names, and with the identifier of the CA's key.
-fn renew_extensions(old: &[Element<'_>], added_names: &[&String], ca: &X509Certificate<'_>) -> Option<Vec<u8>> {
+/// Encodes the old extensions with the added names and usages, and with the identifier of the CA's key.
+fn renew_extensions(
+    old: &[Element<'_>],
+    added_names: &[&String],
+    added_usages: &[KeyUsage],
+    ca: &X509Certificate<'_>,
+) -> Option<Vec<u8>> {
     let mut encoded = Vec::new();
     let mut has_names = false;
     for extension in old {
         let parts = parse_elements(extension.content)?;
         let id = parts.first()?.content;
         let value = parts.last()?;
+        let critical: Vec<u8> = parts.get(1..parts.len() - 1)?.iter().flat_map(|part| part.encoded).copied().collect();
         if id == SUBJECT_ALT_NAME_OID {
             has_names = true;
             let names = parse_elements(value.content)?;
-            let critical: Vec<u8> = parts[1..parts.len() - 1].iter().flat_map(|part| part.encoded).copied().collect();
             encoded.extend(encode_subject_alt_names(names.first()?.content, added_names, &critical));
+        } else if id == EXTENDED_KEY_USAGE_OID && !added_usages.is_empty() {
+            let old_usages = parse_elements(value.content)?.first()?.content;
+            let added = added_usages.iter().flat_map(|usage| encode_element(OBJECT_IDENTIFIER, &[usage.oid()]));
+            let usages = encode_element(SEQUENCE, &[old_usages, &added.collect::<Vec<u8>>()]);
+            encoded.extend(encode_extension(id, &critical, &usages));
         } else if id != AUTHORITY_KEY_ID_OID {
             encoded.extend(extension.encoded);
         }

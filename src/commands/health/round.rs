@@ -28,6 +28,7 @@ use crate::procedures::recovery::rehearsal::Rehearsal;
 use crate::procedures::repair::examination::list_serving_hosts;
 use crate::procedures::repair::history::History;
 use crate::session::accepted::IntendedLosses;
+use crate::session::descriptions::Inspected;
 use crate::session::remembered::{self, read_last_record};
 use crate::session::runs::LocalRuns;
 use crate::session::settings::Settings;
@@ -143,6 +144,10 @@ pub(super) async fn examine(
     rounds.is_first_check = before.is_none() && mode != Mode::Accepting;
     rounds.notes =
         super::trends::add(context, &cluster.name, before.is_some(), &hosts, &runs, &mut evidence, &mut health);
+
+    let inspected = Inspected::from_responses(&cluster.name, &evidence.observed, &hosts);
+    inspected.add_changes(context, &runs, &mut health);
+    inspected.remember(context, &health);
 
     let unread = unread_runs(&hosts, &left);
     if health.verdict == ClusterVerdict::Healthy && mode == Mode::Again {

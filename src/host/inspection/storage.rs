@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use crate::base::frame::Frame;
 use crate::base::sort::CollectMap;
+use crate::cluster::description::{Directory, Mount};
 use crate::cluster::version::Version;
 use crate::host::service::{DiskState, DiskUsage, Inodes, ServiceState, StorageState, list_titled_records};
 
@@ -22,6 +23,8 @@ pub(super) fn read_disks(service: &mut ServiceState, frame: &Frame) {
     storage.wal_usage = wal_usage.unwrap_or_default();
     storage.defrag_leftovers = defrag_leftovers;
     storage.snapshot_leftovers = snapshot_leftovers;
+    let origins = list_titled_records(frame, "dir_origin").into_iter();
+    storage.origins = origins.map(|(path, text)| (path, parse_origin(&text))).collect_map();
 
     let environment = &mut service.start_environment;
     let Some(data) = &environment.data_dir else { return };
@@ -35,6 +38,19 @@ pub(super) fn read_disks(service: &mut ServiceState, frame: &Frame) {
         Some([page_size, pages]) => page_size.checked_mul(*pages),
         _ => None,
     };
+}
+
+/// Reads `TYPE SOURCE MOUNT_POINT`, and on the next line `USER:GROUP MODE` if the directory exists.
+fn parse_origin(text: &str) -> Directory {
+    let (mount, status) = text.split_once('\n').unwrap_or((text, ""));
+    let mount = match mount.splitn(3, ' ').collect::<Vec<_>>()[..] {
+        [file_system, source, point] => {
+            Some(Mount { point: point.to_owned(), source: source.to_owned(), file_system: file_system.to_owned() })
+        }
+        _ => None,
+    };
+    let (owner, mode) = status.trim().rsplit_once(' ').unzip();
+    Directory { link: None, mount, owner: owner.map(str::to_owned), mode: mode.map(str::to_owned) }
 }
 
 fn find_record(key: &str, directory: &str, frame: &Frame) -> Option<String> {

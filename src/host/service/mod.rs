@@ -8,6 +8,7 @@ pub mod boot;
 mod clock;
 pub mod cold_copy;
 mod data_dir;
+mod description;
 mod detected;
 mod directories;
 mod facts;

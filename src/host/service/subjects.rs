@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use super::requirements::UnmetRequirement;
 use super::{ActiveState, Directories, DiskUsage, LeftoversState, PeerLinkState};
+use crate::cluster::description::Directory;
 use crate::cluster::member::MemberIds;
 use crate::cluster::metrics::OpenFiles;
 use crate::cluster::version::Version;
@@ -100,6 +101,8 @@ pub struct StorageState {
     pub raft_snapshot: Option<u64>,
     /// The newest Raft snapshot or the end of the WAL mentions v2 client data. Only checked for `health` and upgrades.
     pub has_v2_traces: bool,
+    /// The mount and the owner of each inspected directory, by its real path.
+    pub origins: BTreeMap<String, Directory>,
 }
 
 /// The host's side of etcd's connections.

@@ -7,6 +7,8 @@ use jiff::Timestamp;
 use super::script::{EntryPoint, Script, ScriptVariables};
 use super::{HostQuery, ManualContext, Op};
 use crate::base::frame::Frame;
+use crate::cluster::certificate::identity::KeyUsage;
+use crate::cluster::certificate::peers::{PeerFiles, PemText};
 use crate::cluster::certificate::{Certificate, decode_pem, find_limiting_ca};
 use crate::cluster::host::Host;
 use crate::findings::Check;
@@ -46,6 +48,22 @@ pub struct CertificatesState {
 }
 
 impl CertificatesState {
+    pub fn to_peer_files(&self, host: &str) -> PeerFiles {
+        let find = |setting: &str| self.files.iter().find(|file| file.setting == setting);
+        let read = |setting: &str| {
+            let file = find(setting).filter(|file| file.fault.is_none())?;
+            Some(PemText { path: file.path.clone(), pem: file.pem.clone() })
+        };
+        PeerFiles::from_settings(host, read, |setting| find(setting).is_some())
+    }
+
+    /// The key usages that the peers need and the certificate in this file lacks.
+    pub fn list_missing_usages(&self, path: &str) -> Vec<KeyUsage> {
+        let files = self.to_peer_files("");
+        let missing = files.list_missing_usages().into_iter();
+        missing.filter(|(file, _)| file.path == path).map(|(_, usage)| usage).collect()
+    }
+
     /// The earliest expiry on the chain of one of the files.
     pub fn chain_expiry(&self, file: &CertificateState) -> Timestamp {
         if file.setting.ends_with("ca-file") {

@@ -73,6 +73,7 @@ one_dir() {
     [ -z "$led" ] || { put link "$1
 $led"; set -- "$led"; ! unit_is_down || report_place "$1"; }
   fi
+  report_origin "$1" 2>/dev/null
   [ -d "$1" ] || { [ ! -e "$1" ] || put file "$1"; return; }
   put dir "$1"
   for f in "$1"/*.wal; do [ ! -e "$f" ] || { dirs_of_logs="$dirs_of_logs $1" start_dirs=$start_dirs$1$nl; break; }; done

@@ -45,6 +45,15 @@ report_usage() {
     each_copy report_old_data
   )
 }
+print_origin() {
+  printf '%s\n' "$1"
+  find_nearest "$1"
+  cd -P -- "$p" || return
+  (mount_of "$PWD")
+  [ "$p" != "$1" ] || exec stat -c '%U:%G %a' .
+}
+# Reports the mount that holds the directory $1 or would hold it, and the owner and mode of the directory.
+report_origin() { put dir_origin "$(print_origin "$1")"; }
 # Prints $4 bytes at offset $2 of the file $1, as unsigned numbers of $3 bytes.
 read_numbers() { od -An -v -j "$2" -t "u$3" -N "$4" -- "$1" 2>/dev/null; }
 # Prints page $3 of the bbolt file $1, whose pages have $2 bytes. For a branch, prints the pages that it points to.

@@ -9,6 +9,7 @@ use crate::base::frame::Frame;
 use crate::cluster::host::Host;
 use crate::cluster::inventory::address::parse_url;
 use crate::host::service::{LinkFault, PeerLinkState, PeerReply, ServiceState};
+use crate::host::settings::called::LISTEN_PEER_URLS;
 use crate::host::settings::tls::{TlsSide, find_tls_file};
 
 /// With less time than this, a peer that does not respond gets no second attempt.
@@ -107,8 +108,13 @@ fn parse_link(url: &str, line: &str, service: &ServiceState) -> Option<PeerLinkS
     let probe = Probe::parse(fields.next()?)?;
     let has_certificate = find_tls_file(&service.settings, TlsSide::Peer, "cert-file").is_some();
     let lacks_files = files != "own" && (has_certificate || service.process.read_error.is_some());
+    // An etcd that its peers can reach has this setting. Without it, the settings are those of another program.
+    let is_known = service.config.find_doubt_about_start().is_none() && service.setting(LISTEN_PEER_URLS).is_some();
     let reply = match probe.reply(parse_url(url)?.is_https) {
         PeerReply::Failed(LinkFault::Rejected | LinkFault::SourceAddress(_)) if lacks_files => PeerReply::Connected,
+        PeerReply::Failed(LinkFault::Rejected | LinkFault::SourceAddress(_)) if files != "own" && !is_known => {
+            PeerReply::Untestable("etcd's peer certificate is unknown".to_owned())
+        }
         PeerReply::Failed(_) | PeerReply::Unknown(_) if network != "same" => {
             PeerReply::Untestable("etcd's container has its own network or DNS".to_owned())
         }

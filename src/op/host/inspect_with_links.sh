@@ -66,6 +66,9 @@ probe_url() {
 probe_urls() {
   set -f
   network=same files=none enter='' cert='' key='' ca=''
+  # Under a supervisor or a script, only the child process has etcd's settings.
+  find_server >/dev/null
+  pid=$server
   # shellcheck disable=SC3013 # dash, bash and busybox have -ef
   if [ -e "/proc/$pid/ns/net" ] && [ ! "/proc/$pid/ns/net" -ef /proc/self/ns/net ]; then
     if nsenter -t "$pid" -n true; then enter="nsenter -t $pid -n"; else network=other; fi

@@ -5,8 +5,9 @@ use std::collections::BTreeMap;
 use jiff::{SignedDuration, Timestamp};
 
 use crate::base::clock::{format_days_left, rfc3339};
-use crate::base::hint::{Command, etcdops};
+use crate::base::hint::{Command, Hint, etcdops};
 use crate::base::sort::StableSort;
+use crate::cluster::certificate::peers::{OddFiles, PeerFiles, find_odd_files};
 use crate::cluster::certificate::{Certificate, build_chain, decode_pem};
 use crate::findings::problem::{Code, Problem, warning};
 use crate::op::CallError;
@@ -39,6 +40,8 @@ pub struct Overview {
     pub faults: Vec<String>,
     /// One of the faults is a file that cannot be used.
     pub has_unusable: bool,
+    /// The peer certificates and CAs that keep members apart.
+    pub odd: Vec<OddFiles>,
 }
 
 pub fn replace_ca_command() -> Command {
@@ -97,6 +100,13 @@ impl Overview {
                 Err(error) => overview.faults.push(format!("cannot check {host}: {}", error.message)),
             }
         }
+
+        let read = states.iter().filter_map(|(host, state)| Some(state.as_ref().ok()?.to_peer_files(host)));
+        let peers: Vec<PeerFiles> = read.filter(|files| files.server.is_some() || files.is_automatic).collect();
+        if peers.len() > 1 {
+            overview.odd = find_odd_files(&peers);
+        }
+
         let end = |found: &FoundCertificate| (found.certificate.not_after, found.certificate.subject.clone());
         overview.found.stable_sort_by_key(end);
         overview
@@ -151,9 +161,15 @@ impl Overview {
         })
     }
 
-    /// Whether a certificate expires soon or is unusable. Hosts that were not checked do not count.
+    /// What is odd about a certificate, each in a few words.
+    pub fn list_labels(&self, found: &FoundCertificate) -> Vec<&str> {
+        let own = self.odd.iter().filter(|odd| odd.fingerprints.contains(&found.certificate.fingerprint));
+        own.map(|odd| odd.label.as_str()).collect()
+    }
+
+    /// Whether a certificate expires soon, is odd or is unusable. Hosts that were not checked do not count.
     pub fn needs_care(&self, now: Timestamp, within: SignedDuration) -> bool {
-        self.has_unusable || !self.due(now, within).is_empty()
+        self.has_unusable || !self.odd.is_empty() || !self.due(now, within).is_empty()
     }
 
     /// One warning for each command that is needed.
@@ -173,7 +189,7 @@ impl Overview {
             warning(
                 Code::CertificateNotYetValid,
                 format!("{}: not valid before {valid_from}; is a clock wrong?", names(&early).join(", ")),
-                "compare the clock of this machine with those of the hosts: date -u",
+                Hint::repair("set the clocks of this machine and the hosts to the correct time"),
             )
         });
 

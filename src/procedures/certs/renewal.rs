@@ -152,7 +152,8 @@ impl HostAccess<'_> {
         let has_names = Certificate::first_from_pem(&issue.old).is_some_and(|old| !old.names.is_empty());
         let names = if has_names { Vec::new() } else { list_client_names() };
         let terms = Terms { names: &names, now: self.ask(op::Certificates).await?.now, valid_for: issue.valid_for };
-        let pem = signer.renew_file(&issue.old, terms).map_err(|reason| self.refused("issue a certificate", reason))?;
+        let pem =
+            signer.renew_file(&issue.old, terms, &[]).map_err(|reason| self.refused("issue a certificate", reason))?;
         Ok(CaState { pem, key: signer.key_location })
     }
 
@@ -209,9 +210,10 @@ impl HostAccess<'_> {
         }
 
         let terms = Terms { names: &file.names, now: state.now, valid_for: renewal.valid_for };
+        let usages = state.list_missing_usages(&file.path);
         Ok(op::WriteFile {
             path: file.path.clone(),
-            content: signer.renew_file(&text, terms).map_err(|reason| self.refused(&what, reason))?,
+            content: signer.renew_file(&text, terms, &usages).map_err(|reason| self.refused(&what, reason))?,
             mode: None,
             owner: None,
             expected: Some(FileState::File(sha256)),

@@ -9,16 +9,18 @@ use crate::base::clock::rfc3339;
 use crate::base::hint::{Hint, etcdops};
 use crate::base::humanize::and_list;
 use crate::base::sort::CollectMap;
-use crate::cluster::certificate::{Certificate, chains_to, decode_pem, find_limiting_ca};
+use crate::cluster::certificate::peers::{OddFiles, PeerFiles, find_odd_files};
+use crate::cluster::certificate::{Certificate, decode_pem, find_limiting_ca};
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::inventory::address::parse_url;
 use crate::cluster::observed::{MemberHealth, MemberState, Observed};
 use crate::findings::problem::{Code, Problem, critical, warning};
-use crate::findings::{Check, CheckResult};
+use crate::findings::{Check, CheckResult, Gap, Outcome};
 use crate::host::service::ServiceState;
 use crate::host::settings::next_start::list_tls_files;
 use crate::host::settings::tls::{TlsSide, find_tls_file};
 use crate::procedures::certs::listing::replace_ca_command;
+use crate::step::peer_links::advise_new_name;
 
 /// How long before its expiry a certificate is reported.
 const SOON: SignedDuration = SignedDuration::from_hours(24 * 30);
@@ -34,13 +36,20 @@ pub(super) fn check(cluster: &ClusterConfig, observed: &Observed, hosts: &[UnitO
     });
     let peers: Vec<Peer<'_>> = healthy.collect();
     for peer in &peers {
-        let problems = peer.validity().into_iter().chain(peer.rejected_by(&peers)).chain(peer.of_clients());
+        let problems = peer.validity().into_iter().chain(peer.find_uncovered_name(&peers)).chain(peer.of_clients());
         let result = |problem| CheckResult {
             check: Check::Certificates,
             ..CheckResult::failed(vec![peer.host.to_owned()], problem)
         };
         found.extend(problems.map(result));
+
+        let has_no_files = list_tls_files(&peer.service.config).next().is_none();
+        if has_no_files && peer.uses_peer_tls() && peer.service.config.find_doubt_about_start().is_some() {
+            let gap = Gap::Unavailable("etcd's TLS settings are unknown".to_owned());
+            found.push(CheckResult::of_host(Check::Certificates, peer.host, Outcome::NotChecked(gap)));
+        }
     }
+    found.extend(find_hidden_faults(&peers));
     found
 }
 
@@ -182,42 +191,30 @@ impl Peer<'_> {
         Some(warning(code, format!("The {what} {path} on {} {verb} at {}.", self.host, rfc3339(end)), hint))
     }
 
-    /// Whether this member trusts the peer certificate of another. `None`: it verifies none, or a file is unknown.
-    fn trusts(&self, other: &Peer<'_>) -> Option<bool> {
-        let cas = decode_pem(self.peer_file("trusted-ca-file")?);
-        let Some(presented) = other.peer_file("cert-file") else {
-            // No CA signs a certificate of auto-TLS.
-            let is_automatic = other.peer_setting("cert-file").is_none() && other.peer_setting("auto-tls").is_some();
-            return is_automatic.then_some(false);
-        };
-        let is_listed = decode_pem(presented).first().is_some_and(|own| cas.contains(own));
-        Some(is_listed || cas.iter().any(|ca| chains_to(presented, ca, &[])))
+    /// A new certificate that the peers would reject for its names.
+    fn find_uncovered_name(&self, peers: &[Peer<'_>]) -> Option<Problem> {
+        let host = self.host;
+        let verifies = |other: &Peer<'_>| other.host != host && other.peer_file("trusted-ca-file").is_some();
+        let name = self.uncovered_name().filter(|_| self.uses_peer_tls() && peers.iter().any(verifies))?;
+        let text = format!("Restarting etcd on {host} is unsafe: its next peer certificate is not valid for {name}.");
+        Some(warning(Code::NextStartUnsafe, text, advise_new_name(&[host])))
+    }
+}
+
+/// Healthy members live on their open connections, and on the CA file that they read when they started.
+fn find_hidden_faults(peers: &[Peer<'_>]) -> Vec<CheckResult> {
+    let secure = peers.iter().filter(|peer| peer.uses_peer_tls());
+    let files: Vec<PeerFiles> = secure.map(|peer| peer.service.read_peer_files(peer.host)).collect();
+    if files.len() < 2 {
+        return Vec::new();
     }
 
-    /// etcd reads its CA file only when it starts, so the member with the odd file is the one that must not restart.
-    fn rejected_by(&self, peers: &[Peer<'_>]) -> Option<Problem> {
-        let others = || peers.iter().filter(|other| other.host != self.host && other.uses_peer_tls());
-        let all_of = |refuses: &dyn Fn(&Peer<'_>) -> bool| {
-            let hosts: Vec<&str> = others().map(|other| other.host).collect();
-            // A member that trusts its own certificate shows that the CA's signatures can be verified here.
-            let is_refused = others().all(|other| other.trusts(other) == Some(true) && refuses(other));
-            (self.uses_peer_tls() && !hosts.is_empty() && is_refused).then(|| and_list(&hosts))
-        };
-        let host = self.host;
-        let (cause, hint) = if let Some(others) = all_of(&|other| other.trusts(self) == Some(false)) {
-            let cause = format!("its peer certificate is not signed by a CA that {others} trust");
-            (cause, format!("On {host}: install a peer certificate from the cluster's CA"))
-        } else if let Some(others) = all_of(&|other| self.trusts(other) == Some(false)) {
-            let cause = format!("its peer-trusted-ca-file lacks the CA of {others}");
-            (cause, format!("On {host}: add the cluster's CA to that file"))
-        } else {
-            let name = self.uncovered_name().filter(|_| all_of(&|_| true).is_some())?;
-            let cause = format!("its next peer certificate is not valid for {name}");
-            (cause, format!("On {host}: install a peer certificate for {name}"))
-        };
-        let hint = Hint::text(hint).line(Hint::when("To compare the certificates", etcdops("certs")));
-        Some(warning(Code::NextStartUnsafe, format!("Restarting etcd on {host} is unsafe: {cause}."), hint))
-    }
+    let result = |OddFiles { hosts, text, hint, .. }| {
+        let text = format!("Restarting etcd on {} is unsafe: {text}.", and_list(&hosts));
+        let problem = warning(Code::NextStartUnsafe, text, hint);
+        CheckResult { check: Check::Certificates, ..CheckResult::failed(hosts, problem) }
+    };
+    find_odd_files(&files).into_iter().map(result).collect()
 }
 
 #[cfg(test)]
@@ -303,8 +300,8 @@ mod tests {
         let sound = (usual.as_str(), both.as_str());
         assert_eq!(problems([sound; 3]), []);
         for (third, part) in [
-            ((odd.as_str(), usual.as_str()), "etcd-3 is unsafe: its peer certificate is not signed"),
-            ((usual.as_str(), odd.as_str()), "etcd-3 is unsafe: its peer-trusted-ca-file lacks"),
+            ((odd.as_str(), usual.as_str()), "etcd-3 is unsafe: the peer certificate of etcd-3 is from another CA"),
+            ((usual.as_str(), odd.as_str()), "etcd-3 is unsafe: the peer-trusted-ca-file of etcd-3 lacks"),
             ((old.as_str(), both.as_str()), "/peer-cert-file on etcd-3 expired"),
         ] {
             let found = problems([sound, sound, third]);

@@ -40,6 +40,7 @@ use crate::observe::record::{LastKnown, LossPredicate};
 use crate::observe::streams::{self, LogAccess, Stream};
 use crate::observe::{Depth, Evidence, observe_with_metrics};
 use crate::op::v2::V2Content;
+use crate::step::peer_faults::uses_peer_tls;
 use crate::step::peer_links::responsive_members;
 use crate::transport::Transport;
 
@@ -313,6 +314,7 @@ fn judge(
     quotas::apply(&mut health.report, observed, &next_start::own_units(cluster, observed, &hosts));
 
     peer_links::drop_symptoms(observed, &mut health.report);
+    peer_links::promote_measured_causes(observed, &hosts, &mut health.report);
     clocks::apply(&mut health, observed, &hosts);
     coverage::complete(&mut health, &evidence, &hosts, &gaps);
     risk::apply(&mut health, observed);
@@ -323,13 +325,16 @@ fn judge(
 fn with_services(mut evidence: Evidence, hosts: &[(String, ServiceState)]) -> Evidence {
     // The remedy for a split cluster needs the settings of the member that is kept.
     let is_split = evidence.separate_clusters.iter().any(|separate| separate.has_same_ids);
+    // A rejected certificate in a log is verified against the files of both ends.
+    let has_unhealthy = evidence.observed.members.iter().any(|state| state.standing != MemberHealth::Healthy);
     for (host, service) in hosts {
         let configured = service.setting(quota::SETTING).map(|value| quota::parse_effective_quota(Some(value)));
         for state in evidence.observed.members.iter_mut().filter(|state| state.host.as_ref() == Some(host)) {
             state.db_quota = state.db_quota.or(configured);
         }
         let is_unhealthy = evidence.observed.on_host(host).is_some_and(|state| state.standing != MemberHealth::Healthy);
-        if (is_unhealthy || is_split) && !matches!(evidence.services.get(host), Some(Ok(_))) {
+        let is_witness = has_unhealthy && uses_peer_tls(service) && evidence.observed.on_host(host).is_some();
+        if (is_unhealthy || is_split || is_witness) && !matches!(evidence.services.get(host), Some(Ok(_))) {
             evidence.services.insert(host.clone(), Ok(service.clone()));
         } else if let Some(Ok(known)) = evidence.services.get_mut(host) {
             known.network.peer_links.clone_from(&service.network.peer_links);

@@ -9,6 +9,7 @@ mod addresses;
 mod alert;
 mod api_servers;
 mod certificates;
+pub mod changes;
 pub mod checks;
 mod compaction;
 pub mod data_disks;

@@ -9,7 +9,7 @@ use crate::base::humanize::and_list;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::inventory::address::parse_url;
 use crate::cluster::observed::{MemberHealth, MemberState, Observed};
-use crate::findings::problem::{Code, warning};
+use crate::findings::problem::{Code, Severity, warning};
 use crate::findings::{Check, CheckResult, Gap, Links, Outcome, Report};
 use crate::host::service::{LinkFault, PeerReply, ServiceState};
 use crate::observe::streams::{Stream, StreamState};
@@ -127,6 +127,37 @@ pub fn drop_symptoms(observed: &Observed, report: &mut Report) {
     });
 }
 
+/// Puts first the measured causes that keep a member from serving. Without a connection to test, no check has them yet.
+pub fn promote_measured_causes(observed: &Observed, hosts: &[(String, ServiceState)], report: &mut Report) {
+    let is_unhealthy =
+        |host: &String| observed.on_host(host).is_none_or(|state| state.standing != MemberHealth::Healthy);
+    if !hosts.iter().any(|(host, _)| is_unhealthy(host)) {
+        return;
+    }
+
+    let faults = LinkTests { observed, hosts }.find_faults();
+    for fault in faults.into_iter().rev().filter(|fault| fault.hosts.iter().any(is_unhealthy)) {
+        let is_same = |result: &CheckResult| {
+            result.check == Check::PeerLinks
+                && matches!(&result.outcome, Outcome::Failed(problem) if problem.hint == fault.hint)
+        };
+        let tested: Vec<CheckResult> = report.results.extract_if(.., |result| is_same(result)).collect();
+        let mut result = tested.into_iter().next().unwrap_or_else(|| {
+            CheckResult::failed(fault.hosts.clone(), warning(Code::PeerLinkDown, fault.sentence(), fault.hint.clone()))
+        });
+
+        // The cause of an outage comes before the outage.
+        let breaks_quorum = observed.members.len().saturating_sub(fault.hosts.len()) <= observed.members.len() / 2;
+        if let Outcome::Failed(problem) = &mut result.outcome
+            && breaks_quorum
+            && !observed.quorum_verified
+        {
+            problem.severity = Severity::Critical;
+        }
+        report.add_first(result);
+    }
+}
+
 fn code(result: &CheckResult) -> Option<Code> {
     match &result.outcome {
         Outcome::Failed(problem) => Some(problem.code),
@@ -148,12 +179,15 @@ enum Family<'a> {
     Network,
     Names,
     Certificates,
+    /// A comparison of the hosts has found the cause that has this text.
+    Measured(&'a str),
     /// What responds at the peer URL of this member.
     Listener(&'a str),
 }
 
 fn family(link: &BrokenLink) -> Family<'_> {
     match link.fault {
+        _ if let Some(measured) = &link.measured => Family::Measured(&measured.text),
         LinkFault::TimedOut
         | LinkFault::Refused
         | LinkFault::NoRoute

@@ -9,6 +9,7 @@ pub use super::alert::Alert;
 use super::problems;
 use super::writes::{self, Writes, writes};
 use crate::base::hint::{Hint, etcdops};
+use crate::cluster::description::Difference;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::model::quorum_size;
 use crate::cluster::observed::{CauseKind, MemberHealth, MemberState, Role};
@@ -82,6 +83,8 @@ pub struct Health {
     pub certificate_ends: BTreeMap<String, Timestamp>,
     /// The texts of the problems that an unfinished run explains.
     pub run_symptoms: Vec<String>,
+    /// What has changed on the hosts that have a problem.
+    pub differences: Vec<Difference>,
 }
 
 impl Health {

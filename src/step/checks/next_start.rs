@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::cluster::observed::{MemberState, Observed};
+use crate::cluster::observed::{MemberHealth, MemberState, Observed};
 use crate::findings::Check;
 use crate::findings::problem::Code;
 use crate::host::service::{DirectoryObstacle, Repair, RepairAdvice, ServiceState};
@@ -12,6 +12,7 @@ use crate::host::settings::next_start::{KnownCluster, StartFault, StartOutcome};
 use crate::op::{self, Observations};
 use crate::step::StepContext;
 use crate::step::condition::{Condition, ConditionKind, Verdict, refuse};
+use crate::step::peer_faults::{PeerFault, find_file_faults, uses_peer_tls};
 
 /// The name of the condition, and of the refusal that it gives.
 pub const NEXT_START: &str = "next_start";
@@ -110,6 +111,21 @@ fn refuse_start(host: &str, service: &ServiceState, fault: &StartFault) -> Verdi
     refuse(format!("{host}: {fault}"), format!("on {host}: {}; then run the command again", fault.remedy))
 }
 
+/// Why the healthy members would reject a stopped member for its TLS files. A host that cannot be inspected is skipped,
+/// because the wait after the start finds a rejection too.
+fn find_rejection_by_peers(host: &str, service: &ServiceState, observations: &Observations) -> Option<PeerFault> {
+    if !service.is_down() || !uses_peer_tls(service) || service.read_peer_files(host).server.is_none() {
+        return None;
+    }
+
+    let observed = observations.cluster().ok()?;
+    let healthy = observed.members.iter().filter(|state| state.standing == MemberHealth::Healthy);
+    let others = healthy.filter_map(|state| state.host.as_deref()).filter(|other| *other != host);
+    let mut hosts: Vec<_> = others.filter_map(|other| Some((other, observations.service(other).ok()?))).collect();
+    hosts.push((host, service));
+    find_file_faults(observed, &hosts).into_iter().find(|fault| fault.hosts.iter().any(|odd| odd == host))
+}
+
 impl Condition for NextStartIsSafe {
     fn describe(&self, _context: &StepContext<'_>) -> String {
         format!("etcd on {} continues with its data when it starts", self.on.join(", "))
@@ -130,6 +146,11 @@ impl Condition for NextStartIsSafe {
             }
             if let Some(fault) = find_start_blocker(service, &known_cluster(observed, host), self.prepared) {
                 return refuse_start(host, service, &fault);
+            }
+            if !self.prepared
+                && let Some(fault) = find_rejection_by_peers(host, service, observations)
+            {
+                return refuse(fault.text, fault.hint.to_string());
             }
         }
         Ok("nothing in its settings says otherwise".to_owned())

@@ -2,10 +2,11 @@
 
 use super::investigation::MAX_FRESH_AGE_SECS;
 use super::line::{extract_message, is_about_request};
-use super::{Explanation, HOST, Investigation, MemberEvidence, Reason};
+use super::{Explanation, HOST, Investigation, MemberEvidence, Reason, explain_stopped};
 use crate::base::hint::{Command, Hint, etcdops};
 use crate::host::service::signs::{CLIENT, LINK_SIGNS, PEER_ACTIVE, SERVER, Side, contains_all, start_command};
 use crate::op::host::search_log::RecentLine;
+use crate::step::peer_links::advise_reload;
 
 /// A member retries many times a second. Fewer rejected connections than this may be those of a health check or a port scan.
 const MIN_REJECTIONS: usize = 3;
@@ -18,6 +19,21 @@ struct Failure<'a> {
     /// Whether the peer has logged it.
     is_from_peer: bool,
     peer: &'a str,
+}
+
+impl Failure<'_> {
+    fn is_subject_on(&self, side: Side) -> bool {
+        (LINK_SIGNS[self.sign_index].side == side) != self.is_from_peer
+    }
+
+    /// For a rejected certificate that the files on both hosts would now accept: the host that rejected it.
+    fn find_outdated_verifier<'c>(&self, case: &'c Investigation<'_>) -> Option<&'c MemberEvidence<'c>> {
+        let verifier = LINK_SIGNS[self.sign_index].verifier?;
+        let peer = case.others.iter().find(|other| other.host == self.peer)?;
+        let files = |party: &MemberEvidence<'_>| Some(party.service?.read_peer_files(party.host));
+        let are_compatible = files(&case.subject)?.is_compatible_with(&files(peer)?);
+        are_compatible.then_some(if self.is_subject_on(verifier) { &case.subject } else { peer })
+    }
 }
 
 /// The most specific failure. Among equals, the subject's own log comes first.
@@ -45,7 +61,20 @@ pub(super) fn explain_failed_link(case: &Investigation<'_>) -> Option<Explanatio
         case.subject.service.is_some_and(|service| service.process.age.is_some_and(|age| age < MAX_FRESH_AGE_SECS));
     let counts =
         |failure: &&Failure<'_>| LINK_SIGNS[failure.sign_index].is_permanent || !(failure.is_from_peer && is_loading);
-    failures.iter().filter(counts).min_by_key(|failure| failure.sign_index).map(explain_failure)
+    let is_repaired = |failure: &&Failure<'_>| {
+        failure.line.age > MAX_FRESH_AGE_SECS && failure.find_outdated_verifier(case).is_some()
+    };
+    let current = failures.iter().filter(counts).filter(|failure| !is_repaired(failure));
+    let failure = current.min_by_key(|failure| failure.sign_index)?;
+
+    let found = explain_failure(failure);
+    let Some(verifier) = failure.find_outdated_verifier(case) else { return Some(found) };
+    Some(Explanation {
+        text: format!("etcd on {} rejects a peer certificate, although the files on both hosts match", verifier.host),
+        hint: advise_reload(&[verifier.host]),
+        is_permanent: false,
+        ..found
+    })
 }
 
 /// Why the peers rejected a new member, which has tried each of them once and exited.
@@ -57,7 +86,11 @@ pub(super) fn explain_rejected_join(case: &Investigation<'_>) -> Option<Explanat
         let newest = lines.find_map(|line| find_link_failure(case, &[line], &case.subject, 1));
         newest.map(|(sign_index, line)| Failure { sign_index, line, is_from_peer: true, peer: peer.host })
     });
-    let found = explain_failure(&failures.min_by_key(|failure| failure.line.age)?);
+    let failure = failures.min_by_key(|failure| failure.line.age)?;
+    if failure.find_outdated_verifier(case).is_some() {
+        return Some(explain_stopped(case.subject.service?, case.observed.is_new_on(case.subject.host)));
+    }
+    let found = explain_failure(&failure);
 
     let health = etcdops("health");
     let restart = etcdops("restart").arg(HOST);
@@ -72,8 +105,7 @@ pub(super) fn explain_rejected_join(case: &Investigation<'_>) -> Option<Explanat
 
 fn explain_failure(failure: &Failure<'_>) -> Explanation {
     let sign = &LINK_SIGNS[failure.sign_index];
-    let is_client = (sign.side == Side::Client) != failure.is_from_peer;
-    let (own, other) = if is_client { (CLIENT, SERVER) } else { (SERVER, CLIENT) };
+    let (own, other) = if failure.is_subject_on(Side::Client) { (CLIENT, SERVER) } else { (SERVER, CLIENT) };
     let hint = (sign.hint)().fill(other, &[failure.peer]);
     let source = if failure.is_from_peer { format!(" of {}", failure.peer) } else { String::new() };
     Explanation {

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::checks;
+use super::{changes, checks};
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::observed::{Cause, CauseKind, MemberState, Observed};
 use crate::procedures::health::risk::is_tolerance_verified;
@@ -78,6 +78,7 @@ pub(in crate::ui) fn build_health_document(cluster: &str, observed: &Observed, h
         "members": observed.members.iter().map(build_member_health_document).collect::<Vec<_>>(),
         "problems": health.problems(),
         "ignored": health.ignored_problems(),
+        "differences": changes::build_documents(&health.differences),
         "newest_backup": health.newest_backup,
         "rehearsed": health.rehearsed,
         "jobs": health.jobs.iter().map(build_job_document).collect::<Vec<_>>(),

@@ -1,6 +1,6 @@
 //! The report of `health` on one screen: the first problem with its next step, and the other findings without advice.
 
-use super::{first_sentence, render_finding, render_severity};
+use super::{changes, first_sentence, render_finding, render_severity};
 use crate::base::hint::{Hint, NextStep};
 use crate::base::sort::StableSort;
 use crate::findings::problem::{Code, Problem, Severity};
@@ -41,10 +41,11 @@ pub(super) fn render(ui: &Ui, overview: &str, health: &Health, footers: &[String
         has_omissions |= !alternatives.is_empty();
     }
 
-    // Each part is followed by an empty line, and the pointer by none.
-    let used: usize = parts.iter().chain(footers).map(|part| part.lines().count() + 1).sum();
-    let available = SCREEN_LINES.saturating_sub(used + 2);
-    let others = render_other_findings(ui, &problems, notes, available);
+    // The other findings keep one line at least.
+    let spare = count_free_lines(&parts, footers).saturating_sub(if problems.len() > 1 { 2 } else { 0 });
+    parts.extend(changes::render(ui, &health.differences, spare.min(changes::MAX_LINES)));
+
+    let others = render_other_findings(ui, &problems, notes, count_free_lines(&parts, footers));
     if !others.is_empty() {
         parts.push(others.join("\n"));
     }
@@ -54,6 +55,12 @@ pub(super) fn render(ui: &Ui, overview: &str, health: &Health, footers: &[String
         parts.push(ui.paint().dim(Details::InVerboseOutput.describe()));
     }
     parts.join("\n\n")
+}
+
+/// The lines that one more part may have. Each part is followed by an empty line, and the pointer to `-v` by none.
+fn count_free_lines(parts: &[String], footers: &[String]) -> usize {
+    let used: usize = parts.iter().chain(footers).map(|part| part.lines().count() + 1).sum();
+    SCREEN_LINES.saturating_sub(used + 2)
 }
 
 /// The findings after the first problem, in as much detail as `available` lines allow.

@@ -1,6 +1,7 @@
 //! The problems that `health` reports, and whether its hints repair them.
 
 mod accidents;
+mod changes;
 mod hidden_faults;
 mod hints;
 mod host_faults;

@@ -41,19 +41,28 @@ pub struct LinkSign {
     pub hint: fn() -> Hint,
     /// Whether the fault stays until someone repairs it.
     pub is_permanent: bool,
+    /// For a rejected CA or key usage, which the files on the hosts show too: the end that rejects it.
+    pub verifier: Option<Side>,
 }
 
 const fn outgoing(fragments: &'static [&'static str], text: &'static str, hint: fn() -> Hint) -> LinkSign {
-    LinkSign { side: Side::Client, fragments, text, hint, is_permanent: true }
+    LinkSign { side: Side::Client, fragments, text, hint, is_permanent: true, verifier: None }
 }
 
 const fn incoming(words: &'static [&'static str], text: &'static str, hint: fn() -> Hint) -> LinkSign {
     LinkSign { side: Side::Server, ..outgoing(words, text, hint) }
 }
 
+impl LinkSign {
+    const fn rejected_by(self, verifier: Side) -> Self {
+        Self { verifier: Some(verifier), ..self }
+    }
+}
+
 /// A fault that may end by itself. A member that is loading a large database accepts no connections either.
 const fn no_connection(words: &'static [&'static str]) -> LinkSign {
-    let hint = || then_check("Check the firewalls and routes from {client} to {server}");
+    let hint =
+        || then_check("Allow connections from {client} to the peer port of {server} in the firewalls and routes");
     LinkSign { is_permanent: false, ..outgoing(words, "{client} cannot connect to the peer port of {server}", hint) }
 }
 
@@ -70,20 +79,24 @@ const fn no_tls(words: &'static [&'static str]) -> LinkSign {
 }
 
 const fn no_name(words: &'static [&'static str]) -> LinkSign {
-    let hint = || then_check("Fix DNS or /etc/hosts on {client}");
+    let hint = || then_check("On {client}, add the name in the peer URL of {server} to /etc/hosts or DNS");
     LinkSign { is_permanent: false, ..outgoing(words, "{client} cannot resolve the peer URL of {server}", hint) }
 }
 
 fn then_check(repair: &str) -> Hint {
-    Hint::when(format!("{repair}, then run"), etcdops("health"))
+    Hint::repair(repair).and_run(etcdops("health"))
 }
 
 fn renew_or_set_clock(holder: &str, verifier: &str) -> Hint {
     Hint::when(format!("If the clock of {verifier} is correct"), etcdops("certs renew").arg(holder))
 }
 
-fn compare_cas() -> Hint {
-    Hint::when("Compare the peer certificates and CAs of {client} and {server}", etcdops("certs"))
+fn reissue_for_client() -> Hint {
+    then_check("On {client}, install a peer certificate from a CA in the peer-trusted-ca-file of {server}")
+}
+
+fn reissue_for_server() -> Hint {
+    then_check("On {server}, install a peer certificate from a CA in the peer-trusted-ca-file of {client}")
 }
 
 const EXPIRED: &str = "certificate has expired or is not yet valid";
@@ -107,18 +120,22 @@ pub const LINK_SIGNS: &[LinkSign] = &[
     outgoing(&[EXPIRED], "the peer certificate of {server} is not valid at the time on {client}", || {
         renew_or_set_clock(SERVER, CLIENT)
     }),
-    incoming(&[UNKNOWN_CA], "{server} does not trust the CA of the peer certificate of {client}", compare_cas),
-    outgoing(&[UNKNOWN_CA], "{client} does not trust the CA of the peer certificate of {server}", compare_cas),
+    incoming(&[UNKNOWN_CA], "{server} does not trust the CA of the peer certificate of {client}", reissue_for_client)
+        .rejected_by(Side::Server),
+    outgoing(&[UNKNOWN_CA], "{client} does not trust the CA of the peer certificate of {server}", reissue_for_server)
+        .rejected_by(Side::Client),
     incoming(
         &["incompatible key usage"],
         "the peer certificate of {client} does not allow client authentication",
         || then_check("Reissue the peer certificate of {client} with serverAuth and clientAuth"),
-    ),
+    )
+    .rejected_by(Side::Server),
     outgoing(
         &["incompatible key usage"],
         "the peer certificate of {server} does not allow server authentication",
         || then_check("Reissue the peer certificate of {server} with serverAuth and clientAuth"),
-    ),
+    )
+    .rejected_by(Side::Client),
     incoming(
         &["authentication failed"],
         "{server} does not allow the name in the peer certificate of {client}",
@@ -131,8 +148,9 @@ pub const LINK_SIGNS: &[LinkSign] = &[
     incoming(
         &["didn't provide a certificate"],
         "{client} presents no peer certificate that {server} accepts",
-        compare_cas,
-    ),
+        reissue_for_client,
+    )
+    .rejected_by(Side::Server),
     wrong_name(&["x509: certificate is valid for"]),
     wrong_name(&["x509: certificate is not valid for any names"]),
     wrong_name(&["x509: cannot validate certificate for"]),
@@ -149,8 +167,10 @@ pub const LINK_SIGNS: &[LinkSign] = &[
     outgoing(&["version incompatibility"], "{client} and {server} run incompatible etcd versions", || {
         super::then_restart("Install the version that the other members run on {host}")
     }),
-    outgoing(&["remote error: tls: "], "{server} rejects the peer certificate of {client}", compare_cas),
-    incoming(&["remote error: tls: "], "{client} rejects the peer certificate of {server}", compare_cas),
+    outgoing(&["remote error: tls: "], "{server} rejects the peer certificate of {client}", reissue_for_client)
+        .rejected_by(Side::Server),
+    incoming(&["remote error: tls: "], "{client} rejects the peer certificate of {server}", reissue_for_server)
+        .rejected_by(Side::Client),
     no_name(&["no such host"]),
     no_name(&["server misbehaving"]),
     no_connection(&["dial tcp", "i/o timeout"]),
@@ -159,7 +179,7 @@ pub const LINK_SIGNS: &[LinkSign] = &[
     LinkSign {
         is_permanent: false,
         ..outgoing(&["connection refused"], "connections from {client} to the peer URL of {server} are refused", || {
-            then_check("Check listen-peer-urls and the firewall on {server}")
+            then_check("On {server}, add the peer URL to listen-peer-urls and open its port in the firewall")
         })
     },
 ];

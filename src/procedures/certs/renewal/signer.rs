@@ -2,6 +2,7 @@
 
 use rustls::pki_types::CertificateDer;
 
+use crate::cluster::certificate::identity::KeyUsage;
 use crate::cluster::certificate::{
     CertificateAuthority, Issued, Terms, build_chain, decode_pem, encode_pem, is_issued_by, is_self_signed,
 };
@@ -54,10 +55,10 @@ impl Signer {
     }
 
     /// The text of a certificate file with its first certificate renewed. The rest is kept if the issuer stays the same.
-    pub(super) fn renew_file(&self, text: &str, terms: Terms<'_>) -> Result<String, String> {
+    pub(super) fn renew_file(&self, text: &str, terms: Terms<'_>, usages: &[KeyUsage]) -> Result<String, String> {
         const END: &str = "-----END CERTIFICATE-----";
         let old = decode_pem(text).into_iter().next().ok_or("the old certificate is damaged")?;
-        let new = encode_pem(&[self.ca.renew(&old, terms)?]);
+        let new = encode_pem(&[self.ca.renew_with_usages(&old, terms, usages)?]);
         if !is_issued_by(text, &self.ca.certificate) {
             return Ok(new + &encode_pem(&self.intermediates));
         }
@@ -120,12 +121,12 @@ mod tests {
         let found = signer(&lower, None, &root.pem(), &file).unwrap();
         // The second file had another issuer, so it gets the whole chain.
         for old in [file.clone(), leaf(&root)] {
-            let renewed = found.renew_file(&old, terms).unwrap();
+            let renewed = found.renew_file(&old, terms, &[]).unwrap();
             assert_ne!(decode_pem(&renewed)[0], decode_pem(&old)[0]);
             assert_eq!(decode_pem(&renewed)[1..], decode_pem(&file)[1..]);
             assert!(chains_to(&renewed, root.der(), &[]));
         }
-        let by_root = signer(&root, None, &root.pem(), &file).unwrap().renew_file(&file, terms).unwrap();
+        let by_root = signer(&root, None, &root.pem(), &file).unwrap().renew_file(&file, terms, &[]).unwrap();
         assert_eq!(decode_pem(&by_root).len(), 1);
         assert!(signer(&lower, None, &ca("other", None).pem(), &file).is_err(), "etcd would refuse the result");
     }

@@ -1,11 +1,13 @@
 //! The action `certificates.inspect`.
 
 use jiff::{SignedDuration, Timestamp};
+use rustls::pki_types::CertificateDer;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use crate::base::clock::rfc3339;
 use crate::base::duration::Span;
+use crate::cluster::certificate::identity::{CaName, KeyUsage};
 use crate::cluster::certificate::{Certificate, decode_pem, is_issued_by};
 use crate::cluster::inventory::address::parse_url;
 use crate::host::service::ServiceState;
@@ -55,6 +57,12 @@ pub(super) struct DueCertificates {
     /// etcd has no certificates at all.
     #[serde(skip)]
     pub(super) is_plain: bool,
+    /// The CA that signs, in words.
+    #[serde(skip)]
+    pub(super) signer: Option<String>,
+    /// The key usages that the new certificates get.
+    #[serde(skip)]
+    pub(super) added_usages: Vec<KeyUsage>,
 }
 
 impl DueCertificates {
@@ -106,6 +114,8 @@ impl CertificatesInspect {
             left.join("; ")
         };
         Ok(DueCertificates {
+            signer: ca.and_then(describe_signer),
+            added_usages: ca.iter().flat_map(|_| &due).flat_map(|file| found.list_missing_usages(&file.path)).collect(),
             due,
             made: made.map(str::to_owned),
             ca_key,
@@ -154,7 +164,8 @@ impl CertificatesInspect {
             }
             let foreign = ca.is_some_and(|ca| {
                 let ca = decode_pem(&ca.pem);
-                self.ca.is_none() && !ca.iter().any(|ca| is_issued_by(&file.pem, ca))
+                let is_own = ca.iter().any(|ca| is_issued_by(&file.pem, ca));
+                self.ca.is_none() && !is_own && !is_from_retired_ca(file, found, &ca)
             });
             if foreign {
                 left.push(format!(
@@ -223,6 +234,22 @@ impl CertificatesInspect {
             format!("{reason}; name it with --ca-key FILE or --ca-key HOST:FILE, or what renews the certificates with --command")
         })
     }
+}
+
+/// Whether the file is from the CA of a peer certificate that its own host no longer trusts, while it trusts `signer`.
+/// No member can use such a certificate, so it is no sign of a second CA that is meant to stay.
+fn is_from_retired_ca(file: &CertificateState, found: &CertificatesState, signer: &[CertificateDer<'_>]) -> bool {
+    let files = found.to_peer_files("");
+    let Some((peer, trusted)) = files.server.as_ref().zip(files.trusted.as_ref()) else { return false };
+    let trusts_signer = signer.iter().all(|ca| decode_pem(&trusted.pem).iter().any(|known| known == ca));
+
+    let issuer = |pem: &str| CaName::of_issuer(decode_pem(pem).first()?);
+    let has_same_issuer = issuer(&file.pem).is_some_and(|own| Some(own) == issuer(&peer.pem));
+    trusts_signer && has_same_issuer && files.trusts(&files) == Some(false)
+}
+
+fn describe_signer(ca: &CaState) -> Option<String> {
+    Some(CaName::of_ca(decode_pem(&ca.pem).first()?)?.to_string())
 }
 
 /// The names in the URLs that others use for etcd.

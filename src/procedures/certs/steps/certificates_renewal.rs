@@ -6,6 +6,7 @@ use serde_json::{Value, json};
 use super::certificates_inspect::{CertificatesInspect, DueCertificates};
 use super::inspect_each::{inspect_each_host, list_distinct};
 use crate::base::sort::StableSort;
+use crate::cluster::certificate::identity::KeyUsage;
 use crate::op::Observations;
 use crate::procedures::certs::enable;
 use crate::step::briefing::{self, Briefing};
@@ -26,10 +27,21 @@ pub struct CertificatesRenewal {
 
 pub const KIND: ActionKind = ActionKind::new::<CertificatesRenewal>("certificates.renewal").with_outputs(OUTPUT);
 
-const OUTPUT: &[Output] = &[briefing::WARNINGS, briefing::RESULT, briefing::NEXT_STEPS];
+const OUTPUT: &[Output] = &[briefing::DIFF, briefing::WARNINGS, briefing::RESULT, briefing::NEXT_STEPS];
 
 fn write_briefing(found: &[(&str, DueCertificates)]) -> Briefing {
     let mut briefing = Briefing::default();
+
+    for signer in list_distinct(found.iter().filter_map(|(_, certificates)| certificates.signer.as_deref())) {
+        briefing.diff.push(format!("Signing CA: {signer}"));
+    }
+    for usage in [KeyUsage::ServerAuth, KeyUsage::ClientAuth] {
+        let lacking = found.iter().filter(|(_, certificates)| certificates.added_usages.contains(&usage));
+        let hosts = list_distinct(lacking.map(|(host, _)| *host));
+        if !hosts.is_empty() {
+            briefing.diff.push(format!("+ {usage} in the peer certificate of {}", hosts.join(", ")));
+        }
+    }
 
     let cut_short = list_distinct(found.iter().filter_map(|(_, certificates)| certificates.short.as_deref()));
     if !cut_short.is_empty() {

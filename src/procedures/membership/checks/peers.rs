@@ -10,6 +10,7 @@ use crate::op::host::{PeerState, PeerVerification};
 use crate::op::{self, Observations};
 use crate::step::StepContext;
 use crate::step::condition::{Condition, ConditionKind, Unmet, Verdict, refuse};
+use crate::step::peer_faults::{PeerFault, find_file_faults};
 use crate::step::peer_links::{configured_url, describe_close_after_handshake, is_loopback, source_address_hint};
 
 /// The members and a new host reach each other's peer ports, with the certificates that etcd will use.
@@ -152,6 +153,10 @@ impl Peers {
                 .is_some_and(|fault| fault.is_of_certificate() && !matches!(fault, LinkFault::SourceAddress(_)))
         });
 
+        if has_error && let Some(fault) = self.find_odd_files(observations) {
+            return Some(refuse(fault.text, fault.hint.to_string()));
+        }
+
         for (path, result) in reached {
             let from = path.from;
             let to = &path.to;
@@ -179,6 +184,15 @@ impl Peers {
             }
         }
         None
+    }
+
+    /// Without an inspection, the refusal has only the errors of the connections.
+    fn find_odd_files(&self, observations: &Observations) -> Option<PeerFault> {
+        let members = self.between.iter().filter(|host| **host != self.and);
+        let hosts =
+            members.chain([&self.and]).filter_map(|host| Some((host.as_str(), observations.service(host).ok()?)));
+        let hosts: Vec<_> = hosts.collect();
+        find_file_faults(observations.cluster().ok()?, &hosts).into_iter().next()
     }
 
     /// Describes how the connections were verified.

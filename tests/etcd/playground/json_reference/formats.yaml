@@ -38,6 +38,7 @@ formats:
       members.cause: object with `kind` and `message`
       problems.commands.when: string
       jobs.last_error: object with `at` and `text`
+      differences: objects
       checks.hosts: strings
       checks.reason: string
       checks.cause: string
@@ -77,7 +78,7 @@ formats:
     types: {not_checked: strings, settings.members.pending: string}
   - name: certs/v1
     text: Printed by `certs`.
-    types: {troubles: strings, certificates.names: strings}
+    types: {troubles: strings, certificates.names: strings, certificates.odd: strings}
   - name: event/v1
     text: >-
       Printed during a run, and by `runs show`. `event` names the kind, which decides the keys after it. The first event is `created`, which has
