@@ -64,7 +64,9 @@ impl Assessment<'_> {
         loss.entries = chosen.uncommitted();
 
         loss.other.extend(self.lost_in_damaged_data_dir(chosen));
-        loss.other.extend(self.lost_with_other_voters(chosen));
+        if !has_every_acknowledged_write(chosen) {
+            loss.other.extend(self.lost_with_other_voters(chosen));
+        }
         loss.other.extend(self.lost_in_unreadable_wals(chosen));
         loss.other.extend(self.lost_histories(chosen, |_, _| true));
         if chosen.unread_reason.is_some() {
@@ -204,4 +206,9 @@ impl Assessment<'_> {
         unread.retain(|unread| voters.iter().any(|voter| voter.host.as_ref() == Some(&unread.host)));
         Some(SurvivorObstacle::VotersUnread { voters, unread })
     }
+}
+
+/// With two voters, a write is acknowledged only once both have it. An uncommitted entry could have added a third one.
+fn has_every_acknowledged_write(voter: &DataDirState) -> bool {
+    voter.voters.len() == 2 && voter.is_intact_voter() && voter.uncommitted() == 0
 }
