@@ -24,8 +24,9 @@ use crate::playground::layout::CLUSTER as PLAYGROUND;
 use crate::procedures::health::notes::{self, Note};
 use crate::procedures::health::verdict::{ClusterVerdict, Health};
 use crate::procedures::health::{unchecked, unfenced};
+use crate::session::advice::{Examination, ask_planner, needs_planner, point_to_recover};
 use crate::session::settings::Settings;
-use crate::session::{Context, Exit, Failure, next_step};
+use crate::session::{Context, Exit, Failure, failed_starts, next_step};
 use crate::transport::Transport;
 use crate::ui::cluster_flags::ClusterFlags;
 use crate::ui::{Format, fleet_view, health_view};
@@ -35,6 +36,10 @@ const LATE: Duration = Duration::from_secs(1);
 
 /// Monitoring usually ends a check after 10 s, the default time limit: the result must be there so much earlier.
 const MONITORING_MARGIN: Duration = Duration::from_secs(2);
+
+/// A silent host can use up the default time limit. For a person, the choice of the next step and its
+/// check then still get this long each.
+const LEAST_TIME_FOR_STEP: Duration = Duration::from_secs(10);
 
 /// A shorter interval would be a load for a cluster that has problems.
 const SHORTEST_WATCH: Span = Span(Duration::from_millis(100));
@@ -114,7 +119,9 @@ pub(crate) async fn run_with_suggestions(context: &Context) -> Result<(Exit, Vec
     let mut rounds = Rounds::default();
     let deadline = Instant::now() + timeout.0;
     let (evidence, mut health) = examine(context, &settings, &transport, timeout, &mut rounds, Mode::Once).await;
-    choose_next_step(context, &settings, &evidence, &mut health, deadline).await;
+    let examination =
+        Examination { settings: &settings, transport: &transport, evidence: &evidence, runs: &rounds.runs };
+    choose_next_step(context, examination, &mut health, deadline).await;
     show(context, &settings, &evidence, &health, &advice(context, &settings, &evidence, &health, &rounds), false);
     Ok((exit(context.ui.options.format, &health), with_flags(&health, &context.ui.cluster_flags()).problems()))
 }
@@ -129,8 +136,11 @@ async fn once(
 ) -> Exit {
     let deadline = Instant::now() + timeout.0;
     let (evidence, mut health) = examine(context, settings, transport, timeout, rounds, mode).await;
-    if mode != Mode::Again {
-        choose_next_step(context, settings, &evidence, &mut health, deadline).await;
+    if mode == Mode::Again {
+        point_to_recover(settings, &evidence, &mut health);
+    } else {
+        let examination = Examination { settings, transport, evidence: &evidence, runs: &rounds.runs };
+        choose_next_step(context, examination, &mut health, deadline).await;
     }
 
     if mode == Mode::Deep
@@ -143,22 +153,32 @@ async fn once(
     exit(context.ui.options.format, &health)
 }
 
-/// Replaces the advice for the first problem of a bad `health` if its command would be refused.
-async fn choose_next_step(
-    context: &Context,
-    settings: &Settings,
-    evidence: &Evidence,
-    health: &mut Health,
-    deadline: Instant,
-) {
+/// Takes the steps of a bad `health` from the planner, and replaces the first one if its command would be refused.
+async fn choose_next_step(context: &Context, examination: Examination<'_>, health: &mut Health, deadline: Instant) {
+    let Examination { settings, transport, evidence, runs } = examination;
+    let format = context.ui.options.format;
+    let least =
+        if format == Format::Table && settings.timeout.is_none() { LEAST_TIME_FOR_STEP } else { Duration::ZERO };
+    let time_left = || (deadline - Instant::now()).max(least);
+
+    let preview = Preview::new(context, settings, true);
+    let is_monitoring = matches!(format, Format::Nagios | Format::Prometheus);
+    if is_monitoring || !settings.knows_hosts || !transport.can_reach_hosts() {
+        point_to_recover(settings, evidence, health);
+    } else if needs_planner(settings, evidence, health) {
+        preview.show_waiting(evidence, health, "Reading the data of the members...");
+        Box::pin(ask_planner(context, examination, health, time_left())).await;
+        failed_starts::replace_advice(runs, context.now(), health);
+        preview.end();
+    }
+
     let Some(first) = health.alerting().next().filter(|_| health.is_bad()).cloned() else { return };
     if first.hint.command_to_run_now().is_none() {
         return;
     }
 
-    let preview = Preview::new(context, settings, true);
     preview.show_message(evidence, health, "Checking the next step...");
-    let chosen = Box::pin(next_step::choose(context, &first.hint, deadline - Instant::now())).await;
+    let chosen = Box::pin(next_step::choose(context, &first.hint, time_left())).await;
     preview.end();
 
     if let Some(problem) = health.problems_mut().find(|problem| **problem == first) {

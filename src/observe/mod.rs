@@ -115,8 +115,8 @@ pub struct Evidence {
     pub metrics_read_at: Option<jiff::Timestamp>,
     /// Members that serve a cluster of their own.
     pub separate_clusters: Vec<SeparateCluster>,
-    /// The reachable hosts that have no member and can take a new one.
-    pub spares: Vec<String>,
+    /// The hosts that a health check could not inspect.
+    pub uninspected_hosts: Vec<String>,
     /// The last known member list. Set only if no endpoint reports a current one.
     pub last_known_members: Vec<Member>,
     /// The state before an unexplained loss.

@@ -5,6 +5,7 @@ pub(crate) mod accepted;
 pub mod act;
 pub mod act_options;
 pub(crate) mod adopt;
+pub(crate) mod advice;
 pub(crate) mod backups;
 pub(crate) mod calls;
 pub(crate) mod catalogue;

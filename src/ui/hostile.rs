@@ -170,8 +170,7 @@ fn backups_and_recovery_options_escape_hostile_names() {
         anyway: refused.map(str::to_owned),
         ..Choice::new(Method::Start, format!("start {NAME}"), format!("etcdops start {NAME}"))
     };
-    let choices =
-        Choices { full: None, all: vec![choice(None), choice(Some(NAME))], recommended: Some(0), better: None };
+    let choices = Choices { all: vec![choice(None), choice(Some(NAME))], recommended: Some(0), ..Choices::default() };
 
     let mut backup = sample_backup(NAME, jiff::Timestamp::UNIX_EPOCH);
     backup.manifest.cluster = NAME.to_owned();
@@ -193,10 +192,10 @@ fn backups_and_recovery_options_escape_hostile_names() {
         recover_view::print_json(
             &ui,
             &inject_hostile_names(&sample::cluster()),
-            ClusterVerdict::NoQuorum,
-            Quorum::default(),
+            &build_health(),
             &found,
             &choices,
+            build_health().alerting().next(),
         );
         assert_harmless("recover", &captured.stdout());
     }

@@ -10,9 +10,10 @@ pub use self::menu::{
 };
 use super::Ui;
 use crate::cluster::host::ClusterConfig;
+use crate::findings::problem::Problem;
 use crate::op::CallError;
 use crate::op::data_dir::DataDirState;
-use crate::procedures::health::verdict::{ClusterVerdict, Quorum};
+use crate::procedures::health::verdict::Health;
 use crate::procedures::recovery::planner::{Choices, Findings};
 
 fn describe_state(data_dir: &DataDirState) -> &'static str {
@@ -59,19 +60,22 @@ fn build_data_dir_document((host, data_dir): &(String, Result<DataDirState, Call
 pub fn print_json(
     ui: &Ui,
     cluster: &ClusterConfig,
-    verdict: ClusterVerdict,
-    quorum: Quorum,
+    health: &Health,
     found: &Findings,
     choices: &Choices,
+    first_problem: Option<&Problem>,
 ) {
+    let with_flags = |problem: &Problem| Problem { hint: ui.cluster_flags().adapt(&problem.hint), ..problem.clone() };
+    let recommended = choices.recommended.filter(|_| choices.repair.is_none());
     ui.json(&json!({
         "schema": "etcdops/recover/v1",
         "cluster": cluster.name,
-        "verdict": verdict,
-        "quorum": quorum,
+        "verdict": health.verdict,
+        "quorum": health.quorum,
+        "problem": first_problem.map(with_flags),
         "copies": found.data_dirs.iter().map(build_data_dir_document).collect::<Vec<_>>(),
         "choices": choices.all,
-        "recommended": choices.recommended.map(|at| &choices.all[at].method),
+        "recommended": recommended.map(|at| &choices.all[at].method),
         "recommended_command": choices.preferred().map(|choice| &choice.command),
         "full": choices.full,
         "better": choices.better,

@@ -13,6 +13,7 @@ use etcdops::procedures::health::examine::{Examined, Request, examine};
 use etcdops::procedures::health::problems::of_alarms;
 use etcdops::procedures::health::verdict::Health;
 use etcdops::procedures::health::{log_levels, notes};
+use etcdops::procedures::recovery::planner::{Goal, Planner, find_data};
 use etcdops::transport::Transport;
 use etcdops::ui::health_view::watch::{Check, Frame, Overdue, render};
 use etcdops::ui::screen::Screen;
@@ -54,7 +55,13 @@ impl Prod {
     }
 
     fn health(&self) -> String {
-        let (evidence, health) = self.examine();
+        let (evidence, mut health) = self.examine();
+        if health.is_bad() {
+            let findings = &self.world.drive(find_data(&self.cluster, &evidence, &self.world, TIMEOUT)).unwrap();
+            let planner =
+                Planner { cluster: &self.cluster, findings, backups: &[], record: None, goal: &Goal::default() };
+            planner.choose_steps(&mut health.report);
+        }
         health_view::render_health(&self.ui, &self.cluster, &evidence.observed, &health, &[])
     }
 

@@ -9,6 +9,7 @@ mod colleague;
 mod faults;
 mod next_step;
 mod operator;
+mod planner;
 mod screen;
 mod versions;
 

@@ -15,6 +15,7 @@ use crate::findings::{Check, CheckResult, Gap, Outcome, Report};
 use crate::procedures::health::duplicates::Identity;
 use crate::procedures::health::verdict::Health;
 use crate::procedures::health::writes::Writes;
+use crate::session::advice::point_to_recover;
 use crate::session::fleet::{Fleet, Parallelism};
 use crate::session::runs::LocalRuns;
 use crate::session::{Context, Exit, Failure};
@@ -75,7 +76,9 @@ async fn check_cluster(mut context: Context, mut rounds: Rounds) -> Result<(Clus
     context.global.ask_sudo_password = false;
     let transport = context.connect(&settings).await?;
     let timeout = time_limit(context.ui.options.format, settings.timeout, settings.query_timeout());
-    let (evidence, health) = examine(&context, &settings, &transport, timeout, &mut rounds, Mode::InFleet).await;
+    let (evidence, mut health) = examine(&context, &settings, &transport, timeout, &mut rounds, Mode::InFleet).await;
+    point_to_recover(&settings, &evidence, &mut health);
+
     let flags = ClusterFlags { is_statefulset: cluster.statefulset.is_some(), ..context.ui.cluster_flags() };
     let health = super::with_flags(&health, &flags.of_cluster(&cluster.name));
     let row = ClusterRow { cluster: cluster.name.clone(), observed: evidence.with_last_known_members(cluster), health };

@@ -13,6 +13,7 @@ use crate::engine::run::other_run::{OtherRun, RunProgress};
 use crate::observe::{Depth, observe};
 use crate::procedures::health::events::{Events, same_member};
 use crate::procedures::health::problems::name;
+use crate::session::advice::point_to_recover;
 use crate::session::settings::Settings;
 use crate::session::{Context, Exit, failed_starts, signals};
 use crate::transport::Transport;
@@ -84,10 +85,12 @@ impl Screen<'_> {
     async fn update(&mut self, rounds: &mut Rounds) -> Exit {
         let context = self.context;
         let settings = self.settings;
-        let (evidence, health) = tokio::select! {
+        let (evidence, mut health) = tokio::select! {
             found = examine(context, settings, self.transport, settings.query_timeout(), rounds, Mode::Again) => found,
             never = self.show_overdue() => match never {},
         };
+        point_to_recover(settings, &evidence, &mut health);
+
         let at = context.now();
         let observed = evidence.with_last_known_members(&settings.cluster);
         self.events.record(&settings.cluster.name, &observed, &health, at);

@@ -2,15 +2,15 @@
 
 use std::time::Duration;
 
-use super::survey::{self, Survey};
+use super::survey::{self, Advice, Survey};
 use super::{RecoverArgs, Restorer, full, run_method};
-use crate::base::hint::Hint;
+use crate::base::hint::{Hint, etcdops};
 use crate::findings::login::lost_password_hint;
-use crate::findings::problem::Severity;
+use crate::findings::problem::{Problem, Severity};
 use crate::procedures::health::summary::predicate;
 use crate::procedures::health::verdict::{ClusterVerdict, Health};
 use crate::procedures::recovery::method::Method;
-use crate::procedures::recovery::planner::{Choice, Choices, Findings, HostFault, RevisionDrop};
+use crate::procedures::recovery::planner::{Choice, Choices, Findings, FirstRepair, HostFault, RevisionDrop};
 use crate::procedures::recovery::source::RestoreSource;
 use crate::session::act_options::ActOptions;
 use crate::session::backups::read_backup_list;
@@ -53,9 +53,10 @@ pub(super) async fn run(restorer: &Restorer<'_>) -> Result<Exit, Failure> {
 
     let mut survey = Survey::take(restorer, &[]).await?;
     let state = ClusterState::of(restorer, &survey);
-    let mut choices = list_choices(restorer, &mut survey, state).await?;
+    let Advice { problem, repair } = survey.advise(restorer);
+    let mut choices = list_choices(restorer, &mut survey, state, repair).await?;
     if ui.is_json() {
-        recover_view::print_json(ui, cluster, survey.health.verdict, survey.health.quorum, &survey.found, &choices);
+        recover_view::print_json(ui, cluster, &survey.health, &survey.found, &choices, problem.as_ref());
     }
 
     let only_lists = only_lists_choices(options, &choices);
@@ -63,7 +64,8 @@ pub(super) async fn run(restorer: &Restorer<'_>) -> Result<Exit, Failure> {
     let offers_repair = listing == Listing::Menu && !ui.is_json() && choices.full.is_some();
     if state == ClusterState::Serving && !offers_repair {
         survey.health.add_backup_hints(&survey.found.evidence, &read_backup_list(cluster).unwrap_or_default());
-        return Ok(report_no_recovery(restorer, &survey, &choices));
+        let problem = check_step(context, problem, &choices).await;
+        return Ok(report_no_recovery(restorer, &survey, &choices, problem.as_ref()));
     }
 
     if let ClusterState::RolledBack(RevisionDrop { now, highest }) = state {
@@ -80,7 +82,7 @@ pub(super) async fn run(restorer: &Restorer<'_>) -> Result<Exit, Failure> {
 
     // A cluster that serves its own data needs none of the methods that regain quorum.
     if state == ClusterState::Serving {
-        choices = Choices { full: choices.full, better: choices.better, ..Choices::default() };
+        choices = Choices { all: Vec::new(), recommended: None, ..choices };
     }
     ui.info("");
     ui.data(&recover_view::render(ui, &survey.found, &choices, listing));
@@ -126,7 +128,12 @@ async fn run_choice(restorer: &Restorer<'_>, choice: &Choice, survey: Survey) ->
 }
 
 /// The options of the menu.
-async fn list_choices(restorer: &Restorer<'_>, survey: &mut Survey, state: ClusterState) -> Result<Choices, Failure> {
+async fn list_choices(
+    restorer: &Restorer<'_>,
+    survey: &mut Survey,
+    state: ClusterState,
+    repair: Option<FirstRepair>,
+) -> Result<Choices, Failure> {
     let lock = survey.refuse_unfinished_run(restorer).await.err();
     let refusal = if lock.is_none() { full::check_offer(restorer, survey).await } else { None };
 
@@ -149,6 +156,9 @@ async fn list_choices(restorer: &Restorer<'_>, survey: &mut Survey, state: Clust
     }
 
     withdraw_doubtful_restore(restorer, survey, &mut choices);
+    if let Some(repair) = repair {
+        choices.put_first(repair);
+    }
     if state != ClusterState::Serving {
         withdraw_refused_methods(restorer.context, &mut choices).await;
     }
@@ -238,7 +248,20 @@ fn needs_recovery(health: &Health, found: &Findings) -> bool {
     health.may_need_recovery() && !is_locked_out
 }
 
-fn report_no_recovery(restorer: &Restorer<'_>, survey: &Survey, choices: &Choices) -> Exit {
+/// The problem with a step whose plan passes. `None`: its command is refused, and the recommended option is not.
+async fn check_step(context: &Context, problem: Option<Problem>, choices: &Choices) -> Option<Problem> {
+    let problem = problem?;
+    // The options are checked already.
+    if problem.hint.command_to_run_now().is_none_or(|command| command.name() == "recover") {
+        return Some(problem);
+    }
+
+    let hint = Box::pin(next_step::choose(context, &problem.hint, TRIAL_TIMEOUT)).await;
+    (hint == problem.hint || choices.preferred().is_none()).then_some(Problem { hint, ..problem })
+}
+
+/// `first`: the problem with which `health` begins.
+fn report_no_recovery(restorer: &Restorer<'_>, survey: &Survey, choices: &Choices, first: Option<&Problem>) -> Exit {
     let ui = &restorer.context.ui;
     let cluster = &restorer.settings.cluster.name;
     let health = &survey.health;
@@ -246,7 +269,10 @@ fn report_no_recovery(restorer: &Restorer<'_>, survey: &Survey, choices: &Choice
 
     // If hosts must be fenced first, the health checks may describe the cluster that runs on them.
     let must_fence_first = survey.planner(restorer).plan_full().is_ok_and(|sequence| !sequence.fence_first.is_empty());
-    let critical = health.report.problems().find(|problem| problem.severity == Severity::Critical);
+    // This command is not its own next step.
+    let first = first.filter(|problem| problem.hint.first_step() != Some(&etcdops("recover")));
+    let critical =
+        first.into_iter().chain(health.report.problems()).find(|problem| problem.severity == Severity::Critical);
     if !must_fence_first && let Some(problem) = critical {
         ui.warn(&problem.text);
         ui.suggest_next_step(&match repair.filter(|repair| repair.sound) {
@@ -258,9 +284,11 @@ fn report_no_recovery(restorer: &Restorer<'_>, survey: &Survey, choices: &Choice
         return if health.verdict == ClusterVerdict::Unknown { Exit::Unknown } else { Exit::Degraded };
     }
 
-    ui.info(&match repair {
-        Some(_) => format!("{cluster} has quorum, but needs a repair."),
-        None => recover_view::describe_nothing_to_recover(cluster, health.verdict),
+    let step = first.filter(|_| !must_fence_first).map(|problem| &problem.hint);
+    ui.info(&if repair.is_some() || choices.repair.is_some() {
+        format!("{cluster} has quorum, but needs a repair.")
+    } else {
+        recover_view::describe_nothing_to_recover(cluster, health.verdict)
     });
     if let Some(advice) = &choices.better {
         ui.info(&text::wrap("", advice, ui.screen.stderr_width()));
@@ -273,6 +301,7 @@ fn report_no_recovery(restorer: &Restorer<'_>, survey: &Survey, choices: &Choice
         ui.hint(&lost_password_hint());
     }
 
+    let exit = if health.verdict == ClusterVerdict::Healthy { Exit::Done } else { Exit::Degraded };
     match repair {
         // The advice above keeps the host that this repair would give up.
         Some(repair) if choices.better.is_some() && !repair.without.is_empty() => {
@@ -280,18 +309,24 @@ fn report_no_recovery(restorer: &Restorer<'_>, survey: &Survey, choices: &Choice
         }
         Some(repair) => {
             ui.info(&text::wrap("", repair.detail.as_deref().unwrap_or_default(), ui.screen.stderr_width()));
-            ui.hint(&repair.command);
+            let is_step = |hint: &Hint| hint.first_step().is_some_and(|command| command.name() == "recover");
+            match step {
+                Some(hint) if !is_step(hint) => ui.info(&format!("To run it: {}", repair.command)),
+                _ => {
+                    ui.hint(&repair.command);
+                    return exit;
+                }
+            }
         }
         None => {}
     }
 
-    if health.verdict == ClusterVerdict::Healthy {
-        return Exit::Done;
+    match step {
+        Some(hint) => ui.suggest_next_step(hint),
+        None if repair.is_none() && health.verdict != ClusterVerdict::Healthy => ui.hint("etcdops health"),
+        None => {}
     }
-    if repair.is_none() {
-        ui.hint("etcdops health");
-    }
-    Exit::Degraded
+    exit
 }
 
 /// Prompts for the method. With `--yes`, a method that loses no data is chosen automatically.
@@ -300,7 +335,7 @@ async fn choose<'a>(
     options: &ActOptions,
     choices: &'a Choices,
 ) -> Result<Option<&'a Choice>, Failure> {
-    let offered: Vec<&Choice> = choices.offered().collect();
+    let offered: Vec<&Choice> = choices.in_menu().collect();
     if offered.is_empty() {
         return Ok(None);
     }
@@ -322,12 +357,19 @@ async fn choose<'a>(
     {
         Err(_) => Err(Failure::refused("cannot prompt: stdin is not a terminal; nothing was changed").hint(hint)),
         Ok(None) => Err(Failure::new(Exit::Declined, "declined; nothing was changed")),
-        Ok(Some(index)) => Ok(Some(offered[index])),
+        // The repair has the first row.
+        Ok(Some(index)) => match index.checked_sub(usize::from(choices.repair.is_some())) {
+            Some(index) => Ok(Some(offered[index])),
+            None => Err(Failure::refused("the repair comes first; nothing was changed").hint(hint)),
+        },
     }
 }
 
 /// The hint if no option can be chosen.
 fn suggest_command(choices: &Choices) -> String {
+    if let Some(repair) = &choices.repair {
+        return repair.hint.to_string();
+    }
     if let Some(choice) = choices.preferred() {
         return choice.command.clone();
     }

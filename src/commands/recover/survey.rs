@@ -6,21 +6,24 @@ use super::{BACKUP_TIMEOUT, Restorer};
 use crate::base::humanize::and_list;
 use crate::base::timeouts::observe_after_logins;
 use crate::cluster::host::Host;
-use crate::cluster::inventory::Origin;
 use crate::cluster::proxy::USE_MEMBERS;
 use crate::etcd_files::BackupList;
+use crate::findings::problem::Problem;
 use crate::host::misplaced::{IDENTITY, Mismatch, SERVICE_MOVED};
 use crate::observe::known_runs::KnownRuns;
 use crate::observe::record::LastKnown;
 use crate::observe::slow_members::{Deadline, WaitResult};
 use crate::procedures::backup::off_site_choice::Gaps;
+use crate::procedures::health::examine::judge_survey;
 use crate::procedures::health::leftovers::{self, HostLeftovers};
 use crate::procedures::health::verdict::{Circumstances, Health, verdict};
 use crate::procedures::recovery::assess::{Assessment, History};
-use crate::procedures::recovery::planner::{self, BackupFound, Findings, Goal, Planner};
+use crate::procedures::recovery::planner::{self, BackupFound, Findings, FirstRepair, Goal, Planner};
+use crate::session::advice::{count_declared_voters, is_short};
 use crate::session::backups::off_site::add_off_site_copies;
 use crate::session::backups::read_backup_list;
 use crate::session::calls::fetch_backup_list;
+use crate::session::descriptions::Inspected;
 use crate::session::misplaced::{UnknownService, refuse_other_cluster, require_known_services};
 use crate::session::remembered::{self, read_last_record};
 use crate::session::runs::{self, LocalRuns, LockPolicy};
@@ -40,8 +43,17 @@ pub(super) struct Survey {
     pub(super) store: BackupList,
     pub(super) off_site_gaps: Gaps,
     pub(super) attempts: FailedRecoveries,
+    circumstances: Circumstances,
     leftovers: Vec<HostLeftovers>,
     runs: KnownRuns,
+}
+
+/// What `health` advises in the state that the survey has found.
+#[derive(Default)]
+pub(super) struct Advice {
+    /// The first problem, with its step.
+    pub(super) problem: Option<Problem>,
+    pub(super) repair: Option<FirstRepair>,
 }
 
 impl Survey {
@@ -94,7 +106,8 @@ impl Survey {
         remembered::apply_known_runs(context, settings, &found.evidence.current_state(cluster, context.now()), &runs);
         identify_hosts(restorer, &mut found, &runs)?;
 
-        let health = record_and_judge_health(restorer, &mut found, &runs);
+        let circumstances = update_record(restorer, &mut found, &runs);
+        let health = verdict(&found.evidence, cluster, circumstances);
 
         let mut store = list_local_backups(restorer).await;
         let off_site_gaps = add_off_site_copies(restorer.settings, transport, &mut store).await;
@@ -119,6 +132,7 @@ impl Survey {
             store,
             off_site_gaps,
             attempts,
+            circumstances,
             leftovers,
             runs,
         })
@@ -129,6 +143,22 @@ impl Survey {
         Planner { cluster: &restorer.settings.cluster, findings, backups, goal, record: record.as_ref() }
     }
 
+    pub(super) fn advise(&self, restorer: &Restorer<'_>) -> Advice {
+        let Findings { evidence, services, .. } = &self.found;
+        let mut health = judge_survey(&restorer.settings.cluster, evidence, services, self.circumstances);
+        health.ignored.clone_from(&restorer.settings.ignored);
+        health.add_backup_hints(evidence, &self.store);
+
+        let services = services.iter().map(|(host, service)| (host.as_str(), service)).collect();
+        let inspected = Inspected { cluster: &restorer.settings.cluster.name, observed: &evidence.observed, services };
+        inspected.add_changes(restorer.context, &self.runs, &mut health);
+
+        let repair = self.planner(restorer).choose_steps(&mut health.report);
+        let has_step = health.is_bad() || is_short(restorer.settings, &evidence.observed);
+        let first = health.alerting().next().filter(|problem| has_step || planner::needs_planner(problem, false));
+        Advice { problem: first.cloned(), repair }
+    }
+
     /// A run that has not ended blocks the recovery, unless it is a recovery that can be taken over.
     pub(super) async fn refuse_unfinished_run(&self, restorer: &Restorer<'_>) -> Result<(), Failure> {
         let marked = runs::find_marked_runs(restorer.context, &self.leftovers, &self.runs, restorer.transport).await;
@@ -136,8 +166,8 @@ impl Survey {
     }
 }
 
-/// Compares the findings with the last record, saves them as the new record, and returns the verdict.
-fn record_and_judge_health(restorer: &Restorer<'_>, found: &mut Findings, runs: &KnownRuns) -> Health {
+/// Compares the findings with the last record, and saves them as the new record.
+fn update_record(restorer: &Restorer<'_>, found: &mut Findings, runs: &KnownRuns) -> Circumstances {
     let Restorer { context, settings, .. } = *restorer;
     let cluster = &settings.cluster;
 
@@ -152,8 +182,7 @@ fn record_and_judge_health(restorer: &Restorer<'_>, found: &mut Findings, runs: 
         runs,
     );
     found.evidence.state_before_loss = state_before_loss;
-
-    verdict(&found.evidence, cluster, circumstances)
+    circumstances
 }
 
 /// An unreadable backup store counts as empty, because it does not rule out the other methods.
@@ -167,21 +196,12 @@ async fn list_local_backups(restorer: &Restorer<'_>) -> BackupList {
     }
 }
 
-/// The goal of a full recovery. Without `want`, the inventory declares one member for each host under `endpoints`.
 fn derive_goal(restorer: &Restorer<'_>) -> Goal {
-    let settings = restorer.settings;
-    let cluster = &settings.cluster;
-
-    // Endpoints that are derived from the hosts include those of spare hosts.
-    let is_derived = cluster.discovery.is_none() && matches!(settings.origins.of("endpoints"), Origin::Discovered(_));
-    let is_listed = |host: &&Host| host.client_url.as_ref().is_some_and(|url| cluster.endpoints.contains(url));
-    let listed = if is_derived { 0 } else { cluster.hosts.iter().filter(is_listed).count() };
-
     Goal {
         dead: restorer.options.dead.clone(),
         without: restorer.without.to_vec(),
         old_data_to: None,
-        declared: settings.want_members.map_or(listed, |count| count as usize),
+        declared: count_declared_voters(restorer.settings),
     }
 }
 

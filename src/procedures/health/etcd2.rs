@@ -21,7 +21,7 @@ pub fn replace_refused_hints(health: &mut Health, evidence: &Evidence) {
 }
 
 /// If no member responds, the installed binaries decide.
-fn is_etcd_2(evidence: &Evidence) -> bool {
+pub fn is_etcd_2(evidence: &Evidence) -> bool {
     let installed = evidence.observed.members.iter().filter_map(|state| evidence.service_of(state)?.software.version);
     evidence.observed.lowest_version().or(installed.min()).is_some_and(|version| !version.has_v3_api())
 }

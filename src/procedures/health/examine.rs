@@ -11,6 +11,7 @@ mod quotas;
 mod trial_write;
 mod v2_store;
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures_util::future::LocalBoxFuture;
@@ -19,7 +20,6 @@ use self::api_server_endpoints::check_endpoints;
 use self::hosts::Inspection;
 pub use self::hosts::{HostResponse, host_gap};
 use self::member_list::MemberListTap;
-use super::problems::lost_host::spares;
 use super::risk;
 use super::verdict::{Circumstances, Health, verdict};
 use super::{
@@ -276,6 +276,20 @@ async fn query_etcd(cluster: &ClusterConfig, transport: &dyn Transport, request:
     EtcdState { evidence, record, around }
 }
 
+/// Runs every check on a survey that is already taken. A host without a service has not responded.
+pub fn judge_survey(
+    cluster: &ClusterConfig,
+    evidence: &Evidence,
+    services: &BTreeMap<String, ServiceState>,
+    around: Circumstances,
+) -> Health {
+    let respond = |host: &String| services.get(host).cloned().ok_or_else(|| Gap::Failed("no response".to_owned()));
+    let responses: Vec<HostResponse> =
+        cluster.hosts.iter().map(|host| (host.name.clone(), respond(&host.name))).collect();
+    let state = EtcdState { evidence: evidence.clone(), record: None, around };
+    judge(cluster, &state, &responses, &[], Vec::new()).1
+}
+
 /// Runs every check. Pure.
 fn judge(
     cluster: &ClusterConfig,
@@ -293,8 +307,9 @@ fn judge(
     let gaps: Vec<(&str, &Gap)> = gaps.collect();
     let (mut links, results) = peer_links::check(cluster, &state.evidence.observed, &hosts);
     peer_links::add_host_errors(&mut links, &gaps);
-    let spares = spares(cluster, &state.evidence.observed, &hosts);
-    let evidence = Evidence { links: links.clone(), spares, ..with_services(state.evidence.clone(), &hosts) };
+    let uninspected_hosts = gaps.iter().map(|(host, _)| (*host).to_owned()).collect();
+    let evidence =
+        Evidence { links: links.clone(), uninspected_hosts, ..with_services(state.evidence.clone(), &hosts) };
 
     let observed = &evidence.observed;
     let mut health = verdict(&evidence, cluster, state.around);

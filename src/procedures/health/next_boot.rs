@@ -6,7 +6,7 @@ use crate::base::humanize::and_list;
 use crate::base::quote::quote;
 use crate::cluster::observed::{MemberHealth, Observed};
 use crate::findings::CheckResult;
-use crate::findings::problem::{Code, Problem, warning};
+use crate::findings::problem::{Code, Problem, critical, warning};
 use crate::host::service::DirectoryObstacle;
 use crate::host::service::boot::{BootFault, StorageFault};
 
@@ -27,8 +27,9 @@ pub(super) fn check(observed: &Observed, units: &[&UnitOnHost]) -> Vec<CheckResu
             }
         }
     }
-    let faults =
-        shared.iter().map(|(fault, hosts)| CheckResult::failed(hosts.clone(), problem(fault, &and_list(hosts))));
+    let faults = shared
+        .iter()
+        .map(|(fault, hosts)| CheckResult::failed(hosts.clone(), problem(fault, &and_list(hosts), observed)));
     faults.chain(check_readiness(observed, units)).collect()
 }
 
@@ -50,7 +51,7 @@ fn check_readiness(observed: &Observed, units: &[&UnitOnHost]) -> Option<CheckRe
     (!hosts.is_empty()).then(|| CheckResult::failed(hosts, warning(Code::ServiceNotReady, text, hint)))
 }
 
-fn problem(fault: &BootFault, hosts: &str) -> Problem {
+fn problem(fault: &BootFault, hosts: &str, observed: &Observed) -> Problem {
     let not_enabled = |cause: &str, remedy: &str| {
         let text = format!("etcd on {hosts} does not start at boot. {cause}.");
         warning(Code::ServiceNotEnabled, text, format!("On {hosts}: {remedy}"))
@@ -63,11 +64,13 @@ fn problem(fault: &BootFault, hosts: &str) -> Problem {
             "The container's restart policy is neither `always` nor `unless-stopped`",
             "set the container's restart policy to `always`",
         ),
-        BootFault::Storage { directory, mount_point, fault } => describe_storage(fault, directory, mount_point, hosts),
+        BootFault::Storage { directory, mount_point, fault } => {
+            describe_storage(fault, directory, mount_point, hosts, observed)
+        }
     }
 }
 
-fn describe_storage(fault: &StorageFault, directory: &str, mount: &str, hosts: &str) -> Problem {
+fn describe_storage(fault: &StorageFault, directory: &str, mount: &str, hosts: &str, observed: &Observed) -> Problem {
     let move_data = format!("stop etcd and move {directory} to an empty directory on persistent storage");
     let (cause, remedy) = match fault {
         StorageFault::InMemory => (format!("The file system at {mount} is in memory"), move_data),
@@ -80,7 +83,7 @@ fn describe_storage(fault: &StorageFault, directory: &str, mount: &str, hosts: &
             format!("/etc/fstab has another source for {mount} than the mounted one"),
             format!("correct the entry for {mount} in /etc/fstab"),
         ),
-        StorageFault::Hidden { source } => return describe_unmounted_volume(directory, mount, source, hosts),
+        StorageFault::Hidden { source } => return describe_unmounted_volume(directory, mount, source, hosts, observed),
     };
 
     warning(
@@ -91,9 +94,9 @@ fn describe_storage(fault: &StorageFault, directory: &str, mount: &str, hosts: &
 }
 
 /// Both the volume and the directory below it may have data, so the advice overwrites neither.
-fn describe_unmounted_volume(directory: &str, mount: &str, source: &str, hosts: &str) -> Problem {
+fn describe_unmounted_volume(directory: &str, mount: &str, source: &str, hosts: &str, observed: &Observed) -> Problem {
     let text = format!(
-        "The volume at {mount} in {source} is not mounted on {hosts}. It may have the real data, and would hide the \
+        "The data is probably on the unmounted volume. {mount} in {source} is not mounted on {hosts}, and would hide the \
          present data in {directory} after a reboot."
     );
     let volume = DirectoryObstacle::NotMounted {
@@ -101,7 +104,9 @@ fn describe_unmounted_volume(directory: &str, mount: &str, source: &str, hosts: 
         mount_point: mount.to_owned(),
         source: source.to_owned(),
     };
-    let hint = Hint::text(format!("On {hosts}: stop etcd and {}", volume.remedy("root")))
-        .line(Hint::when("Then run", etcdops("recover")));
-    warning(Code::DataNotPersistent, text, hint)
+    let hint = Hint::repair(format!("On {hosts}: stop etcd and {}", volume.remedy("root"))).then(etcdops("recover"));
+
+    // An account without a record has no other sign that the cluster has lost its data.
+    let is_empty = observed.read_revision.is_some_and(|revision| revision <= 1);
+    if is_empty { critical(Code::DataNotPersistent, text, hint) } else { warning(Code::DataNotPersistent, text, hint) }
 }

@@ -11,7 +11,6 @@ mod etcdctl;
 pub(super) mod groups;
 pub mod limits;
 pub(super) mod losses;
-pub(super) mod lost_host;
 mod member;
 mod membership;
 mod moved;
@@ -29,10 +28,11 @@ mod versions;
 
 use super::verdict::{Circumstances, ClusterVerdict, Quorum};
 use crate::base::hint::{Hint, etcdops};
+use crate::base::sort::StableSort;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::observed::{MemberState, Role};
 use crate::findings::CheckResult;
-use crate::findings::problem::{Code, Problem, warning};
+use crate::findings::problem::{Code, Problem, Severity, warning};
 use crate::observe::Evidence;
 use crate::op::comparison::host_or_endpoint;
 
@@ -86,14 +86,19 @@ pub(super) fn all(
     let members = &evidence.observed.members;
     let placed = |problem: Problem| CheckResult::failed(concerned::hosts(evidence, problem.code), problem);
     if let Some(proxy) = proxy::hides_members(evidence) {
-        return vec![placed(proxy)];
+        // The proxy explains why the members are unknown, but not an alarm.
+        let alarms = if evidence.alarms.is_empty() { Vec::new() } else { alarms::all(evidence) };
+        return [proxy].into_iter().chain(alarms).map(placed).collect();
     }
 
-    let unhealthy = members
-        .iter()
+    // A voter that is down costs more than a member that has never voted.
+    let mut by_urgency: Vec<&MemberState> = members.iter().collect();
+    by_urgency.stable_sort_by_key(|state| matches!(state.role, Some(Role::Learner | Role::Unstarted)));
+    let unhealthy = by_urgency
+        .into_iter()
         .filter(|state| !separate::is_reported(evidence, state) && !losses::is_reported(evidence, state))
         .filter(|state| !chains::prevents_connection(state))
-        .filter_map(|state| Some((state, member(evidence, cluster, state, verdict, quorum, around)?)));
+        .filter_map(|state| Some((state, member(evidence, cluster, state, verdict, around)?)));
     let mut unhealthy = groups(evidence, unhealthy);
 
     let mut first = alarms::all(evidence);
@@ -101,11 +106,15 @@ pub(super) fn all(
     first.splice(..0, find_cluster_problem(evidence, cluster, verdict, quorum, &mut unhealthy));
     first.extend(losses::all(evidence, cluster));
     first.extend(separate::all(evidence, cluster));
-    let mut found: Vec<CheckResult> = first.into_iter().map(placed).collect();
+    // Only the first problem has its step on the screen, and none of these warnings explains a broken member.
+    let (urgent, warnings): (Vec<_>, Vec<_>) =
+        first.into_iter().partition(|problem| problem.severity == Severity::Critical);
+    let mut found: Vec<CheckResult> = urgent.into_iter().map(placed).collect();
     found.extend(chains::all(members, around.now));
 
     // A plugin's line has room for one problem: the reason for the verdict comes before a warning about the coming weeks.
     found.extend(unhealthy.iter().map(UnhealthyGroup::result));
+    found.extend(warnings.into_iter().map(placed));
     let strays = members.iter().filter_map(|state| Some((state, stray(evidence, cluster, state)?)));
     found.extend(groups(evidence, strays).iter().map(UnhealthyGroup::result));
     let lagging = members.iter().filter_map(|state| Some((host_or_endpoint(state), behind(evidence, state)?)));

@@ -50,8 +50,9 @@ pub(super) fn apply(health: &mut Health, observed: &Observed) {
         health.alert.get_or_insert(Alert::ChainRejected);
     }
 
-    // etcd serves, but the API server cannot connect to it.
+    // etcd serves, but not the cluster's data, or not to the API server.
     for (code, alert) in [
+        (Code::DataNotPersistent, Alert::DataLost),
         (Code::ClientCertificateExpired, Alert::ClientCertificateExpired),
         (Code::ApiServerEndpointsStale, Alert::ApiServerCutOff),
     ] {

@@ -30,16 +30,24 @@ pub fn describe_nothing_to_recover(cluster: &str, verdict: ClusterVerdict) -> St
 
 /// The question above the interactive menu.
 pub fn choose_question(choices: &Choices) -> &'static str {
-    if choices.better.is_some() { "Otherwise, recover how?" } else { "Recover how?" }
+    if choices.better.is_some() && choices.repair.is_none() { "Otherwise, recover how?" } else { "Recover how?" }
 }
 
-/// The label and the loss of each possible option.
+/// The label and the loss of each row. A repair comes first, so that the cursor rests on it.
 pub fn list_menu_rows(choices: &Choices) -> Vec<(String, String)> {
     let row = |choice: &Choice| {
         let label = choice.menu_label.as_ref().unwrap_or(&choice.label);
         (label.clone(), choice.loss.headline() + mark_if_recommended(choices, choice))
     };
-    choices.offered().map(row).collect()
+    let repair = choices.repair.iter().map(|repair| {
+        let place = match repair.hosts.as_slice() {
+            [host] => host.as_str(),
+            [] => "the cause",
+            _ => "the hosts",
+        };
+        (format!("Repair {place} first, as shown above"), "loses nothing (recommended)".to_owned())
+    });
+    repair.chain(choices.in_menu().map(row)).collect()
 }
 
 /// The hosts, the advice and the options.
@@ -64,7 +72,7 @@ pub fn render(ui: &Ui, found: &Findings, choices: &Choices, listing: Listing) ->
         }
     }
     lines.extend(choices.better.iter().flat_map(|advice| advice.lines()).map(wrap));
-    if choices.all.is_empty() && choices.full.is_none() {
+    if choices.all.is_empty() && choices.full.is_none() && choices.repair.is_none() {
         lines.push(wrap(&describe_missing_data(found)));
     }
 
@@ -82,7 +90,7 @@ pub fn render(ui: &Ui, found: &Findings, choices: &Choices, listing: Listing) ->
     }
 
     let needs_no_data = choices.all.is_empty() && choices.full.as_ref().is_some_and(|full| full.loss.is_nothing());
-    if choices.without_loss().is_none() && !needs_no_data {
+    if choices.without_loss().is_none() && !needs_no_data && choices.repair.is_none() {
         parts.push(wrap(
             &ui.with_cluster_flags("To restore a snapshot file instead: etcdops recover --from-backup FILE"),
         ));
@@ -92,7 +100,9 @@ pub fn render(ui: &Ui, found: &Findings, choices: &Choices, listing: Listing) ->
 
 /// Says where the old data is not. A host whose data was not read may still have it.
 fn describe_missing_data(found: &Findings) -> String {
-    let unread = found.data_dirs.iter().filter(|(_, data_dir)| data_dir.is_err());
+    let is_unmounted =
+        |host: &String| found.services.get(host).is_some_and(|service| service.find_unmounted_volume().is_some());
+    let unread = found.data_dirs.iter().filter(|(host, data_dir)| data_dir.is_err() || is_unmounted(host));
     let unread: Vec<&str> = unread.map(|(host, _)| host.as_str()).collect();
     if unread.is_empty() {
         return "The old data is in no data directory and in no backup.".to_owned();

@@ -148,7 +148,10 @@ fn the_menu_leads_to_the_plan_of_the_chosen_option() {
     play.crash();
     wiped(&play, &MEMBERS[1..]);
     let shown = play.answering("recover", &[(MENU, "backup"), (TYPE_NAME, "")], 4);
-    assert!(shown.contains("Cannot start the stopped members") && shown.contains("force-new-cluster only"), "{shown}");
+    assert!(
+        shown.contains("Cannot start the stopped members") && shown.contains("force-new-cluster, back to"),
+        "{shown}"
+    );
     assert!(shown.contains(&format!("from backup {}", play.backups()[0])), "{shown}");
 }
 

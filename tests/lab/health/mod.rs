@@ -8,4 +8,5 @@ mod host_faults;
 mod log_causes;
 mod lost_data;
 mod manual_repairs;
+mod repair_first;
 mod slow_ssh;

@@ -27,9 +27,13 @@ fn the_advice_mounts_the_volumes_and_every_key_returns() {
 
     let mount = "stop etcd and run `mount /var/lib/etcd`";
     for bastion in [lab.bastion(), &lab.other_bastion("colleague")] {
-        let health = bastion.etcdops(&["health"]);
-        let screen = health.assert_output(health.code.unwrap(), &["/var/lib/etcd", "is not mounted"]);
+        let advice = ["The data is probably on the unmounted volume", mount, "Then run: etcdops recover"];
+        let screen = bastion.etcdops(&["health"]).assert_output(10, &advice);
         assert!(!screen.contains("move the data"), "{screen}");
+
+        let menu = bastion.etcdops(&["recover"]);
+        let screen = menu.assert_output(menu.code.unwrap(), &advice);
+        assert!(menu.code != Some(0) && !screen.contains("nothing to recover"), "{screen}");
     }
     let menu = lab.etcdops(&["recover"]).assert_output(3, &["is not mounted", mount]);
     assert!(!menu.contains("no backup") && !menu.contains("(recommended)"), "{menu}");

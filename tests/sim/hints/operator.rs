@@ -42,8 +42,10 @@ impl<'a> Operator<'a> {
     ) -> Result<String, String> {
         let mut followed: Vec<String> = Vec::new();
         let mut endpoints_are_current = false;
+        self.compare_with_recover()?;
         while let Some(advice) = self.health()? {
-            if advice.code == "stray-endpoint" && !endpoints_are_current {
+            let adds_member = advice.steps.first().is_some_and(|step| step.is_unconditional);
+            if advice.code == "stray-endpoint" && !adds_member && !endpoints_are_current {
                 self.transcript += "(a person updates the endpoints in the inventory)\n";
                 self.bastion.update_endpoints();
                 endpoints_are_current = true;
@@ -92,6 +94,31 @@ impl<'a> Operator<'a> {
             return Err(self.failure(&format!("no problem explains the verdict {}", document["verdict"])));
         }
         Ok(advice)
+    }
+
+    /// If a member is broken, missing or different, `recover` begins with the step of `health`.
+    fn compare_with_recover(&self) -> Result<(), String> {
+        let health = self.json("health")?;
+        let first = &health["problems"][0];
+        let code = first["code"].as_str().unwrap_or_default();
+        let is_about_members = ["member-", "members-", "quorum-lost", "majority-", "revision-decreased", "split-brain"];
+        if !is_about_members.iter().any(|start| code.starts_with(start)) || code == "member-restarted" {
+            return Ok(());
+        }
+
+        let menu = self.json("recover")?;
+        let commands = |problem: &Value| -> Vec<Value> {
+            problem["commands"].as_array().into_iter().flatten().map(|command| command["argv"].clone()).collect()
+        };
+        if commands(first) != commands(&menu["problem"]) {
+            return Err(self.failure(&format!("`health` has {first:#}, but `recover` has {:#}", menu["problem"])));
+        }
+
+        let has_option = menu["choices"].as_array().unwrap().iter().any(|choice| choice["refused"].is_null());
+        if first["hint"] == "etcdops recover" && !has_option && menu["full"].is_null() {
+            return Err(self.failure(&format!("`health` points to a menu without options: {menu:#}")));
+        }
+        Ok(())
     }
 
     /// A person gets one screen with one command, whose plan passes unless a repair has to come first.

@@ -27,20 +27,29 @@ pub(super) fn apply(health: &mut Health, observed: &Observed, hosts: &[(String, 
 
         let report = if is_down { critical } else { warning };
         let cause = report(Code::ClockBreaksTls, text, hint);
-        remove_symptoms(&mut health.report, &cause, &affected, hosts);
+        remove_symptoms(&mut health.report, &cause, &affected, observed, hosts);
         health.report.add_first(CheckResult::failed(affected, cause));
     }
 }
 
 /// `affected`: the hosts with the wrong clock. Empty: it is that of this machine.
-fn remove_symptoms(report: &mut Report, cause: &Problem, affected: &[String], hosts: &[(String, ServiceState)]) {
+fn remove_symptoms(
+    report: &mut Report,
+    cause: &Problem,
+    affected: &[String],
+    observed: &Observed,
+    hosts: &[(String, ServiceState)],
+) {
     // A stopped etcd has a cause of its own.
     let is_stopped = |host: &String| hosts.iter().any(|(name, service)| name == host && !service.is_active());
     let is_affected = |host: &String| (affected.is_empty() || affected.contains(host)) && !is_stopped(host);
+    let has_stopped_member = observed.members.iter().filter_map(|state| state.host.as_ref()).any(is_stopped);
 
     report.results.retain_mut(|result| {
         let Outcome::Failed(problem) = &mut result.outcome else { return true };
         match problem.code {
+            // The text may name members that are down for another reason.
+            Code::QuorumLost if has_stopped_member => true,
             // Monitoring depends on these codes.
             Code::QuorumLost => {
                 (problem.text, problem.hint) = (QUORUM_LOST.to_owned(), cause.hint.clone());

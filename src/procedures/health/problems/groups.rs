@@ -100,12 +100,8 @@ impl UnhealthyGroup {
     }
 
     /// Whether the members have intact data, and a measured fault on their hosts.
-    pub(super) fn needs_repair(&self) -> bool {
+    fn needs_repair(&self) -> bool {
         !self.repairs.is_empty()
-    }
-
-    pub(super) fn count(&self) -> usize {
-        self.names.len()
     }
 
     fn advise_repair(&self) -> Option<RepairAdvice> {

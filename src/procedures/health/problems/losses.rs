@@ -31,10 +31,12 @@ pub(crate) fn alert(evidence: &Evidence) -> Option<Alert> {
     })
 }
 
-/// Whether the member's host was away when data was lost: the problem of that loss names it.
+/// Whether the problem of a loss names the member, because its host was away and may still have the old data.
 pub(super) fn is_reported(evidence: &Evidence, state: &MemberState) -> bool {
-    let mut away = evidence.unexplained_losses().flat_map(|finding| &finding.away);
-    state.host.as_ref().is_some_and(|host| away.any(|away| away == host))
+    let names_hosts =
+        |finding: &&UnexplainedLoss| matches!(finding.lost, LossKind::Revision { .. } | LossKind::Cluster { .. });
+    let mut away = evidence.unexplained_losses().filter(names_hosts).flat_map(|finding| &finding.away);
+    state.host.as_ref().is_some_and(|host| away.any(|away| away == host)) && sides::of(evidence).is_some()
 }
 
 pub(super) fn all(evidence: &Evidence, cluster: &ClusterConfig) -> Vec<Problem> {
@@ -153,10 +155,16 @@ fn members_lost(evidence: &Evidence, cluster: &ClusterConfig, record: &LastKnown
     let add = add_again(cluster, record, names);
     let removed = subject(names, "was", "were");
     if !is_alone(evidence) {
+        // The goal is the cluster in the inventory, unless other members have taken the places.
+        let is_smaller =
+            evidence.observed.model().voter_count() < record.members.iter().filter(|member| !member.learner).count();
+        let mut gone = record.members.iter().filter(|member| names.contains(&member.name));
+        let is_wanted = is_smaller && gone.all(|member| cluster.host_of_member(member).is_some());
+        let hint = if is_wanted { add.or(accept()) } else { accept().or(Hint::when("To undo the removal", add)) };
         return warning(
             Code::MembersRemoved,
             format!("{removed} removed from the cluster after {}, and not by a known etcdops run.", record.at),
-            accept().line(Hint::when("To undo the removal", add)),
+            hint,
         );
     }
     let first = match cluster.statefulset {

@@ -1,4 +1,5 @@
-//! Why one member is unhealthy, and its remedy.
+//! Why one member is unhealthy, and the remedy for that cause. The recovery planner decides which command follows, and
+//! puts it in the place of `recover`.
 
 use super::cause::{case, cut_link};
 use super::cluster_wide::has_no_names;
@@ -6,9 +7,11 @@ use super::groups::{Fault, is_stray};
 use super::limits::refused_certificate;
 use super::names::{host_or_name, name};
 use super::pods::{explain_pod_of, stray_pod, suggest_for_pod};
-use super::{is_ssh_down, lag, losses, lost_host, moved, no_quorum, reach, separate};
+use super::{is_ssh_down, lag, losses, moved, no_quorum, reach, separate};
 use crate::base::hint::{Hint, etcdops};
 use crate::cluster::host::ClusterConfig;
+use crate::cluster::inventory::address::parse_url;
+use crate::cluster::member::Member;
 use crate::cluster::observed::{CauseKind, MemberHealth, MemberState, ProcessDown, Role, Symptom};
 use crate::findings::Check;
 use crate::findings::login::login_hint;
@@ -17,8 +20,8 @@ use crate::observe::Evidence;
 use crate::op::ALLOW_FORWARDING_HINT;
 
 use crate::host::service::ActiveState;
-use crate::procedures::health::verdict::{Circumstances, ClusterVerdict, Quorum, answers_without_leader};
-use crate::step::explain::{Explanation, HOST, Investigation, MEMBER, Reason, SINGLE_HOST, explain};
+use crate::procedures::health::verdict::{Circumstances, ClusterVerdict, answers_without_leader};
+use crate::step::explain::{Explanation, HOST, Investigation, MEMBER, Reason, explain};
 
 pub(super) fn behind(evidence: &Evidence, state: &MemberState) -> Option<Problem> {
     let entries = lag(evidence, state)?;
@@ -53,7 +56,6 @@ pub(super) fn member(
     cluster: &ClusterConfig,
     member_state: &MemberState,
     verdict: ClusterVerdict,
-    quorum: Quorum,
     around: Circumstances,
 ) -> Option<Fault> {
     let cause = member_state.cause.as_ref().filter(|_| !is_stray(evidence, member_state))?;
@@ -120,15 +122,33 @@ pub(super) fn member(
         }
         (None, _) => (cause.message.clone(), None),
     };
+    let detail = describe_wrong_peer_url(evidence, cluster, member_state).or(detail);
 
     let severity = if verdict == ClusterVerdict::NoQuorum { Severity::Critical } else { Severity::Warning };
     let reason = explanation.as_ref().map(|reason| reason.reason);
     let code = code(member_state, reason);
     let hint = suggest_for_pod(cluster, member_state, explanation.as_ref())
-        .unwrap_or_else(|| remedy(evidence, cluster, member_state, explanation, verdict, quorum));
+        .unwrap_or_else(|| remedy(evidence, cluster, member_state, explanation, verdict));
     let hint = if verdict == ClusterVerdict::NoQuorum { no_quorum::without_quorum(&hint) } else { hint };
     let fault = Fault { severity, code, reason, state: state(code, member_state), text, detail, hint };
     Some(reach::add_peer_report(cluster, member_state, fault))
+}
+
+/// A member that was added with a client URL can never start.
+fn describe_wrong_peer_url(evidence: &Evidence, cluster: &ClusterConfig, state: &MemberState) -> Option<String> {
+    let member = state.member.as_ref().filter(|member| !member.has_started())?;
+    let listed: Vec<&Member> = evidence.observed.members.iter().filter_map(|row| row.member.as_ref()).collect();
+    let started = || listed.iter().filter(|member| member.has_started());
+
+    let port = |url: &String| Some(parse_url(url)?.port);
+    let client_urls = started().flat_map(|member| &member.client_urls).chain(&cluster.endpoints);
+    let client_ports: Vec<_> = client_urls.filter_map(port).collect();
+    let peer_ports: Vec<_> = started().flat_map(|member| &member.peer_urls).filter_map(port).collect();
+
+    let has_client_port =
+        |url: &&String| port(url).is_some_and(|own| client_ports.contains(&own) && !peer_ports.contains(&own));
+    let url = member.peer_urls.iter().find(has_client_port)?;
+    Some(format!("Its peer URL {url} is wrong, because that is the client port"))
 }
 
 /// The state of a member with this problem, in a word or two.
@@ -221,7 +241,6 @@ fn remedy(
     state: &MemberState,
     reason: Option<Explanation>,
     verdict: ClusterVerdict,
-    quorum: Quorum,
 ) -> Hint {
     if let Some(hint) = refused_certificate(state, evidence.service_of(state)) {
         return hint;
@@ -229,7 +248,7 @@ fn remedy(
     if let Some(reason) = reason {
         return match verdict {
             ClusterVerdict::NoQuorum if reason.reason.is_lost() => etcdops("recover").into(),
-            _ => lost_host::without_refused_replacement(evidence, state, reason.hint),
+            _ => reason.hint,
         };
     }
     match state.symptom() {
@@ -241,14 +260,7 @@ fn remedy(
 
     let cause = state.cause.as_ref().map(|cause| cause.kind);
     if state.role == Some(Role::Unstarted) {
-        return match &state.host {
-            // It finds the member in the list, and also lifts the fence of a host that was once removed.
-            Some(_) => etcdops("add-member").arg(SINGLE_HOST).into(),
-            None => Hint::when(
-                "Start etcd on the member's host, or remove the member",
-                etcdops("remove-member").arg(MEMBER),
-            ),
-        };
+        return etcdops("recover").into();
     }
     if is_mute_in_quorum(evidence, state) && !is_starting(evidence, state) {
         return restart_if_it_hangs(state);
@@ -260,8 +272,6 @@ fn remedy(
         return hint;
     }
 
-    let start = etcdops("start").arg(HOST);
-    let replace = etcdops("replace-member").arg(MEMBER);
     let if_host_is_lost = |command| Hint::when("If the host is gone for good", command);
     if is_ssh_down(evidence, state) && matches!(cause, Some(CauseKind::Connect | CauseKind::Timeout)) {
         let if_slow = suggest_longer_timeout(cluster);
@@ -272,13 +282,7 @@ fn remedy(
         if state.has_connected_peers() {
             return Hint::text("Check the network and firewalls between this machine and {host}.").line(if_slow);
         }
-        let last = match verdict {
-            ClusterVerdict::Healthy | ClusterVerdict::Degraded => if_host_is_lost(lost_host::command(evidence, state)),
-            ClusterVerdict::NoQuorum | ClusterVerdict::Unknown => {
-                Hint::when("If {host} cannot be brought back", etcdops("recover"))
-            }
-        };
-        return Hint::text("Check the power and network of {host}.").line(last);
+        return Hint::text("Check the power and network of {host}.").line(if_host_is_lost(etcdops("recover")));
     }
 
     match cause {
@@ -299,12 +303,10 @@ fn remedy(
         _ if verdict == ClusterVerdict::NoQuorum => etcdops("recover").into(),
         _ if has_failed_login(evidence, state) => fix_login_hint(),
         Some(CauseKind::Connect | CauseKind::Timeout | CauseKind::Shell) => match &state.host {
-            Some(_) if quorum.voters == 1 && verdict == ClusterVerdict::Unknown => {
-                Hint::from(start).line(if_host_is_lost(etcdops("recover")))
-            }
-            Some(_) => Hint::from(start).line(if_host_is_lost(replace)),
-            None => Hint::text("Start etcd on the member's host.")
-                .line(if_host_is_lost(replace.arg("--host").placeholder("HOST"))),
+            Some(_) => etcdops("recover").into(),
+            // The planner cannot read or control a member without a host.
+            None => Hint::repair("Start etcd on the member's host.")
+                .line(if_host_is_lost(etcdops("replace-member").args([MEMBER, "--host"]).placeholder("HOST"))),
         },
         _ => check_log_hint(state),
     }

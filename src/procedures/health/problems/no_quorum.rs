@@ -1,4 +1,4 @@
-//! A lost quorum. Only `recover` reads the members' data, so the hints leave the choice of a recovery to it.
+//! A lost quorum. Only the recovery planner reads the members' data, so the hints leave the next step to it.
 
 use super::groups::UnhealthyGroup;
 use super::limits::has_expired;
@@ -30,9 +30,6 @@ pub(super) fn no_quorum(
     {
         unhealthy.retain(|group| !is_about_connections(group));
         return moved;
-    }
-    if let Some(group) = take_needed_repair(evidence, quorum, unhealthy) {
-        return critical(Code::QuorumLost, format!("{QUORUM_LOST} {}", group.text()), group.hint());
     }
     if let Some(explained) =
         blocked_ports(evidence, cluster, unhealthy).or_else(|| failed_connections(evidence, quorum, unhealthy))
@@ -67,7 +64,6 @@ pub(super) fn no_quorum(
     }
 
     let waiting: Vec<String> = waiting(evidence).map(host_or_name).collect();
-    let off: Vec<String> = away.iter().filter(|state| is_ssh_down(evidence, state)).map(|state| name(state)).collect();
     let hint = match only.filter(|group| matches!(group.reason(), Some(Reason::CannotStart | Reason::PeersUnreachable)))
     {
         // No recovery can start etcd before this cause is fixed.
@@ -77,28 +73,10 @@ pub(super) fn no_quorum(
                 .line("The cause is unknown. Check the firewall between the peer ports too.")
                 .line(if_not_fixable())
         }
-        None if waiting.len() + off.len() >= quorum.needed => {
-            Hint::text(power_on(&and_list(&off), off.len(), quorum.needed - waiting.len()))
-                .line(Hint::when("Otherwise", etcdops("recover")))
-        }
         None => Hint::from(etcdops("recover"))
             .line(Hint::when("To go on to full strength in one run", etcdops("recover").arg("--full"))),
     };
     critical(Code::QuorumLost, text, hint)
-}
-
-/// Removes the members whose hosts must be repaired, unless the others can form a quorum without them.
-fn take_needed_repair(
-    evidence: &Evidence,
-    quorum: Quorum,
-    unhealthy: &mut Vec<UnhealthyGroup>,
-) -> Option<UnhealthyGroup> {
-    let stopped = unhealthy.iter().filter(|group| group.reason() == Some(Reason::Stopped));
-    if waiting(evidence).count() + stopped.map(UnhealthyGroup::count).sum::<usize>() >= quorum.needed {
-        return None;
-    }
-    let position = unhealthy.iter().position(UnhealthyGroup::needs_repair)?;
-    Some(unhealthy.remove(position))
 }
 
 /// A member's hint, with `recover` in place of the commands that need quorum or that presume intact data.
@@ -122,13 +100,12 @@ fn may_hang(evidence: &Evidence, state: &MemberState) -> bool {
 }
 
 /// The advice for `count` hosts that do not respond, of which `missing` are enough for a quorum.
-fn power_on(subject: &str, count: usize, missing: usize) -> String {
-    let (are, which) = match (count, missing) {
-        (1, _) => ("is", "it".to_owned()),
-        (_, ..=1) => ("are", "one of them".to_owned()),
-        _ => ("are", format!("{missing} of them")),
-    };
-    format!("If {subject} {are} powered off, start {which}.")
+fn power_on(count: usize, missing: usize) -> String {
+    match (count, missing) {
+        (1, _) => "If it is powered off, start it.".to_owned(),
+        (_, ..=1) => "If they are powered off, start one of them.".to_owned(),
+        _ => format!("If they are powered off, start {missing} of them."),
+    }
 }
 
 fn is_about_connections(group: &UnhealthyGroup) -> bool {
@@ -152,7 +129,8 @@ fn blocked_ports(evidence: &Evidence, cluster: &ClusterConfig, unhealthy: &mut V
     Some(critical(
         Code::QuorumLost,
         format!("{QUORUM_LOST} etcd is running, but its peer port is blocked on {hosts}."),
-        Hint::when(format!("Open the peer port in the firewall of {hosts}, then run"), etcdops("health"))
+        Hint::repair(format!("Open the peer port in the firewall of {hosts}"))
+            .and_run(etcdops("health"))
             .line("If the port is open, check the routes between the hosts, and listen-peer-urls."),
     ))
 }
@@ -226,7 +204,7 @@ fn cut_off(evidence: &Evidence, quorum: Quorum, away: &[&MemberState]) -> Proble
         format!("{} not respond to etcd requests.", subject(&names, "does", "do"))
     };
     let they = if names.len() == 1 { "it" } else { "they" };
-    let hint = Hint::text(power_on(they, names.len(), missing))
+    let hint = Hint::text(power_on(names.len(), missing))
         .line(format!("If {they} may only be unreachable from here, check from another machine."));
     critical(Code::MajorityUnreachable, text, hint.line(if_gone(names.len())))
 }

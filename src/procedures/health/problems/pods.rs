@@ -4,12 +4,12 @@ use super::groups::{Fault, is_stray};
 use crate::base::hint::{Hint, etcdops};
 use crate::base::humanize::format_count;
 use crate::cluster::host::ClusterConfig;
-use crate::cluster::observed::{CauseKind, MemberHealth, MemberState, Symptom};
+use crate::cluster::observed::{CauseKind, MemberHealth, MemberState, Role, Symptom};
 use crate::findings::problem::{Code, Severity};
 use crate::observe::Evidence;
 use crate::op::host::PodState;
 use crate::step::explain::pod::{explain_pod, suggest_describing_pod, suggest_replacing_pod};
-use crate::step::explain::{Explanation, HOST, MEMBER, Reason};
+use crate::step::explain::{Explanation, HOST, MEMBER, Reason, SINGLE_HOST};
 
 /// Whether a pod has no member. The number of replicas is the expected size of the cluster.
 pub(in crate::procedures::health) fn has_pod_without_member(evidence: &Evidence, cluster: &ClusterConfig) -> bool {
@@ -65,6 +65,12 @@ pub(super) fn suggest_for_pod(
     let set = cluster.statefulset.as_ref()?;
     if let Some(cause) = cause {
         return Some(cause.hint.clone());
+    }
+    if state.role == Some(Role::Unstarted) {
+        return Some(match &state.host {
+            Some(_) => etcdops("add-member").arg(SINGLE_HOST).into(),
+            None => Hint::when("If no pod is meant to run this member", etcdops("remove-member").arg(MEMBER)),
+        });
     }
     if state.standing != MemberHealth::Unreachable || state.cause.as_ref()?.kind == CauseKind::Tls {
         return None;

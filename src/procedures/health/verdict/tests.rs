@@ -222,18 +222,6 @@ fn an_unreachable_majority_leads_to_recover_only_as_the_last_resort() {
 }
 
 #[test]
-fn a_host_that_is_off_is_named_if_it_is_enough_for_a_quorum() {
-    let mut evidence = evidence(false, vec![leaderless(1), silent(2), refused(3)]);
-    evidence.services.insert("h2".to_owned(), Err(CallError::new(Fault::Timeout, "inspect", "h2", "timed out")));
-    evidence.services.insert("h3".to_owned(), Ok(service("inactive", &[])));
-    assert_contains(&judge(&evidence).problems()[0].hint.to_string(), "If e2 is powered off, start it.");
-    evidence.observed.members[0] = refused(1);
-    evidence.services.insert("h1".to_owned(), Ok(service("inactive", &[])));
-    let health = judge(&evidence);
-    assert_eq!(health.problems()[0].hint.first_step().unwrap().name_and_args(), ["recover"], "{}", hints(&health));
-}
-
-#[test]
 fn stopped_majority_means_quorum_is_lost() {
     let mut evidence = evidence(false, vec![refused(1), refused(2), silent(3)]);
     evidence.services.insert("h1".to_owned(), Ok(service("inactive", &[])));

@@ -1,5 +1,6 @@
 //! A reason why etcd cannot run on a host, whatever data it has.
 
+use crate::base::hint::Hint;
 use crate::base::humanize::and_list;
 use crate::cluster::version::Version;
 use crate::host::service::{Repair, RepairAdvice, Volume};
@@ -37,6 +38,8 @@ pub struct HostFault {
     pub basis: Basis,
     pub cause: String,
     pub cure: String,
+    /// The repair by hand and the start that follows it, with `{host}` for the hosts. Empty: no repair is known.
+    pub repair: Hint,
     /// The host may have data that cannot be read until the fault is repaired.
     pub hides_data: bool,
     /// The data is intact, and a measurement shows the fault. Only the operator may give up such a host.
@@ -52,6 +55,7 @@ impl HostFault {
             basis,
             cause: cause.into(),
             cure: cure.into(),
+            repair: Hint::default(),
             hides_data: false,
             awaits_repair: false,
             is_filled_by_corrupt_data: false,

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::states::{Service, Situation};
-use super::{Basis, Gap, GapAdvice, HostFault, Impasse, Planner, Sequence};
+use super::{Basis, FirstRepair, Gap, GapAdvice, HostFault, Impasse, Planner, Sequence};
 use crate::base::hint::etcdops;
 use crate::base::quote::join;
 use crate::cluster::host::ClusterConfig;
@@ -22,11 +22,15 @@ impl Planner<'_> {
         let faults = self.find_host_faults();
         let situation = Situation::of(self, &assessment, &faults, true);
 
-        let mut lines: Vec<String> = self.list_repairs().iter().flat_map(describe_repair).collect();
+        let unmounted = self.find_unmounted_data(&situation);
+        let is_mounted = |fault: &&HostFault| unmounted.as_ref().is_none_or(|mount| !mount.hosts.contains(&fault.host));
+
+        let mut lines: Vec<String> = unmounted.iter().map(FirstRepair::describe).collect();
+        lines.extend(self.list_repairs().iter().flat_map(describe_repair));
         lines.extend(self.list_low_quotas());
         let curable =
             situation.list_blocking_faults().filter(|fault| fault.basis != Basis::Operator && !fault.awaits_repair);
-        lines.extend(HostFault::merge(curable).iter().map(HostFault::describe));
+        lines.extend(HostFault::merge(curable.filter(is_mounted)).iter().map(HostFault::describe));
         lines.extend(stuck.into_iter().flat_map(|sequence| self.describe_unused_hosts(&situation, sequence)));
         lines.extend(self.advise_network_repair(impasse));
         lines.extend(self.find_lasting_failure());
@@ -156,7 +160,11 @@ fn describe_repair(repair: &RepairAdvice) -> Vec<String> {
 }
 
 /// Names the hosts to power on, and how many are enough. `members`: the last known ones.
-fn advise_power_on(assessment: &Assessment<'_>, cluster: &ClusterConfig, members: &[Member]) -> Option<String> {
+pub(super) fn advise_power_on(
+    assessment: &Assessment<'_>,
+    cluster: &ClusterConfig,
+    members: &[Member],
+) -> Option<String> {
     let data_dirs = assessment.data_dirs();
     let silent = data_dirs.silent_hosts();
     let is_silent = |host: &&str| silent.iter().any(|silent| silent == host);

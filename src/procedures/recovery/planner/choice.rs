@@ -4,6 +4,7 @@ use std::fmt::Display;
 
 use serde::{Serialize, Serializer};
 
+use super::FirstRepair;
 use super::obstacle::Obstacle;
 use crate::procedures::recovery::assess::{Loss, LossSize};
 use crate::procedures::recovery::method::Method;
@@ -21,6 +22,9 @@ pub struct Choice {
     /// Replaces the label in the menu, where it has to differ from the full recovery with the same method.
     #[serde(skip)]
     pub menu_label: Option<String>,
+    /// The full recovery has the same result, so the menu needs no row for it.
+    #[serde(skip)]
+    pub repeats_full: bool,
     /// A sentence that the label has no space for.
     #[serde(skip)]
     pub detail: Option<String>,
@@ -76,6 +80,7 @@ impl Choice {
             what: label.clone(),
             label,
             menu_label: None,
+            repeats_full: false,
             detail: None,
             command,
             loss: Loss::default(),
@@ -119,6 +124,8 @@ pub struct Choices {
     pub full: Option<Choice>,
     /// An action of the operator that is better than all of them.
     pub better: Option<String>,
+    /// The repair that comes before all of them. `better` describes it.
+    pub repair: Option<FirstRepair>,
 }
 
 impl Choices {
@@ -127,19 +134,42 @@ impl Choices {
         self.all.iter().filter(|choice| choice.refused.is_none())
     }
 
-    /// The rows of the menu.
+    /// The options that are listed.
     pub fn offered(&self) -> impl Iterator<Item = &Choice> {
         self.full.iter().chain(self.possible())
     }
 
-    /// The row that is marked as recommended.
+    /// The options that have a row in the interactive menu.
+    pub fn in_menu(&self) -> impl Iterator<Item = &Choice> {
+        self.offered().filter(|choice| !choice.repeats_full || self.preferred() == Some(choice))
+    }
+
+    /// The option that is marked as recommended.
     pub fn preferred(&self) -> Option<&Choice> {
+        if self.repair.is_some() {
+            return None;
+        }
         self.full.as_ref().filter(|full| full.sound).or_else(|| self.all.get(self.recommended?))
     }
 
     /// The recommended option, if it discards no data. No other option is chosen without a prompt.
     pub fn without_loss(&self) -> Option<&Choice> {
         self.recommended.map(|at| &self.all[at]).filter(|choice| choice.loss.is_nothing_or_saved())
+    }
+
+    /// Recommends this repair instead of any option. `--yes` may still try a start, because a log keeps showing a fault
+    /// after its repair.
+    pub fn put_first(&mut self, repair: FirstRepair) {
+        if !self.better.as_deref().is_some_and(|advice| repair.is_named_in(advice)) {
+            let lines = [Some(repair.describe()), self.better.take()];
+            self.better = Some(lines.into_iter().flatten().collect::<Vec<_>>().join("\n"));
+        }
+
+        for choice in self.all.iter_mut().chain(&mut self.full) {
+            choice.sound &= choice.method == Method::Start;
+        }
+        self.recommend();
+        self.repair = Some(repair);
     }
 
     /// Stops recommending the full recovery, and the single methods that `reason` also applies to.

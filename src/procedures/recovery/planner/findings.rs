@@ -8,7 +8,7 @@ use futures_util::future::join;
 use super::{BackupFound, FailedAttempt, HostFault, Sequence, links};
 use crate::base::duration::Span;
 use crate::base::join::join_all;
-use crate::cluster::host::{ClusterConfig, ServiceKind};
+use crate::cluster::host::{ClusterConfig, Host, ServiceKind};
 use crate::cluster::member::{Id, Member};
 use crate::cluster::observed::{LastKnownState, MemberHealth, Observed};
 use crate::cluster::runs::placement::Placement;
@@ -20,7 +20,7 @@ use crate::observe::record::LastKnown;
 use crate::observe::{Depth, Evidence, HASH_FILE_TIMEOUT, READ_DATA_DIR_TIMEOUT, observe_with_evidence};
 use crate::op::backup_store::LocalTool;
 use crate::op::data_dir::DataDirState;
-use crate::op::{self, BackupStoreOp, Call, CallError, CallTarget, NoProgress, extract_response};
+use crate::op::{self, BackupStoreOp, Call, CallError, CallTarget, Fault, NoProgress, extract_response};
 use crate::procedures::recovery::assess::{Assessment, Footprint, History, LossLimit, UpTo};
 use crate::step::explain::is_hung;
 use crate::transport::{Transport, query_host};
@@ -87,6 +87,30 @@ pub async fn find_without(
     Box::pin(survey(cluster, dead, transport, timeout)).await
 }
 
+/// Completes an examination with the data on the hosts that responded to it. It neither waits for the others again,
+/// nor verifies whole databases.
+pub async fn find_data(
+    cluster: &ClusterConfig,
+    evidence: &Evidence,
+    transport: &dyn Transport,
+    timeout: Span,
+) -> Findings {
+    let reports = cluster.hosts.iter().map(async |Host { name, .. }| {
+        if !evidence.uninspected_hosts.contains(name) {
+            return read_host(name, transport, timeout).await;
+        }
+        let error = match evidence.services.get(name) {
+            Some(Err(error)) => error.clone(),
+            _ => CallError::new(Fault::NoResponse, "inspect the service", name, "no response"),
+        };
+        HostReport { host: name.clone(), data_dir: Err(error), service: None }
+    });
+
+    let mut found = Findings::from_reports(cluster, evidence.clone(), join_all(reports).await);
+    found.sample_keys(transport).await;
+    found
+}
+
 /// What one host has reported.
 struct HostReport {
     host: String,
@@ -100,19 +124,13 @@ async fn survey(cluster: &ClusterConfig, dead: &[String], transport: &dyn Transp
     let observe_members = observe_with_evidence(cluster, transport, timeout, Depth::Thorough);
     let (evidence, reports) = join(observe_members, join_all(read_hosts)).await;
 
-    let mut found = Findings { evidence, ..Findings::default() };
-    for report in reports {
-        found.add_report(report);
-    }
-    found.wrong_services = find_wrong_services(cluster, &found.evidence.observed, &found.services);
-    found.cuts = links::cuts(cluster, &found.evidence.observed, transport, timeout).await;
+    let mut found = Findings::from_reports(cluster, evidence, reports);
+    found.cuts = links::test(cluster, &found.evidence.observed, &mut found.services, transport, timeout).await;
 
     if !found.evidence.observed.quorum_verified {
         found.verify_sources(cluster, transport).await;
     }
-
-    let read = found.data_dirs.iter_mut().filter_map(|(host, data_dir)| Some((host.as_str(), data_dir.as_mut().ok()?)));
-    sample_data_dirs(&mut read.collect::<Vec<_>>(), transport).await;
+    found.sample_keys(transport).await;
 
     if found.assess(cluster, History::default()).may_need_local_etcd() {
         found.local_etcd = find_local_etcd(transport, timeout).await;
@@ -168,6 +186,21 @@ impl ClusterTrace<'_> {
 }
 
 impl Findings {
+    fn from_reports(cluster: &ClusterConfig, evidence: Evidence, reports: Vec<HostReport>) -> Self {
+        let mut found = Self { evidence, ..Self::default() };
+        for report in reports {
+            found.add_report(report);
+        }
+        found.wrong_services = find_wrong_services(cluster, &found.evidence.observed, &found.services);
+        found
+    }
+
+    async fn sample_keys(&mut self, transport: &dyn Transport) {
+        let data_dirs = self.data_dirs.iter_mut();
+        let read = data_dirs.filter_map(|(host, data_dir)| Some((host.as_str(), data_dir.as_mut().ok()?)));
+        sample_data_dirs(&mut read.collect::<Vec<_>>(), transport).await;
+    }
+
     fn add_report(&mut self, HostReport { host, data_dir, service }: HostReport) {
         if let Some(service) = service {
             if service.kind == ServiceKind::StaticPod {

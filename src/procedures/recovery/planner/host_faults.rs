@@ -7,7 +7,7 @@ use crate::base::hint::{Command, Hint, etcdops};
 use crate::base::id::RunId;
 use crate::cluster::observed::MemberHealth;
 use crate::findings::Check;
-use crate::host::service::signs::then_start;
+use crate::host::service::signs::{HOST, MEMBER, SINGLE_HOST, start_command, then_start};
 use crate::host::service::{ActiveState, RepairAdvice, ServiceState, WrongClock};
 use crate::host::settings::next_start::StartOutcome;
 use crate::op::DataDirState;
@@ -89,7 +89,7 @@ impl<'a> Planner<'a> {
         }
         if let Some(repair) = repairs.iter().find(|repair| repair.hosts.iter().any(|name| name == host)) {
             let fault = HostFault::new(host, Basis::StartCheck, &repair.cause, join_lines(&repair.hint(None)));
-            return Some(HostFault { awaits_repair: true, ..fault });
+            return Some(HostFault { awaits_repair: true, repair: repair.hint(Some(start_command())), ..fault });
         }
         if let Some(refused) = self.findings.refused_hosts.iter().find(|fault| fault.host == host) {
             return Some(refused.clone());
@@ -106,8 +106,10 @@ impl<'a> Planner<'a> {
 
     /// A fault that would make the next start fail.
     fn check_start(self, host: &str, service: &ServiceState) -> Option<HostFault> {
-        let fault =
-            |cause: &str, cure: &str| HostFault::new(host, Basis::StartCheck, cause, format!("On {host}: {cure}"));
+        let fault = |cause: &str, cure: &str| HostFault {
+            repair: Hint::repair(format!("On {HOST}: {cure}")).then(start_command()),
+            ..HostFault::new(host, Basis::StartCheck, cause, format!("On {host}: {cure}"))
+        };
 
         if let Some(unit) = &service.unit.masked {
             let hides_data = self.findings.data_dir_on(host).is_none();
@@ -131,8 +133,9 @@ impl<'a> Planner<'a> {
             && self.has_intact_data(host)
         {
             let cause = format!("the host no longer has the address {address}");
-            let cure = join_lines(&fill_member_hint(&service.advise_address_change(address, None), host, host));
-            return Some(HostFault::new(host, Basis::StartCheck, cause, cure));
+            let change = fill_member_hint(&service.advise_address_change(address, None), host, host);
+            let fault = HostFault::new(host, Basis::StartCheck, cause, join_lines(&change));
+            return Some(HostFault { repair: change.then(start_command()), ..fault });
         }
 
         // A new member gets new settings, and a recovery removes its own override.
@@ -168,7 +171,11 @@ impl<'a> Planner<'a> {
             && self.blames_host(host, service, reason)
         {
             let basis = if attempts.is_empty() { Basis::Log } else { Basis::FailedRun };
-            return Some(HostFault::new(host, basis, &reason.text, self.describe_cure(host, service, reason)));
+            let mut fault = HostFault::new(host, basis, &reason.text, self.describe_cure(host, service, reason));
+            if reason.reason == Reason::CannotStart {
+                fault.repair = reason.hint.fill(SINGLE_HOST, &[host]).fill(MEMBER, &[host]);
+            }
+            return Some(fault);
         }
 
         let (attempt, error) = attempts.into_iter().find_map(|attempt| Some((attempt, attempt.errors.get(host)?)))?;

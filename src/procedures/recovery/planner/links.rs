@@ -1,6 +1,6 @@
 //! Finds the peer connections that the network blocks.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::base::duration::Span;
 use crate::base::join::join_all;
@@ -8,16 +8,18 @@ use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::Member;
 use crate::cluster::observed::{MemberHealth, MemberState, Observed};
 use crate::findings::Outcome;
-use crate::host::service::LinkFault;
+use crate::host::service::{LinkFault, ServiceState};
 use crate::op::InspectWithLinks;
 use crate::step::peer_links::{LinkTests, responsive_members, urls_to_test};
 use crate::transport::{Transport, query_host};
 
-/// The source and destination of each blocked connection between running members. A fault of certificates or settings
-/// is not a cut, because it has a repair that needs no recovery.
-pub(super) async fn cuts(
+/// Tests the connections between running members, and adds the results to `services`. Returns the source and
+/// destination of each blocked one. A fault of certificates or settings is not a cut, because it has a repair that needs
+/// no recovery.
+pub(super) async fn test(
     cluster: &ClusterConfig,
     observed: &Observed,
+    services: &mut BTreeMap<String, ServiceState>,
     transport: &dyn Transport,
     timeout: Span,
 ) -> BTreeSet<(String, String)> {
@@ -32,6 +34,11 @@ pub(super) async fn cuts(
         Some((host.clone(), query_host(host, inspect, transport, timeout).await.ok()?))
     });
     let hosts: Vec<_> = join_all(inspections).await.into_iter().flatten().collect();
+    for (host, inspected) in &hosts {
+        if let Some(service) = services.get_mut(host) {
+            service.network.peer_links.clone_from(&inspected.network.peer_links);
+        }
+    }
 
     let tested = LinkTests { observed, hosts: &hosts };
     // A member that has exited meanwhile refuses connections too.

@@ -1,17 +1,20 @@
-//! The recovery planner. The menu, the recommendation, `--full` and the hints after a failure all come from it.
+//! The recovery planner. The menu, `--full`, the step of `health` and the hints after a failure all come from it.
 //!
 //! 1. `findings` surveys the hosts. Everything after it is pure.
 //! 2. `host_faults` decides where etcd cannot run, and `situation` reduces each member to the values in `states`.
 //! 3. `options` lists the methods that regain quorum, ranked by their loss.
 //! 4. `sequence` extends the best method into the steps of the runbook `recover-full`.
+//! 5. `next_step` gives each problem of a health check its step, and `first_repair` finds what precedes them all.
 
 mod advice;
 mod backups;
 mod choice;
 mod findings;
+mod first_repair;
 mod histories;
 mod host_faults;
 mod links;
+mod next_step;
 mod obstacle;
 mod options;
 mod revision_drop;
@@ -25,8 +28,10 @@ mod upgrade_backups;
 
 pub use self::backups::BackupFound;
 pub use self::choice::{Choice, Choices, Rank};
-pub use self::findings::{Findings, find, find_without};
+pub use self::findings::{Findings, find, find_data, find_without};
+pub use self::first_repair::FirstRepair;
 pub use self::host_faults::FailedAttempt;
+pub use self::next_step::{needs_planner, point_to_recover};
 pub use self::obstacle::Obstacle;
 pub use self::revision_drop::RevisionDrop;
 pub use self::sequence::{Gap, Impasse, Sequence};
@@ -120,12 +125,15 @@ impl<'a> Planner<'a> {
             }
             _ => None,
         };
+        if let (Some(_), Ok(sequence)) = (&offer, &full) {
+            options::distinguish_from_full(&mut options, sequence);
+        }
         let is_next_step = offer.as_ref().is_some_and(|offer| offer.sound);
         let better = self.advise(full.as_ref().err(), (!is_next_step).then_some(&requested));
 
         // The start comes first, and refused options come last.
         options.stable_sort_by_key(|choice| (choice.method != Method::Start, choice.refused.is_some()));
-        let mut choices = Choices { all: options, recommended: None, full: offer, better };
+        let mut choices = Choices { all: options, recommended: None, full: offer, better, repair: None };
         if !self.list_low_quotas().is_empty() {
             for choice in choices.all.iter_mut().chain(&mut choices.full) {
                 choice.sound = false;

@@ -1,7 +1,7 @@
 //! The methods that regain quorum, each with its loss and with what prevents it.
 
 use super::states::{Data, MemberCondition, Process, Reach, Service, Situation};
-use super::{Basis, Choice, Impasse, Obstacle, Planner};
+use super::{Basis, Choice, Impasse, Obstacle, Planner, Sequence};
 use crate::base::humanize::format_count;
 use crate::base::quote::quote;
 use crate::base::sort::StableSort;
@@ -198,10 +198,7 @@ impl Planner<'_> {
 
         let command = format!("etcdops recover --force-new-cluster {}{}", quote(host), dead_flags(&dead));
         let label = format!("Rebuild from {host} (force-new-cluster)");
-        let rejoining = situation.names(|member| member.votes() && member.reach == Reach::Reachable);
-        let members = format_count(rejoining.len().max(1) as u64, "member", "members");
         Choice {
-            menu_label: Some(format!("force-new-cluster only ({members})")),
             loss: assessment.survivor_loss(data_dir),
             refused: obstacle.map(|obstacle| Obstacle::Survivor { host: host.to_owned(), obstacle }),
             starts: vec![host.to_owned()],
@@ -249,6 +246,19 @@ impl Planner<'_> {
         } else if let Some(host) = self.findings.empty_clusters.first() {
             choice.refused = Some(Obstacle::EmptyCluster(host.clone()));
         }
+    }
+}
+
+/// A full recovery may begin with the rebuild from a survivor. Both have a row in the menu only if their results differ.
+pub(super) fn distinguish_from_full(options: &mut [Choice], full: &Sequence) {
+    let Some(method @ Method::Survivor(_)) = &full.method else { return };
+    let Some(rebuild) = options.iter_mut().find(|choice| choice.method == *method) else { return };
+
+    if full.spares.is_empty() {
+        rebuild.repeats_full = full.voters.len() > 1;
+    } else {
+        let members = format_count((full.voters.len() - full.spares.len()) as u64, "member", "members");
+        rebuild.menu_label = Some(format!("Rebuild without spare hosts ({members})"));
     }
 }
 

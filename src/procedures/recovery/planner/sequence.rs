@@ -270,7 +270,7 @@ fn is_leftover(member: &MemberCondition) -> bool {
 }
 
 /// Whether the member cannot return as it is. A learner that is down has nothing that is worth keeping.
-fn is_lost(member: &MemberCondition) -> bool {
+pub(super) fn is_lost(member: &MemberCondition) -> bool {
     if member.role == Role::Removed || member.serves() {
         return false;
     }

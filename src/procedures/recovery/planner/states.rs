@@ -149,6 +149,11 @@ impl Situation {
         names
     }
 
+    /// The number of voters that a quorum needs.
+    pub(super) fn quorum(&self) -> usize {
+        quorum_size(self.members.iter().filter(|member| member.votes()).count())
+    }
+
     /// A data directory whose WAL cannot be read does not name its cluster.
     pub(super) fn includes(&self, data_dir: &DataDirState) -> bool {
         data_dir.cluster.zip(self.id).is_none_or(|(own, id)| own == id)
@@ -181,7 +186,7 @@ impl Situation {
             return None;
         }
 
-        let quorum = quorum_size(self.members.iter().filter(|member| member.votes()).count());
+        let quorum = self.quorum();
         let stale = self.names(|member| member.can_start() && member.data == Data::Stale);
         if stale.len() >= quorum {
             return None;

@@ -1,19 +1,29 @@
 //! The sentences about a [`Sequence`] and an [`Impasse`]. No code reads them.
 
 use super::{Basis, Gap, Goal, HostFault, Impasse, Sequence};
-use crate::base::hint::Hint;
+use crate::base::hint::{Command, Hint, etcdops};
 use crate::base::humanize::format_count;
 use crate::base::quote::join;
 use crate::op::host::old_data_dirs::TO_BACKUPS;
-use crate::procedures::recovery::assess::text::{Explanation, MENU_HINT, dead_flags, list, without_flags};
+use crate::procedures::recovery::assess::text::{Explanation, MENU_HINT, list};
 use crate::procedures::recovery::method::Method;
 
 impl Goal {
     /// The command line of the full recovery.
     pub fn command(&self) -> String {
-        let mut command = format!("etcdops recover --full{}{}", dead_flags(&self.dead), without_flags(&self.without));
+        self.to_command().to_string()
+    }
+
+    pub fn to_command(&self) -> Command {
+        let mut command = etcdops("recover").arg("--full");
+        for host in &self.dead {
+            command = command.args(["--dead", host]);
+        }
+        for host in &self.without {
+            command = command.args(["--without", host]);
+        }
         if let Some(place) = &self.old_data_to {
-            command.push_str(&format!(" --old-data-to {}", crate::base::quote::quote(place)));
+            command = command.args(["--old-data-to", place]);
         }
         command
     }

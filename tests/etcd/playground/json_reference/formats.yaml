@@ -130,9 +130,10 @@ formats:
   - name: recover/v1
     text: >-
       Printed by `recover` without a method. `copies` has the data directory of each host, and `choices` the single methods. `way` names the method. Use
-      `recommended_command`, which is `null` if etcdops recommends nothing.
-    only: [cluster, verdict, quorum, copies, choices, full, recommended, recommended_command, better]
+      `recommended_command`, which is `null` if etcdops recommends nothing, or a repair first. `problem` is the first problem of `health`, with the next step.
+    only: [cluster, verdict, quorum, problem, copies, choices, full, recommended, recommended_command, better]
     types:
+      problem: like one of the `problems` of `health`
       copies: objects with `host`, `state` and `revision`
       choices: objects with `way`, `command`, `loses` and `refused`
       full: like one of `choices`

@@ -14,7 +14,7 @@ fn a_downgrade_that_was_stopped_is_finished_or_taken_back() {
 fn running_but_unreachable_member_gets_no_start_hint() {
     for (state, part) in [(showing(Symptom::Silent, silent(3)), "etcdops restart h3"), (silent(3), "firewalls")] {
         let mut evidence = evidence(true, vec![row(1), row(2), state]);
-        assert!(hints(&judge(&evidence)).contains("etcdops start h3"));
+        assert!(hints(&judge(&evidence)).contains("etcdops recover"));
         evidence.services.insert("h3".to_owned(), Ok(service("active", &[])));
         let reported = hints(&judge(&evidence));
         assert!(reported.contains(part) && !reported.contains("etcdops start"), "{reported}");
@@ -22,7 +22,7 @@ fn running_but_unreachable_member_gets_no_start_hint() {
 }
 
 #[test]
-fn a_host_that_is_off_is_switched_on_and_a_member_that_never_started_is_added() {
+fn a_host_that_is_off_is_switched_on_and_a_member_that_never_started_is_left_to_the_planner() {
     let mut evidence = evidence(true, vec![row(1), row(2), silent(3)]);
     let error = CallError::new(Fault::Timeout, "look at the service", "h3", "ssh: Connection timed out");
     evidence.services.insert("h3".to_owned(), Err(error));
@@ -34,7 +34,7 @@ fn a_host_that_is_off_is_switched_on_and_a_member_that_never_started_is_added() 
     evidence.observed.members[2].cause = Some(never);
     evidence.services.clear();
     let reported = hints(&judge(&evidence));
-    assert!(reported.contains("etcdops add-member h3") && !reported.contains("etcdops start"), "{reported}");
+    assert!(reported.contains("etcdops recover") && !reported.contains("etcdops start"), "{reported}");
 }
 
 #[test]

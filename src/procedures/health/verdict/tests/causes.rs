@@ -171,7 +171,6 @@ fn members_with_the_same_name_are_distinguished_by_host() {
     let health = judge(&evidence(true, vec![unnamed(row(1)), unnamed(row(2)), unnamed(silent(3))]));
     let message = hints(&health);
     assert!(message.contains("default on h3 is "), "{message}");
-    assert!(message.contains("etcdops replace-member h3"), "{message}");
 }
 
 #[test]
@@ -235,14 +234,6 @@ fn one_cause_of_two_members_has_the_commands_for_both() {
     assert_eq!(health.problems().len(), 2, "an even number of voters is the other one: {}", hints(&health));
     assert!(health.problems()[0].text.starts_with("e2 and e3 are down: the disk was rolled back"));
     assert_eq!(health.problems()[0].hint.to_string(), "etcdops replace-member e2\netcdops replace-member e3");
-
-    // etcd 3.4 adds no member while another voter is down.
-    for state in &mut two.observed.members {
-        state.version = state.version.and("3.4.23".parse().ok());
-    }
-    let hint = judge(&two).problems()[0].hint.to_string();
-    assert!(hint.starts_with("etcdops remove-member e2\netcdops remove-member e3\n"), "{hint}");
-    assert!(hint.ends_with("etcdops add-member h3"), "{hint}");
 }
 
 #[test]
@@ -306,7 +297,7 @@ fn unstarted_member_is_not_reported_on_an_unknown_host() {
     let health = judge_in(&cluster, &evidence(true, vec![row(1), row(2), row(3), unstarted]));
     let unknown_host = crate::findings::problem::Code::MemberNotInInventory;
     assert!(health.problems().iter().all(|problem| problem.code != unknown_host), "{}", hints(&health));
-    assert!(hints(&health).contains("etcdops remove-member"), "{}", hints(&health));
+    assert!(hints(&health).contains("etcdops recover"), "{}", hints(&health));
 }
 
 #[test]
