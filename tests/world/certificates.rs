@@ -36,6 +36,8 @@ fn generate_ca(name: &'static str) -> TestCa {
     let mut params = CertificateParams::default();
     params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
     params.distinguished_name.push(DnType::CommonName, name);
+    // Plans name the key identifier of the signing CA, and they are recorded.
+    params.key_identifier_method = rcgen::KeyIdMethod::PreSpecified(name.as_bytes().to_vec());
     let issued = KeyPair::generate().and_then(|key| CertifiedIssuer::self_signed(params, key));
     let issued = issued.expect("a CA for the simulation");
     TestCa { name, key: issued.key().serialize_pem(), pem: issued.pem() }
