@@ -10,10 +10,12 @@ use std::path::{Path, PathBuf};
 use serde_json::json;
 
 use crate::base::files::write_private;
+use crate::base::hint::{Hint, etcdops};
 use crate::base::join::join_all;
 use crate::engine::event::Renderer;
 use crate::engine::run::left_behind;
 use crate::engine::run::store::{Store, StoreError, StoredRun};
+use crate::session::runs::LocalRuns;
 use crate::session::{Context, Exit, Failure, adopt, runs};
 use crate::ui::Ui;
 use crate::ui::json_events::JsonEvents;
@@ -75,7 +77,7 @@ pub async fn run(context: &Context, what: &RunsCommand) -> Result<Exit, Failure>
             if *follow && can_follow(context, &stored) {
                 return follow::until_its_end(context, stored, *plan).await;
             }
-            show(context, &runs::fetch_latest_record(context, stored).await, *plan);
+            show(context, &stored, *plan);
             Ok(Exit::Done)
         }
         RunsCommand::Report { run, form, to } => report(context, run.as_deref(), *form, to.as_deref()).await,
@@ -108,6 +110,13 @@ async fn list(context: &Context) -> Result<Exit, Failure> {
         }
     }
 
+    let local = LocalRuns::read(context);
+    let summaries = || known.summaries().chain(local.summaries());
+    for row in rows.iter_mut().filter(|row| row.resumable) {
+        let summary = summaries().find(|summary| summary.run.as_str() == row.id);
+        row.resumable = !summary.is_some_and(|summary| summary.predates_recovery(summaries()));
+    }
+
     let ui = &context.ui;
     if ui.is_json() {
         ui.json(&json!({"schema": SCHEMA, "runs": rows}));
@@ -126,13 +135,15 @@ async fn list(context: &Context) -> Result<Exit, Failure> {
     }
     if let Some(row) = rows.iter().find(|row| row.resumable) {
         ui.hint(&suggest_resuming(&row.id));
+    } else if let Some(row) = rows.iter().find(|row| row.state.is_resumable()) {
+        ui.hint(&suggest_abandoning(&row.id));
     }
     Ok(Exit::Done)
 }
 
 /// Without `to`, the report goes to a file if stdout is a terminal, otherwise to stdout.
 async fn report(context: &Context, run: Option<&str>, form: ReportForm, to: Option<&Path>) -> Result<Exit, Failure> {
-    let stored = runs::fetch_latest_record(context, find_anywhere(context, run).await?).await;
+    let stored = find_anywhere(context, run).await?;
     let page = report::render(&stored, form);
     if to.is_none() && !context.ui.is_stdout_terminal() {
         context.ui.raw(page.as_bytes());
@@ -192,9 +203,19 @@ fn show_leftovers(context: &Context, stored: &StoredRun) {
     for left in left_behind::describe_leftovers(&stored.plan, &stored.state) {
         ui.warn(&left);
     }
-    if runs_view::determine_standing(&stored.state).is_resumable() {
+
+    if !runs_view::determine_standing(&stored.state).is_resumable() {
+        return;
+    }
+    if stored.summary().predates_recovery(LocalRuns::read(context).summaries()) {
+        ui.hint(&suggest_abandoning(stored.id.as_str()));
+    } else {
         ui.hint(&suggest_resuming(stored.id.as_str()));
     }
+}
+
+fn suggest_abandoning(run: &str) -> Hint {
+    Hint::when("the run predates a recovery, so abandon it", etcdops("runs abandon").arg(run))
 }
 
 fn suggest_resuming(run: &str) -> String {
@@ -204,7 +225,7 @@ fn suggest_resuming(run: &str) -> String {
 /// The run of this account, or else the one whose journal a host has.
 async fn find_anywhere(context: &Context, name: Option<&str>) -> Result<StoredRun, Failure> {
     let missing = match find(&context.runs(), name) {
-        Ok(stored) => return Ok(stored),
+        Ok(stored) => return Ok(runs::fetch_latest_record(context, stored).await),
         Err(missing) => missing,
     };
     let runs = runs::load_selected_cluster_runs(context).await;
@@ -213,8 +234,7 @@ async fn find_anywhere(context: &Context, name: Option<&str>) -> Result<StoredRu
         return Err(missing);
     };
     let (settings, transport) = context.without_password().load_and_connect().await?;
-    let copy = adopt::find_run(context, run, host, &settings.cluster, &transport).await?;
-    copy.map(|copy| copy.stored).ok_or(missing)
+    adopt::read_remote_run(run, host, &settings.cluster, &transport).await?.ok_or(missing)
 }
 
 fn find(store: &Store, run: Option<&str>) -> Result<StoredRun, Failure> {

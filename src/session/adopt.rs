@@ -66,14 +66,7 @@ pub(crate) async fn find_run(
         refuse_if_running(&stored)?;
     }
 
-    // The named host must respond. It has no journal if it was unreachable when the run began, so fall back to other
-    // hosts.
-    let named_copy = read_host_journal(host, run, transport).await?;
-    let mut copies = read_host_journals(cluster, run, Some(host), transport).await;
-    if let Some(text) = named_copy {
-        copies.insert(0, (host.to_owned(), text));
-    }
-
+    let copies = read_journal_copies(cluster, run, host, transport).await?;
     let Some((host, _)) = copies.first() else {
         // A run sets its markers before it copies its journal to the hosts.
         return match local {
@@ -101,6 +94,43 @@ pub(crate) async fn find_run(
         }
         Some(Relation::Diverged(common)) => Err(diverged_journal_error(run, host, common)),
     }
+}
+
+/// Loads the longest journal of a run that the hosts have, only to show it. None of the guards of [`find_run`] apply,
+/// because nothing is executed or stored.
+pub(crate) async fn read_remote_run(
+    run: &RunId,
+    host: &str,
+    cluster: &ClusterConfig,
+    transport: &dyn Transport,
+) -> Result<Option<StoredRun>, Failure> {
+    let copies = read_journal_copies(cluster, run, host, transport).await?;
+    let Some(longest) = copies.first().and_then(|(host, _)| journal_copies::find_longest_copy(host, &copies)) else {
+        return Ok(None);
+    };
+    let mut stored = Store::parse_journal(longest.text).map_err(|error| Failure::from_error(Exit::Refused, &error))?;
+
+    // The run of another version may have actions that this one cannot describe. It keeps its own text then.
+    if let Ok(plan) = stored.plan.regenerate_descriptions() {
+        stored.plan = plan;
+    }
+    Ok(Some(stored))
+}
+
+/// The journals of a run with their hosts, that of `host` first. That host must respond. It has no journal if it was
+/// unreachable when the run began.
+async fn read_journal_copies(
+    cluster: &ClusterConfig,
+    run: &RunId,
+    host: &str,
+    transport: &dyn Transport,
+) -> Result<Vec<(String, String)>, Failure> {
+    let named_copy = read_host_journal(host, run, transport).await?;
+    let mut copies = read_host_journals(cluster, run, Some(host), transport).await;
+    if let Some(text) = named_copy {
+        copies.insert(0, (host.to_owned(), text));
+    }
+    Ok(copies)
 }
 
 /// Sanitizes a journal from a host, whose administrator could have edited it. Descriptions are regenerated, all hosts

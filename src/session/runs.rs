@@ -67,6 +67,10 @@ impl LocalRuns {
         Self { summaries: listed.into_iter().filter_map(|(_, summary)| summary.ok()).collect(), gap }
     }
 
+    pub(crate) fn summaries(&self) -> &[RunSummary] {
+        &self.summaries
+    }
+
     pub(crate) fn for_cluster(&self, cluster: &ClusterConfig) -> KnownRuns {
         KnownRuns::from_local(cluster, self.summaries.iter().filter(|run| run.cluster == cluster.name).cloned())
     }

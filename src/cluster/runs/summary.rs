@@ -240,6 +240,12 @@ impl RunSummary {
         self.is_done() && (self.is_recovery() || self.rewrites_history() || self.has_runbook_of(earlier))
     }
 
+    /// Whether a later recovery has replaced the cluster that this run was planned for, so that it cannot be resumed.
+    pub fn predates_recovery<'a>(&self, runs: impl IntoIterator<Item = &'a Self>) -> bool {
+        let mut later = runs.into_iter().filter(|run| run.cluster == self.cluster && run.began > self.began);
+        later.any(|run| run.is_recovery() && run.rewrites_history())
+    }
+
     /// Compares two summaries of one run. The journal of a killed run may continue for a few records that no host has
     /// received.
     pub fn is_later_than(&self, other: &Self) -> bool {

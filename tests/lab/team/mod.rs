@@ -2,4 +2,5 @@
 
 mod accounts;
 mod guides;
+mod old_runs;
 mod year;
