@@ -376,7 +376,8 @@ pub(crate) async fn show_plan(
         ui.data(&plan_view::short::render(with_sequel, &view, QuestionText::Full));
     } else if plan.changes_anything() && !options.is_dry_run() && !options.is_previewed {
         if options.is_confirmed && ui.options.verbose == 0 {
-            show_plan_warnings(context, plan);
+            let followed = options.is_followed.then(|| plan_view::chain::mark_as_followed(plan));
+            show_plan_warnings(context, followed.as_ref().unwrap_or(plan));
         } else {
             show_before_confirmation(context, with_sequel, PlanProgress::default(), ConfirmMode::from_options(options));
         }

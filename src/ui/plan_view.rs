@@ -2,6 +2,7 @@
 
 mod brief;
 pub mod chain;
+mod diff;
 mod hooks;
 mod impact;
 mod outline;
@@ -58,7 +59,7 @@ pub fn render(plan: &Plan, view: &View<'_>) -> String {
         render_members(plan, view),
         render_checks(plan, view),
         scripts::render_planning(plan, view),
-        short::render_diff(plan, view),
+        diff::render(plan, view),
         steps::render(plan, view),
         render_routine_notes(plan, view),
         render_next_steps(plan, view),

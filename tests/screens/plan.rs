@@ -237,3 +237,37 @@ fn refusals() {
     });
     insta::assert_snapshot!(screens.join("\n"));
 }
+
+#[test]
+fn a_recovery_names_the_settings_of_its_fresh_hosts_once() {
+    let mut plan = own(3, WITHOUT_PHASES);
+    for host in ["etcd-2", "etcd-3"] {
+        plan.summary.diff.extend([
+            format!("TLS settings on {host}, to match etcd-1"),
+            "+ client-cert-auth=true".to_owned(),
+            format!("New certificate on {host}, signed with ca.key"),
+            format!("+ member.crt for {host}"),
+        ]);
+    }
+    assert_eq!(screen(&plan, &[]).matches("+ client-cert-auth=true").count(), 2, "other plans show their values");
+
+    plan.origin = None;
+    plan.runbook = "recover-full".to_owned();
+    let block = "
+  TLS settings on etcd-2 and etcd-3, to match etcd-1
+  New certificate on etcd-2 and etcd-3, signed with ca.key
+  The full plan lists the values.
+";
+    assert!(screen(&plan, &[]).contains(block), "{}", screen(&plan, &[]));
+    assert!(plan_view::render(&plan, &View::new(80, Paint::PLAIN)).contains("+ member.crt for etcd-3"));
+}
+
+#[test]
+fn only_the_last_run_of_a_command_warns_about_the_quorum_afterwards() {
+    let first = planned(3, &[], "stop", json!({"hosts": "etcd-3"})).unwrap();
+    let last = planned(3, &[], "restart", json!({"hosts": "etcd-2"})).unwrap();
+    assert!(screen(&first, &[]).contains("loses quorum"));
+
+    let whole = screen(&plan_view::chain::prepend_run(&first, &last), &[]);
+    assert!(whole.contains("3 of 3 afterwards") && !whole.contains("loses quorum"), "{whole}");
+}

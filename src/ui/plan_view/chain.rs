@@ -39,13 +39,21 @@ pub fn prepend_run(first: &Plan, last: &Plan) -> Plan {
     let mut whole = last.clone();
     whole.summary.phases = first.phases().iter().map(|phase| build_phase_of_other_run(&phase.title, 0)).collect();
     whole.summary.phases.extend(last.phases());
-    whole.summary.warnings.splice(..0, warnings::collect(first, &first.pending_steps(|_| false), QuestionText::Full));
+
+    let followed = mark_as_followed(first);
+    let earlier = warnings::collect(&followed, &followed.pending_steps(|_| false), QuestionText::Full);
+    whole.summary.warnings.splice(..0, earlier);
     whole.requires.extend(first.requires.iter().cloned());
 
     if first.steps.iter().any(|step| step.outage.is_some()) {
         whole.summary.downtime = Some("from step 1 until the members are restored".to_owned());
     }
     whole
+}
+
+/// The plan of a run that is not the last one, so that it makes no claim about the cluster afterwards.
+pub fn mark_as_followed(plan: &Plan) -> Plan {
+    append_sequel(plan, &Sequel { title: plan.title.clone(), phases: vec![String::new()], ..Sequel::default() })
 }
 
 /// Whether another run follows, so that the plan's last model is not the final state of the cluster.

@@ -2,7 +2,7 @@
 
 use super::outline::Outline;
 use super::warnings::{self, QuestionText};
-use super::{View, impact, render_heading, scripts};
+use super::{View, diff, impact, render_heading, scripts};
 use crate::cluster::model::Model;
 use crate::engine::plan::types::{NO_HOST_SUFFIX, Plan};
 use crate::step::actions::{clients_stop, config_freeze};
@@ -22,7 +22,7 @@ pub fn render(plan: &Plan, view: &View<'_>, questions: QuestionText) -> String {
 
     let parts = [
         render_heading(&format_title(plan), view),
-        render_diff(plan, view),
+        diff::render_short(plan, view),
         outline.render(view),
         scripts::render(plan, &pending, &outline, view),
         impact::render(plan, &pending, view, &|index| outline.number_of(index)),
@@ -42,19 +42,6 @@ fn format_title(plan: &Plan) -> String {
     // In a title, "etcd" usually means the software.
     let is_named = name != "etcd" && plan.title.split_whitespace().any(|word| word == name);
     if is_named { plan.title.clone() } else { format!("{} (cluster {name})", plan.title) }
-}
-
-/// The lines of `plan.diff`.
-pub(super) fn render_diff(plan: &Plan, view: &View<'_>) -> String {
-    let line = |line: &String| {
-        let line = text::escape_line(line);
-        match (line.strip_prefix('-'), line.strip_prefix('+')) {
-            (Some(old), _) => text::wrap(&format!("  {} ", view.paint.red("-")), old.trim_start(), view.columns),
-            (_, Some(new)) => text::wrap(&format!("  {} ", view.paint.green("+")), new.trim_start(), view.columns),
-            _ => text::wrap("  ", &line, view.columns),
-        }
-    };
-    plan.summary.diff.iter().map(line).collect::<Vec<_>>().join("\n")
 }
 
 /// The checks were made before the first step, so they say nothing about a resumed run.

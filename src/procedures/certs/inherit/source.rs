@@ -90,7 +90,7 @@ impl<'a> Source<'a> {
     ) -> Result<(BTreeMap<String, String>, Vec<String>), Unmet> {
         let host = context.host_name();
         let (Some(source), Some(config)) = (self.hosts.first(), self.config) else {
-            let warning = format!("No host with TLS settings is reachable, so {host} gets those of a new cluster.");
+            let warning = "No host with TLS settings is reachable. Hosts that lack them get the defaults.".to_owned();
             return Ok((list_default_settings(context, sides), vec![warning]));
         };
 
