@@ -11,7 +11,12 @@ pub const CORRUPT: &str = "CORRUPT";
 
 /// A member's name in a comparison: its host, or its endpoint if the inventory has no host for it.
 pub fn host_or_endpoint(state: &MemberState) -> String {
-    state.host.clone().unwrap_or_else(|| state.endpoint.clone())
+    match (&state.host, &state.member) {
+        (Some(host), _) => host.clone(),
+        // A member that has never started has no client URL.
+        (None, Some(member)) if state.endpoint.is_empty() => member.id.to_string(),
+        (None, _) => state.endpoint.clone(),
+    }
 }
 
 /// Whether the member's data counts toward a majority. A member that has never started has none.

@@ -19,7 +19,7 @@ use crate::host::service::signs::{
     then_start,
 };
 use crate::host::service::{Absence, ActiveState, DirectoryObstacle, Repair, ServiceState, SetupFailure};
-use crate::host::settings::next_start::SharedPort;
+use crate::host::settings::next_start::{DuplicateSettings, SharedPort};
 
 pub use self::investigation::{Investigation, MemberEvidence};
 use self::line::{extract_message, is_fatal, match_sign};
@@ -106,6 +106,10 @@ fn from_sign(sign: &Sign, line: &str, service: &ServiceState, is_new: bool) -> E
         return explain_repair(Repair::Disk(volume));
     }
 
+    // The log line names only one of the settings that the text lists.
+    let is_listed = sign.fact == Some(Fact::DuplicateSettings) && DuplicateSettings::find(&service.config).is_some();
+    let evidence = evidence.filter(|_| !is_listed);
+
     let (text, hint) = match sign.reason {
         // The host has a member with a new ID, but etcd runs with the old ID from its data directory or from initial-cluster.
         Reason::Removed if !is_new => {
@@ -118,6 +122,12 @@ fn from_sign(sign: &Sign, line: &str, service: &ServiceState, is_new: bool) -> E
 
 /// What a sign means on this host, and the remedy.
 fn interpret_sign(sign: &Sign, line: &str, service: &ServiceState) -> (String, Hint) {
+    if sign.fact == Some(Fact::DuplicateSettings)
+        && let Some(duplicates) = DuplicateSettings::find(&service.config)
+    {
+        return (duplicates.to_string(), then_start("Remove these variables on {host}"));
+    }
+
     let own = SharedPort::find(|key| service.config.value(key)).filter(|_| sign.fragments == [PORT_IN_USE]);
     match own {
         Some(shared) => {

@@ -2,6 +2,7 @@
 //! this first, and `health` and `config check` warn about it.
 
 mod access;
+mod duplicates;
 mod files;
 mod listen;
 mod lost;
@@ -13,6 +14,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::net::IpAddr;
 
+pub use duplicates::DuplicateSettings;
 pub use files::{list_tls_files, uses_certificates};
 pub use listen::{LISTENERS, Listener, SharedPort, listeners_conflict};
 
@@ -423,21 +425,18 @@ fn check_flags(config: &ConfigState, ground: &StartEnvironment) -> Vec<StartFaul
     let flags = reader::parse_flags(&config.arguments, String::as_str);
     let given = config.settings.iter().filter(|(key, _)| flags.iter().any(|flag| flag.key == key.as_str()));
 
-    let check_flag = |(key, setting): (&String, &Setting)| {
-        let is_set_twice = version.rejects_duplicate_settings()
-            && config.variables.get(&env_var_name(key)).is_some_and(|v| !v.is_empty());
-        let (message, remedy) = if renamed::is_unsupported(key, setting, version) {
-            let message = format!("--{key}, which etcd {version} does not know: it does not start");
-            (message, "remove the flag")
-        } else if is_set_twice {
-            let message = format!("--{key}, and {} is set as well: etcd does not start with both", env_var_name(key));
-            (message, "remove one of them")
-        } else {
-            return None;
-        };
-        Some(StartFault::fatal(config.locate_setting(key), message, remedy))
-    };
-    given.filter_map(check_flag).collect()
+    let mut faults = Vec::new();
+    for (key, _) in given.filter(|(key, setting)| renamed::is_unsupported(key, setting, version)) {
+        let message = format!("--{key}, which etcd {version} does not know: it does not start");
+        faults.push(StartFault::fatal(config.locate_setting(key), message, "remove the flag"));
+    }
+
+    if version.rejects_duplicate_settings()
+        && let Some(duplicates) = DuplicateSettings::find(config)
+    {
+        faults.push(StartFault::fatal(None, format!("{duplicates}, which etcd rejects"), DuplicateSettings::REMEDY));
+    }
+    faults
 }
 
 #[cfg(test)]

@@ -9,7 +9,7 @@ use crate::cluster::inventory::address::parse_url;
 use crate::cluster::version::Version;
 use crate::host::service::signs::{Fact, Sign, start_command};
 use crate::host::service::{Repair, RepairAdvice, ServiceState, Volume};
-use crate::host::settings::next_start::SharedPort;
+use crate::host::settings::next_start::{DuplicateSettings, SharedPort};
 
 /// The words after which etcd logs the version of the data that it rejects.
 const BEFORE_DATA_VERSION: [&str; 4] =
@@ -54,6 +54,15 @@ pub(super) fn describe_repaired(sign: &Sign, line: &str, service: &ServiceState)
         Fact::OpenPorts => {
             let port = find_listen_address(line)?.port();
             is_port_free(port, service).then(|| format!("port {port} is free now"))
+        }
+        Fact::DuplicateSettings => {
+            // A script or a container can add variables that the inspection does not see.
+            let config = &service.config;
+            let is_complete = !config.arguments.is_empty()
+                && config.doubts.is_empty()
+                && config.launcher.is_none()
+                && config.mounts().is_none();
+            (is_complete && DuplicateSettings::find(config).is_none()).then(|| "that is corrected now".to_owned())
         }
         Fact::Addresses => {
             let address = find_listen_address(line)?.ip();

@@ -8,5 +8,6 @@ mod host_faults;
 mod log_causes;
 mod lost_data;
 mod manual_repairs;
+mod mistakes;
 mod repair_first;
 mod slow_ssh;

@@ -33,6 +33,8 @@ pub enum Fact {
     DataDirHolders,
     OpenPorts,
     Addresses,
+    /// The settings that are given both as a flag and as a variable.
+    DuplicateSettings,
 }
 
 /// When a message is a cause.
@@ -321,10 +323,13 @@ pub const SIGNS: &[Sign] = &[
         "the command line had a flag that the installed etcd did not support",
         || then_start("Fix the flags on {host}"),
     ),
-    fixable(
-        &["conflicting environment variable"],
-        "a setting was given both as a flag and as an environment variable",
-        || then_start("Remove one of the two on {host}"),
+    measured(
+        Fact::DuplicateSettings,
+        fixable(
+            &["conflicting environment variable"],
+            "a setting was given both as a flag and as an environment variable",
+            || then_start("Remove one of the two on {host}"),
+        ),
     ),
     rechecked(transient(&["member count is unequal"], "initial-cluster did not match the member list", || {
         replace_command().into()

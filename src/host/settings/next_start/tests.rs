@@ -189,7 +189,7 @@ fn settings_that_keep_etcd_from_starting_are_found() {
     for (version, unit, message) in [
         (NEW, &gone, "the host does not have the address 10.0.0.9"),
         (NEW, &names, "etcd listens on addresses, not on names"),
-        (NEW, &twice, "--name, and ETCD_NAME is set as well"),
+        (NEW, &twice, "is also given as a flag"),
         (Version::new(3, 6, 0), &old, "--enable-v2, which etcd 3.6.0 does not know"),
         (NEW, &new, "--feature-gates, which etcd"),
         (NEW, &tls, "ETCD_PEER_CERT_FILE=/pki/peer.crt, which is missing"),

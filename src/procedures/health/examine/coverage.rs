@@ -1,5 +1,6 @@
 //! Says for every check where it passed and where it could not run. The failures are in the report already.
 
+use crate::cluster::member::Member;
 use crate::cluster::observed::{CauseKind, MemberHealth, MemberState};
 use crate::cluster::version::table::V3_3;
 use crate::findings::{Check, CheckResult, Gap, Outcome};
@@ -193,7 +194,9 @@ fn on_hosts(
         let gap = if is_spare { Gap::NotRequested(format!("spare host, {}", gap.reason())) } else { (*gap).clone() };
         CheckResult::of_host(check, host, Outcome::NotChecked(gap))
     };
-    let unknown_members = observed.members.iter().filter(|state| state.member.is_some() && state.host.is_none());
+    // A member that has never started runs on no host, so nothing is left unchecked.
+    let started = observed.members.iter().filter(|state| state.member.as_ref().is_some_and(Member::has_started));
+    let unknown_members = started.filter(|state| state.host.is_none());
     let of_unknown_member =
         |state| CheckResult::of_host(check, &host_or_endpoint(state), Outcome::NotChecked(not_listed.clone()));
     gaps.iter().map(of_host).chain(unknown_members.map(of_unknown_member)).collect()

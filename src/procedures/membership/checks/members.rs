@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
+use crate::base::hint::etcdops;
 use crate::cluster::model::{Model, ModelMember};
 use crate::cluster::observed::{MemberListView, MemberState, Observed};
 use crate::op::Observations;
@@ -37,11 +38,18 @@ pub const KIND: ConditionKind = ConditionKind::new::<Members>("members");
 /// The message about a learner, with the commands to promote or remove it.
 fn learner(member: &ModelMember) -> (String, String) {
     let host = member.host.as_deref();
-    if let (Some(id), "") = (member.id, member.name.as_str()) {
-        return membership::describe_unstarted_member(id, host);
-    }
     let id = member.id.map_or_default(|id| id.to_string());
     let place = host.map_or_default(|host| format!(" on {host}"));
+
+    // etcd does not promote a learner that is down, and such a learner has nothing that the voters lack.
+    let removal = etcdops("remove-member").arg(&id).to_string();
+    match (member.id, member.name.as_str(), host) {
+        (Some(id), "", Some(_)) => return membership::describe_unstarted_member(id, host),
+        (Some(_), "", None) => return (format!("{id} is a learner that has never started"), removal),
+        (Some(_), name, _) if !member.up => return (format!("the learner {name} ({id}){place} is down"), removal),
+        _ => {}
+    }
+
     (
         format!("{} ({id}){place} is a learner", member.name),
         format!("etcdops promote-member {id}; or remove it: etcdops remove-member {id}"),
