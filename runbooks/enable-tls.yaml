@@ -1,4 +1,4 @@
-title: ${{ 'Require' if require or client_certs else 'Enable' }} TLS on ${{ cluster.name }}
+title: ${{ 'Require client certificates' if client_certs else 'Require TLS' if require else 'Enable TLS' }} on ${{ cluster.name }}
 description: |
   Secures a running cluster, one member at a time and the leader last. The first pass adds TLS to
   the client port, which keeps serving plain HTTP. The second pass moves the peers to TLS. A later
@@ -85,9 +85,9 @@ steps:
 
           - id: clients
             phase:
-              title: ${{ 'Close plain HTTP' if require or client_certs else 'Add TLS for clients' }}, with a rolling restart
-              running: ${{ 'Closing plain HTTP' if require or client_certs else 'Adding TLS for clients' }}
-              done: ${{ 'Closed plain HTTP' if require or client_certs else 'Added TLS for clients' }}
+              title: ${{ 'Require client certificates' if client_certs else 'Close plain HTTP' if require else 'Add TLS for clients' }}, with a rolling restart
+              running: ${{ 'Requiring client certificates' if client_certs else 'Closing plain HTTP' if require else 'Adding TLS for clients' }}
+              done: ${{ 'Required client certificates' if client_certs else 'Closed plain HTTP' if require else 'Added TLS for clients' }}
             for_each: ordered | select('in', facts.tls.clients) | list
             hosts: ${{ item }}
             steps:
