@@ -1,10 +1,14 @@
 //! The transport outside tests: etcd, HTTP, hosts, the backup store, and this machine.
 
+mod spare_logins;
+
 use std::future::Future;
 use std::path::{Path, PathBuf};
 use std::pin::Pin;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
+
+use tokio::sync::OnceCell;
 
 use crate::base::clock;
 use crate::base::duration::Span;
@@ -60,6 +64,7 @@ pub struct RealTransport {
     simulation: Option<Arc<dyn Transport>>,
     /// `None`: the command works with etcd 2.
     etcd2_gate: Option<Etcd2Gate>,
+    can_skip_spares: OnceCell<bool>,
 }
 
 impl RealTransport {
@@ -113,6 +118,7 @@ impl RealTransport {
             own_ca_keys: None,
             simulation: None,
             etcd2_gate: None,
+            can_skip_spares: OnceCell::new(),
         })
     }
 
@@ -137,6 +143,26 @@ impl RealTransport {
     #[must_use]
     pub fn with_ca_keys(self, directory: PathBuf) -> Self {
         Self { own_ca_keys: Some(directory), ..self }
+    }
+
+    /// These hosts prompt only if a plan requires them, or if a member is unhealthy or has moved.
+    #[must_use]
+    pub(crate) fn with_spare_hosts(self, spares: Vec<String>) -> Self {
+        if let Some(hosts) = &self.hosts {
+            hosts.make_optional(spares);
+        }
+        self
+    }
+
+    /// The host whose login a call needs.
+    fn find_login_host<'a>(&'a self, to: &'a CallTarget) -> Option<&'a str> {
+        match to {
+            CallTarget::Host { host, .. } => Some(host),
+            CallTarget::V2(op) => Some(&op.host),
+            CallTarget::Etcd { endpoint, .. } => self.dialer.ssh_host_for(endpoint),
+            CallTarget::Http(request) => self.dialer.ssh_host_for(&request.url),
+            CallTarget::BackupStore(_) | CallTarget::Bastion { .. } | CallTarget::Local { .. } => None,
+        }
     }
 
     /// The backup store of the cluster.
@@ -340,8 +366,14 @@ impl Transport for RealTransport {
             let mut response = match self.find_forwarded_target(&call.to).filter(|_| !call.to.is_change()) {
                 Some((forwards, target)) => Box::pin(self.query_through_forward(forwards, target, call, &watch)).await,
                 None => self.carry_out(call, &watch).await,
+            };
+            if let Err(error) = &response
+                && Box::pin(self.allow_needed_login(&call.to, error)).await
+            {
+                response = Box::pin(self.carry_out(call, &watch)).await;
             }
-            .map_err(rejection::classify);
+
+            let mut response = response.map_err(rejection::classify);
             let is_data = matches!(&call.to, CallTarget::Http(request) if request.kind == RequestKind::V2Data);
             if !is_data || response.is_err() {
                 scrub::redact_response(&mut response);
@@ -362,6 +394,12 @@ impl Transport for RealTransport {
         }
     }
 
+    fn require_login(&self, host: &str) {
+        if let Some(hosts) = &self.hosts {
+            hosts.require_login(host);
+        }
+    }
+
     fn await_login<'a>(&'a self, to: &CallTarget, timeout: Duration) -> Option<FutureLogin<'a>> {
         if let Some((forwards, target)) = self.find_forwarded_target(to) {
             return Some(Box::pin(async move {
@@ -372,14 +410,7 @@ impl Transport for RealTransport {
             }));
         }
         let hosts = self.hosts.as_ref().filter(|_| self.simulation.is_none())?;
-        let host = match to {
-            CallTarget::Host { host, .. } => host,
-            CallTarget::V2(op) => &op.host,
-            CallTarget::Etcd { endpoint, .. } => self.dialer.ssh_host_for(endpoint)?,
-            CallTarget::Http(request) => self.dialer.ssh_host_for(&request.url)?,
-            CallTarget::BackupStore(_) | CallTarget::Bastion { .. } | CallTarget::Local { .. } => return None,
-        };
-        let host = host.to_owned();
+        let host = self.find_login_host(to)?.to_owned();
         Some(Box::pin(async move { hosts.await_proxied_login(&host, timeout).await }))
     }
 

@@ -1,21 +1,63 @@
 //! Decides whether a command may ask the questions of a login.
 
+use std::ffi::OsString;
 use std::io::IsTerminal;
 
 use clap::ArgMatches;
 use clap::parser::ValueSource;
+use rustix::process::{getpgid, getpgrp, getppid, getsid};
 
+use super::subcommands::CliCommand;
+use crate::commands::config::ConfigCommand;
+use crate::commands::runs::RunsCommand;
 use crate::transport::host::login::Attendance;
 use crate::ui;
 
 /// A script that reads the output of a read-only command must not hang, even if it was started from a terminal.
 pub(super) fn detect(may_change_cluster: bool) -> Attendance {
-    let is_watched = may_change_cluster || std::io::stdout().is_terminal();
-    if is_watched && ui::can_prompt() && ui::keys::is_foreground_job() {
+    if !ui::can_prompt() || !ui::keys::is_foreground_job() {
+        Attendance::Unattended
+    } else if may_change_cluster || std::io::stdout().is_terminal() || is_typed_at_shell() {
         Attendance::Attended
     } else {
-        Attendance::Unattended
+        Attendance::Captured
     }
+}
+
+/// An interactive shell gives each command line its own process group, whereas a script shares its group with its
+/// commands.
+fn is_typed_at_shell() -> bool {
+    let Some(parent) = getppid() else { return false };
+
+    let is_in_same_session = getsid(Some(parent)).is_ok_and(|session| getsid(None) == Ok(session));
+    is_in_same_session && getpgid(Some(parent)).is_ok_and(|group| group != getpgrp())
+}
+
+/// Whether the command works on spare hosts, or reports on them, even if all members are healthy. The plan of any
+/// other command still logs in to each host that it reads or changes.
+pub(super) fn needs_spare_hosts(command: &CliCommand) -> bool {
+    match command {
+        CliCommand::Health(args) => args.deep || args.watch.is_some(),
+        CliCommand::Config(ConfigCommand::Check { spares, .. }) => *spares,
+        CliCommand::Apply(_)
+        | CliCommand::Certs(_)
+        | CliCommand::Clean(_)
+        | CliCommand::Converge(_)
+        | CliCommand::CreateCluster(_)
+        | CliCommand::Init(_)
+        | CliCommand::Plan(_)
+        | CliCommand::Recover(_)
+        | CliCommand::Resume(_)
+        | CliCommand::Run(_)
+        | CliCommand::Runs(RunsCommand::Abandon { .. }) => true,
+        _ => false,
+    }
+}
+
+/// The words of a command line that may be host names.
+pub(super) fn list_words(argv: &[OsString]) -> Vec<String> {
+    let arguments = argv.iter().filter_map(|argument| argument.to_str());
+    arguments.flat_map(|argument| argument.split([',', '=', ':'])).map(str::to_owned).collect()
 }
 
 /// Only a command that can change something has `--yes`.

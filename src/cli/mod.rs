@@ -155,6 +155,9 @@ fn parse_and_run(mut argv: Vec<OsString>, for_monitoring: bool) -> Exit {
     };
 
     let (logins, requests) = Logins::new(attendance::detect(cli.may_change_cluster));
+    if !cli.command.as_ref().is_some_and(attendance::needs_spare_hosts) {
+        logins.skip_spare_hosts(attendance::list_words(&argv));
+    }
     let context = Context::new(cli.global, logins, trial::try_command);
     if let Some(path) = std::env::var(program_path::VARIABLE).ok().filter(|path| !path.is_empty()) {
         context.ui.set_program_path(path);

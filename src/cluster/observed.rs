@@ -64,6 +64,8 @@ pub enum Symptom {
     SshDenied,
     /// A prompt of sudo was not answered, or the answer was rejected.
     SudoDenied,
+    /// The login to a spare host would have prompted, and the command can do without that host.
+    LoginNotNeeded,
     /// The jump host or the proxy has failed, so nothing is known about the host behind it.
     ProxyFailed,
     /// A change was not sent, because a login has waited for the operator since its guards were checked.

@@ -21,6 +21,9 @@ pub enum ConfigCommand {
         /// Check every cluster in the inventory
         #[arg(long)]
         all: bool,
+        /// Also test spare hosts whose login prompts
+        #[arg(long)]
+        spares: bool,
     },
     /// Print the JSON Schema of the inventory
     Schema,
@@ -33,8 +36,8 @@ pub async fn run(context: &Context, what: &ConfigCommand) -> Result<Exit, Failur
             show::print(&context.ui, &settings);
             Ok(Exit::Done)
         }
-        ConfigCommand::Check { all: false } => check::run(context).await,
-        ConfigCommand::Check { all: true } => Fleet::load(context)?.run(check::run).await,
+        ConfigCommand::Check { all: false, .. } => check::run(context).await,
+        ConfigCommand::Check { all: true, .. } => Fleet::load(context)?.run(check::run).await,
         ConfigCommand::Schema => {
             context.ui.json(&crate::cluster::inventory::json_schema());
             Ok(Exit::Done)

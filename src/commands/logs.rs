@@ -12,6 +12,7 @@ use crate::base::duration::Span;
 use crate::base::join::join_all;
 use crate::base::sort::StableSort;
 use crate::cluster::host::{ClusterConfig, Host, Shell};
+use crate::cluster::observed::Symptom;
 use crate::host::service;
 use crate::observe::{self, Depth};
 use crate::op::host::LogState;
@@ -139,6 +140,7 @@ fn show_responses<'h>(context: &Context, responses: impl IntoIterator<Item = Res
                 }
                 records.extend(stream.new_lines(&host.name, &log.lines, now));
             }
+            Err(error) if error.symptom == Some(Symptom::LoginNotNeeded) => {}
             Err(error) => stream.report(context, &host.name, &error),
         }
     }

@@ -3,11 +3,12 @@
 use std::slice;
 use std::time::Instant;
 
+use super::remembered::read_last_record;
 use super::settings::{PasswordSource, Settings};
 use super::{Context, Exit, Failure, dirs};
 use crate::base::duration::Span;
 use crate::base::secret::{Secret, SecretSource, lookup, register};
-use crate::cluster::host::{ClusterConfig, Credentials};
+use crate::cluster::host::{ClusterConfig, Credentials, Host};
 use crate::connect::RealTransport;
 use crate::transport::host::login::Logins;
 use crate::transport::tls::TlsError;
@@ -54,8 +55,10 @@ impl Context {
             let Secrets { credentials, logins } = self.load_secrets(settings).await?;
             RealTransport::of_cluster(&settings.cluster, credentials, &logins)
         };
-        let transport =
-            attach_records(transport)?.or_simulated(self.simulation.clone()).with_etcd2_gate(self.etcd2_gate.clone());
+        let transport = attach_records(transport)?
+            .with_spare_hosts(self.list_skipped_spares(&settings.cluster))
+            .or_simulated(self.simulation.clone())
+            .with_etcd2_gate(self.etcd2_gate.clone());
         super::statefulset::check_forwards(settings, &transport).await?;
         Ok(transport)
     }
@@ -63,7 +66,27 @@ impl Context {
     /// A transport that has no etcd password, for reading the records on the hosts.
     pub(super) async fn connect_to_hosts(&self, cluster: &ClusterConfig) -> Result<RealTransport, Failure> {
         self.ask_sudo_password(slice::from_ref(&cluster.name)).await?;
-        RealTransport::of_cluster(cluster, None, &self.logins).map_err(|error| tls_failure(&error))
+        let transport = RealTransport::of_cluster(cluster, None, &self.logins).map_err(|error| tls_failure(&error))?;
+        Ok(transport.with_spare_hosts(self.list_skipped_spares(cluster)))
+    }
+
+    /// The hosts that had no member at the last check, or else are no endpoints. The transport verifies this guess.
+    fn list_skipped_spares(&self, cluster: &ClusterConfig) -> Vec<String> {
+        let mut spares: Vec<&Host> = cluster.hosts.iter().filter(|host| self.logins.may_skip(&host.name)).collect();
+        if spares.is_empty() {
+            return Vec::new();
+        }
+
+        let in_use: Vec<&Host> = match read_last_record(&cluster.name) {
+            Some(record) => record.members.iter().filter_map(|member| cluster.host_of_member(member)).collect(),
+            None => cluster.endpoints.iter().filter_map(|url| cluster.host_of_url(url)).collect(),
+        };
+        if in_use.is_empty() {
+            return Vec::new();
+        }
+
+        spares.retain(|host| in_use.iter().all(|used| used.name != host.name));
+        spares.into_iter().map(|host| host.name.clone()).collect()
     }
 
     pub(crate) async fn load_secrets(&self, settings: &Settings) -> Result<Secrets, Failure> {

@@ -10,7 +10,7 @@ use tokio::sync::Notify;
 use super::{Context, Exit, Failure, signals};
 use crate::base::timeouts;
 use crate::transport::host::login::{LoginQuestion, LoginRequest, LoginRequests};
-use crate::ui::{Ui, login_view};
+use crate::ui::{Ui, keys, login_view};
 
 /// The time in which a command may handle Ctrl-C itself.
 const INTERRUPT_GRACE: Duration = Duration::from_millis(500);
@@ -94,12 +94,15 @@ impl LoginPrompter<'_> {
         if self.is_finished.get() {
             return Err(Canceled);
         }
-        if !self.has_asked.replace(true) {
+        if !keys::is_read_by_pager() && !self.has_asked.replace(true) {
             login_view::show_introduction(ui);
             self.asked.notify_one();
         }
 
-        let answer = login_view::ask_question(ui, &question).await.ok_or(Canceled)?;
+        // Without the keyboard, the login is skipped. The command may still have a result.
+        let Ok(answer) = login_view::ask_question(ui, &question).await else { return Ok(()) };
+        let answer = answer.ok_or(Canceled)?;
+
         // The login outlives this function, unless the runtime is shutting down.
         let _ = question.reply.send(answer);
         Ok(())

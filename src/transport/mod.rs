@@ -72,6 +72,9 @@ pub trait Transport: Send + Sync {
     /// Hints that these hosts will be called soon, so that slow logins can start early. Sends no requests.
     fn preconnect(&self, _hosts: &[&str]) {}
 
+    /// Lets the login to this host prompt, even if it is a spare host.
+    fn require_login(&self, _host: &str) {}
+
     /// Waits for the login that a call to `to` needs if ssh connects through a proxy, so that the login does not use up the time limit of
     /// the call. The same applies to opening a port forward.
     fn await_login<'a>(&'a self, _to: &CallTarget, _timeout: Duration) -> Option<FutureLogin<'a>> {

@@ -1,7 +1,7 @@
 //! Single keys from the terminal, without echo, for commands that keep updating the screen.
 
 use std::fs::File;
-use std::io::Read;
+use std::io::{IsTerminal, Read};
 use std::time::Duration;
 
 use rustix::fs::{Mode, OFlags};
@@ -27,6 +27,15 @@ pub async fn wait_for_quit(ui: &Ui) {
 /// Whether this process can read the terminal without being suspended.
 pub fn is_foreground_job() -> bool {
     Keys::open().is_some_and(|keys| keys.is_in_foreground())
+}
+
+/// Whether the output goes to a program such as `less`, which reads single keys. It would get part of an answer.
+pub fn is_read_by_pager() -> bool {
+    if std::io::stdout().is_terminal() {
+        return false;
+    }
+    let modes = Keys::open().and_then(|keys| tcgetattr(&keys.terminal).ok());
+    modes.is_some_and(|modes| !modes.local_modes.contains(LocalModes::ICANON))
 }
 
 struct Keys {

@@ -272,7 +272,7 @@ impl Lines {
             EventKind::Locked { hosts, unreachable } => {
                 let mut body = format!("locked: {}", format_host_list(hosts));
                 if !unreachable.is_empty() {
-                    body.push_str(&format!("; unreachable: {}", format_host_list(unreachable)));
+                    body.push_str(&format!("; not locked: {}", format_host_list(unreachable)));
                 }
                 self.print_with_time(event.at, &body);
             }

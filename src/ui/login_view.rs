@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::prompt::Prompt;
+use super::prompt::{NoTerminal, Prompt};
 use super::{Ui, text};
 use crate::base::secret::Secret;
 use crate::transport::host::login::LoginQuestion;
@@ -20,7 +20,7 @@ pub fn show_message(ui: &Ui, host: &str, message: &str) {
 }
 
 /// Returns `None` if the operator cancels.
-pub async fn ask_question(ui: &Arc<Ui>, question: &LoginQuestion) -> Option<Secret<String>> {
+pub async fn ask_question(ui: &Arc<Ui>, question: &LoginQuestion) -> Result<Option<Secret<String>>, NoTerminal> {
     let (above, last) = question.text.rsplit_once('\n').unwrap_or(("", &question.text));
     for line in above.lines() {
         show_message(ui, &question.host, line);
@@ -29,9 +29,9 @@ pub async fn ask_question(ui: &Arc<Ui>, question: &LoginQuestion) -> Option<Secr
     let prompt = Prompt::new(ui);
     let last = prefix_with_host(&question.host, last);
     if question.is_secret {
-        prompt.ask_password(last.trim_end_matches(':')).await.ok()?
+        prompt.ask_password(last.trim_end_matches(':')).await
     } else {
-        prompt.ask_text(&format!("{last} ")).await.ok()?.map(Secret::new)
+        Ok(prompt.ask_text(&format!("{last} ")).await?.map(Secret::new))
     }
 }
 

@@ -50,6 +50,7 @@ pub(crate) mod transfer_progress;
 mod transfer_rate;
 
 use std::borrow::Cow;
+use std::collections::VecDeque;
 use std::io::{IsTerminal, Write};
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
@@ -68,6 +69,9 @@ use crate::cluster::host::ClusterConfig;
 
 /// The lines of a failure or a report. They fit on a screen of 24 lines, together with the shell's prompt.
 const SCREEN_LINES: usize = 23;
+
+/// More than any command prints before a question. The limit is for endless output.
+const MAX_REDIRECTED_RESULTS: usize = 100;
 
 /// The format of results.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, clap::ValueEnum)]
@@ -107,6 +111,8 @@ pub struct Ui {
     program: OnceLock<String>,
     /// The texts that [`Ui::warn_once`] has printed.
     shown_warnings: Mutex<Vec<String>>,
+    /// The last results that went to a pipe or a file, and that the operator has therefore not seen.
+    redirected_results: Mutex<VecDeque<String>>,
     stderr: SharedStderr,
     bars: Bars,
     stdout: Mutex<StdoutState>,
@@ -203,6 +209,7 @@ impl Ui {
             flags: Mutex::default(),
             program: OnceLock::new(),
             shown_warnings: Mutex::default(),
+            redirected_results: Mutex::default(),
             bars: Bars::new(screen, &stderr),
             stderr,
             terminal: tokio::sync::Mutex::default(),
@@ -221,6 +228,21 @@ impl Ui {
     /// Prints a result on stdout, ended with a line feed. A closed stdout is not an error; a full disk is, and is reported once.
     pub fn data(&self, text: &str) {
         self.write_stdout_line(&self.make_printable(text), OutputKind::Result);
+
+        if !self.is_stdout_terminal() {
+            let mut redirected = lock(&self.redirected_results);
+            if redirected.len() == MAX_REDIRECTED_RESULTS {
+                redirected.pop_front();
+            }
+            redirected.push_back(text.to_owned());
+        }
+    }
+
+    /// Repeats redirected results on stderr, so that nobody confirms a list or chooses from options without seeing them.
+    fn show_redirected_results(&self) {
+        for text in std::mem::take(&mut *lock(&self.redirected_results)) {
+            self.eprint(&text);
+        }
     }
 
     /// Writes bytes to stdout without escaping or a final newline. Use it only for machine-readable output, or at the

@@ -17,7 +17,7 @@ use self::menu::Menu;
 #[cfg(test)]
 pub(super) use self::menu::render_rows;
 use self::terminal::Terminal;
-use super::{Ui, text};
+use super::{Ui, keys, text};
 use crate::base::printable::sanitize_for_terminal;
 use crate::base::secret::Secret;
 use crate::engine::run::confirmation::{OperatorAnswer, Prompter, Question, QuestionKind};
@@ -26,6 +26,8 @@ use crate::engine::run::confirmation::{OperatorAnswer, Prompter, Question, Quest
 pub const TIMEOUT: Duration = Duration::from_secs(600);
 /// Wrong answers before a question counts as declined.
 const TRIES: usize = 3;
+
+const PAGER_WARNING: &str = "cannot prompt while a pager reads the keyboard. Redirect the output to a file instead.";
 
 /// There is no terminal, so no question can be asked.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -80,6 +82,8 @@ impl Prompt {
             return OperatorAnswer::NoTerminal;
         };
 
+        self.ui.show_redirected_results();
+
         let offered = self.plan.as_ref().filter(|_| choose_plan_key(&question.kind).is_some());
         let DrawnQuestion { above, tail } = render_question(question, &self.ui, offered.is_some());
         self.ui.eprint(&above);
@@ -124,6 +128,8 @@ impl Prompt {
     /// Asks to choose one of these options (name, meaning). Returns `None` if the operator cancels or does not answer.
     pub async fn choose(&self, question: &str, options: &[(String, String)]) -> Result<Option<usize>, NoTerminal> {
         let terminal = self.open_terminal().await?;
+        self.ui.show_redirected_results();
+
         let columns = self.ui.screen.stderr_width();
         let menu = Menu::new(question, options, columns);
         let chosen = terminal.ask(self.timeout, move |term| Ok(menu.interact(term)?));
@@ -158,6 +164,11 @@ impl Prompt {
         }
 
         let terminal = Terminal::open(!self.ui.screen.live, self.ui.lock_terminal().await)?;
+        if keys::is_read_by_pager() {
+            self.ui.warn_once(PAGER_WARNING);
+            return Err(NoTerminal);
+        }
+
         self.ui.set_status(None);
         Ok(terminal)
     }

@@ -15,7 +15,7 @@ use crate::base::humanize::format_count;
 use crate::base::join::join_all;
 use crate::base::sort::StableSort;
 use crate::cluster::host::{ClusterConfig, Host, Shell, TlsFiles, is_host_location};
-use crate::cluster::observed::{CauseKind, LastKnownState, MemberHealth, Observed};
+use crate::cluster::observed::{CauseKind, LastKnownState, MemberHealth, Observed, Symptom};
 use crate::cluster::tls;
 use crate::host::misplaced::{Mismatch, PlacementCheck};
 use crate::host::service::{Absence, ServiceState, WrongClock};
@@ -168,6 +168,7 @@ async fn check_hosts(cluster: &ClusterConfig, transport: &dyn Transport, timeout
 
     let mut found = Vec::new();
     let mut services = Vec::new();
+    let mut skipped = Vec::new();
     for (host, service_state) in cluster.hosts.iter().zip(hosts) {
         if peers::is_balancer(cluster, &observed, host) {
             found.push(finding(&host.name, "endpoint", CheckVerdict::Ok, "a load balancer or proxy, not a host"));
@@ -176,7 +177,12 @@ async fn check_hosts(cluster: &ClusterConfig, transport: &dyn Transport, timeout
         }
         match &service_state {
             Ok(service) => found.extend(check_service(host, service, observed.is_new_on(&host.name))),
-            Err(reason) => found.push(reason.clone()),
+            Err(reason) => {
+                if reason.verdict == CheckVerdict::Warning && host.peer_url.is_none() {
+                    skipped.push(&host.name);
+                }
+                found.push(reason.clone());
+            }
         }
         services.push(service_state.ok());
     }
@@ -208,7 +214,10 @@ async fn check_hosts(cluster: &ClusterConfig, transport: &dyn Transport, timeout
     let is_other = |host: &str| wrong.iter().any(|one| one.place == host && one.what == "unit" && one.line.is_some());
     found.retain(|one| one.what == "shell" || !is_other(&one.place));
     found.extend(wrong);
-    found.extend(peers::missing_lines(cluster, &observed, &services));
+
+    // A host that was not checked may have its peer URL in its own settings.
+    let missing_lines = peers::missing_lines(cluster, &observed, &services);
+    found.extend(missing_lines.into_iter().filter(|one| !skipped.contains(&&one.place)));
 
     let inspected = cluster.hosts.iter().zip(&services);
     let clocks = WrongClock::find_on_hosts(
@@ -285,6 +294,11 @@ fn misplaced(cluster: &ClusterConfig, observed: &Observed, services: &[Option<Bo
 }
 
 fn no_shell(host: &Host, error: &CallError) -> Finding {
+    if error.symptom == Some(Symptom::LoginNotNeeded) {
+        let text = "not checked: this spare host would prompt. Add --spares";
+        return finding(&host.name, "shell", CheckVerdict::Warning, text);
+    }
+
     // A hint must not name this command itself.
     let hint = error.remedy().map_or_else(String::new, |hint| format!("; {hint}"));
     finding(&host.name, "shell", CheckVerdict::Wrong, format!("{}{hint}", error.message))

@@ -131,6 +131,10 @@ pub async fn lock_hosts(
     let names = sorted_host_names(plan);
     let needed = if plan.cluster.statefulset.is_some() { names.clone() } else { plan.hosts() };
 
+    for host in &needed {
+        transport.require_login(host);
+    }
+
     // Dead hosts are skipped, and unresponsive hosts must not delay the others.
     let mut locked = LockedHosts::default();
     let mut in_order = Vec::new();

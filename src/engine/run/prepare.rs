@@ -143,6 +143,12 @@ impl<'a> QueryScheduler<'a> {
 
     /// Starts the queries that have not been started yet.
     fn start_queries(&mut self, queries: Vec<Query>) {
+        for query in &queries {
+            if let Query::Host { host, .. } = query {
+                self.transport.require_login(host);
+            }
+        }
+
         let new = queries.into_iter().filter(|query| !self.started.contains(query));
         let (peer_tests, others): (Vec<Query>, Vec<Query>) = new.partition(is_peer_test);
 

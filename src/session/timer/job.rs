@@ -2,6 +2,7 @@
 
 use super::interval::query_interval;
 use crate::base::duration::Span;
+use crate::base::humanize::and_list;
 use crate::base::{machine, secret};
 use crate::cluster::host::ClusterConfig;
 use crate::engine::run::operator::look_up_user;
@@ -85,13 +86,20 @@ pub async fn run(
 
     let result = work(occasion).await;
 
-    record.end_run(result.as_ref().map(drop).map_err(describe_failure), context.now());
+    record.end_run(result.as_ref().map(drop).map_err(|failure| describe_failure(context, failure)), context.now());
     write_or_warn(context, &records, &record);
     result
 }
 
-fn describe_failure(failure: &Failure) -> String {
+fn describe_failure(context: &Context, failure: &Failure) -> String {
     let mut text = failure.one_line();
+
+    // The operator's own logins can prompt, so the query that happened to fail first would only mislead.
+    let hosts = context.logins.list_missed_prompts(&text);
+    if !hosts.is_empty() {
+        return format!("The job cannot log in to {} without a prompt.", and_list(&hosts));
+    }
+
     secret::redact(&mut text);
     text
 }

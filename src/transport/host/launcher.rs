@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use super::local;
-use super::login::LoginError;
+use super::login::{LoginError, Need};
 use super::ssh::{Master, Server, SshTarget};
 use super::wire::{Pipes, Tty};
 
@@ -43,6 +43,13 @@ impl Launcher {
         match self {
             Self::Local => SshTarget::default(),
             Self::Ssh { server, .. } => server.target.clone(),
+        }
+    }
+
+    pub(super) fn need(&self) -> Need {
+        match self {
+            Self::Local => Need::Required,
+            Self::Ssh { server, .. } => server.need(),
         }
     }
 

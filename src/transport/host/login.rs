@@ -4,10 +4,11 @@ mod conversation;
 mod credentials;
 mod error;
 mod operator;
+mod queue;
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::{Duration, Instant};
 
 use futures_util::future::join;
@@ -18,6 +19,7 @@ pub(super) use self::credentials::Credential;
 pub(super) use self::error::{LoginError, Retry};
 use self::operator::Operator;
 pub use self::operator::{Attendance, LoginQuestion, LoginRequest};
+pub(super) use self::queue::LoginStage;
 use super::shells::Shells;
 use super::ssh::{ControlDir, Server, SshTarget};
 use crate::base::join::join_all;
@@ -32,6 +34,14 @@ const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Closing it cancels all further questions.
 pub type LoginRequests = mpsc::UnboundedReceiver<LoginRequest>;
+
+/// Whether a login may interrupt the operator.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Need {
+    Required,
+    /// The command can do without the host. Its login uses only keys, connections and passwords that are at hand.
+    Optional,
+}
 
 /// A shared handle. The default has no operator, so every question fails.
 #[derive(Clone, Default)]
@@ -49,6 +59,8 @@ struct State {
     control_dir: ControlDir,
     retries_rejected_keys: AtomicBool,
     ignores_operator_sessions: AtomicBool,
+    /// Set if spare hosts are optional, except those that are named here.
+    named_hosts: OnceLock<Vec<String>>,
 }
 
 impl Logins {
@@ -93,6 +105,25 @@ impl Logins {
         self.state.ignores_operator_sessions.store(true, Ordering::Relaxed);
     }
 
+    /// For a command that does not need spare hosts as a rule. `named` may contain other words than host names.
+    pub fn skip_spare_hosts(&self, named: Vec<String>) {
+        // Without an operator there are no prompts to save.
+        if self.state.operator.attendance == Attendance::Attended {
+            self.state.named_hosts.get_or_init(|| named);
+        }
+    }
+
+    /// Whether the host is optional if it is a spare host.
+    pub fn may_skip(&self, host: &str) -> bool {
+        self.state.named_hosts.get().is_some_and(|named| named.iter().all(|name| name != host))
+    }
+
+    /// The hosts whose prompt had no terminal, if this message quotes the resulting error.
+    pub fn list_missed_prompts(&self, message: &str) -> Vec<String> {
+        let missed = lock(&self.state.operator.missed_prompts);
+        missed.iter().filter(|(_, error)| message.contains(*error)).map(|(host, _)| host.clone()).collect()
+    }
+
     pub(super) fn uses_operator_sessions(&self) -> bool {
         !self.state.ignores_operator_sessions.load(Ordering::Relaxed)
     }
@@ -126,8 +157,14 @@ impl Logins {
         &self.state.control_dir
     }
 
-    pub(super) fn start_conversation<'a>(&'a self, host: &'a str, target: SshTarget) -> Conversation<'a> {
-        Conversation::new(&self.state.operator, host, target, self.sudo_credential())
+    pub(super) fn start_conversation<'a>(
+        &'a self,
+        host: &'a str,
+        target: SshTarget,
+        stage: LoginStage,
+        need: Need,
+    ) -> Conversation<'a> {
+        Conversation::new(&self.state.operator, host, target, self.sudo_credential(), stage, need)
     }
 
     pub(super) fn may_retry(&self, error: &LoginError, failed_at: Instant) -> bool {

@@ -25,7 +25,7 @@ mod wire;
 #[cfg(test)]
 mod tests;
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::sync::{Arc, Mutex as PlainMutex};
 use std::time::Duration;
@@ -55,6 +55,8 @@ pub struct Hosts {
     cluster: Arc<ClusterConfig>,
     logins: Logins,
     states: PlainMutex<HashMap<String, Arc<HostState>>>,
+    /// The hosts whose logins do not prompt.
+    optional: PlainMutex<HashSet<String>>,
     uploads: transfer::upload::Uploads,
     /// Ports that the dialer found unresponsive. ssh times out sooner for a host whose etcd port is among them.
     pub silent_ports: Arc<SilentPorts>,
@@ -109,6 +111,7 @@ impl Hosts {
             logins: logins.for_cluster(&cluster.name),
             cluster,
             states: PlainMutex::default(),
+            optional: PlainMutex::default(),
             uploads: transfer::upload::Uploads::default(),
             silent_ports: Arc::default(),
         }
@@ -257,6 +260,23 @@ impl Hosts {
         let _ = timeouts::timeout(timeout, call.log_in()).await;
     }
 
+    /// Keeps the logins to these hosts from prompting. It must precede their first use.
+    pub fn make_optional(&self, hosts: Vec<String>) {
+        lock(&self.optional).extend(hosts);
+    }
+
+    pub fn is_optional(&self, host: &str) -> bool {
+        lock(&self.optional).contains(host)
+    }
+
+    /// Lets the logins to a host prompt.
+    pub fn require_login(&self, host: &str) {
+        lock(&self.optional).remove(host);
+        if let Some(connection) = lock(&self.states).get(host).and_then(|state| state.ssh.as_ref()) {
+            connection.server.require();
+        }
+    }
+
     /// Gives the next login to a host its whole timeout.
     pub fn forget_failed_logins(&self, host: &str) {
         if let Ok(state) = self.host_state(host, "reach it")
@@ -305,6 +325,12 @@ impl Hosts {
                 Some(ssh::Connection::new(name, target, &self.logins, self.etcd_port(&host), call_timeout))
             }
         };
+
+        match &ssh {
+            Some(ssh) if self.is_optional(name) => ssh.server.make_optional(),
+            Some(ssh) => ssh.server.require(),
+            None => {}
+        }
 
         let shells = match (&ssh, host.elevate) {
             (Some(ssh), Become::Sudo) => ssh.server.root_shells.clone(),

@@ -10,7 +10,7 @@ use tokio::sync::Notify;
 
 use super::HostCall;
 use super::launcher::{Launcher, StartError};
-use super::login::{LoginError, Logins, Retry};
+use super::login::{LoginError, LoginStage, Logins, Retry};
 use super::multiplexer::Multiplexer;
 use super::sudo::{self, Elevation, SudoMode};
 use super::wire::{RunningShell, Tty, bootstrap_command};
@@ -77,6 +77,13 @@ impl Shells {
         }
     }
 
+    pub(super) fn forget_unneeded_login(&self) {
+        lock(&self.state).login.take_if(|login| {
+            let result = login.peek().map(|completion| &completion.result);
+            matches!(result, Some(Err(StartError::Failed(error))) if error.is_not_needed())
+        });
+    }
+
     /// Whether starting over could ask the operator again, or repeat a rejected password.
     pub(super) fn is_worth_keeping(&self) -> bool {
         let state = lock(&self.state);
@@ -130,7 +137,7 @@ impl Shells {
         logins: Logins,
         host: String,
     ) -> Result<(), StartError> {
-        let mut conversation = logins.start_conversation(&host, launcher.target());
+        let mut conversation = logins.start_conversation(&host, launcher.target(), LoginStage::Sudo, launcher.need());
         let (shell, mode) = loop {
             let mode = lock(&self.state).mode;
             match sudo::elevate(&launcher, mode, &mut conversation).await? {

@@ -83,7 +83,9 @@ pub(super) async fn elevate(
         && !conversation.prepare_answer(&credential).await
         && !launcher.forwards_agent()
     {
-        return Err(messages::explain_unanswered(&password_question(&credential), Unanswered::NoTerminal).into());
+        let question = password_question(&credential);
+        let reason = conversation.check_may_ask(&question).err().unwrap_or(Unanswered::Skipped);
+        return Err(messages::explain_unanswered(&question, reason).into());
     }
 
     let started = tokio::time::timeout(timeout, launcher.start(&dialog_command(&nonce, mode), tty)).await;

@@ -1,7 +1,9 @@
 //! Hosts whose sshd or sudo asks questions.
 
 mod commands;
+mod pipes;
 mod proxies;
+mod spares;
 mod ssh;
 mod sudo;
 

@@ -40,7 +40,16 @@ impl Lab {
     }
 
     pub fn attend_on(&self, bastion: &Bastion, arguments: &str) -> Operator<'_> {
-        let script = format!("trap : INT; \"$0\" {arguments}; echo \"code=$?.\"");
+        self.start_in_shell(bastion, "+m", arguments)
+    }
+
+    /// Like `attend`, but with the job control of an interactive shell.
+    pub fn attend_at_shell(&self, arguments: &str) -> Operator<'_> {
+        self.start_in_shell(self.bastion(), "-m", arguments)
+    }
+
+    fn start_in_shell(&self, bastion: &Bastion, option: &str, arguments: &str) -> Operator<'_> {
+        let script = format!("set {option}; trap : INT; \"$0\" {arguments}; echo \"code=$?.\"");
         let mut command = bastion.command("sh", &["-c", &script, ETCDOPS]);
         command.stdin(Stdio::inherit());
         Operator {

@@ -2,13 +2,17 @@
 //!
 //! Both report a wrong answer by asking the same question again, or by exiting.
 
+use std::sync::Arc;
 use std::time::Duration;
 
+use super::Need;
 use super::credentials::Credential;
 use super::operator::{Attendance, Operator, Turn};
+use super::queue::{LoginStage, Place};
 use crate::base::secret::Secret;
 use crate::base::timeouts;
 use crate::transport::host::ssh::SshTarget;
+use crate::transport::lock;
 
 /// The default of ssh, sudo and `pam_faillock`.
 const MAX_ATTEMPTS: u32 = 3;
@@ -42,16 +46,24 @@ impl Question {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::transport::host) enum Unanswered {
     NoTerminal,
+    /// See [`Attendance::Captured`].
+    Captured,
+    /// See [`Need::Optional`].
+    NotNeeded,
     Skipped,
     Rejected,
 }
 
 impl Unanswered {
+    pub(crate) const NOT_NEEDED: &str = "its login would prompt";
+
     pub(crate) fn describe(self, question: &Question) -> String {
         let text = question.text.split_whitespace().collect::<Vec<_>>().join(" ");
         let text = text.trim_end_matches(':');
         match self {
             Self::NoTerminal => format!("cannot ask \"{text}\" without a terminal"),
+            Self::Captured => format!("cannot ask \"{text}\" in a script that reads the output"),
+            Self::NotNeeded => Self::NOT_NEEDED.to_owned(),
             Self::Skipped => "the login was skipped".to_owned(),
             Self::Rejected => format!("the answer to \"{text}\" was rejected, or the account is locked"),
         }
@@ -74,12 +86,21 @@ pub(in crate::transport::host) struct Conversation<'a> {
     pending: Vec<SentAnswer>,
     rejection_count: u32,
     needs_person: bool,
+    need: Need,
+    place: Arc<Place>,
     turn: Option<Turn<'a>>,
     stopped_clock: Option<timeouts::Stop<'static>>,
 }
 
 impl<'a> Conversation<'a> {
-    pub(super) fn new(operator: &'a Operator, host: &'a str, target: SshTarget, sudo_credential: Credential) -> Self {
+    pub(super) fn new(
+        operator: &'a Operator,
+        host: &'a str,
+        target: SshTarget,
+        sudo_credential: Credential,
+        stage: LoginStage,
+        need: Need,
+    ) -> Self {
         Self {
             operator,
             host,
@@ -88,6 +109,8 @@ impl<'a> Conversation<'a> {
             pending: Vec::new(),
             rejection_count: 0,
             needs_person: false,
+            need,
+            place: operator.queue.enter(host, stage, need),
             turn: None,
             stopped_clock: None,
         }
@@ -95,6 +118,29 @@ impl<'a> Conversation<'a> {
 
     pub(crate) fn is_attended(&self) -> bool {
         self.operator.attendance == Attendance::Attended
+    }
+
+    pub(crate) fn is_optional(&self) -> bool {
+        self.need == Need::Optional
+    }
+
+    /// Fails if this login may not ask the operator.
+    pub(crate) fn check_may_ask(&self, question: &Question) -> Result<(), Unanswered> {
+        let Some(reason) = self.find_reason_not_to_ask() else { return Ok(()) };
+
+        if reason == Unanswered::NoTerminal {
+            lock(&self.operator.missed_prompts).insert(self.host.to_owned(), reason.describe(question));
+        }
+        Err(reason)
+    }
+
+    fn find_reason_not_to_ask(&self) -> Option<Unanswered> {
+        match self.operator.attendance {
+            Attendance::Unattended => Some(Unanswered::NoTerminal),
+            Attendance::Captured => Some(Unanswered::Captured),
+            Attendance::Attended if self.is_optional() => Some(Unanswered::NotNeeded),
+            Attendance::Attended => None,
+        }
     }
 
     /// Whether another login to this host would need the operator again.
@@ -113,19 +159,21 @@ impl<'a> Conversation<'a> {
     /// Waits for the other logins, unless this host has accepted the credential before. Returns whether a question for
     /// it can be answered.
     pub(crate) async fn prepare_answer(&mut self, credential: &Credential) -> bool {
-        if !self.can_provide(credential) {
-            return false;
+        if self.knows_answer(credential) {
+            let is_accepted = self.operator.credentials().is_accepted_by(credential, &self.target);
+            if !is_accepted && self.turn.is_none() {
+                self.turn = Some(self.operator.take_turn().await);
+            }
+        } else if self.is_attended() && !self.operator.has_canceled() {
+            // An optional login waits too, because another host may be about to ask for the same password.
+            self.take_turn_in_order().await;
         }
 
-        if !self.operator.credentials().is_accepted_by(credential, &self.target) {
-            self.take_turn().await;
-        }
-        self.can_provide(credential)
+        self.knows_answer(credential) || self.find_reason_not_to_ask().is_none() && !self.operator.has_canceled()
     }
 
-    fn can_provide(&self, credential: &Credential) -> bool {
-        self.is_attended() && !self.operator.has_canceled()
-            || self.operator.credentials().find(credential, &self.target).is_some()
+    fn knows_answer(&self, credential: &Credential) -> bool {
+        self.operator.credentials().find(credential, &self.target).is_some()
     }
 
     /// `context` is what the host has printed since the last question.
@@ -153,6 +201,9 @@ impl<'a> Conversation<'a> {
     fn handle_rejection(&mut self, first_answer: usize) -> Result<(), Unanswered> {
         self.reject_answers_from(first_answer);
         self.rejection_count += 1;
+        if self.is_optional() {
+            return Err(Unanswered::NotNeeded);
+        }
         if self.rejection_count >= MAX_ATTEMPTS || !self.is_attended() {
             return Err(Unanswered::Rejected);
         }
@@ -172,11 +223,9 @@ impl<'a> Conversation<'a> {
     }
 
     async fn ask_operator(&mut self, question: &Question, context: &[String]) -> Result<Secret<String>, Unanswered> {
-        if !self.is_attended() {
-            return Err(Unanswered::NoTerminal);
-        }
+        self.check_may_ask(question)?;
 
-        self.take_turn().await;
+        self.take_turn_in_order().await;
         self.show_output(context);
         self.needs_person |= match &question.kind {
             QuestionKind::Reusable(credential) => self.operator.credentials().is_single_use(credential),
@@ -192,9 +241,9 @@ impl<'a> Conversation<'a> {
         Ok(answer)
     }
 
-    async fn take_turn(&mut self) {
+    async fn take_turn_in_order(&mut self) {
         if self.turn.is_none() {
-            self.turn = Some(self.operator.take_turn().await);
+            self.turn = Some(self.operator.take_turn_in_order(&self.place).await);
         }
     }
 
@@ -285,8 +334,8 @@ mod tests {
     /// Asks until it gets the right answer, and returns all answers that the host has received.
     async fn log_in(logins: &Logins, host: &str, kind: QuestionKind, right: &str) -> Vec<String> {
         let question = Question { kind, text: "Secret:".to_owned() };
-        let mut conversation =
-            logins.start_conversation(host, SshTarget { destination: host.to_owned(), ..SshTarget::default() });
+        let target = SshTarget { destination: host.to_owned(), ..SshTarget::default() };
+        let mut conversation = logins.start_conversation(host, target, LoginStage::Ssh, Need::Required);
         let mut received = Vec::new();
         while let Ok(answer) = conversation.answer(&question, &[]).await {
             tokio::task::yield_now().await;

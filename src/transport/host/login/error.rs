@@ -1,5 +1,6 @@
 //! A failed login, and whether it may be repeated.
 
+use super::Unanswered;
 use crate::cluster::observed::Symptom;
 use crate::op::{CallError, Fault};
 
@@ -28,6 +29,16 @@ impl LoginError {
     /// An SSH login that was rejected, or whose question was not answered.
     pub(crate) fn denied(message: impl Into<String>) -> Self {
         Self::new(Fault::Auth, message).with_symptom(Symptom::SshDenied).with_retry(Retry::Never)
+    }
+
+    /// An optional login that would have prompted.
+    pub(crate) fn not_needed() -> Self {
+        let error = Self::new(Fault::Unsupported, Unanswered::NOT_NEEDED);
+        error.with_symptom(Symptom::LoginNotNeeded).with_retry(Retry::Never)
+    }
+
+    pub(crate) fn is_not_needed(&self) -> bool {
+        self.symptom == Some(Symptom::LoginNotNeeded)
     }
 
     pub(crate) fn with_symptom(self, symptom: impl Into<Option<Symptom>>) -> Self {

@@ -1,19 +1,25 @@
 //! The connection between logins and the terminal.
 
-use std::collections::HashSet;
+use std::collections::{BTreeMap, HashSet};
 use std::sync::{Mutex, MutexGuard};
+use std::time::Duration;
 
 use tokio::sync::{mpsc, oneshot};
 
 use super::credentials::Credentials;
+use super::queue::{Place, Queue};
 use crate::base::secret::Secret;
 use crate::base::timeouts;
 use crate::transport::lock;
+
+const QUEUE_POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// Whether a person can answer the questions of this command.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Attendance {
     Attended,
+    /// There is a terminal, but a script reads the output and must not hang.
+    Captured,
     #[default]
     Unattended,
 }
@@ -37,8 +43,11 @@ pub(super) struct Operator {
     pub(super) attendance: Attendance,
     requests: Option<mpsc::UnboundedSender<LoginRequest>>,
     turn: tokio::sync::Mutex<()>,
+    pub(super) queue: Queue,
     credentials: Mutex<Credentials>,
     shown: Mutex<HashSet<String>>,
+    /// The questions that had nobody to answer them, by host.
+    pub(super) missed_prompts: Mutex<BTreeMap<String, String>>,
 }
 
 /// The right to ask the operator, and to send a password that the host has not accepted yet. A login keeps it until
@@ -60,6 +69,19 @@ impl Operator {
     pub(super) async fn take_turn(&self) -> Turn<'_> {
         let stop = timeouts::stop();
         Turn { _lock: self.turn.lock().await, _stopped_clock: stop }
+    }
+
+    /// Like `take_turn`, but lets the logins that come before `place` ask first.
+    pub(super) async fn take_turn_in_order(&self, place: &Place) -> Turn<'_> {
+        let _stopped_clock = timeouts::stop();
+        loop {
+            let turn = self.take_turn().await;
+            if self.queue.is_next(place) {
+                return turn;
+            }
+            drop(turn);
+            tokio::time::sleep(QUEUE_POLL_INTERVAL).await;
+        }
     }
 
     pub(super) fn show(&self, host: &str, text: &str) {

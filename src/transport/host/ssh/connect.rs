@@ -15,7 +15,7 @@ use super::transcript::{Stage, Transcript};
 use super::{Server, SshTarget, messages};
 use crate::cluster::observed::Symptom;
 use crate::op::Fault;
-use crate::transport::host::login::{Conversation, Credential, LoginError, Logins, Retry};
+use crate::transport::host::login::{Conversation, Credential, LoginError, LoginStage, Logins, Retry};
 use crate::transport::trace::TracedRequest;
 
 /// The pause before another attempt, if sshd has dropped the connection.
@@ -58,7 +58,12 @@ impl Connector {
         let refusals_before = jump.as_ref().map_or(0, |jump| jump.master.count_forward_failures());
 
         let _traced = TracedRequest::start("ssh", &self.server.target.destination, "log in");
-        let mut conversation = self.logins.start_conversation(&self.server.name, self.server.target.clone());
+        let mut conversation = self.logins.start_conversation(
+            &self.server.name,
+            self.server.target.clone(),
+            LoginStage::Ssh,
+            self.server.need(),
+        );
         let started = Instant::now();
         let mut keep_alive = KeepAlive::Normal;
         let mut is_restarted = false;
@@ -132,6 +137,7 @@ impl Connector {
             jump_socket: jump.map(|jump| jump.master.socket()),
             keep_alive,
             is_attended: conversation.is_attended(),
+            is_optional: conversation.is_optional(),
             uses_operator_sessions: self.logins.uses_operator_sessions(),
         };
         let (mut ssh, askpass) = command.spawn(dir.path()).await.map_err(|error| explain_local_error(&error))?;
@@ -197,6 +203,9 @@ impl Connector {
             AttemptError::Unanswered(question, reason) => messages::explain_unanswered(&question, reason, target),
             AttemptError::TimedOut => messages::explain_wait(&transcript)
                 .unwrap_or_else(|| LoginError::new(Fault::Timeout, messages::TIMED_OUT)),
+            AttemptError::Failed if conversation.is_optional() && messages::offers_prompts(&transcript) => {
+                LoginError::not_needed()
+            }
             AttemptError::Failed => messages::explain_failure(&transcript, target),
         };
 

@@ -153,8 +153,10 @@ pub(super) fn explain_wait(transcript: &Transcript) -> Option<LoginError> {
 
 pub(super) fn explain_unanswered(question: &Question, reason: Unanswered, target: &SshTarget) -> LoginError {
     let message = format!("ssh: {}", reason.describe(question));
-    if reason != Unanswered::NoTerminal {
-        return LoginError::denied(message);
+    match reason {
+        Unanswered::NotNeeded => return LoginError::not_needed(),
+        Unanswered::Skipped | Unanswered::Rejected => return LoginError::denied(message),
+        Unanswered::NoTerminal | Unanswered::Captured => {}
     }
 
     match question.kind {
@@ -169,6 +171,13 @@ pub(super) fn explain_unanswered(question: &Question, reason: Unanswered, target
         }
         QuestionKind::Reusable(_) | QuestionKind::OneTime => LoginError::denied(message),
     }
+}
+
+/// Whether sshd has offered a method with prompts before it denied the login.
+pub(super) fn offers_prompts(transcript: &Transcript) -> bool {
+    let message = join_lines(&transcript.messages);
+    let methods = message.split_once("Permission denied (").and_then(|(_, rest)| rest.split_once(')'));
+    methods.is_some_and(|(methods, _)| contains_any(methods, &["keyboard-interactive", "password"]))
 }
 
 /// A failed login to the jump host says nothing about the hosts behind it.

@@ -33,6 +33,7 @@ pub(super) struct SshCommand<'a> {
     pub(super) jump_socket: Option<&'a Path>,
     pub(super) keep_alive: KeepAlive,
     pub(super) is_attended: bool,
+    pub(super) is_optional: bool,
     pub(super) uses_operator_sessions: bool,
 }
 
@@ -96,6 +97,10 @@ impl SshCommand<'_> {
         // Versions before 8.7 reject this option.
         if self.setting("forkafterauthentication").is_some() {
             options.push("ForkAfterAuthentication=no".to_owned());
+        }
+        // PAM can count a question that gets no answer as a failed attempt, and lock the account after a few commands.
+        if self.is_optional {
+            options.extend(["KbdInteractiveAuthentication=no", "PasswordAuthentication=no"].map(str::to_owned));
         }
         // The ssh config may name the operator's agent. An agent that a unit has set for its job stays usable.
         if !self.uses_operator_sessions {

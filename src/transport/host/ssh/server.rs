@@ -15,7 +15,7 @@ use super::sessions::{Refusal, Sessions};
 use super::{PROXIED_LOGIN_TIMEOUT, SshTarget};
 use crate::transport::host::MAX_CONCURRENT_CALLS;
 use crate::transport::host::launcher::StartError;
-use crate::transport::host::login::{LoginError, Logins, Retry};
+use crate::transport::host::login::{LoginError, Logins, Need, Retry};
 use crate::transport::host::shells::Shells;
 use crate::transport::host::wire::{Pipes, Tty};
 use crate::transport::lock;
@@ -27,6 +27,8 @@ pub(in crate::transport::host) struct Server {
     pub(crate) root_shells: Arc<Shells>,
     pub(crate) user_shells: Arc<Shells>,
     settings: OnceCell<Option<SshSettings>>,
+    /// `None`: no cluster has used it yet.
+    need: Mutex<Option<Need>>,
     login: Mutex<Option<Login<Master>>>,
     /// The login for one more connection, while the others have no free session.
     extra_login: Mutex<Option<Login<Master>>>,
@@ -41,10 +43,27 @@ impl Server {
             root_shells: Arc::default(),
             user_shells: Arc::default(),
             settings: OnceCell::new(),
+            need: Mutex::default(),
             login: Mutex::default(),
             extra_login: Mutex::default(),
             sessions: Mutex::default(),
         }
+    }
+
+    pub(crate) fn need(&self) -> Need {
+        lock(&self.need).unwrap_or(Need::Required)
+    }
+
+    /// Has no effect once the server is required, as it is if it also has a member or is a jump host.
+    pub(crate) fn make_optional(&self) {
+        lock(&self.need).get_or_insert(Need::Optional);
+    }
+
+    /// Lets further logins prompt, and forgets those that have failed because they could not.
+    pub(crate) fn require(&self) {
+        *lock(&self.need) = Some(Need::Required);
+        lock(&self.login).take_if(|login| login.error().is_some_and(LoginError::is_not_needed));
+        self.root_shells.forget_unneeded_login();
     }
 
     /// The settings of ssh for this host, if `ssh -G` reports them.
@@ -107,7 +126,14 @@ impl Server {
     ) -> BoxFuture<'a, Result<Arc<Master>, LoginError>> {
         Box::pin(async move {
             self.forget_if_exited().await;
-            self.connect(logins, &hosts_behind, timeout).await
+            loop {
+                // A login that is already running may be an optional one.
+                self.require();
+                match self.connect(logins, &hosts_behind, timeout).await {
+                    Err(error) if error.is_not_needed() => {}
+                    result => return result,
+                }
+            }
         })
     }
 

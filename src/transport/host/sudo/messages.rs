@@ -22,7 +22,12 @@ pub(super) fn parse_prompt(prompt: &str, follows_password: bool, password: &Cred
 }
 
 pub(super) fn explain_unanswered(question: &Question, reason: Unanswered) -> LoginError {
-    LoginError::new(Fault::Sudo, format!("sudo: {}", reason.describe(question)))
+    let advice = match (reason, &question.kind) {
+        (Unanswered::NotNeeded, _) => return LoginError::not_needed(),
+        (Unanswered::Captured, QuestionKind::Reusable(_)) => ". Add -K",
+        _ => "",
+    };
+    LoginError::new(Fault::Sudo, format!("sudo: {}{advice}", reason.describe(question)))
         .with_symptom(Symptom::SudoDenied)
         .with_retry(Retry::Never)
 }
