@@ -15,7 +15,7 @@ enum Meaning {
     /// The spelling of etcdops.
     Same(&'static str),
     /// An explanation, and a hint.
-    Differs(&'static str, &'static str),
+    Differs(&'static str, fn() -> Hint),
 }
 
 const POSITIONAL_BACKUP: &str = "This command takes the backup or snapshot file as an argument.";
@@ -51,92 +51,160 @@ const SPELLINGS: &[(&[&str], Meaning)] = &[
         &["add-member --peer-urls", "add-member --learner"],
         Differs(
             "A new member gets the peer URL of its host in the inventory. It joins as a learner if etcd supports that, and is then promoted.",
-            "etcdops add-member HOST",
+            || etcdops("add-member").placeholder("HOST").into(),
         ),
     ),
-    (&["add"], Differs("`add-member` adds the member, then starts etcd on its host.", "etcdops help add-member")),
-    (&["remove"], Differs("Members and backups have separate commands.", "etcdops help")),
-    (&["replace"], Differs("`replace-member` replaces a member.", "etcdops help replace-member")),
-    (&["promote"], Differs("`promote-member` promotes a learner.", "etcdops help promote-member")),
-    (&["member"], Differs("`member` takes list, add, remove, replace, update or promote.", "etcdops members")),
+    (
+        &["add"],
+        Differs("`add-member` adds the member, then starts etcd on its host.", || {
+            etcdops("help").arg("add-member").into()
+        }),
+    ),
+    (&["remove"], Differs("Members and backups have separate commands.", || etcdops("help").into())),
+    (&["replace"], Differs("`replace-member` replaces a member.", || etcdops("help").arg("replace-member").into())),
+    (&["promote"], Differs("`promote-member` promotes a learner.", || etcdops("help").arg("promote-member").into())),
+    (
+        &["member"],
+        Differs("`member` takes list, add, remove, replace, update or promote.", || etcdops("members").into()),
+    ),
     (
         &["endpoint hashkv"],
-        Differs("`health --deep` compares the data hashes of all members.", "etcdops health --deep"),
+        Differs("`health --deep` compares the data hashes of all members.", || etcdops("health").arg("--deep").into()),
     ),
-    (&["endpoint"], Differs("`health` shows the status of every endpoint.", "etcdops health")),
+    (&["endpoint"], Differs("`health` shows the status of every endpoint.", || etcdops("health").into())),
     (
         &["snapshot restore"],
-        Differs("`recover` restores a snapshot on all members of the cluster.", "etcdops recover --from-backup FILE"),
+        Differs("`recover` restores a snapshot on all members of the cluster.", || {
+            etcdops("recover").arg("--from-backup").placeholder("FILE").into()
+        }),
     ),
     (
         &["restore", "backups restore", "backup restore"],
-        Differs(
-            "You can restore the whole cluster, or only some keys.",
-            "whole cluster: etcdops recover --from-backup\nsome keys: etcdops restore-keys --prefix PREFIX --from BACKUP",
-        ),
+        Differs("You can restore the whole cluster, or only some keys.", || {
+            Hint::when("whole cluster", etcdops("recover").arg("--from-backup")).line(Hint::when(
+                "some keys",
+                etcdops("restore-keys").arg("--prefix").placeholder("PREFIX").arg("--from").placeholder("BACKUP"),
+            ))
+        }),
     ),
-    (&["snapshot status"], Differs("`backups show` reads a snapshot file.", "etcdops backups show FILE")),
+    (
+        &["snapshot status"],
+        Differs("`backups show` reads a snapshot file.", || etcdops("backups show").placeholder("FILE").into()),
+    ),
     (
         &["snapshot save", "snapshot", "backup --to", "backup --backup-dir", "backup *"],
-        Differs(
-            "`backup` takes no file name. It saves a snapshot in the backup store.",
-            "take a backup: etcdops backup\nthen export it: etcdops backups copy BACKUP DIR",
-        ),
+        Differs("`backup` takes no file name. It saves a snapshot in the backup store.", || {
+            Hint::when("take a backup", etcdops("backup"))
+                .line(Hint::after("then export it", etcdops("backups copy").placeholder("BACKUP").placeholder("DIR")))
+        }),
     ),
     (
         &["recovery", "force-new-cluster", "--force-new-cluster"],
-        Differs("`recover` shows the recovery options, including force-new-cluster.", "etcdops recover"),
+        Differs("`recover` shows the recovery options, including force-new-cluster.", || etcdops("recover").into()),
     ),
     (
         &["stop-and-backup", "offline-backup", "cold-backup"],
-        Differs("`backup --offline` stops a member and copies its data directory.", "etcdops backup --offline HOST"),
+        Differs("`backup --offline` stops a member and copies its data directory.", || {
+            etcdops("backup").arg("--offline").placeholder("HOST").into()
+        }),
     ),
     (
         &["undo", "undelete", "rollback", "revert"],
-        Differs("`history` lists recent deletions and overwrites, each with its undo command.", "etcdops history"),
+        Differs("`history` lists recent deletions and overwrites, each with its undo command.", || {
+            etcdops("history").into()
+        }),
     ),
-    (&["backups verify --from", "backups verify --backup"], Differs(POSITIONAL_BACKUP, "etcdops backups verify FILE")),
-    (&["backups keys --from", "backups keys --backup"], Differs(POSITIONAL_BACKUP, "etcdops backups keys FILE")),
-    (&["backups show --from", "backups show --backup"], Differs(POSITIONAL_BACKUP, "etcdops backups show FILE")),
-    (&["rehearse --from", "rehearse --backup"], Differs(POSITIONAL_BACKUP, "etcdops rehearse FILE")),
-    (&["debug"], Differs("`debug-log` turns etcd's debug logging on or off.", "etcdops debug-log on")),
-    (&["--debug"], Differs("Use -v for more output, or -vv for even more.", "etcdops help flags")),
+    (
+        &["backups verify --from", "backups verify --backup"],
+        Differs(POSITIONAL_BACKUP, || etcdops("backups verify").placeholder("FILE").into()),
+    ),
+    (
+        &["backups keys --from", "backups keys --backup"],
+        Differs(POSITIONAL_BACKUP, || etcdops("backups keys").placeholder("FILE").into()),
+    ),
+    (
+        &["backups show --from", "backups show --backup"],
+        Differs(POSITIONAL_BACKUP, || etcdops("backups show").placeholder("FILE").into()),
+    ),
+    (
+        &["rehearse --from", "rehearse --backup"],
+        Differs(POSITIONAL_BACKUP, || etcdops("rehearse").placeholder("FILE").into()),
+    ),
+    (&["debug"], Differs("`debug-log` turns etcd's debug logging on or off.", || etcdops("debug-log on").into())),
+    (&["--debug"], Differs("Use -v for more output, or -vv for even more.", || etcdops("help").arg("flags").into())),
     (
         &["compact", "compaction"],
-        Differs("`defrag` can compact the key history before it defragments.", "etcdops defrag --compact"),
+        Differs("`defrag` can compact the key history before it defragments.", || {
+            etcdops("defrag").arg("--compact").into()
+        }),
     ),
     (
         &["get"],
-        Differs("Use etcdctl to read live keys. etcdops can read a key from a backup.", "etcdops backups get KEY"),
+        Differs("Use etcdctl to read live keys. etcdops can read a key from a backup.", || {
+            etcdops("backups get").placeholder("KEY").into()
+        }),
     ),
     (
         &["put", "del", "txn", "lease", "lock", "elect", "user", "role", "auth"],
-        Differs("Use etcdctl to manage keys, leases, locks and users.", "etcdctl --help"),
+        Differs("Use etcdctl to manage keys, leases, locks and users.", || Hint::text("etcdctl --help")),
     ),
-    (&["watch"], Differs("Use etcdctl to watch keys. etcdops can watch cluster health.", "etcdops health --watch")),
-    (&["restart --all"], Differs("Name the hosts, or omit them to choose from a list.", "etcdops restart HOST...")),
-    (&["start --all"], Differs("Name the hosts, or omit them to choose from a list.", "etcdops start HOST...")),
-    (&["stop --all"], Differs("Name the hosts, or omit them to choose from a list.", "etcdops stop HOST...")),
-    (&["reboot --all"], Differs("Name the hosts, or omit them to choose from a list.", "etcdops reboot HOST...")),
+    (
+        &["watch"],
+        Differs("Use etcdctl to watch keys. etcdops can watch cluster health.", || {
+            etcdops("health").arg("--watch").into()
+        }),
+    ),
+    (
+        &["restart --all"],
+        Differs("Name the hosts, or omit them to choose from a list.", || {
+            etcdops("restart").placeholder("HOST...").into()
+        }),
+    ),
+    (
+        &["start --all"],
+        Differs("Name the hosts, or omit them to choose from a list.", || {
+            etcdops("start").placeholder("HOST...").into()
+        }),
+    ),
+    (
+        &["stop --all"],
+        Differs("Name the hosts, or omit them to choose from a list.", || {
+            etcdops("stop").placeholder("HOST...").into()
+        }),
+    ),
+    (
+        &["reboot --all"],
+        Differs("Name the hosts, or omit them to choose from a list.", || {
+            etcdops("reboot").placeholder("HOST...").into()
+        }),
+    ),
     (
         &["logs --tail", "logs --lines", "logs -n"],
-        Differs("Logs are selected by time, not by line count.", "etcdops logs --since 5m"),
+        Differs("Logs are selected by time, not by line count.", || etcdops("logs").arg("--since").arg("5m").into()),
     ),
     (
         &["--dial-timeout"],
-        Differs("There is no separate timeout for connecting.", "use --timeout, which includes the time to connect"),
+        Differs("There is no separate timeout for connecting.", || {
+            Hint::text("use --timeout, which includes the time to connect")
+        }),
     ),
     (
         &["--insecure-skip-tls-verify"],
-        Differs("etcdops always verifies server certificates.", "pass the cluster's CA certificate with --cacert FILE"),
+        Differs("etcdops always verifies server certificates.", || {
+            Hint::text("pass the cluster's CA certificate with --cacert FILE")
+        }),
     ),
     (
         &["--insecure-transport"],
-        Differs("The scheme of an endpoint decides whether TLS is used.", "use --endpoints https://HOST:2379 for TLS"),
+        Differs("The scheme of an endpoint decides whether TLS is used.", || {
+            Hint::text("use --endpoints https://HOST:2379 for TLS")
+        }),
     ),
     (
         &["--password"],
-        Differs("Other users can read the command line.", "use --password-file FILE, or set ETCDOPS_PASSWORD"),
+        Differs("Other users can read the command line.", || {
+            Hint::text("use --password-file FILE, or set ETCDOPS_PASSWORD")
+        }),
     ),
 ];
 
@@ -184,7 +252,7 @@ fn translate_command(scan: &Scan<'_>, line: &[OsString]) -> Result<Vec<OsString>
                 Some((last, _)) if words.contains(&"*") => super::usage_errors::unexpected_argument(last),
                 _ => super::usage_errors::unknown("command", &typed.join(" ")),
             };
-            return Err(failure.cause(reason).hint(hint));
+            return Err(failure.cause(reason).hint(hint()));
         }
     };
 
@@ -215,7 +283,7 @@ fn translate_flags(scan: &Scan<'_>, line: &[OsString]) -> Result<Vec<OsString>, 
         match found {
             Some((_, Same(own))) => rename(scan.command, flag, own, &mut edited),
             Some((_, Differs(reason, hint))) => {
-                return Err(super::usage_errors::unknown("flag", &flag.name).cause(reason).hint(hint));
+                return Err(super::usage_errors::unknown("flag", &flag.name).cause(reason).hint(hint()));
             }
             None => {}
         }
@@ -359,8 +427,8 @@ mod tests {
         for (pattern, meaning) in patterns() {
             assert!(root.clone().try_get_matches_from(split_argv(pattern)).is_err(), "{pattern}");
             let Differs(_, hint) = meaning else { continue };
-            for (_, command) in hint.lines().filter_map(|line| line.split_once("etcdops ")) {
-                assert!(root.clone().try_get_matches_from(split_argv(command)).is_ok(), "{command}");
+            for command in hint().commands() {
+                assert!(root.clone().try_get_matches_from(command.argv()).is_ok(), "{command}");
             }
         }
     }

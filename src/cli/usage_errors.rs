@@ -7,6 +7,7 @@ use clap::builder::StyledStr;
 use clap::error::{ContextKind, ErrorKind};
 
 use super::scan::{Scan, find_flag};
+use crate::base::hint::{Hint, etcdops};
 use crate::base::printable::escape_line;
 use crate::base::suggest::{closest_match, describes_deletion};
 use crate::session::Failure;
@@ -20,8 +21,8 @@ pub(super) fn unexpected_argument(typed: &str) -> Failure {
     Failure::usage(format!("unexpected argument `{}`", escape_line(typed)))
 }
 
-fn help_command(path: &[&str]) -> String {
-    [&["etcdops", "help"][..], path].concat().join(" ")
+fn help_command(path: &[&str]) -> Hint {
+    etcdops("help").args(path.iter().flat_map(|words| words.split(' '))).into()
 }
 
 fn deletes(help: Option<&StyledStr>) -> bool {
