@@ -3,6 +3,7 @@
 use serde_json::json;
 
 use crate::base::duration::Span;
+use crate::base::hint::etcdops;
 use crate::base::timeouts::Instant;
 use crate::cluster::observed::{MemberHealth, MemberState};
 use crate::findings::problem::{Code, Problem};
@@ -64,7 +65,7 @@ async fn list(context: &Context) -> Result<Exit, Failure> {
     let mut evidence = observe_thoroughly(context, cluster, &transport, remaining()).await;
     let is_healthy = |state: &MemberState| state.standing == MemberHealth::Healthy;
     if !evidence.observed.members.iter().any(is_healthy) {
-        return Err(Failure::new(Exit::Unknown, "cannot list alarms: no member is healthy").hint("etcdops health"));
+        return Err(Failure::new(Exit::Unknown, "cannot list alarms: no member is healthy").hint(etcdops("health")));
     }
 
     compare_members(

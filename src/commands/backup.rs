@@ -3,8 +3,7 @@
 use serde_json::json;
 
 use crate::base::duration::Span;
-use crate::base::hint::etcdops;
-use crate::base::quote::quote;
+use crate::base::hint::{Command, Hint, etcdops};
 use crate::base::sort::StableSort;
 use crate::cluster::observed::MemberHealth;
 use crate::connect::RealTransport;
@@ -155,7 +154,7 @@ async fn back_up_cluster(context: &Context, args: &BackupArgs) -> Result<Exit, F
     {
         return Err(Failure::new(Exit::Degraded, "the backup has only the v3 data")
             .cause(error)
-            .hint(etcdops("backup").args(["--offline", source.host.as_deref().unwrap_or("HOST")])));
+            .hint(offline_command(source.host.as_deref())));
     }
     Ok(Exit::Done)
 }
@@ -172,9 +171,9 @@ async fn choose_host(
     transport: &RealTransport,
 ) -> Result<String, Failure> {
     let names: Vec<&str> = settings.cluster.hosts.iter().map(|host| host.name.as_str()).collect();
-    let example = names.first().map_or_else(|| "HOST".to_owned(), |name| quote(name));
-    let missing = Failure::usage("--offline needs the host to stop and back up")
-        .hint(format!("etcdops backup --offline {example}"));
+
+    let missing =
+        Failure::usage("--offline needs the host to stop and back up").hint(offline_command(names.first().copied()));
     if names.is_empty() || options.yes || options.is_dry_run() || !can_prompt() {
         return Err(missing);
     }
@@ -199,6 +198,14 @@ async fn choose_host(
     Ok(rows.swap_remove(chosen).0)
 }
 
+fn offline_command(host: Option<&str>) -> Command {
+    let command = etcdops("backup").arg("--offline");
+    match host {
+        Some(host) => command.arg(host),
+        None => command.placeholder("HOST"),
+    }
+}
+
 /// Only after the first backup to these keys: a machine that takes backups need not have the private key.
 fn warn_without_key(context: &Context, stored: &[StoredBackup], transport: &RealTransport) {
     let Some(backup_store) = transport.backup_store() else { return };
@@ -212,6 +219,9 @@ fn warn_without_key(context: &Context, stored: &[StoredBackup], transport: &Real
     if let Err(error) = backup_store.can_decrypt(newest) {
         let ui = &context.ui;
         ui.warn(&format!("this machine cannot decrypt the backup: {}", error.message));
-        ui.hint("test the private key before a recovery needs it: etcdops backups verify --identity FILE");
+        ui.hint(Hint::when(
+            "test the private key before a recovery needs it",
+            etcdops("backups verify").arg("--identity").placeholder("FILE"),
+        ));
     }
 }

@@ -13,6 +13,7 @@ mod verify;
 use std::path::{Path, PathBuf};
 
 use crate::base::duration::Span;
+use crate::base::hint::{Hint, etcdops};
 use crate::cluster::host::TlsFiles;
 use crate::connect::RealTransport;
 use crate::etcd_files::{BackupList, StoredBackup};
@@ -31,7 +32,9 @@ pub use get::GetArgs;
 /// The time limit for operations on this machine.
 const TIMEOUT: Span = Span::seconds(60);
 /// The advice if a backup was not made.
-const NOTHING_ADDED: &str = "nothing was added. List existing backups: etcdops backups list";
+fn nothing_added_hint() -> Hint {
+    Hint::when("nothing was added. List existing backups", etcdops("backups list"))
+}
 
 #[derive(Clone, Debug, clap::Subcommand)]
 pub enum BackupsCommand {
@@ -257,13 +260,13 @@ impl<'a> BackupCommands<'a> {
 
         if found.backups.is_empty() {
             ui.info(&format!("No backups found for cluster {}.", cluster.name));
-            ui.hint("take a backup: etcdops backup");
+            ui.hint(Hint::when("take a backup", etcdops("backup")));
         } else if !self.settings.knows_hosts
             && let Some(tables) = backups_view::render_tables_by_cluster_id(ui, &found.backups, self.context.now())
         {
             ui.data(&tables);
             ui.warn(&format!("the backups of {} come from several clusters", cluster.name));
-            ui.hint("to keep them apart, give each cluster a name in the inventory: etcdops init");
+            ui.hint(Hint::when("to keep them apart, give each cluster a name in the inventory", etcdops("init")));
         } else {
             ui.data(&backups_view::render_table(ui, &found.backups, self.context.now()));
         }

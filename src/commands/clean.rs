@@ -1,5 +1,6 @@
 //! `etcdops clean`: deletes old data that earlier runs left on hosts, or moves it to the backup store.
 
+use crate::base::hint::{Hint, etcdops};
 use crate::op::host::old_data_dirs::{TO_BACKUPS, move_command};
 use crate::procedures::maintenance::old_data_dirs::CleanupDecision;
 use crate::session::cleanup::{Cleanup, UniqueData, suggest_move};
@@ -28,8 +29,10 @@ pub struct CleanArgs {
 
 pub async fn run(context: &Context, args: &CleanArgs) -> Result<Exit, Failure> {
     if args.yes && args.hosts.is_empty() && !args.all_hosts {
-        return Err(Failure::usage("cannot use --yes without a host name or --all-hosts")
-            .hint("for one host: etcdops clean HOST --yes\nfor all hosts: etcdops clean --all-hosts --yes"));
+        return Err(Failure::usage("cannot use --yes without a host name or --all-hosts").hint(
+            Hint::when("for one host", etcdops("clean").placeholder("HOST").arg("--yes"))
+                .otherwise(Hint::when("for all hosts", etcdops("clean").args(["--all-hosts", "--yes"]))),
+        ));
     }
 
     let unique_data = match args.old_data_to.as_deref() {

@@ -8,6 +8,7 @@ mod inventory;
 use serde_json::json;
 
 use crate::base::duration::Span;
+use crate::base::hint::{Hint, etcdops};
 use crate::cluster::host::{Discovery, TlsFiles};
 use crate::session::act::{non_empty_parameters, plan_and_run_on};
 use crate::session::act_options::ActOptions;
@@ -57,7 +58,7 @@ pub async fn run(context: &Context, args: &CreateClusterArgs) -> Result<Exit, Fa
     }
     if let Some(ca) = settings.cluster.tls.ca.as_ref().filter(|ca| !ca.exists()) {
         return Err(Failure::usage(format!("{} does not exist", ca.display()))
-            .hint("etcdops create-cluster --tls creates a CA and certificates for the hosts"));
+            .hint(etcdops("create-cluster").arg("--tls") + " creates a CA and certificates for the hosts"));
     }
 
     let transport = context.connect(&settings).await?;
@@ -66,7 +67,9 @@ pub async fn run(context: &Context, args: &CreateClusterArgs) -> Result<Exit, Fa
     if let Some(key) = &args.ca_key
         && settings.cluster.tls.ca_key.is_none()
     {
-        context.ui.hint(&format!("to issue certificates for later members, set `tls.ca_key: {key}` in the inventory"));
+        context.ui.hint(Hint::repair(format!(
+            "to issue certificates for later members, set `tls.ca_key: {key}` in the inventory"
+        )));
     }
     Ok(Exit::Done)
 }

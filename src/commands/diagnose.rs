@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 
 use crate::base::duration::Span;
 use crate::base::files::write_private;
+use crate::base::hint::etcdops;
 use crate::base::timeouts;
 use crate::cluster::proxy::USE_MEMBERS;
 use crate::observe::{Depth, observe_with_evidence};
@@ -37,7 +38,9 @@ pub struct DiagnoseArgs {
 pub async fn run(context: &Context, args: &DiagnoseArgs) -> Result<Exit, Failure> {
     let ui = &context.ui;
     if ui.options.format == Format::Nagios {
-        return Err(Failure::usage("`diagnose` does not support -o nagios").hint("etcdops health -o nagios"));
+        return Err(
+            Failure::usage("`diagnose` does not support -o nagios").hint(etcdops("health").args(["-o", "nagios"]))
+        );
     }
     if !(SHORTEST..=LONGEST).contains(&args.window) {
         return Err(Failure::usage(format!("invalid --for duration: it must be from {SHORTEST} to {LONGEST}")));
@@ -67,7 +70,7 @@ pub async fn run(context: &Context, args: &DiagnoseArgs) -> Result<Exit, Failure
     ui.set_status(None);
     if samples.members.is_empty() {
         let what = format!("cannot diagnose {}: no member or endpoint is known", cluster.name);
-        return Err(Failure::new(Exit::Unknown, what).hint("etcdops health"));
+        return Err(Failure::new(Exit::Unknown, what).hint(etcdops("health")));
     }
 
     let mut report = Report::of(&cluster.name, &samples);

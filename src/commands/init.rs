@@ -11,6 +11,7 @@ mod write;
 
 use self::ask::Questions;
 use self::reach::Reach;
+use crate::base::hint::Hint;
 use crate::cluster::host::{ClusterConfig, ServiceKind};
 use crate::cluster::inventory::address::{self, check_host_name};
 use crate::cluster::observed::{Observed, Symptom};
@@ -171,7 +172,7 @@ fn warn_of_obstacles(context: &Context, draft: &ClusterDraft, routes: &Routes) {
     }
     for freeze in &draft.freezes {
         ui.warn(&freeze.finding);
-        ui.hint("enable the `freeze` entry that the inventory suggests");
+        ui.hint(Hint::repair("enable the `freeze` entry that the inventory suggests"));
     }
 }
 
@@ -283,14 +284,16 @@ fn show(context: &Context, found: &[FoundHost], cluster: &ClusterConfig, local: 
     for failure in problems::of_sudo(found).into_iter().chain(problems::of_ssh(found)) {
         ui.warn(&failure.text());
         if let Some(hint) = failure.error.remedy() {
-            ui.hint(&hint);
+            ui.hint(hint);
         }
     }
 
     let unnamed = found.iter().filter(|one| one.member.is_some() && one.lacks_ssh_name());
     let lines: String = unnamed.map(|one| format!("\n  {}: {{ssh: NAME, ...}}", one.name)).collect();
     if !lines.is_empty() {
-        ui.hint(&format!("add the name that SSH has for each host under `hosts` in the inventory:{lines}"));
+        ui.hint(Hint::repair(format!(
+            "add the name that SSH has for each host under `hosts` in the inventory:{lines}"
+        )));
     }
 }
 

@@ -1,5 +1,6 @@
 //! `etcdops members`: the member list, even without a quorum.
 
+use crate::base::hint::{Hint, etcdops};
 use crate::cluster::proxy::USE_MEMBERS;
 use crate::session::remembered::save_observed;
 use crate::session::slow_members::observe_thoroughly;
@@ -9,7 +10,9 @@ use crate::ui::{Format, health_view};
 pub async fn run(context: &Context) -> Result<Exit, Failure> {
     let ui = &context.ui;
     if ui.options.format == Format::Nagios {
-        return Err(Failure::usage("`members` does not support -o nagios").hint("etcdops health -o nagios"));
+        return Err(
+            Failure::usage("`members` does not support -o nagios").hint(etcdops("health").args(["-o", "nagios"]))
+        );
     }
     let (settings, transport, timeout) = context.load_and_connect_timed().await?;
     let observed = observe_thoroughly(context, &settings.cluster, &transport, timeout).await.observed;
@@ -26,6 +29,6 @@ pub async fn run(context: &Context) -> Result<Exit, Failure> {
         return Ok(Exit::Done);
     }
     ui.warn("cannot get the member list, so the table shows the configured endpoints");
-    ui.hint("to see why they do not respond: etcdops health");
+    ui.hint(Hint::when("to see why they do not respond", etcdops("health")));
     Ok(Exit::Unknown)
 }

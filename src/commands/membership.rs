@@ -4,6 +4,7 @@ mod statefulset;
 
 use serde_json::json;
 
+use crate::base::hint::{Hint, etcdops};
 use crate::cluster::member::Member;
 use crate::cluster::member_lookup;
 use crate::cluster::observed::{MemberHealth, MemberState, Observed};
@@ -135,7 +136,7 @@ pub async fn promote(context: &Context, args: &PromoteArgs) -> Result<Exit, Fail
     let named = args.member.as_ref();
     let has_no_learner = |observed: &Observed| observed.member_list_known && !observed.members.iter().any(learner);
     if named.is_none() && has_no_learner(&cluster.members().await) {
-        return Err(Failure::usage("nothing to promote: no member is a learner").hint("etcdops members"));
+        return Err(Failure::usage("nothing to promote: no member is a learner").hint(etcdops("members")));
     }
     let member = cluster.member_or_ask(named, "Learner to promote", learner).await?;
     cluster.change("promote-member", non_empty_parameters([("member", json!(member))])).await
@@ -245,13 +246,14 @@ impl<'a> ConnectedCluster<'a> {
         }
         let free = self.free_hosts(&observed).await;
         if free.is_empty() {
-            return Err(Failure::usage("cannot add a member: the inventory has no spare host")
-                .hint("add the new host under `hosts:` in the inventory:\nHOST: {peer_url: \"https://HOST:2380\"}"));
+            return Err(Failure::usage("cannot add a member: the inventory has no spare host").hint(Hint::repair(
+                "add the new host under `hosts:` in the inventory:\nHOST: {peer_url: \"https://HOST:2380\"}",
+            )));
         }
         let names: Vec<&str> = free.iter().map(|(name, _)| name.as_str()).collect();
         let missing = Failure::usage("missing argument: HOST")
             .cause(format!("Spare hosts: {}", names.join(", ")))
-            .hint(format!("etcdops add-member {}", names[0]));
+            .hint(etcdops("add-member").arg(names[0]));
         let place = choose::select_one(self.context, &self.options.act, HOST_QUESTION, &free, missing).await?;
         Ok(free[place].0.clone())
     }

@@ -13,6 +13,7 @@ use serde_json::json;
 use self::choice::Rehearsed;
 use self::place::Workspace;
 use crate::base::duration::Span;
+use crate::base::hint::{Hint, etcdops};
 use crate::base::humanize::format_count;
 use crate::base::machine;
 use crate::base::size::format_bytes;
@@ -120,7 +121,7 @@ fn plan(context: &Context, settings: &Settings, chosen: &Rehearsed) -> String {
             format_bytes(chosen.needed)
         ),
         "Kill all its members".to_owned(),
-        format!("Recover it: etcdops recover --from-backup {}", chosen.kept.manifest.name),
+        format!("Recover it: {}", etcdops("recover").args(["--from-backup", &chosen.kept.manifest.name])),
         "Delete it, even if this command is killed".to_owned(),
     ];
     for (place, step) in steps.iter().enumerate() {
@@ -178,7 +179,7 @@ async fn rehearse(context: &Context, settings: &Settings, chosen: &Rehearsed) ->
         Some(reason) => {
             Err(Failure::new(Exit::Failed, format!("the rehearsal failed; {} was not touched", rehearsal.cluster))
                 .cause(reason)
-                .hint("a real recovery may fail the same way; fix the cause, then run: etcdops rehearse"))
+                .hint(Hint::text("a real recovery may fail the same way; fix the cause").and_run(etcdops("rehearse"))))
         }
     }
 }

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 use tokio::task::block_in_place;
 
-use crate::base::hint::etcdops;
+use crate::base::hint::{Hint, etcdops};
 use crate::base::id::{RunId, RunIdError, resolve};
 use crate::base::printable::escape_key;
 use crate::cluster::host::ClusterConfig;
@@ -75,7 +75,7 @@ pub async fn run(context: &Context, args: &RestoreKeysArgs) -> Result<Exit, Fail
     let settings = context.settings().await?;
     let Some(backup_store) = BackupStore::for_cluster(&settings.cluster) else {
         return Err(Failure::usage(format!("{} has no backup store", settings.cluster.name))
-            .hint("set one in the inventory: backups: {store: DIR}"));
+            .hint(Hint::repair("set one in the inventory: backups: {store: DIR}")));
     };
 
     let restorer = KeyRestorer(&backup_store);
@@ -170,11 +170,11 @@ fn check_selection(cluster: &ClusterConfig, args: &RestoreKeysArgs) -> Result<()
     }
     let backup_list = backups::read_backup_list(cluster)?;
     let hint = match &args.from {
-        None => "list the recent deletions: etcdops history".to_owned(),
+        None => Hint::when("list the recent deletions", etcdops("history")),
         Some(name) if backup_list.find(name).is_some() || resolve_file_path(&backup_list, name).is_some() => {
-            format!("list the keys in the backup: {}", etcdops("backups keys").arg(name))
+            Hint::when("list the keys in the backup", etcdops("backups keys").arg(name))
         }
-        Some(name) => format!("backup {name} was not found: etcdops backups list"),
+        Some(name) => Hint::when(format!("backup {name} was not found"), etcdops("backups list")),
     };
     Err(Failure::usage("no keys selected: give a KEY, --prefix or --namespace").hint(hint))
 }
@@ -189,8 +189,8 @@ fn undo_record(backup_store: &BackupStore, run: &str) -> Result<StoredBackup, Fa
     };
     records.into_iter().find(|record| Some(record.manifest.name.as_str()) == name).ok_or_else(|| {
         let hint = runs.first().map_or_else(
-            || "list the runs: etcdops runs list".to_owned(),
-            |newest| format!("to undo the latest run: etcdops restore-keys --undo {newest}"),
+            || Hint::when("list the runs", etcdops("runs list")),
+            |newest| Hint::when("to undo the latest run", etcdops("restore-keys").arg("--undo").arg(newest)),
         );
         Failure::refused(format!("cannot undo run {run}: no undo record found in the backup store"))
             .cause("Each run of restore-keys that writes keys has a record for at least 14 days.")

@@ -6,7 +6,7 @@ use serde_json::Value;
 
 use crate::base::files::read_limited;
 use crate::base::format;
-use crate::base::quote::quote;
+use crate::base::hint::{Hint, etcdops};
 use crate::engine::plan::types::{FORMAT, Plan};
 use crate::engine::run::begin::begin_saved_plan;
 use crate::engine::run::other_run::EarlierRun;
@@ -99,7 +99,7 @@ pub async fn apply(context: &Context, args: &ApplyArgs) -> Result<Exit, Failure>
     }
     if context.global.cluster.as_ref().is_some_and(|named| *named != plan.cluster.name) {
         return Err(Failure::usage(format!("the plan is for cluster {}", plan.cluster.name))
-            .hint(format!("omit --cluster: etcdops apply {}", quote(&args.file.to_string_lossy()))));
+            .hint(Hint::when("omit --cluster", etcdops("apply").arg(args.file.display()))));
     }
 
     let settings = context.settings_for_run(&plan.cluster).await?;

@@ -6,6 +6,7 @@ use std::path::Path;
 use serde_json::json;
 
 use crate::base::files::{create_private_dir, replace, write_private};
+use crate::base::hint::{Hint, etcdops};
 use crate::base::suggest::closest_match;
 use crate::base::yaml::{Diagnostic, SourceFile, render};
 use crate::cluster::hooks::HookPoint;
@@ -78,15 +79,16 @@ impl From<CatalogueError> for Failure {
             CatalogueError::Unknown { name, suggestion } => {
                 let failure = Self::usage(format!("runbook `{name}` not found"));
                 match suggestion {
-                    Some(near) => {
-                        failure.hint(format!("did you mean `{near}`? List all runbooks with: etcdops runbooks list"))
-                    }
-                    None => failure.hint("list all runbooks with: etcdops runbooks list"),
+                    Some(near) => failure.hint(Hint::when(
+                        format!("did you mean `{near}`? List all runbooks with"),
+                        etcdops("runbooks list"),
+                    )),
+                    None => failure.hint(Hint::when("list all runbooks with", etcdops("runbooks list"))),
                 }
             }
             CatalogueError::Broken { name, text } => Self::usage(format!("runbook `{name}` is invalid")).snippet(text),
             CatalogueError::Part { ref name } => Self::usage(error.to_string())
-                .hint(format!("include it in a runbook. To see its parameters: etcdops runbooks show {name}")),
+                .hint(Hint::when("include it in a runbook. To see its parameters", etcdops("runbooks show").arg(name))),
             CatalogueError::Unreadable { .. } => Self::usage(error.to_string()),
         }
     }
@@ -125,7 +127,7 @@ fn check_all(context: &Context, requested: &[String]) -> Result<Exit, Failure> {
     {
         let keys: Vec<&str> = points.iter().map(|point| point.name()).collect();
         let failure = Failure::usage(format!("the runbook `{name}` of the hook {} was not found", keys.join(", ")));
-        return Err(failure.hint("list all runbooks with: etcdops runbooks list"));
+        return Err(failure.hint(Hint::when("list all runbooks with", etcdops("runbooks list"))));
     }
 
     let mut checked = Vec::new();
@@ -254,20 +256,21 @@ fn new(context: &Context, name: &str, from: Option<&str>) -> Result<Exit, Failur
     if let Some(shared) = catalogue.entries().find(|entry| entry.name == name && entry.is_from_team()) {
         ui.warn(&format!("this file overrides the team's runbook {}", shared.origin));
     }
-    let needed = needed(&text);
-    ui.hint(&format!("edit the file, then run `etcdops runbooks check {name}` and `etcdops plan {name}{needed}`"));
+    let check = etcdops("runbooks check").arg(name);
+    let plan = etcdops("plan").arg(name).args(needed(&text));
+    ui.hint(Hint::repair("edit the file, then run `") + check + "` and `" + plan + "`");
     Ok(Exit::Done)
 }
 
-/// The options needed to plan it: ` --set host=HOST`.
-fn needed(text: &str) -> String {
+/// The options needed to plan it: `--set host=HOST`.
+fn needed(text: &str) -> Vec<String> {
     let Ok(document) = parse_runbook(SourceFile::new("", text)) else {
-        return String::new();
+        return Vec::new();
     };
     let parameters = document.runbook.parameters.iter();
     parameters
         .filter(|(_, parameter)| parameter.default.is_none() && parameter.kind != ParameterType::Secret)
-        .map(|(name, _)| format!(" --set {name}={}", name.to_uppercase()))
+        .flat_map(|(name, _)| ["--set".to_owned(), format!("{name}={}", name.to_uppercase())])
         .collect()
 }
 
@@ -298,7 +301,7 @@ fn show_reference(context: &Context, names: &[String]) -> Result<Exit, Failure> 
             let failure = Failure::usage(format!("`{name}` not found in the runbook reference"));
             return Err(match closest_match(name, known) {
                 Some(near) => failure.hint(format!("did you mean `{near}`?")),
-                None => failure.hint("see the index: etcdops runbooks reference"),
+                None => failure.hint(Hint::when("see the index", etcdops("runbooks reference"))),
             });
         }
         chosen_topics.extend(topics.iter().filter(|topic| topic.name == name).cloned());

@@ -3,6 +3,7 @@
 use serde_json::json;
 
 use crate::base::duration::Span;
+use crate::base::hint::{Hint, etcdops};
 use crate::base::join::join_all;
 use crate::base::suggest::closest_match;
 use crate::cluster::observed::Observed;
@@ -88,7 +89,7 @@ async fn change(context: &Context, set: &[String], unset: &[String], options: &C
             && let Ok(settings) = context.settings().await
             && set.iter().any(|assignment| enable::is_enabling_tls(assignment, &settings.cluster))
         {
-            return Err(Failure::new(exit, what).hint(enable::COMMAND));
+            return Err(Failure::new(exit, what).hint(etcdops("certs enable")));
         }
         return Err(Failure::new(exit, what).maybe_hint(rejection.hint));
     }
@@ -112,7 +113,7 @@ async fn show(context: &Context, args: &ListArgs) -> Result<Exit, Failure> {
     if members.is_empty() {
         let causes = not_checked.iter().map(|(host, reason)| format!("{host}: {reason}")).collect();
         let failure = Failure::new(Exit::Unknown, "cannot read the settings of any member");
-        return Err(Failure { causes, ..failure }.hint("etcdops config check"));
+        return Err(Failure { causes, ..failure }.hint(etcdops("config check")));
     }
 
     let shown = select(effective::of(&members), &args.names, args.all || ui.is_json())?;
@@ -134,7 +135,7 @@ async fn show(context: &Context, args: &ListArgs) -> Result<Exit, Failure> {
         ui.warn(&warning);
     }
     if shown.iter().any(|setting| setting.differs) {
-        ui.hint("to give all members the same value: etcdops settings set NAME=VALUE");
+        ui.hint(Hint::when("to give all members the same value", etcdops("settings set").placeholder("NAME=VALUE")));
     }
     Ok(Exit::Done)
 }
@@ -183,8 +184,8 @@ fn select(mut settings: Vec<Effective>, names: &[String], all: bool) -> Result<V
     let names: Vec<String> = names.iter().map(|name| flag_name(name)).collect();
     if let Some(missing) = names.iter().find(|name| settings.iter().all(|setting| setting.name != **name)) {
         let known = settings.iter().map(|setting| setting.name.as_str()).chain(["set", "unset"]);
-        let hint = closest_match(missing, known).map(|near| format!("did you mean `{near}`?"));
-        let hint = hint.unwrap_or_else(|| "etcdops settings --all".to_owned());
+        let hint = closest_match(missing, known).map(|near| Hint::text(format!("did you mean `{near}`?")));
+        let hint = hint.unwrap_or_else(|| etcdops("settings").arg("--all").into());
         return Err(Failure::usage(format!("no member has a setting `{missing}`")).hint(hint));
     }
     settings.retain(|one| if names.is_empty() { all || one.is_notable() } else { names.contains(&one.name) });

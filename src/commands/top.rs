@@ -4,6 +4,7 @@ use serde_json::{Value, json};
 
 use crate::base::draft::{self, DirDraft};
 use crate::base::duration::Span;
+use crate::base::hint::etcdops;
 use crate::base::id::RunId;
 use crate::base::printable::escape_key;
 use crate::base::sort::StableSort;
@@ -82,7 +83,7 @@ pub async fn run(context: &Context, args: &TopArgs) -> Result<Exit, Failure> {
             let source = DatabasePart::open(&dir.dir().join(FILE));
             source.and_then(|source| select_and_weigh("the cluster", &source)).map_err(|damage| {
                 Failure::refused(format!("cannot read the snapshot of {}: {damage}", settings.cluster.name))
-                    .hint("etcdops health --deep")
+                    .hint(etcdops("health").arg("--deep"))
             })?
         }
     };
@@ -106,7 +107,8 @@ async fn snapshot(context: &Context, settings: &Settings) -> Result<DirDraft, Fa
     let dir = DirDraft::begin(&near, &format!("top-{}", RunId::new(context.now())));
     let dir = dir.map_err(|error| Failure::from_error(Exit::Refused, &error))?;
     let path = dir.dir().join(FILE).display().to_string();
-    let mut failure = Failure::usage(format!("{} has no endpoints", settings.cluster.name)).hint("etcdops config show");
+    let mut failure =
+        Failure::usage(format!("{} has no endpoints", settings.cluster.name)).hint(etcdops("config show"));
     for endpoint in &settings.cluster.endpoints {
         context.ui.set_status(Some(&format!("Downloading a snapshot from {endpoint}")));
         let call = Call {
@@ -117,7 +119,7 @@ async fn snapshot(context: &Context, settings: &Settings) -> Result<DirDraft, Fa
         context.ui.set_status(None);
         match ended {
             Ok(_) => return Ok(dir),
-            Err(error) => failure = Failure::from(error).hint("etcdops health"),
+            Err(error) => failure = Failure::from(error).hint(etcdops("health")),
         }
     }
     Err(failure)

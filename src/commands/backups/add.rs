@@ -1,6 +1,7 @@
 //! `etcdops backups add`: what other tools made becomes a backup.
 
-use super::{AddBackupArgs, BackupCommands, NOTHING_ADDED};
+use super::{AddBackupArgs, BackupCommands, nothing_added_hint};
+use crate::base::hint::etcdops;
 use crate::op::backup_store::Add;
 use crate::op::{BackupStoreOp, BackupStoreResponse};
 use crate::session::backups::import::{derive_backup_name, suggest_import_fix};
@@ -17,8 +18,8 @@ impl BackupCommands<'_> {
             ..Add::default()
         };
         let added = self.perform(BackupStoreOp::Add(add)).await.map_err(|error| {
-            let hint = suggest_import_fix(&args.file, &error, "etcdops backups add");
-            Failure::from_error(Exit::Refused, &error).hint(hint.unwrap_or_else(|| NOTHING_ADDED.to_owned()))
+            let hint = suggest_import_fix(&args.file, &error, etcdops("backups add"));
+            Failure::from_error(Exit::Refused, &error).hint(hint.unwrap_or_else(nothing_added_hint))
         })?;
 
         if let BackupStoreResponse::Found(Some(backup)) = added {
@@ -28,10 +29,10 @@ impl BackupCommands<'_> {
                 ui.warn(&lacks);
             }
             if backup.manifest.is_cold() {
+                let restore = etcdops("recover").args(["--from-backup", &backup.manifest.name]);
                 ui.info(&ui.with_cluster_flags(&format!(
-                    "The revision and key count exclude the WAL. A restore also applies committed WAL entries.\nTo restore: etcdops recover --from-backup {}",
-                    backup.manifest.name
-                )));
+                    "The revision and key count exclude the WAL. A restore also applies committed WAL entries.\nTo restore: {restore}"
+)));
             }
         }
         Ok(Exit::Done)

@@ -51,7 +51,7 @@ impl ResourceChanges {
     pub(super) fn show_hint(&self, ui: &Ui) {
         let hidden: Vec<&String> = self.counts.keys().filter(|resource| self.hides(resource)).collect();
         if !hidden.is_empty() {
-            ui.hint(&format!("add --prefix {REGISTRY} to also list {}", and_list(&hidden)));
+            ui.hint(format!("add --prefix {REGISTRY} to also list {}", and_list(&hidden)));
         }
     }
 }

@@ -2,9 +2,9 @@
 
 use std::path::Path;
 
-use super::{BackupCommands, NOTHING_ADDED};
+use super::{BackupCommands, nothing_added_hint};
 use crate::base::files::sanitize_file_name;
-use crate::base::quote::quote;
+use crate::base::hint::{Hint, etcdops};
 use crate::etcd_files::packing::suggest_unpack_command;
 use crate::op::backup_store::{DamagedData, Salvage};
 use crate::op::{BackupStoreOp, BackupStoreResponse};
@@ -21,7 +21,7 @@ impl BackupCommands<'_> {
         let name = name.map_or_else(|| sanitize_file_name(&format!("{stem}-db")), str::to_owned);
 
         let op = BackupStoreOp::Extract { from: from.name.clone(), name };
-        let exit = self.derive(op, &from.name, NOTHING_ADDED).await?;
+        let exit = self.derive(op, &from.name, nothing_added_hint()).await?;
         if from.v2_data {
             let text = format!("the new backup has no v2 data. To recover v2 data, restore backup {}", from.name);
             self.context.ui.warn(&text);
@@ -39,12 +39,12 @@ impl BackupCommands<'_> {
         let from =
             vec![DamagedData { host: None, data: data.clone(), wal_dir: log.map(|log| log.display().to_string()) }];
         let salvage = Salvage { name, from, replay: false, etcd_hosts: Vec::new(), source, run: None, step: None };
-        let unpack = suggest_unpack_command(path, "etcdops backups salvage");
-        self.derive(BackupStoreOp::Salvage(salvage), &data, unpack.as_deref().unwrap_or(NOTHING_ADDED)).await
+        let unpack = suggest_unpack_command(path, etcdops("backups salvage"));
+        self.derive(BackupStoreOp::Salvage(salvage), &data, unpack.unwrap_or_else(nothing_added_hint)).await
     }
 
     /// Creates the new backup, and reports what it lacks.
-    async fn derive(&self, op: BackupStoreOp, from: &str, error_hint: &str) -> Result<Exit, Failure> {
+    async fn derive(&self, op: BackupStoreOp, from: &str, error_hint: Hint) -> Result<Exit, Failure> {
         let ui = &self.context.ui;
         ui.set_status(Some(&format!("Reading {from}")));
         let made =
@@ -70,7 +70,7 @@ impl BackupCommands<'_> {
 
         // Without a cluster, no other command finds the backup by its name.
         let source = if self.settings.is_standalone() { &made.path } else { &made.manifest.name };
-        ui.hint(&format!("etcdops recover --from-backup {}", quote(source)));
+        ui.hint(etcdops("recover").arg("--from-backup").arg(source));
         Ok(Exit::Done)
     }
 }

@@ -3,7 +3,7 @@
 use serde_json::json;
 
 use super::keys::KEYS;
-use crate::base::hint::{Command, etcdops};
+use crate::base::hint::{Command, Hint, etcdops};
 use crate::base::printable::escape_key;
 use crate::etcd_files::Damage;
 use crate::etcd_files::keys::{DatabasePart, read_value};
@@ -99,9 +99,7 @@ fn look_up<'b>(ui: &Ui, source: &DatabasePart, backup: &'b str, args: &GetArgs) 
         None => (format!("key {wanted} not found in {place}"), list),
     };
 
-    let mut hints = suggest_keys(&similar);
-    hints.push(list.to_string());
-    Err(Failure::refused(what).hint(hints.join("\n")))
+    Err(Failure::refused(what).hint(suggest_keys(&similar).line(list)))
 }
 
 impl Entry<'_> {
@@ -111,14 +109,15 @@ impl Entry<'_> {
         for_key(name, &self.key, source.iter().map(String::as_str).chain(flags.iter().copied()))
     }
 
-    fn decode_hint(&self) -> String {
+    fn decode_hint(&self) -> Hint {
         // auger lacks the schemas of CRDs and APIServices, but it passes their JSON through.
         let decode = if self.value.starts_with(b"{") { "auger decode -o json" } else { "auger decode" };
-        format!("read all fields with github.com/etcd-io/auger: {} | {decode}", self.command("backups get", &[]))
+        Hint::when("read all fields with github.com/etcd-io/auger", self.command("backups get", &[]))
+            + format!(" | {decode}")
     }
 
-    fn restore_hint(&self) -> String {
-        format!("restore it into the live cluster: {}", self.command("restore-keys", &[]))
+    fn restore_hint(&self) -> Hint {
+        Hint::when("restore it into the live cluster", self.command("restore-keys", &[]))
     }
 
     /// Shows the value on a terminal.
@@ -127,14 +126,12 @@ impl Entry<'_> {
             Value::Encrypted { provider, key_name } => {
                 ui.data(&object_view::render_encrypted(KeyPath::parse(&self.key), &provider, &key_name));
                 ui.info("Only an API server that has this key can decrypt the value.");
-                ui.hint(&self.restore_hint());
+                ui.hint(self.restore_hint());
             }
             Value::Object(object) => {
                 ui.data(&object_view::render_object(&object, ui.screen.stdout_width()));
-                ui.hint(&match object.to_manifest() {
-                    Some(_) => {
-                        format!("print it for kubectl apply: {}", self.command("backups get", &["-o", "yaml"]))
-                    }
+                ui.hint(match object.to_manifest() {
+                    Some(_) => Hint::when("print it for kubectl apply", self.command("backups get", &["-o", "yaml"])),
                     None => self.decode_hint(),
                 });
             }
@@ -155,7 +152,7 @@ impl Entry<'_> {
                     .hint(self.restore_hint()));
             }
             Value::Other => {
-                let hint = format!("print the raw value: {}", self.command("backups get", &[]));
+                let hint = Hint::when("print the raw value", self.command("backups get", &[]));
                 return Err(refusal("the value is not a Kubernetes object").hint(hint));
             }
         };

@@ -102,7 +102,7 @@ pub(super) async fn diff(
     let both = [&old.manifest.name, &new.manifest.name];
     let damaged = |damage: Damage| {
         Failure::refused(format!("cannot read backup {} or {}: {damage}", both[0], both[1]))
-            .hint(etcdops("backups verify").args(both).to_string())
+            .hint(etcdops("backups verify").args(both))
     };
     let selection = selection.resolve(ui, &[&one, &other], Among::Present).map_err(damaged)?;
 

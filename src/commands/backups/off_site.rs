@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use super::BackupCommands;
 use crate::base::duration::Span;
+use crate::base::hint::{Hint, etcdops};
 use crate::base::humanize::{abbreviate, format_count};
 use crate::etcd_files::off_site::{Deletions, OffSiteCopies};
 use crate::etcd_files::{BackupList, StoredBackup};
@@ -45,7 +46,7 @@ impl BackupCommands<'_> {
                 Ok(there) => there,
                 Err(reason) => {
                     ui.warn(&format!("cannot list the off-site copies in {}: {reason}", place.to));
-                    ui.hint("etcdops config check");
+                    ui.hint(etcdops("config check"));
                     continue;
                 }
             };
@@ -59,7 +60,7 @@ impl BackupCommands<'_> {
             if !only.is_empty() {
                 let table = backups_view::render_table(ui, only, self.context.now());
                 ui.data(&format!("\nOnly in {}:\n{table}", place.to));
-                ui.hint("to download one: etcdops backups fetch BACKUP");
+                ui.hint(Hint::when("to download one", etcdops("backups fetch").placeholder("BACKUP")));
             }
             for (name, reason) in &there.broken {
                 ui.warn(&format!("cannot use off-site copy {name}: {reason}"));
@@ -70,7 +71,7 @@ impl BackupCommands<'_> {
             if place.unusable.len() > NAMED_UNUSABLE {
                 let count = format_count((place.unusable.len() - NAMED_UNUSABLE) as u64, "older copy", "older copies");
                 ui.warn(&format!("cannot use {count} in {} either", place.to));
-                ui.hint("to list them: etcdops backups list -o json");
+                ui.hint(Hint::when("to list them", etcdops("backups list").args(["-o", "json"])));
             }
         }
     }
@@ -111,7 +112,7 @@ impl BackupCommands<'_> {
         if plan {
             if let Some((to, reason)) = unknown {
                 return Err(Failure::refused(format!("cannot list the off-site copies in {to}: {reason}"))
-                    .hint("etcdops config check"));
+                    .hint(etcdops("config check")));
             }
             if pending == 0 {
                 ui.info("All off-site copies are up to date.");
@@ -130,7 +131,7 @@ impl BackupCommands<'_> {
         self.watched(BackupStoreOp::SyncOffSite { only: Some(only) }, LONGEST).await.map_err(|error| {
             Failure::from_error(Exit::Failed, &error)
                 .cause("Completed uploads are kept. The next backup or sync uploads the rest.")
-                .hint("etcdops config check")
+                .hint(etcdops("config check"))
         })?;
         ui.info("All off-site copies are up to date.");
         Ok(Exit::Done)
@@ -190,7 +191,7 @@ impl BackupCommands<'_> {
         let gaps = add_copies(&mut all, self.copies().await?);
         if all.backups.is_empty() {
             let reason = gaps.describe_doubt(None).unwrap_or_else(|| "no off-site copies found".to_owned());
-            return Err(Failure::refused(reason).hint("etcdops config check"));
+            return Err(Failure::refused(reason).hint(etcdops("config check")));
         }
 
         for error in &gaps.listing_errors {
@@ -204,9 +205,10 @@ impl BackupCommands<'_> {
     }
 
     fn no_places(&self) -> Failure {
-        Failure::usage(format!("no off-site storage is configured for cluster {}", self.settings.cluster.name)).hint(
-            "add this to the cluster in the inventory:\nbackups: {encrypt: {to: age1…}, copies: s3://BUCKET/PREFIX}",
-        )
+        let hint = Hint::repair("add this to the cluster in the inventory:")
+            .line("backups: {encrypt: {to: age1…}, copies: s3://BUCKET/PREFIX}");
+        Failure::usage(format!("no off-site storage is configured for cluster {}", self.settings.cluster.name))
+            .hint(hint)
     }
 
     /// An operation whose progress is shown.

@@ -4,6 +4,7 @@ use jiff::Timestamp;
 
 use super::BackupCommands;
 use crate::base::clock::rfc3339;
+use crate::base::hint::{Hint, etcdops};
 use crate::base::humanize::{MAX_LISTED, abbreviate};
 use crate::base::ownership::{self, Kind};
 use crate::base::quote::quote;
@@ -54,7 +55,10 @@ impl BackupCommands<'_> {
             if let Some(run) = self.transport.backup_store().and_then(|store| store.pinned_by(name)) {
                 return Err(Failure::refused(format!("cannot remove {name}: unfinished run {run} needs it"))
                     .cause(UNDONE)
-                    .hint(format!("finish the run: etcdops resume {run}\nor abandon it: etcdops runs abandon {run}")));
+                    .hint(
+                        Hint::when("finish the run", etcdops("resume").arg(&run))
+                            .or(Hint::when("abandon it", etcdops("runs abandon").arg(&run))),
+                    ));
             }
             if !leaving.contains(name) {
                 leaving.push(name.clone());
@@ -74,7 +78,7 @@ impl BackupCommands<'_> {
             let path = quote(&directory.to_string_lossy());
             Failure::refused(format!("cannot remove {name}: {error}"))
                 .cause(UNDONE)
-                .hint(format!("check its contents, then delete it yourself: rm -r {path}"))
+                .hint(Hint::repair(format!("check its contents, then delete it yourself: rm -r {path}")))
         })
     }
 

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use serde_json::json;
 
-use crate::base::hint::etcdops;
+use crate::base::hint::{Hint, etcdops};
 use crate::etcd_files::StoredBackup;
 use crate::op::{CallError, Fault, THIS_MACHINE};
 use crate::procedures::backup::store::is_path;
@@ -102,10 +102,10 @@ fn report(reader: &BackupReader<'_>, results: &[Verified]) -> Result<Exit, Failu
         count => format!("{} failed verification", text::count(count, "backup")),
     };
     let hint = match (is_path(name), damaged.is_empty()) {
-        (true, _) => suggest_import_fix(Path::new(name), error, "etcdops backups verify")
-            .unwrap_or_else(|| format!("check the file, then run: {}", etcdops("backups verify").arg(name))),
-        (false, true) => "no corruption was found. Fix the error above, then run: etcdops backups verify".to_owned(),
-        (false, false) => "take a new backup: etcdops backup".to_owned(),
+        (true, _) => suggest_import_fix(Path::new(name), error, etcdops("backups verify"))
+            .unwrap_or_else(|| Hint::text("check the file").and_run(etcdops("backups verify").arg(name))),
+        (false, true) => Hint::text("no corruption was found. Fix the error above").and_run(etcdops("backups verify")),
+        (false, false) => Hint::when("take a new backup", etcdops("backup")),
     };
     let causes = damaged.iter().chain(&unchecked).map(|(name, error)| format!("{name}: {}", error.message));
     Err(causes.fold(Failure::new(Exit::Failed, what), Failure::cause).hint(hint))

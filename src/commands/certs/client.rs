@@ -5,6 +5,7 @@ use super::RenewArgs;
 use crate::base::clock::rfc3339;
 use crate::base::duration::Span;
 use crate::base::files::{replace, write_public};
+use crate::base::hint::{Hint, etcdops};
 use crate::cluster::certificate::{Certificate, Issued, draft_client_certificate};
 use crate::op::host::{CaKey, CaState};
 use crate::op::{self};
@@ -20,22 +21,22 @@ const TIMEOUT: Span = Span::seconds(60);
 pub(super) async fn renew(context: &Context, args: &RenewArgs) -> Result<Exit, Failure> {
     let settings = context.settings().await?;
     let Some(path) = settings.cluster.tls.cert.clone() else {
-        return Err(Failure::usage("this machine uses no client certificate").hint("etcdops config show"));
+        return Err(Failure::usage("this machine uses no client certificate").hint(etcdops("config show")));
     };
 
     let name = path.display().to_string();
     let old = read_text_file(&path)?;
     if old.contains("PRIVATE KEY") {
         return Err(Failure::refused(format!("cannot renew {name}: the file also contains the private key"))
-            .hint("move the key to a separate file"));
+            .hint(Hint::repair("move the key to a separate file")));
     }
 
     let transport = context.connect(&settings).await?;
     let key = args.ca_key.as_deref().map(resolve_key_location).transpose()?;
     let request =
         op::IssueCertificate { ca: CaKey { key, certificate: None }, old: old.clone(), valid_for: args.valid_for };
-    let issued =
-        sign(&settings, &transport, request, "etcdops certs renew --client --ca-key FILE, or HOST:FILE").await?;
+    let with_key = etcdops("certs renew").args(["--client", "--ca-key"]).placeholder("FILE");
+    let issued = sign(&settings, &transport, request, &(with_key + ", or HOST:FILE")).await?;
     let Some(new) = Certificate::first_from_pem(&issued.pem) else {
         return Err(Failure::bug("the new certificate cannot be read"));
     };
@@ -75,8 +76,8 @@ pub(super) async fn issue_new(
         .map_err(|reason| Failure::new(Exit::Failed, format!("failed to create a key: {reason}")))?;
 
     let request = op::IssueCertificate { ca, old: draft.certificate, valid_for };
-    let signed =
-        sign(settings, transport, request, "name the CA's key with --ca-key FILE or --ca-key HOST:FILE").await?;
+    let hint = Hint::text("name the CA's key with --ca-key FILE or --ca-key HOST:FILE");
+    let signed = sign(settings, transport, request, &hint).await?;
     Ok(Issued { certificate: signed.pem, key: draft.key })
 }
 
@@ -85,9 +86,9 @@ async fn sign(
     settings: &Settings,
     transport: &dyn Transport,
     request: op::IssueCertificate,
-    hint: &'static str,
+    hint: &Hint,
 ) -> Result<CaState, Failure> {
-    let mut failure = Failure::usage("the inventory names no hosts of this cluster").hint("etcdops config show");
+    let mut failure = Failure::usage("the inventory names no hosts of this cluster").hint(etcdops("config show"));
     for host in &settings.cluster.hosts {
         match query_host(&host.name, request.clone(), transport, TIMEOUT).await {
             Ok(issued) => return Ok(issued),

@@ -8,6 +8,7 @@ use serde_json::json;
 use super::client::issue_new;
 use super::require_key;
 use crate::base::duration::Span;
+use crate::base::hint::{Hint, etcdops};
 use crate::base::join::join_all;
 use crate::cluster::certificate::{Certificate, chains_to, decode_pem, encode_pem};
 use crate::cluster::host::TlsFiles;
@@ -208,7 +209,10 @@ fn check_own_certificate(tls: &TlsFiles, ca: &ClusterCa) -> Result<(), Failure> 
     }
     Err(Failure::refused(format!("cannot require client certificates: another CA issued {}", path.display()))
         .cause("etcdops itself would lose access. Nothing was changed.")
-        .hint("issue one, and set `tls.cert` and `tls.key` in the inventory: etcdops certs issue etcdops"))
+        .hint(Hint::when(
+            "issue one, and set `tls.cert` and `tls.key` in the inventory",
+            etcdops("certs issue").arg("etcdops"),
+        )))
 }
 
 /// The separate TLS port that an earlier run has opened. The plan reports the hosts that cannot be inspected.

@@ -6,9 +6,9 @@ use super::client::issue_new;
 use crate::base::clock::rfc3339;
 use crate::base::duration::Span;
 use crate::base::files::sanitize_file_name;
+use crate::base::hint::{Hint, etcdops};
 use crate::cluster::certificate::Certificate;
 use crate::op::host::CaKey;
-use crate::procedures::certs::enable::COMMAND;
 use crate::session::cert_args::{DEFAULT_VALIDITY, read_text_file, resolve_key_location};
 use crate::session::local_pki::{NewFiles, find_tls_files};
 use crate::session::{Context, Exit, Failure};
@@ -49,7 +49,9 @@ pub(super) async fn run(context: &Context, args: &IssueArgs) -> Result<Exit, Fai
     }
     let Some(ca_file) = &settings.cluster.tls.ca else {
         let message = format!("cannot issue a certificate: this machine has no CA for {}", settings.cluster.name);
-        return Err(Failure::refused(message).hint(format!("{COMMAND}\nor name the CA with --cacert FILE")));
+        return Err(
+            Failure::refused(message).hint(Hint::from(etcdops("certs enable")).or("name the CA with --cacert FILE"))
+        );
     };
 
     let key = args.ca_key.as_deref().map(resolve_key_location).transpose()?;

@@ -3,6 +3,7 @@
 
 use super::findings::{CheckVerdict, Finding, finding};
 use crate::base::encryption::{KeyError, PrivateKeys, Recipients, check_round_trip};
+use crate::base::hint::etcdops;
 use crate::base::join::join_all;
 use crate::cluster::host::{ClusterConfig, Encrypt};
 use crate::cluster::observed::Observed;
@@ -45,7 +46,8 @@ pub(super) fn encryption(encrypt: &Encrypt) -> Option<Finding> {
 
     let to = format!("encrypted to {}", text::count(recipients.names().len(), "key"));
     let Some((path, keys)) = keys else {
-        let reason = "no private key is configured. Test the key that a recovery will need: etcdops backups verify --identity FILE";
+        let verify = etcdops("backups verify").arg("--identity").placeholder("FILE");
+        let reason = format!("no private key is configured. Test the key that a recovery will need: {verify}");
         return found(CheckVerdict::Warning, format!("{to}; {reason}"));
     };
 

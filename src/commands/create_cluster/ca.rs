@@ -1,6 +1,7 @@
 //! The certificate authority of a new cluster, and this machine's own client certificate.
 
 use super::CreateClusterArgs;
+use crate::base::hint::{Hint, etcdops};
 use crate::procedures::certs::key_places::list_local_keys;
 use crate::session::cert_args::{read_text_file, resolve_key_location};
 use crate::session::confirm::confirm_yes_no;
@@ -26,8 +27,9 @@ pub(super) async fn prepare(
 ) -> Result<ClusterCa, Failure> {
     let tls = &settings.cluster.tls;
     let (Some(ca), Some(cert), Some(_)) = (&tls.ca, &tls.cert, &tls.key) else {
-        return Err(Failure::usage("the inventory does not say where this machine keeps the certificates")
-            .hint("write `tls: {ca: pki/ca.crt, cert: pki/client.crt, key: pki/client.key}` under the cluster"));
+        return Err(Failure::usage("the inventory does not say where this machine keeps the certificates").hint(
+            Hint::repair("write `tls: {ca: pki/ca.crt, cert: pki/client.crt, key: pki/client.key}` under the cluster"),
+        ));
     };
 
     let mut hosts =
@@ -35,7 +37,7 @@ pub(super) async fn prepare(
     let is_https = |url: &Option<String>| url.as_ref().is_some_and(|url| url.starts_with("https:"));
     if let Some(plain) = hosts.find(|host| !is_https(&host.peer_url) || !is_https(&host.client_url)) {
         let what = format!("{} needs a `peer_url` and a `client_url` that begin with https:", plain.name);
-        return Err(Failure::usage(what).hint("etcdops config show"));
+        return Err(Failure::usage(what).hint(etcdops("config show")));
     }
 
     let paths = PkiPaths::of(&settings.cluster);

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use super::{CreateClusterArgs, inventory};
 use crate::base::duration::Span;
+use crate::base::hint::{Hint, same_command};
 use crate::cluster::discover::lookup_srv_targets;
 use crate::cluster::host::Discovery;
 use crate::procedures::membership::checks::dns::{differing, impossible_record, needed};
@@ -64,7 +65,9 @@ async fn check_records(
     let members = members.filter(|host| hosts.is_empty() || hosts.contains(&host.name));
     let peer_urls: Vec<String> = members.clone().filter_map(|host| host.peer_url.clone()).collect();
     if let Some(reason) = impossible_record(discovery, &peer_urls) {
-        return Err(Failure::usage(reason).hint("use DNS names instead of addresses in the hosts' `peer_url`"));
+        return Err(
+            Failure::usage(reason).hint(Hint::repair("use DNS names instead of addresses in the hosts' `peer_url`"))
+        );
     }
 
     let lines = needed(discovery, &peer_urls);
@@ -88,6 +91,6 @@ async fn check_records(
         None => Ok(()),
         Some(reason) => Err(Failure::refused(reason)
             .cause("looked up from this machine; nothing was changed")
-            .hint("create the records above, then run the same command again")),
+            .hint(Hint::repair("create the records above").and_run(same_command()))),
     }
 }

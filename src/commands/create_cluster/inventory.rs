@@ -4,7 +4,7 @@ use std::path::Path;
 
 use super::CreateClusterArgs;
 use crate::base::files::{create_private_dir, write_private};
-use crate::base::hint::etcdops;
+use crate::base::hint::{Hint, etcdops, same_command};
 use crate::base::yaml::SourceFile;
 use crate::cluster::host::TlsFiles;
 use crate::cluster::inventory::Inventory;
@@ -59,7 +59,7 @@ pub(super) async fn load_or_create(context: &Context, args: &CreateClusterArgs) 
 fn draft_inventory(args: &CreateClusterArgs, directory: &Path) -> Result<ClusterDraft, Failure> {
     if args.hosts.is_empty() {
         return Err(Failure::usage("cannot create a cluster: no hosts are given, and no inventory was found")
-            .hint("name the hosts: etcdops create-cluster HOST..."));
+            .hint(Hint::when("name the hosts", etcdops("create-cluster").placeholder("HOST..."))));
     }
 
     let name = common_name(&args.hosts).filter(|name| name != "etcd" && name.starts_with(char::is_alphabetic));
@@ -114,7 +114,7 @@ async fn inspect_hosts(
         }
         if !one.service.as_ref().is_some_and(|service| service.unit.exists) {
             return Err(Failure::refused(format!("cannot find etcd on {}", one.name))
-                .hint("install etcd there, then run the same command again"));
+                .hint(Hint::repair("install etcd there").and_run(same_command())));
         }
     }
 
@@ -125,7 +125,7 @@ async fn inspect_hosts(
                 "cannot create a cluster: {host} has the data of an existing cluster"
             ))
             .cause("nothing was changed")
-            .hint(format!("to manage that cluster: {}", etcdops("init").arg(host))));
+            .hint(Hint::when("to manage that cluster", etcdops("init").arg(host))));
         }
     }
 

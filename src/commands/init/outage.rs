@@ -4,7 +4,7 @@ use super::ask::Questions;
 use super::reach::{Reach, Tried, query_cluster};
 use super::refused;
 use super::start::repeat;
-use crate::base::hint::etcdops;
+use crate::base::hint::{Hint, etcdops};
 use crate::cluster::observed::Observed;
 use crate::cluster::url_policy::UrlPolicy;
 use crate::procedures::discovery::draft::ClusterDraft;
@@ -67,7 +67,7 @@ impl Reach<'_> {
             let again = repeat(self.context, self.args, self.args.from.as_deref(), &[]);
             return Err(refused("etcd requires a client certificate".to_owned())
                 .cause(reason)
-                .hint(format!("{again} --cert FILE --key FILE")));
+                .hint(again.arg("--cert").placeholder("FILE").arg("--key").placeholder("FILE")));
         };
         draft.tls.cert = Some(cert);
         draft.tls.key = Some(key);
@@ -76,10 +76,10 @@ impl Reach<'_> {
 }
 
 fn no_members_error(host: &str) -> Failure {
-    let create = etcdops("create-cluster").arg(host);
+    let create = Hint::when("create a new cluster", etcdops("create-cluster").arg(host)) + " [HOST...]";
     Failure::refused(format!("cannot find the members: etcd does not respond on {host}"))
         .cause(format!("Neither the data directory nor the settings on {host} list any members."))
-        .hint(format!("name another member: etcdops init HOST\nor create a new cluster: {create} [HOST...]"))
+        .hint(Hint::when("name another member", etcdops("init").placeholder("HOST")).or(create))
 }
 
 /// States where the members come from, and what could not be checked.

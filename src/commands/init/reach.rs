@@ -5,6 +5,7 @@ use super::start::repeat;
 use super::{InitArgs, Secrets, refused};
 use crate::base::clock;
 use crate::base::duration::Span;
+use crate::base::hint::{Hint, etcdops};
 use crate::cluster::inventory::address::{Address, parse_url};
 use crate::cluster::observed::{Cause, CauseKind, Observed, Symptom};
 use crate::cluster::url_policy::UrlPolicy;
@@ -264,11 +265,12 @@ impl Reach<'_> {
         let question = "Copy this certificate and its private key to this machine?".to_owned();
         confirm_yes_no(context, question, Vec::new(), args.yes, "nothing was written").await.map_err(|failure| {
             let again = repeat(context, args, args.from.as_deref(), &[]);
-            let own = format!("to use your own certificate: {again} --cert FILE --key FILE");
+            let own = again.clone().arg("--cert").placeholder("FILE").arg("--key").placeholder("FILE");
+            let use_own = |command| Hint::when("to use your own certificate", command);
             let hint = match (failure.exit, self.has_inventory) {
-                (Exit::Declined, _) => own,
-                (_, true) => format!("to copy the key, run this in a terminal: {again}"),
-                (_, false) => format!("to copy the key: {again} --yes\n{own} --yes"),
+                (Exit::Declined, _) => use_own(own),
+                (_, true) => Hint::when("to copy the key, run this in a terminal", again),
+                (_, false) => Hint::when("to copy the key", again.arg("--yes")).otherwise(use_own(own.arg("--yes"))),
             };
             failure.hint(hint)
         })
@@ -276,7 +278,10 @@ impl Reach<'_> {
 
     fn failure(&self, draft: &ClusterDraft, observed: &Observed, tried: &Tried) -> Failure {
         if let Some(proxy) = observed.describe_hiding_proxy() {
-            return Failure::refused(proxy).hint("use a URL from the --endpoints flag of the proxy: etcdops init URL");
+            return Failure::refused(proxy).hint(Hint::when(
+                "use a URL from the --endpoints flag of the proxy",
+                etcdops("init").placeholder("URL"),
+            ));
         }
 
         let cause = causes(observed).find(|cause| needs_files(cause)).or_else(|| causes(observed).next());
@@ -306,8 +311,9 @@ impl Reach<'_> {
             for flag in flags {
                 command = command.arg(flag).placeholder(if *flag == "--user" { "NAME" } else { "FILE" });
             }
-            command.to_string()
+            Hint::from(command)
         };
+        let with_url = etcdops("init").placeholder("URL");
 
         failure.hint(match cause.map(|cause| (cause.kind, cause.symptom)) {
             Some((_, Some(Symptom::UnknownCa))) if draft.tls.cert.is_some() => with(&["--cacert"]),
@@ -316,9 +322,9 @@ impl Reach<'_> {
                 with(&["--cert", "--key"])
             }
             Some((CauseKind::Auth, _)) => with(&["--user", "--password-file"]),
-            _ if is_host_given => "try a client URL that works with etcdctl: etcdops init URL".to_owned(),
-            _ => "try another client URL: etcdops init URL\nor a host that you can reach over SSH: etcdops init HOST"
-                .to_owned(),
+            _ if is_host_given => Hint::when("try a client URL that works with etcdctl", with_url),
+            _ => Hint::when("try another client URL", with_url)
+                .or(Hint::when("a host that you can reach over SSH", etcdops("init").placeholder("HOST"))),
         })
     }
 }

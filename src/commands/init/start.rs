@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use super::ask::Questions;
 use super::{InitArgs, Secrets};
-use crate::base::hint::{Command, etcdops};
+use crate::base::hint::{Command, Hint, etcdops};
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::inventory::address::{Address, parse_url};
 use crate::cluster::statefulset::ObjectKey;
@@ -145,8 +145,10 @@ fn of_args(args: &InitArgs, defaults: &Defaults) -> ClusterDraft {
 async fn ask_for_address(context: &Context, args: &InitArgs) -> Result<String, Failure> {
     let answer = Questions::new(context, args).text("Client URL or host name of any member", None).await?;
     answer.ok_or_else(|| {
-        Failure::usage("cannot find the cluster: no URL or host given")
-            .hint("with a client URL: etcdops init https://HOST:2379\nor over SSH: etcdops init HOST")
+        Failure::usage("cannot find the cluster: no URL or host given").hint(
+            Hint::when("with a client URL", etcdops("init").placeholder("https://HOST:2379"))
+                .or(Hint::when("over SSH", etcdops("init").placeholder("HOST"))),
+        )
     })
 }
 
@@ -168,7 +170,7 @@ async fn inspect_named_host(
     let seed = response?;
     let missing = || {
         Failure::refused(format!("cannot find etcd on {host}: no systemd unit, container or static pod"))
-            .hint("try another host, or a client URL: etcdops init https://HOST:2379")
+            .hint(Hint::when("try another host, or a client URL", etcdops("init").placeholder("https://HOST:2379")))
     };
     if seed.service.unit.exists { Ok(seed) } else { Err(missing()) }
 }
@@ -190,7 +192,7 @@ fn endpoints_from_setting(host: &str, advertised: &str, assumed: &ClusterConfig)
     if assumed.tls.is_used() && policy.pick_client_url(&urls).is_none() {
         return Err(Failure::refused(format!("cannot use TLS: etcd on {host} advertises no https:// client URL"))
             .cause("TLS files are given, so etcdops does not fall back to plain HTTP. Nothing was written.")
-            .hint(format!("to connect without TLS: etcdops init {}", urls[0])));
+            .hint(Hint::when("to connect without TLS", etcdops("init").arg(&urls[0]))));
     }
     Ok(policy.urls_to_contact(&urls).into_iter().map(str::to_owned).collect())
 }

@@ -41,7 +41,7 @@ pub(super) async fn create_draft(
         None => read_current_context(settings.query_timeout().0).await.map_err(|error| {
             Failure::refused("failed to read the current context of kubectl")
                 .cause(&error.message)
-                .hint(error.remedy().unwrap_or_else(|| "add --context NAME".to_owned()))
+                .hint(error.remedy().unwrap_or_else(|| Hint::text("add --context NAME")))
         })?,
     };
 
@@ -177,7 +177,7 @@ async fn explain_rejection(context: &Context, args: &InitArgs, search: &Search, 
         ),
     };
     if hint.is_empty() {
-        hint = Hint::parse(other);
+        hint = Hint::text(other);
     }
 
     let failure = Failure::refused(format!("cannot create the inventory: {problem}")).cause(&rejection.message);

@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 
 use crate::base::files::{create_private_dir, replace, write_private};
+use crate::base::hint::{Hint, etcdops};
 use crate::base::yaml::SourceFile;
 use crate::cluster::host::{ClusterConfig, Route, Shell};
 use crate::cluster::inventory::Inventory;
@@ -52,7 +53,7 @@ impl InventoryFile {
 
         let source = SourceFile::new(name.clone(), text);
         let inventory = Inventory::load(&source)
-            .map_err(|_| Failure::usage(format!("invalid inventory {name}")).hint("etcdops config show"))?;
+            .map_err(|_| Failure::usage(format!("invalid inventory {name}")).hint(etcdops("config show")))?;
         Ok(Self { file, is_named, before: Some((source, inventory)) })
     }
 
@@ -143,7 +144,7 @@ impl InventoryFile {
         }
         Err(Failure::refused(format!("cannot edit {} safely", self.file.display()))
             .snippet(draft.text())
-            .hint("copy the lines above into the `clusters:` section"))
+            .hint(Hint::repair("copy the lines above into the `clusters:` section")))
     }
 }
 

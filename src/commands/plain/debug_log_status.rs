@@ -1,6 +1,6 @@
 //! `etcdops debug-log status` as a table. It only reads, so it records no run.
 
-use crate::base::hint::{Hint, etcdops};
+use crate::base::hint::etcdops;
 use crate::observe::{Depth, observe};
 use crate::op::query::HOST_QUERY_TIMEOUT;
 use crate::procedures::health::log_levels::{self, Until};
@@ -47,7 +47,7 @@ pub(super) async fn run(context: &Context, named: &[String]) -> Result<Exit, Fai
     for (host, logging) in &found {
         match logging {
             Ok(logging) if logging.until == Some(Until::RevertFailed) => {
-                ui.hint(&Hint::from(etcdops("debug-log off").arg(host)));
+                ui.hint(etcdops("debug-log off").arg(host));
             }
             Ok(_) => {}
             Err(error) => {

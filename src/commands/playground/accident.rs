@@ -5,6 +5,7 @@ use std::path::Path;
 use serde_json::{Value, json};
 
 use super::{Launcher, failure};
+use crate::base::hint::etcdops;
 use crate::base::humanize::{and_list, format_count};
 use crate::base::size::format_bytes;
 use crate::playground::PlaygroundError;
@@ -27,7 +28,8 @@ pub struct BreakArgs {
 
 pub(super) async fn run(launcher: &Launcher<'_>, args: &BreakArgs) -> Result<Exit, Failure> {
     if args.host.is_some() && args.accident != Accident::DeadHost {
-        return Err(Failure::usage("only the accident `dead-host` takes a host").hint("etcdops help playground break"));
+        return Err(Failure::usage("only the accident `dead-host` takes a host")
+            .hint(etcdops("help").args(["playground", "break"])));
     }
 
     let ui = &launcher.context.ui;
@@ -41,7 +43,7 @@ pub(super) async fn run(launcher: &Launcher<'_>, args: &BreakArgs) -> Result<Exi
     ui.data(&wrap("", &describe(&damage), ui.screen.prose_width()));
     let mut hints = vec![format!("to see the damage: {}", launcher.describe(find_diagnosis(args.accident)))];
     if matches!(damage, Damage::PoweredOff { .. }) {
-        hints.push("to restore power: etcdops playground up".to_owned());
+        hints.push(format!("to restore power: {}", launcher.describe("playground up")));
     }
     // The commands already select the playground, so they must not get this command's flags.
     ui.info(&wrap("hint: ", &hints.join("\n"), ui.screen.stderr_width()));

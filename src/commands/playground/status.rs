@@ -6,6 +6,7 @@ use serde_json::{Value, json};
 
 use super::{Launcher, failure};
 use crate::base::clock::rfc3339;
+use crate::base::hint::{Hint, etcdops};
 use crate::cluster::observed::Observed;
 use crate::playground::{self, MemberResponse, Status, layout};
 use crate::session::{Exit, Failure, remembered};
@@ -16,7 +17,7 @@ pub(super) async fn run(launcher: &Launcher<'_>) -> Result<Exit, Failure> {
     let ui = &launcher.context.ui;
     let root = launcher.root;
     let Some(mut status) = playground::status(root).map_err(|error| failure(&error))? else {
-        return Err(Failure::refused("no playground found").hint("etcdops playground up"));
+        return Err(Failure::refused("no playground found").hint(etcdops("playground up")));
     };
     status.state = status.state.with_last_members(&remembered::read_last_known_state(layout::CLUSTER).members);
     let transport = playground::connect(root, &status.state);
@@ -30,7 +31,10 @@ pub(super) async fn run(launcher: &Launcher<'_>) -> Result<Exit, Failure> {
     let exit = verdict(&observed, &responses);
     if exit != Exit::Done {
         let health = launcher.describe("health");
-        ui.hint(&format!("to bring hosts and members back: etcdops playground up\nfor details: {health}"));
+        ui.hint(
+            Hint::when("to bring hosts and members back", etcdops("playground up"))
+                .line(format!("for details: {health}")),
+        );
     }
     Ok(exit)
 }

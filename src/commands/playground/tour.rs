@@ -7,6 +7,7 @@ use super::stops::{STOPS, Stop, TourCommand};
 use super::up::{SAMPLE_SPARES, UpArgs, bring_up};
 use super::{Launcher, failure};
 use crate::base::files::write_private;
+use crate::base::hint::{Hint, etcdops};
 use crate::base::humanize::format_count;
 use crate::playground::keys::Keys;
 use crate::playground::state::PlaygroundState;
@@ -56,12 +57,12 @@ struct Tour<'a> {
 pub(super) async fn run(launcher: &Launcher<'_>, args: &TourArgs) -> Result<Exit, Failure> {
     let ui = &launcher.context.ui;
     if ui.options.format != Format::Table {
-        return Err(Failure::usage("the tour has only text output").hint("etcdops playground tour"));
+        return Err(Failure::usage("the tour has only text output").hint(etcdops("playground tour")));
     }
     if !args.yes && !can_prompt() {
         return Err(Failure::refused("cannot prompt: stdin is not a terminal")
             .cause("nothing was changed")
-            .hint("to run the tour unattended: etcdops playground tour --yes"));
+            .hint(Hint::when("to run the tour unattended", etcdops("playground tour").arg("--yes"))));
     }
 
     ui.data(&wrap("", INTRODUCTION, ui.screen.prose_width()));
@@ -78,7 +79,10 @@ pub(super) async fn run(launcher: &Launcher<'_>, args: &TourArgs) -> Result<Exit
         ui.data(&format!("\n{}", describe_keys(tour.count_keys().await?, initial_keys)));
     }
 
-    ui.data(&format!("\nThe tour is complete. {AFTERWARDS}\n\nTo connect to a cluster of your own: etcdops init"));
+    ui.data(&format!(
+        "\nThe tour is complete. {AFTERWARDS}\n\nTo connect to a cluster of your own: {}",
+        etcdops("init")
+    ));
     Ok(Exit::Done)
 }
 
@@ -186,7 +190,7 @@ impl Tour<'_> {
         }
         if !expected.iter().any(has_exited_with) {
             return Err(Failure::new(Exit::Failed, "the tour cannot continue, because this command failed")
-                .hint("to start over with a new playground: etcdops playground tour"));
+                .hint(Hint::when("to start over with a new playground", etcdops("playground tour"))));
         }
         Ok(Next::Continue)
     }

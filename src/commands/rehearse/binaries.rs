@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use super::RehearseArgs;
+use crate::base::hint::{Hint, etcdops};
 use crate::cluster::host::{ClusterConfig, Shell};
 use crate::cluster::version::Version;
 use crate::etcd_files::Manifest;
@@ -49,7 +50,7 @@ async fn find_in(place: Option<&Path>) -> Result<Binaries, String> {
 }
 
 /// Suggests to copy the binaries from a host.
-fn how_to_get(cluster: &ClusterConfig, wanted: Option<Version>) -> String {
+fn how_to_get(cluster: &ClusterConfig, wanted: Option<Version>) -> Hint {
     let dir = wanted.map_or_else(|| "etcd-programs".to_owned(), |wanted| format!("etcd-{wanted}"));
     let destination = cluster.hosts.iter().find_map(|host| match &host.shell {
         Shell::Ssh { destination, user, .. } => Some(match user {
@@ -58,10 +59,13 @@ fn how_to_get(cluster: &ClusterConfig, wanted: Option<Version>) -> String {
         }),
         Shell::Local | Shell::Pod => None,
     });
-    match destination {
-        Some(host) => format!(
-            "copy the etcd binaries from a host (adjust /usr/bin if needed):\nmkdir -p ~/{dir} && scp '{host}:/usr/bin/etcd*' ~/{dir}/\netcdops rehearse --etcd ~/{dir}"
-        ),
-        None => format!("unpack an etcd release into ~/{dir}, then run: etcdops rehearse --etcd ~/{dir}"),
-    }
+    let rehearse = etcdops("rehearse").arg("--etcd");
+    let hint = match destination {
+        Some(host) => Hint::repair("copy the etcd binaries from a host (adjust /usr/bin if needed):")
+            .line(format!("mkdir -p ~/{dir} && scp '{host}:/usr/bin/etcd*' ~/{dir}/"))
+            .line(rehearse),
+        None => Hint::repair(format!("unpack an etcd release into ~/{dir}")).and_run(rehearse),
+    };
+    // An argument would be quoted, and the shell would not expand its `~`.
+    hint + format!(" ~/{dir}")
 }

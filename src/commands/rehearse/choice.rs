@@ -6,6 +6,7 @@ use super::RehearseArgs;
 use super::binaries::{self, Binaries};
 use crate::base::files::free_space;
 use crate::base::files::scratch_dir;
+use crate::base::hint::{Hint, etcdops};
 use crate::base::size::format_bytes;
 use crate::cluster::host::ClusterConfig;
 use crate::etcd_files::{BackupList, StoredBackup};
@@ -43,7 +44,7 @@ pub(super) async fn chosen(context: &Context, settings: &Settings, args: &Rehear
     let nothing = |what: String| Failure::refused(what).cause("there is nothing to rehearse with");
     let backup_store = cluster
         .backup_store_dir()
-        .ok_or_else(|| nothing(format!("{} has no backup store", cluster.name)).hint("etcdops backup"))?;
+        .ok_or_else(|| nothing(format!("{} has no backup store", cluster.name)).hint(etcdops("backup")))?;
     let backup_list = list(&backup_store).map_err(|error| Failure::from_error(Exit::Refused, &error))?;
     if args.backup.is_none() {
         other_stores::warn_of_newer_backup(context, settings).await;
@@ -55,9 +56,9 @@ pub(super) async fn chosen(context: &Context, settings: &Settings, args: &Rehear
         Some(name) => file
             .as_ref()
             .or_else(|| backup_list.find(name))
-            .ok_or_else(|| nothing(format!("there is no backup {name}")).hint("etcdops backups list"))?,
+            .ok_or_else(|| nothing(format!("there is no backup {name}")).hint(etcdops("backups list")))?,
         None => default_backup(context, cluster, &backup_list)
-            .ok_or_else(|| nothing(format!("{} has no verified backup", cluster.name)).hint("etcdops backup"))?,
+            .ok_or_else(|| nothing(format!("{} has no verified backup", cluster.name)).hint(etcdops("backup")))?,
     };
     check_readable(context, settings, backup)?;
 
@@ -102,7 +103,7 @@ fn check_readable(context: &Context, settings: &Settings, backup: &StoredBackup)
         if error.fault == Fault::Auth {
             failure.hint("repeat this command with --identity FILE")
         } else {
-            failure.hint(format!("etcdops backups verify {}", backup.manifest.name))
+            failure.hint(etcdops("backups verify").arg(&backup.manifest.name))
         }
     })
 }
@@ -120,7 +121,7 @@ fn check_free_space(parent: &Path, needed: u64, backup: u64) -> Result<(), Failu
             format_bytes(backup),
             format_bytes(free)
         ))
-        .hint("use a directory on another disk: etcdops rehearse --dir DIR"))
+        .hint(Hint::when("use a directory on another disk", etcdops("rehearse").arg("--dir").placeholder("DIR"))))
 }
 
 #[cfg(test)]

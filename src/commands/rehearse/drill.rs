@@ -7,7 +7,7 @@ use super::binaries::Binaries;
 use super::choice::Rehearsed;
 use super::place::Workspace;
 use crate::base::files::create_private_dir;
-use crate::base::hint::Hint;
+use crate::base::hint::SUBCOMMANDS;
 use crate::engine::event::{Event, EventKind, Outcome};
 use crate::engine::run::store::{Store, StoredRun};
 use crate::playground::{self, Options, PlaygroundError, drill, layout};
@@ -154,7 +154,7 @@ fn final_message(stored: &StoredRun) -> Option<String> {
 
     let mut lines = text.lines();
     let headline = lines.next();
-    let causes = lines.filter(|line| Hint::parse(line).commands().next().is_none());
+    let causes = lines.filter(|line| !SUBCOMMANDS.iter().any(|name| line.contains(&format!("etcdops {name}"))));
     Some(headline.into_iter().chain(causes).collect::<Vec<_>>().join("\n"))
 }
 

@@ -9,6 +9,7 @@ use tokio::signal::unix::{SignalKind, signal};
 
 use crate::base::clock::now;
 use crate::base::draft::{self, DirDraft};
+use crate::base::hint::{Hint, etcdops};
 use crate::base::id::RunId;
 use crate::base::machine;
 use crate::playground::drill;
@@ -82,7 +83,7 @@ impl Workspace {
         Err(Failure::new(Exit::Failed, format!("failed to delete the temporary cluster in {dir}"))
             .cause(reason)
             .cause("it contains all data of the backup, including secrets")
-            .hint("the next `etcdops rehearse` removes it"))
+            .hint(Hint::text("the next `") + etcdops("rehearse") + "` removes it"))
     }
 }
 

@@ -1,5 +1,6 @@
 //! Finds the run that `resume` continues.
 
+use crate::base::hint::{Hint, etcdops};
 use crate::base::id::RunId;
 use crate::engine::event::RunOutcome;
 use crate::engine::run::store::StoredRun;
@@ -49,8 +50,10 @@ pub(super) async fn find(
 async fn find_own(context: &Context, prefix: Option<&str>) -> Result<StoredRun, Failure> {
     let store = context.runs();
     let wrong = |error: &dyn std::error::Error| {
-        Failure::from_error(Exit::Usage, error)
-            .hint("if it was started on another machine: etcdops resume RUN --from HOST")
+        Failure::from_error(Exit::Usage, error).hint(Hint::when(
+            "if it was started on another machine",
+            etcdops("resume").placeholder("RUN").arg("--from").placeholder("HOST"),
+        ))
     };
     let load = |name: &str| {
         let run = store.find(name).map_err(|error| wrong(&error))?;
@@ -75,9 +78,8 @@ async fn find_own(context: &Context, prefix: Option<&str>) -> Result<StoredRun, 
         let Some(recovery) = recovery_since(&rows, row, has_replaced) else { return true };
         let run = &row.id;
         let recovery = &recovery.id;
-        let text = format!(
-            "skipping run {run}, which predates the recovery {recovery}. To abandon it: etcdops runs abandon {run}"
-        );
+        let abandon = etcdops("runs abandon").arg(run);
+        let text = format!("skipping run {run}, which predates the recovery {recovery}. To abandon it: {abandon}");
         context.ui.warn(&context.ui.with_cluster_flags(&text));
         false
     });
@@ -108,9 +110,11 @@ fn newest<'r>(open: &[&'r RunRow], chosen: Option<&str>) -> Result<&'r RunRow, F
                 |chosen| format!("{chosen} has no unfinished run"),
             );
             let all: Vec<String> = open.iter().map(of).collect();
-            Err(Failure::usage(text).cause(format!("unfinished: {}", all.join(", "))).hint("etcdops resume RUN"))
+            Err(Failure::usage(text)
+                .cause(format!("unfinished: {}", all.join(", ")))
+                .hint(etcdops("resume").placeholder("RUN")))
         }
-        (None, None) => Err(Failure::usage("no run to resume").hint("etcdops runs list")),
+        (None, None) => Err(Failure::usage("no run to resume").hint(etcdops("runs list"))),
     }
 }
 
@@ -120,7 +124,10 @@ async fn run_of_marker(host: &str, transport: &dyn Transport) -> Result<RunId, F
     let run = marker.map(|marker| marker.run);
     run.ok_or_else(|| {
         Failure::usage(format!("no unfinished run has locked {host}")).cause("nothing was changed").hint(
-            "to list the runs: etcdops runs list\nto resume a run that holds no lock: etcdops resume RUN --from HOST",
+            Hint::when("to list the runs", etcdops("runs list")).otherwise(Hint::when(
+                "to resume a run that holds no lock",
+                etcdops("resume").placeholder("RUN").arg("--from").placeholder("HOST"),
+            )),
         )
     })
 }
@@ -129,9 +136,12 @@ async fn run_of_marker(host: &str, transport: &dyn Transport) -> Result<RunId, F
 fn no_record(run: &RunId, host: &str) -> Failure {
     Failure::usage(format!("no journal of run {run} found on this machine or on any reachable host"))
         .cause("it was killed before its first change, so nothing was changed")
-        .hint(format!(
-            "on the machine that started it: etcdops resume {run}\nif that machine is lost: etcdops runs abandon {run} --from {host}"
-        ))
+        .hint(
+            Hint::when("on the machine that started it", etcdops("resume").arg(run)).otherwise(Hint::when(
+                "if that machine is lost",
+                etcdops("runs abandon").arg(run).arg("--from").arg(host),
+            )),
+        )
 }
 
 #[cfg(test)]

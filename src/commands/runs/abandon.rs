@@ -49,7 +49,10 @@ pub(super) async fn abandon(context: &Context, run: &str, from: Option<&str>, ye
         None => match find(&context.runs(), Some(run)) {
             Ok(stored) => AdoptedRun::from_local(stored),
             Err(failure) => {
-                let hint = "if it was started on another machine: etcdops runs abandon RUN --from HOST";
+                let hint = Hint::when(
+                    "if it was started on another machine",
+                    etcdops("runs abandon").placeholder("RUN").arg("--from").placeholder("HOST"),
+                );
                 return super::unrecorded::release_pin(context, run, yes).await?.ok_or_else(|| failure.hint(hint));
             }
         },
@@ -187,7 +190,7 @@ async fn report_unfinished_members(context: &Context, stored: &StoredRun, transp
     for member in members.filter(|member| added.contains(&member.id)) {
         if let Some((left, hint)) = unfinished_member(member, cluster) {
             context.ui.warn(&left);
-            context.ui.hint(&hint);
+            context.ui.hint(hint);
         }
     }
 }
@@ -201,25 +204,29 @@ fn added_members(stored: &StoredRun) -> Vec<Id> {
 }
 
 /// What is unfinished about an added member, and how to finish or undo it. `None`: nothing is.
-fn unfinished_member(member: &Member, cluster: &ClusterConfig) -> Option<(String, String)> {
+fn unfinished_member(member: &Member, cluster: &ClusterConfig) -> Option<(String, Hint)> {
     let id = member.id;
-    let host = cluster.host_of_member(member).map(|host| quote(&host.name));
-    let place = host.as_ref().map_or_default(|host| format!(" on {host}"));
+    let host = cluster.host_of_member(member).map(|host| &host.name);
+    let place = host.map_or_default(|host| format!(" on {}", quote(host)));
     let (what, first) = match (member.has_started(), member.learner) {
         (true, false) => return None,
-        (true, true) => ("is still a learner", format!("etcdops promote-member {id}")),
+        (true, true) => ("is still a learner", etcdops("promote-member").arg(id)),
         (false, learner) => (
             if learner {
                 "is a learner that has never started"
             } else {
                 "is a voter that has never started, so it counts as down"
             },
-            format!("etcdops add-member {}", host.unwrap_or_else(|| "HOST".to_owned())),
+            match host {
+                Some(host) => etcdops("add-member").arg(host),
+                None => etcdops("add-member").placeholder("HOST"),
+            },
         ),
     };
     Some((
         format!("the new member {id}{place} {what}"),
-        format!("to finish adding it: {first}\nto remove it: etcdops remove-member {id}"),
+        Hint::when("to finish adding it", first)
+            .otherwise(Hint::when("to remove it", etcdops("remove-member").arg(id))),
     ))
 }
 
@@ -242,18 +249,18 @@ fn advise_on_fences(stored: &StoredRun) -> Hint {
     let start = etcdops("recover").arg("--start");
 
     if let Some(revert) = stored.summary().progress.revert.filter(|revert| *revert != RestoreRevert::Abandon) {
-        return suggest_revert(revert, list_options.clone()).line(Hint::when("or see other options", list_options));
+        return suggest_revert(revert, list_options.clone()).or(Hint::when("see other options", list_options));
     }
 
     let restores = stored.plan.has_effect(Effects::stages_data);
     if restores && left_behind::has_replaced_cluster(&stored.plan, &stored.state) {
         return Hint::when("to see all options, including the data from before the run", list_options)
-            .line(Hint::when("to start with the restored data", start));
+            .otherwise(Hint::when("to start with the restored data", start));
     }
 
     Hint::when("to start the members unchanged", start)
-        .line(Hint::when("to see other options", list_options))
-        .line(Hint::when("to rejoin a host that was removed", etcdops("add-member")))
+        .otherwise(Hint::when("to see other options", list_options))
+        .otherwise(Hint::when("to rejoin a host that was removed", etcdops("add-member")))
 }
 
 fn report_manual_steps(context: &Context, stored: &StoredRun) {
@@ -285,7 +292,7 @@ mod tests {
                 client_urls: Vec::new(),
                 learner,
             };
-            unfinished_member(&member, &cluster)
+            unfinished_member(&member, &cluster).map(|(left, hint)| (left, hint.to_string()))
         };
         let (left, hint) = told("", true).unwrap();
         assert_eq!(left, "the new member a4 on etcd-4 is a learner that has never started");

@@ -1,7 +1,8 @@
 //! Reports the etcd settings that an abandoned run changed, and how to revert them.
 
 use crate::base::diff;
-use crate::base::quote::{join, quote};
+use crate::base::hint::etcdops;
+use crate::base::quote::join;
 use crate::engine::plan::types::CALL_TIMEOUT;
 use crate::engine::run::left_behind;
 use crate::engine::run::store::StoredRun;
@@ -48,7 +49,7 @@ pub(super) async fn report(context: &Context, stored: &StoredRun, transport: &dy
             let then = if unit.is_some_and(|unit| unit.process.main_pid.is_some()) { "restart" } else { "start" };
             let command = manifest.map_or_else(|| put_back(&kept, path), |(place, _)| join(["cp", &kept, place]));
             ui.eprint(&format!("    to revert it, run on {name}: {command}"));
-            ui.eprint(&ui.with_cluster_flags(&format!("    then: etcdops {then} {}", quote(name))));
+            ui.eprint(&ui.with_cluster_flags(&format!("    then: {}", etcdops(then).arg(name))));
         } else {
             ui.eprint("    The cluster may now depend on the new version. Compare both before you revert it.");
         }

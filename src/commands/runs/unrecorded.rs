@@ -1,5 +1,6 @@
 //! Abandons a run that has left markers or a pin, but no journal that this account can read.
 
+use crate::base::hint::{Hint, etcdops};
 use crate::base::id::RunId;
 use crate::base::join::join_all;
 use crate::cluster::host::ClusterConfig;
@@ -38,7 +39,7 @@ pub(super) async fn abandon(
         let failure = unreachable.into_iter().fold(failure, Failure::cause);
         return Err(failure
             .cause("nothing was changed")
-            .hint("to list the runs that have locked hosts: etcdops health"));
+            .hint(Hint::when("to list the runs that have locked hosts", etcdops("health"))));
     };
 
     let hosts: Vec<&str> = locked.iter().map(|(host, _)| *host).collect();

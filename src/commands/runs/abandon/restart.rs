@@ -2,8 +2,9 @@
 
 use serde_json::json;
 
+use crate::base::hint::{Hint, etcdops};
 use crate::base::join::join_all;
-use crate::base::quote::{join, quote};
+use crate::base::quote::join;
 use crate::connect::RealTransport;
 use crate::engine::event::CallEnd;
 use crate::engine::plan::types::PlannedStep;
@@ -87,7 +88,7 @@ impl Restarts {
             if let Restart::Skip(failure) = restart {
                 let cause = failure.as_ref().map_or_default(|reason| format!(": {reason}"));
                 ui.warn(&format!("etcd is not running on {host}. Its last start failed and is not repeated{cause}"));
-                ui.hint(&next_command(&quote(host)));
+                ui.hint(suggest_start(&[host.as_str()]));
             }
         }
 
@@ -103,18 +104,19 @@ impl Restarts {
             return Ok(());
         };
 
+        let hint = suggest_start(&hosts);
         let hosts = join(hosts);
         if self.0.iter().any(|(_, restart)| *restart == Restart::First) {
             return Err(failure.cause(format!("The run was abandoned, and etcd is still stopped on {hosts}.")));
         }
         ui.warn(&format!("etcd is not running on {hosts}. Its start failed again: {}", failure.one_line()));
-        ui.hint(&next_command(&hosts));
+        ui.hint(hint);
         Ok(())
     }
 }
 
-fn next_command(hosts: &str) -> String {
-    format!("find the cause: etcdops health\nonce it is fixed: etcdops start {hosts}")
+fn suggest_start(hosts: &[&str]) -> Hint {
+    Hint::when("find the cause", etcdops("health")).line(Hint::after("once it is fixed", etcdops("start").args(hosts)))
 }
 
 #[cfg(test)]
