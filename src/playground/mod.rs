@@ -30,6 +30,7 @@ pub use up::{Options, Up, UpKind, up};
 
 use crate::base::duration::Span;
 use crate::base::files::FileError;
+use crate::base::hint::{Hint, etcdops};
 use crate::cluster::version::Version;
 use crate::op::CallError;
 
@@ -101,39 +102,42 @@ pub enum PlaygroundError {
 
 impl PlaygroundError {
     /// Suggests what to run next.
-    pub fn hint(&self) -> Option<String> {
-        let text = match self {
-            Self::NoEtcd => {
-                "install etcd 3.3 or newer: sudo apt-get install etcd-server\n\
-                 or use another binary: etcdops playground up --etcd /path/to/etcd"
-            }
+    pub fn hint(&self) -> Option<Hint> {
+        let status = etcdops("playground status");
+        let up = etcdops("playground up");
+        let down = etcdops("playground down");
+
+        let hint = match self {
+            Self::NoEtcd => Hint::repair("install etcd 3.3 or newer: sudo apt-get install etcd-server")
+                .or(Hint::when("use another binary", up.arg("--etcd").placeholder("/path/to/etcd"))),
             Self::NotExecutable { .. } | Self::NotEtcd { .. } | Self::TooOld { .. } => {
-                "give --etcd the etcd binary or its directory, or omit it to use etcd from PATH"
+                Hint::text("give --etcd the etcd binary or its directory, or omit it to use etcd from PATH")
             }
             Self::BrokenState { path, .. } => {
                 let dir = path.parent().unwrap_or(path).display();
-                return Some(format!("check that no etcd is running in {dir}, then remove that directory"));
+                Hint::repair(format!("check that no etcd is running in {dir}, then remove that directory"))
             }
-            Self::ConfigMismatch { .. } => "delete the existing playground first: etcdops playground down",
+            Self::ConfigMismatch { .. } => Hint::when("delete the existing playground first", down),
             Self::PortTaken { .. } => {
-                "free the port, or type `etcdops playground down` and `etcdops playground up`: a new playground takes \
-                 other ports"
+                Hint::repair("free the port, or type `")
+                    + down
+                    + "` and `"
+                    + up
+                    + "`: a new playground takes other ports"
             }
-            Self::Busy { .. } => "wait for it to finish, then run: etcdops playground status",
+            Self::Busy { .. } => Hint::text("wait for it to finish").and_run(status),
             Self::Start { .. } | Self::Died { .. } | Self::NotHealthy { .. } => {
-                "to inspect it: etcdops playground status\nto delete it: etcdops playground down"
+                Hint::when("to inspect it", status).otherwise(Hint::when("to delete it", down))
             }
             Self::DirInUse { pid, .. } | Self::DirStillInUse { pid, .. } | Self::StopFailed { pid, .. } => {
-                return Some(format!("check it with `ps -fp {pid}`, stop it, and try again"));
+                Hint::repair(format!("check it with `ps -fp {pid}`, stop it, and try again"))
             }
-            Self::ForeignFiles { path, .. } => {
-                return Some(format!("move {} away and try again", path.display()));
-            }
-            Self::NotFound | Self::NoKeys => "etcdops playground up --sample",
-            Self::UnknownHost { .. } | Self::QuotaNotReached | Self::Request(_) => "etcdops playground status",
-            Self::AlreadyOff { .. } | Self::PortsNotHeld { .. } => "to power it on: etcdops playground up",
+            Self::ForeignFiles { path, .. } => Hint::repair(format!("move {} away and try again", path.display())),
+            Self::NotFound | Self::NoKeys => up.arg("--sample").into(),
+            Self::UnknownHost { .. } | Self::QuotaNotReached | Self::Request(_) => status.into(),
+            Self::AlreadyOff { .. } | Self::PortsNotHeld { .. } => Hint::when("to power it on", up),
             Self::NoMemberRuns | Self::NoQuorum | Self::Degraded | Self::NoData => {
-                "to inspect it: etcdops playground status\nto start over: etcdops playground down"
+                Hint::when("to inspect it", status).otherwise(Hint::when("to start over", down))
             }
             Self::InvalidMemberCount { .. }
             | Self::NoPorts { .. }
@@ -141,7 +145,7 @@ impl PlaygroundError {
             | Self::File(_)
             | Self::UnexpectedResponse => return None,
         };
-        Some(text.to_owned())
+        Some(hint)
     }
 
     /// Whether the playground had been changed before this error.
