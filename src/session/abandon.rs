@@ -7,6 +7,7 @@ use self::hooks::{AfterHooks, run_due_hooks};
 use super::adopt::AdoptedRun;
 use super::settings::Settings;
 use super::{Context, Exit, Failure, pins, runs};
+use crate::base::hint::{Hint, etcdops};
 use crate::base::id::RunId;
 use crate::base::join::join_all;
 use crate::cluster::host::ClusterConfig;
@@ -100,9 +101,9 @@ pub(crate) async fn clear_markers(
         return Ok(());
     }
 
-    let from_flag = from_host.map_or_default(|host| format!(" --from {host}"));
+    let abandon = etcdops("runs abandon").arg(run).args(from_host.into_iter().flat_map(|host| ["--from", host]));
     let failure = Failure { causes, ..Failure::new(Exit::Failed, "failed to unlock all hosts") };
-    Err(failure.hint(format!("once they are reachable: etcdops runs abandon {run}{from_flag}")))
+    Err(failure.hint(Hint::after("once they are reachable", abandon)))
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -138,7 +139,7 @@ pub(crate) async fn clear_stale_markers(context: &Context, stored: &StoredRun) -
     if !still_locked.is_empty() {
         return Err(Failure::new(Exit::Failed, format!("failed to remove the lock of run {}", stored.id))
             .cause(format!("Still locked: {}", still_locked.join(", ")))
-            .hint("test the connections, then try again: etcdops config check"));
+            .hint(Hint::when("test the connections, then try again", etcdops("config check"))));
     }
 
     let hosts: Vec<&str> = markers.iter().map(|marker| marker.host.as_str()).collect();

@@ -7,6 +7,7 @@ pub(crate) mod reader;
 pub(crate) mod revision;
 pub(crate) mod selection;
 
+use crate::base::hint::{Hint, etcdops};
 use crate::base::suggest::closest_match;
 use crate::cluster::host::ClusterConfig;
 use crate::etcd_files::{BackupList, StoredBackup};
@@ -42,7 +43,7 @@ pub(crate) fn find_named_backup<'s>(
 
 /// Suggests no other backup, so that it can be the error of a deletion.
 pub(crate) fn unknown_backup_error(cluster: &str, name: &str) -> Failure {
-    Failure::usage(format!("backup `{name}` not found in cluster {cluster}")).hint("etcdops backups list")
+    Failure::usage(format!("backup `{name}` not found in cluster {cluster}")).hint(etcdops("backups list"))
 }
 
 /// The named backup, or the newest if none is named.
@@ -63,6 +64,8 @@ pub(crate) fn select_backup<'s>(
 }
 
 pub(crate) fn no_backups_error(cluster: &str) -> Failure {
-    Failure::usage(format!("no backups found for cluster {cluster}"))
-        .hint("take a backup: etcdops backup\nor import a snapshot: etcdops backups add FILE")
+    Failure::usage(format!("no backups found for cluster {cluster}")).hint(
+        Hint::when("take a backup", etcdops("backup"))
+            .or(Hint::when("import a snapshot", etcdops("backups add").placeholder("FILE"))),
+    )
 }

@@ -113,7 +113,7 @@ impl RefreshedState {
         .await;
         if matches!(self.evidence.routine_comparison, Some(Err(_))) {
             context.ui.warn("failed to compare the members' data, so this plan assumes that it is the same");
-            context.ui.hint(&etcdops("health").arg("--deep").to_string());
+            context.ui.hint(etcdops("health").arg("--deep"));
         }
         if differs { DataComparison::NewDifference } else { DataComparison::NothingNew }
     }

@@ -4,6 +4,7 @@ use super::act_options::ActOptions;
 use super::catalogue::open_catalogue_for_browsing;
 use super::settings::Settings;
 use super::{Context, Exit, Failure};
+use crate::base::hint::{SUBCOMMANDS, etcdops};
 use crate::base::sort::StableSort;
 use crate::cluster::member::Id;
 use crate::cluster::member_lookup;
@@ -26,7 +27,7 @@ pub(crate) fn declined_error() -> Failure {
 }
 
 pub(crate) fn no_member_list_error() -> Failure {
-    Failure::refused("cannot list the members; nothing was changed").hint("etcdops health")
+    Failure::refused("cannot list the members; nothing was changed").hint(etcdops("health"))
 }
 
 /// Prompts for one of the choices, and returns its index. Fails with `missing` if prompting is not possible.
@@ -66,7 +67,7 @@ pub(crate) async fn select_member(
 
     let members = list_member_choices(observed, wanted);
     match members.as_slice() {
-        [] => return Err(Failure::usage("no matching member found").hint("etcdops members")),
+        [] => return Err(Failure::usage("no matching member found").hint(etcdops("members"))),
         [only] => return Ok(only.id.to_string()),
         _ => {}
     }
@@ -75,7 +76,7 @@ pub(crate) async fn select_member(
     let names: Vec<&str> = choices.iter().map(|(name, _)| name.as_str()).collect();
     let missing = Failure::usage("missing argument: MEMBER")
         .cause(format!("Members: {}", names.join(", ")))
-        .hint("etcdops members");
+        .hint(etcdops("members"));
 
     // By ID: another member may have the same name.
     let index = select_one(context, options, question, &choices, missing).await?;
@@ -86,9 +87,14 @@ pub(crate) async fn select_member(
 pub(crate) async fn select_hosts(context: &Context, options: &ActOptions, verb: &str) -> Result<Vec<String>, Failure> {
     let settings = context.settings().await?;
     let names: Vec<String> = settings.cluster.hosts.iter().map(|host| host.name.clone()).collect();
+    let command = SUBCOMMANDS.into_iter().find(|name| *name == verb).map(etcdops);
+    let example = command.map(|command| match names.first() {
+        Some(name) => command.arg(name),
+        None => command.placeholder("HOST"),
+    });
     let missing = Failure::usage(format!("missing argument: `{verb}` needs a HOST"))
         .cause(format!("Hosts of {}: {}", settings.cluster.name, names.join(", ")))
-        .hint(format!("etcdops {verb} {}", names.first().map_or("HOST", String::as_str)));
+        .maybe_hint(example);
     if options.is_dry_run() || options.yes || !crate::ui::can_prompt() {
         return Err(missing);
     }
@@ -125,7 +131,7 @@ pub(crate) async fn select_runbook(
     };
     let runnable = catalogue.entries().filter(|entry| !entry.is_internal());
     let choices: Vec<Choice> = runnable.map(|entry| (entry.name.clone(), title(entry))).collect();
-    let missing = Failure::usage("missing argument: RUNBOOK").hint("etcdops runbooks list");
+    let missing = Failure::usage("missing argument: RUNBOOK").hint(etcdops("runbooks list"));
     let index = select_one(context, options, "Runbook", &choices, missing).await?;
     Ok(choices[index].0.clone())
 }

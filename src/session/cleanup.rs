@@ -89,7 +89,7 @@ pub(crate) async fn offer_cleanup(
 
     if yes || !can_prompt() {
         let named: BTreeSet<&str> = removable.iter().map(|decision| decision.host.as_str()).collect();
-        ui.hint(&Hint::when("to delete data that is no longer needed", etcdops("clean").args(named)));
+        ui.hint(Hint::when("to delete data that is no longer needed", etcdops("clean").args(named)));
         return Ok(());
     }
 
@@ -111,7 +111,7 @@ pub(crate) fn suggest_move(context: &Context, decisions: &[CleanupDecision]) {
     }
 
     let goal = format!("to move the kept data ({}) to the backup store", format_bytes(sum_sizes(&movable)));
-    context.ui.hint(&Hint::when(goal, move_command(movable.iter().map(|decision| decision.host.as_str()))));
+    context.ui.hint(Hint::when(goal, move_command(movable.iter().map(|decision| decision.host.as_str()))));
 }
 
 impl Cleanup<'_> {
@@ -146,7 +146,7 @@ impl Cleanup<'_> {
             }
         }
         if found.iter().all(|(_, state)| state.is_err()) {
-            return Err(Failure::new(Exit::Unknown, "cannot check any host for old data").hint("etcdops config check"));
+            return Err(Failure::new(Exit::Unknown, "cannot check any host for old data").hint(etcdops("config check")));
         }
 
         let mut covers = Covers::new(&observed, &backup_list);
@@ -180,7 +180,7 @@ impl Cleanup<'_> {
         }
         if !kept.is_empty() {
             let command = move_command(kept.iter().map(|decision| decision.host.as_str()));
-            ui.hint(&Hint::when("to move it to the backup store", command));
+            ui.hint(Hint::when("to move it to the backup store", command));
         }
         if removable.is_empty() {
             ui.info("Nothing was removed.");
@@ -199,7 +199,7 @@ impl Cleanup<'_> {
                 let place = format!("{}:{}", changed.host, changed.data_dir.path);
                 return Err(Failure::refused(format!("cannot delete {place}: it is no longer safe to delete"))
                     .cause("nothing was removed")
-                    .hint("to see why: etcdops clean --plan"));
+                    .hint(Hint::when("to see why", etcdops("clean").arg("--plan"))));
             }
         }
 
@@ -241,7 +241,7 @@ impl Cleanup<'_> {
                 format_bytes(needed)
             ))
             .cause("nothing was removed")
-            .hint("free disk space on this machine, or find backups to remove: etcdops backups list")),
+            .hint(Hint::when("free disk space on this machine, or find backups to remove", etcdops("backups list")))),
             Ok(_) => Ok(()),
             Err(error) => Err(Failure::from_error(Exit::Refused, &error)),
         }
@@ -260,7 +260,7 @@ impl Cleanup<'_> {
             return Ok(());
         }
         let failure = Failure::new(Exit::Failed, "failed to move some of the old data to the backup store")
-            .hint("to see what is left: etcdops clean --plan");
+            .hint(Hint::when("to see what is left", etcdops("clean").arg("--plan")));
         Err(failures.into_iter().fold(failure, Failure::cause))
     }
 
@@ -300,7 +300,7 @@ impl Cleanup<'_> {
             return Ok(());
         }
         let failure = Failure::new(Exit::Failed, "failed to delete some of the old data")
-            .hint("to see what is left: etcdops clean --plan");
+            .hint(Hint::when("to see what is left", etcdops("clean").arg("--plan")));
         Err(failures.into_iter().fold(failure, Failure::cause))
     }
 }

@@ -60,7 +60,7 @@ fn advise_after_failed_start(hint: &Hint, attempts: &[&RunSummary]) -> Option<Hi
         etcdops("runs show").arg(newest.run.to_string()),
     );
     let logs = Hint::when("Find the cause", etcdops("logs").args(hosts).args(["--since", "10m"]));
-    Some(failed.line(logs).line(Hint::when("Fix it, then run", etcdops("start").args(hosts))))
+    Some(failed.line(logs).line(Hint::text("Fix it").and_run(etcdops("start").args(hosts))))
 }
 
 #[cfg(test)]

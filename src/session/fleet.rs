@@ -11,6 +11,7 @@ use tokio::sync::{Semaphore, oneshot};
 
 use super::settings::{GlobalOptions, LoadedInventory, control_plane, load_inventory};
 use super::{Context, Exit, Failure};
+use crate::base::hint::etcdops;
 use crate::base::sort::StableSort;
 use crate::cluster::inventory::Inventory;
 use crate::playground::layout::CLUSTER as PLAYGROUND;
@@ -80,7 +81,7 @@ impl<'a> Fleet<'a> {
         } else if names.is_empty() {
             process_env
                 .find_control_plane()?
-                .ok_or_else(|| Failure::usage("no cluster is configured").hint("etcdops init"))?;
+                .ok_or_else(|| Failure::usage("no cluster is configured").hint(etcdops("init")))?;
             names.push(control_plane::NAME.to_owned());
         }
         // Three members of each of a hundred clusters take more connections than a shell allows by default.

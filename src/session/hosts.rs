@@ -1,5 +1,6 @@
 //! Resolves the host arguments of a command.
 
+use crate::base::hint::etcdops;
 use crate::base::suggest::closest_host;
 use crate::cluster::host::{ClusterConfig, Host};
 use crate::cluster::member::Member;
@@ -11,7 +12,7 @@ use crate::session::settings::Settings;
 pub(crate) fn select_hosts(settings: &Settings, named: &[String]) -> Result<Vec<Host>, Failure> {
     let cluster = &settings.cluster;
     if cluster.hosts.is_empty() {
-        return Err(Failure::usage("the inventory has no hosts for this cluster").hint("etcdops config show"));
+        return Err(Failure::usage("the inventory has no hosts for this cluster").hint(etcdops("config show")));
     }
 
     let members = read_last_record(&cluster.name).map_or_default(|record| record.members);

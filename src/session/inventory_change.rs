@@ -9,7 +9,7 @@ use super::{Context, Exit, Failure, runs};
 use crate::base::diff::diff_lines;
 use crate::base::duration::Span;
 use crate::base::files::{can_replace, replace};
-use crate::base::hint::etcdops;
+use crate::base::hint::{Hint, etcdops};
 use crate::base::join::join_all;
 use crate::base::quote::quote;
 use crate::cluster::host::{ClusterConfig, Host};
@@ -175,8 +175,9 @@ async fn save_edit(
         ui.eprint(&format!("\nChanges to the inventory:\n{}", diff_lines(text, edited).join("\n")));
     }
 
+    let resume = etcdops("resume").args([plan.run.as_str(), "--write-inventory"]);
     let (advice, command) = if is_writable {
-        ("Update the inventory to match", etcdops("resume").args([plan.run.as_str(), "--write-inventory"]).to_string())
+        ("Update the inventory to match", resume.to_string())
     } else {
         ("The inventory is read-only for you. Apply the diff above", format!("sudoedit {}", quote(file)))
     };
@@ -205,9 +206,13 @@ async fn save_edit(
         Ok(()) if update.is_write_requested() => ui.eprint(&format!("Updated {file}.")),
         Ok(()) => {}
         Err(error) if update.is_write_requested() => {
-            let advice = if is_writable { "fix the cause, then run" } else { "apply the diff above" };
+            let hint = if is_writable {
+                Hint::text("fix the cause").and_run(resume)
+            } else {
+                Hint::repair(format!("apply the diff above: {command}"))
+            };
             let failure = Failure::from_error(Exit::Failed, &error).cause("The run itself succeeded.");
-            return Err(failure.hint(format!("{advice}: {command}")));
+            return Err(failure.hint(hint));
         }
         Err(error) => {
             ui.warn(&error.to_string());
@@ -243,13 +248,15 @@ fn describe_skipped_write(cluster: &ClusterConfig, file: &str) -> String {
 
 /// The file cannot be updated automatically. A requested write must not appear successful.
 fn require_manual_edit(file: &str, update: UpdateMode, reason: &str) -> Result<Option<NextStep>, Failure> {
-    let members = etcdops("members").to_string();
+    let members = etcdops("members");
     if update.is_write_requested() {
         let failure = Failure::new(Exit::Failed, format!("cannot update {file}: {reason}"));
-        return Err(failure.cause("The run itself succeeded.").hint(format!("edit the endpoints to match: {members}")));
+        return Err(failure
+            .cause("The run itself succeeded.")
+            .hint(Hint::when(Hint::repair("edit the endpoints to match"), members)));
     }
     let text = format!("{file} cannot be updated automatically ({reason}). Edit its endpoints to match");
-    Ok(Some(NextStep { text, command: Some(members) }))
+    Ok(Some(NextStep { text, command: Some(members.to_string()) }))
 }
 
 /// The hosts to keep in the inventory while any host still needs fencing: the unfenced hosts and all members' hosts.

@@ -10,6 +10,7 @@ use super::settings::Settings;
 use super::{Context, Exit, Failure, dirs};
 use crate::base::files::{create_private_dir, write_private};
 use crate::base::hash::sha256_hex;
+use crate::base::hint::etcdops;
 use crate::base::quote::quote;
 use crate::engine::event::{Event, EventKind};
 use crate::engine::plan::local_commands::CommandChange;
@@ -47,10 +48,11 @@ pub(crate) fn load_local_commands(context: &Context, settings: &Settings, plan: 
     });
     for file in list_named_files(plan) {
         if !locate_record(&file).exists() {
-            let file = quote(&file.escape_debug().to_string());
+            let file = file.escape_debug().to_string();
+            let command = etcdops("plan").arg(&file);
             context
                 .ui
-                .warn(&format!("ignoring {file}, which only the plan names. If you trust it: etcdops plan {file}"));
+                .warn(&format!("ignoring {}, which only the plan names. If you trust it: {command}", quote(&file)));
         } else if let Err(error) = catalogue.find(&file) {
             context.ui.warn(&error.to_string());
         }

@@ -83,15 +83,15 @@ pub(super) fn suggest_journal_repair(fault: WriteFault, cluster: &ClusterConfig)
         if let Some(store) = cluster.backups.store.as_ref().filter(|store| store.starts_with(dirs::state())) {
             text.push_str(&format!(" and `backups.store` in the inventory to {}", store.display()));
         }
-        return Hint::text(text);
+        return Hint::repair(text);
     }
 
     if would_pruning_help(cluster) {
         return Hint::when("delete the expired backups", etcdops("backups prune"));
     }
     // Another XDG_STATE_HOME would hide the default backup store, the last known state and the unfinished runs.
-    Hint::text("free disk space, or move the journals to a directory DIR on another disk:")
-        .line(Hint::text(format!("mv -i {runs} DIR/ && ln -s DIR/runs {runs}")))
+    Hint::repair("free disk space, or move the journals to a directory DIR on another disk:")
+        .line(format!("mv -i {runs} DIR/ && ln -s DIR/runs {runs}"))
 }
 
 fn would_pruning_help(cluster: &ClusterConfig) -> bool {

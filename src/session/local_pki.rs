@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use super::{Context, Exit, Failure, dirs};
 use crate::base::duration::Span;
 use crate::base::files::{sanitize_file_name, write_private, write_public};
+use crate::base::hint::Hint;
 use crate::base::quote::join;
 use crate::cluster::certificate::{CertificateAuthority, Issued, Terms, decode_pem, generate_ca, list_client_names};
 use crate::cluster::host::{ClusterConfig, TlsFiles, is_host_location};
@@ -157,18 +158,18 @@ impl NewCa {
     /// Refuses to create a CA next to the remains of another.
     pub(crate) fn check_paths(&self) -> Result<(), Failure> {
         let Some(path) = self.files.find_existing() else { return Ok(()) };
-        Err(existing_file_error(path).hint(format!(
+        Err(existing_file_error(path).hint(Hint::repair(format!(
             "to keep the existing CA, restore the files `tls.ca`, `tls.cert` and `tls.key` of the inventory\n\
              to create a new CA, move the file aside and try again: {}",
             format_move_aside(path)
-        )))
+        ))))
     }
 }
 
 pub(crate) fn existing_file_error(path: &Path) -> Failure {
     Failure::refused(format!("{} exists already", path.display()))
         .cause("nothing was changed")
-        .hint(format!("move the file aside and try again: {}", format_move_aside(path)))
+        .hint(Hint::repair(format!("move the file aside and try again: {}", format_move_aside(path))))
 }
 
 fn format_move_aside(path: &Path) -> String {

@@ -6,6 +6,7 @@ use super::manual::ServiceStates;
 use super::remembered::read_last_known_state;
 use super::settings::Settings;
 use super::{Context, Failure};
+use crate::base::hint::{Hint, etcdops};
 use crate::base::humanize::and_list;
 use crate::cluster::host::Host;
 use crate::cluster::member_lookup::list_serving_spare_hosts;
@@ -70,18 +71,18 @@ pub(crate) fn refuse_other_cluster(
     Err(Failure::refused(format!("cannot confirm that the cluster on {hosts} is {name}"))
         .cause("None of its members is at an endpoint of the inventory.")
         .cause("nothing was changed")
-        .hint(format!(
-            "if it is another cluster, remove {hosts} from the inventory\n\
-             if {name} has moved there, update `endpoints:`\n\
-             then: etcdops config check"
-        )))
+        .hint(
+            Hint::repair(format!("if it is another cluster, remove {hosts} from the inventory"))
+                .line(Hint::repair(format!("if {name} has moved there, update `endpoints:`")))
+                .line(Hint::after("then", etcdops("config check"))),
+        ))
 }
 
 /// A host whose etcd service could not be identified.
 pub(crate) struct UnknownService {
     pub(crate) host: String,
     reason: String,
-    hint: String,
+    hint: Hint,
     if_moved: Option<String>,
 }
 
@@ -112,7 +113,7 @@ pub(crate) async fn find_unknown_services(
     for found in filter_misplaced(settings, hosts, &Observed::default(), &services) {
         if found.wrong == Mismatch::Ssh || found.stop_outside.is_some() {
             context.ui.warn(&found.text);
-            context.ui.hint(&found.format_inline_hint(cluster, "; "));
+            context.ui.hint(found.hint(cluster).on_one_line());
         } else {
             unknown.push(UnknownService::from_misplaced(&found, cluster));
         }
@@ -132,7 +133,7 @@ pub(crate) async fn find_unknown_services(
             unknown.push(UnknownService {
                 host: host.name.clone(),
                 reason: format!("{} was not found on {}", ServiceName::of(&host.service, host.service.kind), host.name),
-                hint: "etcdops config check".to_owned(),
+                hint: etcdops("config check").into(),
                 if_moved: None,
             });
         }
@@ -146,13 +147,8 @@ pub(crate) fn require_known_services(goal: &str, unknown: &[UnknownService]) -> 
         return Ok(());
     }
     let hosts: Vec<&str> = unknown.iter().map(|service| service.host.as_str()).collect();
-    let mut hints: Vec<&str> = Vec::new();
-    let if_moved = unknown.iter().filter_map(|service| service.if_moved.as_deref());
-    for line in unknown.iter().flat_map(|service| service.hint.lines()).chain(if_moved) {
-        if !hints.contains(&line) {
-            hints.push(line);
-        }
-    }
-    let failure = Failure::refused(format!("cannot {goal} of {}", hosts.join(", "))).hint(hints.join("\n"));
+    let if_moved = unknown.iter().filter_map(|service| service.if_moved.as_ref()).map(Hint::from);
+    let hint = Hint::merge(unknown.iter().map(|service| service.hint.clone()).chain(if_moved));
+    let failure = Failure::refused(format!("cannot {goal} of {}", hosts.join(", "))).hint(hint);
     Err(unknown.iter().fold(failure, |failure, service| failure.cause(service.reason.as_str())))
 }

@@ -6,6 +6,7 @@ use super::act_options::ActOptions;
 use super::inventory_change::confirm_edit;
 use super::settings::Settings;
 use super::{Context, Exit, Failure};
+use crate::base::hint::{Hint, etcdops};
 use crate::cluster::host::Host;
 use crate::cluster::inventory::edit;
 use crate::cluster::member::Member;
@@ -37,7 +38,7 @@ pub(crate) async fn prompt_for_host(
         Some("") => Ok(NewHost::NotAdded),
         Some(name) if settings.cluster.host(name).is_some() => {
             context.ui.warn(&format!("{name} is in the inventory already, but cannot take a member"));
-            context.ui.hint(&format!("to see why: etcdops add-member {name} --plan"));
+            context.ui.hint(Hint::when("to see why", etcdops("add-member").arg(name).arg("--plan")));
             Ok(NewHost::NotAdded)
         }
         Some(name) => offer_to_add(context, settings, name, members).await,

@@ -6,6 +6,7 @@ use super::remembered::read_last_known_state;
 use super::settings::{ProcessEnv, Settings, load_other_inventories};
 use super::{Context, Failure};
 use crate::base::clock::rfc3339;
+use crate::base::hint::{Hint, etcdops};
 use crate::base::quote::quote;
 use crate::cluster::host::{Backups, ClusterConfig};
 use crate::etcd_files::off_site::sort_newest_first;
@@ -168,17 +169,18 @@ impl HiddenBackup {
         format!("{store} has a newer backup, {} (taken {})", manifest.name, rfc3339(manifest.taken))
     }
 
-    fn suggest_use(&self) -> String {
+    fn suggest_use(&self) -> Hint {
         let Self { store, backup } = self;
         match &store.source {
-            StoreSource::Inventory(file) => format!(
+            StoreSource::Inventory(file) => Hint::text(format!(
                 "to use it, repeat this command with --config {} --cluster {}",
                 quote(&file.to_string_lossy()),
                 quote(&store.cluster.name)
+            )),
+            StoreSource::AccountDefault => Hint::when(
+                "to import it",
+                etcdops("backups add").arg(&backup.path).args(["--name", &backup.manifest.name]),
             ),
-            StoreSource::AccountDefault => {
-                format!("to import it: etcdops backups add {} --name {}", quote(&backup.path), backup.manifest.name)
-            }
         }
     }
 }
@@ -187,14 +189,16 @@ impl HiddenBackup {
 pub(crate) async fn warn_of_newer_backup(context: &Context, settings: &Settings) {
     if let Some(hidden) = Box::pin(find_hidden_backup(context, settings)).await {
         context.ui.warn(&hidden.describe());
-        context.ui.hint(&hidden.suggest_use());
+        context.ui.hint(hidden.suggest_use());
     }
 }
 
 /// For commands that restore a backup which the operator has not named.
 pub(crate) async fn refuse_if_newer_backup_exists(context: &Context, settings: &Settings) -> Result<(), Failure> {
     let Some(hidden) = Box::pin(find_hidden_backup(context, settings)).await else { return Ok(()) };
-    Err(Failure::refused(format!("cannot select a backup: {}", hidden.describe()))
-        .cause("nothing was changed")
-        .hint(format!("{}\nor name an older backup: etcdops recover --from-backup NAME", hidden.suggest_use())))
+    Err(Failure::refused(format!("cannot select a backup: {}", hidden.describe())).cause("nothing was changed").hint(
+        hidden
+            .suggest_use()
+            .or(Hint::when("name an older backup", etcdops("recover").arg("--from-backup").placeholder("NAME"))),
+    ))
 }

@@ -5,6 +5,7 @@
 use std::collections::BTreeSet;
 
 use super::Context;
+use crate::base::hint::{Hint, etcdops};
 use crate::base::id::RunId;
 use crate::cluster::host::ClusterConfig;
 use crate::engine::event::RunOutcome;
@@ -97,6 +98,6 @@ pub(crate) async fn remove(context: &Context, store: &BackupStore, pin: &Pin) ->
 
     let Err(reason) = local.and(off_site.map_err(|error| error.to_string())) else { return PinRemoval::Complete };
     context.ui.warn(&format!("the backups of run {} may still be pinned: {reason}", pin.run));
-    context.ui.hint(&format!("to release them later: etcdops runs abandon {}", pin.run));
+    context.ui.hint(Hint::when("to release them later", etcdops("runs abandon").arg(&pin.run)));
     PinRemoval::Incomplete
 }

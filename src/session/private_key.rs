@@ -12,6 +12,7 @@ use super::{Context, Exit, Failure};
 use crate::base::encryption::{
     AskPassphrase, PrivateKeys, Recipients, check_round_trip, key_override, set_key_override,
 };
+use crate::base::hint::etcdops;
 use crate::base::secret::Secret;
 use crate::connect::RealTransport;
 use crate::engine::run::store::StoredRun;
@@ -76,7 +77,7 @@ impl Context {
         }
         let recipients = Recipients::read(&encryption.to).map_err(|reason| {
             Failure::refused(format!("backups cannot be encrypted: {reason}; nothing was changed"))
-                .hint("etcdops config check")
+                .hint(etcdops("config check"))
         })?;
         let find_decryption_error = || {
             let keys = match (key_override(), &encryption.identity) {

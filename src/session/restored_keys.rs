@@ -1,7 +1,7 @@
 //! The result of a run that restored keys.
 
 use super::{Exit, Failure};
-use crate::base::hint::etcdops;
+use crate::base::hint::{Command, Hint, etcdops};
 use crate::base::humanize::format_count;
 use crate::base::printable::unescape_key;
 use crate::engine::plan::types::Plan;
@@ -30,26 +30,24 @@ pub(super) fn finish_key_restore(plan: &Plan) -> Result<(), Failure> {
     let change = plan.parameters.get("change").and_then(serde_json::Value::as_u64);
     let source =
         if action.undo { vec!["--undo".to_owned(), backup.to_owned()] } else { source_flags(backup, action.revision) };
-    let retry = format_retry_command(plan, change, &source);
+    let retry = build_retry_command(plan, change, &source);
     // The undone change does not include the owners, so restore them from the revision before it.
     let owner_source = change.map_or(source, |change| source_flags(backup, Some(change.saturating_sub(1))));
 
-    let mut hints = Vec::new();
-    let failure = if restored.deleted_again.count > 0 {
-        hints.extend(suggest_owner_repairs(&restored.deleted_again, &owner_source));
-        hints.push(format!("then restore the objects again: {retry}"));
-        deleted_again_error(&restored)
+    let (failure, mut hint) = if restored.deleted_again.count > 0 {
+        let repairs = suggest_owner_repairs(&restored.deleted_again, &owner_source);
+        (deleted_again_error(&restored), repairs.line(Hint::after("then restore the objects again", retry)))
     } else if restored.changed_since > 0 {
-        hints.push(format!("to compare again and restore the rest: {retry}"));
-        skipped_keys_error(&restored)
+        (skipped_keys_error(&restored), Hint::when("to compare again and restore the rest", retry))
     } else {
         return Ok(());
     };
 
     if backup_store.undoable().iter().any(|record| record.manifest.name == plan.run.as_str()) {
-        hints.push(format!("to undo this run: etcdops restore-keys --undo {}", plan.run));
+        hint =
+            hint.otherwise(Hint::when("to undo this run", etcdops("restore-keys").args(["--undo", plan.run.as_str()])));
     }
-    Err(failure.hint(hints.join("\n")))
+    Err(failure.hint(hint))
 }
 
 fn skipped_keys_error(restored: &KeysRestored) -> Failure {
@@ -80,19 +78,17 @@ fn deleted_again_error(restored: &KeysRestored) -> Failure {
     })
 }
 
-fn suggest_owner_repairs(deleted: &DeletedAgain, source: &[String]) -> Vec<String> {
+fn suggest_owner_repairs(deleted: &DeletedAgain, source: &[String]) -> Hint {
     if deleted.missing_owners.is_empty() {
-        return vec![
-            "restart kube-controller-manager; with kubeadm, on each control-plane node:".to_owned(),
-            "  crictl stop $(crictl ps -q --name kube-controller-manager)".to_owned(),
-        ];
+        return Hint::repair("restart kube-controller-manager; with kubeadm, on each control-plane node:")
+            .line("  crictl stop $(crictl ps -q --name kube-controller-manager)");
     }
 
     let commands = deleted.missing_owners.iter().map(|owner| for_key("restore-keys", &unescape_key(owner), source));
-    commands.map(|command| format!("restore the owner: {command}")).collect()
+    commands.map(|command| Hint::when("restore the owner", command)).collect()
 }
 
-fn format_retry_command(plan: &Plan, change: Option<u64>, source: &[String]) -> String {
+fn build_retry_command(plan: &Plan, change: Option<u64>, source: &[String]) -> Command {
     let text = |name: &str| Some(plan.parameters.get(name)?.as_str().filter(|text| !text.is_empty())?.to_owned());
     let keys = Selection { key: text("key"), prefix: text("prefix"), namespace: text("namespace") };
 
@@ -114,5 +110,5 @@ fn format_retry_command(plan: &Plan, change: Option<u64>, source: &[String]) -> 
     }
 
     // The backup is the same, so the arguments select the same keys.
-    with_arguments(etcdops("restore-keys"), &keys, flags).to_string()
+    with_arguments(etcdops("restore-keys"), &keys, flags)
 }

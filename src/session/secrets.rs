@@ -9,6 +9,7 @@ use serde_json::Value;
 use super::act_options::Parameters;
 use super::{Context, Exit, Failure};
 use crate::base::files::read_private_secret;
+use crate::base::hint::{Hint, same_command};
 use crate::base::secret::{Secret, SecretSource, lookup, register};
 use crate::engine::plan::hooks::PlannedHook;
 use crate::engine::plan::types::{Plan, PlannedStep};
@@ -122,7 +123,7 @@ fn missing_secret_error(source: &SecretSource, origin: PlanOrigin) -> Failure {
     let failure = failure.cause("Cannot prompt: stdin is not a terminal. Nothing was changed.");
     match source {
         _ if origin == PlanOrigin::Host => failure.hint("run it on a terminal, or on the machine that started the run"),
-        SecretSource::Variable(name) => failure.hint(format!("set {name}, then run the same command again")),
+        SecretSource::Variable(name) => failure.hint(Hint::repair(format!("set {name}")).and_run(same_command())),
         SecretSource::Prompt(name) => failure.hint(format!("--set {name}=env:VARIABLE, or --set {name}=file:PATH")),
         SecretSource::File(_) => failure,
     }

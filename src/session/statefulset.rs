@@ -138,7 +138,7 @@ async fn read_object(set: &StatefulSet, kind: &str, name: &str, timeout: Duratio
 
 fn kubectl_failure(set: &StatefulSet, goal: &str, error: &CallError) -> Failure {
     let suggest_test =
-        || format!("test the connection: {}", set.format_kubectl(&format!("get statefulset {}", set.name)));
+        || Hint::when("test the connection", set.format_kubectl(&format!("get statefulset {}", set.name)));
     Failure::refused(format!("failed to {goal} in context {}", set.context))
         .cause(&error.message)
         .hint(error.remedy().unwrap_or_else(suggest_test))

@@ -22,6 +22,7 @@ use super::confirm::confirm_yes_no;
 use super::settings::Settings;
 use super::{Context, Exit, Failure};
 use crate::base::duration::Span;
+use crate::base::hint::{Hint, etcdops, same_command};
 use crate::base::machine;
 use crate::base::quote::join;
 use crate::procedures::jobs::Task;
@@ -137,7 +138,9 @@ pub async fn remove(context: &Context, task: Task, options: &ActOptions) -> Resu
     files.write()?;
     systemd::execute_all(&after_removal).await?;
     for job in &own_jobs {
-        records.remove(job).map_err(|reason| Failure::new(Exit::Failed, reason).hint("run the same command again"))?;
+        records
+            .remove(job)
+            .map_err(|reason| Failure::new(Exit::Failed, reason).hint(Hint::after("run", same_command())))?;
     }
 
     context.ui.info(&format!("Removed the {removed} of the scheduled {noun} of {cluster}."));
@@ -157,8 +160,9 @@ fn require_systemd(task: Task, every: Span) -> Result<(), Failure> {
         return Ok(());
     }
 
+    let job = etcdops(task.command()).args(["--yes", "--scheduled"]).arg(every);
     Err(Failure::refused("systemd is not running on this machine; nothing was changed")
-        .hint(format!("let cron call `etcdops {} --yes --scheduled {every}`", task.command())))
+        .hint(Hint::repair("let cron call `") + job + "`"))
 }
 
 fn show_plan(context: &Context, plan: &TimerPlan<'_>, options: &ActOptions) -> Result<(), Failure> {

@@ -1,6 +1,6 @@
 //! Saves the key history before a compaction removes it.
 
-use crate::base::hint::etcdops;
+use crate::base::hint::{Hint, etcdops};
 use crate::base::id::RunId;
 use crate::base::sort::StableSort;
 use crate::cluster::observed::{MemberHealth, MemberState, Observed, Role};
@@ -23,7 +23,7 @@ pub(crate) async fn save(context: &Context, settings: &Settings, transport: &Rea
     let cluster = &settings.cluster;
     if cluster.backup_store_dir().is_none() {
         return Err(Failure::usage(format!("{} has no backup store", cluster.name))
-            .hint("set one in the inventory: backups: {store: DIR}"));
+            .hint(Hint::repair("set one in the inventory: backups: {store: DIR}")));
     }
 
     ui.set_status(Some("Saving a snapshot"));
@@ -55,20 +55,16 @@ pub(crate) async fn save(context: &Context, settings: &Settings, transport: &Rea
                 return Ok(name);
             }
             Err(error) if error.fault == Fault::DiskFull || error.is_local() => {
-                return Err(
-                    Failure::from_error(Exit::Refused, &error).hint("check the backup store: etcdops config check")
-                );
+                return Err(Failure::from_error(Exit::Refused, &error)
+                    .hint(Hint::when("check the backup store", etcdops("config check"))));
             }
             Err(error) => failure = Failure::from_error(Exit::Refused, &error),
         }
     }
 
-    Err(failure.hint(format!(
-        "check the cluster: {}\nor copy a member's data: {}\nthen read that copy: {}",
-        etcdops("health"),
-        etcdops("backup").arg("--offline").placeholder("HOST"),
-        etcdops("history").arg("--backup").placeholder("BACKUP")
-    )))
+    let read_copy = Hint::when("copy a member's data", etcdops("backup").arg("--offline").placeholder("HOST"))
+        .line(Hint::after("then read that copy", etcdops("history").arg("--backup").placeholder("BACKUP")));
+    Err(failure.hint(Hint::when("check the cluster", etcdops("health")).or(read_copy)))
 }
 
 /// The voters that respond, the newest data first. The leader has more load, so it comes after its equals.

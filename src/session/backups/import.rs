@@ -1,8 +1,8 @@
 //! Names files that are imported as backups, and suggests what to do with rejected ones.
 
 use crate::base::files::sanitize_file_name;
+use crate::base::hint::{Command, Hint, etcdops};
 use crate::base::printable::escape_line;
-use crate::base::quote::quote;
 use crate::etcd_files::Manifest;
 use crate::etcd_files::bolt::Database;
 use crate::etcd_files::origin::KOPS_METADATA;
@@ -15,7 +15,7 @@ use std::fs::File;
 use std::path::{Path, PathBuf};
 
 /// Suggests a command that makes a rejected file usable, by unpacking or salvaging it, or by naming a backup in it.
-pub(crate) fn suggest_import_fix(file: &Path, error: &CallError, retry_command: &str) -> Option<String> {
+pub(crate) fn suggest_import_fix(file: &Path, error: &CallError, retry_command: Command) -> Option<Hint> {
     if error.fault != Fault::InvalidResponse && file.is_dir() {
         return suggest_backup_in(file, retry_command);
     }
@@ -25,8 +25,7 @@ pub(crate) fn suggest_import_fix(file: &Path, error: &CallError, retry_command: 
         error.fault == Fault::InvalidResponse
             && (file.is_dir() || source.is_ok_and(|source| Database::has_valid_meta(&source)))
     };
-    let salvage =
-        || format!("to recover the readable parts: etcdops backups salvage {}", quote(&file.display().to_string()));
+    let salvage = || Hint::when("to recover the readable parts", etcdops("backups salvage").arg(file.display()));
     suggest_unpack_command(file, retry_command).or_else(|| is_damaged().then(salvage))
 }
 
@@ -37,16 +36,16 @@ pub(crate) fn report_selected_backup(ui: &Ui, manifest: &Manifest) {
     }
 }
 
-fn suggest_backup_in(dir: &Path, retry_command: &str) -> Option<String> {
+fn suggest_backup_in(dir: &Path, retry_command: Command) -> Option<Hint> {
     let backups = list_backups_in(dir);
     let first = backups.first()?;
-    let command = format!("{retry_command} {}", quote(&first.display().to_string()));
+    let command = retry_command.clone().arg(first.display());
 
     if backups.len() > 1 {
-        return Some(format!("to use the first of them: {command}"));
+        return Some(Hint::when("to use the first of them", command));
     }
     let has_manifest = first.with_file_name("manifest.json").is_file();
-    suggest_unpack_command(first, retry_command).or(has_manifest.then_some(command))
+    suggest_unpack_command(first, retry_command).or_else(|| has_manifest.then(|| command.into()))
 }
 
 /// The extensions that are removed from the name.

@@ -6,7 +6,7 @@ use tokio::task::block_in_place;
 
 use super::import::{report_selected_backup, suggest_import_fix};
 use super::{find_named_backup, read_backup_list, revision, select_backup};
-use crate::base::hint::etcdops;
+use crate::base::hint::{Hint, etcdops};
 use crate::etcd_files::keys::DatabasePart;
 use crate::etcd_files::{BackupList, Damage, Manifest, StoredBackup};
 use crate::op::CallError;
@@ -35,10 +35,10 @@ pub(crate) fn resolve_file_path(backup_list: &BackupList, name: &str) -> Option<
 pub(crate) fn unusable_file_error(path: &str, error: &CallError) -> Failure {
     if !Path::new(path).exists() {
         return Failure::usage(format!("file {path} not found"))
-            .hint("check the path, or list the backups: etcdops backups list");
+            .hint(Hint::when("check the path, or list the backups", etcdops("backups list")));
     }
     let failure = Failure::refused(format!("cannot {}", error.operation)).cause(&error.message);
-    match suggest_import_fix(Path::new(path), error, "etcdops backups verify") {
+    match suggest_import_fix(Path::new(path), error, etcdops("backups verify")) {
         Some(hint) => failure.hint(hint),
         None => failure,
     }
@@ -53,8 +53,7 @@ pub(crate) fn report_backup_file(ui: &Ui, manifest: &Manifest) {
 }
 
 pub(crate) fn unreadable_backup_error(name: &str, damage: &Damage) -> Failure {
-    Failure::refused(format!("cannot read backup {name}: {damage}"))
-        .hint(etcdops("backups verify").arg(name).to_string())
+    Failure::refused(format!("cannot read backup {name}: {damage}")).hint(etcdops("backups verify").arg(name))
 }
 
 /// Refuses a backup whose keys cannot be read, because it has no v3 store.
@@ -66,7 +65,7 @@ pub(crate) fn require_v3_data(backup: &StoredBackup) -> Result<(), Failure> {
 
     Err(Failure::refused(format!("cannot read backup {name}: it has no v3 keys"))
         .cause("`etcdctl backup` omits them without --with-v3.")
-        .hint(format!("to see whether it has v2 data: {}", etcdops("backups show").arg(name))))
+        .hint(Hint::when("to see whether it has v2 data", etcdops("backups show").arg(name))))
 }
 
 impl<'a> BackupReader<'a> {
@@ -86,7 +85,7 @@ impl<'a> BackupReader<'a> {
         let settings = resolve(&context.global, &context.process_env()).await;
         if let Some(failure) = settings.as_ref().err().filter(|failure| failure.no_cluster.is_none()) {
             context.ui.warn(&format!("ignoring the configuration: {}", failure.message));
-            context.ui.hint("to see the errors: etcdops config check");
+            context.ui.hint(Hint::when("to see the errors", etcdops("config check")));
         }
         let settings = settings.ok();
 
@@ -113,7 +112,7 @@ impl<'a> BackupReader<'a> {
 
     /// The cluster's settings. They exist if any name was not that of a file.
     pub(crate) fn settings(&self) -> Result<&Settings, Failure> {
-        self.settings.as_ref().ok_or_else(|| Failure::usage("no cluster is configured").hint("etcdops init"))
+        self.settings.as_ref().ok_or_else(|| Failure::usage("no cluster is configured").hint(etcdops("init")))
     }
 
     pub(crate) fn cluster_name(&self) -> &str {

@@ -1,6 +1,6 @@
 //! `--revision`: finds a backup that has a revision, or explains why one does not have it.
 
-use crate::base::hint::etcdops;
+use crate::base::hint::{Hint, etcdops};
 use crate::etcd_files::{BackupList, Manifest, StoredBackup};
 use crate::session::Failure;
 
@@ -60,8 +60,8 @@ pub(crate) fn check_available(
             .hint(format!("repeat this command with {backup_flag} {}", other.manifest.name)),
         None if is_compacted => failure
             .cause(format!("No backup in the backup store has revision {revision}."))
-            .hint(format!("to choose an earlier backup: {}", etcdops("backups list"))),
-        None => failure.hint(format!("to save and list the current history: {}", etcdops("history"))),
+            .hint(Hint::when("to choose an earlier backup", etcdops("backups list"))),
+        None => failure.hint(Hint::when("to save and list the current history", etcdops("history"))),
     })
 }
 

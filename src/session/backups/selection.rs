@@ -1,5 +1,6 @@
 //! The arguments that select keys in a backup.
 
+use crate::base::hint::Hint;
 use crate::base::printable::escape_key;
 use crate::etcd_files::Damage;
 use crate::etcd_files::keys::{DatabasePart, Selection};
@@ -68,9 +69,9 @@ pub(crate) fn check_namespace(key: &str, namespace: Option<&str>) -> Result<(), 
 }
 
 pub(crate) fn ambiguous_name_error(name: &str, place: &str, keys: &[Vec<u8>]) -> Failure {
-    Failure::usage(format!("{name} matches more than one object in {place}")).hint(suggest_keys(keys).join("\n"))
+    Failure::usage(format!("{name} matches more than one object in {place}")).hint(suggest_keys(keys))
 }
 
-pub(crate) fn suggest_keys(keys: &[Vec<u8>]) -> Vec<String> {
+pub(crate) fn suggest_keys(keys: &[Vec<u8>]) -> Hint {
     keys.iter().map(|key| format!("did you mean `{}`?", escape_key(key))).collect()
 }

@@ -90,11 +90,13 @@ pub(crate) fn require_tls_in_file(
 
     let edited = match edit::with_tls(&text, name, &settings.cluster.tls, required.port) {
         Ok(edited) => edited,
-        Err(reason) => return Err(refusal.cause(reason).hint("change its URLs to https://, and set `tls:`")),
+        Err(reason) => {
+            return Err(refusal.cause(reason).hint(Hint::repair("change its URLs to https://, and set `tls:`")));
+        }
     };
     if !can_replace(Path::new(file)) {
         context.ui.eprint(&format!("{}\n", edit::format_diff(file, &text, &edited)));
-        return Err(refusal.hint(format!("apply the diff above: sudoedit {}", quote(file))));
+        return Err(refusal.hint(Hint::repair(format!("apply the diff above: sudoedit {}", quote(file)))));
     }
     // A saved plan runs without this check.
     if !options.write_inventory || options.plan_out.is_some() || options.manual {

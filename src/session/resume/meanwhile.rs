@@ -1,5 +1,6 @@
 //! What has happened to the cluster since a run stopped, and whether the run may still continue.
 
+use crate::base::hint::{Hint, etcdops};
 use crate::base::id::RunId;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::model::Model;
@@ -78,7 +79,10 @@ fn find_replaced_cluster_error(stored: &StoredRun, expected: &Model, now: &Obser
         Failure::refused(format!("cannot resume run {run}: the cluster has been recovered since"))
             .cause(format!("The cluster ID changed from {planned} to {found}."))
             .cause("nothing was changed")
-            .hint(format!("abandon the run: etcdops runs abandon {run}\nthen check the cluster: etcdops health")),
+            .hint(
+                Hint::when("abandon the run", etcdops("runs abandon").arg(run))
+                    .line(Hint::after("then check the cluster", etcdops("health"))),
+            ),
     )
 }
 
@@ -104,10 +108,10 @@ fn describe_additional_loss(stored: &StoredRun, now: &Observed) -> Option<String
     is_lost.then(|| {
         let revision = now.highest_revision().map(|revision| format!(" at revision {revision}"));
         format!(
-            "{} is serving{}, and this run replaces all its data. Writes since the start of the run will also be lost. To keep the cluster unchanged: etcdops runs abandon {}",
+            "{} is serving{}, and this run replaces all its data. Writes since the start of the run will also be lost. To keep the cluster unchanged: {}",
             stored.plan.cluster.name,
             revision.unwrap_or_default(),
-            stored.id
+            etcdops("runs abandon").arg(&stored.id)
         )
     })
 }
@@ -118,7 +122,10 @@ fn second_cluster_error(run: &RunId, now: &Observed) -> Failure {
     Failure::refused(format!("cannot resume run {run}: it would create a second cluster"))
         .cause(format!("The original cluster has quorum again: {}", serving.join(", ")))
         .cause("nothing was changed")
-        .hint(format!("to keep the original cluster: etcdops runs abandon {run}\nthen check it: etcdops health"))
+        .hint(
+            Hint::when("to keep the original cluster", etcdops("runs abandon").arg(run))
+                .line(Hint::after("then check it", etcdops("health"))),
+        )
 }
 
 #[cfg(test)]

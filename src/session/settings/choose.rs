@@ -8,6 +8,7 @@ use std::sync::Arc;
 use super::inventory_trust::TrustedWriters;
 use super::overrides::GivenEndpoints;
 use super::{ClusterEntry, GlobalOptions, Inventory, ProcessEnv, control_plane};
+use crate::base::hint::{Hint, etcdops};
 use crate::base::text::decode_with_bom;
 use crate::base::yaml::{Diagnostic, MAX_DIAGNOSTICS, SourceFile, render};
 use crate::cluster::inventory::address;
@@ -271,7 +272,9 @@ fn cluster_not_found_error(name: &str, loaded: &LoadedInventory) -> Failure {
     let failure = Failure::usage(format!("cluster `{}` not found", name.escape_debug()));
     let names = loaded.inventory.names();
     if names.is_empty() {
-        return failure.cause("no inventory was found").hint("add --config FILE, or create an inventory: etcdops init");
+        return failure
+            .cause("no inventory was found")
+            .hint(Hint::when("add --config FILE, or create an inventory", etcdops("init")));
     }
     let place = loaded.file.as_ref().map_or_else(String::new, |file| format!(" in {}", file.display()));
     let near = loaded.inventory.closest_name(name);
@@ -293,6 +296,8 @@ fn no_cluster_error(process_env: &ProcessEnv) -> Failure {
     Failure::no_cluster(NoCluster::NoneConfigured)
         .cause(format!("no inventory was found in {}", paths.join(", ")))
         .hint(
-            "create an inventory: etcdops init\nor connect without one: add --endpoints https://HOST:2379\nor start a local test cluster: etcdops playground up",
+            Hint::when("create an inventory", etcdops("init"))
+                .or("connect without one: add --endpoints https://HOST:2379")
+                .or(Hint::when("start a local test cluster", etcdops("playground up"))),
         )
 }

@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 
 use super::{ClusterEntry, Origin};
 use crate::base::clock;
+use crate::base::hint::{Hint, etcdops};
 use crate::base::sort::StableSort;
 use crate::cluster::certificate::Certificate;
 use crate::cluster::host::{Become, Host, Shell, TlsFiles};
@@ -42,7 +43,7 @@ pub fn find(root: &Path, last_known_members: &[Member]) -> Result<Option<Cluster
 
     let client = find_client_address(&config).ok_or_else(|| {
         Failure::usage(format!("cannot find the client URL of etcd in {path}"))
-            .hint("create an inventory instead: etcdops init https://HOST:2379")
+            .hint(Hint::when("create an inventory instead", etcdops("init").placeholder("https://HOST:2379")))
     })?;
 
     let stored = read_stored_members(&config);
@@ -76,7 +77,10 @@ pub fn find(root: &Path, last_known_members: &[Member]) -> Result<Option<Cluster
 fn permission_error(path: &Path) -> Failure {
     Failure::usage(format!("cannot read {}: permission denied", path.display()))
         .cause("This is a control-plane node. Without an inventory, etcdops needs root here.")
-        .hint("run the command with sudo\nor connect as a client: add --endpoints, --cacert, --cert and --key")
+        .hint(
+            Hint::text("run the command with sudo")
+                .or("connect as a client: add --endpoints, --cacert, --cert and --key"),
+        )
 }
 
 /// Kubelet's directory of static pods.

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use super::choose::{load_inventory, select_cluster};
 use super::inventory_trust::TrustedWriters;
 use super::{ClusterEntry, Environment, GlobalOptions, ProcessEnv};
+use crate::base::hint::Hint;
 use crate::cluster::inventory::Origin;
 use crate::engine::runbook::catalogue::list_runbook_files;
 use crate::playground::layout::CLUSTER as PLAYGROUND;
@@ -33,7 +34,7 @@ impl TeamDirectory {
         let files = list_runbook_files(&self.path).map_err(|error| {
             Failure::usage(format!("cannot read the runbook directory {dir}"))
                 .cause(error.to_string())
-                .hint(format!("make the directory readable, or correct `runbooks:` at {}", self.origin))
+                .hint(Hint::repair(format!("make the directory readable, or correct `runbooks:` at {}", self.origin)))
         })?;
 
         let Some(reason) = self.find_reason_for_distrust(&files) else { return Ok(&self.path) };

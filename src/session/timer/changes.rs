@@ -7,6 +7,7 @@ use serde_json::{Value, json};
 
 use super::units::UnitTexts;
 use crate::base::files::{self, FileError};
+use crate::base::hint::{Hint, same_command};
 use crate::base::ownership::{self, Kind};
 use crate::base::quote::quote;
 use crate::procedures::jobs::record::Timer;
@@ -57,7 +58,10 @@ impl UnitFile {
         {
             return Err(Failure::refused(format!("cannot change the timer: {error}"))
                 .cause("nothing was changed")
-                .hint(format!("review the unit, then rename or delete it: cat {}", quote(&path.to_string_lossy()))));
+                .hint(Hint::repair(format!(
+                    "review the unit, then rename or delete it: cat {}",
+                    quote(&path.to_string_lossy())
+                ))));
         }
         let current = std::fs::read_to_string(&path).ok();
         Ok(Self { path, current, wanted })
@@ -153,7 +157,7 @@ fn set_content(path: &Path, content: Option<&str>) -> Result<(), Failure> {
             source,
         }),
     };
-    result.map_err(|error| Failure::from_error(Exit::Failed, &error).hint("run the same command again"))
+    result.map_err(|error| Failure::from_error(Exit::Failed, &error).hint(Hint::after("run", same_command())))
 }
 
 #[cfg(test)]

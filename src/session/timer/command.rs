@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use crate::base::hint::Hint;
 use crate::base::quote::join;
 use crate::cluster::statefulset::ObjectKey;
 use crate::procedures::jobs::Task;
@@ -123,9 +124,9 @@ pub(super) fn select_environment(
             if variables.get(name).is_some_and(|url| url.contains('@')) {
                 let edit = join(timer.build_argv("systemctl", &["edit", &timer.service_unit()]));
                 context.ui.warn(&format!("the timer will not use ${name}, because it contains credentials"));
-                context
-                    .ui
-                    .hint(&format!("put it into a file with mode 600, and add `EnvironmentFile=FILE` with: {edit}"));
+                context.ui.hint(Hint::repair(format!(
+                    "put it into a file with mode 600, and add `EnvironmentFile=FILE` with: {edit}"
+                )));
             } else {
                 kept.push(name);
             }

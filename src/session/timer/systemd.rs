@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use crate::base::hint::{Hint, same_command};
 use crate::base::quote::join;
 use crate::procedures::jobs::record::Timer;
 use crate::session::{Context, Exit, Failure};
@@ -23,7 +24,7 @@ pub(super) async fn execute(argv: &[String]) -> Result<(), Failure> {
 
 pub(super) async fn execute_all(commands: &[Vec<String>]) -> Result<(), Failure> {
     for command in commands {
-        execute(command).await.map_err(|failure| failure.hint("run the same command again"))?;
+        execute(command).await.map_err(|failure| failure.hint(Hint::after("run", same_command())))?;
     }
     Ok(())
 }
