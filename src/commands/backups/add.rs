@@ -32,7 +32,7 @@ impl BackupCommands<'_> {
                 let restore = etcdops("recover").args(["--from-backup", &backup.manifest.name]);
                 ui.info(&ui.with_cluster_flags(&format!(
                     "The revision and key count exclude the WAL. A restore also applies committed WAL entries.\nTo restore: {restore}"
-)));
+                )));
             }
         }
         Ok(Exit::Done)
