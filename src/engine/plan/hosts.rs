@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::request::{Refusal, Request};
+use crate::base::hint::Hint;
 use crate::cluster::host::{ClusterConfig, Host};
 use crate::cluster::inventory::address::{Address, parse_url};
 use crate::cluster::member::Member;
@@ -123,9 +124,9 @@ pub(super) fn missing_peer_url(cluster: &ClusterConfig, name: &str) -> Refusal {
     let scheme = if cluster.endpoints.iter().any(|url| url.starts_with("https:")) { "https" } else { "http" };
     let cluster = &cluster.name;
     Refusal {
-        hint: Some(format!(
+        hint: Some(Hint::repair(format!(
             "add its peer address under `hosts:` of cluster {cluster} in the inventory:\n{name}: {{peer_url: \"{scheme}://{name}:2380\"}}"
-        )),
+        ))),
         ..Refusal::at("", format!("the peer URL of {name} is not set in the inventory or in etcd's configuration"))
     }
 }

@@ -6,7 +6,7 @@ use serde_json::Value;
 
 use crate::base::duration::Span;
 use crate::base::expr::{EngineValue, Expr};
-use crate::base::hint::etcdops;
+use crate::base::hint::{Hint, etcdops};
 use crate::base::id::RunId;
 use crate::base::secret::SecretSource;
 use crate::base::suggest::{closest_host, closest_match};
@@ -279,7 +279,10 @@ fn parse_member(
     }
     if cache.model.members.is_empty() {
         return Err(Refusal {
-            hint: Some("find the cause: etcdops health\nif the cluster is lost: etcdops recover".to_owned()),
+            hint: Some(
+                Hint::when("find the cause", etcdops("health"))
+                    .otherwise(Hint::when("if the cluster is lost", etcdops("recover"))),
+            ),
             ..Refusal::at("", format!("cannot look up the member `{text}`, because no member responds"))
         });
     }
@@ -294,7 +297,9 @@ fn parse_secret(name: &str, text: &str) -> Result<Value, Refusal> {
 
     let reason = format!("parameter `{name}` is a secret, and other users can read the command line");
     Err(Refusal {
-        hint: Some(format!("use --set {name}=env:VARIABLE or --set {name}=file:PATH, or omit it to be prompted")),
+        hint: Some(
+            format!("use --set {name}=env:VARIABLE or --set {name}=file:PATH, or omit it to be prompted").into(),
+        ),
         ..Refusal::usage(reason)
     })
 }
@@ -306,13 +311,14 @@ fn explain_missing_backup(cache: &ExpressionCache<'_>) -> Refusal {
 
     let backups = cache.sources.backup_list();
     let reason = "no verified backup of this cluster found";
-    let hint = "list the backups: etcdops backups list\nor import a snapshot: etcdops backups add FILE";
+    let hint = Hint::when("list the backups", etcdops("backups list"))
+        .or(Hint::when("import a snapshot", etcdops("backups add").placeholder("FILE")));
 
     if let Some(stored) = backups.newest_verified(None, cache.sources.run.reference_time()) {
         let backup = &stored.manifest.name;
-        let anyway = format!("or use it anyway: etcdops recover --from-backup {backup} --accept backup");
+        let recover = etcdops("recover").args(["--from-backup", backup, "--accept", "backup"]);
         let reason = format!("{reason}\nThe newest backup, {backup}, is of another cluster.");
-        return Refusal { hint: Some(format!("{hint}\n{anyway}")), ..Refusal::usage(reason) };
+        return Refusal { hint: Some(hint.or(Hint::when("use it anyway", recover))), ..Refusal::usage(reason) };
     }
 
     if let Some(stored) =
@@ -320,7 +326,7 @@ fn explain_missing_backup(cache: &ExpressionCache<'_>) -> Refusal {
     {
         let reason =
             format!("{reason}\n{} was saved to undo a change, and is used only if you name it.", stored.manifest.name);
-        return Refusal { hint: Some(hint.to_owned()), ..Refusal::usage(reason) };
+        return Refusal { hint: Some(hint), ..Refusal::usage(reason) };
     }
 
     let damaged = backups.backups.iter().find_map(|stored| {
@@ -329,7 +335,7 @@ fn explain_missing_backup(cache: &ExpressionCache<'_>) -> Refusal {
     });
     let mut refusal = Refusal::usage(format!("{reason}{}", damaged.unwrap_or_default()));
     refusal.detail.lacks_backup = true;
-    Refusal { hint: Some(hint.to_owned()), ..refusal }
+    Refusal { hint: Some(hint), ..refusal }
 }
 
 fn resolve_backup(text: &str, cache: &ExpressionCache<'_>) -> Result<Value, Refusal> {
@@ -341,13 +347,13 @@ fn resolve_backup(text: &str, cache: &ExpressionCache<'_>) -> Result<Value, Refu
     }
 
     if text.contains('/') {
-        let hint = format!("import it, and use its name: {}", etcdops("backups add").arg(text));
+        let hint = Hint::when("import it, and use its name", etcdops("backups add").arg(text));
         return Err(Refusal { hint: Some(hint), ..Refusal::usage(format!("`{text}` is not in the backup store")) });
     }
 
     let names = cache.sources.backup_list().backups.iter().map(|stored| stored.manifest.name.as_str());
     let reason = add_suggestion(format!("backup `{text}` not found"), closest_match(text, names), "");
-    Err(Refusal { hint: Some("etcdops backups list".to_owned()), ..Refusal::usage(reason) })
+    Err(Refusal { hint: Some(etcdops("backups list").into()), ..Refusal::usage(reason) })
 }
 
 /// Accepts a host name or a member name.
@@ -361,7 +367,7 @@ fn resolve_host(name: &str, text: &str, cache: &ExpressionCache<'_>) -> Result<V
         && let Ok(Some(member)) = cache.model.find(text)
     {
         return member.host.clone().map(Value::String).ok_or_else(|| Refusal {
-            hint: Some("to see the missing inventory line, run: etcdops config check".to_owned()),
+            hint: Some(Hint::when("to see the missing inventory line, run", etcdops("config check"))),
             ..Refusal::usage(format!("parameter `{name}`: the inventory has no host for member `{text}`"))
         });
     }
@@ -381,7 +387,7 @@ fn resolve_host(name: &str, text: &str, cache: &ExpressionCache<'_>) -> Result<V
         "for a new host, add this under `hosts:` of cluster {} in the inventory:\n{text}: {{peer_url: \"{scheme}://{text}:2380\"}}",
         config.name
     );
-    Err(Refusal { hint: Some(hint), ..Refusal::usage(reason) })
+    Err(Refusal { hint: Some(Hint::repair(hint)), ..Refusal::usage(reason) })
 }
 
 /// Accepts a host name or a member ID. The minimum length rules out ordinary words that happen to be valid hex.
@@ -444,7 +450,7 @@ mod tests {
         assert_eq!(found("etcd-2"), Ok("10.0.0.2".into()));
         assert_eq!(found("10.0.0.2"), Ok("10.0.0.2".into()));
         assert!(found("etcd-3").unwrap_err().reason.contains("no host for member `etcd-3`"));
-        assert!(found("etcd-4").unwrap_err().hint.unwrap().contains("a new host"));
+        assert!(found("etcd-4").unwrap_err().hint.unwrap().to_string().contains("a new host"));
         assert!(found("").unwrap_err().reason.contains("not found"));
     }
 }

@@ -4,7 +4,7 @@ use super::scope::member_label;
 use crate::base::humanize::and_list;
 use crate::cluster::model::Model;
 use crate::engine::runbook::types::Allow;
-use crate::step::{Action, StepContext};
+use crate::step::{Action, Infeasible, StepContext};
 
 /// One call of the step that is simulated.
 pub struct SimulatedCall<'a> {
@@ -24,7 +24,7 @@ pub struct Simulation {
 #[derive(Debug, PartialEq, Eq)]
 pub enum SimulationError {
     /// The action cannot be applied to the model.
-    Effect(String),
+    Effect(Infeasible),
     /// The quorum would be lost, and this is not allowed.
     Outage(Outage),
 }
@@ -79,7 +79,8 @@ pub fn simulate_step(
 ) -> Result<Simulation, SimulationError> {
     let mut after = model.clone();
     for SimulatedCall { action, context } in calls {
-        action.apply_to_model(context, &mut after).map_err(SimulationError::Effect)?;
+        action.check_model(context, &after).map_err(SimulationError::Effect)?;
+        action.apply_to_model(context, &mut after).map_err(|reason| SimulationError::Effect(reason.into()))?;
     }
     let during = predict_worst_case(model, &after, calls, at_once);
 

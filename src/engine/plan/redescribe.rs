@@ -81,7 +81,7 @@ impl Plan {
         // The loss of the quorum is always allowed here, so that the operator is asked about it.
         let simulated = match quorum::simulate_step(model, &calls, stored.at_once, &[Allow::QuorumLoss]) {
             Ok(simulated) => simulated,
-            Err(SimulationError::Effect(reason)) => return Err(reason),
+            Err(SimulationError::Effect(infeasible)) => return Err(infeasible.reason),
             Err(SimulationError::Outage(outage)) => return Err(outage.describe(&self.baseline.model)),
         };
 

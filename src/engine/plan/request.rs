@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use serde_json::Value;
 
+use crate::base::hint::Hint;
 use crate::base::id::RunId;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::observed::LastKnownState;
@@ -59,7 +60,7 @@ pub struct Refusal {
     /// The step or `requires` that is refused; empty for parameters.
     pub location: String,
     pub reason: String,
-    pub hint: Option<String>,
+    pub hint: Option<Hint>,
     /// The name with which `--accept` overrides this.
     pub accept: Option<String>,
     /// The error is in the request, not in the state of the cluster.

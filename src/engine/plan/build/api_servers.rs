@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::Builder;
+use crate::base::hint::{Hint, same_command};
 use crate::base::humanize::and_list;
 use crate::cluster::host::ServiceKind;
 use crate::cluster::model::{Model, ModelMember};
@@ -127,12 +128,13 @@ impl Builder<'_> {
             members.extend(now.voters().filter(|member| member.up));
         }
 
-        let mut hint = suggest_flags(lists, self.request.cluster, &members).line("Then run the command again.");
+        let mut hint =
+            suggest_flags(lists, self.request.cluster, &members).line(Hint::after("Then run", same_command()));
         if lists.iter().all(|list| list.is_local_only()) {
             hint = hint.line("To retire the whole node instead, run `kubeadm reset` there.");
         }
         let accept = Some(API_SERVERS.to_owned());
-        self.refusals.push(Refusal { hint: Some(hint.to_string()), accept, ..Refusal::at("", found) });
+        self.refusals.push(Refusal { hint: Some(hint), accept, ..Refusal::at("", found) });
         true
     }
 

@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use crate::base::hint::Hint;
+use crate::base::hint::{Hint, etcdops};
 use crate::engine::plan::bind::Scope;
 use crate::engine::plan::quorum::{self, SimulatedCall, Simulation, SimulationError};
 use crate::engine::plan::scope;
@@ -11,11 +11,12 @@ use crate::engine::registry::{build_action, build_condition, fill_host_parameter
 use crate::engine::runbook::types::{Allow, SingleKeyMap, Step};
 use crate::host::service::ServiceState;
 use crate::procedures::backup::naming;
-use crate::step::checks::quorum::UNREACHABLE_HINT;
+use crate::step::checks::quorum::unreachable_ports_hint;
 use crate::step::effects::OpaqueEffect;
-use crate::step::{Action, Invocation, Risk};
+use crate::step::{Action, Infeasible, Invocation, Risk};
 
 use super::Builder;
+use super::facts::connection_test_hint;
 use super::steps::runs_on_hosts;
 use crate::engine::plan::request::Refusal;
 
@@ -39,7 +40,7 @@ struct BuiltAction {
 /// Why the model cannot predict the effect of a stop on quorum.
 struct QuorumDoubt {
     cause: String,
-    hint: &'static str,
+    hint: Hint,
 }
 
 impl Builder<'_> {
@@ -248,17 +249,17 @@ impl Builder<'_> {
         self.refusals.push(Refusal { hint, ..Refusal::at(path, reason) });
     }
 
-    fn suggest_access_fix(&self, host: &str) -> String {
+    fn suggest_access_fix(&self, host: &str) -> Hint {
+        let check = connection_test_hint();
         if self.is_alive(host) {
-            return "test the connection: etcdops config check".to_owned();
+            return check;
         }
         // The command targets this host, so `--dead` would not help.
         if self.request.names_host(host) && self.model.on_host(host).is_some() {
-            return format!(
-                "test the connection: etcdops config check\nif {host} is powered off, start it\nif it is gone for good: etcdops replace-member {host}"
-            );
+            let replace = Hint::when("if it is gone for good", etcdops("replace-member").arg(host));
+            return check.line(format!("if {host} is powered off, start it")).otherwise(replace);
         }
-        format!("test the connection: etcdops config check\nif {host} is gone for good, add: --dead {host}")
+        check.line(format!("if {host} is gone for good, add: --dead {host}"))
     }
 
     /// Applies the step to the model, and refuses it if it is impossible or costs the quorum.
@@ -306,17 +307,18 @@ impl Builder<'_> {
     ) -> Refusal {
         let observed = self.observed.model();
         let loses_quorum = matches!(error, SimulationError::Outage(_));
-        let reason = match error {
-            SimulationError::Effect(reason) => reason,
-            SimulationError::Outage(outage) => outage.describe(&observed),
+        let Infeasible { reason, hint } = match error {
+            SimulationError::Effect(infeasible) => infeasible,
+            SimulationError::Outage(outage) => outage.describe(&observed).into(),
         };
-        let mut refusal = Refusal::at(&planned.path, reason);
+        let mut refusal = Refusal { hint, ..Refusal::at(&planned.path, reason) };
         refusal.detail.loses_quorum = loses_quorum;
 
         // `--accept` is not offered for an outage that the runbook can avoid.
         let is_too_parallel = loses_quorum && quorum::simulate_step(&self.model, calls, Some(1), allow).is_ok();
         if is_too_parallel {
-            refusal.hint = Some(format!("to run on one host at a time, add `at_once: 1` to step `{}`", planned.path));
+            let hint = format!("to run on one host at a time, add `at_once: 1` to step `{}`", planned.path);
+            refusal.hint = Some(hint.into());
             return refusal;
         }
 
@@ -324,10 +326,9 @@ impl Builder<'_> {
             refusal.accept = Some(QUORUM.to_owned());
         }
 
-        let reason_has_command = Hint::parse(&refusal.reason).commands().next().is_some();
         let tolerates_no_failure = observed.fault_tolerance().is_none_or(|count| count == 0);
-        if !reason_has_command && (tolerates_no_failure || refusal.accept.is_none()) {
-            refusal.hint = Some("etcdops health".to_owned());
+        if refusal.hint.is_none() && (tolerates_no_failure || refusal.accept.is_none()) {
+            refusal.hint = Some(etcdops("health").into());
         }
         refusal
     }
@@ -378,14 +379,14 @@ impl Builder<'_> {
             saw: format!("etcd runs on {host}, and {cause}"),
             accepted: false,
         };
-        self.report_unmet(&planned.path, found, Some(hint.to_owned()), true);
+        self.report_unmet(&planned.path, found, Some(hint), true);
         self.is_model_invalid = !self.accepted.contains(QUORUM);
     }
 
     fn find_quorum_doubt(&self) -> Option<QuorumDoubt> {
         if self.model.members.is_empty() {
             let cause = "no member returned the member list".to_owned();
-            return Some(QuorumDoubt { cause, hint: UNREACHABLE_HINT });
+            return Some(QuorumDoubt { cause, hint: unreachable_ports_hint() });
         }
 
         // The cluster serves, but the model has no quorum that the simulation could protect.
@@ -395,7 +396,7 @@ impl Builder<'_> {
                 self.model.healthy_voters(),
                 self.model.voter_count()
             );
-            return Some(QuorumDoubt { cause, hint: UNREACHABLE_HINT });
+            return Some(QuorumDoubt { cause, hint: unreachable_ports_hint() });
         }
 
         let without_host = self.model.voters().filter(|member| member.up && member.host.is_none());
@@ -405,7 +406,7 @@ impl Builder<'_> {
         }
         Some(QuorumDoubt {
             cause: format!("it could be any of the members without a known host: {}", without_host.join(", ")),
-            hint: "set `client_url` for each host in the inventory, as listed by: etcdops members",
+            hint: Hint::when("set `client_url` for each host in the inventory, as listed by", etcdops("members")),
         })
     }
 

@@ -2,7 +2,7 @@
 //! first change.
 
 use super::Builder;
-use crate::base::quote::quote;
+use crate::base::hint::{Hint, etcdops};
 use crate::engine::plan::request::Refusal;
 use crate::engine::plan::types::{PlannedCall, PlannedStep};
 use crate::host::service::{ServiceState, override_target};
@@ -14,7 +14,7 @@ const FORCE_NEW_CLUSTER: &str = "force-new-cluster";
 /// Why a call would fail on its host.
 struct Obstacle {
     reason: String,
-    hint: Option<String>,
+    hint: Option<Hint>,
 }
 
 impl Builder<'_> {
@@ -70,7 +70,10 @@ impl Builder<'_> {
 
         // Do not suggest setting the flag manually, because every start would then remove the other members.
         let reason = plan_valid_override(&service.config, target, &wanted.settings).err()?;
-        let hint = format!("restore all members from the data on {host}: etcdops recover --from-copy {}", quote(host));
+        let hint = Hint::when(
+            format!("restore all members from the data on {host}"),
+            etcdops("recover").arg("--from-copy").arg(host),
+        );
         Some(Obstacle { reason: format!("cannot start etcd with {FORCE_NEW_CLUSTER}: {reason}"), hint: Some(hint) })
     }
 }
@@ -93,6 +96,8 @@ fn find_fence_obstacle(call: &PlannedCall, host: &str, service: &ServiceState) -
             "podman starts the container {} at boot, and this version cannot change that policy",
             container.name
         ),
-        hint: Some(format!("until the run has ended, on {host}: systemctl disable podman-restart.service")),
+        hint: Some(Hint::repair(format!(
+            "until the run has ended, on {host}: systemctl disable podman-restart.service"
+        ))),
     })
 }

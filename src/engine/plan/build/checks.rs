@@ -3,7 +3,7 @@
 
 use serde_json::{Value, json};
 
-use crate::base::quote::quote;
+use crate::base::hint::{Hint, etcdops, same_command};
 use crate::cluster::host::ServiceKind;
 use crate::cluster::member::Id;
 use crate::step::condition::Unmet;
@@ -21,6 +21,7 @@ use crate::step::checks::next_start::NEXT_START;
 
 use super::Builder;
 use super::conditions::format_not_checked;
+use super::facts::connection_test_hint;
 use crate::engine::plan::request::Refusal;
 
 /// The hosts that do not support a step for the same reason.
@@ -61,7 +62,7 @@ impl Builder<'_> {
 
         let hosts = group.hosts.join(", ");
         let refusal = Refusal {
-            hint: remedy.map(|remedy| format!("on {hosts}: {remedy}\nthen run the command again")),
+            hint: remedy.map(|remedy| Hint::repair(format!("on {hosts}: {remedy}")).then(same_command())),
             ..Refusal::at(path, format!("{hosts}: {reason}"))
         };
         match self.refusals.get_mut(group.refusal) {
@@ -98,7 +99,7 @@ impl Builder<'_> {
         let is_reported =
             self.refusals.iter().any(|known| known.reason.contains(host) && known.reason.contains(&doubt.message));
         if !is_reported {
-            let hint = Some(format!("on {host}: {}\nthen run the command again", doubt.remedy));
+            let hint = Some(Hint::repair(format!("on {host}: {}", doubt.remedy)).then(same_command()));
             self.refusals.push(Refusal { hint, ..Refusal::at(path, format!("{host}: {}", doubt.message)) });
         }
     }
@@ -190,9 +191,7 @@ impl Builder<'_> {
         let (saw, hint) = match verdict {
             None | Some(Ok(_)) => return,
             Some(Err(Unmet::Failed { detail, hint })) => (detail, hint),
-            Some(Err(Unmet::Unknown(reason))) => {
-                (format_not_checked(&reason), Some("test the connection: etcdops config check".to_owned()))
-            }
+            Some(Err(Unmet::Unknown(reason))) => (format_not_checked(&reason), Some(connection_test_hint())),
         };
         let may_accept = condition.can_override(&context, self.observations);
         let found = CheckedCondition { text: condition.describe(&context), condition: named, saw, accepted: false };
@@ -217,7 +216,7 @@ impl Builder<'_> {
         for host in starts.filter_map(|call| call.host.as_deref()) {
             let Some(reason) = self.explain_start_without_member(host, cluster_id) else { continue };
             if !self.refusals.iter().any(|refusal| refusal.reason == reason) {
-                let hint = format!("to make {host} a member again: etcdops add-member {}", quote(host));
+                let hint = Hint::when(format!("to make {host} a member again"), etcdops("add-member").arg(host));
                 self.refusals.push(Refusal { hint: Some(hint), ..Refusal::at(&planned.path, reason) });
             }
         }

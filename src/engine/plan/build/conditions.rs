@@ -2,6 +2,7 @@
 
 use serde_json::{Value, json};
 
+use crate::base::hint::Hint;
 use crate::engine::plan::bind::Scope;
 use crate::engine::plan::types::CheckedCondition;
 use crate::engine::registry::{add_supplied_parameters, build_condition, host_fields, is_acceptable};
@@ -14,6 +15,7 @@ use crate::step::condition::{Condition, Unmet, Verdict};
 use crate::step::{Invocation, StepContext};
 
 use super::Builder;
+use super::facts::connection_test_hint;
 use crate::engine::plan::request::{FailedCheck, Refusal, RefusalDetail};
 use crate::procedures::membership::checks::peers;
 use crate::procedures::recovery::assess::{Basis, HostFault};
@@ -106,7 +108,7 @@ impl Builder<'_> {
     }
 
     /// Refuses the plan because of a condition that does not hold, unless `--accept` overrides it.
-    pub(super) fn report_unmet(&mut self, at: &str, found: CheckedCondition, hint: Option<String>, may_accept: bool) {
+    pub(super) fn report_unmet(&mut self, at: &str, found: CheckedCondition, hint: Option<Hint>, may_accept: bool) {
         let name = found.condition.name.clone();
         let may_accept = may_accept && is_acceptable(&name);
         if may_accept && self.request.accepts(&name) {
@@ -319,18 +321,18 @@ impl Builder<'_> {
         self.refusals.retain(|refusal| !is_repeated(refusal));
     }
 
-    fn unreachable_hint(&self, hosts: &[String]) -> Option<String> {
+    fn unreachable_hint(&self, hosts: &[String]) -> Option<Hint> {
         if hosts.is_empty() {
             return None;
         }
         if let Some(dead) = hosts.iter().find(|host| self.request.is_dead(host)) {
-            return Some(format!("{dead} is declared dead, so leave it out of the arguments"));
+            return Some(format!("{dead} is declared dead, so leave it out of the arguments").into());
         }
         if self.supports_dead_hosts() {
             let hosts: Vec<&str> = hosts.iter().map(String::as_str).collect();
             return Some(self.suggest_dead_flags(&hosts));
         }
-        Some("test the connection: etcdops config check".to_owned())
+        Some(connection_test_hint())
     }
 }
 

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use serde_json::{Map, Value};
 
+use crate::base::hint::{Hint, etcdops};
 use crate::base::quote::quote;
 use crate::cluster::observed::{MemberHealth, Symptom};
 use crate::engine::registry;
@@ -15,6 +16,10 @@ use crate::step::actions::service_inspect;
 use super::super::bind::{self, Scope};
 use super::Builder;
 use crate::engine::plan::request::Refusal;
+
+pub(super) fn connection_test_hint() -> Hint {
+    Hint::when("test the connection", etcdops("config check"))
+}
 
 impl Builder<'_> {
     pub(super) fn eval_facts(&mut self, facts: &BTreeMap<String, Fact>, scope: &Scope) -> Option<Map<String, Value>> {
@@ -63,7 +68,7 @@ impl Builder<'_> {
     }
 
     /// If a host of the fact is unreachable, explains how to run the command without it or with another host.
-    fn suggest_other_host(&self, fact: &Fact, scope: &Scope) -> Option<String> {
+    fn suggest_other_host(&self, fact: &Fact, scope: &Scope) -> Option<Hint> {
         let hosts = eval_hosts(fact, scope)?;
         let unreachable = hosts.iter().filter(|host| matches!(self.service(host), Some(Err(_))));
         let unreachable: Vec<&str> = unreachable.map(String::as_str).collect();
@@ -72,22 +77,19 @@ impl Builder<'_> {
             return Some(self.suggest_dead_flags(&unreachable));
         }
 
-        let check = "test the connection: etcdops config check";
+        let check = connection_test_hint();
         let others: Vec<&str> = hosts.iter().map(String::as_str).filter(|host| !unreachable.contains(host)).collect();
         if self.request.runbook.parameters.contains_key("hosts") && !others.is_empty() {
-            return Some(format!(
-                "{check}\nto skip {}, name only the other hosts: {}",
-                unreachable.join(", "),
-                others.join(" ")
-            ));
+            let skip = format!("to skip {}, name only the other hosts: {}", unreachable.join(", "), others.join(" "));
+            return Some(check.line(skip));
         }
 
         if !self.is_alive(first)
             && let Some(other) = self.suggest_spare_hosts(first)
         {
-            return Some(format!("{check}\nif {first} is gone for good, use another host: {other}"));
+            return Some(check.line(format!("if {first} is gone for good, use another host: {other}")));
         }
-        Some(check.to_owned())
+        Some(check)
     }
 
     /// The arguments that select a spare host in place of `unreachable`, if the runbook lets the operator choose one.
@@ -136,25 +138,21 @@ impl Builder<'_> {
     }
 
     /// Explains how to continue without the unreachable hosts.
-    pub(super) fn suggest_dead_flags(&self, unreachable: &[&str]) -> String {
+    pub(super) fn suggest_dead_flags(&self, unreachable: &[&str]) -> Hint {
         let unreachable: Vec<&str> = unreachable.iter().copied().filter(|host| !self.is_alive(host)).collect();
         if unreachable.is_empty() {
-            return "test the connection: etcdops config check".to_owned();
+            return connection_test_hint();
         }
 
         let flags: Vec<String> = unreachable.iter().map(|host| format!("--dead {}", quote(host))).collect();
-        let mut other = String::new();
-        let supports_host_map = self.request.runbook.parameters.contains_key("members");
-        if supports_host_map {
-            let host = quote(unreachable[0]);
-            other = format!("\nto use another host in its place, also add: --host-map {host}=NEW");
-        }
+        let subject = if unreachable.len() == 1 { "the host is" } else { "the hosts are" };
+        let hint = connection_test_hint().line(format!("if {subject} gone for good, add: {}", flags.join(" ")));
 
-        format!(
-            "test the connection: etcdops config check\nif {} gone for good, add: {}{other}",
-            if unreachable.len() == 1 { "the host is" } else { "the hosts are" },
-            flags.join(" ")
-        )
+        let supports_host_map = self.request.runbook.parameters.contains_key("members");
+        if !supports_host_map {
+            return hint;
+        }
+        hint.line(format!("to use another host in its place, also add: --host-map {}=NEW", quote(unreachable[0])))
     }
 
     /// Returns the output of the fact's action, or `None` if a query is missing. With `hosts`, the field `all` lists

@@ -4,6 +4,7 @@
 //! operator is told so here.
 
 use super::Builder;
+use super::facts::connection_test_hint;
 use crate::cluster::observed::FailedQuery;
 use crate::cluster::version::table::V3_3;
 use crate::engine::plan::request::Refusal;
@@ -27,7 +28,7 @@ impl Builder<'_> {
                 && let Some(cause) = self.explain_missing_source(fact)
             {
                 let reason = format!("{} is unknown, because {cause}", fact.subject());
-                let hint = Some("test the connection: etcdops config check".to_owned());
+                let hint = Some(connection_test_hint());
                 self.refusals.push(Refusal { hint, ..Refusal::at("", reason) });
             }
         }

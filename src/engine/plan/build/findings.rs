@@ -132,7 +132,7 @@ impl<'a> Builder<'a> {
             return;
         }
 
-        let hint = (!hint.is_empty()).then(|| hint.to_string());
+        let hint = (!hint.is_empty()).then_some(hint);
         self.refusals.push(Refusal { hint, accept: Some(guard.name().to_owned()), ..Refusal::at(path, text) });
     }
 }

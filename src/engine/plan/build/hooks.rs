@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use super::Builder;
 use crate::base::duration::Span;
-use crate::base::hint::etcdops;
+use crate::base::hint::{Hint, etcdops};
 use crate::cluster::hooks::HookPoint;
 use crate::cluster::model::Model;
 use crate::engine::plan::hooks::attach::{Attachment, find_attachments};
@@ -217,12 +217,10 @@ impl Builder<'_> {
             return;
         }
 
-        let mut hints = vec!["to skip all hooks, add: --no-hooks".to_owned()];
-        if first.is_usage_error {
-            hints.insert(0, etcdops("runbooks check").to_string());
-        }
+        let check = if first.is_usage_error { etcdops("runbooks check").into() } else { Hint::default() };
+        let hint = check.line("to skip all hooks, add: --no-hooks");
         let reason = format!("the {hook} cannot run\n{}: {cause}", attachment.point.name());
-        self.refusals.push(Refusal { hint: Some(hints.join("\n")), ..Refusal::at("hooks", reason) });
+        self.refusals.push(Refusal { hint: Some(hint), ..Refusal::at("hooks", reason) });
     }
 
     /// Makes the requirement the last step of its host's last join hook. Without such a hook, it stays deferred.

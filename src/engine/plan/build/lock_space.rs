@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::Builder;
+use crate::base::hint::Hint;
 use crate::engine::plan::request::Refusal;
 use crate::host::service::{DiskState, Volume};
 use crate::op::{self, Query};
@@ -21,9 +22,9 @@ impl Builder<'_> {
         for host in hosts {
             let Some(volume) = self.find_exhausted_state_volume(host) else { continue };
             let cause = format!("the run cannot lock it, because its disk has {}", volume.describe());
-            let cure = format!("Free disk space on {host}");
+            let cure = Hint::repair(format!("Free disk space on {host}"));
 
-            let hint = Some(format!("{cure}, then try again"));
+            let hint = Some(cure.clone() + ", then try again");
             let mut refusal = Refusal { hint, ..Refusal::at("", format!("{host} is full: {cause}")) };
             refusal.detail.unfit_hosts.push(HostFault::new(host, Basis::Guard, cause, cure));
             refusals.push(refusal);

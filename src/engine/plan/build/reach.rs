@@ -8,9 +8,6 @@ use crate::cluster::statefulset::{MANUAL, POD_IS_DOWN, RUNNING_POD};
 use crate::engine::plan::request::Refusal;
 use crate::step::Action;
 
-const OUT_OF_REACH_HINT: &str = "list a reachable client URL for each member in --endpoints or `endpoints:`\n\
-    or connect through the hosts: set `api: ssh` in the inventory";
-
 impl Builder<'_> {
     /// Records the unreachable members that the action needs, unless an earlier step starts or replaces them.
     pub(super) fn note_required_members(&mut self, action: &dyn Action) {
@@ -31,13 +28,14 @@ impl Builder<'_> {
         let mut refusals = Vec::new();
         let out_of_reach = self.name_unreachable_members(|state| state.is_out_of_reach);
         if !out_of_reach.is_empty() {
-            let hint = if self.request.cluster.statefulset.is_some() { "etcdops health" } else { OUT_OF_REACH_HINT };
+            let hint =
+                if self.request.cluster.statefulset.is_some() { etcdops("health").into() } else { out_of_reach_hint() };
             refusals.push(refuse_members(&out_of_reach, "unreachable from this machine", hint));
         }
 
         let down = self.name_unreachable_members(|state| !state.is_out_of_reach);
         if !down.is_empty() {
-            refusals.push(refuse_members(&down, "not responding", "etcdops health"));
+            refusals.push(refuse_members(&down, "not responding", etcdops("health").into()));
         }
         refusals
     }
@@ -79,12 +77,17 @@ impl Builder<'_> {
 
         let replace = etcdops("replace-member").args([&running.name, "--manual"]);
         let hint = Hint::when("to replace it", replace).line(format!("to scale down, see {MANUAL}"));
-        Some(Refusal { hint: Some(hint.to_string()), accept: Some(RUNNING_POD.to_owned()), ..Refusal::at("", reason) })
+        Some(Refusal { hint: Some(hint), accept: Some(RUNNING_POD.to_owned()), ..Refusal::at("", reason) })
     }
 }
 
-fn refuse_members(names: &[&String], state: &str, hint: &str) -> Refusal {
+fn out_of_reach_hint() -> Hint {
+    Hint::repair("list a reachable client URL for each member in --endpoints or `endpoints:`")
+        .or(Hint::repair("connect through the hosts: set `api: ssh` in the inventory"))
+}
+
+fn refuse_members(names: &[&String], state: &str, hint: Hint) -> Refusal {
     let verb = if names.len() == 1 { "is" } else { "are" };
     let reason = format!("{} {verb} {state}", and_list(names));
-    Refusal { hint: Some(hint.to_owned()), ..Refusal::at("", reason) }
+    Refusal { hint: Some(hint), ..Refusal::at("", reason) }
 }

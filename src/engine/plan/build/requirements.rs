@@ -1,6 +1,7 @@
 //! Refuses a plan if one of its hosts lacks a required system tool.
 
 use super::Builder;
+use crate::base::hint::{Hint, etcdops};
 use crate::engine::plan::request::Refusal;
 use crate::host::service::requirements::{HAS_TOOLS, HOST_TOOLS, Requirement, group_by_tool};
 use crate::procedures::recovery::assess::{Basis, HostFault};
@@ -30,7 +31,8 @@ impl Builder<'_> {
                 continue;
             }
 
-            let hint = format!("install {} on {names}, then run: etcdops config check", unmet.requirement.name);
+            let hint =
+                Hint::repair(format!("install {} on {names}", unmet.requirement.name)).and_run(etcdops("config check"));
             let mut refusal =
                 Refusal { hint: Some(hint), accept: Some(HOST_TOOLS.to_owned()), ..Refusal::at("", reason) };
             for host in &hosts {

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::Builder;
-use crate::base::hint::etcdops;
+use crate::base::hint::{Hint, etcdops};
 use crate::cluster::certificate::path::is_valid_for;
 use crate::cluster::certificate::{Certificate, decode_pem};
 use crate::cluster::host::Host;
@@ -29,7 +29,7 @@ impl Builder<'_> {
         let hosts = names.iter().filter_map(|name| self.request.cluster.host(name));
         let faults: Vec<HostFault> = hosts.filter_map(|host| self.find_uncovered(host, has_peers)).collect();
 
-        let hint = etcdops("certs renew").args(faults.iter().map(|fault| fault.host.as_str())).to_string();
+        let hint = Hint::from(etcdops("certs renew").args(faults.iter().map(|fault| fault.host.as_str())));
         for fault in faults {
             let reason = format!("{}: {}", fault.host, fault.cause);
             if !self.accept_guard(CERTIFICATES, COVERED, &reason) {
@@ -49,7 +49,7 @@ impl Builder<'_> {
             if url.is_https && is_invalid_for(file, &url.host) {
                 let address = url.host;
                 let cause = format!("the certificate {} is not valid for {address}", file.path);
-                let cure = format!("Run: {}", etcdops("certs renew").arg(&host.name));
+                let cure = Hint::when("Run", etcdops("certs renew").arg(&host.name));
                 return Some(HostFault::new(&host.name, Basis::Guard, cause, cure));
             }
         }

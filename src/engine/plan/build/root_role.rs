@@ -143,8 +143,7 @@ impl<'a> Builder<'a> {
         }
 
         let accept = is_restored.then(|| ROOT_ROLE.to_owned());
-        let mut refusal =
-            Refusal { hint: Some(hint.to_string()), accept, ..Refusal::at("", format!("{needed} {saw}.")) };
+        let mut refusal = Refusal { hint: Some(hint), accept, ..Refusal::at("", format!("{needed} {saw}.")) };
         // Other checks fail too if etcd hides its status from this user.
         refusal.detail.causes_others = !is_restored;
         self.refusals.push(refusal);

@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 
 use super::Builder;
+use crate::base::hint::{Hint, etcdops};
 use crate::cluster::host::{ClusterConfig, Host};
 use crate::cluster::member::Id;
 use crate::engine::plan::request::Refusal;
@@ -128,7 +129,8 @@ impl Builder<'_> {
         if self.accept_guard(IDENTITY, SAME_CLUSTER, &found) {
             return None;
         }
-        let hint = format!("check `ssh:` and `service:` of {name} in the inventory: etcdops config show");
+        let hint =
+            Hint::when(format!("check `ssh:` and `service:` of {name} in the inventory"), etcdops("config show"));
         Some(Refusal { hint: Some(hint), accept: Some(IDENTITY.to_owned()), ..Refusal::at("", found) })
     }
 

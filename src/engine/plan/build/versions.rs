@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use super::Builder;
 use super::root_role::hash_checks;
-use crate::base::hint::{Hint, etcdops};
+use crate::base::hint::{Hint, etcdops, same_command};
 use crate::cluster::version::Version;
 use crate::cluster::version::table::{IS_TESTED, Support, UNTESTED_VERSION};
 use crate::engine::plan::request::Refusal;
@@ -29,7 +29,7 @@ impl Builder<'_> {
         if moves == self.changing_calls().count() {
             let reason = format!("etcd {version} cannot transfer leadership on request");
             let hint = Hint::when("to get this feature", etcdops("upgrade").args(["--to", "3.3"]));
-            self.refusals.push(Refusal { hint: Some(hint.to_string()), ..Refusal::at("", reason) });
+            self.refusals.push(Refusal { hint: Some(hint), ..Refusal::at("", reason) });
         } else if moves > 0 {
             self.warn_once(format!("Leadership is not moved first on etcd {version}. Clients may see an election."));
         }
@@ -47,11 +47,11 @@ impl Builder<'_> {
 
         let reason = format!("etcd {version} cannot hash its data, so the result could not be verified");
         let hint = if self.is_recovery {
-            Hint::text("install etcd 3.3 on the hosts, then run this command again")
+            Hint::repair("install etcd 3.3 on the hosts").and_run(same_command())
         } else {
             etcdops("upgrade").args(["--to", "3.3"]).into()
         };
-        self.refusals.push(Refusal { hint: Some(hint.to_string()), ..Refusal::at("", reason) });
+        self.refusals.push(Refusal { hint: Some(hint), ..Refusal::at("", reason) });
     }
 
     fn check_untested_versions(&mut self) {
