@@ -5,6 +5,7 @@ use serde_json::Value;
 use super::Checker;
 use super::resolve::VisibleNames;
 use super::templates::Timing;
+use crate::base::hint::etcdops;
 use crate::base::suggest::closest_match;
 use crate::engine::registry::{
     ACTIONS, CONDITIONS, action_kind, add_supplied_parameters, build_action, build_condition, condition_kind,
@@ -132,7 +133,7 @@ impl<'a> Checker<'a> {
             }
             (_, true, _) => format!("`{name}` is an action: use it under do or hold"),
             (Some(near), ..) => format!("did you mean `{near}`?"),
-            (None, ..) => format!("list all {what}s with: etcdops runbooks reference"),
+            (None, ..) => format!("list all {what}s with: {}", etcdops("runbooks reference")),
         };
         self.report_key_error(pointer, format!("unknown {what} `{name}`"), hint);
     }
