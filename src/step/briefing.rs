@@ -3,6 +3,8 @@
 //! A fact with a typed output has a field `#[serde(flatten)] briefing: Briefing`, and lists the constants of the
 //! fields that it fills among its outputs.
 
+use std::fmt::Display;
+
 use serde::{Deserialize, Serialize};
 
 use super::Output;
@@ -47,8 +49,8 @@ pub struct NextStep {
 }
 
 impl NextStep {
-    pub fn new(text: impl Into<String>, command: impl Into<String>) -> Self {
-        Self { text: text.into(), command: command.into() }
+    pub fn new(text: impl Into<String>, command: impl Display) -> Self {
+        Self { text: text.into(), command: command.to_string() }
     }
 }
 
@@ -57,7 +59,7 @@ impl Briefing {
         self.warnings.push(text.into());
     }
 
-    pub fn add_next_step(&mut self, text: impl Into<String>, command: impl Into<String>) {
+    pub fn add_next_step(&mut self, text: impl Into<String>, command: impl Display) {
         self.next_steps.push(NextStep::new(text, command));
     }
 

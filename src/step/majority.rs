@@ -5,7 +5,7 @@
 
 use super::NotDone;
 use super::sides::Side;
-use crate::base::quote::quote;
+use crate::base::hint::{Command, Hint, etcdops};
 use crate::cluster::doubt::KnownLoss;
 use crate::cluster::member::Id;
 use crate::cluster::model::Model;
@@ -19,15 +19,19 @@ use crate::op::{Observations, Query};
 pub struct DataRisk {
     pub reason: String,
     /// The commands to run instead, one on each line.
-    pub hint: String,
+    pub hint: Hint,
     /// Hashes differ. Otherwise some are only missing, which may be temporary.
     pub confirmed: bool,
 }
 
 impl From<DataRisk> for NotDone {
     fn from(risk: DataRisk) -> Self {
-        let text = format!("{}. Next: {}", risk.reason, risk.hint.replace('\n', ", then "));
-        if risk.confirmed { Self::Conflict(text) } else { Self::Unknown(text) }
+        let DataRisk { reason, hint, confirmed } = risk;
+        if confirmed {
+            return Self::Refused { reason, hint };
+        }
+        let steps: Vec<String> = hint.lines().map(|line| line.to_string()).collect();
+        Self::Unknown(format!("{reason}. Next: {}", steps.join(", then ")))
     }
 }
 
@@ -143,14 +147,14 @@ impl Majority {
         let refusal = "cannot copy data to a new member";
         self.require_majority(refusal)?;
         let Some(leader) = leader.and_then(|id| self.voter(id)) else {
-            let risk = self.risk(&format!("{refusal}: there is no leader"), "etcdops health".to_owned());
+            let risk = self.risk(&format!("{refusal}: there is no leader"), etcdops("health"));
             return Err(DataRisk { confirmed: false, ..risk });
         };
         if leader.agreement == Agreement::Majority {
             return Ok(());
         }
         let refusal = format!("{refusal}: the leader, {}, is not in the majority", leader.name);
-        Err(self.risk(&refusal, format!("etcdops move-leader {}", self.first_of_majority())))
+        Err(self.risk(&refusal, etcdops("move-leader").args(self.names(Agreement::Majority).first())))
     }
 
     /// The member must be verified to hold the majority's data.
@@ -206,14 +210,9 @@ impl Majority {
         names
     }
 
-    fn first_of_majority(&self) -> String {
-        self.names(Agreement::Majority).first().map_or_default(|name| quote(name))
-    }
-
     /// The command that shows the hashes and the steps to take.
-    fn diagnostic_command(&self) -> String {
-        if self.has_alarm && self.sides_without_backup.is_none() { "etcdops alarms" } else { "etcdops health" }
-            .to_owned()
+    fn diagnostic_command(&self) -> Command {
+        etcdops(if self.has_alarm && self.sides_without_backup.is_none() { "alarms" } else { "health" })
     }
 
     fn require_backups(&self, refusal: &str) -> Result<(), DataRisk> {
@@ -238,13 +237,18 @@ impl Majority {
             return self.risk(refusal, self.diagnostic_command());
         }
         let names = [self.names(Agreement::Unknown), self.names(Agreement::Minority)].concat();
-        let commands: Vec<String> =
-            names.iter().map(|name| format!("etcdops replace-member {}", quote(name))).collect();
-        self.risk(refusal, if commands.is_empty() { self.diagnostic_command() } else { commands.join("\n") })
+        if names.is_empty() {
+            return self.risk(refusal, self.diagnostic_command());
+        }
+        self.risk(refusal, names.iter().map(|name| etcdops("replace-member").arg(name)).collect::<Hint>())
     }
 
-    fn risk(&self, refusal: &str, hint: String) -> DataRisk {
-        DataRisk { reason: format!("{refusal}. {}", self.summary()), hint, confirmed: self.comparison.differs() }
+    fn risk(&self, refusal: &str, hint: impl Into<Hint>) -> DataRisk {
+        DataRisk {
+            reason: format!("{refusal}. {}", self.summary()),
+            hint: hint.into(),
+            confirmed: self.comparison.differs(),
+        }
     }
 }
 

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use super::StepContext;
+use super::{Infeasible, StepContext};
 use crate::base::duration::Span;
-use crate::base::quote::quote;
+use crate::base::hint::{Hint, etcdops};
 use crate::cluster::inventory::address::parse_address;
 use crate::cluster::member::{Id, Member};
 use crate::cluster::model::{Model, ModelMember};
@@ -15,13 +15,14 @@ use crate::op::{Call, CallError, CallTarget, EtcdOp, Observations, Rejection};
 /// plus two elections of 1 s.
 pub(crate) const PROPOSAL_TIMEOUT: Span = Span::seconds(8);
 
-/// After a permanent loss of quorum, no member will ever report the list again.
-const NO_MEMBER_LIST: &str = "no member returns the member list. If the cluster is lost: etcdops recover";
-
 /// The cluster, if a member has reported the member list.
 pub fn require_member_list(observations: &Observations) -> Result<&Observed, String> {
     let observed = observations.cluster()?;
-    observed.member_list_known.then_some(observed).ok_or_else(|| NO_MEMBER_LIST.to_owned())
+    if observed.member_list_known {
+        return Ok(observed);
+    }
+    // After a permanent loss of quorum, no member will ever report the list again.
+    Err(format!("no member returns the member list. If the cluster is lost: {}", etcdops("recover")))
 }
 
 pub(crate) fn is_healthy_voter(state: &MemberState) -> bool {
@@ -47,15 +48,13 @@ pub(crate) fn manual_calls(context: &StepContext<'_>, op: EtcdOp) -> Vec<Call> {
 }
 
 /// Returns a message and a hint for a member that was added but never started.
-pub fn describe_unstarted_member(id: Id, host: Option<&str>) -> (String, String) {
-    let out = format!("or remove it: etcdops remove-member {id}");
-    match host {
-        Some(host) => (
-            format!("{id} on {host} is a member that has never started"),
-            format!("etcdops add-member {} completes the addition; {out}", quote(host)),
-        ),
-        None => (format!("{id} is a member that has never started"), format!("start etcd on its host; {out}")),
-    }
+pub fn describe_unstarted_member(id: Id, host: Option<&str>) -> (String, Hint) {
+    let (place, complete) = match host {
+        Some(host) => (format!(" on {host}"), etcdops("add-member").arg(host) + " completes the addition"),
+        None => (String::new(), Hint::text("start etcd on its host")),
+    };
+    let hint = Hint::when(complete + "; or remove it", etcdops("remove-member").arg(id));
+    (format!("{id}{place} is a member that has never started"), hint)
 }
 
 /// A member that was added and has not started. It counts as down, as in etcd.
@@ -96,9 +95,9 @@ pub(crate) fn check_url_syntax(urls: &[String]) -> Result<(), String> {
 }
 
 /// Checks whether the member `own` can have these peer URLs; `None`: a new member.
-pub(crate) fn check_urls(urls: &[String], own: Option<&ModelMember>, model: &Model) -> Result<(), String> {
+pub(crate) fn check_urls(urls: &[String], own: Option<&ModelMember>, model: &Model) -> Result<(), Infeasible> {
     if urls.is_empty() {
-        return Err("no peer URL is given, and the inventory knows none for the host".to_owned());
+        return Err("no peer URL is given, and the inventory knows none for the host".to_owned().into());
     }
     check_url_syntax(urls)?;
     let has =
@@ -107,11 +106,12 @@ pub(crate) fn check_urls(urls: &[String], own: Option<&ModelMember>, model: &Mod
         if let Some(other) = model.members.iter().find(|member| Some(*member) != own && has(member, url)) {
             let id = other.id.map_or_default(|id| id.to_string());
             if other.name.is_empty() {
-                return Err(format!(
-                    "member {id}, which has never started, has the peer URL {url} already; if it is left over from an earlier attempt, remove it first: etcdops remove-member {id}"
-                ));
+                let reason = format!("member {id}, which has never started, has the peer URL {url} already");
+                let remove = etcdops("remove-member").arg(id);
+                let hint = Hint::when("if it is left over from an earlier attempt, remove it first", remove);
+                return Err(Infeasible { reason, hint: Some(hint) });
             }
-            return Err(format!("member {id} ({}) has the peer URL {url} already", other.name));
+            return Err(format!("member {id} ({}) has the peer URL {url} already", other.name).into());
         }
     }
     Ok(())

@@ -5,6 +5,7 @@ use serde_json::{Value, json};
 
 use super::file_write::{same_mode, same_owner};
 use crate::base::duration::Span;
+use crate::base::hint::etcdops;
 use crate::cluster::model::Model;
 use crate::etcd_files::{Manifest, StoredBackup};
 use crate::op::host::HostOp;
@@ -72,7 +73,7 @@ impl FilePut {
             return given.ok_or_else(|| "neither a backup nor a file with its digest is named".to_owned());
         };
         match observations.backup(backup.known_text())? {
-            None => Err(format!("there is no backup {backup} any more: etcdops backups list")),
+            None => Err(format!("there is no backup {backup} any more: {}", etcdops("backups list"))),
             Some(StoredBackup { manifest: Manifest { name, damage: Some(damage), .. }, .. }) => {
                 Err(format!("backup {name} is damaged: {damage}"))
             }

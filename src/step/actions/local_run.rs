@@ -13,6 +13,7 @@ use serde_json::Value;
 
 use self::stored::StepSource;
 use super::host_run::{OUTPUT, SecretValue, check_secrets, describe_secrets, output, script_text};
+use crate::base::hint::{Hint, etcdops};
 use crate::base::quote::quote;
 use crate::base::sort::CollectMap;
 use crate::cluster::model::Model;
@@ -93,10 +94,11 @@ impl LocalRun {
     fn refuse_if_disabled(&self) -> Result<(), NotDone> {
         let Some(reason) = &self.disabled else { return Ok(()) };
         let hint = match &self.defined_in {
-            Some(source) => {
-                format!("restore the step, then check it: etcdops runbooks check {}", quote(&source.runbook))
-            }
-            None => "list the runbooks on this machine: etcdops runbooks list".to_owned(),
+            Some(source) => Hint::after(
+                Hint::repair("restore the step, then check it"),
+                etcdops("runbooks check").arg(&source.runbook),
+            ),
+            None => Hint::when("list the runbooks on this machine", etcdops("runbooks list")),
         };
         Err(NotDone::Refused { reason: format!("cannot run the local command: {reason}"), hint })
     }

@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
+use crate::base::hint::{Hint, etcdops};
 use crate::base::printable::escape_line;
 use crate::cluster::host::ServiceKind;
 use crate::cluster::model::Model;
@@ -10,9 +11,9 @@ use crate::host::service::ServiceState;
 use crate::op::{self, Call, Observations};
 use crate::step::condition::progress::WaitContext;
 use crate::step::effects::ServiceEffect;
-use crate::step::explain::{REMEDY_SEPARATOR, describe_exit, fill_member_hint, specific_cause};
+use crate::step::explain::{describe_exit, fill_member_hint, specific_cause};
 use crate::step::{
-    Action, ActionKind, Brief, Effects, Invocation, NotDone, Output, Probe, StepContext, conflict, not_yet, observation,
+    Action, ActionKind, Brief, Effects, Invocation, NotDone, Output, Probe, StepContext, not_yet, observation,
 };
 
 /// The step fails after this many restarts, even if the cause is unknown.
@@ -75,9 +76,10 @@ impl Action for ServiceStart {
     fn probe(&self, context: &StepContext<'_>, before: Option<&Value>, observations: &Observations) -> Probe {
         let service = observation::require_unit(context, observations)?;
         if service.changes.fenced && !self.unfence {
-            return conflict(
-                "etcd is fenced by an unfinished or abandoned run. To unfence it if no data would be lost: etcdops recover --start",
-            );
+            return Err(NotDone::Refused {
+                reason: "etcd is fenced by an unfinished or abandoned run".to_owned(),
+                hint: Hint::when("To unfence it if no data would be lost", etcdops("recover").arg("--start")),
+            });
         }
         if service.changes.fenced {
             return not_yet("fenced");
@@ -173,10 +175,10 @@ pub(crate) fn check_start_failure(
         // A resumed run has no earlier observation until it repeats the start.
         let dropped = service.start_not_attempted().filter(|_| context.attempts > 0 && before.is_some());
         return match dropped.filter(|_| observation::last_call_succeeded(context, latest)) {
-            Some(line) => Err(NotDone::Conflict(format!(
-                "systemd did not start etcd. Log: {}{REMEDY_SEPARATOR}on {host}, meet the dependencies and conditions of the unit",
-                escape_line(line)
-            ))),
+            Some(line) => Err(NotDone::Refused {
+                reason: format!("systemd did not start etcd. Log: {}", escape_line(line)),
+                hint: Hint::repair(format!("on {host}, meet the dependencies and conditions of the unit")),
+            }),
             None => Ok(()),
         };
     }
@@ -192,9 +194,11 @@ pub(crate) fn check_start_failure(
     }
 
     let (ending, cause) = WaitContext { context, latest, periodic: latest }.explain_exit(host, service);
-    let remedy =
-        cause.map_or_default(|cause| format!("{REMEDY_SEPARATOR}{}", fill_member_hint(&cause.hint, host, host)));
-    Err(NotDone::Conflict(format!("etcd exited after it started{ending}{remedy}")))
+    let reason = format!("etcd exited after it started{ending}");
+    Err(match cause {
+        Some(cause) => NotDone::Refused { reason, hint: fill_member_hint(&cause.hint, host, host) },
+        None => NotDone::Conflict(reason),
+    })
 }
 
 #[cfg(test)]
@@ -242,7 +246,9 @@ mod tests {
             [(CHDIR, 0, true, "200/CHDIR"), ("odd", 1, false, "odd"), ("odd", MAX_RESTARTS, true, "odd")]
         {
             match probed(&looping(line, restarts), &before, 1) {
-                Err(NotDone::Conflict(reason)) if fails => assert!(reason.contains(expected), "{reason}"),
+                Err(NotDone::Conflict(reason) | NotDone::Refused { reason, .. }) if fails => {
+                    assert!(reason.contains(expected), "{reason}");
+                }
                 Err(NotDone::NotYet(reason)) if !fails => assert!(reason.contains(expected), "{reason}"),
                 other => panic!("{line}: {other:?}"),
             }

@@ -145,7 +145,7 @@ pub fn list_edits(lists: &[&EndpointList], cluster: &ClusterConfig, members: &[&
 pub fn suggest_flags(lists: &[&EndpointList], cluster: &ClusterConfig, members: &[&ModelMember]) -> Hint {
     let mut hint = Hint::default();
     for edit in list_edits(lists, cluster, members) {
-        hint = hint.line(format!("{}:", edit.describe())).line(edit.flag);
+        hint = hint.line(Hint::repair(format!("{}:\n{}", edit.describe(), edit.flag)));
     }
     hint
 }

@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::base::duration::Span;
+use crate::base::hint::Hint;
 use crate::op::host::ClockState;
 use crate::op::{self, Observations};
 use crate::step::StepContext;
@@ -85,9 +86,9 @@ impl Condition for ClocksAgree {
                 let size = clock.describe_offset(reference);
                 return refuse(
                     format!("the clock of {host} is {size}"),
-                    format!(
+                    Hint::repair(format!(
                         "synchronize the clock of {host} ({size}), or that of this machine if `date -u` is correct there"
-                    ),
+                    )),
                 );
             }
             if off > MIN_REPORTED_SKEW_MS {

@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::base::hint::etcdops;
 use crate::cluster::model::Model;
 use crate::cluster::observed::{MemberHealth, MemberState, Observed};
 use crate::op::Observations;
@@ -47,17 +48,17 @@ impl Condition for ClusterIs {
             .map(observation::describe_member)
             .collect();
         if self.healthy && !unhealthy.is_empty() {
-            return refuse(format!("not healthy: {}", unhealthy.join(", ")), "etcdops health");
+            return refuse(format!("not healthy: {}", unhealthy.join(", ")), etcdops("health"));
         }
 
         if (self.quorum || self.healthy) && !observed.quorum_verified {
-            return refuse("no linearizable read succeeded", RECOVER);
+            return refuse("no linearizable read succeeded", etcdops("recover"));
         }
         if self.healthy && !observed.member_list_known {
             return Err(Unmet::Unknown("no member returned the member list".to_owned()));
         }
         if self.leader && observed.leader.is_none() {
-            return refuse("no member knows a leader", RECOVER);
+            return refuse("no member knows a leader", etcdops("recover"));
         }
 
         Ok(summary(observed))
@@ -88,12 +89,9 @@ impl Condition for ClusterIs {
         if model.has_quorum() || model.has_unobserved_quorum && !model.out_of_reach.is_empty() {
             return None;
         }
-        Some(refuse(model.quorum_summary(), RECOVER))
+        Some(refuse(model.quorum_summary(), etcdops("recover")))
     }
 }
-
-/// The command to type after a lost quorum.
-const RECOVER: &str = "etcdops recover";
 
 fn is_unhealthy_voter(state: &MemberState) -> bool {
     let voter = state.member.as_ref().is_some_and(|member| !member.learner);

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use super::service::refuse_missing_unit;
+use crate::base::hint::same_command;
 use crate::cluster::member::Member;
 use crate::cluster::observed::Observed;
 use crate::host::settings::ConfigState;
@@ -118,7 +119,7 @@ impl Condition for Configurable {
                 Err(reason) => {
                     let saw = format!("{host}: {reason}");
                     return match config.describe_apply_steps(host) {
-                        Some(steps) => refuse(saw, format!("{steps}\nthen run the command again")),
+                        Some(steps) => refuse(saw, steps.then(same_command())),
                         None => refuse_without_hint(saw),
                     };
                 }

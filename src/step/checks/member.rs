@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::base::hint::{Hint, etcdops};
 use crate::base::size::format_bytes;
 use crate::cluster::model::Model;
 use crate::cluster::observed::{MemberHealth, MemberState, Observed, Role};
@@ -91,18 +92,18 @@ impl Condition for MemberIs {
             observation::find_member(observed, self.is.known_text()).map_err(|ambiguous| ambiguous.to_string())?;
         let Some(found) = found else {
             let saw = format!("{} is not in the member list", self.is.known_text());
-            return if self.gone { Ok(saw) } else { refuse(saw, "etcdops members") };
+            return if self.gone { Ok(saw) } else { refuse(saw, etcdops("members")) };
         };
 
         // A new member is looked up by its ID, but people know its host.
         let who = found.host.as_deref().unwrap_or(self.is.known_text());
         if self.gone {
-            return refuse(format!("{who} is still a member"), "etcdops members");
+            return refuse(format!("{who} is still a member"), etcdops("members"));
         }
 
         let leader_before = earlier.and_then(|earlier| leader_index(earlier.cluster().ok()?));
         match self.unmet_requirement(who, found, leader_before) {
-            Some(saw) => refuse(saw, "check it with etcdops health, then try again"),
+            Some(saw) => refuse(saw, Hint::text("check it with ") + etcdops("health") + ", then try again"),
             None => Ok(format!("{who} {}", describe(found))),
         }
     }

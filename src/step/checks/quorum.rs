@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::base::hint::{Hint, etcdops};
 use crate::cluster::model::{Model, ModelMember};
 use crate::op::Observations;
 use crate::step::condition::{Condition, ConditionKind, HostParameter, Verdict, refuse};
@@ -35,8 +36,9 @@ pub enum Change {
 }
 
 /// Advice if etcd's ports cannot be reached from here.
-pub const UNREACHABLE_HINT: &str =
-    "etcdops config check; if only the hosts can reach etcd's ports: `api: ssh` in the inventory";
+pub fn unreachable_ports_hint() -> Hint {
+    etcdops("config check") + "; if only the hosts can reach etcd's ports: `api: ssh` in the inventory"
+}
 
 impl QuorumSurvives {
     fn target_member<'a>(&'a self, context: &'a StepContext<'_>) -> &'a str {
@@ -51,12 +53,12 @@ impl QuorumSurvives {
                     "the cluster has quorum, but some of its members are unreachable from here: {}",
                     model.quorum_summary()
                 ),
-                UNREACHABLE_HINT,
+                unreachable_ports_hint(),
             );
         }
         if !model.has_quorum() {
             let saw = format!("quorum is lost already: {}", model.quorum_summary());
-            return refuse(saw, "etcdops recover");
+            return refuse(saw, etcdops("recover"));
         }
 
         let word = if self.survives == Change::Add { "" } else { self.target_member(context) };
@@ -90,7 +92,7 @@ impl QuorumSurvives {
             return Ok(format!("afterwards {}", after.quorum_summary()));
         }
         let saw = format!("quorum would be lost ({})", after.quorum_summary());
-        refuse(saw, "etcdops health")
+        refuse(saw, etcdops("health"))
     }
 }
 

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use super::next_start::refuse_directories;
+use crate::base::hint::{Hint, etcdops};
 use crate::base::quote::join;
 use crate::cluster::model::Model;
 use crate::host::service::{Absence, DirectoryObstacle, ServiceState, find_override_conflict};
@@ -125,7 +126,7 @@ impl Condition for ServiceIs {
             (Some(false), Some(reason))
                 if service.is_active() && observations.cluster().is_ok_and(|now| now.is_new_on(host)) =>
             {
-                return refuse(format!("{host}: may still be running: {reason}"), format!("etcdops stop {host}"));
+                return refuse(format!("{host}: may still be running: {reason}"), etcdops("stop").arg(host));
             }
             (Some(false), Some(reason)) => return fail(format!("may still be running: {reason}")),
             _ => {}
@@ -156,7 +157,10 @@ impl Condition for ServiceIs {
         if let Some(name) = &self.may_override
             && let Some(reason) = find_override_conflict(&service.changes.overrides, name)
         {
-            return refuse(format!("{host}: {reason}"), "resume or abandon the run that fenced it: etcdops runs list");
+            return refuse(
+                format!("{host}: {reason}"),
+                Hint::when("resume or abandon the run that fenced it", etcdops("runs list")),
+            );
         }
         if self.checks_process_settings()
             && let Some(reason) = &service.process.read_error
@@ -203,7 +207,7 @@ impl Condition for ServiceIs {
 /// The refusal for a host whose data directory is unknown.
 pub(crate) fn refuse_unknown_data_dir(host: &str, service: &ServiceState) -> Option<Verdict> {
     let doubt = service.data_dir_doubt()?;
-    Some(refuse(format!("{host}: {}", doubt.message), format!("on {host}: {}", doubt.remedy)))
+    Some(refuse(format!("{host}: {}", doubt.message), Hint::repair(format!("on {host}: {}", doubt.remedy))))
 }
 
 /// The refusal for a host on which etcd could not start with new data.
@@ -219,7 +223,7 @@ fn refuse_fresh_start(host: &str, service: &ServiceState) -> Option<Verdict> {
     // A command of the unit may create the account.
     if let Some(UnitFault::NoAccount(account)) = needs.unit.as_ref().filter(|_| !needs.prepared) {
         let saw = format!("{host}: the unit's {account} does not exist");
-        return Some(refuse(saw, format!("create the {account} on {host}")));
+        return Some(refuse(saw, Hint::repair(format!("create the {account} on {host}"))));
     }
 
     let reason = service.storage.create_data_error.as_ref()?;
@@ -234,7 +238,7 @@ fn refuse_fresh_start(host: &str, service: &ServiceState) -> Option<Verdict> {
         }
         _ => "create a directory there that etcd's user owns, and point the setting at a subdirectory of it".to_owned(),
     };
-    Some(refuse(format!("{host}: {reason}"), hint))
+    Some(refuse(format!("{host}: {reason}"), Hint::repair(hint)))
 }
 
 /// How to prepare a kubeadm control plane node, even without an API server. The commands only write the manifest, and
@@ -243,6 +247,10 @@ const KUBEADM_HINT: &str = "while the API server works, `kubeadm join … --cont
     and ca.key from /etc/kubernetes/pki/etcd of a member to the same directory there, and run on HOST: kubeadm init phase certs etcd-server && \
     kubeadm init phase certs etcd-peer && kubeadm init phase certs etcd-healthcheck-client && \
     KUBEADM_INIT_DRYRUN_DIR=FOLDER.etcdops kubeadm init phase etcd local --dry-run";
+
+fn kubeadm_hint(host: &str, manifest_dir: &str) -> Hint {
+    Hint::repair(KUBEADM_HINT.replace("HOST", host).replace("FOLDER", manifest_dir))
+}
 
 /// The refusal for a host without etcd, if installing a unit is not the remedy: it is a kubeadm node, or still has a member.
 fn refuse_not_installed(host: &str, observations: &Observations) -> Option<Verdict> {
@@ -255,9 +263,9 @@ fn refuse_not_installed(host: &str, observations: &Observations) -> Option<Verdi
         (Absence::Reset, false) => {
             let directory =
                 service.config.missing_files.first().and_then(|manifest| Some(manifest.rsplit_once('/')?.0));
-            KUBEADM_HINT.replace("HOST", host).replace("FOLDER", directory.unwrap_or("/etc/kubernetes/manifests"))
+            kubeadm_hint(host, directory.unwrap_or("/etc/kubernetes/manifests"))
         }
-        _ => fill_member_hint(&absence.hint(), host, host).to_string(),
+        _ => fill_member_hint(&absence.hint(), host, host),
     };
     Some(refuse(format!("{host}: {}", absence.text()), hint))
 }
@@ -265,9 +273,7 @@ fn refuse_not_installed(host: &str, observations: &Observations) -> Option<Verdi
 /// Adds the kubeadm commands to a refusal. Only `exists` does this, because other conditions refuse the same host as well.
 fn add_kubeadm_hint(verdict: Verdict, host: &str, config: &ConfigState) -> Verdict {
     match (verdict, config.missing_files.first().and_then(|manifest| manifest.rsplit_once('/'))) {
-        (Err(Unmet::Failed { detail, .. }), Some((dir, _))) => {
-            refuse(detail, KUBEADM_HINT.replace("HOST", host).replace("FOLDER", dir))
-        }
+        (Err(Unmet::Failed { detail, .. }), Some((dir, _))) => refuse(detail, kubeadm_hint(host, dir)),
         (verdict, _) => verdict,
     }
 }
@@ -280,12 +286,14 @@ pub(crate) fn refuse_missing_unit(context: &StepContext<'_>, host: &str, config:
     }
     let is_container = context.cluster.host(host).is_some_and(|host| host.service.container().is_some());
     if let Some(reason) = config.missing_container_error().filter(|_| is_container) {
-        return refuse(format!("{host}: {}", reason.message), format!("on {host}: {}", reason.remedy));
+        return refuse(format!("{host}: {}", reason.message), Hint::repair(format!("on {host}: {}", reason.remedy)));
     }
     let unit = context.cluster.host(host).map_or("etcd", |host| host.service.unit.as_str());
     refuse(
         format!("{host}: there is no unit `{unit}`"),
-        format!("install etcd on {host}, or name the unit that it has there in the inventory: service: {{unit: …}}"),
+        Hint::repair(format!(
+            "install etcd on {host}, or name the unit that it has there in the inventory: service: {{unit: …}}"
+        )),
     )
 }
 

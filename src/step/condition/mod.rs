@@ -3,6 +3,7 @@
 pub mod kind;
 pub(crate) mod progress;
 
+use crate::base::hint::Hint;
 use crate::cluster::model::Model;
 use crate::op::{CallError, Observations};
 use crate::step::StepContext;
@@ -17,7 +18,7 @@ pub type Verdict = Result<String, Unmet>;
 #[derive(Clone, Debug, PartialEq)]
 pub enum Unmet {
     /// The condition is false. `detail` describes the observed state.
-    Failed { detail: String, hint: Option<String> },
+    Failed { detail: String, hint: Option<Hint> },
     /// The condition could not be evaluated, for this reason.
     Unknown(String),
 }
@@ -34,7 +35,7 @@ impl From<&CallError> for Unmet {
     }
 }
 
-pub(crate) fn refuse(detail: impl Into<String>, hint: impl Into<String>) -> Verdict {
+pub(crate) fn refuse(detail: impl Into<String>, hint: impl Into<Hint>) -> Verdict {
     Err(Unmet::Failed { detail: detail.into(), hint: Some(hint.into()) })
 }
 

@@ -1,7 +1,7 @@
 //! Tracks whether a wait is making progress, and what blocks it.
 
 use crate::base::duration::Span;
-use crate::base::hint::etcdops;
+use crate::base::hint::{Hint, etcdops};
 use crate::base::quote::quote;
 use crate::base::size::format_bytes;
 use crate::cluster::model::quorum_size;
@@ -34,7 +34,7 @@ pub struct WaitProgress {
 #[derive(Clone, Debug, PartialEq)]
 pub struct Obstacle {
     pub text: String,
-    pub hint: String,
+    pub hint: Hint,
     pub outlook: Outlook,
 }
 
@@ -155,7 +155,7 @@ impl WaitContext<'_> {
         let case = Investigation::gather(self.context.cluster, self.observed()?, host, unit, self.periodic);
         let Some(found) = case.cause() else {
             let text = format!("The cause on {host} is unknown. {}", case.evidence()?);
-            return Some(Obstacle { text, hint: etcdops("logs").arg(host).to_string(), outlook: Outlook::Unknown });
+            return Some(Obstacle { text, hint: etcdops("logs").arg(host).into(), outlook: Outlook::Unknown });
         };
         Some(Obstacle {
             text: format!("{host} is blocked: {}", with_evidence(&found, host)),
@@ -197,7 +197,7 @@ impl WaitContext<'_> {
         let (ending, cause) = self.explain_exit(host, unit);
         let by_hand = || match self.context.cluster.host(host) {
             Some(host) => service::manager_for_kind(unit.kind).start_hint(host),
-            None => etcdops("logs").arg(host).to_string(),
+            None => etcdops("logs").arg(host).into(),
         };
         Obstacle {
             text: format!("etcd on {host} is {state}{ending}"),
@@ -219,7 +219,7 @@ fn invalid_certificates(observed: &Observed) -> Option<Obstacle> {
             first.endpoint,
             first.cause.as_ref()?.message
         ),
-        hint: etcdops("health").to_string(),
+        hint: etcdops("health").into(),
         outlook: Outlook::Stuck,
     })
 }
@@ -229,6 +229,6 @@ fn with_evidence(cause: &Explanation, host: &str) -> String {
     format!("{}{evidence}", cause.text.replace(HOST, &quote(host)))
 }
 
-fn hint(cause: &Explanation, host: &str) -> String {
-    explain::fill_member_hint(&cause.hint, host, host).to_string()
+fn hint(cause: &Explanation, host: &str) -> Hint {
+    explain::fill_member_hint(&cause.hint, host, host)
 }

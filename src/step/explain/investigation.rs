@@ -71,7 +71,7 @@ fn explain_starting_container(service: &ServiceState) -> Option<Explanation> {
         service.process.main_pid.is_none() || service.process.age.is_some_and(|age| age < MAX_FRESH_AGE_SECS);
     (service.config.container.is_some() && is_early && service.network.ports_open.is_empty()).then(|| {
         let hint = Hint::when("Check again in a few seconds", etcdops("health"))
-            .line(Hint::when("If this lasts", etcdops("logs").arg(HOST)));
+            .otherwise(Hint::when("If this lasts", etcdops("logs").arg(HOST)));
         new_explanation(Reason::Stopped, "the service is active, but etcd has not opened its ports yet", hint)
     })
 }

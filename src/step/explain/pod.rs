@@ -37,7 +37,7 @@ pub fn explain_pod(pod: &PodState, set: &StatefulSet) -> Option<Explanation> {
 /// The causes are those of a service. Their remedies are for hosts, so they are left out.
 fn explain_exit(exit: &PodExit, check: Hint) -> Explanation {
     if exit.is_out_of_memory {
-        let hint = Hint::text("Raise the memory limit in the StatefulSet or its chart.").line(check);
+        let hint = Hint::repair("Raise the memory limit in the StatefulSet or its chart.").line(check);
         return new_explanation(Reason::CannotStart, "etcd ran out of memory (OOMKilled)", hint);
     }
     let hint = Hint::when("Read the log", logs_command()).line(check);

@@ -31,7 +31,7 @@ pub(super) fn explain_mismatch(case: &Investigation<'_>) -> Option<Explanation> 
             new_explanation(
                 Reason::EndpointWrong,
                 format!("etcd is running and serves clients over {served}, but its endpoint uses {used}{peer}"),
-                Hint::when(format!("Use {served} in the inventory or in --endpoints, then run"), etcdops("health")),
+                Hint::repair(format!("Use {served} in the inventory or in --endpoints")).and_run(etcdops("health")),
             )
         }
         (None, Some(peer)) => new_explanation(
