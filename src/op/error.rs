@@ -3,6 +3,7 @@
 use serde::Deserialize;
 
 use crate::base::files::is_disk_full;
+use crate::base::hint::{Hint, etcdops};
 use crate::cluster::observed::{Cause, CauseKind, FailedQuery, Symptom};
 use crate::cluster::statefulset::MANUAL;
 use crate::findings::login::MissingGrant;
@@ -88,7 +89,9 @@ pub enum Rejection {
 pub const THIS_MACHINE: &str = "this machine";
 
 /// The hint for an unreachable target.
-pub const CHECK_CONNECTIONS_HINT: &str = "test the connections: etcdops config check";
+pub fn check_connections_hint() -> Hint {
+    Hint::when("test the connections", etcdops("config check"))
+}
 
 /// The advice if sshd does not forward connections to etcd.
 pub const ALLOW_FORWARDING_HINT: &str =
@@ -204,12 +207,8 @@ impl CallError {
     }
 
     /// What the operator can do about it.
-    pub fn next_step(&self) -> Option<String> {
-        if self.is_unreachable() || self.fault == Fault::Sudo {
-            Some(CHECK_CONNECTIONS_HINT.to_owned())
-        } else {
-            self.remedy()
-        }
+    pub fn next_step(&self) -> Option<Hint> {
+        if self.is_unreachable() || self.fault == Fault::Sudo { Some(check_connections_hint()) } else { self.remedy() }
     }
 
     /// What etcd's denial says about the user. `None`: it does not show that the client has a user.
@@ -222,18 +221,18 @@ impl CallError {
     }
 
     /// The fix, if the fault itself implies one.
-    pub fn remedy(&self) -> Option<String> {
+    pub fn remedy(&self) -> Option<Hint> {
         let target = &self.target;
         Some(match self.fault {
-            _ if self.symptom == Some(Symptom::ForwardingDisabled) => ALLOW_FORWARDING_HINT.to_owned(),
-            _ if self.symptom == Some(Symptom::KubectlMissing) => "install kubectl, or add it to $PATH".to_owned(),
+            _ if self.symptom == Some(Symptom::ForwardingDisabled) => Hint::repair(ALLOW_FORWARDING_HINT),
+            _ if self.symptom == Some(Symptom::KubectlMissing) => Hint::repair("install kubectl, or add it to $PATH"),
             _ if self.symptom == Some(Symptom::KubectlLoginFailed) => {
-                "log in to Kubernetes again, or run kubectl once if its login needs a terminal".to_owned()
+                Hint::repair("log in to Kubernetes again, or run kubectl once if its login needs a terminal")
             }
-            _ if self.symptom == Some(Symptom::KubectlDenied) => format!("ask for the Role in {MANUAL}"),
-            Fault::Tls => "check --cacert, --cert and --key, or `tls:` in the inventory".to_owned(),
-            Fault::Auth if self.symptom != Some(Symptom::SshDenied) => "check --user and --password-file".to_owned(),
-            Fault::DiskFull => format!("free disk space on {target}"),
+            _ if self.symptom == Some(Symptom::KubectlDenied) => Hint::repair(format!("ask for the Role in {MANUAL}")),
+            Fault::Tls => Hint::text("check --cacert, --cert and --key, or `tls:` in the inventory"),
+            Fault::Auth if self.symptom != Some(Symptom::SshDenied) => Hint::text("check --user and --password-file"),
+            Fault::DiskFull => Hint::repair(format!("free disk space on {target}")),
             // The messages of ssh and sudo already end with advice.
             Fault::Auth
             | Fault::Sudo

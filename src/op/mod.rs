@@ -18,7 +18,7 @@ pub mod v2;
 
 pub use backup_store::{BackupStoreOp, BackupStoreResponse};
 pub use data_dir::{DataDirState, MemberRole};
-pub use error::{ALLOW_FORWARDING_HINT, CHECK_CONNECTIONS_HINT, CallError, Fault, Rejection, THIS_MACHINE};
+pub use error::{ALLOW_FORWARDING_HINT, CallError, Fault, Rejection, THIS_MACHINE, check_connections_hint};
 pub use etcd::{EtcdOp, EtcdResponse};
 pub use host::all::*;
 pub use host::{HostOp, HostQuery, HostResponse, Op, Tag};
