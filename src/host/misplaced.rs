@@ -59,19 +59,19 @@ impl Misplaced {
 
     fn describe_correction(&self, cluster: &str) -> Hint {
         if let Some(commands) = &self.stop_outside {
-            let stop = Hint::text(format!("On {}: {commands}", self.host));
-            return stop.line(Hint::when("then", etcdops("start").arg(&self.host)));
+            let stop = Hint::repair(format!("On {}: {commands}", self.host));
+            return stop.line(Hint::after("then", etcdops("start").arg(&self.host)));
         }
         if let Some(line) = &self.cluster_line {
-            return Hint::text(format!("add this to cluster {cluster} in the inventory:")).line(line.as_str());
+            return Hint::repair(format!("add this to cluster {cluster} in the inventory:")).line(line.as_str());
         }
         match self.wrong {
-            Mismatch::Ssh => Hint::text(format!("correct the line below `hosts:` of {cluster}: {}", self.line))
-                .line(Hint::when("then", etcdops("config check"))),
+            Mismatch::Ssh => Hint::repair(format!("correct the line below `hosts:` of {cluster}: {}", self.line))
+                .line(Hint::after("then", etcdops("config check"))),
             _ if self.line.is_empty() => {
-                Hint::text(format!("On {}, run etcd in a systemd unit of its own, or in a container.", self.host))
+                Hint::repair(format!("On {}, run etcd in a systemd unit of its own, or in a container.", self.host))
             }
-            _ => Hint::text(format!("set the service under `hosts:` of cluster {cluster} in the inventory:"))
+            _ => Hint::repair(format!("set the service under `hosts:` of cluster {cluster} in the inventory:"))
                 .line(self.line.clone()),
         }
     }
@@ -86,14 +86,18 @@ impl Misplaced {
     }
 
     /// The hint of a refusal. A line for the inventory stands alone, so that it can be copied.
-    pub fn format_refusal_hint(&self, cluster: &str) -> String {
+    pub fn format_refusal_hint(&self, cluster: &str) -> Hint {
         let has_line = self.wrong != Mismatch::Ssh && !self.line.is_empty();
-        if has_line { self.describe_correction(cluster).to_string() } else { self.format_inline_hint(cluster, "; ") }
+        if has_line { self.describe_correction(cluster) } else { self.format_inline_hint(cluster, "; ") }
     }
 
     /// The hint on a single line.
-    pub fn format_inline_hint(&self, cluster: &str, step_separator: &str) -> String {
-        self.hint(cluster).to_string().replace(":\n", ": ").replace('\n', step_separator)
+    pub fn format_inline_hint(&self, cluster: &str, step_separator: &str) -> Hint {
+        let join_lines = |joined: Hint, line: Hint| {
+            let separator = if joined.to_string().ends_with(':') { " " } else { step_separator };
+            joined + separator + line
+        };
+        self.hint(cluster).lines().reduce(join_lines).unwrap_or_default()
     }
 }
 

@@ -213,7 +213,7 @@ impl WrongClock {
             hosts: self.hosts(),
             cause: "a wrong clock makes valid certificates fail".to_owned(),
             facts: Vec::new(),
-            actions: Hint::text(action),
+            actions: Hint::repair(action),
             note: self.is_unconfirmed.then(|| otherwise.to_owned()),
         }
     }

@@ -4,6 +4,7 @@
 use super::facts::{RUNNING, STOPPED, read_process_and_log, set_state};
 use super::files::Files;
 use super::{Frame, Host, Intent, ServiceManager, ServiceState, SettingsHint};
+use crate::base::hint::Hint;
 use crate::cluster::host::ServiceKind;
 use crate::host::settings::{ConfigState, reader};
 
@@ -62,8 +63,8 @@ impl ServiceManager for K3s {
         SettingsHint { location: "`etcd-arg:` in the config.yaml of k3s or rke2", command_afterwards: None }
     }
 
-    fn start_hint(&self, host: &Host) -> String {
-        format!("on {}: systemctl start k3s, or rke2-server", host.name)
+    fn start_hint(&self, host: &Host) -> Hint {
+        Hint::repair(format!("on {}: systemctl start k3s, or rke2-server", host.name))
     }
 
     fn log_command(&self, _host: &Host, since: &str, until: &str) -> String {

@@ -70,7 +70,7 @@ impl ServiceState {
         files.dedup();
         let files = if files.is_empty() { "etcd's configuration".to_owned() } else { files.join(" and ") };
         let named = new.map_or_else(|| "the new address".to_owned(), |new| new.to_string());
-        let mut hint = Hint::text(format!("On {SINGLE_HOST}, replace every {old} in {files} with {named}."));
+        let mut hint = Hint::repair(format!("On {SINGLE_HOST}, replace every {old} in {files} with {named}."));
         // With a known new address, etcd already serves there.
         if new.is_none() && uses_certificates(&self.config) {
             let renew = etcdops("certs renew").arg(SINGLE_HOST);

@@ -6,6 +6,7 @@ use std::path::Path;
 use super::facts::{RUNNING, STOPPED, list_titled_records, read_process_and_log, set_state};
 use super::files::Files;
 use super::{Frame, Host, Intent, ServiceManager, ServiceState, SettingsHint};
+use crate::base::hint::{Hint, etcdops};
 use crate::base::quote::{join, quote};
 use crate::cluster::host::ServiceKind;
 use crate::host::settings::{ConfigKind, ConfigState, ConfigText, reader};
@@ -68,8 +69,8 @@ impl ServiceManager for Process {
         SettingsHint { location: "`env` in its directory", command_afterwards: None }
     }
 
-    fn start_hint(&self, host: &Host) -> String {
-        format!("check its log: etcdops logs {0}, and start it again", host.name)
+    fn start_hint(&self, host: &Host) -> Hint {
+        Hint::when("check its log", etcdops("logs").arg(&host.name)) + ", and start it again"
     }
 
     fn log_command(&self, host: &Host, _since: &str, _until: &str) -> String {

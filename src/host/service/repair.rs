@@ -131,7 +131,7 @@ impl RepairAdvice {
         let first = repairs.first().map(|(_, repair)| repair);
         let actions = match first {
             Some(Repair::Binary(binary)) => {
-                Hint::text(format!("Install etcd {} on {}", binary.required_series(), hosts.join(", ")))
+                Hint::repair(format!("Install etcd {} on {}", binary.required_series(), hosts.join(", ")))
             }
             Some(Repair::ExpiredCertificate(_)) => etcdops("certs renew").args(&hosts).into(),
             Some(Repair::Disk(_)) | None => suggest_freeing_space(&volumes),
@@ -143,8 +143,8 @@ impl RepairAdvice {
     pub fn hint(&self, next: Option<Command>) -> Hint {
         let is_manual_step = self.actions.lines().count() == 1 && self.actions.steps().next().is_none();
         let hint = match next {
-            Some(next) if is_manual_step => Hint::when(self.actions.clone() + ", then run", next),
-            Some(next) => self.actions.clone().line(Hint::when("Then run", next)),
+            Some(next) if is_manual_step => self.actions.clone().and_run(next),
+            Some(next) => self.actions.clone().line(Hint::after("Then run", next)),
             None => self.actions.clone(),
         };
         self.note.iter().fold(hint, Hint::line)
@@ -187,12 +187,12 @@ fn suggest_freeing_space(volumes: &[(&str, &Volume)]) -> Hint {
                 etcdops("clean").args(&hosts).args(["--old-data-to", "backups"]),
             ),
             SpaceRemedy::FreeInodes => {
-                Hint::text(format!("Free inodes on {names} (`du --inodes -x` finds directories with many files)"))
+                Hint::repair(format!("Free inodes on {names} (`du --inodes -x` finds directories with many files)"))
             }
             SpaceRemedy::DeleteOtherFiles => {
-                Hint::text(format!("Free disk space on {names} (other files use {})", least(|volume| volume.other)))
+                Hint::repair(format!("Free disk space on {names} (other files use {})", least(|volume| volume.other)))
             }
-            SpaceRemedy::Enlarge => Hint::text(format!("Enlarge the disk of {names} (etcd needs all files on it)")),
+            SpaceRemedy::Enlarge => Hint::repair(format!("Enlarge the disk of {names} (etcd needs all files on it)")),
         });
     }
     hint
@@ -204,5 +204,5 @@ pub fn suggest_deleting_leftovers(volumes: &[(&str, &Volume)]) -> Hint {
     let lines = groups.iter().map(|(command, group)| {
         format!("Delete etcd's leftovers on {} with `{command}`", list_hosts(group).join(", "))
     });
-    lines.collect()
+    lines.map(Hint::repair).collect()
 }

@@ -149,10 +149,10 @@ pub fn replace_command() -> Command {
 
 /// A manual repair, followed by the start of etcd.
 pub fn then_start(repair: impl Into<Hint>) -> Hint {
-    Hint::when(repair.into() + ", then run", start_command())
+    Hint::repair(repair).and_run(start_command())
 }
 
 /// A manual repair, followed by a restart of etcd.
 pub fn then_restart(repair: impl Into<Hint>) -> Hint {
-    Hint::when(repair.into() + ", then run", etcdops("restart").arg(HOST))
+    Hint::repair(repair).and_run(etcdops("restart").arg(HOST))
 }

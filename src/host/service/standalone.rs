@@ -6,6 +6,7 @@ use super::facts::{RESTARTING, RUNNING, RunState, STOPPED, STOPPING, read_proces
 use super::files::Files;
 use super::systemd::parse_container_version;
 use super::{Frame, Host, Intent, ServiceManager, ServiceState, SettingsHint};
+use crate::base::hint::Hint;
 use crate::base::quote::{join, quote};
 use crate::cluster::host::{Engine, ServiceKind};
 use crate::host::settings::container::standalone::{self, Inspected};
@@ -103,8 +104,13 @@ impl ServiceManager for Standalone {
         }
     }
 
-    fn start_hint(&self, host: &Host) -> String {
-        format!("on {0}: {1} logs {2}, then {1} start {2}", host.name, engine_name(host), quote(&host.service.unit))
+    fn start_hint(&self, host: &Host) -> Hint {
+        Hint::repair(format!(
+            "on {0}: {1} logs {2}, then {1} start {2}",
+            host.name,
+            engine_name(host),
+            quote(&host.service.unit)
+        ))
     }
 
     fn log_command(&self, host: &Host, since: &str, until: &str) -> String {

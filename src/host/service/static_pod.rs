@@ -3,6 +3,7 @@
 use super::facts::{RESTARTING, RUNNING, STOPPED, STOPPING, read_process_and_log, set_state};
 use super::files::Files;
 use super::{Frame, Host, Intent, ServiceManager, ServiceState, SettingsHint};
+use crate::base::hint::{Hint, etcdops};
 use crate::base::quote::{join, quote};
 use crate::cluster::host::ServiceKind;
 use crate::cluster::version::Version;
@@ -64,8 +65,8 @@ impl ServiceManager for StaticPod {
         SettingsHint { location: "`command:` of its manifest", command_afterwards: None }
     }
 
-    fn start_hint(&self, host: &Host) -> String {
-        format!("on {}: journalctl -u kubelet; then: etcdops start {0}", host.name)
+    fn start_hint(&self, host: &Host) -> Hint {
+        Hint::after(format!("on {}: journalctl -u kubelet; then", host.name), etcdops("start").arg(&host.name))
     }
 
     fn log_command(&self, _host: &Host, _since: &str, _until: &str) -> String {

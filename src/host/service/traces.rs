@@ -73,7 +73,7 @@ impl Absence {
                 .line(format!("Then, on {SINGLE_HOST}: kubeadm join --control-plane ..."))
                 .line(in_unit),
             Self::ManifestMissing => {
-                Hint::text(format!("On {SINGLE_HOST}, put etcd.yaml back into /etc/kubernetes/manifests."))
+                Hint::repair(format!("On {SINGLE_HOST}, put etcd.yaml back into /etc/kubernetes/manifests."))
                     .line(in_unit)
             }
             Self::NotInstalled => Hint::when("If the host was rebuilt", remove)

@@ -25,6 +25,7 @@ pub mod writer;
 use std::collections::BTreeMap;
 use std::fmt;
 
+use crate::base::hint::Hint;
 use crate::base::sort::CollectMap;
 use crate::base::yaml;
 use crate::host::systemd::env_file::{self, About};
@@ -206,7 +207,7 @@ impl ConfigState {
     }
 
     /// The commands that apply settings which were edited by hand, if a restart is not enough.
-    pub fn describe_apply_steps(&self, host: &str) -> Option<String> {
+    pub fn describe_apply_steps(&self, host: &str) -> Option<Hint> {
         let container = self.container.as_ref()?;
         Some(container.standalone()?.describe_apply_steps(&container.engine, host))
     }

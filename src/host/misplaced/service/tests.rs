@@ -188,7 +188,7 @@ fn without_any_running_member_a_disabled_default_is_not_used() {
 fn one_line_corrects_an_inventory_without_services_if_all_hosts_agree() {
     let advice = |service: Service, other: &str| {
         let hosts = [(service.clone(), running_in(unit("kv"))), (service, running_in(unit(other)))];
-        check_first_host(&hosts).unwrap().format_refusal_hint("c").lines().last().unwrap().to_owned()
+        check_first_host(&hosts).unwrap().format_refusal_hint("c").lines().last().unwrap().to_string()
     };
     assert_eq!(advice(default_service(), "kv"), "service: {unit: kv}");
     assert_eq!(advice(default_service(), "other"), "etcd-1: {service: {unit: kv}}");

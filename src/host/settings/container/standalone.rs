@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use serde_json::Value;
 
 use super::{Container, Launcher, Mount, trim_trailing_slash};
+use crate::base::hint::{Hint, etcdops};
 use crate::base::quote::{join, quote};
 use crate::base::sort::CollectMap;
 use crate::cluster::version::Version;
@@ -54,7 +55,7 @@ impl Standalone {
     }
 
     /// How to apply edited settings. etcdops checks quorum and data before it stops or starts the member, and compose does not.
-    pub fn describe_apply_steps(&self, engine: &str, host: &str) -> String {
+    pub fn describe_apply_steps(&self, engine: &str, host: &str) -> Hint {
         let recreate = match &self.compose {
             Some(Compose { project, service, files }) => {
                 let files = files.iter().flat_map(|file| ["-f", file.as_str()]);
@@ -65,11 +66,9 @@ impl Standalone {
                 format!("{engine} rm {0}, then {engine} create --name {0} with the same volumes", quote(&self.name))
             }
         };
-        format!(
-            "if etcd is running, stop it: etcdops stop {0}\nrecreate the container on {host}: {recreate}\n\
-             if you stopped etcd, start it: etcdops start {0}",
-            quote(host)
-        )
+        Hint::when("if etcd is running, stop it", etcdops("stop").arg(host))
+            .line(Hint::repair(format!("recreate the container on {host}: {recreate}")))
+            .line(Hint::after("if you stopped etcd, start it", etcdops("start").arg(host)))
     }
 }
 

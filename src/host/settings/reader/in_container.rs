@@ -1,6 +1,7 @@
 //! Reads a unit whose command starts a container: etcd's command line and variables are arguments of the engine.
 
 use super::{UnitReader, Variables, strip_sources};
+use crate::base::hint::etcdops;
 use crate::host::settings::container::{self, Container};
 use crate::host::settings::understood::COMPUTED;
 use crate::host::settings::{Blocked, ConfigKind, Doubt, SettingFrom, literal_argument};
@@ -120,7 +121,8 @@ pub(super) fn check_data_is_mounted(container: &Container, data: &str) -> Option
             "{script} mounts no volume for etcd's data, {data}, and {engine} removes it with the container"
         ),
         remedy: format!(
-            "do not restart it. Take a backup first: etcdops backup. Then add --volume /var/lib/etcd:{data} to {script}"
+            "do not restart it. Take a backup first: {}. Then add --volume /var/lib/etcd:{data} to {script}",
+            etcdops("backup")
         ),
     })
 }

@@ -68,7 +68,7 @@ fn a_change_of_settings_is_refused_with_the_lines_and_the_compose_file() {
     let to = OverridePath { unit: "etcd", name: "debug-log", is_plain_process: false };
     let reason = plan_override(&config, to, &wanted(&[("log-level", "debug")]).set).unwrap_err();
     assert!(reason.contains("/srv/apps/compose.yaml") && reason.ends_with("ETCD_LOG_LEVEL=debug"), "{reason}");
-    let steps = config.describe_apply_steps("etcd-1").unwrap();
+    let steps = config.describe_apply_steps("etcd-1").unwrap().to_string();
     assert!(steps.contains("docker compose -p apps -f /srv/apps/compose.yaml up --no-start --no-deps etcd"), "{steps}");
 }
 
