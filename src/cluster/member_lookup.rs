@@ -4,6 +4,7 @@ use super::host::ClusterConfig;
 use super::member::{Id, Member};
 use super::model::ModelMember;
 use super::observed::{MemberState, Observed};
+use crate::base::hint::Hint;
 
 /// The names by which a member can be found.
 pub struct Names<'a> {
@@ -53,8 +54,8 @@ impl Ambiguous {
         ambiguous
     }
 
-    pub fn hint(&self) -> String {
-        format!("instead of {}, type the ID of the one that is meant: {}", self.selector, self.ids.join(" or "))
+    pub fn hint(&self) -> Hint {
+        format!("instead of {}, type the ID of the one that is meant: {}", self.selector, self.ids.join(" or ")).into()
     }
 }
 
@@ -226,7 +227,7 @@ mod tests {
             ambiguous.to_string(),
             "`etcd-a` may mean a1 (name etcd-a, host etcd-c), or b2 (name etcd-b, host etcd-a)"
         );
-        assert!(ambiguous.hint().ends_with("a1 or b2"), "{}", ambiguous.hint());
+        assert!(ambiguous.hint().to_string().ends_with("a1 or b2"), "{}", ambiguous.hint());
     }
 
     #[test]

@@ -127,7 +127,7 @@ codes! {
         RevisionRecovered: "The revision had decreased, and the data may have been restored since.",
         KeysLost: "All or nearly all keys without a lease are gone. Run [`etcdops history`](../guide/undo.md) before the next compaction.",
         ClusterIdChanged: "The cluster ID differs from the one last seen.",
-        MembersRemoved: "Members were removed, and not by a known etcdops run.",
+        MembersRemoved: "Members were removed, and not by a known run of etcdops.",
         MembersLost: "Only one member is left, as after `force-new-cluster`.",
     }
     "Versions" {

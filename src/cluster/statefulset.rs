@@ -88,7 +88,7 @@ impl StatefulSet {
     pub fn explain_refusal(&self) -> HostRefusal {
         HostRefusal {
             reason: format!("it needs a host, and etcd runs in the StatefulSet {self}"),
-            hint: format!("to restart, replace or restore pods by hand, see {MANUAL}"),
+            hint: format!("to restart, replace or restore pods by hand, see {MANUAL}").into(),
         }
     }
 }
@@ -96,7 +96,7 @@ impl StatefulSet {
 /// The refusal of something that needs a host.
 pub struct HostRefusal {
     pub reason: String,
-    pub hint: String,
+    pub hint: Hint,
 }
 
 /// The command, with `--manual` if a StatefulSet prints a procedure for it instead of running it.

@@ -7,6 +7,7 @@ use std::str::FromStr;
 use serde::{Deserialize, Serialize};
 
 use super::version::{InvalidVersion, Version};
+use crate::base::hint::etcdops;
 
 /// A release such as `3.6.16`, or a series such as `3.6`, which any of its patch releases satisfies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -115,7 +116,7 @@ pub fn find_upgrade_path(
         ));
     }
     if goal.series() < from.series() || to.patch.is_some() && goal < from {
-        return Err(format!("members run etcd {from} already: etcdops downgrade --to {to}"));
+        return Err(format!("members run etcd {from} already: {}", etcdops("downgrade").arg("--to").arg(to)));
     }
     if (Version::new(3, 5, 0)..FIRST_SAFE_3_5).contains(&goal) {
         return Err(format!("etcd {to} can lose acknowledged writes in a crash: choose {FIRST_SAFE_3_5} or newer"));
@@ -167,15 +168,15 @@ pub fn find_downgrade_path(
 ) -> Result<Vec<WantedVersion>, String> {
     let goal = to.version();
     if goal.series() > from.series() || to.patch.is_some() && goal > from {
-        return Err(format!("members run etcd {from}: etcdops upgrade --to {to}"));
+        return Err(format!("members run etcd {from}: {}", etcdops("upgrade").arg("--to").arg(to)));
     }
     if to.is_satisfied_by(from) {
         return Ok(Vec::new());
     }
     if goal.series() != from.series() && goal < Version::new(3, 5, 0) {
         return Err(format!(
-            "etcdops goes back to 3.5 at the lowest: etcd {to} does not start with newer data as it is. Restore a backup from before the upgrade: \
-             etcdops backups list"
+            "etcdops goes back to 3.5 at the lowest: etcd {to} does not start with newer data as it is. Restore a backup from before the upgrade: {}",
+            etcdops("backups list")
         ));
     }
     if (Version::new(3, 7, 0)..FIRST_DOWNGRADABLE_3_7).contains(&from) && goal.minor < from.minor {
