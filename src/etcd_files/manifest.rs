@@ -5,6 +5,7 @@ mod verified;
 use jiff::{SignedDuration, Timestamp};
 use serde::{Deserialize, Serialize};
 
+use crate::base::hint::etcdops;
 use crate::base::humanize::{format_count, format_seconds, format_thousands};
 use crate::base::id::RunId;
 use crate::cluster::member::{Id, Member};
@@ -298,7 +299,8 @@ impl Manifest {
         let name = &self.name;
         let damage = self.damage.as_ref().filter(|_| self.was_taken_damaged())?;
         Some(format!(
-            "Backup {name} is damaged and cannot be restored ({damage}). To recover the readable data, run: etcdops backups salvage {name}"
+            "Backup {name} is damaged and cannot be restored ({damage}). To recover the readable data, run: {}",
+            etcdops("backups salvage").arg(name)
         ))
     }
 

@@ -5,6 +5,7 @@ use std::path::Path;
 
 use super::archive;
 use super::source::{FileSource, ReadAt};
+use crate::base::hint::{Command, Hint};
 use crate::base::quote::quote;
 
 /// A packed or encrypted form of a backup that etcdops can open.
@@ -100,19 +101,20 @@ impl UnsupportedFormat {
 }
 
 /// The commands that unpack a file that etcdops cannot open, and continue with `next_command` and the new file.
-pub fn suggest_unpack_command(file: &Path, next_command: &str) -> Option<String> {
+pub fn suggest_unpack_command(file: &Path, next_command: Command) -> Option<Hint> {
     let source = FileSource::new(File::open(file).ok()?).ok()?;
     let unpack_command = UnsupportedFormat::of(&source)?.unpack_command?;
     let stem = file.file_stem().unwrap_or_default().to_string_lossy();
     let name = if Path::new(stem.as_ref()).extension().is_some() { stem.into_owned() } else { format!("{stem}.db") };
     let from = quote(&file.display().to_string());
     let to = quote(&name);
-    Some(format!("{unpack_command} {from} >{to} && {next_command} {to}"))
+    Some(Hint::text(format!("{unpack_command} {from} >{to} && ")) + next_command.arg(name))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::base::hint::etcdops;
 
     #[test]
     fn files_are_recognised_by_their_first_bytes() {
@@ -135,10 +137,10 @@ mod tests {
         crate::base::files::write_private(&file, b"\xfd7zXZ\0").unwrap();
         let shown = quote(&file.display().to_string());
         assert_eq!(
-            suggest_unpack_command(&file, "etcdops backups add").unwrap(),
+            suggest_unpack_command(&file, etcdops("backups add")).unwrap().to_string(),
             format!("xz -dc {shown} >'my snap.db' && etcdops backups add 'my snap.db'")
         );
         crate::base::files::write_private(&file, b"{}").unwrap();
-        assert_eq!(suggest_unpack_command(&file, "x"), None);
+        assert_eq!(suggest_unpack_command(&file, etcdops("backups add")), None);
     }
 }
