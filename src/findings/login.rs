@@ -35,11 +35,11 @@ pub fn grant_root_hint(missing: MissingGrant, user: &str, cluster: &ClusterConfi
     let user = quote(user);
 
     let first = match missing {
-        MissingGrant::User => Hint::text(format!("Create the etcd user {user}, and grant it the root role:"))
-            .line(Hint::text(format!("{etcdctl} user add {user} --no-password"))),
-        MissingGrant::Role => Hint::text(format!("Log in as a user with the root role, or grant it to {user}:")),
+        MissingGrant::User => Hint::repair(format!("Create the etcd user {user}, and grant it the root role:"))
+            .line(Hint::repair(format!("{etcdctl} user add {user} --no-password"))),
+        MissingGrant::Role => Hint::repair(format!("Log in as a user with the root role, or grant it to {user}:")),
     };
-    first.line(Hint::text(format!("{etcdctl} user grant-role {user} root")))
+    first.line(Hint::repair(format!("{etcdctl} user grant-role {user} root")))
 }
 
 /// etcdctl with the endpoint and certificates of a member, and without a user.
