@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::base::hint::{Hint, etcdops};
 use crate::op::{self, Observations};
 use crate::step::StepContext;
 use crate::step::condition::{Condition, ConditionKind, Unmet, Verdict, refuse};
@@ -46,7 +47,7 @@ impl Condition for Bootstrap {
             }
             // Whatever lies in the mount point is not the data that belongs there.
             if let Some(volume) = service.find_unmounted_volume().filter(|_| !service.is_active()) {
-                let hint = format!("on {host}: {}", service.advise_mount(&volume));
+                let hint = Hint::repair(format!("on {host}: {}", service.advise_mount(&volume)));
                 return refuse(format!("{host}: {}", volume.text()), hint);
             }
 
@@ -76,16 +77,18 @@ impl Condition for Bootstrap {
         if runs_on_lost_files {
             return refuse(
                 found.join("; "),
-                "etcd still has the data open. Do not restart it. Take a backup now: etcdops backup",
+                Hint::when("etcd still has the data open. Do not restart it. Take a backup now", etcdops("backup")),
             );
         }
         if !lost {
-            return refuse(found.join("; "), "the host has no member. To add one: etcdops add-member");
+            return refuse(found.join("; "), Hint::when("the host has no member. To add one", etcdops("add-member")));
         }
         refuse(
             found.join("; "),
-            misplaced.concat()
-                + "mount the disk if it is missing. If the data is gone, run etcdops replace-member, or without quorum etcdops recover",
+            Hint::repair(misplaced.concat() + "mount the disk if it is missing. If the data is gone, run ")
+                + etcdops("replace-member")
+                + ", or without quorum "
+                + etcdops("recover"),
         )
     }
 }
@@ -153,7 +156,7 @@ mod tests {
                 panic!("it would {would}");
             };
             assert!(detail.starts_with("etcd-2 has no data in /var/lib/etcd") && detail.ends_with(would), "{detail}");
-            assert!(hint.unwrap().contains("etcdops recover"));
+            assert!(hint.unwrap().to_string().contains("etcdops recover"));
         }
         let mut somewhere = vec![member(1, "etcd-1", false), member(3, "etcd-3", false)];
         assert!(judged(joining(), somewhere.clone()).is_ok());
@@ -163,7 +166,7 @@ mod tests {
         let Err(Unmet::Failed { hint, .. }) = judged(service(true, true, "new"), somewhere) else {
             panic!("it would bootstrap an empty cluster");
         };
-        assert!(hint.unwrap().contains("etcdops add-member"), "it was removed");
+        assert!(hint.unwrap().to_string().contains("etcdops add-member"), "it was removed");
         let mut nowhere = service(false, true, "new");
         nowhere.storage.data_dir = None;
         assert!(matches!(judged(nowhere, three_voters()), Err(Unmet::Unknown(_))));

@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::base::hint::Hint;
 use crate::cluster::host::Route;
 use crate::host::settings::called::AdvertisedUrl;
 use crate::op::{self, Observations};
@@ -62,10 +63,10 @@ impl Condition for Listens {
         if !saw.is_empty() {
             return refuse(
                 format!("{host}: {}", saw.join("; ")),
-                format!(
+                Hint::repair(format!(
                     "on {host} set {}. If a proxy forwards the port to etcd: --accept listens",
                     lines.join(" and ")
-                ),
+                )),
             );
         }
 
@@ -141,7 +142,7 @@ mod tests {
             detail,
             "etcd-1: listen-peer-urls is http://localhost:2380: a call to https://etcd-4:2380 would not reach it"
         );
-        assert!(hint.unwrap().contains("ETCD_LISTEN_PEER_URLS=\"https://0.0.0.0:2380\""));
+        assert!(hint.unwrap().to_string().contains("ETCD_LISTEN_PEER_URLS=\"https://0.0.0.0:2380\""));
     }
 
     #[test]
@@ -165,6 +166,6 @@ mod tests {
             panic!("it would never answer");
         };
         assert!(detail.contains("a call to http://etcd-1:2379"), "{detail}");
-        assert!(hint.unwrap().contains("ETCD_LISTEN_CLIENT_URLS=\"http://0.0.0.0:2379\""));
+        assert!(hint.unwrap().to_string().contains("ETCD_LISTEN_CLIENT_URLS=\"http://0.0.0.0:2379\""));
     }
 }

@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::base::hint::Hint;
 use crate::host::settings::called::AdvertisedUrl;
 use crate::op::{self, Observations};
 use crate::step::StepContext;
@@ -57,10 +58,10 @@ impl Condition for MembersListen {
         }
         refuse(
             problems.join("; "),
-            format!(
+            Hint::repair(format!(
                 "let `peer_url:` of {} in the inventory, or initial-advertise-peer-urls there, say where etcd listens; if the listener there forwards to it: --accept members_listen",
                 hosts.join(" and ")
-            ),
+            )),
         )
     }
 }

@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::base::hint::{Hint, etcdops};
 use crate::op::Observations;
 use crate::step::StepContext;
 use crate::step::condition::{Condition, ConditionKind, Verdict, refuse};
@@ -47,8 +48,9 @@ impl Condition for Spares {
                 format!(
                     "{learner} is an unreachable learner. It cannot be promoted, and it blocks the addition of another learner"
                 ),
-                format!(
-                    "etcdops health says why; when it is healthy, run this again; to continue without it: etcdops remove-member {learner}"
+                Hint::when(
+                    etcdops("health") + " says why; when it is healthy, run this again; to continue without it",
+                    etcdops("remove-member").arg(learner),
                 ),
             );
         }
@@ -60,12 +62,14 @@ impl Condition for Spares {
         let saw = format!("new members needed: {}; spare hosts in the inventory: {}", self.needed, self.free.len());
         let another = "install etcd on another host, and add it under `hosts:` with its `peer_url`";
         if self.unreachable.is_empty() {
-            return refuse(saw, another);
+            return refuse(saw, Hint::repair(another));
         }
         let hosts = self.unreachable.join(", ");
         refuse(
             format!("{saw}; unreachable: {hosts}"),
-            format!("make {hosts} reachable again (etcdops config check), or {another}"),
+            Hint::repair(format!("make {hosts} reachable again ("))
+                + etcdops("config check")
+                + format!("), or {another}"),
         )
     }
 }
@@ -92,6 +96,6 @@ mod tests {
         };
         assert!(judged(0).is_ok());
         let Err(Unmet::Failed { detail, hint: Some(hint) }) = judged(1) else { panic!("{:?}", judged(1)) };
-        assert!(detail.contains("d4") && hint.contains("etcdops remove-member d4"), "{detail}: {hint}");
+        assert!(detail.contains("d4") && hint.to_string().contains("etcdops remove-member d4"), "{detail}: {hint}");
     }
 }

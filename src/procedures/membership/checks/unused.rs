@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::base::hint::etcdops;
 use crate::op::Observations;
 use crate::step::StepContext;
 use crate::step::condition::{Condition, ConditionKind, Verdict, refuse};
@@ -71,7 +72,7 @@ impl Condition for Unused {
         }
         refuse(
             used.join("; "),
-            "etcdops health shows that cluster; name only unused hosts, or move that data away first",
+            etcdops("health") + " shows that cluster; name only unused hosts, or move that data away first",
         )
     }
 }

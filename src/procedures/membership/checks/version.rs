@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::base::hint::Hint;
 use crate::base::sort::StableSort;
 use crate::cluster::model::Model;
 use crate::cluster::version::Version;
@@ -111,7 +112,7 @@ impl VersionIs {
         };
         refuse(
             format!("{host} has etcd {version}, {reason}"),
-            format!("install etcd {lowest} on {host}, then try again"),
+            Hint::repair(format!("install etcd {lowest} on {host}, then try again")),
         )
     }
 }
@@ -162,7 +163,7 @@ impl Condition for VersionIs {
             if let Some(container) = &service.config.container {
                 return refuse(
                     format!("the tag of the image {} on {host} is not a full etcd version", container.image),
-                    "use a tag such as v3.5.21, or check the version yourself and add --accept version",
+                    Hint::repair("use a tag such as v3.5.21, or check the version yourself and add --accept version"),
                 );
             }
             if let Some(program) = service.wrapper() {
@@ -170,7 +171,7 @@ impl Condition for VersionIs {
                     "the unit on {host} starts {program}, which does not report its version"
                 ));
             }
-            return refuse(format!("no etcd was found on {host}"), "install etcd there first");
+            return refuse(format!("no etcd was found on {host}"), Hint::repair("install etcd there first"));
         };
 
         if let Err(saw) = self.bounds(version) {
@@ -233,7 +234,7 @@ mod tests {
             let message = judged(Some(other), same);
             assert!(
                 matches!(&message, Err(Unmet::Failed { detail, hint: Some(hint) })
-                    if detail.contains(other) && hint.contains("install etcd 3.5.16 on etcd-4")),
+                    if detail.contains(other) && hint.to_string().contains("install etcd 3.5.16 on etcd-4")),
                 "{other}: {message:?}"
             );
         }
@@ -251,7 +252,7 @@ mod tests {
         };
         assert_eq!(script.wrapper(), Some("/opt/etcd/run.sh"));
         assert!(
-            matches!(&message, Err(Unmet::Failed { detail, hint: Some(hint) }) if detail.contains("no etcd was found on etcd-4") && hint.contains("install etcd")),
+            matches!(&message, Err(Unmet::Failed { detail, hint: Some(hint) }) if detail.contains("no etcd was found on etcd-4") && hint.to_string().contains("install etcd")),
             "{message:?}"
         );
     }

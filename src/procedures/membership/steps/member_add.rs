@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use crate::base::duration::Span;
+use crate::base::hint::{Hint, etcdops};
 use crate::cluster::member::{Id, Member};
 use crate::cluster::model::{Model, ModelMember};
 use crate::cluster::observed::Observed;
@@ -13,7 +14,9 @@ use crate::op::{Call, CallError, EtcdOp, Observations, Rejection};
 use crate::step::effects::ClusterEffect;
 use crate::step::majority::{DataRisk, Majority};
 use crate::step::membership::{self, format_initial_cluster, initial_cluster_entries};
-use crate::step::{Action, ActionKind, Brief, Effects, Output, Probe, StepContext, conflict, not_yet, observation};
+use crate::step::{
+    Action, ActionKind, Brief, Effects, Infeasible, Output, Probe, StepContext, conflict, not_yet, observation,
+};
 
 /// Adds a learner or a voter. If `learner` is set and a learner with these peer URLs exists, the step is already
 /// done.
@@ -42,6 +45,13 @@ const OUTPUT: &[Output] = &[
 ];
 
 impl MemberAdd {
+    fn is_added(&self, model: &Model) -> bool {
+        let urls = self.urls();
+        model.members.iter().any(|member| {
+            membership::same_urls(&member.peer_urls, &urls) && self.can_continue(member.learner, member.name.is_empty())
+        })
+    }
+
     fn urls(&self) -> Vec<String> {
         membership::split_urls(&self.peer_url)
     }
@@ -103,19 +113,15 @@ impl Action for MemberAdd {
         true
     }
 
-    fn apply_to_model(&self, context: &StepContext<'_>, model: &mut Model) -> Result<(), String> {
-        let urls = self.urls();
-        let name = self.name(context);
-        let can_continue = |member: &ModelMember| {
-            membership::same_urls(&member.peer_urls, &urls) && self.can_continue(member.learner, member.name.is_empty())
-        };
-        if model.members.iter().any(can_continue) {
+    fn check_model(&self, context: &StepContext<'_>, model: &Model) -> Result<(), Infeasible> {
+        if self.is_added(model) {
             return Ok(());
         }
 
-        membership::check_urls(&urls, None, model)?;
+        let name = self.name(context);
+        membership::check_urls(&self.urls(), None, model)?;
         if !name.is_empty() && model.members.iter().any(|member| member.name == name) {
-            return Err(format!("another member is already called {name}, and names must be unique"));
+            return Err(format!("another member is already called {name}, and names must be unique").into());
         }
 
         let learners = model.members.iter().filter(|member| member.learner);
@@ -125,17 +131,25 @@ impl Action for MemberAdd {
             && let Some(other) = learners.clone().next()
         {
             let id = other.id.map_or_default(|id| id.to_string());
-            let (name, promote) = if other.name.is_empty() {
-                ("never started", String::new())
+            let remove = etcdops("remove-member").arg(&id);
+            let (name, hint) = if other.name.is_empty() {
+                ("never started", remove.into())
             } else {
-                (other.name.as_str(), format!("etcdops promote-member {id}, or "))
+                (other.name.as_str(), Hint::from(etcdops("promote-member").arg(&id)).or(remove))
             };
-            return Err(format!(
-                "member {id} ({name}) is a learner already, and etcd takes {most} at a time: {promote}etcdops remove-member {id}"
-            ));
+            let reason = format!("member {id} ({name}) is a learner already, and etcd takes {most} at a time");
+            return Err(Infeasible { reason, hint: Some(hint) });
         }
-        membership::check_can_add(model)?;
+        Ok(membership::check_can_add(model)?)
+    }
 
+    fn apply_to_model(&self, context: &StepContext<'_>, model: &mut Model) -> Result<(), String> {
+        if self.is_added(model) {
+            return Ok(());
+        }
+
+        let urls = self.urls();
+        let name = self.name(context);
         let host = context.host.or_else(|| context.cluster.host(name));
         let host = host.or_else(|| urls.iter().find_map(|url| context.cluster.host_of_url(url)));
         model.members.push(ModelMember {
@@ -246,10 +260,10 @@ mod tests {
             let mut with = three_voters();
             with.push(member(5, "etcd-5", true));
             let model = crate::step::membership::tests::observed(with).model();
-            let refused = add(true).apply_to_model(context, &mut model.clone()).unwrap_err();
+            let refused = add(true).check_model(context, &model).unwrap_err().reason;
             assert!(refused.contains("etcd takes 1 at a time"), "{refused}");
             let two = MemberAdd { most_learners: Some(2), ..add(true) };
-            assert_eq!(two.apply_to_model(context, &mut model.clone()), Ok(()));
+            assert_eq!(two.check_model(context, &model), Ok(()));
         });
     }
 
@@ -300,15 +314,16 @@ mod tests {
                 };
                 assert_eq!(output["id"], "4");
                 let mut model = crate::step::membership::tests::observed(with.clone()).model();
+                assert_eq!(add(wanted).check_model(context, &model), Ok(()));
                 assert_eq!(add(wanted).apply_to_model(context, &mut model), Ok(()));
                 assert_eq!(model.members.len(), 4);
             }
             let mut other = with.clone();
             other[3].member.as_mut().unwrap().peer_urls.push("http://more:2380".to_owned());
-            let mut model = crate::step::membership::tests::observed(other).model();
-            let refused = add(false).apply_to_model(context, &mut model).unwrap_err();
-            assert!(refused.contains("member 4, which has never started"), "{refused}");
-            assert!(refused.contains("etcdops remove-member 4"), "{refused}");
+            let model = crate::step::membership::tests::observed(other).model();
+            let Infeasible { reason, hint } = add(false).check_model(context, &model).unwrap_err();
+            assert!(reason.contains("member 4, which has never started"), "{reason}");
+            assert_eq!(hint.unwrap().command_to_run_now(), Some(&etcdops("remove-member").arg(4)));
         });
     }
 
@@ -316,9 +331,9 @@ mod tests {
     fn the_plan_is_refused_where_etcd_would_refuse() {
         with_context(|context| {
             let mut model = crate::step::membership::tests::observed(three_voters()).model();
-            assert_eq!(add(false).apply_to_model(context, &mut model.clone()), Ok(()));
+            assert_eq!(add(false).check_model(context, &model), Ok(()));
             model.members[2].up = false;
-            assert!(add(false).apply_to_model(context, &mut model.clone()).unwrap_err().contains("etcd refuses"));
+            assert!(add(false).check_model(context, &model).unwrap_err().reason.contains("etcd refuses"));
         });
     }
 }

@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::planned_member::{PlannedMember, strip_scheme};
+use crate::base::hint::etcdops;
 use crate::host::service::{ActiveState, ServiceState};
 use crate::op::Observations;
 use crate::step::briefing::{Briefing, NEXT_STEPS, WARNINGS};
@@ -77,7 +78,8 @@ impl MemberAdvice {
         self.has_own_data(service).then(|| {
             format!(
                 "etcd on {host} is stopped but still has its data. A replacement copies the whole database. It may be \
-                 enough to run: etcdops start {host}"
+                 enough to run: {}",
+                etcdops("start").arg(host)
             )
         })
     }

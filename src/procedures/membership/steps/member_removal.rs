@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::planned_member::PlannedMember;
-use crate::base::quote::quote;
+use crate::base::hint::etcdops;
 use crate::host::service::ServiceState;
 use crate::op::Observations;
 use crate::step::actions::service_inspect::{describe_missing_unit, is_data_dir_empty};
@@ -219,10 +219,9 @@ impl MemberRemoval {
         }
 
         match (host, &member.host) {
-            (HostState::Unreachable(name), _) => briefing.add_next_step(
-                format!("If {name} comes back, fence it"),
-                format!("etcdops remove-member {}", quote(name)),
-            ),
+            (HostState::Unreachable(name), _) => {
+                briefing.add_next_step(format!("If {name} comes back, fence it"), etcdops("remove-member").arg(name));
+            }
             (HostState::NotInInventory, _) if member.is_member => {
                 let urls = member.peer_urls.join(", ");
                 let text = format!("Move away the data directory of {label} ({urls}) after you disable etcd there");
@@ -230,7 +229,7 @@ impl MemberRemoval {
             }
             (HostState::Pod, Some(pod)) if member.is_member => {
                 let text = format!("Unless you scale {label} away, give it an empty volume and a new member");
-                briefing.add_next_step(text, format!("etcdops replace-member {} --manual", quote(pod)));
+                briefing.add_next_step(text, etcdops("replace-member").arg(pod).arg("--manual"));
             }
             _ => {}
         }

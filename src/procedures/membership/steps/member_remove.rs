@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use crate::base::duration::Span;
+use crate::base::hint::{Hint, etcdops};
 use crate::cluster::member::Id;
 use crate::cluster::member_lookup::Ambiguous;
 use crate::cluster::model::Model;
@@ -13,7 +14,7 @@ use crate::op::{Call, CallError, EtcdOp, Observations, Rejection};
 use crate::step::effects::ClusterEffect;
 use crate::step::majority::{DataRisk, Majority};
 use crate::step::{
-    Action, ActionKind, Brief, Effects, Output, Probe, Risk, StepContext, membership, not_yet, observation,
+    Action, ActionKind, Brief, Effects, Infeasible, Output, Probe, Risk, StepContext, membership, not_yet, observation,
 };
 
 /// Removes a member permanently. If it is already removed, the step is done.
@@ -66,18 +67,22 @@ impl Action for MemberRemove {
         Some(format!("{} cannot rejoin with its current data", self.member))
     }
 
-    fn apply_to_model(&self, _context: &StepContext<'_>, model: &mut Model) -> Result<(), String> {
+    fn check_model(&self, _context: &StepContext<'_>, model: &Model) -> Result<(), Infeasible> {
         let found = model.find(&self.member).map_err(|twice| twice.to_string())?;
-        let Some(place) = found.cloned() else {
+        if found.is_none_or(|member| member.learner) || model.voter_count() != 1 {
             return Ok(());
-        };
-        if !place.learner && model.voter_count() == 1 {
-            return Err(format!(
-                "{0} is the only voter and cannot be removed. To move it to another host: etcdops replace-member {0} --host HOST",
-                self.member
-            ));
         }
-        model.members.retain(|member| *member != place);
+
+        let replace = etcdops("replace-member").arg(&self.member).arg("--host").placeholder("HOST");
+        Err(Infeasible {
+            reason: format!("{} is the only voter and cannot be removed", self.member),
+            hint: Some(Hint::when("To move it to another host", replace)),
+        })
+    }
+
+    fn apply_to_model(&self, _context: &StepContext<'_>, model: &mut Model) -> Result<(), String> {
+        let found = model.find(&self.member).map_err(|twice| twice.to_string())?.cloned();
+        model.members.retain(|member| Some(member) != found.as_ref());
         Ok(())
     }
 
@@ -188,9 +193,8 @@ mod tests {
     #[test]
     fn the_last_voter_stays() {
         with_context(|context| {
-            let mut model = observed(three_voters()[..1].to_vec()).model();
-            assert!(remove("etcd-1").apply_to_model(context, &mut model).is_err());
-            assert_eq!(model.members.len(), 1);
+            let model = observed(three_voters()[..1].to_vec()).model();
+            assert!(remove("etcd-1").check_model(context, &model).is_err());
         });
     }
 }

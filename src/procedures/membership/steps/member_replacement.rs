@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 
 use super::member_order::{ChosenOrder, MemberOrder};
 use super::old_data_place::OldDataPlace;
-use crate::base::quote::quote;
+use crate::base::hint::etcdops;
 use crate::cluster::member_lookup::Ambiguous;
 use crate::cluster::model::Model;
 use crate::op::Observations;
@@ -185,8 +185,9 @@ impl MemberReplacement {
     /// Once the old member is removed, only its host still identifies it.
     fn format_command(&self, old: &OldMember, order: &ChosenOrder, is_same_host: bool) -> String {
         let member = if order.add_first { old.unique_name() } else { old.host_or_id() };
-        let command = format!("etcdops replace-member {}", quote(member));
-        if is_same_host { command } else { format!("{command} --host {}", quote(&self.host)) }
+        let command = etcdops("replace-member").arg(member);
+        let command = if is_same_host { command } else { command.args(["--host", &self.host]) };
+        command.to_string()
     }
 }
 

@@ -10,7 +10,8 @@ use crate::cluster::version::Version;
 use crate::op::{Call, CallError, EtcdOp, Observations};
 use crate::step::effects::ClusterEffect;
 use crate::step::{
-    Action, ActionKind, Brief, Effects, NotDone, Output, Probe, StepContext, conflict, membership, not_yet, observation,
+    Action, ActionKind, Brief, Effects, Infeasible, NotDone, Output, Probe, StepContext, conflict, membership, not_yet,
+    observation,
 };
 
 /// Changes a member's peer URLs. The member must already listen on the new URLs.
@@ -57,19 +58,19 @@ impl Action for MemberUpdate {
         true
     }
 
-    fn apply_to_model(&self, _context: &StepContext<'_>, model: &mut Model) -> Result<(), String> {
-        let urls = self.urls();
-        let lowest = model.lowest_version();
+    fn check_model(&self, _context: &StepContext<'_>, model: &Model) -> Result<(), Infeasible> {
         let found = model.find(&self.member).map_err(|twice| twice.to_string())?;
-        let Some(found) = found.cloned() else {
-            return Err(format!("{} is not a member", self.member));
-        };
-        if let Some(reason) = refusal(found.learner, lowest) {
-            return Err(reason);
+        let found = found.ok_or_else(|| format!("{} is not a member", self.member))?;
+        if let Some(reason) = refusal(found.learner, model.lowest_version()) {
+            return Err(reason.into());
         }
-        membership::check_urls(&urls, Some(&found), model)?;
-        for member in model.members.iter_mut().filter(|member| **member == found) {
-            member.peer_urls.clone_from(&urls);
+        membership::check_urls(&self.urls(), Some(found), model)
+    }
+
+    fn apply_to_model(&self, _context: &StepContext<'_>, model: &mut Model) -> Result<(), String> {
+        let found = model.find(&self.member).map_err(|twice| twice.to_string())?.cloned();
+        for member in model.members.iter_mut().filter(|member| Some(&**member) == found.as_ref()) {
+            member.peer_urls = self.urls();
         }
         Ok(())
     }
@@ -135,7 +136,7 @@ mod tests {
                 update("4").probe_with(context, None, &cluster_observations(members.clone())),
                 Err(NotDone::Conflict(_))
             ));
-            assert!(update("4").apply_to_model(context, &mut observed(members.clone()).model()).is_err());
+            assert!(update("4").check_model(context, &observed(members.clone()).model()).is_err());
             assert!(matches!(
                 update("3").probe_with(context, None, &cluster_observations(members.clone())),
                 Err(NotDone::NotYet(_))
@@ -149,7 +150,7 @@ mod tests {
     fn a_url_that_would_end_the_other_members_is_neither_planned_nor_sent() {
         let fatal = MemberUpdate { peer_url: "https://new:2380/etcd".to_owned(), ..update("3") };
         with_context(|context| {
-            let reason = fatal.apply_to_model(context, &mut observed(three_voters()).model()).unwrap_err();
+            let reason = fatal.check_model(context, &observed(three_voters()).model()).unwrap_err().reason;
             assert!(reason.contains("etcd cannot read the peer URL `https://new:2380/etcd`"), "{reason}");
             assert!(matches!(
                 fatal.probe_with(context, None, &cluster_observations(three_voters())),

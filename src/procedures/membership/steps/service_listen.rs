@@ -5,6 +5,7 @@ use std::net::IpAddr;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
+use crate::base::hint::etcdops;
 use crate::cluster::inventory::address::{Address, parse_url};
 use crate::host::service::ServiceState;
 use crate::host::settings::called::{LISTEN_PEER_URLS, accepts_connections_to, matches_host};
@@ -121,7 +122,7 @@ impl Action for ServiceListen {
         if self.peer_url.starts_with("https://") && !now.contains("https://") {
             return Err(NotDone::Refused {
                 reason: format!("{} serves its peers without TLS, and all members must switch", context.host_name()),
-                hint: "etcdops certs enable".to_owned(),
+                hint: etcdops("certs enable").into(),
             });
         }
 
