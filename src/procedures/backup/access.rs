@@ -109,7 +109,7 @@ impl Denial {
 
     pub fn to_problem(&self, cluster: &ClusterConfig) -> Problem {
         let proof = Hint::when("Or, if backups use other credentials, take one with those", etcdops("backup"));
-        warning(Code::BackupAccessDenied, self.describe(), self.suggest_repair(cluster).line(proof))
+        warning(Code::BackupAccessDenied, self.describe(), self.suggest_repair(cluster).or_at_own_risk(proof))
     }
 
     /// Whether etcd has accepted the login, so that no password is lost.

@@ -72,12 +72,12 @@ impl StoreUsage<'_> {
             return prune.into();
         }
         if self.store.regular().nth(1).is_none() {
-            return Hint::text("Free disk space, or set `backups.store` in the inventory to a larger disk.");
+            return Hint::repair("Free disk space, or set `backups.store` in the inventory to a larger disk.");
         }
         if self.settings.keep == Keep::default() {
-            return Hint::when("Set `backups.keep` in the inventory, then run", prune);
+            return Hint::repair("Set `backups.keep` in the inventory").and_run(prune);
         }
-        Hint::when("Free disk space, or lower `backups.keep` in the inventory, then run", prune)
+        Hint::repair("Free disk space, or lower `backups.keep` in the inventory").and_run(prune)
     }
 }
 

@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::base::clock::rfc3339;
+use crate::base::hint::{Hint, etcdops};
 use crate::cluster::member::Id;
 use crate::cluster::observed::LastKnownState;
 use crate::etcd_files::{BackupList, Lineage, Manifest};
@@ -71,12 +72,12 @@ impl BackupIs {
     }
 
     /// The command that helps when the backup is damaged.
-    fn instead(&self, context: &StepContext<'_>, damaged: &Manifest, backup_store: Option<&BackupList>) -> String {
+    fn instead(&self, context: &StepContext<'_>, damaged: &Manifest, backup_store: Option<&BackupList>) -> Hint {
         if damaged.was_taken_damaged() {
-            return format!("to recover the readable data: etcdops backups salvage {}", damaged.name);
+            return Hint::when("to recover the readable data", etcdops("backups salvage").arg(&damaged.name));
         }
         if !context.cluster.backups.copies.is_empty() {
-            return format!("download an intact copy: etcdops backups fetch {}", damaged.name);
+            return Hint::when("download an intact copy", etcdops("backups fetch").arg(&damaged.name));
         }
         // The newest comes first.
         let backup_store = backup_store.filter(|_| self.restorable);
@@ -87,8 +88,10 @@ impl BackupIs {
             manifest.is_good() && is_restorable && is_same && damaged.is_newer_than(manifest)
         });
         match earlier {
-            Some(manifest) => format!("take the one before it: etcdops recover --from-backup {}", manifest.name),
-            None => "choose another one: etcdops backups list".to_owned(),
+            Some(manifest) => {
+                Hint::when("take the one before it", etcdops("recover").arg("--from-backup").arg(&manifest.name))
+            }
+            None => Hint::when("choose another one", etcdops("backups list")),
         }
     }
 }
@@ -125,7 +128,7 @@ impl Condition for BackupIs {
 
         let Some(backup) = backup? else {
             let saw = format!("there is no backup {name}");
-            return refuse(saw, "etcdops backups list");
+            return refuse(saw, etcdops("backups list"));
         };
         let manifest = &backup.manifest;
         let name = &manifest.name;
@@ -148,25 +151,25 @@ impl Condition for BackupIs {
         }
 
         if self.verified && manifest.verified.is_none() {
-            return refuse(format!("backup {name} was never verified"), format!("etcdops backups verify {name}"));
+            return refuse(format!("backup {name} was never verified"), etcdops("backups verify").arg(name));
         }
         if self.restorable && !manifest.is_restorable() {
             return refuse(
                 format!("backup {name} is an archive of a data directory, which no tool of etcd restores"),
-                format!(
-                    "take the database out of it: etcdops backups extract {name}; that becomes a backup to recover from"
-                ),
+                Hint::text("take the database out of it: ")
+                    + etcdops("backups extract").arg(name)
+                    + "; that becomes a backup to recover from",
             );
         }
         if self.v2_backup && manifest.forced_ids().is_none() {
             return refuse(
                 format!("backup {name} holds nothing from which v2 data comes back"),
-                format!("etcdops recover --from-backup {name}"),
+                etcdops("recover").arg("--from-backup").arg(name),
             );
         }
 
         if let Some(reason) = self.another_clusters(context, manifest, backup_store) {
-            return refuse(reason, "take one of this cluster: etcdops backups list");
+            return refuse(reason, Hint::when("take one of this cluster", etcdops("backups list")));
         }
 
         Ok(format!("taken {}", rfc3339(manifest.taken)))
@@ -219,7 +222,8 @@ mod tests {
                 panic!("damaged");
             };
             assert_eq!(detail, "backup b is damaged: page 3");
-            assert!(format!("{hint:?}").contains("etcdops recover --from-backup a"), "{hint:?}");
+            let hint = hint.unwrap().to_string();
+            assert!(hint.contains("etcdops recover --from-backup a"), "{hint}");
             let Err(Unmet::Failed { detail, .. }) = ours.evaluate_with(context, &observations) else {
                 panic!("another cluster's");
             };

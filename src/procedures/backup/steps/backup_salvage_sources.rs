@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::stopped_member::StartObstacles;
+use crate::base::hint::etcdops;
 use crate::base::sort::StableSort;
 use crate::cluster::member::Id;
 use crate::host::service::ServiceState;
@@ -141,8 +142,8 @@ impl BackupSalvageSources {
                 .clone_into(&mut briefing.data_loss);
             if !intact.is_empty() {
                 let hosts = intact.join(", ");
-                briefing
-                    .warn(format!("The data on {hosts} is intact. To recover without salvaging, run: etcdops recover"));
+                let recover = etcdops("recover");
+                briefing.warn(format!("The data on {hosts} is intact. To recover without salvaging, run: {recover}"));
             }
             briefing.warn("Continue only if no host has intact data and there is no usable backup.");
         }

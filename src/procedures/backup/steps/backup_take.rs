@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use crate::base::duration::Span;
-use crate::base::hint::etcdops;
+use crate::base::hint::{Hint, etcdops};
 use crate::base::size::format_bytes;
 use crate::base::sort::StableSort;
 use crate::cluster::observed::{MemberHealth, MemberState, Observed, Role};
@@ -248,22 +248,27 @@ impl Action for BackupTake {
     }
 
     /// A cold copy needs no quorum.
-    fn unknown_state_hint(&self, observations: &Observations) -> Option<String> {
+    fn unknown_state_hint(&self, observations: &Observations) -> Option<Hint> {
         // It would go to the same backup store.
         if observations
             .all()
             .any(|(query, found)| matches!((query, found), (Query::BackupStore(_), Observation::Failed(_))))
         {
-            return Some("check the backup store: etcdops backups list".to_owned());
+            return Some(Hint::when("check the backup store", etcdops("backups list")));
         }
         let members = &observations.cluster().ok()?.members;
         let mut there = members.iter().filter(|state| state.standing != MemberHealth::Unreachable);
-        let host = there.find_map(|state| state.host.as_deref()).unwrap_or("HOST");
-        let offline = format!("copy the data directory of one member: etcdops backup --offline {host}");
+        let offline = etcdops("backup").arg("--offline");
+        let offline = match there.find_map(|state| state.host.as_deref()) {
+            Some(host) => offline.arg(host),
+            None => offline.placeholder("HOST"),
+        };
+
+        let copy = "copy the data directory of one member";
         if members.iter().any(MemberState::denies_access) {
-            return Some(format!("{}\nWithout credentials, {offline}", login_hint()));
+            return Some(login_hint().line(Hint::when(format!("Without credentials, {copy}"), offline)));
         }
-        Some(offline)
+        Some(Hint::when(copy, offline))
     }
 
     /// The time for retries after one attempt with each member: long enough for an election, but too short for many more attempts.
@@ -343,6 +348,7 @@ mod tests {
             BackupTake::default()
                 .unknown_state_hint(&mock_observations(vec![Query::Cluster], &cluster_observations(members)))
                 .unwrap()
+                .to_string()
         };
         assert!(hint(vec![gone.clone(), lonely]).ends_with("etcdops backup --offline etcd-2"));
         assert!(hint(vec![gone]).ends_with("etcdops backup --offline HOST"));

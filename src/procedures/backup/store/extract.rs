@@ -37,9 +37,8 @@ impl BackupStore {
         let backup = block_in_place(|| self.named(from, &what))?;
         let refused = |reason: String| super::refused(&what, reason);
         if backup.manifest.is_restorable() {
-            return Err(refused(format!(
-                "it is a file that a restore takes already: etcdops recover --from-backup {from}"
-            )));
+            let recover = etcdops("recover").arg("--from-backup").arg(from);
+            return Err(refused(format!("it is a file that a restore takes already: {recover}")));
         }
         let draft = self.begin(name, &what)?;
 

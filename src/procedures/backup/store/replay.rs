@@ -6,6 +6,7 @@ use std::path::Path;
 
 use super::apply_wal::EtcdSearch;
 use super::{BackupStore, backup_list, refused};
+use crate::base::hint::etcdops;
 use crate::base::sort::StableSort;
 use crate::cluster::member::Id;
 use crate::etcd_files::salvage::{DamagedReplica, Salvaged, SalvagedBackup, find_replay_index, wal_continues_database};
@@ -88,7 +89,8 @@ impl BackupStore {
                 }
 
                 let reason = "no database or backup has the same history";
-                let reason = format!("{reason}. To save the readable keys, run: etcdops recover --salvage {host}");
+                let salvage = etcdops("recover").arg("--salvage").arg(host);
+                let reason = format!("{reason}. To save the readable keys, run: {salvage}");
                 Err(unreadable.unwrap_or_else(|| refused(&format!("replay the WAL of {host}"), reason)))
             }
         }
