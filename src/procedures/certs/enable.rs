@@ -15,6 +15,7 @@ pub use self::member::find_separate_port;
 use self::member::{PeerMove, TlsMember};
 use super::steps::certificates_make::NewKeyPair;
 use super::steps::tls_compare::TlsCompare;
+use crate::base::hint::{Command, Hint, etcdops};
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::url_policy::UrlPolicy;
 use crate::host::settings::catalog::{self, Structural};
@@ -26,7 +27,10 @@ use crate::step::briefing::Briefing;
 use crate::step::{NotDone, StepContext, membership, observation};
 
 pub const RUNBOOK: &str = "enable-tls";
-pub const COMMAND: &str = "etcdops certs enable";
+
+pub fn command() -> Command {
+    etcdops("certs enable")
+}
 
 /// What the client port must accept afterwards. A port that is stricter already stays so.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -113,7 +117,7 @@ fn inspect_members<'a>(
         let Some(member) = &state.member else { continue };
         let Some(host) = state.host.as_deref().and_then(|name| context.cluster.host(name)) else {
             let reason = format!("the inventory has no host for the member {}", observation::describe_member(state));
-            return Err(refusal(reason, "add its host under `hosts:` in the inventory"));
+            return Err(refusal(reason, Hint::repair("add its host under `hosts:` in the inventory")));
         };
         // Errors wait, so that all hosts are queried in one round.
         members.push(TlsMember::inspect(context, host, member, request.directory.as_deref(), observations));
@@ -130,7 +134,7 @@ fn check_closable(
 ) -> Result<(), NotDone> {
     if let Some(member) = members.iter().find(|member| !member.serves_tls_clients()) {
         let reason = format!("{} does not offer TLS yet, so its clients cannot have moved", member.host.name);
-        return Err(refusal(reason, COMMAND));
+        return Err(refusal(reason, command()));
     }
 
     let cluster = context.cluster;
@@ -138,7 +142,7 @@ fn check_closable(
     if let Some(url) = cluster.endpoints.iter().chain(of_members).find(|url| is_plain(url)) {
         return Err(refusal(
             format!("etcdops itself would lose access, because it connects to {url}"),
-            format!("to update the inventory: {COMMAND} --write-inventory"),
+            Hint::when("to update the inventory", command().arg("--write-inventory")),
         ));
     }
 
@@ -146,7 +150,10 @@ fn check_closable(
     if goal == Goal::ClientCertificates && lacks_certificate {
         return Err(refusal(
             "etcdops itself would lose access, because it has no client certificate",
-            "issue one, and set `tls.cert` and `tls.key` in the inventory: etcdops certs issue etcdops",
+            Hint::when(
+                "issue one, and set `tls.cert` and `tls.key` in the inventory",
+                etcdops("certs issue").arg("etcdops"),
+            ),
         ));
     }
 
@@ -163,7 +170,7 @@ fn check_api_servers(context: &StepContext<'_>, observations: &Observations) -> 
         if ApiServer::find_on_host(context.cluster, host, observations).is_some() {
             return Err(refusal(
                 format!("the API server on {host} would lose access, because it connects to {url}"),
-                "give it https:// URLs in --etcd-servers, and the CA in --etcd-cafile",
+                Hint::repair("give it https:// URLs in --etcd-servers, and the CA in --etcd-cafile"),
             ));
         }
     }
@@ -206,6 +213,6 @@ fn is_plain(url: &str) -> bool {
     url.starts_with("http://")
 }
 
-fn refusal(reason: impl Into<String>, hint: impl Into<String>) -> NotDone {
+fn refusal(reason: impl Into<String>, hint: impl Into<Hint>) -> NotDone {
     NotDone::Refused { reason: reason.into(), hint: hint.into() }
 }

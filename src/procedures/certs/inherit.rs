@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 
 use self::files::Files;
 use self::source::Source;
+use crate::base::hint::Hint;
 use crate::cluster::inventory::address::parse_url;
 use crate::host::settings::ConfigState;
 use crate::op::{self, Observations};
@@ -98,6 +99,6 @@ fn has_public_plain_url(config: &ConfigState, flag: &str) -> bool {
     urls.filter_map(parse_url).any(|address| !address.is_https && !address.is_loopback())
 }
 
-fn refusal(detail: String, hint: String) -> Unmet {
-    Unmet::Failed { detail, hint: Some(hint) }
+fn refusal(detail: String, hint: impl Into<Hint>) -> Unmet {
+    Unmet::Failed { detail, hint: Some(hint.into()) }
 }

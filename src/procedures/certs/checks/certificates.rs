@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::base::clock::rfc3339;
-use crate::base::hint::etcdops;
+use crate::base::hint::{Hint, etcdops};
 use crate::base::humanize::and_list;
 use crate::cluster::host::Host;
 use crate::host::service::WrongClock;
@@ -54,17 +54,17 @@ fn find_wrong_clock(hosts: &[&str], observations: &Observations) -> Option<Wrong
 }
 
 /// `outdated_on`: the hosts with a readable certificate that is not valid now.
-fn suggest_repair(outdated_on: &[&str], observations: &Observations) -> String {
+fn suggest_repair(outdated_on: &[&str], observations: &Observations) -> Hint {
     if outdated_on.is_empty() {
-        return "repair or replace these files, then try again".to_owned();
+        return Hint::repair("repair or replace these files, then try again");
     }
 
     let renew = etcdops("certs renew").args(outdated_on.iter().copied());
     let has_measured_clock = |host: &&str| observations.service(host).is_ok_and(|service| service.clock.is_some());
     if outdated_on.iter().all(has_measured_clock) {
-        return renew.to_string();
+        return renew.into();
     }
-    format!("if the clock of {} is correct: {renew}", and_list(outdated_on))
+    Hint::when(format!("if the clock of {} is correct", and_list(outdated_on)), renew)
 }
 
 impl Condition for CertificatesValid {
@@ -89,7 +89,7 @@ impl Condition for CertificatesValid {
             if self.needed && state.files.is_empty() && context.cluster.host(host).is_some_and(is_secure) {
                 return refuse(
                     format!("{host}: its URLs begin with https:, but etcd has no certificate configured"),
-                    "etcdops create-cluster --tls makes them; or name yours in etcd's settings first",
+                    etcdops("create-cluster").arg("--tls") + " makes them; or name yours in etcd's settings first",
                 );
             }
 
@@ -108,7 +108,7 @@ impl Condition for CertificatesValid {
         }
 
         if let Some(clock) = find_wrong_clock(&outdated_on, observations) {
-            return refuse(format!("{} {}", clock.describe(), wrong.join("; ")), clock.advise().hint(None).to_string());
+            return refuse(format!("{} {}", clock.describe(), wrong.join("; ")), clock.advise().hint(None));
         }
         if !wrong.is_empty() {
             return refuse(wrong.join("; "), suggest_repair(&outdated_on, observations));
@@ -168,7 +168,7 @@ mod tests {
                 panic!("{now}: it passed");
             };
             assert_eq!(detail, format!("etcd-1: /etc/etcd/peer.pem, its peer-cert-file, {expected}"));
-            assert_eq!(hint.unwrap().contains("clock"), fault.is_none());
+            assert_eq!(hint.unwrap().to_string().contains("clock"), fault.is_none());
         }
     }
 }

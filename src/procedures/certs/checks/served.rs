@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::base::hint::etcdops;
 use crate::cluster::model::quorum_size;
 use crate::cluster::observed::{MemberHealth, MemberState, Observed};
 use crate::host::service::ServiceState;
@@ -94,7 +95,7 @@ impl Condition for Served {
         let observed = observed?;
 
         if let Some(saw) = self.not_running(observed, &units) {
-            return refuse(saw, "etcdops health");
+            return refuse(saw, etcdops("health"));
         }
         if !observed.quorum_verified
             && let Some(reason) = too_few(observed, &units)
@@ -113,10 +114,10 @@ impl Condition for Served {
 
         match (observed.quorum_verified, unhealthy.is_empty()) {
             (true, true) => Ok("they serve".to_owned()),
-            (true, false) => refuse(format!("not healthy: {}", unhealthy.join(", ")), "etcdops health"),
+            (true, false) => refuse(format!("not healthy: {}", unhealthy.join(", ")), etcdops("health")),
             (false, _) => refuse(
                 format!("enough members are running, but no linearizable read succeeds: {}", unhealthy.join(", ")),
-                "etcdops health",
+                etcdops("health"),
             ),
         }
     }

@@ -5,7 +5,7 @@ use std::net::IpAddr;
 
 use super::files::sample_connections;
 use super::member::TlsMember;
-use super::{COMMAND, Conversion, Goal};
+use super::{Conversion, Goal};
 use crate::base::humanize::and_list;
 use crate::cluster::host::ClusterConfig;
 use crate::op::Observations;
@@ -85,7 +85,7 @@ fn advise_moving_clients(cluster: &ClusterConfig, port: Option<u16>, briefing: &
     let ca = cluster.tls.ca.as_ref().map_or_default(|path| format!(" {}", path.display()));
     let port = port.map_or_default(|port| format!(" with port {port}"));
     briefing.add_next_step(format!("Give every client the CA{ca}, and change its URLs to https://{port}."), "");
-    briefing.add_next_step("Then close plain HTTP", format!("{COMMAND} --require"));
+    briefing.add_next_step("Then close plain HTTP", super::command().arg("--require"));
 }
 
 /// Both schemes usually share a port, so a connection does not show whether its client has moved.

@@ -6,6 +6,7 @@ use std::net::IpAddr;
 use super::member::{TlsMember, list_ports};
 use super::{Conversion, refusal};
 use crate::base::duration::Span;
+use crate::base::hint::{Hint, same_command};
 use crate::cluster::certificate::{Certificate, chains_to, decode_pem};
 use crate::cluster::inventory::address::parse_url;
 use crate::op::host::sample::HostSample;
@@ -150,7 +151,10 @@ impl FilePlanner<'_> {
         }
         Err(refusal(
             format!("etcd on {host} runs in a container as {user}, who could not read a new key"),
-            format!("provide {} and its key yourself, and name their CA with --ca", member.path_for("cert-file")),
+            Hint::repair(format!(
+                "provide {} and its key yourself, and name their CA with --ca",
+                member.path_for("cert-file")
+            )),
         ))
     }
 
@@ -227,7 +231,7 @@ fn list_url_hosts<'u>(urls: impl IntoIterator<Item = &'u String>) -> impl Iterat
 fn check_creatable(member: &TlsMember<'_>, flag: &str, path: &str) -> Result<(), NotDone> {
     if member.configured(flag).is_some() {
         let reason = format!("on {}, {flag} names {path}, which does not exist", member.host.name);
-        return Err(refusal(reason, "restore the file or remove the setting, then run the command again"));
+        return Err(refusal(reason, Hint::repair("restore the file or remove the setting").and_run(same_command())));
     }
     Ok(())
 }
@@ -239,5 +243,8 @@ fn refuse_other_ca(member: &TlsMember<'_>, finding: &str) -> NotDone {
 
 fn refuse_unusable(member: &TlsMember<'_>, finding: &str) -> NotDone {
     let host = &member.host.name;
-    refusal(format!("on {host}, {finding}"), format!("correct or remove it on {host}, then run the command again"))
+    refusal(
+        format!("on {host}, {finding}"),
+        Hint::repair(format!("correct or remove it on {host}")).and_run(same_command()),
+    )
 }

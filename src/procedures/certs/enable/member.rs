@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Serialize;
 
-use super::{COMMAND, Goal, is_plain, refusal};
-use crate::base::quote::quote;
+use super::{Goal, is_plain, refusal};
+use crate::base::hint::{Hint, etcdops};
 use crate::base::sort::CollectMap;
 use crate::cluster::host::{Host, ServiceKind};
 use crate::cluster::inventory::address::{Address, parse_url, to_https, to_https_at};
@@ -180,7 +180,7 @@ impl<'a> TlsMember<'a> {
             let host = &self.host.name;
             return Err(refusal(
                 format!("etcd on {host} cannot serve both HTTP and HTTPS, because it has {LISTEN_HTTP_CLIENTS}"),
-                format!("remove that setting on {host}, then run: etcdops restart {}", quote(host)),
+                Hint::repair(format!("remove that setting on {host}")).and_run(etcdops("restart").arg(host)),
             ));
         }
 
@@ -207,7 +207,7 @@ impl<'a> TlsMember<'a> {
                     "etcd {version} on {host} can reject plain clients on a port that also serves TLS. \
                      That is fixed in 3.4.25 and 3.5.8"
                 ),
-                format!("give TLS a port of its own: {COMMAND} --port {SUGGESTED_PORT}"),
+                Hint::when("give TLS a port of its own", super::command().arg("--port").arg(SUGGESTED_PORT)),
             ));
         };
 
@@ -306,10 +306,10 @@ impl<'a> TlsMember<'a> {
     fn check_version(&self) -> Result<Version, NotDone> {
         let host = &self.host.name;
         match self.present.version() {
-            None => Err(refusal(format!("the etcd version of {host} is unknown"), "etcdops health")),
+            None => Err(refusal(format!("the etcd version of {host} is unknown"), etcdops("health"))),
             Some(version) if !version.can_enable_tls() => Err(refusal(
                 format!("{host} has etcd {version}, and enabling TLS needs 3.3 or later"),
-                "etcdops upgrade --to 3.3",
+                etcdops("upgrade").args(["--to", "3.3"]),
             )),
             Some(version) => Ok(version),
         }
@@ -323,7 +323,7 @@ impl<'a> TlsMember<'a> {
                 let host = &self.host.name;
                 return Err(refusal(
                     format!("{host} has {side}auto-tls, whose certificate no CA has signed"),
-                    format!("remove that setting on {host}, then run: etcdops restart {}", quote(host)),
+                    Hint::repair(format!("remove that setting on {host}")).and_run(etcdops("restart").arg(host)),
                 ));
             }
         }
@@ -336,7 +336,7 @@ impl<'a> TlsMember<'a> {
         if self.service().kind == ServiceKind::StaticPod && probes_client_port && self.serves_plain_clients() {
             return Err(refusal(
                 format!("kubelet on {} may probe etcd over plain HTTP on the client port", self.host.name),
-                "set listen-metrics-urls in the manifest, and point its probes there",
+                Hint::repair("set listen-metrics-urls in the manifest, and point its probes there"),
             ));
         }
         Ok(())
@@ -350,7 +350,7 @@ impl<'a> TlsMember<'a> {
         }
         Err(refusal(
             format!("etcd on {} runs in a container that does not mount {}", self.host.name, self.directory),
-            "mount that directory, or name a mounted one with --host-dir DIR",
+            Hint::repair("mount that directory, or name a mounted one with --host-dir DIR"),
         ))
     }
 }

@@ -8,6 +8,7 @@ use serde::Serialize;
 use super::names::{InheritedNames, MemberCertificate, inherit_names};
 use super::source::{CA_FILES, KEY_PAIRS, Source, read_value};
 use super::{Side, refusal};
+use crate::base::hint::{Hint, same_command};
 use crate::base::humanize::and_list;
 use crate::base::sort::CollectMap;
 use crate::cluster::certificate::{Certificate, build_chain, chains_to, decode_pem, encode_pem, is_issued_by};
@@ -370,18 +371,19 @@ impl Planner<'_> {
             let detail = format!("on {host}, {}. etcdops overwrites no certificate or key", self.conflicts.join(". "));
             return Err(refusal(
                 detail,
-                format!("correct or remove these files on {host}, then run the command again"),
+                Hint::repair(format!("correct or remove these files on {host}")).and_run(same_command()),
             ));
         }
         if self.missing.is_empty() {
             return Ok(self.files);
         }
 
-        let provide = format!("put these files on {host}, then run the command again:\n{}", self.missing.join("\n"));
+        let provide = Hint::repair(format!("put these files on {host}")).and_run(same_command()) + ":";
+        let provide = provide.line(self.missing.join("\n"));
         Err(match self.key_error {
             Some(reason) => refusal(
                 format!("cannot issue a certificate for {host}: {reason}"),
-                format!("set `tls.ca_key` in the inventory to the CA's key, as FILE or HOST:FILE\nor {provide}"),
+                Hint::repair("set `tls.ca_key` in the inventory to the CA's key, as FILE or HOST:FILE").or(provide),
             ),
             None => refusal(format!("{host} lacks files that etcdops cannot create"), provide),
         })

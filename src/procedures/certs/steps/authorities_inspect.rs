@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::certificates_inspect::is_trusted;
+use crate::base::hint::{Hint, etcdops};
 use crate::base::humanize::and_list;
 use crate::cluster::certificate::{Certificate, chains_to, decode_pem, encode_pem};
 use crate::op::host::{CaKey, CertificateState};
@@ -98,8 +99,8 @@ impl AuthoritiesInspect {
             if after.is_empty() && self.spare {
                 continue;
             }
-            if let Some(reason) = self.held_by_clients(context, file, &files) {
-                return Err(NotDone::Conflict(reason));
+            if let Some(refusal) = self.held_by_clients(context, file, &files) {
+                return Err(refusal);
             }
 
             trusts.extend(subjects(after.iter()));
@@ -186,7 +187,7 @@ impl AuthoritiesInspect {
         context: &StepContext<'_>,
         bundle: &CertificateState,
         files: &[&Vec<CertificateState>],
-    ) -> Option<String> {
+    ) -> Option<NotDone> {
         let trusted = decode_pem(&bundle.pem);
         let needed = self.content(bundle, &self.in_use(files, false));
         let is_issued = |file: &CertificateState, among: &[CertificateDer<'static>]| {
@@ -197,12 +198,15 @@ impl AuthoritiesInspect {
             clients.filter(|file| is_issued(file, &trusted) && !is_issued(file, &needed)).collect();
         let issuer = Certificate::first_from_pem(&held.first().filter(|_| !needed.is_empty())?.pem)?.issuer;
         let paths: Vec<&str> = held.iter().map(|file| file.path.as_str()).collect();
-        Some(format!(
-            "cannot retire the CA \"{issuer}\": it issued {} on {}. Delete the files that are unused, or reissue them: \
-             etcdops certs replace-ca --ca FILE --ca-key FILE",
-            and_list(&paths),
-            context.host_name()
-        ))
+        let reissue = etcdops("certs replace-ca").arg("--ca").placeholder("FILE").arg("--ca-key").placeholder("FILE");
+        Some(NotDone::Refused {
+            reason: format!(
+                "cannot retire the CA \"{issuer}\": it issued {} on {}",
+                and_list(&paths),
+                context.host_name()
+            ),
+            hint: Hint::when("delete the files that are unused, or reissue them", reissue),
+        })
     }
 
     /// The new content of a CA bundle.
@@ -355,7 +359,9 @@ mod tests {
             let bundle = file("trusted-ca-file", &(old.0.pem() + &new.0.pem()));
             [vec![file("cert-file", &new.issue("etcd-1")), bundle, file("client", &client)]]
         };
-        let Err(NotDone::Conflict(reason)) = probed(&action, &host(old.issue("admin"))) else { panic!("it is in use") };
+        let Err(NotDone::Refused { reason, .. }) = probed(&action, &host(old.issue("admin"))) else {
+            panic!("it is in use")
+        };
         assert!(reason.contains("\"old\": it issued /pki/client on etcd-1"), "{reason}");
         assert_eq!(probed(&action, &host(new.issue("admin"))).ok().unwrap()["dropped"], "old");
     }

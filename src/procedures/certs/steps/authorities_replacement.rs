@@ -64,7 +64,7 @@ fn write_briefing(cluster: &str, leaves_spare_behind: bool) -> Briefing {
     }
     briefing.add_next_step("Give every client a certificate from the new CA. Both CAs are trusted for now.", "");
     briefing.add_next_step("If configuration management issues certificates, give it the new CA and its key.", "");
-    briefing.add_next_step("Then stop trusting the old CA", etcdops("certs retire-ca").to_string());
+    briefing.add_next_step("Then stop trusting the old CA", etcdops("certs retire-ca"));
     briefing
 }
 

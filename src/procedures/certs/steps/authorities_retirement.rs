@@ -54,8 +54,8 @@ fn summarize_retirement(members: &[(&str, TrustedCas)], spares: &[(&str, Trusted
     }
     if !retirement.uses.is_empty() {
         let renew = etcdops("certs renew").args(["--client", "--ca-key"]).placeholder("FILE");
-        briefing.add_next_step("To move the hosts to a new CA", etcdops("certs replace-ca").to_string());
-        briefing.add_next_step("To move this machine's client certificate to it", renew.to_string());
+        briefing.add_next_step("To move the hosts to a new CA", etcdops("certs replace-ca"));
+        briefing.add_next_step("To move this machine's client certificate to it", renew);
     }
 
     let stale_keys: Vec<&str> = members.iter().filter_map(|(_, cas)| cas.stale_key.as_deref()).collect();

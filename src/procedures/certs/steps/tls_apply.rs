@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use crate::base::duration::Span;
+use crate::base::hint::Hint;
 use crate::op::{Call, CallError, Observations};
 use crate::procedures::settings::steps::settings_apply::SettingsApply;
 use crate::step::{Action, ActionKind, Brief, Effects, Probe, StepContext};
@@ -54,7 +55,7 @@ impl Action for TlsApply {
         context: &StepContext<'_>,
         error: &CallError,
         observations: &Observations,
-    ) -> Option<String> {
+    ) -> Option<Hint> {
         self.as_settings().describe_leftovers(context, error, observations)
     }
 
