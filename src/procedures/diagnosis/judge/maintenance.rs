@@ -42,7 +42,7 @@ pub(super) fn running(case: &Case<'_>, index: usize) -> Option<Finding> {
     };
 
     let summary = format!("Maintenance is in progress: {} is {work}.", member.name);
-    let advice = Hint::when("Wait until the maintenance has finished, then sample again", etcdops("diagnose"));
+    let advice = Hint::after("Wait until the maintenance has finished, then sample again", etcdops("diagnose"));
     Some(Finding::new(Cause::Maintenance, index, summary).shown_by([effect]).advise(advice))
 }
 
