@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::base::hint::Hint;
 use crate::base::humanize::and_list;
 use crate::op::Observations;
 use crate::step::StepContext;
@@ -38,8 +39,10 @@ impl Condition for EncryptionKey {
                  If the API server lacks a key, it cannot list that resource in any namespace.",
                 and_list(&self.unused)
             ),
-            "make sure that the --encryption-provider-config file of every API server has the key, restart them if \
-             you add it, and then override this check",
+            Hint::repair(
+                "make sure that the --encryption-provider-config file of every API server has the key, restart them if \
+                 you add it, and then override this check",
+            ),
         )
     }
 }

@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::base::hint::Hint;
 use crate::op::Observations;
 use crate::step::StepContext;
 use crate::step::condition::{Condition, ConditionKind, Verdict, refuse};
@@ -32,7 +33,9 @@ impl Condition for ServiceAddress {
         }
         refuse(
             self.taken.join("\n"),
-            "delete the other service, restore the keys, and then recreate that service with a new address",
+            Hint::repair(
+                "delete the other service, restore the keys, and then recreate that service with a new address",
+            ),
         )
     }
 }

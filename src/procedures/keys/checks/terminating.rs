@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::base::hint::{Hint, etcdops};
 use crate::base::quote::quote;
 use crate::op::Observations;
 use crate::step::StepContext;
@@ -37,15 +38,18 @@ impl Condition for Terminating {
         if found.is_empty() {
             return Ok("none is terminating".to_owned());
         }
-        let mut hints = Vec::new();
+
+        let mut hint = Hint::default();
         if let Some(name) = self.live.first().map(|name| quote(name)) {
-            hints.push(format!("find the finalizers that block the deletion: kubectl describe {name}"));
-            hints.push(format!("retry when the deletion is complete: kubectl wait --for=delete {name}"));
+            hint = hint
+                .line(format!("find the finalizers that block the deletion: kubectl describe {name}"))
+                .line(format!("retry when the deletion is complete: kubectl wait --for=delete {name}"));
         }
         if !self.in_backup.is_empty() {
-            hints.push("choose an older backup: etcdops backups list".to_owned());
-            hints.push("or find the revision before the deletion: etcdops history".to_owned());
+            hint = hint
+                .line(Hint::when("choose an older backup", etcdops("backups list")))
+                .or(Hint::when("find the revision before the deletion", etcdops("history")));
         }
-        refuse(found.join("\n"), hints.join("\n"))
+        refuse(found.join("\n"), hint)
     }
 }

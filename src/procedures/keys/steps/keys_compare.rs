@@ -143,9 +143,10 @@ impl Action for KeysCompare {
         };
         // The member that is compared may have diverged.
         if majority::has_alarm(observations.cluster()?) {
-            return unknown(
-                "cannot restore keys: etcd refuses writes while a CORRUPT alarm is active. Next: etcdops alarms",
-            );
+            return unknown(format!(
+                "cannot restore keys: etcd refuses writes while a CORRUPT alarm is active. Next: {}",
+                etcdops("alarms")
+            ));
         }
 
         let found: &KeysCompared = observations.read(&Query::BackupStore(BackupStoreOp::CompareKeys(CompareKeys {

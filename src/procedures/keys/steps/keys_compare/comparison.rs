@@ -102,7 +102,7 @@ fn describe_outcome(request: &KeysCompare, found: &KeysCompared, overwrite_comma
 
     if count_differences(found) > 0 {
         let text = if request.undo { "To revert this undo" } else { "To undo the restore" };
-        briefing.add_next_step(text, etcdops("restore-keys").args(["--undo", run.as_str()]).to_string());
+        briefing.add_next_step(text, etcdops("restore-keys").args(["--undo", run.as_str()]));
         briefing.result = describe_result(request);
     }
     briefing
