@@ -196,7 +196,7 @@ fn healthy_on(observed: &Observed, host: &str) -> bool {
 /// Returns the reason to delete the directory (`Ok`) or to keep it (`Err`).
 fn judge(data_dir: &OldDataDir, coverage: &Coverage, backup_list: &BackupList) -> Result<String, String> {
     if data_dir.is_needed {
-        return Err("an unfinished run needs it: etcdops runs list".to_owned());
+        return Err(format!("an unfinished run needs it: {}", etcdops("runs list")));
     }
     if data_dir.in_use {
         let run = data_dir.run.as_deref().unwrap_or("a run");

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
+use crate::base::hint::{Hint, etcdops};
 use crate::base::size::format_bytes;
 use crate::base::sort::CollectMap;
 use crate::cluster::observed::MemberState;
@@ -27,12 +28,10 @@ pub struct BelowQuota {
 pub const KIND: ConditionKind = ConditionKind::new::<BelowQuota>("below_quota");
 
 /// Further options for getting below the quota.
-fn fewer_keys(size: u64) -> String {
-    format!(
-        "delete keys (etcdops top shows what fills the database), then run: etcdops defrag --compact\n\
-         or raise quota-backend-bytes: etcdops settings set {}",
-        quota::format_doubled_argument(size)
-    )
+fn fewer_keys(size: u64) -> Hint {
+    let delete = Hint::text("delete keys (") + etcdops("top") + " shows what fills the database)";
+    let raise = etcdops("settings set").arg(quota::format_doubled_argument(size));
+    Hint::repair(delete).and_run(etcdops("defrag").arg("--compact")).or(Hint::when("raise quota-backend-bytes", raise))
 }
 
 /// The quota that each host of the inventory sets, if its unit can be read.
@@ -106,7 +105,7 @@ impl Condition for BelowQuota {
                     if self.defragmented && member.db_size_in_use.is_none_or(|in_use| in_use >= quota) {
                         fewer_keys(size)
                     } else {
-                        "etcdops defrag --compact, which also disarms it".to_owned()
+                        etcdops("defrag").arg("--compact") + ", which also disarms it"
                     },
                 );
             }
@@ -161,14 +160,15 @@ mod tests {
         };
         let judged = |size: u64, quota: Option<u64>| judge(size, quota, false);
         assert!(
-            matches!(judged(16 << 20, Some(16 << 20)), Err(Unmet::Failed { hint: Some(hint), .. }) if hint.contains("defrag"))
+            matches!(judged(16 << 20, Some(16 << 20)), Err(Unmet::Failed { hint: Some(hint), .. }) if hint.to_string().contains("defrag"))
         );
         assert!(matches!(judged(2 << 30, None), Err(Unmet::Failed { .. })));
         assert!(judged(15 << 20, Some(16 << 20)).is_ok());
         // After a defragmentation another one does not help, unless this member had none.
         let Err(Unmet::Failed { hint: Some(hint), .. }) = judge(17 << 20, Some(16 << 20), true) else { panic!() };
+        let hint = hint.to_string();
         assert!(hint.starts_with("delete keys") && hint.contains("etcdops top"), "{hint}");
         let Err(Unmet::Failed { hint: Some(hint), .. }) = judge(16 << 20, Some(16 << 20), true) else { panic!() };
-        assert!(hint.starts_with("etcdops defrag"), "{hint}");
+        assert!(hint.to_string().starts_with("etcdops defrag"), "{hint}");
     }
 }

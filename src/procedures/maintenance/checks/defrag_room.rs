@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::base::hint::Hint;
 use crate::base::size::format_bytes;
 use crate::cluster::observed::{MemberHealth, MemberState, Observed};
 use crate::op::{self, EtcdResponse, Observations, Query};
@@ -106,7 +107,9 @@ impl Condition for DefragSpace {
         }
         refuse(
             format!("{}: defragmentation would fill the disk", short.join("; ")),
-            "free disk space on the host, then try again. The space is needed only during defragmentation",
+            Hint::repair(
+                "free disk space on the host, then try again. The space is needed only during defragmentation",
+            ),
         )
     }
 }

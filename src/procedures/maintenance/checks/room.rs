@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::below_quota::Quotas;
+use crate::base::hint::{Hint, etcdops};
 use crate::base::size::format_bytes;
 use crate::cluster::observed::MemberState;
 use crate::host::settings::quota::{DEFAULT_QUOTA, format_doubled_argument};
@@ -66,10 +67,10 @@ impl Condition for QuotaHeadroom {
                         format_bytes(after),
                         format_bytes(quota)
                     ),
-                    format!(
-                        "write fewer keys, or free space: etcdops defrag --compact\nor raise quota-backend-bytes: etcdops settings set {}",
-                        format_doubled_argument(after)
-                    ),
+                    Hint::when("write fewer keys, or free space", etcdops("defrag").arg("--compact")).or(Hint::when(
+                        "raise quota-backend-bytes",
+                        etcdops("settings set").arg(format_doubled_argument(after)),
+                    )),
                 );
             }
             least = Some(least.map_or(quota - after, |least| least.min(quota - after)));

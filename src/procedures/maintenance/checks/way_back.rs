@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::base::hint::{Hint, etcdops, same_command};
 use crate::cluster::host::Host;
 use crate::cluster::version::Version;
 use crate::host::service::ServiceState;
@@ -71,7 +72,7 @@ impl Condition for LogLevelRevertible {
             if let Some(version) = service.software.version.filter(lacks_level) {
                 return refuse(
                     format!("{host} has etcd {version}, and setting the log level needs 2.2 or newer"),
-                    format!("read the log at its present level: etcdops logs {host}"),
+                    Hint::when("read the log at its present level", etcdops("logs").arg(host)),
                 );
             }
 
@@ -88,7 +89,7 @@ impl Condition for LogLevelRevertible {
             {
                 return refuse(
                     format!("the tag of the image {} on {host} is not a full etcd version", container.image),
-                    format!("use a tag such as v3.5.21 on {host}, then run the command again"),
+                    Hint::repair(format!("use a tag such as v3.5.21 on {host}")).and_run(same_command()),
                 );
             }
             if let Some(program) = service.wrapper()
@@ -96,7 +97,10 @@ impl Condition for LogLevelRevertible {
             {
                 return refuse(
                     format!("the unit on {host} starts {program}, which chooses etcd's log level itself"),
-                    format!("set --log-level=debug there by hand, then: etcdops restart {host}"),
+                    Hint::after(
+                        Hint::repair("set --log-level=debug there by hand, then"),
+                        etcdops("restart").arg(host),
+                    ),
                 );
             }
 
@@ -105,7 +109,7 @@ impl Condition for LogLevelRevertible {
                     format!(
                         "{host} has {lacks}: its timer could not reset the level, and etcd would log at debug level until it is reset by hand"
                     ),
-                    format!("install {wants} on {host}, then run the command again"),
+                    Hint::repair(format!("install {wants} on {host}")).and_run(same_command()),
                 );
             }
         }

@@ -73,10 +73,10 @@ impl DebugLogActivation {
 
         if !running.is_empty() {
             briefing.result = format!("Turned on debug logging on {}", running.join(", "));
-            briefing.add_next_step("Read the logs", etcdops("logs").args(running).to_string());
+            briefing.add_next_step("Read the logs", etcdops("logs").args(running));
             briefing.add_next_step(
                 format!("Debug logging ends after {duration}. To end it sooner"),
-                etcdops("debug-log off").args(running).to_string(),
+                etcdops("debug-log off").args(running),
             );
         }
         briefing

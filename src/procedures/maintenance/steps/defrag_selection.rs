@@ -228,7 +228,7 @@ impl DefragSelection {
                 skipped.join(", ")
             ));
             let command = etcdops("defrag").args(&skipped).args(["--min-gain", "0"]);
-            briefing.add_next_step("To defragment the skipped members anyway", command.to_string());
+            briefing.add_next_step("To defragment the skipped members anyway", command);
         }
 
         let unmeasured: Vec<&Candidate> = groups.voters.iter().copied().filter(|voter| !voter.is_measured).collect();
@@ -243,10 +243,10 @@ impl DefragSelection {
             briefing.warn("A member does not serve clients while it is being defragmented.");
         }
         if self.compact && !self.recovering {
-            briefing.warn(
-                "Compaction discards the key history, which is needed to undo deletions. To save it first: etcdops \
-                 history",
-            );
+            briefing.warn(format!(
+                "Compaction discards the key history, which is needed to undo deletions. To save it first: {}",
+                etcdops("history")
+            ));
         }
 
         if groups.has_work() {

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use crate::base::duration::Span;
+use crate::base::hint::Hint;
 use crate::base::quote::join;
 use crate::base::size::format_bytes;
 use crate::cluster::observed::{MemberState, Observed};
@@ -108,21 +109,21 @@ impl Action for EtcdDefragment {
         context: &StepContext<'_>,
         error: &CallError,
         observations: &Observations,
-    ) -> Option<String> {
+    ) -> Option<Hint> {
         if error.maybe_done {
             return None;
         }
         let found =
             self.service(context, observations).map_or_default(|service| service.storage.defrag_leftovers.clone());
         if !found.is_empty() {
-            return Some(remove_left(self.host.as_deref().unwrap_or(&self.member), &found));
+            return Some(Hint::repair(remove_left(self.host.as_deref().unwrap_or(&self.member), &found)));
         }
         let path = error.message.split_whitespace().find(|word| word.contains("/db.tmp."))?.trim_end_matches(':');
-        Some(format!(
+        Some(Hint::repair(format!(
             "this defragmentation may have left {path}, which nothing needs; on {}, while no defragmentation runs there: {}",
             self.place(observations),
             join(["rm", path])
-        ))
+        )))
     }
 
     fn default_timeout(&self) -> Span {
@@ -249,7 +250,8 @@ mod tests {
             assert_eq!(known.queries(&after), [Query::Cluster, Query::service("etcd-2")]);
             let hint = known
                 .describe_leftovers(&after, &error(false), &mock_observations(known.queries(&after), &responses))
-                .unwrap();
+                .unwrap()
+                .to_string();
             assert!(hint.contains("62 MiB") && hint.contains("on etcd-2, while no"), "{hint}");
             assert!(hint.ends_with(&format!(": rm {path}")), "{hint}");
             // Without its host, etcd's response names the file.
@@ -259,7 +261,8 @@ mod tests {
                     &error(false),
                     &mock_observations(action(0).queries(&after), &responses[..1]),
                 )
-                .unwrap();
+                .unwrap()
+                .to_string();
             assert!(hint.contains("on http://etcd-1:2379, ") && hint.ends_with(&format!(": rm {path}")), "{hint}");
             assert_eq!(
                 known.describe_leftovers(&after, &error(true), &mock_observations(known.queries(&after), &responses)),
